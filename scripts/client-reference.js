@@ -67,7 +67,7 @@ const pages = [
   {
     title: "Administration",
     summary: "Manage users, members, backups and quotas.",
-    files: /^(client\/(auth|cluster|maintenance|quotas|snapshot-download)|lib\/history)\.ts/,
+    files: /^(client\/(auth|cluster|maintenance|quotas|snapshot-download)|lib\/timeline)\.ts/,
   },
   {
     title: "Low-level API",

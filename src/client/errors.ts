@@ -5,7 +5,7 @@
 
 import { brand } from "../lib/brand.ts";
 import { type ErrorName, errorTable, type GrpcCode, grpcCode } from "../lib/errors.ts";
-import { findDiscontinuity, type HistoryPoint } from "../lib/history.ts";
+import { findDiscontinuity, type TimelinePoint } from "../lib/timeline.ts";
 
 /** The canonical names of the gRPC status codes. */
 const statusNames = {
@@ -52,7 +52,7 @@ export type Outcome = "not-applied" | "unknown";
  * - `"unknownHost"`, `"lookupFailed"`: the host name does not exist, or could not be resolved at the moment.
  * - `"connectionClosed"`, `"connectionSilent"`: the server closed the connection, or stopped responding on it.
  * - `"noCredentials"`: the function for the option `tls` or `user.password` has failed and has never returned a value.
- * - `"mixedEndpoints"`: the client's endpoints belong to different clusters or histories.
+ * - `"mixedEndpoints"`: the client's endpoints belong to different clusters or timelines.
  * - `"connectionFailed"`: any other failure of the connection, such as a failed TLS handshake.
  */
 export type FailureReason =
@@ -223,7 +223,7 @@ export function inContext(error: unknown, operation: string, key: () => string):
   return isLowLevel ? error.with({ operation, key: key() }) : error;
 }
 
-export const mixedEndpointsText = "the endpoints belong to different clusters or histories";
+export const mixedEndpointsText = "the endpoints belong to different clusters or timelines";
 
 const readOnlyText = "the client is read-only";
 
@@ -241,7 +241,7 @@ export function closedError(): MetaStoreError {
 
 /**
  * The error for a watch or a read that needs revisions which the store no longer has, because they were compacted or
- * because the cluster has begun a new history. In both cases, read the current state again and continue from its
+ * because the cluster has begun a new timeline. In both cases, read the current state again and continue from its
  * revision. It is also the error for a time before the retained history. The `etcdCode` is always `"compacted"`.
  */
 export class CompactedError extends MetaStoreError {
@@ -249,13 +249,13 @@ export class CompactedError extends MetaStoreError {
   override readonly name = "CompactedError";
   /** Always `"compacted"`. */
   override readonly etcdCode = "compacted";
-  /** The oldest revision that can still be watched. It is 0 if it is unknown: after a read at a revision, and in a new history. */
+  /** The oldest revision that can still be watched. It is 0 if it is unknown: after a read at a revision, and in a new timeline. */
   readonly compactRevision: number;
   /**
    * True if the client has found that the cluster was restored, recovered or created again. Changes that the
    * application has seen may then be undone. A restore also compacts the store, which is all that a read may report.
    */
-  readonly isNewHistory: boolean;
+  readonly isNewTimeline: boolean;
   /** After a read at a time, the earliest time at which the store can be read. Otherwise, or if unknown, undefined. */
   readonly oldestTime: Date | undefined;
   /** @internal True if the call asked for a time instead of a revision. */
@@ -273,7 +273,7 @@ export class CompactedError extends MetaStoreError {
     compactRevision: number,
     endpoint: string,
     details: Partial<MetaStoreErrorFields> & {
-      isNewHistory?: boolean;
+      isNewTimeline?: boolean;
       isForTime?: boolean;
       oldestTime?: Date | undefined;
     } = {},
@@ -281,7 +281,7 @@ export class CompactedError extends MetaStoreError {
     const { grpc, text } = errorTable.compacted;
     super({ grpc, message: text, endpoint, ...details });
     this.compactRevision = compactRevision;
-    this.isNewHistory = details.isNewHistory ?? false;
+    this.isNewTimeline = details.isNewTimeline ?? false;
     this.isForTime = details.isForTime ?? false;
     this.oldestTime = details.oldestTime;
     this.#details = details;
@@ -301,24 +301,24 @@ brand(CompactedError, "CompactedError");
 /** Returns the error for a store that does not continue what the client has seen. `evidence` says how that shows. */
 export function replacedError(evidence: string, endpoint = ""): CompactedError {
   const message = `the cluster was restored or replaced: ${evidence}; read the current state again`;
-  return new CompactedError(0, endpoint, { message, isNewHistory: true });
+  return new CompactedError(0, endpoint, { message, isNewTimeline: true });
 }
 
 /**
- * Returns the error for two response headers of different clusters or histories, and otherwise undefined. It ignores the
+ * Returns the error for two response headers of different clusters or timelines, and otherwise undefined. It ignores the
  * revisions, because a lagging member may have sent the later header.
  */
 export function discontinuityError(
-  earlier: Omit<HistoryPoint, "revision"> | undefined,
-  later: HistoryPoint | undefined,
+  earlier: Omit<TimelinePoint, "revision"> | undefined,
+  later: TimelinePoint | undefined,
   endpoint = "",
 ): CompactedError | undefined {
   if (earlier === undefined || later === undefined) return undefined;
   const found = findDiscontinuity({ ...earlier, revision: 0 }, later);
   if (found === undefined) return undefined;
   const evidence =
-    found === "history"
-      ? `its history is ${later.historyId} instead of ${earlier.historyId}`
+    found === "timeline"
+      ? `its timeline is ${later.timelineId} instead of ${earlier.timelineId}`
       : `its ID is ${later.clusterId.toString(16)} instead of ${earlier.clusterId.toString(16)}`;
   return replacedError(evidence, endpoint);
 }

@@ -13,7 +13,7 @@
 // that the package exports.
 
 export { type ErrorName, UsageError } from "../lib/errors.ts";
-export type { HistoryRecord } from "../lib/history.ts";
+export type { TimelineRecord } from "../lib/timeline.ts";
 export type { AuthClient, AuthStatus, GrantedPermission, PermissionType } from "./auth.ts";
 export { connect, MetaStoreClient } from "./client.ts";
 export type {

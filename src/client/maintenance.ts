@@ -9,8 +9,8 @@ import {
   type FollowResponse,
 } from "../codec/index.ts";
 import { errorTable, grpcCode } from "../lib/errors.ts";
-import type { HistoryRecord } from "../lib/history.ts";
 import { limits } from "../lib/limits.ts";
+import type { TimelineRecord } from "../lib/timeline.ts";
 import { MetaStoreError } from "./errors.ts";
 import { type Header, jsonable, toHeader } from "./kv/key-value.ts";
 import { toRangeRequest } from "./kv/requests.ts";
@@ -42,7 +42,7 @@ export interface KnownAlarm extends Alarm {
 
 /** The status of one member. */
 export interface StatusResponse {
-  /** The response header, which contains the member's id, cluster, history and revision. */
+  /** The response header, which contains the member's id, cluster, timeline and revision. */
   readonly header: Header | undefined;
   /** The etcd version that the server reports. */
   readonly version: string;
@@ -117,7 +117,7 @@ export interface EndpointStatus {
 export interface EndpointHealth {
   /** The endpoint as `host:port` or a Unix socket URL. */
   readonly endpoint: string;
-  /** The header of the member's response, with its cluster and history, or undefined if it sent none. */
+  /** The header of the member's response, with its cluster and timeline, or undefined if it sent none. */
   readonly header: Header | undefined;
   /**
    * True if the member served a linearizable read, or denied permission for it, and no alarm is active. A
@@ -185,27 +185,27 @@ export class MaintenanceClient {
   }
 
   /**
-   * Lists the cluster's history and its most recent ancestors. Every bootstrap, restore and forced recovery begins a
-   * new history. The member responds without contacting the leader.
+   * Lists the cluster's timeline and its most recent ancestors. Every bootstrap, restore and forced recovery begins a
+   * new timeline. The member responds without contacting the leader.
    *
    * @param options - The member to call, timeout and cancellation.
-   * @returns The histories, newest first. The list is empty with etcd.
+   * @returns The timelines, newest first. The list is empty with etcd.
    * @throws {@link MetaStoreError} if the call fails.
    */
-  async histories(options: MemberCallOptions = {}): Promise<HistoryRecord[]> {
-    return [...((await this.#histories(options))?.histories ?? [])];
+  async timelines(options: MemberCallOptions = {}): Promise<TimelineRecord[]> {
+    return [...((await this.#timelines(options))?.timelines ?? [])];
   }
 
   /** @internal Returns the end of a member's data and of its log, or undefined with etcd. */
   async logEnd(options: MemberCallOptions = {}) {
-    const response = await this.#histories(options);
+    const response = await this.#timelines(options);
     if (response === undefined) return undefined;
-    const { header, histories, lastTerm: term, lastIndex: index, lastWriteTimeMs: timeMs } = response;
-    return { histories, revision: header?.revision ?? 0, timeMs, term, index };
+    const { header, timelines, lastTerm: term, lastIndex: index, lastWriteTimeMs: timeMs } = response;
+    return { timelines, revision: header?.revision ?? 0, timeMs, term, index };
   }
 
-  async #histories(options: MemberCallOptions) {
-    const response = await settled(this.#caller.callWithRetries(methods.histories, {}, this.#at(options)));
+  async #timelines(options: MemberCallOptions) {
+    const response = await settled(this.#caller.callWithRetries(methods.timelines, {}, this.#at(options)));
     if (!(response instanceof MetaStoreError)) return response;
     if (response.code === "UNIMPLEMENTED") return undefined;
     throw response;

@@ -513,7 +513,7 @@ export class Namespace {
   /**
    * Watches a key or a range of keys for changes. The watch resumes automatically after a lost connection,
    * without missing or repeating events. It fails with a {@link CompactedError} if the revisions that it needs have
-   * been compacted, or if the cluster has begun a new history. With etcd, it cannot detect every restore.
+   * been compacted, or if the cluster has begun a new timeline. With etcd, it cannot detect every restore.
    *
    * @param target - One key, a prefix such as `"config/"`, or a range.
    * @param options - The start revision, filters and cancellation.

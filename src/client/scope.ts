@@ -12,8 +12,8 @@ import { KeyRange, type KeyTarget, toByteString } from "./kv/key.ts";
 import { KeyPrefix } from "./kv/key-prefix.ts";
 import { KvClient } from "./kv/kv.ts";
 import type { LeaseClient } from "./lease/lease.ts";
-import { HistoryPin } from "./transport/history-pin.ts";
 import type { InFlightCalls } from "./transport/in-flight.ts";
+import { TimelinePin } from "./transport/timeline-pin.ts";
 import type { Caller } from "./transport/unary-caller.ts";
 import type { WatchStream } from "./watch/watch-stream.ts";
 import type { Watcher, WatchOptions } from "./watch/watcher.ts";
@@ -36,7 +36,7 @@ export interface ClientParts {
    */
   readonly innerCaller: Caller;
   readonly innerLeases: LeaseClient;
-  /** Sends the gets of the high-level API. It bypasses the pin of `inOneHistory()`, so pinned reads use `kv`. */
+  /** Sends the gets of the high-level API. It bypasses the pin of `inOneTimeline()`, so pinned reads use `kv`. */
   readonly getCombiner: GetCombiner;
   readonly watchStream: WatchStream;
   readonly createWatchStream: (header?: string) => WatchStream;
@@ -77,8 +77,12 @@ export class Scope {
 
   watch(target: KeyTarget, options: WatchOptions = {}): Watcher {
     const { watchStream, innerCaller: pin } = this.parts;
-    if (!(pin instanceof HistoryPin)) return watchStream.watch(target, options, this.prefix);
-    const watcher = watchStream.watch(target, { ...options, historyId: pin.header?.historyId }, this.prefix);
+    if (!(pin instanceof TimelinePin)) return watchStream.watch(target, options, this.prefix);
+    const watcher = watchStream.watch(
+      target,
+      { ...options, timelineId: pin.header?.timelineId },
+      this.prefix,
+    );
     return watcher.once("created", () => {
       pin.header ??= watcher.header;
     });
@@ -86,12 +90,12 @@ export class Scope {
 
   /**
    * Returns a copy of this object for the reads and watches of one operation. They fail with a CompactedError unless
-   * they all belong to the same history.
+   * they all belong to the same timeline.
    */
-  inOneHistory(): Scope {
+  inOneTimeline(): Scope {
     const { innerCaller } = this.parts;
-    if (innerCaller instanceof HistoryPin) return this;
-    return new Scope({ ...this.parts, innerCaller: new HistoryPin(innerCaller) }, this.prefix.bytes);
+    if (innerCaller instanceof TimelinePin) return this;
+    return new Scope({ ...this.parts, innerCaller: new TimelinePin(innerCaller) }, this.prefix.bytes);
   }
 
   /** Returns an object that makes the same calls under a longer key prefix: the current prefix followed by `prefix`. */

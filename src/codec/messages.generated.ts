@@ -582,9 +582,9 @@ export function readFollowRequest(reader: Reader): FollowRequest {
 export const encodeFollowRequest = /* @__PURE__ */ encoder(writeFollowRequest);
 export const decodeFollowRequest = /* @__PURE__ */ decoder(readFollowRequest);
 
-/** Identifies one log entry of one cluster history. */
+/** Identifies one log entry of one cluster timeline. */
 export interface FollowPosition {
-  readonly historyId: string;
+  readonly timelineId: string;
   readonly index: number;
   readonly term: number;
   /** The SHA-256 of the entry's data, in hexadecimal. Empty if the member has received the entry only as part of a snapshot. */
@@ -595,23 +595,23 @@ export function writeFollowPosition(writer: Writer, message: FollowPosition): vo
   writer.text(34, message.entryHash);
   writer.int64(24, message.term);
   writer.int64(16, message.index);
-  writer.text(10, message.historyId);
+  writer.text(10, message.timelineId);
 }
 
 export function readFollowPosition(reader: Reader): FollowPosition {
-  let historyId = "";
+  let timelineId = "";
   let index = 0;
   let term = 0;
   let entryHash = "";
   while (reader.hasMore) {
     const tag = reader.tag();
-    if (tag === 10) historyId = reader.text();
+    if (tag === 10) timelineId = reader.text();
     else if (tag === 16) index = reader.uint64();
     else if (tag === 24) term = reader.uint64();
     else if (tag === 34) entryHash = reader.text();
     else reader.skip(tag);
   }
-  return { historyId, index, term, entryHash };
+  return { timelineId, index, term, entryHash };
 }
 
 export const encodeFollowPosition = /* @__PURE__ */ encoder(writeFollowPosition);
@@ -629,8 +629,8 @@ export type FollowResponse =
       readonly timeMs: number;
       /** An estimate, for showing progress. */
       readonly sizeBytes: number;
-      /** The history that the base and all later entries of this stream belong to. */
-      readonly history: HistoryRecord;
+      /** The timeline that the base and all later entries of this stream belong to. */
+      readonly timeline: TimelineRecord;
     }
   | {
       readonly kind: "baseData";
@@ -692,12 +692,12 @@ export interface BaseStart {
   readonly timeMs: number;
   /** An estimate, for showing progress. */
   readonly sizeBytes: number;
-  /** The history that the base and all later entries of this stream belong to. */
-  readonly history: HistoryRecord;
+  /** The timeline that the base and all later entries of this stream belong to. */
+  readonly timeline: TimelineRecord;
 }
 
 export function writeBaseStart(writer: Writer, message: BaseStart): void {
-  writer.message(50, message.history, writeHistoryRecord);
+  writer.message(50, message.timeline, writeTimelineRecord);
   writer.int64(40, message.sizeBytes);
   writer.int64(32, message.timeMs);
   writer.int64(24, message.revision);
@@ -711,7 +711,7 @@ export function readBaseStart(reader: Reader): BaseStart {
   let revision = 0;
   let timeMs = 0;
   let sizeBytes = 0;
-  let history: HistoryRecord | undefined;
+  let timeline: TimelineRecord | undefined;
   while (reader.hasMore) {
     const tag = reader.tag();
     if (tag === 8) clusterId = reader.bigUint64();
@@ -719,16 +719,16 @@ export function readBaseStart(reader: Reader): BaseStart {
     else if (tag === 24) revision = reader.int64();
     else if (tag === 32) timeMs = reader.int64();
     else if (tag === 40) sizeBytes = reader.uint64();
-    else if (tag === 50) history = reader.message(readHistoryRecord);
+    else if (tag === 50) timeline = reader.message(readTimelineRecord);
     else reader.skip(tag);
   }
   return {
     clusterId,
-    position: position ?? { historyId: "", index: 0, term: 0, entryHash: "" },
+    position: position ?? { timelineId: "", index: 0, term: 0, entryHash: "" },
     revision,
     timeMs,
     sizeBytes,
-    history: history ?? { id: "", reason: "", timeMs: 0, firstRevision: 0, parentId: "", forkRevision: 0 },
+    timeline: timeline ?? { id: "", reason: "", timeMs: 0, firstRevision: 0, parentId: "", forkRevision: 0 },
   };
 }
 
@@ -800,7 +800,7 @@ export function readArchivedEntries(reader: Reader): ArchivedEntries {
     else if (tag === 18) position = reader.message(readFollowPosition);
     else reader.skip(tag);
   }
-  return { entries, position: position ?? { historyId: "", index: 0, term: 0, entryHash: "" } };
+  return { entries, position: position ?? { timelineId: "", index: 0, term: 0, entryHash: "" } };
 }
 
 export const encodeArchivedEntries = /* @__PURE__ */ encoder(writeArchivedEntries);
@@ -1043,8 +1043,8 @@ export function readQuotaStatus(reader: Reader): QuotaStatus {
 export const encodeQuotaStatus = /* @__PURE__ */ encoder(writeQuotaStatus);
 export const decodeQuotaStatus = /* @__PURE__ */ decoder(readQuotaStatus);
 
-/** How and when one history began. Every bootstrap, restore and forced recovery begins a new history. */
-export interface HistoryRecord {
+/** How and when one timeline began. Every bootstrap, restore and forced recovery begins a new timeline. */
+export interface TimelineRecord {
   /** 16 random hexadecimal digits. */
   readonly id: string;
   /** "bootstrap", "restore", "forced recovery" or "import from etcd". */
@@ -1054,11 +1054,11 @@ export interface HistoryRecord {
   readonly firstRevision: number;
   /** Empty after a bootstrap or an import from etcd. */
   readonly parentId: string;
-  /** The revision up to which this history is known to contain its parent's changes, or 0 after a bootstrap. */
+  /** The revision up to which this timeline is known to contain its parent's changes, or 0 after a bootstrap. */
   readonly forkRevision: number;
 }
 
-export function writeHistoryRecord(writer: Writer, message: HistoryRecord): void {
+export function writeTimelineRecord(writer: Writer, message: TimelineRecord): void {
   writer.int64(48, message.forkRevision);
   writer.text(42, message.parentId);
   writer.int64(32, message.firstRevision);
@@ -1067,7 +1067,7 @@ export function writeHistoryRecord(writer: Writer, message: HistoryRecord): void
   writer.text(10, message.id);
 }
 
-export function readHistoryRecord(reader: Reader): HistoryRecord {
+export function readTimelineRecord(reader: Reader): TimelineRecord {
   let id = "";
   let reason = "";
   let timeMs = 0;
@@ -1082,18 +1082,18 @@ export function readHistoryRecord(reader: Reader): HistoryRecord {
     else if (tag === 32) firstRevision = reader.int64();
     else if (tag === 42) parentId = reader.text();
     else if (tag === 48) forkRevision = reader.int64();
-    else throw new UnknownFieldError("a history", tag >>> 3);
+    else throw new UnknownFieldError("a timeline", tag >>> 3);
   }
   return { id, reason, timeMs, firstRevision, parentId, forkRevision };
 }
 
-export const encodeHistoryRecord = /* @__PURE__ */ encoder(writeHistoryRecord);
-export const decodeHistoryRecord = /* @__PURE__ */ decoder(readHistoryRecord);
+export const encodeTimelineRecord = /* @__PURE__ */ encoder(writeTimelineRecord);
+export const decodeTimelineRecord = /* @__PURE__ */ decoder(readTimelineRecord);
 
-export interface HistoriesResponse {
+export interface TimelinesResponse {
   readonly header: ResponseHeader | undefined;
-  /** The current history and its most recent ancestors, newest first. */
-  readonly histories: readonly HistoryRecord[];
+  /** The current timeline and its most recent ancestors, newest first. */
+  readonly timelines: readonly TimelineRecord[];
   /** The term and the index of the last entry in this member's log, which need not be committed. */
   readonly lastTerm: number;
   readonly lastIndex: number;
@@ -1101,34 +1101,34 @@ export interface HistoriesResponse {
   readonly lastWriteTimeMs: number;
 }
 
-export function writeHistoriesResponse(writer: Writer, message: HistoriesResponse): void {
+export function writeTimelinesResponse(writer: Writer, message: TimelinesResponse): void {
   writer.int64(40, message.lastWriteTimeMs);
   writer.int64(32, message.lastIndex);
   writer.int64(24, message.lastTerm);
-  writer.messages(18, message.histories, writeHistoryRecord);
+  writer.messages(18, message.timelines, writeTimelineRecord);
   writer.message(10, message.header, writeResponseHeader);
 }
 
-export function readHistoriesResponse(reader: Reader): HistoriesResponse {
+export function readTimelinesResponse(reader: Reader): TimelinesResponse {
   let header: ResponseHeader | undefined;
-  const histories: HistoryRecord[] = [];
+  const timelines: TimelineRecord[] = [];
   let lastTerm = 0;
   let lastIndex = 0;
   let lastWriteTimeMs = 0;
   while (reader.hasMore) {
     const tag = reader.tag();
     if (tag === 10) header = reader.message(readResponseHeader);
-    else if (tag === 18) histories.push(reader.message(readHistoryRecord));
+    else if (tag === 18) timelines.push(reader.message(readTimelineRecord));
     else if (tag === 24) lastTerm = reader.uint64();
     else if (tag === 32) lastIndex = reader.uint64();
     else if (tag === 40) lastWriteTimeMs = reader.int64();
     else reader.skip(tag);
   }
-  return { header, histories, lastTerm, lastIndex, lastWriteTimeMs };
+  return { header, timelines, lastTerm, lastIndex, lastWriteTimeMs };
 }
 
-export const encodeHistoriesResponse = /* @__PURE__ */ encoder(writeHistoriesResponse);
-export const decodeHistoriesResponse = /* @__PURE__ */ decoder(readHistoriesResponse);
+export const encodeTimelinesResponse = /* @__PURE__ */ encoder(writeTimelinesResponse);
+export const decodeTimelinesResponse = /* @__PURE__ */ decoder(readTimelinesResponse);
 
 export interface StampsRequest {
   /** At most 1,000 versions. */
@@ -1374,7 +1374,7 @@ export type Command =
       /** The transaction is rejected if the branches that it takes put a key under one of these prefixes. */
       readonly fullPrefixes: readonly ByteString[];
     }
-  | { readonly kind: "beginHistory"; readonly record: HistoryRecord };
+  | { readonly kind: "beginTimeline"; readonly record: TimelineRecord };
 
 /**
  * The data of one log entry. A reader rejects unknown fields, here and in the embedded messages other than the
@@ -1430,8 +1430,8 @@ export function writeProposedCommand(writer: Writer, message: ProposedCommand): 
   else if (message.command.kind === "quotaRemove")
     writer.message(162, message.command.request, writeQuotaRemoveRequest);
   else if (message.command.kind === "restrictedTxn") writer.message(170, message.command, writeRestrictedTxn);
-  else if (message.command.kind === "beginHistory")
-    writer.message(178, message.command.record, writeHistoryRecord);
+  else if (message.command.kind === "beginTimeline")
+    writer.message(178, message.command.record, writeTimelineRecord);
   writer.int64(24, message.id.sequence);
   writer.int64(16, message.id.incarnationId);
   writer.bigUint64(8, message.id.proposer);
@@ -1466,7 +1466,7 @@ export function readProposedCommand(reader: Reader): ProposedCommand {
     else if (tag === 154) command = { kind: "quotaSet", request: reader.message(readQuotaRule) };
     else if (tag === 162) command = { kind: "quotaRemove", request: reader.message(readQuotaRemoveRequest) };
     else if (tag === 170) command = { kind: "restrictedTxn", ...reader.message(readRestrictedTxn) };
-    else if (tag === 178) command = { kind: "beginHistory", record: reader.message(readHistoryRecord) };
+    else if (tag === 178) command = { kind: "beginTimeline", record: reader.message(readTimelineRecord) };
     else if (tag === 130) caller = reader.message(readCaller);
     else if (tag === 146) origin = reader.message(readOrigin);
     else if (tag === 184) writtenBytesMax = reader.bigUint64();
@@ -1514,7 +1514,7 @@ export const proposedCommandTags = {
   quotaSet: 154,
   quotaRemove: 162,
   restrictedTxn: 170,
-  beginHistory: 178,
+  beginTimeline: 178,
   caller: 130,
   origin: 146,
   writtenBytesMax: 184,
@@ -1961,8 +1961,8 @@ export interface StateMeta {
   readonly pendingVoters: readonly bigint[];
   /** An encoded AuthRecords. Empty if there have never been users or roles. */
   readonly auth: ByteString;
-  /** Not set before a bootstrapped cluster has begun its history. */
-  readonly history?: HistoryState | undefined;
+  /** Not set before a bootstrapped cluster has begun its timeline. */
+  readonly timeline?: TimelineState | undefined;
   /**
    * The table of commit times, unless it is empty or is saved separately. Each row is a revision and a time, both
    * as little-endian 64-bit floats.
@@ -1980,7 +1980,7 @@ export function writeStateMeta(writer: Writer, message: StateMeta): void {
   writer.bytes(106, message.commitTimes ?? EMPTY);
   writer.bytes(98, message.auth);
   writer.packedBigUint64(90, message.pendingVoters);
-  writer.message(82, message.history, writeHistoryState);
+  writer.message(82, message.timeline, writeTimelineState);
   writer.messages(74, message.appliedSequences, writeAppliedSequences);
   writer.int64(64, message.clusterVersion);
   writer.packedBigUint64(58, message.removed);
@@ -2004,7 +2004,7 @@ export function readStateMeta(reader: Reader): StateMeta {
   const appliedSequences: AppliedSequences[] = [];
   const pendingVoters: bigint[] = [];
   let auth = EMPTY;
-  let history: HistoryState | undefined;
+  let timeline: TimelineState | undefined;
   let commitTimes = EMPTY;
   let quotas: QuotaRules | undefined;
   let writtenBytes = 0n;
@@ -2023,13 +2023,13 @@ export function readStateMeta(reader: Reader): StateMeta {
     else if (tag === 90) reader.packed(pendingVoters, (reader) => reader.bigUint64());
     else if (tag === 88) pendingVoters.push(reader.bigUint64());
     else if (tag === 98) auth = reader.bytes();
-    else if (tag === 82) history = reader.message(readHistoryState);
+    else if (tag === 82) timeline = reader.message(readTimelineState);
     else if (tag === 106) commitTimes = reader.bytes();
     else if (tag === 114) quotas = reader.message(readQuotaRules);
     else if (tag === 120) writtenBytes = reader.bigUint64();
     else reader.skip(tag);
   }
-  return history === undefined
+  return timeline === undefined
     ? commitTimes === EMPTY
       ? quotas === undefined
         ? writtenBytes === 0n
@@ -2168,7 +2168,7 @@ export function readStateMeta(reader: Reader): StateMeta {
               appliedSequences,
               pendingVoters,
               auth,
-              history,
+              timeline,
             }
           : {
               currentRevision,
@@ -2182,7 +2182,7 @@ export function readStateMeta(reader: Reader): StateMeta {
               appliedSequences,
               pendingVoters,
               auth,
-              history,
+              timeline,
               writtenBytes,
             }
         : writtenBytes === 0n
@@ -2198,7 +2198,7 @@ export function readStateMeta(reader: Reader): StateMeta {
               appliedSequences,
               pendingVoters,
               auth,
-              history,
+              timeline,
               quotas,
             }
           : {
@@ -2213,7 +2213,7 @@ export function readStateMeta(reader: Reader): StateMeta {
               appliedSequences,
               pendingVoters,
               auth,
-              history,
+              timeline,
               quotas,
               writtenBytes,
             }
@@ -2231,7 +2231,7 @@ export function readStateMeta(reader: Reader): StateMeta {
               appliedSequences,
               pendingVoters,
               auth,
-              history,
+              timeline,
               commitTimes,
             }
           : {
@@ -2246,7 +2246,7 @@ export function readStateMeta(reader: Reader): StateMeta {
               appliedSequences,
               pendingVoters,
               auth,
-              history,
+              timeline,
               commitTimes,
               writtenBytes,
             }
@@ -2263,7 +2263,7 @@ export function readStateMeta(reader: Reader): StateMeta {
               appliedSequences,
               pendingVoters,
               auth,
-              history,
+              timeline,
               commitTimes,
               quotas,
             }
@@ -2279,7 +2279,7 @@ export function readStateMeta(reader: Reader): StateMeta {
               appliedSequences,
               pendingVoters,
               auth,
-              history,
+              timeline,
               commitTimes,
               quotas,
               writtenBytes,
@@ -2289,52 +2289,52 @@ export function readStateMeta(reader: Reader): StateMeta {
 export const encodeStateMeta = /* @__PURE__ */ encoder(writeStateMeta);
 export const decodeStateMeta = /* @__PURE__ */ decoder(readStateMeta);
 
-export interface HistoryState {
-  /** Newest first. While a history is pending, these are its ancestors. */
-  readonly records: readonly HistoryRecord[];
-  readonly pending: PendingHistory | undefined;
-  /** The ID of the history that began this Raft log. Empty while that history is pending. */
+export interface TimelineState {
+  /** Newest first. While a timeline is pending, these are its ancestors. */
+  readonly records: readonly TimelineRecord[];
+  readonly pending: PendingTimeline | undefined;
+  /** The ID of the timeline that began this Raft log. Empty while that timeline is pending. */
   readonly fingerprint: string;
 }
 
-export function writeHistoryState(writer: Writer, message: HistoryState): void {
+export function writeTimelineState(writer: Writer, message: TimelineState): void {
   writer.text(26, message.fingerprint);
-  writer.message(18, message.pending, writePendingHistory);
-  writer.messages(10, message.records, writeHistoryRecord);
+  writer.message(18, message.pending, writePendingTimeline);
+  writer.messages(10, message.records, writeTimelineRecord);
 }
 
-export function readHistoryState(reader: Reader): HistoryState {
-  const records: HistoryRecord[] = [];
-  let pending: PendingHistory | undefined;
+export function readTimelineState(reader: Reader): TimelineState {
+  const records: TimelineRecord[] = [];
+  let pending: PendingTimeline | undefined;
   let fingerprint = "";
   while (reader.hasMore) {
     const tag = reader.tag();
-    if (tag === 10) records.push(reader.message(readHistoryRecord));
-    else if (tag === 18) pending = reader.message(readPendingHistory);
+    if (tag === 10) records.push(reader.message(readTimelineRecord));
+    else if (tag === 18) pending = reader.message(readPendingTimeline);
     else if (tag === 26) fingerprint = reader.text();
     else reader.skip(tag);
   }
   return { records, pending, fingerprint };
 }
 
-export const encodeHistoryState = /* @__PURE__ */ encoder(writeHistoryState);
-export const decodeHistoryState = /* @__PURE__ */ decoder(readHistoryState);
+export const encodeTimelineState = /* @__PURE__ */ encoder(writeTimelineState);
+export const decodeTimelineState = /* @__PURE__ */ decoder(readTimelineState);
 
-/** What a restore knows about the history that the first leader of the restored cluster begins. */
-export interface PendingHistory {
+/** What a restore knows about the timeline that the first leader of the restored cluster begins. */
+export interface PendingTimeline {
   readonly reason: string;
   readonly forkRevision: number;
   /** The highest revision that is known to have been used, or 0 if the revisions continue without a jump. */
   readonly revisionKnown: number;
 }
 
-export function writePendingHistory(writer: Writer, message: PendingHistory): void {
+export function writePendingTimeline(writer: Writer, message: PendingTimeline): void {
   writer.int64(24, message.revisionKnown);
   writer.int64(16, message.forkRevision);
   writer.text(10, message.reason);
 }
 
-export function readPendingHistory(reader: Reader): PendingHistory {
+export function readPendingTimeline(reader: Reader): PendingTimeline {
   let reason = "";
   let forkRevision = 0;
   let revisionKnown = 0;
@@ -2348,8 +2348,8 @@ export function readPendingHistory(reader: Reader): PendingHistory {
   return { reason, forkRevision, revisionKnown };
 }
 
-export const encodePendingHistory = /* @__PURE__ */ encoder(writePendingHistory);
-export const decodePendingHistory = /* @__PURE__ */ decoder(readPendingHistory);
+export const encodePendingTimeline = /* @__PURE__ */ encoder(writePendingTimeline);
+export const decodePendingTimeline = /* @__PURE__ */ decoder(readPendingTimeline);
 
 export interface QuotaRules {
   /** In ascending order of prefix. */
@@ -4948,11 +4948,11 @@ export const unaryMethods = {
     encode: encodeStampsRequest,
     decode: decodeStampsResponse,
   },
-  histories: {
-    path: "/metastorepb.History/Histories",
+  timelines: {
+    path: "/metastorepb.Timeline/Timelines",
     isRead: true,
     encode: encodeEmptyMessage,
-    decode: decodeHistoriesResponse,
+    decode: decodeTimelinesResponse,
   },
   quotaSet: {
     path: "/metastorepb.Quota/QuotaSet",

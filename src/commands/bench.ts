@@ -18,7 +18,7 @@ import {
   prefixFlag,
   wholeNumberFlag,
 } from "../tools/cli/index.ts";
-import { Progress } from "../tools/cli/terminal/progress.ts";
+import { ProgressLine } from "../tools/cli/terminal/progress.ts";
 
 const LEASE_TTL_SECONDS = 30;
 const CLIENTS_MAX = 10_000;
@@ -143,7 +143,7 @@ Failed requests are counted by error, and make the exit code 1. Ctrl-C prints th
     ]);
     const lease = await client.lease({ ttl: LEASE_TTL_SECONDS });
     this.#hasLease = true;
-    const progress = new Progress(out, workload, { unit: "requests" });
+    const progress = new ProgressLine(out, workload, { unit: "requests" });
     if (Number.isFinite(load.total)) progress.total = load.total;
     try {
       const store = client.namespace(prefix);

@@ -15,7 +15,7 @@ import {
 import { ListPrinter } from "../tools/cli/output/list-printer.ts";
 import { authorText, noteText, timeText } from "../tools/cli/output/stamp-text.ts";
 import { archiveFlags } from "../tools/undo/flags.ts";
-import { Timeline } from "../tools/undo/index.ts";
+import { PastReader } from "../tools/undo/index.ts";
 
 const headers = ["KEY", "REV", "TIME", "AUTHOR", "NOTE"];
 /** Maximum width of a column. A longer cell shifts only the rest of its own row. */
@@ -46,9 +46,9 @@ In a pipe, prints one KEY<TAB>REVISION<TAB>TIME<TAB>AUTHOR<TAB>NOTE line per key
     const out = this.outputFor(flags);
     const connected = await this.connect(flags, { responseBytesMax: limits.bulkResponseBytesMax });
     const needsCluster = !flags.rev && !flags.at;
-    const timeline = await Timeline.of(connected, flags, { out, needsCluster, isSilent: true });
+    const pastReader = await PastReader.of(connected, flags, { out, needsCluster, isSilent: true });
     const range = connected.library.prefix(args.prefix ?? "");
-    const { revision, pages, stampsOf } = await timeline.readKeys(range, flags, { keysOnly: true });
+    const { revision, pages, stampsOf } = await pastReader.readKeys(range, flags, { keysOnly: true });
     const printer = new ListPrinter(out, "keys");
     const isTable = out.format === "table";
     // The rows are printed page by page, so a column can only become wider.

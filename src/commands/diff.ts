@@ -15,14 +15,14 @@ import {
 import { parseRevisionRange } from "../tools/cli/input/points.ts";
 import { ListPrinter } from "../tools/cli/output/list-printer.ts";
 import { byText, revisionText } from "../tools/cli/output/stamp-text.ts";
-import { Spool } from "../tools/plan/index.ts";
+import { SpillFile } from "../tools/plan/index.ts";
 import { archiveFlags } from "../tools/undo/flags.ts";
 import {
   differenceRecord,
   differencesOf,
   diffText,
   type LastChange,
-  Timeline,
+  PastReader,
   withLastChanges,
 } from "../tools/undo/index.ts";
 
@@ -50,7 +50,7 @@ export default class Diff extends ConnectedCommand {
 
   protected override exitsOnBrokenPipe = true;
   protected override readsPastRevisions = true;
-  #spool: Spool | undefined;
+  #spillFile: SpillFile | undefined;
 
   protected override async execute(): Promise<void> {
     const { args, flags } = await this.parse(Diff);
@@ -63,19 +63,19 @@ export default class Diff extends ConnectedCommand {
       );
     const connected = await this.connect(flags, { responseBytesMax: limits.bulkResponseBytesMax });
     const range = connected.library.prefix(args.prefix ?? "");
-    const timeline = await Timeline.of(connected, flags, { out });
-    const before = await timeline.readKeys(range, {
+    const pastReader = await PastReader.of(connected, flags, { out });
+    const before = await pastReader.readKeys(range, {
       rev: revisions?.from,
       at: flags.since,
       mayPrecedeCluster: true,
     });
-    const after = await timeline.readKeys(range, { rev: revisions?.to });
+    const after = await pastReader.readKeys(range, { rev: revisions?.to });
     const [from, to] = [before.revision, after.revision];
     const printer = new ListPrinter(out, "changes");
     const counts = { added: 0, changed: 0, removed: 0 };
     const print = async (each: Difference, last?: LastChange): Promise<void> => {
       counts[each.type] += 1;
-      if (out.isTerminal) timeline.progress.clear();
+      if (out.isTerminal) pastReader.progress.clear();
       if (out.isJson || flags.keys) {
         const cells = [each.type.toUpperCase(), keyText(each.key), byText(last ?? {})];
         return printer.add(
@@ -87,18 +87,18 @@ export default class Diff extends ConnectedCommand {
       await out.bytes(heading + diffText(each, { from, to, isColored: out.isColored }));
     };
     const comparison = { range, before, after };
-    const spool = () => (this.#spool ??= new Spool({ isEncrypted: true }));
+    const spillFile = () => (this.#spillFile ??= new SpillFile({ isEncrypted: true }));
     try {
       // Scripts split the lines of --keys, so those have no author.
       const hasAuthors =
         (!flags.keys || out.format !== "simple") &&
-        (after.origin === undefined || (await timeline.cluster.stamps.isSupported()));
+        (after.origin === undefined || (await pastReader.cluster.stamps.isSupported()));
       if (hasAuthors)
-        for await (const [each, last] of withLastChanges(timeline, comparison, spool))
+        for await (const [each, last] of withLastChanges(pastReader, comparison, spillFile))
           await print(each, last);
       else for await (const each of differencesOf(comparison)) await print(each);
     } finally {
-      timeline.progress.clear();
+      pastReader.progress.clear();
     }
     await printer.end({ fromRevision: from, toRevision: to, counts });
     out.remark(
@@ -107,7 +107,7 @@ export default class Diff extends ConnectedCommand {
   }
 
   protected override async dispose(): Promise<void> {
-    this.#spool?.close();
+    this.#spillFile?.close();
     await super.dispose();
   }
 }

@@ -29,7 +29,7 @@ const columnsMax = 100;
 export default class Doctor extends ConnectedCommand {
   static override summary = "Find problems in the cluster, and print how to fix them.";
   static override description =
-    `Checks first that all endpoints belong to one cluster and history. Then checks the quorum and fault tolerance, members that are down or lagging, alarms, the storage quota, compaction, the heap, fsync latency, clocks, certificates, versions, the hashes of the members' data, and authentication. Prints the most severe finding first, and then the checks that could not run. Works with etcd too.
+    `Checks first that all endpoints belong to one cluster and timeline. Then checks the quorum and fault tolerance, members that are down or lagging, alarms, the storage quota, compaction, the heap, fsync latency, clocks, certificates, versions, the hashes of the members' data, and authentication. Prints the most severe finding first, and then the checks that could not run. Works with etcd too.
 
 If the context or --archive names an archive, it checks that the archive is readable, intact and fresh, that it belongs to this cluster, and that the secret key decrypts it.
 
@@ -94,8 +94,8 @@ Exits with code 4 if the cluster is unreachable or has no quorum, with code 9 if
       const server = await import("../server/index.ts");
       restartWithHeap(this.config, server.largerHeapBytes());
       const member = await server.describeStoppedMember(new NodeFs(), location);
-      // A restored member that has not started has a new log, whose positions say nothing about the old history.
-      const position = member.historyId === "" && { term: 0, index: 0 };
+      // A restored member that has not started has a new log, whose positions say nothing about the old timeline.
+      const position = member.timelineId === "" && { term: 0, index: 0 };
       sources.push({ ...member, ...position, kind: "directory", location });
     }
     if (archive !== undefined) {
@@ -116,10 +116,10 @@ Exits with code 4 if the cluster is unreachable or has no quorum, with code 9 if
         if (archive && identity && error instanceof UsageError) return open(identity);
         throw error;
       });
-      const { histories, revision, note, term, index, members } = await server
+      const { timelines, revision, note, term, index, members } = await server
         .inspectBackup(backup)
         .finally(() => backup.close());
-      const end = { histories, revision, timeMs: note?.takenAtMs, term, index };
+      const end = { timelines, revision, timeMs: note?.takenAtMs, term, index };
       sources.push({ ...end, kind: "snapshot", location: snapshot, members, keyFiles });
     }
     return sources;
@@ -137,6 +137,6 @@ async function archiveSource({ url, identity }: ArchiveLocation, check: ArchiveC
   // A restore includes the entries after the last checkpoint.
   const index = catalog.chains.find(({ id }) => id === point.chainId)!.restorable!.lastIndex;
   const keyFiles = identity.length > 0 ? identity : ["key.txt"];
-  const histories = ancestryOf(catalog, point.history);
-  return { ...point, histories, index, kind: "archive", location: url, members: [], keyFiles };
+  const timelines = ancestryOf(catalog, point.timeline);
+  return { ...point, timelines, index, kind: "archive", location: url, members: [], keyFiles };
 }

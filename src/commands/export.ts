@@ -22,7 +22,7 @@ import {
 import { escapeControls, quotedKey } from "../tools/cli/output/escape.ts";
 import type { Output } from "../tools/cli/output/output.ts";
 import { withProgress } from "../tools/cli/terminal/progress.ts";
-import { namespaceOf, Spool } from "../tools/plan/index.ts";
+import { namespaceOf, SpillFile } from "../tools/plan/index.ts";
 import {
   BACKUP_ID,
   BackupKeys,
@@ -38,14 +38,14 @@ import {
   writeDirectory,
 } from "../tools/transfer/index.ts";
 import { archiveFlags } from "../tools/undo/flags.ts";
-import { Timeline } from "../tools/undo/index.ts";
+import { PastReader } from "../tools/undo/index.ts";
 
 export default class Export extends ConnectedCommand {
   static override summary = "Write the keys under a prefix, at one revision, in a form that import reads.";
   static override description =
     `The default format, jsonl, has one record per key and can represent any bytes. json and yaml map each key to its value. env and --dir name each key by its part after the prefix. The export fails if its format cannot represent a key or value.
 
-All formats but json record the cluster, its history and the revision, so that an import into the same cluster skips the keys that have changed since. Only jsonl records leases, so the other formats leave out the keys that have one.
+All formats but json record the cluster, its timeline and the revision, so that an import into the same cluster skips the keys that have changed since. Only jsonl records leases, so the other formats leave out the keys that have one.
 
 With --rev or --at, a state that the cluster has compacted is read from the archive, and is imported like a backup. With --snapshot, the keys come from a backup of MetaStore or etcd, and no server is contacted. The whole backup is verified before anything is written, and the selected keys are sorted in TMPDIR. Importing the result creates the missing keys, and skips those that differ unless you add --force or the format is json.
 
@@ -92,7 +92,7 @@ If there is no key to export, nothing is written and the exit code is 3. If the 
   };
 
   protected override readsPastRevisions = true;
-  #spool: Spool | undefined;
+  #spillFile: SpillFile | undefined;
 
   protected override async execute(): Promise<void> {
     const { args, flags } = await this.parse(Export);
@@ -119,8 +119,8 @@ If there is no key to export, nothing is written and the exit code is 3. If the 
     await withProgress(out, "exporting", async (progress) => {
       async function* kvs() {
         for await (const page of pages) {
-          const { clusterId, historyId, revision } = page;
-          Object.assign(point, { clusterId, historyId, revision });
+          const { clusterId, timelineId, revision } = page;
+          Object.assign(point, { clusterId, timelineId, revision });
           progress.total = page.count;
           const kept = page.kvs.filter((kv) => traits.recordsLeases || kv.lease === 0n);
           count += kept.length;
@@ -148,8 +148,8 @@ If there is no key to export, nothing is written and the exit code is 3. If the 
   async #readServer(flags: SourceFlags, prefix: Buffer, out: Output): Promise<AsyncIterable<Page>> {
     const connected = await this.connect(flags, { responseBytesMax: limits.bulkResponseBytesMax });
     const needsCluster = !flags.rev && flags.at === undefined;
-    const timeline = await Timeline.of(connected, flags, { out, needsCluster, isSilent: true });
-    const { revision, count, origin, pages } = await timeline.readKeys(
+    const pastReader = await PastReader.of(connected, flags, { out, needsCluster, isSilent: true });
+    const { revision, count, origin, pages } = await pastReader.readKeys(
       connected.library.prefix(prefix),
       flags,
     );
@@ -178,8 +178,8 @@ If there is no key to export, nothing is written and the exit code is 3. If the 
     const { namespace = "" } = await resolveCluster(flags, process.env);
     const { openBackup } = await import("../tools/archive/store/index.ts");
     const server = await import("../server/index.ts");
-    this.#spool = new Spool({ isEncrypted: true });
-    const keys = new BackupKeys(this.#spool, { namespace, prefix, revision: flags.rev || undefined });
+    this.#spillFile = new SpillFile({ isEncrypted: true });
+    const keys = new BackupKeys(this.#spillFile, { namespace, prefix, revision: flags.rev || undefined });
     const backup = await openBackup(server.BackupFile, location, { identity: flags.identity, out });
     const report = await withProgress(out, "verifying", (progress) => {
       const onRecord = (record: BackupRecord): void => {
@@ -197,7 +197,7 @@ If there is no key to export, nothing is written and the exit code is 3. If the 
   }
 
   protected override async dispose(): Promise<void> {
-    this.#spool?.close();
+    this.#spillFile?.close();
     await super.dispose();
   }
 }

@@ -118,12 +118,12 @@ With --rev or --at, a state that the cluster has compacted is read from the arch
     const read = async (): Promise<Result> =>
       client.kv.range(target, { ...options, revision: (await resolveRevision(client, flags)) ?? 0 });
     const readPast = async (): Promise<Result> => {
-      const { Timeline, rangeOfKey } = await import("../tools/undo/index.ts");
-      const timeline = await Timeline.of(connected, flags, { out });
+      const { PastReader, rangeOfKey } = await import("../tools/undo/index.ts");
+      const pastReader = await PastReader.of(connected, flags, { out });
       const range = isRange ? (target as KeyRange) : rangeOfKey(args.key);
       return (
-        (await timeline.unlessCompacted(read)) ??
-        toResult(await (await timeline.archive()).readKeys(range, flags), options)
+        (await pastReader.unlessCompacted(read)) ??
+        toResult(await (await pastReader.archive()).readKeys(range, flags), options)
       );
     };
     const result = await (flags.rev || flags.at ? readPast() : read());

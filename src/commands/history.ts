@@ -14,7 +14,7 @@ import {
 import { ListPrinter } from "../tools/cli/output/list-printer.ts";
 import { authorText, noteText, timeText } from "../tools/cli/output/stamp-text.ts";
 import { archiveFlags } from "../tools/undo/flags.ts";
-import { type Gap, type KeyChange, keyHistory, Timeline } from "../tools/undo/index.ts";
+import { type Gap, type KeyChange, keyHistory, PastReader } from "../tools/undo/index.ts";
 
 export default class History extends ConnectedCommand {
   static override summary = "List the changes of a key, newest first.";
@@ -41,12 +41,12 @@ What the cluster has compacted is read from the archive of the context, or from 
     if (args.key.length === 0)
       throw new UsageError("the key is empty", "specify the key whose changes to list");
     const connected = await this.connect(flags);
-    const timeline = await Timeline.of(connected, flags, { out });
+    const pastReader = await PastReader.of(connected, flags, { out });
     const printer = new ListPrinter(out, "changes");
     let count = 0;
     const gaps: Gap[] = [];
     let more = false;
-    for await (const item of keyHistory(timeline, args.key, (gap) => gaps.push(gap))) {
+    for await (const item of keyHistory(pastReader, args.key, (gap) => gaps.push(gap))) {
       more = count > 0 && count === flags.limit;
       if (more) break;
       if (count === 0 && out.format === "table")
@@ -60,7 +60,7 @@ What the cluster has compacted is read from the archive of the context, or from 
     const start = gaps.find(({ isStart }) => isStart);
     const compactRevision = start === undefined ? null : start.to + 1;
     const hasGap = gaps.some((gap) => gap !== start);
-    if (start !== undefined && out.format !== "json") timeline.reportStart(start);
+    if (start !== undefined && out.format !== "json") pastReader.reportStart(start);
     if (count === 0 && !hasGap) {
       const reason =
         compactRevision === null
@@ -71,7 +71,7 @@ What the cluster has compacted is read from the archive of the context, or from 
     }
     await printer.end({ more, compactRevision });
     if (more) out.remark("older changes exist; raise --limit to see them");
-    if (hasGap) throw timeline.gapError(gaps);
+    if (hasGap) throw pastReader.gapError(gaps);
   }
 }
 

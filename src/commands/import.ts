@@ -130,7 +130,7 @@ Keys with a lease, such as locks, are skipped and reported. ${planHelp}`;
     }
     const connected = await this.connect(flags, { responseBytesMax: limits.bulkResponseBytesMax });
     const input = await withProgress(out, "reading", async (progress) => {
-      const sink = new SortedInput(this.spool, flags.prefix ?? Buffer.alloc(0), () => progress.advance());
+      const sink = new SortedInput(this.spillFile, flags.prefix ?? Buffer.alloc(0), () => progress.advance());
       const oldPrefix = flags["replace-prefix"];
       await read(oldPrefix === undefined ? sink : replacingPrefix(oldPrefix, sink), args.file, flags);
       return sink;

@@ -13,7 +13,7 @@ import {
   withProgramName,
 } from "../tools/cli/index.ts";
 import { prefixesArg, selectionFlags } from "../tools/undo/flags.ts";
-import { keySetOf, LogPrinter, LogReader, Selection, Timeline, totalOf } from "../tools/undo/index.ts";
+import { keySetOf, LogPrinter, LogReader, PastReader, Selection, totalOf } from "../tools/undo/index.ts";
 
 /** Number of past revisions that are listed on a terminal or with --follow, if no flag says how far back to go. */
 const defaultLimit = 20;
@@ -68,12 +68,12 @@ In JSON, the field omitted counts the keys that a record leaves out. With --keys
     if (follow) assertFollowable(selection);
     const connected = await this.connect(flags, { responseBytesMax: limits.bulkResponseBytesMax });
     await this.exitWhenPipeCloses();
-    const timeline = await Timeline.of(connected, flags, { out, needsCluster: follow });
+    const pastReader = await PastReader.of(connected, flags, { out, needsCluster: follow });
     if (flags.auth)
-      return (await import("../tools/undo/auth.ts")).logAuth(timeline, selection, out, flags.limit);
-    const period = await timeline.periodOf(selection, { mayStartLater: follow });
+      return (await import("../tools/undo/auth.ts")).logAuth(pastReader, selection, out, flags.limit);
+    const period = await pastReader.periodOf(selection, { mayStartLater: follow });
     const detail = flags.patch ? "patch" : flags.keys ? "keys" : "summary";
-    const reader = new LogReader(timeline, { selection, period, detail });
+    const reader = new LogReader(pastReader, { selection, period, detail });
     this.#reader = reader;
     const repeat = (flag: string, values: readonly string[] = []) => values.flatMap((value) => [flag, value]);
     const words = [
@@ -93,15 +93,15 @@ In JSON, the field omitted counts the keys that a record leaves out. With --keys
     if (follow) {
       const entries = reader.follow(limit, {
         onLive: () => {
-          timeline.progress.clear();
-          reportOmissions(out, timeline, reader, selection, false);
+          pastReader.progress.clear();
+          reportOmissions(out, pastReader, reader, selection, false);
           out.remark("waiting for changes; press Ctrl-C to stop");
         },
         onInterrupted: ({ endpoint, message }) =>
           out.notice(`${endpoint} is unavailable: ${message}; retrying`),
       });
       for await (const entry of entries) {
-        timeline.progress.clear();
+        pastReader.progress.clear();
         await printer.print(entry);
       }
     }
@@ -111,7 +111,7 @@ In JSON, the field omitted counts the keys that a record leaves out. With --keys
     let isSummarized = false;
     try {
       for await (const entry of reader.newestFirst()) {
-        timeline.progress.clear();
+        pastReader.progress.clear();
         await printer.print(entry);
         isSummarized ||= detail === "summary" && totalOf(entry) > entry.changes.length;
         if (++count !== limit) continue;
@@ -119,7 +119,7 @@ In JSON, the field omitted counts the keys that a record leaves out. With --keys
         break;
       }
     } finally {
-      timeline.progress.clear();
+      pastReader.progress.clear();
     }
     const start = reader.gaps.find(({ isStart }) => isStart);
     await printer.end({
@@ -129,7 +129,7 @@ In JSON, the field omitted counts the keys that a record leaves out. With --keys
     });
     if (stoppedAt !== undefined) out.remark(`stopped at revision ${stoppedAt}; add --limit 0 to list all`);
     if (isSummarized && out.format === "simple") out.notice(`To list all keys: ${keysCommand("REV")}`);
-    reportOmissions(out, timeline, reader, selection, count === 0 && selection.hasStart);
+    reportOmissions(out, pastReader, reader, selection, count === 0 && selection.hasStart);
     if (count === 0) out.remark("no changes found");
     else if (selection.hasStart && stoppedAt === undefined)
       out.remark("if all of these are the mistake, run revert with the same arguments");
@@ -158,13 +158,13 @@ function assertFollowable({ revisions, keys }: Selection): void {
 /** Says which changes the list lacks. Throws if the history has a gap, or if `isStartNeeded` and its start is missing. */
 function reportOmissions(
   out: Output,
-  timeline: Timeline,
+  pastReader: PastReader,
   { gaps }: LogReader,
   { unstampedCount }: Selection,
   isStartNeeded: boolean,
 ): void {
   if (unstampedCount > 0)
     out.notice(`Left out ${countText(unstampedCount, "change")} without a recorded author or time.`);
-  if (gaps.some(({ isStart }) => !isStart || isStartNeeded)) throw timeline.gapError(gaps);
-  if (gaps.length > 0 && out.format !== "json") timeline.reportStart(gaps[0]!);
+  if (gaps.some(({ isStart }) => !isStart || isStartNeeded)) throw pastReader.gapError(gaps);
+  if (gaps.length > 0 && out.format !== "json") pastReader.reportStart(gaps[0]!);
 }

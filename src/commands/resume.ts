@@ -40,17 +40,21 @@ Plans are saved in $XDG_STATE_HOME/metastore/plans, by default under ~/.local/st
     }),
   };
 
-  protected override readonly isSpoolEncrypted = true;
+  protected override readonly isSpillFileEncrypted = true;
 
   protected override async execute(): Promise<void> {
     const { args, flags } = await this.parse(Resume);
     const out = this.outputFor(flags);
     if (args.file === undefined) return printPlans(out);
     const connected = await this.connect(flags);
-    const { header, journal, ownerPid, open } = await PlanFile.load(args.file, this.spool, async (file) => {
-      const { identitiesOf } = await import("../tools/archive/store/index.ts");
-      return identitiesOf({ identity: [flags.identity ?? file] });
-    });
+    const { header, journal, ownerPid, open } = await PlanFile.load(
+      args.file,
+      this.spillFile,
+      async (file) => {
+        const { identitiesOf } = await import("../tools/archive/store/index.ts");
+        return identitiesOf({ identity: [flags.identity ?? file] });
+      },
+    );
     if (ownerPid !== undefined && !flags.force) {
       throw new CommandError(
         "CONDITION_FAILED",
@@ -78,7 +82,7 @@ async function printPlans(out: Output): Promise<void> {
   if (plans.length === 0 && !out.isJson) out.notice("There is no unfinished plan.");
 }
 
-/** @throws CommandError (exit code 6) if the cluster is not the one of the plan, or has another history. */
+/** @throws CommandError (exit code 6) if the cluster is not the one of the plan, or has another timeline. */
 export async function assertSameCluster(store: Namespace, { plan, reached }: Journal): Promise<void> {
   const [first] = plan;
   const change = describeDiscontinuity(reached, await readBase(store, toBytes(first!.key)));

@@ -13,7 +13,7 @@ import {
 } from "../tools/cli/index.ts";
 import { PlanCommand, planFlags, planHelp } from "../tools/plan/index.ts";
 import { leaseHelp, selectionFlags } from "../tools/undo/flags.ts";
-import { keySetOf, planRevert, Selection, Timeline } from "../tools/undo/index.ts";
+import { keySetOf, PastReader, planRevert, Selection } from "../tools/undo/index.ts";
 
 /** The default note of changes to users and roles. That of a plan also names its revisions. */
 const AUTH_NOTE = "revert";
@@ -44,7 +44,7 @@ ${leaseHelp} ${planHelp}`;
   };
   static override flags = { ...selectionFlags, ...planFlags };
 
-  protected override readonly isSpoolEncrypted = true;
+  protected override readonly isSpillFileEncrypted = true;
 
   protected override async execute(): Promise<void> {
     const { args, flags } = await this.parse(Revert);
@@ -64,17 +64,17 @@ ${leaseHelp} ${planHelp}`;
       responseBytesMax: limits.bulkResponseBytesMax,
       note: AUTH_NOTE,
     });
-    const timeline = await Timeline.of(connected, flags, { out, needsCluster: true });
+    const pastReader = await PastReader.of(connected, flags, { out, needsCluster: true });
     if (flags.auth)
       return (await import("../tools/undo/auth.ts")).revertAuth(
-        timeline,
+        pastReader,
         selection,
         out,
         flags,
         flags.message ?? AUTH_NOTE,
       );
-    const planned = await planRevert(timeline, selection, this.spool)
-      .finally(() => timeline.progress.clear())
+    const planned = await planRevert(pastReader, selection, this.spillFile)
+      .finally(() => pastReader.progress.clear())
       .catch((error: MetaStoreError) => {
         if (error.code !== "PERMISSION_DENIED" || prefixes.length > 0) throw error;
         throw new ExplainedError(error, {
@@ -102,7 +102,7 @@ ${leaseHelp} ${planHelp}`;
       note: flags.message ?? `revert ${from === to ? from : `${from}..${to}`}`,
       fields: { fromRevision: from, toRevision: to },
       authors,
-      secret: timeline.planSecret,
+      secret: pastReader.planSecret,
       conflicts: {
         cause: "changed again later",
         hint: 'these keys keep their later values, which is usually right; check them with "metastore history KEY"',

@@ -13,7 +13,7 @@ import {
 } from "../tools/cli/index.ts";
 import { PlanCommand, planFlags, planHelp } from "../tools/plan/index.ts";
 import { archiveFlags, leaseHelp } from "../tools/undo/flags.ts";
-import { planRollback, rangeOfKey, Timeline } from "../tools/undo/index.ts";
+import { PastReader, planRollback, rangeOfKey } from "../tools/undo/index.ts";
 
 export default class Rollback extends PlanCommand {
   static override summary = "Restore a key or a prefix to an earlier state.";
@@ -37,7 +37,7 @@ ${leaseHelp} ${planHelp}`;
   };
 
   protected override readsPastRevisions = true;
-  protected override readonly isSpoolEncrypted = true;
+  protected override readonly isSpillFileEncrypted = true;
 
   protected override async execute(): Promise<void> {
     const parsed = await this.parse(Rollback);
@@ -57,9 +57,9 @@ ${leaseHelp} ${planHelp}`;
     }
     const connected = await this.connect(flags, { responseBytesMax: limits.bulkResponseBytesMax });
     const range = args.key ? rangeOfKey(args.key) : connected.library.prefix(flags.prefix!);
-    const timeline = await Timeline.of(connected, flags, { out, needsCluster: true });
-    const { plan, authors, to } = await planRollback(timeline, range, flags, this.spool).finally(() =>
-      timeline.progress.clear(),
+    const pastReader = await PastReader.of(connected, flags, { out, needsCluster: true });
+    const { plan, authors, to } = await planRollback(pastReader, range, flags, this.spillFile).finally(() =>
+      pastReader.progress.clear(),
     );
     if (plan.length + plan.counts.unchanged === 0) {
       const subject = args.key
@@ -80,7 +80,7 @@ ${leaseHelp} ${planHelp}`;
       note,
       fields: { toRevision: to },
       authors,
-      secret: timeline.planSecret,
+      secret: pastReader.planSecret,
     });
   }
 }

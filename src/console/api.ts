@@ -1,7 +1,7 @@
 /** Sends the console's requests to the REST API of the member that served the page. */
 
 import type { Problem } from "../lib/api/rest-types.ts";
-import { Store } from "./store.ts";
+import { SharedState } from "./shared-state.ts";
 
 /** An error response of the REST API. */
 export class ApiError extends Error {
@@ -29,7 +29,7 @@ export function hasCode(error: unknown, code: string): error is ApiError {
 }
 
 /** False if the most recent request got no response. */
-export const isConnected = new Store(true);
+export const isConnected = new SharedState(true);
 
 /** The state of the sign-in. `isExpired` is true if the member rejected the previous token. */
 export interface Credentials {
@@ -40,7 +40,7 @@ export interface Credentials {
 const TOKEN_ITEM = "metastore.token";
 
 /** The token that requests carry. It is kept in `sessionStorage`, so that it survives a reload of the tab. */
-export const credentials = new Store<Credentials>({
+export const credentials = new SharedState<Credentials>({
   token: sessionStorage.getItem(TOKEN_ITEM) ?? undefined,
   isExpired: false,
 });

@@ -19,7 +19,7 @@ import { Layout, type Tab } from "./layout.tsx";
 import { LeasesView } from "./leases/leases-view.tsx";
 import { Link, navigate, useRoute } from "./router.tsx";
 import { SessionContext } from "./session.ts";
-import { useStore } from "./store.ts";
+import { useSharedState } from "./shared-state.ts";
 import { useResource } from "./use-resource.ts";
 
 const views = [
@@ -35,8 +35,8 @@ const IDENTITY_INTERVAL_MS = 10_000;
 const RECONNECT_INTERVAL_MS = 1_000;
 
 export function App() {
-  const { token, isExpired } = useStore(credentials);
-  const intervalMs = useStore(isConnected) ? IDENTITY_INTERVAL_MS : RECONNECT_INTERVAL_MS;
+  const { token, isExpired } = useSharedState(credentials);
+  const intervalMs = useSharedState(isConnected) ? IDENTITY_INTERVAL_MS : RECONNECT_INTERVAL_MS;
   const me = useResource((signal) => requestJson<Identity>("/v1/auth/me", { signal }), [token], intervalMs);
   const identity = useMemo(() => me.data, [JSON.stringify(me.data)]);
   if (identity === undefined) {

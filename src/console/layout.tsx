@@ -5,7 +5,7 @@ import { credentials, isConnected } from "./api.ts";
 import { Button, Icon, type IconName, Notice } from "./components/index.ts";
 import { Link, useRoute } from "./router.tsx";
 import type { Session } from "./session.ts";
-import { useStore } from "./store.ts";
+import { useSharedState } from "./shared-state.ts";
 import { theme, toggleTheme } from "./theme.ts";
 
 /** A link in the main navigation. */
@@ -27,8 +27,8 @@ interface LayoutProps {
 
 export function Layout({ tabs, session, children }: LayoutProps) {
   const { path } = useRoute();
-  const isDark = useStore(theme) === "dark";
-  const isOffline = !useStore(isConnected);
+  const isDark = useSharedState(theme) === "dark";
+  const isOffline = !useSharedState(isConnected);
   return (
     <>
       <a class="skip-link" href="#content">
@@ -92,7 +92,7 @@ function EditSwitch({ session }: { readonly session: Session }) {
 
 function User({ name }: { readonly name: string }) {
   // A user that a client certificate identifies has no token, and cannot sign out.
-  const hasToken = useStore(credentials).token !== undefined;
+  const hasToken = useSharedState(credentials).token !== undefined;
   const signOut = () => credentials.set({ token: undefined, isExpired: false });
   return (
     <>

@@ -1,7 +1,7 @@
 /** Keeps the current view in the URL, so that links, reloading and the browser's history work. */
 
 import type { ComponentChildren } from "preact";
-import { Store, useStore } from "./store.ts";
+import { SharedState, useSharedState } from "./shared-state.ts";
 
 export interface Route {
   /** The path, such as "/ui/keys". */
@@ -11,12 +11,12 @@ export interface Route {
 }
 
 const currentRoute = (): Route => ({ path: location.pathname, query: location.search.slice(1) });
-const route = new Store(currentRoute());
+const route = new SharedState(currentRoute());
 addEventListener("popstate", () => route.set(currentRoute()));
 
 /** Returns the current route, and re-renders the component when it changes. */
 export function useRoute(): Route {
-  return useStore(route);
+  return useSharedState(route);
 }
 
 /** Shows the view at `url`. With `replace`, the browser's history gets no new entry. */

@@ -1,6 +1,6 @@
 /** Selects the light or dark theme. The console follows the operating system until the user selects the other theme. */
 
-import { Store } from "./store.ts";
+import { SharedState } from "./shared-state.ts";
 
 export type Theme = "light" | "dark";
 
@@ -9,7 +9,7 @@ const prefersDark = matchMedia("(prefers-color-scheme: dark)");
 const systemTheme = (): Theme => (prefersDark.matches ? "dark" : "light");
 
 /** The theme in effect. */
-export const theme = new Store<Theme>("light");
+export const theme = new SharedState<Theme>("light");
 
 function applyTheme(): void {
   const saved = localStorage.getItem(THEME_ITEM);

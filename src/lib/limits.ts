@@ -221,8 +221,8 @@ export const limits = {
    * later revisions within JavaScript's safe integer range.
    */
   restoredRevisionMax: 4_503_599_627_370_496,
-  /** Number of histories that a cluster remembers, including the current one. */
-  historyRecordsMax: 32,
+  /** Number of timelines that a cluster remembers, including the current one. */
+  timelineRecordsMax: 32,
   /** Maximum size of the headers (metadata) of one gRPC or HTTP request, in bytes. */
   headerBytesMax: 65_536,
   /**

@@ -9,7 +9,6 @@ export { NodeFs } from "../lib/fs/fs.ts";
 export { ETCD_API_VERSION } from "./api/index.ts";
 export { memberItself } from "./auth/index.ts";
 export {
-  type ArchiveSource,
   BackupFile,
   type BackupReport,
   backupOfStopped,
@@ -23,6 +22,7 @@ export {
   newestBackup,
   type ReplayedState,
   type ReplayPoint,
+  type ReplaySource,
   type ReplayTarget,
   type RestoredMember,
   type RestoreOptions,

@@ -4,7 +4,7 @@
  */
 
 import { RequestError, StorageFailure } from "../../src/lib/errors.ts";
-import { describeHistory } from "../../src/lib/history.ts";
+import { describeTimeline } from "../../src/lib/timeline.ts";
 import { clusterVersionKnown } from "../../src/server/state/index.ts";
 import {
   checkLeases,
@@ -24,7 +24,7 @@ import { FaultCounts } from "./fault-counts.ts";
 import { ForcedRecovery } from "./faults/forced-recovery.ts";
 import { Nemesis } from "./faults/nemesis.ts";
 import { flagsOf } from "./flags.ts";
-import { checkOldWatches, joinHistories, type ParentHistory } from "./invariants/forked-history.ts";
+import { checkOldWatches, joinHistories, type ParentTimeline } from "./invariants/forked-timeline.ts";
 import { GoldenHistory } from "./invariants/golden-history.ts";
 import { LivenessChecks } from "./invariants/liveness-checks.ts";
 import { RaftInvariants } from "./invariants/raft-invariants.ts";
@@ -108,7 +108,7 @@ export class Simulation {
   readonly #trace = new TraceHash();
   readonly violationRecorder = new ViolationRecorder();
   /** What the clients saw before the forced recovery, if there was one. */
-  #parent: ParentHistory | undefined;
+  #parent: ParentTimeline | undefined;
   readonly #recorder: Recorder = { operations: [], serializable: [] };
   readonly #clients: KvClient[] = [];
   readonly #watchers: WatchClient[] = [];
@@ -530,8 +530,8 @@ export class Simulation {
   async #compareStates(members: readonly FullMember[]): Promise<void> {
     const works = members.map(async ({ state }) => {
       const list = state!.membership.list().map(({ id, isLearner }) => `${id}${isLearner ? "l" : ""}`);
-      const histories = state!.histories.records.map(describeHistory);
-      return `${await digestOf(state!)} members ${list} histories ${histories}`;
+      const timelines = state!.timelines.records.map(describeTimeline);
+      return `${await digestOf(state!)} members ${list} timelines ${timelines}`;
     });
     let digests: readonly string[] | undefined;
     this.#track(
@@ -561,16 +561,16 @@ export class Simulation {
   }
 
   /**
-   * Checks what the clients saw before a forced recovery, and continues with the checks of the new history. Call
+   * Checks what the clients saw before a forced recovery, and continues with the checks of the new timeline. Call
    * this before any client has reached the recovered member.
    */
-  beginHistory(observers: Observers, forkRevision: number): void {
+  beginTimeline(observers: Observers, forkRevision: number): void {
     this.#checkClients(Number.POSITIVE_INFINITY);
     const operations = this.#recorder.operations.splice(0);
     this.counts.add("operations checked", operations.length);
     this.counts.add("serializable reads checked", this.#recorder.serializable.splice(0).length);
     for (const watcher of this.#watchers) watcher.restartHistory();
-    // A recovery can lose grants, renewals and revocations, so the guarantees of a lease end with its history.
+    // A recovery can lose grants, renewals and revocations, so the guarantees of a lease end with its timeline.
     for (const { leases } of this.#leaseholders) leases.length = 0;
     this.#parent = { operations, forkRevision, endMs: this.time.nowMs };
     this.cluster.observers = observers;
@@ -589,7 +589,7 @@ export class Simulation {
     const { watches, log } = history;
     const leases: LeaseHistory[] = this.#leaseholders.flatMap((client) => client.histories(deletedAtMs));
     const rateMax = 1 + 2 * this.settings.driftMax;
-    // The search covers only the first operations, which the check of the parent history has searched.
+    // The search covers only the first operations, which the check of the parent timeline has searched.
     const verdict = checkStoreHistory(history, { rateMax, ...(parent && { searchedMax: 0 }) });
     const violations: Violation[] = [
       ...(parent === undefined ? [] : checkOldWatches(seen.watches, jump!)),

@@ -17,8 +17,8 @@ import type { Scope } from "../scope.ts";
 import { onAbort, unlessAborted } from "../transport/abort.ts";
 import { conflictBackoffMs } from "../transport/backoff.ts";
 import { checkArgument, checkOptions, kinds } from "../validate.ts";
-import { Snapshot } from "./snapshot.ts";
 import { Transaction } from "./transaction.ts";
+import { TransactionReads } from "./transaction-reads.ts";
 
 /** Options of {@link Namespace.atomic}. */
 export interface AtomicOptions extends Pick<WriteCallOptions, "note"> {
@@ -107,7 +107,7 @@ async function attempt<T>(
   note: string | undefined,
   guard: Guard | undefined,
 ): Promise<{ readonly result: T } | "conflict" | "compacted"> {
-  const snapshot = new Snapshot(scope, signal);
+  const snapshot = new TransactionReads(scope, signal);
   const tx = new Transaction(scope, snapshot);
   let result: T;
   try {

@@ -251,7 +251,7 @@ export class Election extends Emitter<ElectionEvents> {
       await untilChanged(
         scope,
         kv?.key ?? prefix(`${name}/`),
-        { startRevision: state.header.revision + 1, historyId: state.header.historyId, signal },
+        { startRevision: state.header.revision + 1, timelineId: state.header.timelineId, signal },
         onRetry,
       );
     }

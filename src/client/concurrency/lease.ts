@@ -94,7 +94,7 @@ export async function grantLease(scope: Scope, options: LeaseOptions, cancel?: A
  * A lease that is renewed until it is revoked or lost. Create it with {@link Namespace.lease}. Closing the
  * client revokes it. To attach a key, pass it as the option `lease` of a put.
  *
- * A lease is also lost when the cluster begins a new history, as after a restore. A lost lease stays lost. To have keys written again with a new lease, use a {@link Session}.
+ * A lease is also lost when the cluster begins a new timeline, as after a restore. A lost lease stays lost. To have keys written again with a new lease, use a {@link Session}.
  */
 export class Lease implements AsyncDisposable {
   /** The id of the lease. */
@@ -189,15 +189,15 @@ export class Lease implements AsyncDisposable {
     throw new LeaseLostError(operation, key, this.loss!);
   }
 
-  /** @internal Returns `result`. If it is from a new history, first reports the lease as lost, before a renewal would. */
-  checkHistory<Result extends { readonly header: Header }>(result: Result): Result {
-    this.#keepAlive.checkHistory(result.header);
+  /** @internal Returns `result`. If it is from a new timeline, first reports the lease as lost, before a renewal would. */
+  checkTimeline<Result extends { readonly header: Header }>(result: Result): Result {
+    this.#keepAlive.checkTimeline(result.header);
     return result;
   }
 
   /**
    * @internal Calls `repair` after the first successful renewal that follows a lost connection. This lets the
-   * caller correct its keys, in case etcd, which has no histories, was restored during the outage. Temporary
+   * caller correct its keys, in case etcd, which has no timelines, was restored during the outage. Temporary
    * failures of `repair` are retried while the lease is held.
    */
   afterReconnection(repair: () => Promise<void>, onRetry?: (error: MetaStoreError) => void): void {

@@ -6,7 +6,7 @@
  * Election services use the same layout, so they all share one queue. If the lease is shared, the key also has a
  * suffix (see `QueueKeys` in lease.ts).
  *
- * An entry ends with its lease, and therefore with its history, even if the restored store has its key. Another client
+ * An entry ends with its lease, and therefore with its timeline, even if the restored store has its key. Another client
  * may have held the lock in between, with a higher fencing token.
  */
 
@@ -115,7 +115,7 @@ export class QueueEntry {
     // No revocation follows if the lease is shared. The request then runs to its end, so that its outcome is known.
     const creation = this.#create(value, this.#ownsLease ? signal : this.queue.scope.closing);
     this.#creation = creation.catch(() => undefined);
-    const result = this.lease.checkHistory(await unlessAborted(creation, signal));
+    const result = this.lease.checkTimeline(await unlessAborted(creation, signal));
     if (result.succeeded) this.revision = result.header.revision;
     else {
       // No other entry uses this key, so an earlier request with an unknown outcome has created it.
@@ -149,7 +149,7 @@ export class QueueEntry {
         const result = await this.#retry(signal, () =>
           scope.kv.commit(toTxnRequest({ if: [this.isQueued], then: [readPredecessor] }), { signal }),
         );
-        if (!this.lease.checkHistory(result).succeeded) this.markDeleted();
+        if (!this.lease.checkTimeline(result).succeeded) this.markDeleted();
         this.signal.throwIfAborted();
         const predecessor = firstOf(result, 0);
         if (predecessor === undefined) return;

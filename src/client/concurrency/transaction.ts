@@ -27,7 +27,7 @@ import type { WriteCallOptions } from "../options.ts";
 import { OutsideReads } from "../outside-reads.ts";
 import type { Scope } from "../scope.ts";
 import { checkArgument, checkOptions, type Kind, kinds } from "../validate.ts";
-import { type Snapshot, upTo } from "./snapshot.ts";
+import { type TransactionReads, upTo } from "./transaction-reads.ts";
 
 /** Options of {@link Transaction.list}. */
 export interface TransactionListOptions {
@@ -115,14 +115,14 @@ export class Transaction {
   /** @internal */
   readonly outsideReads: OutsideReads;
   readonly #scope: Scope;
-  readonly #snapshot: Snapshot;
+  readonly #snapshot: TransactionReads;
   readonly #writes = new Map<ByteString, Write>();
   /** The encodings of the values that were put through views, including values that were replaced later. */
   readonly #encodings: Promise<unknown>[] = [];
   #isEnded = false;
 
   /** @internal Creates an empty transaction. Only `client.atomic()` calls this. */
-  constructor(scope: Scope, snapshot: Snapshot) {
+  constructor(scope: Scope, snapshot: TransactionReads) {
     this.#scope = scope;
     this.#snapshot = snapshot;
     this.outsideReads = new OutsideReads(scope);

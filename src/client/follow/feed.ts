@@ -2,7 +2,7 @@
  * Combines range reads and a watch into one sequence of changes that survives compactions, outages and restores
  * from a backup. `follow()` and `mirror()` are built on it.
  *
- * A watch fails in a new history. A restored etcd has no history to compare, and can use the same revisions for
+ * A watch fails in a new timeline. A restored etcd has no timeline to compare, and can use the same revisions for
  * different writes. After each lost connection, the client therefore starts a new watch and reads the range at
  * the last revision that it saw. If the result matches what it has delivered, it continues with the watch.
  * Otherwise it reads the current range and delivers the differences.
@@ -65,8 +65,8 @@ export class Feed {
    * range has to be read.
    */
   #revision: number | undefined;
-  /** The history that `#revision` belongs to. */
-  #historyId: string | undefined;
+  /** The timeline that `#revision` belongs to. */
+  #timelineId: string | undefined;
   /**
    * Number of consecutive times that the watch on the key range has failed or lost its connection. It determines
    * the retry delay.
@@ -124,7 +124,7 @@ export class Feed {
     abortWith(connected, this.#signal);
     const start = this.#revision !== undefined && {
       startRevision: this.#revision + 1,
-      historyId: this.#historyId,
+      timelineId: this.#timelineId,
     };
     // The watch starts before the reads, so that it also reveals a restore between two pages.
     const watcher = this.#scope.watch(this.#target, { ...start, signal });
@@ -137,7 +137,7 @@ export class Feed {
     watcher.once("created", () => watcher.once("disconnected", () => connected.abort()));
     try {
       await watcher.created;
-      this.#historyId = watcher.header?.historyId;
+      this.#timelineId = watcher.header?.timelineId;
       if (this.#revision === undefined) yield* this.#list(signal);
       else if (!(await this.#isUnchangedAt(this.#revision, signal)))
         throw replacedError(`its keys at revision ${this.#revision} differ from those that were read before`);

@@ -105,7 +105,7 @@ export class Freshness {
     onRollback: () => void,
   ): void {
     if (signal.aborted) return;
-    // A probe from before a reconnection may belong to another history.
+    // A probe from before a reconnection may belong to another timeline.
     this.#pending = undefined;
     this.#watcher = watcher;
     onAbort(signal, () => {

@@ -69,7 +69,7 @@ export function changesOf(
   checkOptions("changes", options, changesOptionKinds);
   checkArgument("changes", "the option from", options.from, kinds.count);
   checkArgument("changes", "the option to", options.to, kinds.whole);
-  return { [Symbol.asyncIterator]: () => replay(scope.inOneHistory(), "changes", target, options) };
+  return { [Symbol.asyncIterator]: () => replay(scope.inOneTimeline(), "changes", target, options) };
 }
 
 /**
@@ -146,8 +146,8 @@ async function* watchRevisions(
   });
   watcher.on("created", (revision) => {
     disconnection = undefined;
-    // Only MetaStore names its history.
-    if (watcher.header?.historyId === undefined)
+    // Only MetaStore names its timeline.
+    if (watcher.header?.timelineId === undefined)
       searchMs = Math.max(revision - from, 0) * searchMsPerRevision;
     watcher.requestProgress();
     // Either the member lags, or the revision does not exist. In the second case, the read fails.
@@ -225,6 +225,6 @@ async function* listRevision(
 
 /** Adds the compaction revision to the error of a read of the state before `revision`, if that state is compacted. */
 function asCompactedError(error: unknown, revision: number): unknown {
-  const isCompacted = error instanceof CompactedError && !error.isNewHistory;
+  const isCompacted = error instanceof CompactedError && !error.isNewTimeline;
   return isCompacted ? new CompactedError(revision + 1, error.endpoint) : error;
 }

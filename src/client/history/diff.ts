@@ -72,7 +72,7 @@ export function diffKeys(scope: Scope, target: KeyTarget, options: DiffOptions):
   checkTarget("diff", target);
   checkOptions("diff", options, diffOptionKinds);
   checkArgument("diff", "the option from", options?.from, revisionOrTime);
-  return { [Symbol.asyncIterator]: () => differences(scope.inOneHistory(), target, options) };
+  return { [Symbol.asyncIterator]: () => differences(scope.inOneTimeline(), target, options) };
 }
 
 async function* differences(

@@ -76,7 +76,7 @@ export function keyHistory(
   checkKey("history", key);
   checkOptions("history", options, historyOptionKinds);
   const { revision = 0, ...callOptions } = options;
-  const read = () => new HistoryReader(scope.inOneHistory(), oneKey(key), callOptions).changes(revision);
+  const read = () => new HistoryReader(scope.inOneTimeline(), oneKey(key), callOptions).changes(revision);
   return { [Symbol.asyncIterator]: read };
 }
 
@@ -122,7 +122,7 @@ class HistoryReader {
     try {
       return await this.#latestChange((await this.#read(revision - 1)).kvs[0], revision - 1);
     } catch (error) {
-      if (!(error instanceof CompactedError) || error.isNewHistory) throw error;
+      if (!(error instanceof CompactedError) || error.isNewTimeline) throw error;
       // The error of a read does not name the oldest revision, but the lookup and the error of a watch do.
       if ((await this.#lookUp(revision - 1)) === undefined) await this.#replay(revision - 1);
       this.#oldestRevision = Math.max(this.#oldestRevision, revision);

@@ -92,7 +92,7 @@ export function listKeys(scope: Scope, target: KeyRange | string, options: ListO
 /**
  * Reads a range in pages at one revision. The next page is requested only when the caller asks for it.
  *
- * @throws CompactedError if the revision is compacted, or its history ends, before the last page.
+ * @throws CompactedError if the revision is compacted, or its timeline ends, before the last page.
  */
 export async function* readPages(
   scope: Scope,
@@ -100,7 +100,7 @@ export async function* readPages(
   target: KeyTarget,
   { revision = 0, at, ...options }: ListOptions,
 ): AsyncGenerator<Page, void> {
-  scope = scope.inOneHistory();
+  scope = scope.inOneTimeline();
   if (at !== undefined) {
     const callOptions = sharedDeadline(options, scope.parts);
     revision = await scope.run(operation, target, () => revisionAt(scope, operation, at, callOptions()));

@@ -31,8 +31,8 @@ export interface Page {
   readonly count: number;
   /** The ID of the cluster that the page was read from. */
   readonly clusterId: bigint;
-  /** The ID of the history that `revision` belongs to. It is undefined with etcd. */
-  readonly historyId: string | undefined;
+  /** The ID of the timeline that `revision` belongs to. It is undefined with etcd. */
+  readonly timelineId: string | undefined;
 }
 
 export interface PagerOptions extends CallOptions {
@@ -93,8 +93,8 @@ export class Pager {
       revision ||= result.header.revision;
       count ??= result.count;
       const last = result.kvs.at(-1);
-      const { clusterId, historyId } = result.header;
-      yield { kvs: result.kvs, revision, count, clusterId, historyId };
+      const { clusterId, timelineId } = result.header;
+      yield { kvs: result.kvs, revision, count, clusterId, timelineId };
       if (!result.more || last === undefined || rangeEnd === EMPTY) return;
       key = keyAfter(last.message.key);
       limit = Math.min(this.#pageSize, limit * pageGrowthMax, this.#fittingCount(result.kvs, durationMs));

@@ -154,10 +154,10 @@ export interface Header {
   /** The member's current Raft term. */
   readonly raftTerm: number;
   /**
-   * The id of the history that `revision` belongs to. Every bootstrap, restore and forced recovery begins a new
-   * history. It is undefined with etcd, and in the results of the operations inside a transaction.
+   * The id of the timeline that `revision` belongs to. Every bootstrap, restore and forced recovery begins a new
+   * timeline. It is undefined with etcd, and in the results of the operations inside a transaction.
    */
-  readonly historyId?: string | undefined;
+  readonly timelineId?: string | undefined;
 }
 
 const absentHeader: Header = { clusterId: 0n, memberId: 0n, revision: 0, raftTerm: 0 };

@@ -13,7 +13,7 @@ import type { ClientClock, Timer } from "../clock.ts";
 import { discontinuityError, MetaStoreError } from "../errors.ts";
 import type { Header } from "../kv/key-value.ts";
 import { CallFailure } from "../transport/call-failure.ts";
-import { withHistory } from "../transport/connection.ts";
+import { withTimeline } from "../transport/connection.ts";
 import type { ResumingStream, StreamHandlers } from "../transport/resuming-stream.ts";
 import { LeaseKeepAlive } from "./keep-alive.ts";
 
@@ -67,7 +67,7 @@ interface Lease {
    * keep-alive that was running before that time belongs to an older lease.
    */
   grantedMs: number;
-  /** The header of the grant or of the first renewal. The lease ends with that header's history. */
+  /** The header of the grant or of the first renewal. The lease ends with that header's timeline. */
   header: Header | undefined;
   timer: Timer | undefined;
 }
@@ -160,7 +160,7 @@ export class KeepAliveStream {
       },
       isRenewalPending: () => lease.isRenewalPending,
       endpoint: () => this.#stream?.endpoint ?? "",
-      checkHistory: (header) => this.#checkHistory(lease, header),
+      checkTimeline: (header) => this.#checkTimeline(lease, header),
     });
     if (lease.ttlMs !== undefined) keepAlive.confirmedSinceMs = this.#clock.nowMs();
     lease.keepAlives.add(keepAlive);
@@ -189,7 +189,7 @@ export class KeepAliveStream {
           if (lease !== undefined) this.#renew(lease);
         }
       },
-      onMessage: (message, historyId) => this.#receive(message, historyId, this.#pending),
+      onMessage: (message, timelineId) => this.#receive(message, timelineId, this.#pending),
       onLost: (error) => this.#forEach((each) => each.interrupted(error)),
       onHalt: (error) => {
         // Clear the stream first, because a "lost" listener that starts a new keep-alive needs a new call.
@@ -254,7 +254,7 @@ export class KeepAliveStream {
       "the server did not respond to a lease renewal in time",
       true,
     );
-    this.#stream.failOver(failure, (message, historyId) => this.#receive(message, historyId, pending));
+    this.#stream.failOver(failure, (message, timelineId) => this.#receive(message, timelineId, pending));
   }
 
   /**
@@ -263,10 +263,10 @@ export class KeepAliveStream {
    *
    * @param pending - The renewals that await a response on the gRPC call that delivered the message.
    */
-  #receive(message: Buffer, historyId: string | undefined, pending: Renewal[]): void {
+  #receive(message: Buffer, timelineId: string | undefined, pending: Renewal[]): void {
     let response: LeaseKeepAliveResponse;
     try {
-      response = withHistory(decodeLeaseKeepAliveResponse(message), historyId);
+      response = withTimeline(decodeLeaseKeepAliveResponse(message), timelineId);
     } catch (error) {
       if (!(error instanceof DecodeError)) throw error;
       const failure = new MetaStoreError({
@@ -298,7 +298,7 @@ export class KeepAliveStream {
     const { id } = lease;
     if (lease !== this.#known(id) || number <= lease.outdated) return;
     lease.outdated = number;
-    if (!this.#checkHistory(lease, header)) return;
+    if (!this.#checkTimeline(lease, header)) return;
     if (ttl <= 0) {
       this.revoked(id);
       return;
@@ -319,14 +319,14 @@ export class KeepAliveStream {
   }
 
   /**
-   * Returns true if a response is from the history of a lease. Otherwise reports the lease as lost, because its id may
+   * Returns true if a response is from the timeline of a lease. Otherwise reports the lease as lost, because its id may
    * now belong to another lease, and its keys may be missing or may have been taken over in between.
    */
-  #checkHistory(lease: Lease, header: Header | undefined): boolean {
+  #checkTimeline(lease: Lease, header: Header | undefined): boolean {
     lease.header ??= header;
     const error = discontinuityError(lease.header, header, this.#stream?.endpoint);
     if (error === undefined) return true;
-    // The application may start another keep-alive for the id, which then belongs to the new history.
+    // The application may start another keep-alive for the id, which then belongs to the new timeline.
     lease.header = undefined;
     lease.outdated = lease.renewalsSent;
     for (const keepAlive of [...lease.keepAlives]) keepAlive.lose(error);

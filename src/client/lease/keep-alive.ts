@@ -18,7 +18,7 @@ export interface LeaseKeepAliveEvents {
   disconnected: [error: MetaStoreError];
   /**
    * The lease has expired or was revoked, its TTL passed without a confirmed renewal, or a renewal failed
-   * permanently, for example because the server rejected it. If the cluster has begun a new history, as after a
+   * permanently, for example because the server rejected it. If the cluster has begun a new timeline, as after a
    * restore, the error is a {@link CompactedError}.
    */
   lost: [error: MetaStoreError];
@@ -40,7 +40,7 @@ export interface LeaseKeepAliveFeed {
   /** Returns true if a renewal has been sent and its response has not arrived. */
   isRenewalPending(): boolean;
   endpoint(): string;
-  checkHistory(header: Header): void;
+  checkTimeline(header: Header): void;
 }
 
 /**
@@ -186,9 +186,9 @@ export class LeaseKeepAlive extends Emitter<LeaseKeepAliveEvents> {
     this.emitSafely("end");
   }
 
-  /** @internal Reports the lease as lost if a response is from another history than the lease. */
-  checkHistory(header: Header): void {
-    if (!this.#isLost) this.#feed.checkHistory(header);
+  /** @internal Reports the lease as lost if a response is from another timeline than the lease. */
+  checkTimeline(header: Header): void {
+    if (!this.#isLost) this.#feed.checkTimeline(header);
   }
 
   /** @internal Reports that the server has no such lease. */

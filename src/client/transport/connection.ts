@@ -10,7 +10,7 @@ import {
   type ServiceError,
 } from "@grpc/grpc-js";
 import { grpcCode } from "../../lib/errors.ts";
-import { historyHeader } from "../../lib/history.ts";
+import { timelineHeader } from "../../lib/timeline.ts";
 import type { ClientClock, Timer } from "../clock.ts";
 import { connectionChannel } from "../diagnostics.ts";
 import { closedText } from "../errors.ts";
@@ -25,20 +25,20 @@ import type { ObservedCredentials } from "./observed-credentials.ts";
 
 export type ReadCall = ClientReadableStream<Buffer>;
 
-/** The encoded response to a unary call, and the history of the member that sent it. */
+/** The encoded response to a unary call, and the timeline of the member that sent it. */
 export interface Reply {
   readonly bytes: Buffer;
-  readonly historyId: string | undefined;
+  readonly timelineId: string | undefined;
 }
 
-/** Returns the history in the initial metadata of a response, or undefined if the server is etcd. */
-const historyIn = (metadata: Metadata): string | undefined =>
-  metadata.get(historyHeader)[0] as string | undefined;
+/** Returns the timeline in the initial metadata of a response, or undefined if the server is etcd. */
+const timelineIn = (metadata: Metadata): string | undefined =>
+  metadata.get(timelineHeader)[0] as string | undefined;
 
-/** Adds the history to the header of a decoded response, and returns the same object. */
-export function withHistory<Response>(response: Response, historyId: string | undefined): Response {
-  const { header } = response as { header?: { historyId?: string } };
-  if (header !== undefined && historyId !== undefined) header.historyId = historyId;
+/** Adds the timeline to the header of a decoded response, and returns the same object. */
+export function withTimeline<Response>(response: Response, timelineId: string | undefined): Response {
+  const { header } = response as { header?: { timelineId?: string } };
+  if (header !== undefined && timelineId !== undefined) header.timelineId = timelineId;
   return response;
 }
 
@@ -50,7 +50,7 @@ export interface DuplexCall {
 }
 
 export interface DuplexHandlers {
-  onMessage(message: Buffer, historyId: string | undefined): void;
+  onMessage(message: Buffer, timelineId: string | undefined): void;
   /** Called once when the call ends, unless it was cancelled. */
   onEnd(failure: CallFailure): void;
 }
@@ -267,7 +267,7 @@ export class Connection {
         call.cancel();
       };
       const stopListening = onAbort(signal, () => end(abortedFailure(true)));
-      let historyId: string | undefined;
+      let timelineId: string | undefined;
       const onResponse = (error: ServiceError | null, response?: Buffer): void => {
         this.#ended(end);
         stopListening();
@@ -279,13 +279,13 @@ export class Connection {
           this.#unansweredSinceMs = undefined;
           this.destination.replacementCount = 0;
         }
-        resolve({ bytes: response!, historyId });
+        resolve({ bytes: response!, timelineId });
       };
       const call = withoutStackTraces(() =>
         client.makeUnaryRequest(path, identity, identity, request, metadata, options, onResponse),
       );
       call.on("metadata", (headers: Metadata) => {
-        historyId = historyIn(headers);
+        timelineId = timelineIn(headers);
       });
       this.#calls.add(end);
       if (needsLeader) this.#unansweredSinceMs ??= this.#clock.nowMs();
@@ -304,12 +304,12 @@ export class Connection {
     };
     this.#duplexCalls.add(end);
     this.#livenessProbe.start();
-    let historyId: string | undefined;
+    let timelineId: string | undefined;
     call.on("metadata", (headers: Metadata) => {
-      historyId = historyIn(headers);
+      timelineId = timelineIn(headers);
     });
     call.on("data", (message: Buffer) => {
-      if (this.#duplexCalls.has(end)) handlers.onMessage(message, historyId);
+      if (this.#duplexCalls.has(end)) handlers.onMessage(message, timelineId);
     });
     call.on("error", (error: ServiceError) => end(this.#toFailure(error)));
     call.on("end", () => end(new CallFailure(grpcCode.unavailable, "the server ended the stream", true)));

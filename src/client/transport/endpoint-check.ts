@@ -1,5 +1,5 @@
 /**
- * Checks that a client's endpoints belong to one cluster and one history. Otherwise its calls would reach an arbitrary
+ * Checks that a client's endpoints belong to one cluster and one timeline. Otherwise its calls would reach an arbitrary
  * store, and its locks would not exclude other clients.
  */
 
@@ -36,7 +36,7 @@ export class EndpointCheck {
   /**
    * @param connectOthers - Returns a held connection to each of the other endpoints. The check closes and releases them.
    * @param isFirstUse - True if a mismatch is a mistake in the configuration until the endpoints have agreed once. A later
-   *   mismatch is temporary, because the members of a restored cluster do not change their history simultaneously.
+   *   mismatch is temporary, because the members of a restored cluster do not change their timeline simultaneously.
    */
   constructor(
     options: ResolvedOptions,
@@ -103,14 +103,14 @@ export class EndpointCheck {
 }
 
 /**
- * Returns the history of a MetaStore member or the cluster of an etcd member as a text, or undefined if the member does
+ * Returns the timeline of a MetaStore member or the cluster of an etcd member as a text, or undefined if the member does
  * not respond. Neither request needs credentials or a leader.
  */
 async function identify(connection: Connection, options: ResolvedOptions): Promise<string | undefined> {
   const deadlineMs = options.clock.nowMs() + options.connectTimeoutMs;
   try {
     const reply = await connection.unary(healthPath, Buffer.alloc(0), new Metadata(), deadlineMs, undefined);
-    if (reply.historyId !== undefined) return `the history ${reply.historyId}`;
+    if (reply.timelineId !== undefined) return `the timeline ${reply.timelineId}`;
     const { header } = decodeWatchResponse(await firstWatchResponse(connection, options));
     return header?.clusterId ? `the cluster ID ${header.clusterId.toString(16)}` : anonymous;
   } catch (error) {

@@ -141,7 +141,7 @@ export class EndpointPool {
   /**
    * Waits until `connection` is established, and compares its server with the other endpoints if it is new.
    *
-   * @throws CallFailure if there is no connection in time, or if the endpoints belong to different clusters or histories.
+   * @throws CallFailure if there is no connection in time, or if the endpoints belong to different clusters or timelines.
    */
   async waitForConnect(connection: Connection, timeoutMs: number, signal?: AbortSignal): Promise<void> {
     if (this.size === 1 || this.#check.isPassedBy(connection))

@@ -32,7 +32,7 @@ const leaderlessRequests = new Map<object, (request: never) => boolean>([
   [methods.txn, isSerializable],
   [methods.memberList, ({ linearizable }: { readonly linearizable: boolean }) => !linearizable],
   [methods.stamps, always],
-  [methods.histories, always],
+  [methods.timelines, always],
   [methods.leaseLeases, always],
   [methods.status, always],
   [methods.hashKv, always],
@@ -61,7 +61,7 @@ export function needsLeader<Request>(method: UnaryMethod<Request, unknown>, requ
 
 /** Returns true if a member without a leader serves the request to a client that has only a password. */
 export function acceptsLocalLogin<Request>(method: UnaryMethod<Request, unknown>, request: Request): boolean {
-  const isListed = [methods.status, methods.memberList, methods.histories].some(
+  const isListed = [methods.status, methods.memberList, methods.timelines].some(
     ({ path }) => path === method.path,
   );
   return isListed && !needsLeader(method, request);

@@ -39,7 +39,7 @@ export interface StreamHandlers {
    * connections, so the handler must send its requests again.
    */
   onOpen(): void;
-  onMessage(message: Buffer, historyId?: string): void;
+  onMessage(message: Buffer, timelineId?: string): void;
   /**
    * Called when the stream has lost its connection, failed to connect, or was told to reconnect. The stream
    * then connects again.
@@ -197,7 +197,7 @@ export class ResumingStream {
       const sent = withLeaderRequired(metadata).clone();
       if (this.#handlers.header !== undefined) sent.set(this.#handlers.header, "true");
       const call = connection.duplex(this.#path, sent, {
-        onMessage: (message, historyId) => this.#receive(call, message, historyId),
+        onMessage: (message, timelineId) => this.#receive(call, message, timelineId),
         onEnd: (failure) => {
           if (call === this.#interim) this.#interim = undefined;
           // A stream has no deadline, so it obtains new tokens without a limit.
@@ -218,15 +218,15 @@ export class ResumingStream {
     this.#handlers.onOpen();
   }
 
-  #receive(call: DuplexCall, message: Buffer, historyId: string | undefined): void {
+  #receive(call: DuplexCall, message: Buffer, timelineId: string | undefined): void {
     const onLate = this.#abandoned.get(call);
     if (onLate !== undefined) {
-      onLate(message, historyId);
+      onLate(message, timelineId);
       return;
     }
     this.#failures = 0;
     this.#renewals = 0;
-    this.#handlers.onMessage(message, historyId);
+    this.#handlers.onMessage(message, timelineId);
   }
 
   #broken(failure: CallFailure): void {

@@ -11,7 +11,7 @@ import { abortedFailure, unlessAborted } from "./abort.ts";
 import type { Authenticator } from "./authenticator.ts";
 import { backoffMs } from "./backoff.ts";
 import { CallFailure, noResponseInTimeText } from "./call-failure.ts";
-import { type Connection, type Reply, transferBytesMin, withHistory } from "./connection.ts";
+import { type Connection, type Reply, transferBytesMin, withTimeline } from "./connection.ts";
 import type { EndpointPool } from "./endpoint-pool.ts";
 import type { InFlightCalls } from "./in-flight.ts";
 import { acceptsLocalLogin, needsLeader, type UnaryMethod, withLeaderRequired } from "./methods.ts";
@@ -363,12 +363,12 @@ async function lateResponse(attempts: readonly Promise<Reply>[]): Promise<Reply 
 
 function decodeResponse<Request, Response>(
   method: UnaryMethod<Request, Response>,
-  { bytes, historyId }: Reply,
+  { bytes, timelineId }: Reply,
   connection: Connection,
   isRead: boolean,
 ): Response {
   try {
-    return withHistory(method.decode(bytes), historyId);
+    return withTimeline(method.decode(bytes), timelineId);
   } catch (error) {
     if (!(error instanceof DecodeError)) throw error;
     throw createError({

@@ -39,11 +39,11 @@ export class Subscription {
    * progress notification addressed to it.
    */
   #seenRevision = 0;
-  /** The history that the application has named for the start revision, if any. */
-  readonly #historyId: string | undefined;
+  /** The timeline that the application has named for the start revision, if any. */
+  readonly #timelineId: string | undefined;
 
-  constructor(watcher: Watcher, request: WatchCreateRequest, prefix: KeyPrefix, historyId?: string) {
-    this.#historyId = historyId;
+  constructor(watcher: Watcher, request: WatchCreateRequest, prefix: KeyPrefix, timelineId?: string) {
+    this.#timelineId = timelineId;
     this.#prefix = prefix;
     this.watcher = watcher;
     this.#request = request;
@@ -68,9 +68,9 @@ export class Subscription {
     this.#partial = [];
   }
 
-  /** Returns the error for a confirmation from another cluster or history than that of the resume revision, if it is one. */
+  /** Returns the error for a confirmation from another cluster or timeline than that of the resume revision, if it is one. */
   discontinuityAt(header: Header | undefined, endpoint: string): CompactedError | undefined {
-    const start = this.watcher.header ?? (header && { ...header, historyId: this.#historyId });
+    const start = this.watcher.header ?? (header && { ...header, timelineId: this.#timelineId });
     return discontinuityError(start, header, endpoint);
   }
 

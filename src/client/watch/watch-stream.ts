@@ -23,7 +23,7 @@ import type { KeyPrefix } from "../kv/key-prefix.ts";
 import { onAbort } from "../transport/abort.ts";
 import { backoffMs } from "../transport/backoff.ts";
 import { CallFailure } from "../transport/call-failure.ts";
-import { transferBytesMin, withHistory } from "../transport/connection.ts";
+import { transferBytesMin, withTimeline } from "../transport/connection.ts";
 import type { ResumingStream, StreamHandlers } from "../transport/resuming-stream.ts";
 import { checkOptions, kinds, type OptionKinds, oneOf } from "../validate.ts";
 import { Subscription } from "./subscription.ts";
@@ -94,7 +94,7 @@ export class WatchStream {
       pause: () => this.#pause(subscription),
       resume: () => this.#create(subscription),
     });
-    const subscription = new Subscription(watcher, request, prefix, options.historyId);
+    const subscription = new Subscription(watcher, request, prefix, options.timelineId);
     // Cancel on the next tick, so that the caller can still attach an "end" listener.
     if (options.signal?.aborted) process.nextTick(() => watcher.cancel());
     else {
@@ -116,7 +116,7 @@ export class WatchStream {
       onOpen: () => {
         for (const subscription of this.#subscriptions) this.#create(subscription);
       },
-      onMessage: (message, historyId) => this.#receive(message, historyId),
+      onMessage: (message, timelineId) => this.#receive(message, timelineId),
       onLost: (error) => {
         // If no endpoint has a trusted certificate, fail the watches. Retrying forever would hide a wrong CA
         // from the application.
@@ -162,10 +162,10 @@ export class WatchStream {
     for (const subscription of this.#subscriptions) subscription.detach();
   }
 
-  #receive(message: Buffer, historyId: string | undefined): void {
+  #receive(message: Buffer, timelineId: string | undefined): void {
     let response: WatchResponse;
     try {
-      response = withHistory(decodeWatchResponse(message), historyId);
+      response = withTimeline(decodeWatchResponse(message), timelineId);
     } catch (error) {
       if (!(error instanceof DecodeError)) throw error;
       this.#failAll(this.#error(grpcCode.internal, `cannot decode a watch response: ${error.message}`));
@@ -333,7 +333,7 @@ export class WatchStream {
 
 const watchOptionKinds: OptionKinds<WatchOptions> = {
   startRevision: kinds.whole,
-  historyId: kinds.text,
+  timelineId: kinds.text,
   previous: kinds.flag,
   only: oneOf("put", "delete"),
   signal: kinds.signal,

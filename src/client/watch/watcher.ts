@@ -21,12 +21,12 @@ export interface WatchOptions {
    */
   readonly startRevision?: number;
   /**
-   * The history that `startRevision` belongs to, from the same read's `header.historyId`. The watch fails with a
-   * {@link CompactedError} if the cluster has another history.
+   * The timeline that `startRevision` belongs to, from the same read's `header.timelineId`. The watch fails with a
+   * {@link CompactedError} if the cluster has another timeline.
    *
-   * @defaultValue The history in which the server creates the watch
+   * @defaultValue The timeline in which the server creates the watch
    */
-  readonly historyId?: string | undefined;
+  readonly timelineId?: string | undefined;
   /**
    * Whether each watch event includes the key-value pair as it was before the change, in
    * {@link WatchEvent.previous}.
@@ -98,7 +98,7 @@ export interface WatcherFeed {
  * The watch ends when it is cancelled, when a `for await` loop over it is left, or with one of these errors:
  *
  * - {@link CompactedError} if the revisions that it needs have been compacted, or if the cluster has begun a new
- *   history, for example after a restore.
+ *   timeline, for example after a restore.
  * - {@link MetaStoreError} if the server rejects the watch or sends a malformed response, if no endpoint has a
  *   trusted certificate, or if the endpoints have belonged to different clusters since the client's first call.
  */
@@ -108,7 +108,7 @@ export class Watcher extends Emitter<WatcherEvents> implements AsyncIterable<Wat
    * the watch ends first. Callers do not have to await it.
    */
   readonly created: Promise<number>;
-  /** The header with which the server first confirmed the watch. All events belong to its cluster and history. */
+  /** The header with which the server first confirmed the watch. All events belong to its cluster and timeline. */
   header: Header | undefined;
   /** @internal Number of responses with events, fragments or progress that the server has addressed to this watch. */
   responseCount = 0;

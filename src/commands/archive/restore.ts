@@ -61,7 +61,7 @@ interface Replayed<Stored> {
 export default class ArchiveRestore extends BaseCommand {
   static override summary = "Restore a point of an archive to a snapshot file or a data directory.";
   static override description =
-    `With --output, the result is an ordinary snapshot with keys, history, leases, users and quotas. Start a cluster from it with snapshot restore, or read keys from it with export --snapshot. Without --at or --rev, the latest point of the newest history is restored. A warning names any newer data in the archive.
+    `With --output, the result is an ordinary snapshot with keys, history, leases, users and quotas. Start a cluster from it with snapshot restore, or read keys from it with export --snapshot. Without --at or --rev, the latest point of the newest timeline is restored. A warning names any newer data in the archive.
 
 With --data-dir, the result is the data directory of a new cluster with one member, which others can join with serve --rejoin. The member flags and their environment variables are those of serve. When the member starts, its revision jumps past every earlier one, as described in snapshot restore. Temporary files are written to TMPDIR. If the restore is interrupted, run it again before you start the member.
 
@@ -102,7 +102,7 @@ The file appears only once it is complete, verified and synced to disk; an exist
     rev: wholeNumberFlag("Restore the state at this revision.", "<revision>"),
     chain: Flags.string({
       description:
-        "Restore from this chain, as listed by archive status. Needed if several histories can be meant.",
+        "Restore from this chain, as listed by archive status. Needed if several timelines can be meant.",
       helpValue: "<id>",
     }),
     // In this command --output names the file, so the format has only its other names.

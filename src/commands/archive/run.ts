@@ -34,7 +34,7 @@ export default class ArchiveRun extends ConnectedCommand {
   static override description =
     `Stores a base, which is a snapshot of the cluster, and then the writes that follow it. A base and its writes are called a chain. The user needs the root role. List all members in --endpoints, so that the archiver can move to another. For S3, set the usual AWS_* variables.
 
-While the cluster or the destination is unreachable, the archiver keeps trying. Encrypted segments wait in the spool, which also lets a restarted archiver continue its chain. If the members no longer have the writes that it missed, it starts a new chain, and the archive has a gap. After a restore or a forced recovery, it archives the new history under the same URL. SIGTERM uploads what is left; if that fails, the exit code is 4.
+While the cluster or the destination is unreachable, the archiver keeps trying. Encrypted segments wait in the spool, which also lets a restarted archiver continue its chain. If the members no longer have the writes that it missed, it starts a new chain, and the archive has a gap. After a restore or a forced recovery, it archives the new timeline under the same URL. SIGTERM uploads what is left; if that fails, the exit code is 4.
 
 The log goes to stderr, as JSON with --json.`;
   static override examples = [

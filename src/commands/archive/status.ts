@@ -7,7 +7,7 @@ import { BaseCommand, parseDuration } from "../../tools/cli/index.ts";
 
 export default class ArchiveStatus extends BaseCommand {
   static override summary =
-    "Show the histories and periods that can be restored, and check that the archive is current.";
+    "Show the timelines and periods that can be restored, and check that the archive is current.";
   static override description =
     `Needs neither the cluster nor the secret key, because it reads only the names and sizes of the objects. To check their contents, use archive verify.
 

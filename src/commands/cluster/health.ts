@@ -23,7 +23,7 @@ import { conflictText, findConflict, identityText } from "../../tools/monitor/in
 export default class ClusterHealth extends ConnectedCommand {
   static override summary = "Check the health of each endpoint.";
   static override description =
-    `An endpoint is healthy if it can serve a linearizable read, which requires a leader and a quorum, and no alarm is active. A learner cannot serve such reads; it is healthy while it follows a leader. If the endpoints belong to different clusters or histories, none is healthy.
+    `An endpoint is healthy if it can serve a linearizable read, which requires a leader and a quorum, and no alarm is active. A learner cannot serve such reads; it is healthy while it follows a leader. If the endpoints belong to different clusters or timelines, none is healthy.
 
 Exits with code 9 if some endpoints are unhealthy, with code 4 if none can serve the read or responds as a learner, and with code 5 if all reject the credentials.`;
   static override hiddenAliases = ["endpoint:health", "health"];
@@ -99,7 +99,7 @@ interface ExplainedHealth extends EndpointHealth {
   readonly reason?: string | undefined;
 }
 
-/** Marks every endpoint that has responded as unhealthy, if their clusters or histories differ. */
+/** Marks every endpoint that has responded as unhealthy, if their clusters or timelines differ. */
 function withConflicts(healths: readonly ExplainedHealth[]): readonly ExplainedHealth[] {
   if (!findConflict(healths.map(({ endpoint, header }) => ({ endpoint, identity: header })))) return healths;
   return healths.map((health) => {
@@ -108,7 +108,7 @@ function withConflicts(healths: readonly ExplainedHealth[]): readonly ExplainedH
   });
 }
 
-/** Throws CommandError if the endpoints from which the member list is read differ in their cluster or history. */
+/** Throws CommandError if the endpoints from which the member list is read differ in their cluster or timeline. */
 async function assertOneCluster({ client }: Connected, out: Output): Promise<void> {
   if (client.endpoints.length === 1) return;
   const statuses = await client.maintenance.endpointStatus();

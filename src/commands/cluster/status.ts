@@ -6,7 +6,7 @@
 import { Flags } from "@oclif/core";
 import { TIMER_MS_MAX } from "../../lib/clock.ts";
 import { UsageError } from "../../lib/errors.ts";
-import { describeHistory, historyReason } from "../../lib/history.ts";
+import { describeTimeline, timelineReason } from "../../lib/timeline.ts";
 import type { Connected, Output } from "../../tools/cli/index.ts";
 import { ConnectedCommand, ExitWith, exitCode, parseDuration, wantsColor } from "../../tools/cli/index.ts";
 import {
@@ -28,9 +28,9 @@ export default class ClusterStatus extends ConnectedCommand {
   static override description =
     `On a terminal, opens a live dashboard with members, throughput, latency, storage, alarms and events. Press Tab to browse the keys, ? for help and q to quit. In a pipe, or with --once or --output, prints the members once. With --watch, prints them at every interval.
 
-Members are discovered through --endpoints and then queried individually. LAG is the number of log entries that a member has yet to apply, compared with the most advanced member. METASTORE is the member's MetaStore release (- for etcd), ETCD API is the version of the API that it serves, and CLUSTER is the cluster version. FSYNC P99 and METASTORE require /metrics on the client address. On a terminal, or after a recovery, a line on stderr shows the cluster's history, which every bootstrap, restore and forced recovery begins, and the revision at which it forked.
+Members are discovered through --endpoints and then queried individually. LAG is the number of log entries that a member has yet to apply, compared with the most advanced member. METASTORE is the member's MetaStore release (- for etcd), ETCD API is the version of the API that it serves, and CLUSTER is the cluster version. FSYNC P99 and METASTORE require /metrics on the client address. On a terminal, or after a recovery, a line on stderr shows the cluster's timeline, which every bootstrap, restore and forced recovery begins, and the revision at which it forked.
 
-Exits with code 9 if some members are unhealthy, if the endpoints belong to different clusters or histories, or if one belongs to no member, and with code 4 if none responds. Quitting the dashboard with q exits with code 0.`;
+Exits with code 9 if some members are unhealthy, if the endpoints belong to different clusters or timelines, or if one belongs to no member, and with code 4 if none responds. Quitting the dashboard with q exits with code 0.`;
   static override hiddenAliases = ["endpoint:status", "status", "top"];
   static override examples = [
     "<%= config.bin %> <%= command.id %>",
@@ -111,9 +111,9 @@ async function printModel(model: ClusterModel, out: Output): Promise<void> {
       model.members.map((member) => statusRow(member, model)),
     );
     // A script that polls a cluster which was never recovered expects nothing on stderr.
-    const { history } = model;
-    if (history !== undefined && (out.isTerminal || history.reason !== historyReason.bootstrap))
-      out.notice(`history ${describeHistory(history)}`);
+    const { timeline } = model;
+    if (timeline !== undefined && (out.isTerminal || timeline.reason !== timelineReason.bootstrap))
+      out.notice(`timeline ${describeTimeline(timeline)}`);
   }
   for (const error of model.endpointErrors) out.notice(error);
   for (const { name, endpoint, failure } of model.members) {

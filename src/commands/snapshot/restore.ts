@@ -6,7 +6,7 @@
 import { Args, Flags } from "@oclif/core";
 import { UsageError } from "../../lib/errors.ts";
 import { NodeFs } from "../../lib/fs/fs.ts";
-import { revisionFloorAt } from "../../lib/history.ts";
+import { revisionFloorAt } from "../../lib/timeline.ts";
 import { filesBeside, filesIn, identityFlags, openBackup } from "../../tools/archive/store/index.ts";
 import {
   ifEmptyFlag,

@@ -7,7 +7,7 @@ import { BaseCommand, snapshotLine, snapshotRecord, snapshotRows } from "../../t
 export default class SnapshotStatus extends BaseCommand {
   static override summary = "Verify a snapshot file and show its summary.";
   static override description =
-    `Reads and verifies the whole file, which can be a MetaStore or etcd snapshot. Exits with code 74 if the file is corrupt. Does not contact a server. The summary names the snapshot's history, and the revision at which a restore or a forced recovery forked it from its parent.
+    `Reads and verifies the whole file, which can be a MetaStore or etcd snapshot. Exits with code 74 if the file is corrupt. Does not contact a server. The summary names the snapshot's timeline, and the revision at which a restore or a forced recovery forked it from its parent.
 
 In a pipe, prints one line of names and values; -o json has more fields. The hash covers the keys and their history. Snapshots at the same revision have the same hash on every member, unless a compaction ran between them or during one of them.`;
   static override examples = [

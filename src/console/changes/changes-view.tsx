@@ -18,7 +18,7 @@ import { usePlace } from "../keys/place.ts";
 import { Search } from "../keys/search.tsx";
 import { Link, navigate, useRoute } from "../router.tsx";
 import { useSession } from "../session.ts";
-import { useStore } from "../store.ts";
+import { useSharedState } from "../shared-state.ts";
 import { changesUrl, listChanges } from "./requests.ts";
 import { RevertDialog } from "./revert-dialog.tsx";
 import { Revision } from "./revision.tsx";
@@ -102,7 +102,7 @@ interface Listing {
 
 /** Loads the first page, and a further page at each call of `loadMore`. The list starts again after a write. */
 function useListing(prefix: Bytes, filter: ChangeFilter): Listing & { loadMore(): void } {
-  const state = useMemo<Listing>(() => ({ isLoading: true }), [prefix, filter, useStore(changes)]);
+  const state = useMemo<Listing>(() => ({ isLoading: true }), [prefix, filter, useSharedState(changes)]);
   const [, setRenders] = useState(0);
   const [pageCount, setPageCount] = useState(0);
   useEffect(() => {

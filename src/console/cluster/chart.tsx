@@ -3,7 +3,7 @@
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import uPlot from "uplot";
 import { formatClock, type Series } from "../../tools/monitor/model/index.ts";
-import { useStore } from "../store.ts";
+import { useSharedState } from "../shared-state.ts";
 import { theme } from "../theme.ts";
 import { orDash } from "./member-table.tsx";
 
@@ -31,10 +31,10 @@ export function Chart({ times, series, labels, format }: ChartProps) {
   const container = useRef<HTMLDivElement>(null);
   const plot = useRef<uPlot>(null);
   const [pointedIndex, setPointedIndex] = useState<number>();
-  const currentTheme = useStore(theme);
+  const currentTheme = useSharedState(theme);
   const names = Object.keys(labels);
-  const histories = names.map((name) => series.find((each) => each.name === name)?.history ?? []);
-  const data = [times, ...histories.map((history) => withGaps(times, history))] as uPlot.AlignedData;
+  const trends = names.map((name) => series.find((each) => each.name === name)?.trend ?? []);
+  const data = [times, ...trends.map((trend) => withGaps(times, trend))] as uPlot.AlignedData;
 
   // A canvas does not follow CSS variables, so the plot is created again for each theme.
   useLayoutEffect(() => {
@@ -59,7 +59,7 @@ export function Chart({ times, series, labels, format }: ChartProps) {
         {names.map((name, i) => (
           <div key={name} class={`series-${i + 1}`}>
             <dt>{labels[name]}</dt>
-            <dd>{orDash(histories[i]![index], format)}</dd>
+            <dd>{orDash(trends[i]![index], format)}</dd>
           </div>
         ))}
       </dl>
@@ -69,7 +69,7 @@ export function Chart({ times, series, labels, format }: ChartProps) {
 }
 
 /** Replaces missing values, and the first value after a pause in polling, with null, which the chart draws as a gap. */
-function withGaps(times: readonly number[], values: Series["history"]): (number | null)[] {
+function withGaps(times: readonly number[], values: Series["trend"]): (number | null)[] {
   return times.map((time, i) =>
     time - (times[i - 1] ?? time) >= GAP_SECONDS_MIN ? null : (values[i] ?? null),
   );

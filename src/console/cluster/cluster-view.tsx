@@ -255,7 +255,7 @@ function update(last: Cluster | undefined, status: ClusterStatus<MemberSample>):
   const isLate = members.some((member) => member.isLate);
   const sample = { atMs, wallMs: atMs, clusterId, members, isLate, failure: undefined };
   const model = updateModel(previous?.model, sample);
-  const times = [...(previous?.times ?? []), atMs / 1_000].slice(-model.latency[0]!.history.length);
+  const times = [...(previous?.times ?? []), atMs / 1_000].slice(-model.latency[0]!.trend.length);
   return { model, memberId, times };
 }
 

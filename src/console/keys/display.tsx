@@ -5,7 +5,7 @@
 import type { ComponentChildren } from "preact";
 import { useMemo, useState } from "preact/hooks";
 import { Button } from "../components/index.ts";
-import { Store, useStore } from "../store.ts";
+import { SharedState, useSharedState } from "../shared-state.ts";
 import type { Bytes } from "./model/bytes.ts";
 import { keySegments, type Segment, valueSegments } from "./model/escapes.ts";
 import { diffValues, type Format, type Pages, valuePages } from "./model/lines.ts";
@@ -15,7 +15,7 @@ const narrowScreen = matchMedia("(max-width: 860px)");
  * True if the window is too narrow to show the key tree and the selected key side by side. keys.css uses the
  * same breakpoint.
  */
-export const isNarrow = new Store(narrowScreen.matches);
+export const isNarrow = new SharedState(narrowScreen.matches);
 narrowScreen.addEventListener("change", () => isNarrow.set(narrowScreen.matches));
 
 /** Matches one token in a line of JSON, for syntax highlighting: a property name, a string, a number or a literal. */
@@ -134,7 +134,7 @@ function Lines({ label, pages, format, isDiff }: LinesProps) {
 }
 
 export function ValueLines({ value, format }: { readonly value: Bytes; readonly format: Format }) {
-  const rowBytes = useStore(isNarrow) ? 8 : 16;
+  const rowBytes = useSharedState(isNarrow) ? 8 : 16;
   const pages = useMemo(() => valuePages(value, format, rowBytes), [value, format, rowBytes]);
   if (value === "") return <p class="code-empty">The value is empty.</p>;
   return <Lines key={format} label="Value" pages={pages} format={format} />;
@@ -147,7 +147,7 @@ interface DiffProps {
 }
 
 export function DiffLines({ label, before, after }: DiffProps) {
-  const rowBytes = useStore(isNarrow) ? 4 : 8;
+  const rowBytes = useSharedState(isNarrow) ? 4 : 8;
   const diff = useMemo(() => diffValues(before, after, rowBytes), [before, after, rowBytes]);
   return (
     <div class="diff">

@@ -1,4 +1,4 @@
-/** The history tab: a timeline of the changes to a key, and the diff of the selected change. */
+/** The history tab: a list of the changes to a key, and the diff of the selected change. */
 
 import { useState } from "preact/hooks";
 import type { HistoryChange } from "../../lib/api/rest-types.ts";
@@ -50,7 +50,7 @@ function readListedChange(key: Bytes, revision: number, compactRevision = 0): Pr
 }
 
 export function KeyHistory(props: KeyHistoryProps) {
-  if (props.path.length <= URL_KEY_BYTES_MAX) return <Timeline {...props} />;
+  if (props.path.length <= URL_KEY_BYTES_MAX) return <Changes {...props} />;
   return (
     <EmptyState title="This key is too long for the history tab">
       Use <code>metastore history</code> for keys of more than {URL_KEY_BYTES_MAX} bytes.
@@ -58,7 +58,7 @@ export function KeyHistory(props: KeyHistoryProps) {
   );
 }
 
-function Timeline(props: KeyHistoryProps) {
+function Changes(props: KeyHistoryProps) {
   const { path: key, place } = props;
   // The `before` option of each page that the user has moved to. The last one is shown.
   const [pages, setPages] = useState<readonly number[]>([]);
@@ -89,7 +89,7 @@ function Timeline(props: KeyHistoryProps) {
   const isListed = changes.some(({ revision }) => revision === selected);
   return (
     <div class="history">
-      <nav class="timeline" aria-label="Changes">
+      <nav class="change-list" aria-label="Changes">
         {pages.length > 0 && <Button onClick={() => setPages(pages.slice(0, -1))}>Newer changes</Button>}
         <ol>
           {changes.map((change) => (
@@ -98,7 +98,7 @@ function Timeline(props: KeyHistoryProps) {
                 href={urlOf({ ...place, revision: change.revision })}
                 aria-current={change.revision === selected ? "true" : undefined}
               >
-                <TimelineEntry change={change} />
+                <ChangeEntry change={change} />
               </Link>
             </li>
           ))}
@@ -123,7 +123,7 @@ function Timeline(props: KeyHistoryProps) {
   );
 }
 
-function TimelineEntry({ change }: { readonly change: HistoryChange }) {
+function ChangeEntry({ change }: { readonly change: HistoryChange }) {
   const { type, version, revision } = change;
   const [tone, title] =
     type === "delete" ? ["bad", "Deleted"] : version === 1 ? ["good", "Created"] : ["accent", "Updated"];

@@ -5,7 +5,7 @@ import { ApiError } from "../api.ts";
 import { changesUrl } from "../changes/requests.ts";
 import { Badge, EmptyState, ErrorState, Icon, LoadingState, sentence } from "../components/index.ts";
 import { Link } from "../router.tsx";
-import { useStore } from "../store.ts";
+import { useSharedState } from "../shared-state.ts";
 import { isNarrow, KeyText } from "./display.tsx";
 import { changes, coalesce } from "./live.ts";
 import type { Scope } from "./model/access.ts";
@@ -78,7 +78,7 @@ function useSync(tree: Tree, window: readonly [number, number]): ReadonlyMap<str
 
 export function KeyTree({ root, selected, onSelect }: KeyTreeProps) {
   const tree = useMemo(() => new Tree(listFolder, root), [root]);
-  const rowHeight = useStore(isNarrow) ? 38 : 28;
+  const rowHeight = useSharedState(isNarrow) ? 38 : 28;
   const element = useRef<HTMLDivElement>(null);
   const domId = useId();
   const [, setRenders] = useState(0);

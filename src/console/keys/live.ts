@@ -10,7 +10,7 @@ import { createParser } from "eventsource-parser";
 import { useEffect, useMemo, useState } from "preact/hooks";
 import type { Identity, WatchEvent } from "../../lib/api/rest-types.ts";
 import { request } from "../api.ts";
-import { Store, useStore } from "../store.ts";
+import { SharedState, useSharedState } from "../shared-state.ts";
 import type { Resource } from "../use-resource.ts";
 import { contains, type Scope, watchScope } from "./model/access.ts";
 import { type Bytes, keyOf, percentEncode } from "./model/bytes.ts";
@@ -19,7 +19,7 @@ import { URL_KEY_BYTES_MAX } from "./requests.ts";
 export type LiveStatus = "connecting" | "live" | "polling" | "reconnecting";
 
 /** Notifies the components of the keys view that a key has changed. If `key` is absent, any key may have changed. */
-export const changes = new Store<{ readonly key?: Bytes }>({});
+export const changes = new SharedState<{ readonly key?: Bytes }>({});
 
 /** Above this rate, the view polls the tree for `OVERLOAD_PAUSE_MS` instead of receiving every event. */
 const EVENTS_PER_SECOND_MAX = 1_000;
@@ -31,7 +31,7 @@ const SILENCE_TIMEOUT_MS = 30_000;
 /** Minimum pause between two reads of the same data. */
 const REFRESH_PAUSE_MS = 80;
 
-const isVisible = new Store(!document.hidden);
+const isVisible = new SharedState(!document.hidden);
 document.addEventListener("visibilitychange", () => isVisible.set(!document.hidden));
 
 const sleep = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
@@ -86,7 +86,7 @@ export function useLiveChanges(
   tree: readonly Scope[],
   key: Bytes | undefined,
 ): LiveStatus {
-  const isActive = useStore(isVisible);
+  const isActive = useSharedState(isVisible);
   const [connection, setConnection] = useState<LiveStatus>("connecting");
   // 1 after the watch of the tree was overloaded, and 2 after the watch of the selected key was too.
   const [overloads, setOverloads] = useState(0);

@@ -9,7 +9,7 @@ import { noteProblemOf } from "../../lib/api/stamp.ts";
 import { ApiError } from "../api.ts";
 import { Button, Dialog, ErrorNotice, Notice } from "../components/index.ts";
 import { useSession } from "../session.ts";
-import { Store, useStore } from "../store.ts";
+import { SharedState, useSharedState } from "../shared-state.ts";
 import { DiffLines, KeyText } from "./display.tsx";
 import { Editor } from "./editor.tsx";
 import { changes } from "./live.ts";
@@ -59,7 +59,7 @@ interface Write extends Intent {
  * The state of the open write dialog. It is global, so that the user's text is kept if the token expires and the
  * user signs in again.
  */
-const pending = new Store<Write | undefined>(undefined);
+const pending = new SharedState<Write | undefined>(undefined);
 
 /** Opens the dialog for a write. */
 export function startWrite({ user }: Identity, intent: Intent): void {
@@ -77,7 +77,7 @@ export function startWrite({ user }: Identity, intent: Intent): void {
 /** Shows the dialog if the current user has started a write and the console is in edit mode. */
 export function PendingWrite({ onCreated }: { readonly onCreated: (key: Bytes) => void }) {
   const { identity, isEditing } = useSession();
-  const write = useStore(pending);
+  const write = useSharedState(pending);
   if (write === undefined || write.user !== identity.user) return null;
   if (isEditing) return <WriteDialog write={write} onCreated={onCreated} />;
   return (

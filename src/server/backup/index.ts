@@ -8,9 +8,9 @@ export { backupOfStopped, describeStoppedMember, type StoppedMember } from "./of
 export { type BackupReport, inspectBackup } from "./reader.ts";
 export {
   type ArchiveRecord,
-  type ArchiveSource,
   type ReplayedState,
   type ReplayPoint,
+  type ReplaySource,
   type ReplayTarget,
   replayArchive,
 } from "./replay/replay-archive.ts";

@@ -6,7 +6,7 @@
 import { basename, dirname, join, resolve } from "node:path";
 import { getHeapStatistics } from "node:v8";
 import type { Fs } from "../../lib/fs/fs.ts";
-import { compareData, describeFork, isMissedBy, isPreferred } from "../../lib/history.ts";
+import { compareData, describeFork, isMissedBy, isPreferred } from "../../lib/timeline.ts";
 import { DataDir } from "../storage/index.ts";
 import { describeStoppedMember } from "./offline-backup.ts";
 import { isGeneratedName, type Position, positionOf } from "./rotation.ts";
@@ -64,8 +64,8 @@ export async function newerMemberWarnings(
       continue;
     }
     const member = await describeStoppedMember(fs, path).catch(() => undefined);
-    // A member without a history was restored and has not started, so it only has what its backup has.
-    if (member?.historyId && isRelated(member, restored) && isMissedBy(member, restored))
+    // A member without a timeline was restored and has not started, so it only has what its backup has.
+    if (member?.timelineId && isRelated(member, restored) && isMissedBy(member, restored))
       warnings.push(warningOf(`the data directory ${path}`, member, restored, advice));
   }
   return warnings;
@@ -80,7 +80,7 @@ async function sizeOfFiles(fs: Fs, directory: string): Promise<number> {
 
 function isRelated(left: Position, right: Position): boolean {
   if (left.clusterId !== 0n && left.clusterId === right.clusterId) return true;
-  return left.histories.some(({ id }) => right.histories.some((other) => other.id === id));
+  return left.timelines.some(({ id }) => right.timelines.some((other) => other.id === id));
 }
 
 function warningOf(subject: string, at: Position, restored: Position, advice: string): string {

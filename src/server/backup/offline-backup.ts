@@ -5,9 +5,9 @@ import type { Member } from "../../codec/index.ts";
 import { type Clock, SystemClock, yieldToEventLoop } from "../../lib/clock.ts";
 import { UsageError } from "../../lib/errors.ts";
 import type { Fs } from "../../lib/fs/fs.ts";
-import type { HistoryRecord } from "../../lib/history.ts";
 import { limits } from "../../lib/limits.ts";
 import { silentLogger } from "../../lib/logger.ts";
+import type { TimelineRecord } from "../../lib/timeline.ts";
 import { PRODUCT_VERSION } from "../api/index.ts";
 import { encodeBackup } from "../backup-format/index.ts";
 import { createMemberState, type MemberState, recover } from "../bootstrap/index.ts";
@@ -137,9 +137,9 @@ export interface StoppedMember extends MemberIdentity {
   readonly name: string;
   readonly members: readonly Member[];
   /** Empty if the member was restored or created, and its cluster has not started since. */
-  readonly historyId: string;
-  /** The member's history and its ancestors, newest first. If `historyId` is empty, these are only the ancestors. */
-  readonly histories: readonly HistoryRecord[];
+  readonly timelineId: string;
+  /** The member's timeline and its ancestors, newest first. If `timelineId` is empty, these are only the ancestors. */
+  readonly timelines: readonly TimelineRecord[];
   /** The term and the index of the last log entry. */
   readonly term: number;
   readonly index: number;
@@ -162,13 +162,13 @@ export async function describeStoppedMember(
   const { release, assertIntact, ...access } = offlineAccess(fs, scratchParent);
   try {
     const { state, identity, close } = await replayStoppedMember({ ...access, path });
-    const { histories, membership, position, store } = state;
+    const { timelines, membership, position, store } = state;
     const member = {
       ...identity,
       name: membership.get(identity.memberId)?.name ?? "",
       members: membership.list(),
-      historyId: histories.id,
-      histories: histories.records,
+      timelineId: timelines.id,
+      timelines: timelines.records,
       term: position.term,
       index: position.index,
       revision: store.currentRevision,

@@ -5,7 +5,7 @@
 
 import type { AlarmMember, Member } from "../../codec/index.ts";
 import { toUtf8 } from "../../lib/bytes.ts";
-import type { HistoryRecord } from "../../lib/history.ts";
+import type { TimelineRecord } from "../../lib/timeline.ts";
 import { metaPageBytes } from "../backup-format/index.ts";
 import type { StateMeta } from "../state/index.ts";
 import type { SnapshotHeader, VersionedRecord } from "../storage/index.ts";
@@ -39,8 +39,8 @@ export interface BackupReport extends BackupEnd, Pick<ChunkSource, "sha256"> {
    */
   readonly clusterId: bigint;
   readonly memberId: bigint;
-  /** The history of the backup and its ancestors, newest first. Empty if etcd wrote the backup. */
-  readonly histories: readonly HistoryRecord[];
+  /** The timeline of the backup and its ancestors, newest first. Empty if etcd wrote the backup. */
+  readonly timelines: readonly TimelineRecord[];
   /** Index of the last Raft log entry that was applied when the backup was taken. */
   readonly index: number;
   readonly term: number;
@@ -132,7 +132,7 @@ export class BackupReader {
       orphans: [...stats.orphans.values()],
       clusterId: header.clusterId,
       memberId: header.memberId,
-      histories: meta.history?.records ?? [],
+      timelines: meta.timeline?.records ?? [],
       index: header.metadata.index,
       term: header.metadata.term,
       members: meta.members,

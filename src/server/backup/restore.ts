@@ -9,9 +9,9 @@ import { assert } from "../../lib/assert.ts";
 import { SystemClock } from "../../lib/clock.ts";
 import { StorageFailure, UsageError } from "../../lib/errors.ts";
 import { errorCode, type Fs } from "../../lib/fs/fs.ts";
-import { historyReason } from "../../lib/history.ts";
 import { limits } from "../../lib/limits.ts";
 import { silentLogger } from "../../lib/logger.ts";
+import { timelineReason } from "../../lib/timeline.ts";
 import { dataFormatOf, type MemberAddress, newClusterOf } from "../bootstrap/index.ts";
 import {
   availableMemory,
@@ -110,7 +110,7 @@ const SEGMENT_BYTES = 65_536;
 
 /**
  * Creates the data directory for one member of a new cluster from a backup. Keys and leases are preserved.
- * Earlier revisions stay readable only with --bump-revision 0. The history, the members and ids are new, and alarms
+ * Earlier revisions stay readable only with --bump-revision 0. The timeline, the members and ids are new, and alarms
  * are cleared.
  *
  * The backup's SHA-256 and metadata are checked before anything is created, and its records as they are
@@ -235,7 +235,7 @@ function planOf(
 
 /**
  * Returns the initial state for a cluster that is restored from a backup: the backup's metadata, with
- * `members` as the membership, without alarms, and with a pending history.
+ * `members` as the membership, without alarms, and with a pending timeline.
  */
 export function initialStateOf(
   { header: { metadata }, meta }: Pick<BackupReader, "header" | "meta">,
@@ -243,9 +243,9 @@ export function initialStateOf(
   { bumpRevision, revisionKnown = 0 }: Pick<RestoreOptions, "bumpRevision" | "revisionKnown">,
 ): Omit<NewMember, "identity"> {
   const currentRevision = meta.currentRevision + (bumpRevision ?? 0);
-  const records = meta.history?.records ?? [];
+  const records = meta.timeline?.records ?? [];
   const pending = {
-    reason: records.length > 0 ? historyReason.restore : historyReason.import,
+    reason: records.length > 0 ? timelineReason.restore : timelineReason.import,
     forkRevision: meta.currentRevision,
     revisionKnown: bumpRevision === undefined ? Math.max(currentRevision, revisionKnown) : 0,
   };
@@ -255,7 +255,7 @@ export function initialStateOf(
       ...meta,
       currentRevision,
       compactRevision: bumpRevision ? currentRevision : meta.compactRevision,
-      history: { records, pending, fingerprint: "" },
+      timeline: { records, pending, fingerprint: "" },
       alarms: [],
       members: members.map(memberOf),
       removed: [],

@@ -8,8 +8,8 @@ import { basename, join } from "node:path";
 import { StorageFailure, UsageError } from "../../lib/errors.ts";
 import { createDirectoryDurably } from "../../lib/fs/file-operations.ts";
 import { DirectoryLocked, errorCode, type Fs, type FsLock } from "../../lib/fs/fs.ts";
-import { type DataEnd, findDiscontinuity, type HistoryPoint } from "../../lib/history.ts";
 import { hexId } from "../../lib/text/format.ts";
+import { type DataEnd, findDiscontinuity, type TimelinePoint } from "../../lib/timeline.ts";
 import { BackupFile } from "./backup-file.ts";
 import { BackupReader, type BackupReport } from "./reader.ts";
 import { cannotCreate, saveBackup, saveValidated } from "./save.ts";
@@ -17,10 +17,10 @@ import { cannotCreate, saveBackup, saveValidated } from "./save.ts";
 /**
  * Matches the file names that `snapshot save --dir` generates. The first group is the sequence number, which
  * alone determines the order of backups. A backup that is encrypted or in a bucket cannot be read by a later run, so
- * its name also has its cluster id and revision, and the ID and start time of its history, unless it is from etcd.
+ * its name also has its cluster id and revision, and the ID and start time of its timeline, unless it is from etcd.
  */
 const BACKUP_NAME =
-  /^metastore-(\d{6,})-(\d{8}T\d{6}Z)(?:\.snap|-c([0-9a-f]{1,16})-r(\d+)(?:-h([0-9a-f]{16})-(\d{1,15}))?\.snap(?:\.gz\.age)?)$/;
+  /^metastore-(\d{6,})-(\d{8}T\d{6}Z)(?:\.snap|-c([0-9a-f]{1,16})-r(\d+)(?:-tl([0-9a-f]{16})-(\d{1,15}))?\.snap(?:\.gz\.age)?)$/;
 /** Matches the suffix of the temporary file that `saveBackup` leaves behind if its process is killed. */
 const TEMPORARY_SUFFIX = /\.[0-9a-f]{8}\.part$/;
 
@@ -56,7 +56,7 @@ export interface RotationResult {
   readonly protectedFiles: readonly string[];
 }
 
-/** The point in a cluster's history at which a backup was taken. */
+/** The point in a cluster's timeline at which a backup was taken. */
 export type Position = DataEnd & Pick<BackupReport, "clusterId">;
 
 /**
@@ -181,9 +181,9 @@ async function saveInStore(
   options: { store: BackupStore; stem: string; scratchDirectory: string; signal: AbortSignal | undefined },
 ): Promise<SavedBackup> {
   const { store, stem, scratchDirectory, signal } = options;
-  const nameOf = ({ clusterId, revision, histories: [history] }: Position): string => {
-    const historyPart = history === undefined ? "" : `-h${history.id}-${history.timeMs}`;
-    return `${stem}-c${hexId(clusterId)}-r${revision}${historyPart}.snap${store.extension}`;
+  const nameOf = ({ clusterId, revision, timelines: [timeline] }: Position): string => {
+    const timelinePart = timeline === undefined ? "" : `-tl${timeline.id}-${timeline.timeMs}`;
+    return `${stem}-c${hexId(clusterId)}-r${revision}${timelinePart}.snap${store.extension}`;
   };
   const report = await saveValidated(
     fs,
@@ -203,7 +203,7 @@ async function rotate(
 ): Promise<RotationResult> {
   const count = Number.isFinite(keep) ? await countBeforeBreak(older, paths, report) : 0;
   // The first backup after the protected ones stays too. Without it, later runs could not detect a revision that went
-  // back without a new history, as it does in etcd.
+  // back without a new timeline, as it does in etcd.
   const removed = paths.slice(count === 0 ? 0 : count + 1, Math.max(0, paths.length + 1 - keep));
   for (const path of removed) await removeBackup(older, path, file);
   return { file, report, removed, protectedFiles: paths.slice(0, count) };
@@ -222,14 +222,14 @@ async function countBeforeBreak(
   let next: Position = newest;
   for (const [i, path] of [...paths.entries()].reverse()) {
     const at = await older.positionOf(path).catch(() => undefined);
-    if (at === undefined || findDiscontinuity(pointOf(at), pointOf(next), newest.histories)) return i + 1;
+    if (at === undefined || findDiscontinuity(pointOf(at), pointOf(next), newest.timelines)) return i + 1;
     next = at;
   }
   return 0;
 }
 
-function pointOf({ clusterId, revision, histories }: Position): HistoryPoint {
-  return { clusterId, revision, historyId: histories[0]?.id };
+function pointOf({ clusterId, revision, timelines }: Position): TimelinePoint {
+  return { clusterId, revision, timelineId: timelines[0]?.id };
 }
 
 /** Reads the position of a backup from its name or its metadata, without verifying the rest of the file. */
@@ -241,8 +241,8 @@ export async function positionOf(fs: Fs, path: string): Promise<Position> {
   const file = await BackupFile.open(fs, path);
   try {
     const { header, meta, takenAtMs } = await BackupReader.ofDatabase(file);
-    const histories = meta.history?.records ?? [];
-    return { clusterId: header.clusterId, revision: meta.currentRevision, histories, timeMs: takenAtMs };
+    const timelines = meta.timeline?.records ?? [];
+    return { clusterId: header.clusterId, revision: meta.currentRevision, timelines, timeMs: takenAtMs };
   } finally {
     await file.close();
   }
@@ -254,7 +254,7 @@ function positionInName(path: string): Position | undefined {
   return {
     clusterId: BigInt(`0x${clusterId}`),
     revision: Number(revision),
-    histories: id === undefined ? [] : [{ id, timeMs: Number(timeMs) }],
+    timelines: id === undefined ? [] : [{ id, timeMs: Number(timeMs) }],
     timeMs: Date.parse(savedAt!.replace(/(....)(..)(..T..)(..)/, "$1-$2-$3:$4:")),
   };
 }

@@ -6,9 +6,9 @@
 import type { Member } from "../../codec/index.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { UsageError } from "../../lib/errors.ts";
-import { type HistoryRecord, historyReason, newHistoryId } from "../../lib/history.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { Prng } from "../../lib/prng.ts";
+import { newTimelineId, type TimelineRecord, timelineReason } from "../../lib/timeline.ts";
 import { replayLog, warnIfClockIsUnusable } from "../node/index.ts";
 import { type ConfChange, confChangeType, type Entry, encodeConfChange, entryType } from "../raft/index.ts";
 import {
@@ -43,10 +43,10 @@ export async function assertForceable(
  * member starts with. Entries that are not known to be committed are kept, because clients may have been told
  * that they succeeded.
  *
- * The recovery begins a new history, because clients may have seen revisions that this member lacks. That is also true of a single
+ * The recovery begins a new timeline, because clients may have seen revisions that this member lacks. That is also true of a single
  * member, whose directory may be an old copy.
  *
- * The history and the removal are a single write to the WAL, so a crash leaves either the old cluster or the new one. As in
+ * The timeline and the removal are a single write to the WAL, so a crash leaves either the old cluster or the new one. As in
  * etcd, the removal happens on every start with the flag. Removed members are rejected if they come back.
  * The caller must have checked that no other member is running.
  */
@@ -67,15 +67,15 @@ export async function forceNewCluster(options: {
   const changes = changesToSingleMember(members, storage.identity.memberId);
   const { entries, hardState } = opened;
   await replayLog({ state, entries: entries.filter(({ index }) => index <= hardState.commit), clock, log });
-  const { histories, store } = state;
-  // A flag that was left in place must not compact the history at every start. A pending history begins as usual.
-  const isRecovered = histories.isPending || histories.records[0]?.reason === historyReason.forced;
-  let record: HistoryRecord | undefined;
+  const { timelines, store } = state;
+  // A flag that was left in place must not compact the history at every start. A pending timeline begins as usual.
+  const isRecovered = timelines.isPending || timelines.records[0]?.reason === timelineReason.forced;
+  let record: TimelineRecord | undefined;
   if (changes.length > 0 || !isRecovered) {
     const timeMs = clock.wallMs();
     // An entry creates at most one revision.
     const revisionKnown = store.currentRevision + entries.length;
-    record = histories.forcedRecord(newHistoryId(prng), timeMs, store.currentRevision, revisionKnown);
+    record = timelines.forcedRecord(newTimelineId(prng), timeMs, store.currentRevision, revisionKnown);
     warnIfClockIsUnusable(log, record, timeMs);
   }
   const recovered = await Promise.race([writeChanges(storage, changes, record), options.failure]);
@@ -134,16 +134,16 @@ function changesToSingleMember(members: Membership, memberId: bigint): ConfChang
   return self.isLearner ? [promotion, ...removals] : removals;
 }
 
-/** Writes the new history and the membership changes to the WAL in a new term, and marks them and all earlier entries as committed. */
+/** Writes the new timeline and the membership changes to the WAL in a new term, and marks them and all earlier entries as committed. */
 async function writeChanges(
   { opened, identity }: Pick<MemberStorage, "opened" | "identity">,
   changes: readonly ConfChange[],
-  record: HistoryRecord | undefined,
+  record: TimelineRecord | undefined,
 ): Promise<RecoveredLog> {
   const { wal, hardState, entries, snapshotRecord } = opened;
   const last = entries.at(-1)?.index ?? snapshotRecord?.index ?? 0;
   const term = hardState.term + 1;
-  const begin = record && encodeCommand(noCommandId, { kind: "beginHistory", record });
+  const begin = record && encodeCommand(noCommandId, { kind: "beginTimeline", record });
   const added = [
     ...(begin ? [{ type: entryType.normal, data: begin }] : []),
     ...changes.map((change) => ({ type: entryType.confChange, data: encodeConfChange(change) })),

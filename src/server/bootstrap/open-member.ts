@@ -233,9 +233,9 @@ function isRestoredForRejoin({ peers }: Config, found: InspectedMember): boolean
 
 /**
  * Returns whether this is the member's first start after a restore from a backup. A new member that has stopped right after
- * receiving its first snapshot has no entries and no name either, but its cluster has begun its history.
+ * receiving its first snapshot has no entries and no name either, but its cluster has begun its timeline.
  */
 function isFirstStartOfRestored({ opened, identity, state }: InspectedMember): boolean {
   const isAtSnapshot = opened.snapshotRecord !== undefined && opened.entries.length === 0;
-  return isAtSnapshot && state.histories.isPending && state.membership.get(identity.memberId)?.name === "";
+  return isAtSnapshot && state.timelines.isPending && state.membership.get(identity.memberId)?.name === "";
 }

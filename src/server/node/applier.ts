@@ -360,7 +360,7 @@ export class Applier {
   #resolveProposal(command: Command, sequence: number, result: unknown): true {
     if (command.kind === "leaseRevoke") this.#node?.leases.revokeApplied(command.request.id);
     else if (command.kind === "leaseGrant") this.#node?.leases.grantApplied(command.ttl);
-    else if (command.kind === "beginHistory") this.#node?.watchHub.revisionBumped();
+    else if (command.kind === "beginTimeline") this.#node?.watchHub.revisionBumped();
     if (sequence > 0) this.#node?.proposals.resolve(sequence, result);
     return true;
   }

@@ -140,11 +140,11 @@ export interface IdentityInfo {
   readonly clusterFingerprint: string;
   /** The fingerprint according to this member's log, even if its entry is uncommitted. Undefined if the log has no such entry. */
   readonly fingerprintOnDisk: string | undefined;
-  /** The ID of the history that this member has applied, or empty while it is pending. */
-  readonly historyId: string;
-  /** Returns whether a recovery has replaced that history, even if this member has not replayed the recovery yet. */
-  isAncestor(historyId: string): boolean;
-  /** True if this member's data was restored from a backup and its history is still pending. */
+  /** The ID of the timeline that this member has applied, or empty while it is pending. */
+  readonly timelineId: string;
+  /** Returns whether a recovery has replaced that timeline, even if this member has not replayed the recovery yet. */
+  isAncestor(timelineId: string): boolean;
+  /** True if this member's data was restored from a backup and its timeline is still pending. */
   readonly isRestored: boolean;
   /** The index of the last Raft log entry that this member has stored on disk. */
   readonly lastIndex: number;
@@ -169,7 +169,7 @@ export interface IdentityInfo {
 export const unknownIdentityInfo: IdentityInfo = {
   clusterFingerprint: "",
   fingerprintOnDisk: "",
-  historyId: "",
+  timelineId: "",
   isAncestor: () => false,
   isRestored: false,
   lastIndex: 0,

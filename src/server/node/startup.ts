@@ -1,12 +1,12 @@
 /**
  * The steps that bring a member from a recovered log to serving clients: replay the log, find or become the leader, enable
- * authentication and begin the history of a new cluster, and publish the member's name and client URLs.
+ * authentication and begin the timeline of a new cluster, and publish the member's name and client URLs.
  */
 
 import { RequestError } from "../../lib/errors.ts";
-import { type HistoryRecord, historyReason, newHistoryId, revisionFloorAt } from "../../lib/history.ts";
 import { limits } from "../../lib/limits.ts";
 import type { Logger } from "../../lib/logger.ts";
+import { newTimelineId, revisionFloorAt, type TimelineRecord, timelineReason } from "../../lib/timeline.ts";
 import { authChange, memberItself, ROOT } from "../auth/index.ts";
 import { type HardState, RawNode, role } from "../raft/index.ts";
 import { encodeCommand, noCommandId } from "../state/index.ts";
@@ -23,7 +23,7 @@ const BOOTSTRAP_TERM = 1;
  * existing leader time to contact the member.
  */
 const TICKS_LEFT_AT_START = 2;
-const HISTORY_POLL_MS = 2;
+const TIMELINE_POLL_MS = 2;
 
 /**
  * Returns whether a member has no snapshot and is still in the initial Raft term, before any election.
@@ -55,7 +55,7 @@ export function createRaft(node: MemberNode, hardState: HardState, log: Logger):
   });
 }
 
-/** Resolves once there is a leader, and this member has applied everything that is committed and knows its history. */
+/** Resolves once there is a leader, and this member has applied everything that is committed and knows its timeline. */
 export async function catchUp(node: MemberNode): Promise<void> {
   const { raft, raftLoop, state } = node;
   // A single voter need not wait for an election timeout. It applies its log before it campaigns, because the log may
@@ -70,32 +70,32 @@ export async function catchUp(node: MemberNode): Promise<void> {
     for (let i = TICKS_LEFT_AT_START; i < node.electionTicks; i++) raft.tick();
   }
   await retryWhileUnavailable(node, () => node.reads.waitForReadIndex());
-  await awaitHistory(node);
+  await awaitTimeline(node);
   node.snapshotter.started();
 }
 
 /**
- * Waits until the history is no longer pending. Every member of a new cluster waits here, so the one that leads proposes the
+ * Waits until the timeline is no longer pending. Every member of a new cluster waits here, so the one that leads proposes the
  * record. With --initial-admin, the leader enables authentication first, so that no member ever serves a client without it.
  */
-async function awaitHistory(node: MemberNode): Promise<void> {
+async function awaitTimeline(node: MemberNode): Promise<void> {
   const { raft, raftLoop, state, prng, log } = node;
   const { initialAdmin } = node.settings;
   let proposedTerm = 0;
-  while (state.histories.isPending) {
+  while (state.timelines.isPending) {
     if (node.isEnded) throw new RequestError("stopped");
-    const isNew = state.histories.stored.pending?.reason === historyReason.bootstrap;
+    const isNew = state.timelines.stored.pending?.reason === timelineReason.bootstrap;
     if (raft.isLeader && isNew && initialAdmin !== undefined && !node.authorizer.users.isEnabled) {
       await tryEnablingAuthentication(node, initialAdmin);
     } else if (raft.isLeader && raft.term !== proposedTerm) {
       const timeMs = node.commitTimeProposer.clusterTimeMs();
-      const record = state.histories.pendingRecord(newHistoryId(prng), timeMs, state.store.currentRevision);
-      if (raft.propose(encodeCommand(noCommandId, { kind: "beginHistory", record })))
+      const record = state.timelines.pendingRecord(newTimelineId(prng), timeMs, state.store.currentRevision);
+      if (raft.propose(encodeCommand(noCommandId, { kind: "beginTimeline", record })))
         proposedTerm = raft.term;
       raftLoop.wake();
       if (record.firstRevision > state.store.currentRevision) warnIfClockIsUnusable(log, record, timeMs);
     }
-    await delay(node, HISTORY_POLL_MS);
+    await delay(node, TIMELINE_POLL_MS);
   }
 }
 
@@ -120,7 +120,7 @@ async function tryEnablingAuthentication({ proposer, log }: MemberNode, admin: s
 }
 
 /** Warns if the first revision of a recovered cluster could not be derived from the clock. */
-export function warnIfClockIsUnusable(log: Logger, { firstRevision }: HistoryRecord, timeMs: number): void {
+export function warnIfClockIsUnusable(log: Logger, { firstRevision }: TimelineRecord, timeMs: number): void {
   if (firstRevision === revisionFloorAt(timeMs)) return;
   log.warn(
     "the revision is ahead of the clock, so the recovered cluster may reuse revisions that clients have seen; check the clock, and restart the clients",

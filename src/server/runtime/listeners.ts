@@ -242,7 +242,7 @@ function createTransport(
     config,
     onHead: config.isHeaderDebugged ? (head) => process.stderr.write(headerDebugText(head)) : undefined,
     onHttp1: sharedHttp === undefined ? undefined : (socket) => sharedHttp.serve(socket),
-    historyId: () => shared.operations.node.state.histories.id,
+    timelineId: () => shared.operations.node.state.timelines.id,
     observer,
     metrics,
     connectionLimiter,

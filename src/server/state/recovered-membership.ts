@@ -3,7 +3,7 @@
  * members are. The member needs this to check its identity before it replays the log.
  */
 
-import type { HistoryRecord, Member } from "../../codec/index.ts";
+import type { Member, TimelineRecord } from "../../codec/index.ts";
 import { RequestError } from "../../lib/errors.ts";
 import { confChangeType, type Entry, entryType } from "../raft/index.ts";
 import { hasCommandKind } from "./command-codec.ts";
@@ -18,7 +18,7 @@ export interface RecoveredMembership {
    * the exception: they count only if they are known to be committed.
    */
   readonly members: readonly Member[];
-  /** See `Histories.fingerprint`. It is empty unless the first history of the log is known to be committed. */
+  /** See `Timelines.fingerprint`. It is empty unless the first timeline of the log is known to be committed. */
   readonly clusterFingerprint: string;
 }
 
@@ -40,17 +40,17 @@ export function recoverMembership(
     state,
     entries.filter((entry) => !isUncommittedRemoval(entry)),
   ).list();
-  if (!state.histories.isPending) return { members, clusterFingerprint: state.histories.fingerprint };
+  if (!state.timelines.isPending) return { members, clusterFingerprint: state.timelines.fingerprint };
   const committed = entries.filter(({ index }) => index > state.appliedIndex && index <= commit);
-  return { members, clusterFingerprint: historiesIn(committed)[0]?.id ?? "" };
+  return { members, clusterFingerprint: timelinesIn(committed)[0]?.id ?? "" };
 }
 
-/** Returns the records with which these log entries begin histories, in log order. */
-export function historiesIn(entries: readonly Entry[]): HistoryRecord[] {
+/** Returns the records with which these log entries begin timelines, in log order. */
+export function timelinesIn(entries: readonly Entry[]): TimelineRecord[] {
   return entries.flatMap(({ type, data }) => {
-    if (type !== entryType.normal || !hasCommandKind(data, "beginHistory")) return [];
+    if (type !== entryType.normal || !hasCommandKind(data, "beginTimeline")) return [];
     const command = decodeCommandEntry(data)?.command;
-    return command?.kind === "beginHistory" ? [command.record] : [];
+    return command?.kind === "beginTimeline" ? [command.record] : [];
   });
 }
 

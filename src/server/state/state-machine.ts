@@ -31,11 +31,11 @@ import type { Command, CommandId } from "./command.ts";
 import { CommandDedup, type DedupVerdict } from "./command-dedup.ts";
 import { needsStamp, specOf } from "./commands/command-table.ts";
 import { CommitTimes } from "./commit-times.ts";
-import { Histories } from "./histories.ts";
 import { Membership } from "./membership.ts";
 import { Quotas } from "./quotas.ts";
 import { type Origin, Stamper } from "./stamps.ts";
 import { ChunkWriter, decodeStateChunk, type StateChunk, type StateMeta } from "./state-chunk.ts";
+import { Timelines } from "./timelines.ts";
 
 /**
  * The information about a snapshot that lets the next snapshot copy its key-value records instead of encoding
@@ -155,7 +155,7 @@ export class StateMachine {
   readonly quotas: Quotas;
   readonly alarms = new Alarms();
   readonly membership = new Membership();
-  readonly histories = new Histories();
+  readonly timelines = new Timelines();
   readonly #dedup = new CommandDedup();
   readonly #stamper = new Stamper();
   #clusterVersion = clusterVersionBaseline;
@@ -423,7 +423,7 @@ export class StateMachine {
       ...this.membership.state(),
       clusterVersion: this.#clusterVersion,
       appliedSequences: this.#dedup.list(this.store.isWriting ? this.#lastRecordedId : undefined),
-      history: this.histories.stored,
+      timeline: this.timelines.stored,
       auth: this.authorizer.users.encoded(),
       ...(this.quotas.stored && { quotas: this.quotas.stored }),
       ...(written.bytes > 0n && { writtenBytes: written.bytes }),
@@ -447,7 +447,7 @@ export class StateMachine {
     this.membership.restore(meta);
     this.#clusterVersion = meta.clusterVersion;
     this.#dedup.restore(meta.appliedSequences);
-    this.histories.restore(meta.history);
+    this.timelines.restore(meta.timeline);
     this.authorizer.users.restore(meta.auth);
     this.quotas.restore(meta.quotas);
     this.#lastEntry = position;
@@ -545,7 +545,7 @@ export class StateMachine {
         this.membership.restore(meta);
         this.#clusterVersion = meta.clusterVersion;
         this.#dedup.restore(meta.appliedSequences);
-        this.histories.restore(meta.history);
+        this.timelines.restore(meta.timeline);
         this.authorizer.users.restore(meta.auth);
         this.quotas.restore(meta.quotas);
         this.store.written.bytes = meta.writtenBytes ?? 0n;

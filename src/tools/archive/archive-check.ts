@@ -1,7 +1,7 @@
 /** The check of `metastore doctor` that an archive is readable, intact and fresh, and belongs to the cluster. */
 
 import { StorageFailure, UsageError } from "../../lib/errors.ts";
-import { describeHistory, type HistoryRecord } from "../../lib/history.ts";
+import { describeTimeline, type TimelineRecord } from "../../lib/timeline.ts";
 import type { ArchiveLocation } from "../cli/contexts/selection.ts";
 import type { CommandLines, Finding } from "../doctor/index.ts";
 import { type Catalog, newestPoint, readCatalog } from "./catalog.ts";
@@ -28,11 +28,11 @@ export class ArchiveCheck {
     this.catalog.catch(() => undefined);
   }
 
-  /** @param history - The cluster's history, if a member has reported it. */
-  async findings(history: HistoryRecord | undefined, commands: CommandLines): Promise<Finding[]> {
+  /** @param timeline - The cluster's timeline, if a member has reported it. */
+  async findings(timeline: TimelineRecord | undefined, commands: CommandLines): Promise<Finding[]> {
     try {
       const catalog = await this.catalog;
-      return [...listingFindings(catalog, history, commands), ...(await this.#keyFindings(catalog))];
+      return [...listingFindings(catalog, timeline, commands), ...(await this.#keyFindings(catalog))];
     } catch (error) {
       if (error instanceof StorageFailure) return [findingOf("archive-damaged", "is damaged", error)];
       if (!(error instanceof ObjectStoreError || error instanceof UsageError)) throw error;
@@ -64,7 +64,7 @@ export class ArchiveCheck {
 
 function listingFindings(
   catalog: Catalog,
-  history: HistoryRecord | undefined,
+  timeline: TimelineRecord | undefined,
   commands: CommandLines,
 ): Finding[] {
   const { url, chains } = catalog;
@@ -81,9 +81,9 @@ function listingFindings(
     { text: "Check that the URL is right and that metastore archive run is running, and read its log." },
     { text: "See what can be restored.", command: commands.local(["archive", "status", url]) },
   ];
-  // After a restore, the archive ends with the parent history until the archiver has stored a new base.
-  if (newest && history && ![history.id, history.parentId].includes(newest.history.id)) {
-    const message = `The archive ${url} ends with the history ${describeHistory(newest.history)}, but this cluster has the history ${describeHistory(history)}. A restore would not return this cluster's data.`;
+  // After a restore, the archive ends with the parent timeline until the archiver has stored a new base.
+  if (newest && timeline && ![timeline.id, timeline.parentId].includes(newest.timeline.id)) {
+    const message = `The archive ${url} ends with the timeline ${describeTimeline(newest.timeline)}, but this cluster has the timeline ${describeTimeline(timeline)}. A restore would not return this cluster's data.`;
     findings.push({ id: "archive-foreign", message, fix });
   } else if (newest === undefined) {
     findings.push({ id: "archive-stale", message: `The archive ${url} contains nothing to restore.`, fix });

@@ -186,9 +186,9 @@ export class Archiver {
       assert(event?.kind === "baseStart", "the member has not started the stream with a base");
       attempt.hasStarted = true;
       this.#context.hasWorked.cluster = true;
-      const { position, revision, timeMs, history } = event;
+      const { position, revision, timeMs, timeline } = event;
       const point = { index: position.index, term: position.term, revision, timeMs };
-      const chain = newChainFolder(history, timeMs);
+      const chain = newChainFolder(timeline, timeMs);
       // The base and the log both start with this value, which the public key does not reveal.
       const secret = secretBytes(32).toString("hex");
       const previous = this.#current;
@@ -204,7 +204,7 @@ export class Archiver {
         previous?.isLost === false &&
         !previous.isLive &&
         end !== undefined &&
-        end.position.historyId === history.id &&
+        end.position.timelineId === timeline.id &&
         end.position.index < point.index
       ) {
         this.#context.counters.gaps.value++;

@@ -1,6 +1,6 @@
-/** Derives an archive's chains, histories and restorable periods from its listing, without decrypting anything. */
+/** Derives an archive's chains, timelines and restorable periods from its listing, without decrypting anything. */
 
-import type { HistoryRecord } from "../../lib/history.ts";
+import type { TimelineRecord } from "../../lib/timeline.ts";
 import {
   type ChainName,
   type ChainObject,
@@ -43,15 +43,15 @@ export interface Chain extends ChainName {
 
 export type RestorableChain = Chain & { readonly restorable: Restorable };
 
-/** The chains of one history, in log order. There is at least one. */
-export type History = readonly Chain[];
+/** The chains of one timeline, in log order. There is at least one. */
+export type Timeline = readonly Chain[];
 
 export interface Catalog {
   readonly url: string;
   /** All chains, in the order of their start times. */
   readonly chains: readonly Chain[];
   /** In the order in which they began. Chains that have only parts of a base are left out. */
-  readonly histories: readonly History[];
+  readonly timelines: readonly Timeline[];
 }
 
 /** Lists an archive, or only the chain in `folder`. Objects that no archiver wrote are ignored. */
@@ -72,43 +72,45 @@ export async function readCatalog(
   }
   const chains = Array.from(folders.values(), ({ name, objects }) => toChain(name, objects));
   chains.sort((left, right) => left.startMs - right.startMs);
-  return { url: store.url, chains, histories: toHistories(chains) };
+  return { url: store.url, chains, timelines: toTimelines(chains) };
 }
 
-/** The last point of a history that can be restored. */
-export interface HistoryEnd extends Point {
-  readonly history: HistoryRecord;
+/** The last point of a timeline that can be restored. */
+export interface TimelineEnd extends Point {
+  readonly timeline: TimelineRecord;
   /** The chain that reaches the point, for `--chain`. */
   readonly chainId: string;
 }
 
-/** Returns the end of each history that can be restored, oldest first. */
-export function historyEnds({ histories }: Pick<Catalog, "histories">): HistoryEnd[] {
-  return histories.flatMap((history) => {
-    const chain = furthestChain(history);
-    return chain === undefined ? [] : { ...chain.restorable.end, history: chain.history, chainId: chain.id };
+/** Returns the end of each timeline that can be restored, oldest first. */
+export function timelineEnds({ timelines }: Pick<Catalog, "timelines">): TimelineEnd[] {
+  return timelines.flatMap((timeline) => {
+    const chain = furthestChain(timeline);
+    return chain === undefined
+      ? []
+      : { ...chain.restorable.end, timeline: chain.timeline, chainId: chain.id };
   });
 }
 
-/** Returns the end of the newest history, or undefined if nothing can be restored. */
-export function newestPoint(catalog: Catalog): HistoryEnd | undefined {
-  return historyEnds(catalog).at(-1);
+/** Returns the end of the newest timeline, or undefined if nothing can be restored. */
+export function newestPoint(catalog: Catalog): TimelineEnd | undefined {
+  return timelineEnds(catalog).at(-1);
 }
 
-/** Returns a history and those of its ancestors that the archive has, newest first. */
+/** Returns a timeline and those of its ancestors that the archive has, newest first. */
 export function ancestryOf(
-  { histories }: Pick<Catalog, "histories">,
-  history: HistoryRecord,
-): HistoryRecord[] {
-  const ancestry = [history];
-  for (const [first] of histories.toReversed())
-    if (first!.history.id === ancestry.at(-1)!.parentId) ancestry.push(first!.history);
+  { timelines }: Pick<Catalog, "timelines">,
+  timeline: TimelineRecord,
+): TimelineRecord[] {
+  const ancestry = [timeline];
+  for (const [first] of timelines.toReversed())
+    if (first!.timeline.id === ancestry.at(-1)!.parentId) ancestry.push(first!.timeline);
   return ancestry;
 }
 
 /** Returns the chain whose intact beginning reaches furthest in the log. */
-export function furthestChain(history: History): RestorableChain | undefined {
-  return history
+export function furthestChain(timeline: Timeline): RestorableChain | undefined {
+  return timeline
     .filter(isRestorable)
     .sort(({ restorable: a }, { restorable: b }) => a.lastIndex - b.lastIndex || comparePoints(a.end, b.end))
     .at(-1);
@@ -125,10 +127,10 @@ export function objectsOf<Kind extends ChainObject["kind"]>(
   return objects.filter((object) => object.kind === kind) as ChainObject<Kind>[];
 }
 
-/** Returns the restorable periods of a history in log order. There is a gap between any two of them. */
-export function periodsOf(history: History): Period[] {
+/** Returns the restorable periods of a timeline in log order. There is a gap between any two of them. */
+export function periodsOf(timeline: Timeline): Period[] {
   const periods: Period[] = [];
-  for (const { restorable } of history.filter(isRestorable)) {
+  for (const { restorable } of timeline.filter(isRestorable)) {
     const { start, end } = restorable;
     const last = periods.at(-1);
     if (last === undefined || !isContinuedBy(last.end, start)) periods.push({ start, end });
@@ -215,11 +217,11 @@ function wrongSize({ key, sizeBytes }: ChainObject): string {
   return `${key} is truncated or replaced, because it has ${sizeBytes} bytes`;
 }
 
-function toHistories(chains: readonly Chain[]): History[] {
-  const histories = new Map<string, Chain[]>();
+function toTimelines(chains: readonly Chain[]): Timeline[] {
+  const timelines = new Map<string, Chain[]>();
   for (const chain of chains.filter(({ points }) => points.length > 0))
-    histories.set(chain.history.id, [...(histories.get(chain.history.id) ?? []), chain]);
-  return [...histories.values()]
-    .map((history) => history.sort((a, b) => comparePoints(a.points[0]!, b.points[0]!)))
-    .sort((a, b) => a[0]!.history.timeMs - b[0]!.history.timeMs);
+    timelines.set(chain.timeline.id, [...(timelines.get(chain.timeline.id) ?? []), chain]);
+  return [...timelines.values()]
+    .map((timeline) => timeline.sort((a, b) => comparePoints(a.points[0]!, b.points[0]!)))
+    .sort((a, b) => a[0]!.timeline.timeMs - b[0]!.timeline.timeMs);
 }

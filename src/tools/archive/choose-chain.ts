@@ -1,20 +1,26 @@
 /** Chooses the chain from which a point is restored. */
 
 import { StorageFailure, UsageError } from "../../lib/errors.ts";
-import { compareData, describeFork, describeHistory, historyReason, isMissedBy } from "../../lib/history.ts";
+import {
+  compareData,
+  describeFork,
+  describeTimeline,
+  isMissedBy,
+  timelineReason,
+} from "../../lib/timeline.ts";
 import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
 import {
   ancestryOf,
   type Catalog,
   type Chain,
   furthestChain,
-  type History,
-  historyEnds,
   isContinuedBy,
   isRestorable,
   type Period,
   periodsOf,
   type RestorableChain,
+  type Timeline,
+  timelineEnds,
 } from "./catalog.ts";
 import { damaged, FORMAT_VERSION, type Point } from "./format.ts";
 
@@ -43,9 +49,9 @@ const STATUS_HINT = "metastore archive status shows the periods that can be rest
 
 /**
  * Chooses a chain that contains `target`, among all chains or the one with the id `chainId`. The latest point is that of
- * the newest history.
+ * the newest timeline.
  *
- * @throws CommandError (not found) if the archive is empty or the target is in a gap, UsageError if several histories
+ * @throws CommandError (not found) if the archive is empty or the target is in a gap, UsageError if several timelines
  *   can be meant, and StorageFailure if the target is in a damaged part.
  */
 export function chooseChain(catalog: Catalog, target: Target, chainId?: string): Choice {
@@ -56,41 +62,41 @@ export function chooseChain(catalog: Catalog, target: Target, chainId?: string):
     const hint = "Use the release that wrote the chain, or choose another chain with --chain.";
     throw new StorageFailure(`cannot read chain ${unknown.id}: ${unknown.damage}`, hint);
   }
-  const histories = catalog.histories
-    .map((history) => history.filter((chain) => chains.includes(chain)))
-    .filter((history) => history.length > 0);
-  if (histories.length === 0) throw notFound(`${catalog.url} contains no chain with a complete base`);
-  const covering = candidatesFor(target, histories);
+  const timelines = catalog.timelines
+    .map((timeline) => timeline.filter((chain) => chains.includes(chain)))
+    .filter((timeline) => timeline.length > 0);
+  if (timelines.length === 0) throw notFound(`${catalog.url} contains no chain with a complete base`);
+  const covering = candidatesFor(target, timelines);
   if (covering.length > 1) throw ambiguous(catalog, covering, target);
-  const history = covering[0] ?? histories.findLast((each) => chooseIn(each, target) !== undefined);
-  const found = history && chooseIn(history, target);
-  if (found === undefined) throw unreachable(catalog, covering[0], histories, target);
+  const timeline = covering[0] ?? timelines.findLast((each) => chooseIn(each, target) !== undefined);
+  const found = timeline && chooseIn(timeline, target);
+  if (found === undefined) throw unreachable(catalog, covering[0], timelines, target);
   if (target.kind === "time" && found.target.kind === "time")
-    assertNotBehind(history!, found.chain, target.timeMs);
+    assertNotBehind(timeline!, found.chain, target.timeMs);
   return found;
 }
 
-/** Chooses the latest point of the newest history, even if that began with a bootstrap. Throws like {@link chooseChain}. */
+/** Chooses the latest point of the newest timeline, even if that began with a bootstrap. Throws like {@link chooseChain}. */
 export function chooseNewest(catalog: Catalog): Choice {
-  return chooseChain({ ...catalog, histories: catalog.histories.slice(-1) }, { kind: "latest" });
+  return chooseChain({ ...catalog, timelines: catalog.timelines.slice(-1) }, { kind: "latest" });
 }
 
-/** Returns a sentence for each history and each unfinished base with writes that a point of `chain` lacks. */
+/** Returns a sentence for each timeline and each unfinished base with writes that a point of `chain` lacks. */
 export function newerDataWarnings(
   catalog: Catalog,
-  { history: own }: Chain,
+  { timeline: own }: Chain,
   point: Pick<Point, "revision" | "timeMs">,
 ): string[] {
-  const restored = { ...point, histories: ancestryOf(catalog, own) };
-  const ends = historyEnds(catalog)
-    .map((end) => ({ ...end, histories: ancestryOf(catalog, end.history) }))
+  const restored = { ...point, timelines: ancestryOf(catalog, own) };
+  const ends = timelineEnds(catalog)
+    .map((end) => ({ ...end, timelines: ancestryOf(catalog, end.timeline) }))
     .filter((end) => isMissedBy(end, restored));
-  const lastMs = Math.max(point.timeMs, ...historyEnds(catalog).map(({ timeMs }) => timeMs));
+  const lastMs = Math.max(point.timeMs, ...timelineEnds(catalog).map(({ timeMs }) => timeMs));
   const bases = catalog.chains.filter(({ points, startMs }) => points.length === 0 && startMs > lastMs);
   return [
     ...ends.map((end) => {
       const where =
-        end.history.id === own.id ? "the same history" : `history ${describeHistory(end.history)}`;
+        end.timeline.id === own.id ? "the same timeline" : `timeline ${describeTimeline(end.timeline)}`;
       const order = compareData(end, restored);
       const fork = order === "diverged" ? `. ${describeFork(end, restored)}` : "";
       return `the archive has ${order} data, up to ${pointText(end)}, in chain ${end.chainId} of ${where}${fork}`;
@@ -113,28 +119,28 @@ export function startTimeText(timeMs: number): string {
   return timeText(Math.ceil(timeMs / 1_000) * 1_000);
 }
 
-/** Returns the histories that a target can mean. */
-function candidatesFor(target: Target, histories: readonly History[]): readonly History[] {
-  if (target.kind === "latest") return doubtAboutNewest(histories) ? histories : histories.slice(-1);
-  const covering = histories.filter((history) => history.some((chain) => namesTarget(chain, target)));
+/** Returns the timelines that a target can mean. */
+function candidatesFor(target: Target, timelines: readonly Timeline[]): readonly Timeline[] {
+  if (target.kind === "latest") return doubtAboutNewest(timelines) ? timelines : timelines.slice(-1);
+  const covering = timelines.filter((timeline) => timeline.some((chain) => namesTarget(chain, target)));
   if (target.kind === "time") return covering;
-  // Up to the fork, a revision means the same in a history and in its parent.
-  const isInherited = ({ history: { parentId, forkRevision } }: Chain) =>
-    target.revision <= forkRevision && covering.some(([other]) => other!.history.id === parentId);
+  // Up to the fork, a revision means the same in a timeline and in its parent.
+  const isInherited = ({ timeline: { parentId, forkRevision } }: Chain) =>
+    target.revision <= forkRevision && covering.some(([other]) => other!.timeline.id === parentId);
   return covering.filter(([first]) => !isInherited(first!));
 }
 
-/** Returns why the history that began last may lack the data that the cluster has used last, or undefined if there is no doubt. */
-function doubtAboutNewest(histories: readonly History[]): string | undefined {
-  const newest = histories.at(-1)!;
-  const origin = ancestryOf({ histories }, newest[0]!.history).at(-1)!;
-  // A cluster that has lost its disks can start empty, and its archiver then stores a history without the data.
+/** Returns why the timeline that began last may lack the data that the cluster has used last, or undefined if there is no doubt. */
+function doubtAboutNewest(timelines: readonly Timeline[]): string | undefined {
+  const newest = timelines.at(-1)!;
+  const origin = ancestryOf({ timelines }, newest[0]!.timeline).at(-1)!;
+  // A cluster that has lost its disks can start empty, and its archiver then stores a timeline without the data.
   // Recovering that cluster does not bring the data back.
-  if (origin.reason === historyReason.bootstrap && origin.id !== histories[0]![0]!.history.id)
+  if (origin.reason === timelineReason.bootstrap && origin.id !== timelines[0]![0]!.timeline.id)
     return "the newest descends from an empty cluster";
   // The operator has abandoned a recovery, and returned to the earlier data directories.
-  const endMs = (history: History) => Math.max(...history.map(({ points }) => points.at(-1)!.timeMs));
-  if (histories.some((history) => endMs(history) > endMs(newest)))
+  const endMs = (timeline: Timeline) => Math.max(...timeline.map(({ points }) => points.at(-1)!.timeMs));
+  if (timelines.some((timeline) => endMs(timeline) > endMs(newest)))
     return "an earlier one was still in use after the newest had ended";
   return undefined;
 }
@@ -160,15 +166,15 @@ function crossingIn({ restorable }: RestorableChain, timeMs: number): Period | u
 }
 
 /** Chooses the chain with the shortest replay to the first occurrence of a time in the log. */
-function chooseFirstCrossing(history: History, timeMs: number): Choice | undefined {
-  const chains = history.filter(isRestorable).filter((chain) => crossingIn(chain, timeMs) !== undefined);
+function chooseFirstCrossing(timeline: Timeline, timeMs: number): Choice | undefined {
+  const chains = timeline.filter(isRestorable).filter((chain) => crossingIn(chain, timeMs) !== undefined);
   if (chains.length === 0) return undefined;
   const { start, end } = crossingIn(chains[0]!, timeMs)!;
   const chain = chains.findLast(
     ({ restorable: { start: base } }) =>
       base.index <= start.index || (base.index <= end.index && base.timeMs >= start.timeMs),
   )!;
-  const returns = history
+  const returns = timeline
     .flatMap(({ points }) => points)
     .filter((point) => point.index >= end.index && point.timeMs < end.timeMs - SKEW_MS_MAX);
   return { chain, target: { kind: "time", timeMs, ...(returns.length > 0 && { returns }) } };
@@ -178,9 +184,9 @@ function chooseFirstCrossing(history: History, timeMs: number): Choice | undefin
  * Throws if the clock had gone back before `chain` began, and reaches the time only by its correction. The chain may then
  * contain writes that were really made after that time.
  */
-function assertNotBehind(history: History, chain: RestorableChain, timeMs: number): void {
+function assertNotBehind(timeline: Timeline, chain: RestorableChain, timeMs: number): void {
   const { start } = crossingIn(chain, timeMs)!;
-  const earlier = history
+  const earlier = timeline
     .flatMap(({ points }) => points)
     .findLast(
       (point) =>
@@ -200,12 +206,12 @@ function spans(start: Point, end: Point, target: Target): boolean {
   return target.kind === "latest" || (start.revision <= target.revision && target.revision <= end.revision);
 }
 
-/** Chooses the chain of one history that reaches the target with the shortest replay. */
-function chooseIn(history: History, target: Target): Choice | undefined {
-  const chains = history.filter(isRestorable);
+/** Chooses the chain of one timeline that reaches the target with the shortest replay. */
+function chooseIn(timeline: Timeline, target: Target): Choice | undefined {
+  const chains = timeline.filter(isRestorable);
   if (target.kind === "latest") {
-    const chain = furthestChain(history);
-    const lastIndex = Math.max(...history.map((each) => each.lastIndex));
+    const chain = furthestChain(timeline);
+    const lastIndex = Math.max(...timeline.map((each) => each.lastIndex));
     return chain?.restorable.lastIndex === lastIndex ? { chain, target } : undefined;
   }
   if (target.kind === "revision") {
@@ -218,7 +224,7 @@ function chooseIn(history: History, target: Target): Choice | undefined {
     );
     return possible && { chain: possible, target };
   }
-  const crossed = chooseFirstCrossing(history, target.timeMs);
+  const crossed = chooseFirstCrossing(timeline, target.timeMs);
   if (crossed !== undefined) return crossed;
   const next = chains.find(({ restorable: { start } }) =>
     chains.some(({ restorable: { end } }) => isContinuedBy(end, start) && spans(end, start, target)),
@@ -226,24 +232,24 @@ function chooseIn(history: History, target: Target): Choice | undefined {
   return next && { chain: next, target: { kind: "revision", revision: next.restorable.start.revision } };
 }
 
-function ambiguous({ url }: Catalog, histories: readonly History[], target: Target): UsageError {
-  const options = histories.map((chains) => {
-    const { id, history, points } = chooseIn(chains, target)?.chain ?? chains.at(-1)!;
-    return `--chain ${id} for history ${describeHistory(history)}, up to ${pointText(points.at(-1)!)}`;
+function ambiguous({ url }: Catalog, timelines: readonly Timeline[], target: Target): UsageError {
+  const options = timelines.map((chains) => {
+    const { id, timeline, points } = chooseIn(chains, target)?.chain ?? chains.at(-1)!;
+    return `--chain ${id} for timeline ${describeTimeline(timeline)}, up to ${pointText(points.at(-1)!)}`;
   });
   return new UsageError(
     target.kind === "latest"
-      ? `${url} contains ${histories.length} histories, and ${doubtAboutNewest(histories)}, so the newest may lack the data that you want`
-      : `${url} contains ${targetText(target)} in ${histories.length} histories`,
+      ? `${url} contains ${timelines.length} timelines, and ${doubtAboutNewest(timelines)}, so the newest may lack the data that you want`
+      : `${url} contains ${targetText(target)} in ${timelines.length} timelines`,
     `Choose one with ${options.join(", or ")}.`,
   );
 }
 
-/** Explains why no chain reaches the target. `covering` is the history whose names span the target, if there is one. */
+/** Explains why no chain reaches the target. `covering` is the timeline whose names span the target, if there is one. */
 function unreachable(
   catalog: Catalog,
-  covering: History | undefined,
-  all: readonly History[],
+  covering: Timeline | undefined,
+  all: readonly Timeline[],
   target: Target,
 ): Error {
   const periods = (covering === undefined ? all : [covering]).flatMap(periodsOf);

@@ -3,8 +3,8 @@
 import { createHash } from "node:crypto";
 import type { ArchivedEntry } from "../../codec/index.ts";
 import { StorageFailure } from "../../lib/errors.ts";
-import { type HistoryRecord, historyReason } from "../../lib/history.ts";
 import { secretBytes } from "../../lib/secure-random.ts";
+import { type TimelineRecord, timelineReason } from "../../lib/timeline.ts";
 import {
   decodeObject,
   type Encryption,
@@ -35,8 +35,8 @@ export interface ChainName {
   readonly version: number;
   /** The time of the base. */
   readonly startMs: number;
-  /** The history that the base and all entries belong to. */
-  readonly history: HistoryRecord;
+  /** The timeline that the base and all entries belong to. */
+  readonly timeline: TimelineRecord;
   /** The random id that `--chain` selects. */
   readonly id: string;
 }
@@ -67,9 +67,9 @@ const TIME = String.raw`\d{8}T\d{6}\.\d{3}Z`;
 /** A number with at most as many digits as the largest safe integer. */
 const NUMBER = String.raw`(\d{1,16})`;
 const ID = "([0-9a-f]{16})";
-const REASON = `(${Object.keys(historyReason).join("|")})`;
+const REASON = `(${Object.keys(timelineReason).join("|")})`;
 const FOLDER = new RegExp(
-  `^v(\\d+)-(${TIME})-h${ID}-${REASON}-(${TIME})-r${NUMBER}-p${ID}?-f${NUMBER}-${ID}$`,
+  `^v(\\d+)-(${TIME})-tl${ID}-${REASON}-(${TIME})-r${NUMBER}-p${ID}?-f${NUMBER}-${ID}$`,
 );
 const SUFFIX = /-(\d+)b\.gz(?:\.age)?$/;
 const STEM = new RegExp(
@@ -77,29 +77,29 @@ const STEM = new RegExp(
 );
 
 /** Returns the folder of a new chain. */
-export function newChainFolder(history: HistoryRecord, startMs: number): string {
-  const { id, timeMs, firstRevision, parentId, forkRevision } = history;
-  const [reason] = Object.entries(historyReason).find(([, text]) => text === history.reason)!;
-  const record = `h${id}-${reason}-${timeInName(timeMs)}-r${firstRevision}-p${parentId}-f${forkRevision}`;
+export function newChainFolder(timeline: TimelineRecord, startMs: number): string {
+  const { id, timeMs, firstRevision, parentId, forkRevision } = timeline;
+  const [reason] = Object.entries(timelineReason).find(([, text]) => text === timeline.reason)!;
+  const record = `tl${id}-${reason}-${timeInName(timeMs)}-r${firstRevision}-p${parentId}-f${forkRevision}`;
   return `v${FORMAT_VERSION}-${timeInName(startMs)}-${record}-${secretBytes(8).toString("hex")}`;
 }
 
 /** Returns undefined if `folder` is not the folder of a chain. */
 export function parseChainFolder(folder: string): ChainName | undefined {
-  const [, version, start, historyId, reason, time, first, parentId = "", fork, id] =
+  const [, version, start, timelineId, reason, time, first, parentId = "", fork, id] =
     FOLDER.exec(folder) ?? [];
   if (id === undefined) return undefined;
   const startMs = parseTimeInName(start!);
-  const history = {
-    id: historyId!,
-    reason: historyReason[reason as keyof typeof historyReason],
+  const timeline = {
+    id: timelineId!,
+    reason: timelineReason[reason as keyof typeof timelineReason],
     timeMs: parseTimeInName(time!),
     firstRevision: Number(first),
     parentId,
     forkRevision: Number(fork),
   };
-  if (Number.isNaN(startMs + history.timeMs)) return undefined;
-  return { folder, version: Number(version), startMs, history, id };
+  if (Number.isNaN(startMs + timeline.timeMs)) return undefined;
+  return { folder, version: Number(version), startMs, timeline, id };
 }
 
 /** Returns undefined if an archiver does not write a file with the name of `object`. */

@@ -6,13 +6,13 @@ export {
   ancestryOf,
   type Catalog,
   type Chain,
-  type HistoryEnd,
-  historyEnds,
   isRestorable,
   newestPoint,
   periodsOf,
   type RestorableChain,
   readCatalog,
+  type TimelineEnd,
+  timelineEnds,
 } from "./catalog.ts";
 export { ChainReader, type ChainReaderOptions, highestRevision, type LogEvent } from "./chain-reader.ts";
 export { chainSource } from "./chain-source.ts";

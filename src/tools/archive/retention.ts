@@ -1,6 +1,6 @@
 /** Decides which chains an archiver removes, and removes them in an order that is safe to interrupt. */
 
-import { historyReason } from "../../lib/history.ts";
+import { timelineReason } from "../../lib/timeline.ts";
 import { type Catalog, type Chain, furthestChain, isRestorable } from "./catalog.ts";
 import type { ChainObject } from "./format.ts";
 import type { ObjectStore } from "./store/index.ts";
@@ -19,24 +19,25 @@ export interface RetentionPolicy {
 }
 
 /**
- * Returns the chains to remove, oldest first. They precede the archiver's own chain in its history or in an earlier
+ * Returns the chains to remove, oldest first. They precede the archiver's own chain in its timeline or in an earlier
  * one, and there are none unless that chain is intact.
  */
 export function expiredChains(catalog: Catalog, policy: RetentionPolicy): Chain[] {
   const own = catalog.chains.find(({ folder }) => folder === policy.folder);
   if (own === undefined || !isRestorable(own) || own.damage !== undefined) return [];
-  const { histories } = catalog;
-  const chains = histories.flat();
+  const { timelines } = catalog;
+  const chains = timelines.flat();
   const nowMs = Math.min(policy.nowMs, own.restorable.end.timeMs);
   const intact = chains.slice(0, chains.indexOf(own) + 1).filter(isRestorable);
   const oldestNeeded = newestBaseOlderThan(policy.keepMs, intact, nowMs, policy.baseEveryMs);
-  // The end of a history stays until a later history is old enough. If that one started empty, the end is the only copy of the data.
-  const ends = histories
+  // The end of a timeline stays until a later timeline is old enough. If that one started empty, the end is the only copy of the data.
+  const ends = timelines
     .filter(
-      (history, at) =>
-        history.includes(oldestNeeded!) || histories[at + 1]?.[0]?.history.reason === historyReason.bootstrap,
+      (timeline, at) =>
+        timeline.includes(oldestNeeded!) ||
+        timelines[at + 1]?.[0]?.timeline.reason === timelineReason.bootstrap,
     )
-    .map((history): Chain | undefined => furthestChain(history));
+    .map((timeline): Chain | undefined => furthestChain(timeline));
   const expired = chains
     .slice(0, oldestNeeded === undefined ? 0 : chains.indexOf(oldestNeeded))
     .filter((chain) => !ends.includes(chain))

@@ -1,12 +1,12 @@
 /** The report of `archive status`: the restorable periods, the chains, and whether the archive is healthy. */
 
-import { describeHistory, type HistoryRecord } from "../../lib/history.ts";
+import { describeTimeline, type TimelineRecord } from "../../lib/timeline.ts";
 import { CommandError, exitCode, formatSize, type Output } from "../cli/index.ts";
 import { type Catalog, type Chain, newestPoint, type Period, periodsOf } from "./catalog.ts";
 import { pointText, startTimeText, timeText } from "./choose-chain.ts";
 import type { Point } from "./format.ts";
 
-const TIMELINE_COLUMNS = 36;
+const BAR_COLUMNS = 36;
 
 /**
  * Prints the report.
@@ -25,10 +25,10 @@ export async function printStatus(
       status: problem?.code.toLowerCase() ?? "ok",
       newest: newest === undefined ? null : pointRecord(newest),
       ageSeconds: newest === undefined ? null : (nowMs - newest.timeMs) / 1_000,
-      histories: catalog.histories.map((history) => ({
-        ...historyRecord(history[0]!.history),
-        periods: periodsOf(history).map(periodRecord),
-        chains: history.map(({ id }) => id),
+      timelines: catalog.timelines.map((timeline) => ({
+        ...timelineRecord(timeline[0]!.timeline),
+        periods: periodsOf(timeline).map(periodRecord),
+        chains: timeline.map(({ id }) => id),
       })),
       chains: catalog.chains.map((chain) => ({
         id: chain.id,
@@ -42,7 +42,10 @@ export async function printStatus(
     });
   } else if (catalog.chains.length > 0) {
     await printTimelines(out, catalog, nowMs);
-    await out.table(["CHAIN", "HISTORY", "STATE", "FROM", "REVISIONS", "SIZE"], catalog.chains.map(chainRow));
+    await out.table(
+      ["CHAIN", "TIMELINE", "STATE", "FROM", "REVISIONS", "SIZE"],
+      catalog.chains.map(chainRow),
+    );
     if (newest !== undefined && newest.timeMs <= nowMs + ageMsMax)
       await out.line(`\nThe newest point is ${pointText(newest)}, ${spanText(nowMs - newest.timeMs)} ago.`);
   }
@@ -79,12 +82,12 @@ function problemOf(
   return new CommandError("STALE", exitCode.conditionFailed, message, hint);
 }
 
-/** Prints each history as a bar from the start of the archive until now, followed by its periods and gaps. */
-async function printTimelines(out: Output, { histories, chains }: Catalog, nowMs: number): Promise<void> {
+/** Prints each timeline as a bar from the start of the archive until now, followed by its periods and gaps. */
+async function printTimelines(out: Output, { timelines, chains }: Catalog, nowMs: number): Promise<void> {
   const startMs = chains[0]!.startMs;
-  for (const history of histories) {
-    const periods = periodsOf(history);
-    await out.line(`History ${describeHistory(history[0]!.history)}`);
+  for (const timeline of timelines) {
+    const periods = periodsOf(timeline);
+    await out.line(`Timeline ${describeTimeline(timeline[0]!.timeline)}`);
     await out.line(`${startTimeText(startMs)} ${bar(periods, startMs, nowMs)} now`);
     for (const [number, { start, end }] of periods.entries()) {
       const before = periods[number - 1]?.end;
@@ -105,25 +108,22 @@ function periodText(start: Point, end: Point): string {
 /** Draws a column as full if all of it can be restored, and as shaded if a period starts or ends in it. */
 function bar(periods: readonly Period[], startMs: number, nowMs: number): string {
   const columnOf = ({ timeMs }: Point) =>
-    Math.min(
-      Math.floor((TIMELINE_COLUMNS * (timeMs - startMs)) / Math.max(1, nowMs - startMs)),
-      TIMELINE_COLUMNS - 1,
-    );
+    Math.min(Math.floor((BAR_COLUMNS * (timeMs - startMs)) / Math.max(1, nowMs - startMs)), BAR_COLUMNS - 1);
   const ranges = periods.map(({ start, end }) => [columnOf(start), columnOf(end)] as const);
-  return Array.from({ length: TIMELINE_COLUMNS }, (_, column) => {
+  return Array.from({ length: BAR_COLUMNS }, (_, column) => {
     const touching = ranges.filter(([first, last]) => first <= column && column <= last);
     if (touching.length === 0) return "·";
     const [first, last] = touching[0]!;
-    const isFull = (first < column || column === 0) && (column < last || column === TIMELINE_COLUMNS - 1);
+    const isFull = (first < column || column === 0) && (column < last || column === BAR_COLUMNS - 1);
     return isFull && touching.length === 1 ? "█" : "▒";
   }).join("");
 }
 
 function chainRow(chain: Chain): string[] {
-  const { id, history, startMs, restorable, sizeBytes } = chain;
+  const { id, timeline, startMs, restorable, sizeBytes } = chain;
   const revisions =
     restorable === undefined ? "" : `${restorable.start.revision} to ${restorable.end.revision}`;
-  return [id, history.id, stateOf(chain), startTimeText(startMs), revisions, formatSize(sizeBytes)];
+  return [id, timeline.id, stateOf(chain), startTimeText(startMs), revisions, formatSize(sizeBytes)];
 }
 
 function stateOf({ damage, restorable }: Chain): "damaged" | "incomplete" | "ok" {
@@ -131,7 +131,7 @@ function stateOf({ damage, restorable }: Chain): "damaged" | "incomplete" | "ok"
   return restorable === undefined ? "incomplete" : "ok";
 }
 
-function historyRecord({ timeMs, ...fields }: HistoryRecord) {
+function timelineRecord({ timeMs, ...fields }: TimelineRecord) {
   return { ...fields, time: new Date(timeMs).toISOString() };
 }
 

@@ -1,8 +1,8 @@
 /** Implements `archive verify`: it restores the newest point of an archive, and compares its hash with the cluster's. */
 
 import type { HashKvResponse, MetaStoreError } from "../../client/index.ts";
-import { findDiscontinuity } from "../../lib/history.ts";
 import { hexId } from "../../lib/text/format.ts";
+import { findDiscontinuity } from "../../lib/timeline.ts";
 import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
 import { type Chain, readCatalog } from "./catalog.ts";
 import { type Choice, chooseChain, chooseNewest } from "./choose-chain.ts";
@@ -69,7 +69,7 @@ export async function verifyArchive(options: VerifyOptions): Promise<Verified> {
 /** Returns the match, or the cluster's current hash if the restored revision is too old for a comparison. */
 async function compare(
   options: VerifyOptions,
-  { id: chainId, history }: Chain,
+  { id: chainId, timeline }: Chain,
   restored: Restored,
   kept: HashKvResponse | undefined,
 ): Promise<Verified | HashKvResponse> {
@@ -83,11 +83,11 @@ async function compare(
     );
   const hashAt = async (wanted: number) => {
     const live = await options.hashKv(wanted);
-    const { clusterId = 0n, historyId } = live.header ?? {};
-    const archived = { clusterId: restored.clusterId, historyId: history.id, revision };
-    const found = findDiscontinuity(archived, { clusterId, historyId, revision });
+    const { clusterId = 0n, timelineId } = live.header ?? {};
+    const archived = { clusterId: restored.clusterId, timelineId: timeline.id, revision };
+    const found = findDiscontinuity(archived, { clusterId, timelineId, revision });
     if (found === undefined) return live;
-    if (found === "history") throw differs(`it is from history ${history.id}, not from ${historyId}`);
+    if (found === "timeline") throw differs(`it is from timeline ${timeline.id}, not from ${timelineId}`);
     throw differs(`it is from cluster ${hexId(restored.clusterId)}, not from ${hexId(clusterId)}`);
   };
   let live =
@@ -120,7 +120,7 @@ async function waitForRevision(
     const catalog = await readCatalog(store, { signal });
     if (chooseNewest(catalog).chain.restorable.end.revision >= revision)
       return chooseChain(
-        { ...catalog, histories: catalog.histories.slice(-1) },
+        { ...catalog, timelines: catalog.timelines.slice(-1) },
         { kind: "revision", revision },
       );
     await pause();

@@ -1,7 +1,7 @@
 /** Polls the cluster with the cluster monitor, and runs all checks of `metastore doctor` concurrently. */
 
 import type { EndpointStatus, MetaStoreError } from "../../client/index.ts";
-import type { HistoryRecord } from "../../lib/history.ts";
+import type { TimelineRecord } from "../../lib/timeline.ts";
 import type { Connected } from "../cli/base-command.ts";
 import { causeText } from "../cli/errors/connection-diagnosis.ts";
 import {
@@ -68,7 +68,7 @@ export async function diagnose(
   connected: Connected,
   commands: CommandLines,
   sources: readonly Source[] = [],
-  archive?: { findings(history: HistoryRecord | undefined, commands: CommandLines): Promise<Finding[]> },
+  archive?: { findings(timeline: TimelineRecord | undefined, commands: CommandLines): Promise<Finding[]> },
 ): Promise<Report> {
   const { client, library, options, timeoutMs } = connected;
   const deadline = new Deadline(timeoutMs * 0.95);
@@ -84,7 +84,8 @@ export async function diagnose(
     const sample = await poll(observer, deadline, timeoutMs);
     const identity = checkIdentity(sample);
     if (sample.conflict !== undefined) return reportOf({ identity }, conflictText);
-    const checkArchive = async () => archive && { archive: await archive.findings(sample.history, commands) };
+    const checkArchive = async () =>
+      archive && { archive: await archive.findings(sample.timeline, commands) };
     const members = listedMembers(sample, observer);
     const live = members.filter((member): member is LiveMember => !!member.status && !!member.client);
     if (live.length === 0) {

@@ -1,4 +1,4 @@
-/** The check of `metastore doctor` that all given endpoints are members of one cluster with one history. */
+/** The check of `metastore doctor` that all given endpoints are members of one cluster with one timeline. */
 
 import { docsPointer } from "../../lib/docs-pointer.ts";
 import type { ClusterSample } from "../monitor/index.ts";

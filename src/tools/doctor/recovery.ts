@@ -3,18 +3,18 @@
  * recover from it.
  */
 
+import { hexId } from "../../lib/text/format.ts";
 import {
   compareData,
   type DataEnd,
   describeFork,
-  describeHistory,
-  type HistoryRecord,
-  historyReason,
-  historyStartMs,
+  describeTimeline,
   isPreferred,
   isReplacedBy,
-} from "../../lib/history.ts";
-import { hexId } from "../../lib/text/format.ts";
+  type TimelineRecord,
+  timelineReason,
+  timelineStartMs,
+} from "../../lib/timeline.ts";
 import { failureText, plainText } from "../monitor/index.ts";
 import type { CommandLines } from "./command-lines.ts";
 import type { Examination, ListedMember } from "./examination.ts";
@@ -27,7 +27,7 @@ export interface Source extends DataEnd {
   readonly kind: "endpoint" | "directory" | "archive" | "snapshot";
   /** The endpoint, path or URL. */
   readonly location: string;
-  readonly histories: readonly HistoryRecord[];
+  readonly timelines: readonly TimelineRecord[];
   /** The term and the index of the last log entry. */
   readonly term: number;
   readonly index: number;
@@ -67,17 +67,17 @@ export async function checkRecovery(
 }
 
 /**
- * Names the source to recover from. Within one history, the order is that of Raft's elections, so a later source has the committed
+ * Names the source to recover from. Within one timeline, the order is that of Raft's elections, so a later source has the committed
  * entries of an earlier one. Among equals, the first wins.
  */
 export function newestData(sources: readonly Source[], commands: CommandLines): Outcome[] {
   if (sources.every(({ isDefault }) => isDefault)) return [];
   const sorted = sources.toSorted(
-    (a, b) => historyStartMs(b) - historyStartMs(a) || b.term - a.term || b.index - a.index,
+    (a, b) => timelineStartMs(b) - timelineStartMs(a) || b.term - a.term || b.index - a.index,
   );
-  const ends = endsOfHistories(sorted);
+  const ends = endsOfTimelines(sorted);
   const newest = ends.reduceRight((best, end) => (isPreferred(end, best) ? end : best));
-  const isCurrent = (source: Source): boolean => isSameHistory(source, newest);
+  const isCurrent = (source: Source): boolean => isSameTimeline(source, newest);
   const ranked = [...sorted.filter(isCurrent), ...sorted.filter((source) => !isCurrent(source))];
   const others = ranked.slice(1);
   const hasDiverged = ends.some((end) => compareData(end, newest) === "diverged");
@@ -90,9 +90,9 @@ export function newestData(sources: readonly Source[], commands: CommandLines): 
     `${hasDiverged ? "The data that the cluster probably used last" : "The newest data"} is in ${sourceText(newest)}.`,
     others.length > 0 && `It was compared with ${listText(others.map(sourceText))}.`,
     ...ends.map((end) => alternativeText(end, newest)),
-    newest.histories[0]?.reason === historyReason.bootstrap &&
-      ends.some((end) => historyStartMs(end) < historyStartMs(newest)) &&
-      "The chosen history began with an empty cluster, so it lacks the data of the others. If that was an accident, run doctor again without its sources.",
+    newest.timelines[0]?.reason === timelineReason.bootstrap &&
+      ends.some((end) => timelineStartMs(end) < timelineStartMs(newest)) &&
+      "The chosen timeline began with an empty cluster, so it lacks the data of the others. If that was an accident, run doctor again without its sources.",
     unseen.length > 0 &&
       `The data of ${listText(unseen)} was not compared. If it still exists, run doctor again with --data-dir for each directory, or for a copy of it. A member that was restarted without a quorum does not respond, and must be stopped for that.`,
     ranked.every(({ memberId }) => memberId !== undefined) &&
@@ -115,12 +115,12 @@ const nameOf = ({ id, name }: Member): string => plainText(name) || hexId(id);
 const ownerOf = ({ members, memberId }: Source): Member | undefined =>
   members.find(({ id }) => id === memberId);
 
-const isSameHistory = (a: Source, b: Source): boolean => a.histories[0]?.id === b.histories[0]?.id;
+const isSameTimeline = (a: Source, b: Source): boolean => a.timelines[0]?.id === b.timelines[0]?.id;
 
-/** Returns the first source of each history, with the last time at which any source shows that history in use. */
-function endsOfHistories(sorted: readonly Source[]): Source[] {
+/** Returns the first source of each timeline, with the last time at which any source shows that timeline in use. */
+function endsOfTimelines(sorted: readonly Source[]): Source[] {
   return sorted.flatMap((source) => {
-    const group = sorted.filter((other) => isSameHistory(other, source));
+    const group = sorted.filter((other) => isSameTimeline(other, source));
     const timeMs = Math.max(...group.map((each) => each.timeMs ?? 0));
     return source === group[0] ? { ...source, timeMs } : [];
   });
@@ -130,12 +130,12 @@ function endsOfHistories(sorted: readonly Source[]): Source[] {
 function alternativeText(other: Source, chosen: Source): string | false {
   const choice = "To recover from it instead, run doctor again without the other sources.";
   if (compareData(other, chosen) !== "diverged") {
-    const text = `The data in ${placeOf(other)} is from a later history, but has no writes that the chosen data lacks.`;
-    return historyStartMs(other) > historyStartMs(chosen) && `${text} ${choice}`;
+    const text = `The data in ${placeOf(other)} is from a later timeline, but has no writes that the chosen data lacks.`;
+    return timelineStartMs(other) > timelineStartMs(chosen) && `${text} ${choice}`;
   }
   const reason = isReplacedBy(other, chosen)
-    ? "It was last in use before the chosen history began, so a recovery has probably replaced it."
-    : "Both histories were in use at the same time, so it is probably from a test or a clone.";
+    ? "It was last in use before the chosen timeline began, so a recovery has probably replaced it."
+    : "Both timelines were in use at the same time, so it is probably from a test or a clone.";
   return `The data in ${placeOf(other)} has diverged from the chosen data. ${describeFork(other, chosen)}. ${reason} ${choice}`;
 }
 
@@ -147,11 +147,11 @@ function placeOf(source: Source): string {
 
 function sourceText(source: Source): string {
   const {
-    histories: [history],
+    timelines: [timeline],
     term,
     index,
   } = source;
-  return `${placeOf(source)} [${history ? `history ${describeHistory(history)}, ` : ""}log term ${term}, index ${index}]`;
+  return `${placeOf(source)} [${timeline ? `timeline ${describeTimeline(timeline)}, ` : ""}log term ${term}, index ${index}]`;
 }
 
 /** Returns the steps that make one member a cluster with the data of the first source, and let the others join it. */

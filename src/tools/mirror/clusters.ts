@@ -3,8 +3,8 @@
 import type { KeyRange, KeyValue, MetaStoreClient, MetaStoreError } from "../../client/index.ts";
 import type { ByteString } from "../../lib/bytes.ts";
 import { UsageError } from "../../lib/errors.ts";
-import { findDiscontinuity } from "../../lib/history.ts";
 import { secretBytes } from "../../lib/secure-random.ts";
+import { findDiscontinuity } from "../../lib/timeline.ts";
 import type { KeyContent } from "../plan/index.ts";
 
 /** What to do with a key that has a lease at the source: leave the key out, or copy it without the lease. */
@@ -73,7 +73,7 @@ interface Observer {
  * Compares the keys of a mirror's source and destination clusters. It lists each cluster at a fixed revision,
  * and holds only one page of keys per cluster in memory.
  */
-export class Comparison {
+export class ClusterComparison {
   /** The revision at which the source was read. */
   revision = 0;
   /**

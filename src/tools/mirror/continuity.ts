@@ -1,5 +1,5 @@
 /**
- * Detects that the source or the destination of a mirror was restored, recovered or created again. An etcd source has no history ID,
+ * Detects that the source or the destination of a mirror was restored, recovered or created again. An etcd source has no timeline ID,
  * and following a restored one would delete the only copy of the lost keys. It must therefore still have the changes that the mirror saw last.
  */
 
@@ -25,9 +25,9 @@ export class Continuity {
     this.#clusters = clusters;
   }
 
-  /** The ID of the source's history. It is undefined for etcd, and before the first read. */
-  get sourceHistoryId(): string | undefined {
-    return this.#points.source?.historyId;
+  /** The ID of the source's timeline. It is undefined for etcd, and before the first read. */
+  get sourceTimelineId(): string | undefined {
+    return this.#points.source?.timelineId;
   }
 
   /** Records that a cluster has reached a revision. */
@@ -66,7 +66,7 @@ export class Continuity {
    */
   async check(): Promise<boolean> {
     await Promise.all([this.readRevision("source"), this.readRevision("destination")]);
-    if (this.sourceHistoryId) return true;
+    if (this.sourceTimelineId) return true;
     if (this.#deletion) await this.#findInHistory(this.#deletion);
     return this.#put === undefined || (await this.#findInHistory(this.#put));
   }
@@ -95,7 +95,7 @@ export class Continuity {
   }
 }
 
-/** Returns the error that stops a mirror whose source or destination may have begun a new history. */
+/** Returns the error that stops a mirror whose source or destination may have begun a new timeline. */
 export function discontinuityError(reason: string): CommandError {
   return new CommandError(
     "CONDITION_FAILED",

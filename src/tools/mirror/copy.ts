@@ -1,14 +1,14 @@
 /** Makes the destination of a mirror equal to its source at one revision, with the shared planner and writer. */
 
 import type { KeyValue } from "../../client/index.ts";
-import { findDiscontinuity } from "../../lib/history.ts";
 import { countText } from "../../lib/text/format.ts";
+import { findDiscontinuity } from "../../lib/timeline.ts";
 import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
-import type { HeldSignals, Journal, Spool } from "../plan/index.ts";
+import type { HeldSignals, Journal, SpillFile } from "../plan/index.ts";
 import { Plan, readBase, writePlan } from "../plan/index.ts";
-import { Comparison, wantedOf } from "./clusters.ts";
+import { ClusterComparison, wantedOf } from "./clusters.ts";
 import { discontinuityError } from "./continuity.ts";
-import type { Mirror } from "./live.ts";
+import type { ClusterMirror } from "./live.ts";
 
 /** How long the writer retries a transaction, for example during an election at the destination. */
 const RETRY_MS = 10_000;
@@ -16,7 +16,7 @@ const RETRY_MS = 10_000;
 export interface CopyOptions {
   /** If true, the mirror ends after its first complete copy instead of following later changes. */
   readonly once: boolean;
-  /** If true, an empty source is accepted, and so is a destination that was copied from another history. */
+  /** If true, an empty source is accepted, and so is a destination that was copied from another timeline. */
   readonly isForced?: boolean;
   /** Called before a plan is written. The result stops the writer if the user interrupts the command. */
   readonly holdSignals?: () => HeldSignals;
@@ -27,9 +27,13 @@ export interface CopyOptions {
  * Compares the clusters, and returns the plan for the destination with the destination's newest key that has no lease.
  * @throws CommandError (exit code 3) if the source is empty, and the plan deletes keys or `once` is set.
  */
-export async function planCopy({ clusters, continuity, guard }: Mirror, spool: Spool, options: CopyOptions) {
-  const plan = new Plan(spool, await readBase(clusters.destination, clusters.range));
-  const comparison = new Comparison(clusters, options.onProgress, continuity);
+export async function planCopy(
+  { clusters, continuity, guard }: ClusterMirror,
+  spillFile: SpillFile,
+  options: CopyOptions,
+) {
+  const plan = new Plan(spillFile, await readBase(clusters.destination, clusters.range));
+  const comparison = new ClusterComparison(clusters, options.onProgress, continuity);
   guard.leased.clear();
   let copyableCount = 0;
   let newest: KeyValue | undefined;
@@ -56,24 +60,28 @@ export async function planCopy({ clusters, continuity, guard }: Mirror, spool: S
   );
 }
 
-/** Returns the note of a mirror's writes. It records the source's history for the next start, since the mirror stores no state. */
-export function noteFor(note: string, historyId: string | undefined): string {
-  return historyId === undefined ? note : `${note} (history ${historyId})`;
+/** Returns the note of a mirror's writes. It records the source's timeline for the next start, since the mirror stores no state. */
+export function noteFor(note: string, timelineId: string | undefined): string {
+  return timelineId === undefined ? note : `${note} (timeline ${timelineId})`;
 }
 
 /**
- * Protects the destination from a mirror that is restarted with `--yes` after its source has begun a new history.
- * @throws CommandError (exit code 6) if the destination's newest key was copied from another history.
+ * Protects the destination from a mirror that is restarted with `--yes` after its source has begun a new timeline.
+ * @throws CommandError (exit code 6) if the destination's newest key was copied from another timeline.
  */
-export async function assertSameSource(mirror: Mirror, newest: KeyValue, { counts }: Plan): Promise<void> {
+export async function assertSameSource(
+  mirror: ClusterMirror,
+  newest: KeyValue,
+  { counts }: Plan,
+): Promise<void> {
   const { key, modRevision: revision } = newest;
   const [stamp] = await mirror.clusters.destination.stamps([{ key, revision }]);
-  const copied = /\(history (\w{16})\)$/.exec(stamp?.note ?? "")?.[1];
-  const current = mirror.continuity.sourceHistoryId;
-  const pointIn = (historyId: string | undefined) => ({ clusterId: 0, historyId, revision: 0 });
+  const copied = /\(timeline (\w{16})\)$/.exec(stamp?.note ?? "")?.[1];
+  const current = mirror.continuity.sourceTimelineId;
+  const pointIn = (timelineId: string | undefined) => ({ clusterId: 0, timelineId, revision: 0 });
   if (findDiscontinuity(pointIn(copied), pointIn(current)) === undefined) return;
   throw discontinuityError(
-    `the source cluster was restored, recovered or created again (the destination is a copy of history ${copied}, not ${current}), and --yes without --force does not overwrite or delete ${countText(counts.overwrite + counts.delete, "key")} in that case`,
+    `the source cluster was restored, recovered or created again (the destination is a copy of timeline ${copied}, not ${current}), and --yes without --force does not overwrite or delete ${countText(counts.overwrite + counts.delete, "key")} in that case`,
   );
 }
 
@@ -82,7 +90,7 @@ export async function assertSameSource(mirror: Mirror, newest: KeyValue, { count
  * @returns The reason of a signal that arrived during the last transaction, if one did.
  */
 export async function writeCopy(
-  { clusters, guard, note }: Mirror,
+  { clusters, guard, note }: ClusterMirror,
   journal: Journal,
   attempt: AbortSignal,
   { holdSignals, onProgress }: CopyOptions,

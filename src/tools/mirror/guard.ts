@@ -30,7 +30,7 @@ export type Write = Pick<Step, "key" | "after">;
 const UNCERTAIN_MAX = 16;
 
 /** Distinguishes the mirror's writes at the destination from those of others. The mirror sends one write at a time. */
-export class Guard {
+export class DestinationGuard {
   /**
    * The keys that have a lease at the destination, which the mirror skips. The value is true if the source has a
    * state to copy once the lease has ended.

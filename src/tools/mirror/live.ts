@@ -9,7 +9,7 @@ import { limits } from "../../lib/limits.ts";
 import { BATCH_BYTES, sizeBytesOf } from "../plan/index.ts";
 import { type Clusters, wantedOf } from "./clusters.ts";
 import type { Continuity } from "./continuity.ts";
-import type { Guard, Write } from "./guard.ts";
+import type { DestinationGuard, Write } from "./guard.ts";
 import { Interruption, type Revision, writeRevisions } from "./revisions.ts";
 
 const REPORT_INTERVAL_MS = 1_000;
@@ -43,15 +43,15 @@ export type LiveEvent =
     };
 
 /** The objects that a running `mirror` command keeps when it starts over after a temporary failure. */
-export interface Mirror {
+export interface ClusterMirror {
   readonly clusters: Clusters;
   readonly continuity: Continuity;
-  readonly guard: Guard;
+  readonly guard: DestinationGuard;
   /** The note of the mirror's writes. */
   readonly note: string;
 }
 
-interface Context extends Mirror {
+interface Context extends ClusterMirror {
   /** The mirror's watch on the source cluster. It ends when the mirror stops or starts over after a failure. */
   readonly watcher: Watcher;
   readonly attempt: AbortController;

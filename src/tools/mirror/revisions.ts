@@ -8,7 +8,7 @@ import { ExplainedError } from "../cli/errors/explained-error.ts";
 import { quotedKey } from "../cli/output/escape.ts";
 import { inBatches, sizeBytesOf } from "../plan/index.ts";
 import type { Clusters } from "./clusters.ts";
-import type { Guard, Write } from "./guard.ts";
+import type { DestinationGuard, Write } from "./guard.ts";
 
 /**
  * An error after which `mirror` compares both clusters again and continues (except with `--once`), such as a
@@ -27,7 +27,7 @@ export interface Revision {
 
 interface Destination {
   readonly clusters: Clusters;
-  readonly guard: Guard;
+  readonly guard: DestinationGuard;
   readonly note: string;
 }
 

@@ -1,7 +1,7 @@
 /**
  * Runs a mirror, which stores no state. It compares both clusters, writes what differs, and then applies the
  * source's changes from a watch. After any interruption it compares again instead of resuming the watch, because
- * the source may have been compacted in the meantime. It stops if either cluster begins a new history.
+ * the source may have been compacted in the meantime. It stops if either cluster begins a new timeline.
  *
  * The client's `follow()` is not used, because it neither marks the end of a transaction nor reports progress.
  */
@@ -12,12 +12,12 @@ import { toBytes } from "../../lib/bytes.ts";
 import { countText } from "../../lib/text/format.ts";
 import { ExitWith } from "../cli/errors/exit-codes.ts";
 import type { Plan } from "../plan/index.ts";
-import { Journal, keysWith, Spool, stoppedError } from "../plan/index.ts";
+import { Journal, keysWith, SpillFile, stoppedError } from "../plan/index.ts";
 import type { Clusters } from "./clusters.ts";
 import { Continuity, discontinuityError } from "./continuity.ts";
 import { assertSameSource, type CopyOptions, noteFor, planCopy, writeCopy } from "./copy.ts";
-import { foreignWriteError, Guard } from "./guard.ts";
-import { applyChanges, type LiveEvent, type Mirror } from "./live.ts";
+import { DestinationGuard, foreignWriteError } from "./guard.ts";
+import { applyChanges, type ClusterMirror, type LiveEvent } from "./live.ts";
 import { Interruption } from "./revisions.ts";
 
 const RETRY_DELAY_MS = 1_000;
@@ -39,7 +39,7 @@ export type MirrorEvent =
     }
   | { readonly type: "retrying"; readonly reason: string };
 
-export interface MirrorOptions extends CopyOptions {
+export interface ClusterMirrorOptions extends CopyOptions {
   /** The note of the mirror's writes. */
   readonly note: string;
   /** Aborting this signal stops the mirror without an error. */
@@ -52,7 +52,7 @@ export interface MirrorOptions extends CopyOptions {
   readonly onEvent: (event: MirrorEvent) => void;
 }
 
-interface Running extends Mirror {
+interface Running extends ClusterMirror {
   /** True once the first plan has been accepted. */
   isConfirmed: boolean;
   /** True from a check that could not rule out a restore of the source, until a plan has been accepted. */
@@ -64,22 +64,22 @@ interface Running extends Mirror {
 /**
  * Mirrors until the signal is aborted or, with `once`, until the first copy is complete. Temporary failures are
  * reported as events and retried, except with `once` and during the first read of each cluster.
- * @throws CommandError if another client writes to the destination, or if either cluster begins a new history.
+ * @throws CommandError if another client writes to the destination, or if either cluster begins a new timeline.
  * @throws MetaStoreError for a failed request that is not retried.
  */
-export async function runMirror(clusters: Clusters, options: MirrorOptions): Promise<void> {
+export async function runMirror(clusters: Clusters, options: ClusterMirrorOptions): Promise<void> {
   const { destination, range } = clusters;
   const stopped = new AbortController();
   const signal = AbortSignal.any([options.signal, stopped.signal]);
   const continuity = new Continuity(clusters);
   await continuity.readRevision("source");
   const revision = await continuity.readRevision("destination");
-  const guard = new Guard(destination, continuity, revision);
+  const guard = new DestinationGuard(destination, continuity, revision);
   const mirror: Running = {
     clusters,
     continuity,
     guard,
-    note: noteFor(options.note, continuity.sourceHistoryId),
+    note: noteFor(options.note, continuity.sourceTimelineId),
     isConfirmed: false,
     isUncertain: false,
     unfinished: undefined,
@@ -143,7 +143,7 @@ function isTemporary(error: unknown): boolean {
 async function mirrorUntilInterrupted(
   mirror: Running,
   attempt: AbortController,
-  options: MirrorOptions,
+  options: ClusterMirrorOptions,
 ): Promise<void> {
   const { clusters, continuity } = mirror;
   const { signal } = attempt;
@@ -169,10 +169,10 @@ async function mirrorUntilInterrupted(
 }
 
 /** Makes the destination equal to the source at one revision, and returns that revision. */
-async function copy(mirror: Running, signal: AbortSignal, options: MirrorOptions): Promise<number> {
-  const spool = new Spool();
+async function copy(mirror: Running, signal: AbortSignal, options: ClusterMirrorOptions): Promise<number> {
+  const spillFile = new SpillFile();
   try {
-    const { plan, comparison, newest } = await planCopy(mirror, spool, options);
+    const { plan, comparison, newest } = await planCopy(mirror, spillFile, options);
     await mirror.continuity.check();
     const replaced = plan.counts.overwrite + plan.counts.delete;
     if (replaced > 0 && !mirror.isConfirmed) {
@@ -204,6 +204,6 @@ async function copy(mirror: Running, signal: AbortSignal, options: MirrorOptions
     if (signalled && !options.once) throw signalled;
     return revision;
   } finally {
-    spool.close();
+    spillFile.close();
   }
 }

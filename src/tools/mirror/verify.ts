@@ -11,7 +11,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { type KeyValue, op } from "../../client/index.ts";
 import { type ByteString, toBytes } from "../../lib/bytes.ts";
 import { inBatches } from "../plan/index.ts";
-import { type Clusters, Comparison, wantedOf } from "./clusters.ts";
+import { ClusterComparison, type Clusters, wantedOf } from "./clusters.ts";
 
 const POLL_INTERVAL_MS = 100;
 /**
@@ -54,7 +54,7 @@ interface Suspect {
  * cluster has a key.
  */
 export async function verify(clusters: Clusters, { waitMs, onProgress, onDifference }: VerifyOptions) {
-  const comparison = new Comparison(clusters, onProgress);
+  const comparison = new ClusterComparison(clusters, onProgress);
   const suspects = new Map<ByteString, Suspect>();
   let bytes = 0;
   let differences = 0;

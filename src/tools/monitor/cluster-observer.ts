@@ -37,7 +37,7 @@ export class ClusterObserver {
   readonly #discovered = new Map<string, MemberPoller>();
   #members: readonly Member[] = [];
   #listing: Promise<{ readonly failure: string | undefined }> | undefined;
-  /** The cluster and the history to which `#members` belongs. */
+  /** The cluster and the timeline to which `#members` belongs. */
   #listed: Identity | undefined;
   /** The last identity that a member of that cluster has reported. */
   #identity: Identity | undefined;
@@ -81,7 +81,7 @@ export class ClusterObserver {
       atMs: performance.now(),
       wallMs: Date.now(),
       clusterId: this.#identity && hexId(this.#identity.clusterId),
-      history: this.#identity?.history,
+      timeline: this.#identity?.timeline,
       members,
       conflict: findConflict(given),
       unlisted,
@@ -244,7 +244,7 @@ export class ClusterObserver {
           : "no usable address"
         : isOwn
           ? result.failure
-          : `another ${isForeign ? "cluster or history" : "member"} is at this address`;
+          : `another ${isForeign ? "cluster or timeline" : "member"} is at this address`;
     return {
       id,
       name: plainText(member.name),

@@ -1,7 +1,7 @@
 /** The raw results of one poll of all cluster members. The dashboard's contents are computed from these. */
 
 import type { MemberSample } from "../../lib/api/member-sample.ts";
-import type { HistoryRecord } from "../../lib/history.ts";
+import type { TimelineRecord } from "../../lib/timeline.ts";
 
 export type { Histogram, MemberMetrics, MemberSample, MemberStatus } from "../../lib/api/member-sample.ts";
 
@@ -16,11 +16,11 @@ export interface ClusterSample {
   readonly wallMs: number;
   /** The cluster id in hexadecimal, or undefined until a member has responded. */
   readonly clusterId: string | undefined;
-  /** The cluster's history. Undefined with etcd, and until a member has reported it. */
-  readonly history?: HistoryRecord | undefined;
-  /** The members of one cluster. A response from another cluster or history counts as a failure. */
+  /** The cluster's timeline. Undefined with etcd, and until a member has reported it. */
+  readonly timeline?: TimelineRecord | undefined;
+  /** The members of one cluster. A response from another cluster or timeline counts as a failure. */
   readonly members: readonly MemberSample[];
-  /** A sentence that says which endpoint has which cluster and history, if the user's endpoints differ in them. */
+  /** A sentence that says which endpoint has which cluster and timeline, if the user's endpoints differ in them. */
   readonly conflict?: string | undefined;
   /** The user's endpoints that neither `members` nor `conflict` accounts for. */
   readonly unlisted?: readonly Pick<MemberSample, "endpoint" | "failure" | "isLate">[];

@@ -61,7 +61,7 @@ export class MemberPoller {
   readonly endpoints: readonly Endpoint[];
   /** Id of the member that last responded at this address. */
   memberId: string | undefined;
-  /** The cluster and the history of that member. */
+  /** The cluster and the timeline of that member. */
   identity: Identity | undefined;
   isResponding = false;
   readonly #requester: MetricsRequester;
@@ -141,12 +141,12 @@ export class MemberPoller {
     const { response, responseMs } = outcome;
     const { header } = response;
     this.memberId = header === undefined ? undefined : hexId(header.memberId);
-    const known = this.identity?.historyId === header?.historyId ? this.identity?.history : undefined;
-    const [metrics, history] = await Promise.all([
+    const known = this.identity?.timelineId === header?.timelineId ? this.identity?.timeline : undefined;
+    const [metrics, timeline] = await Promise.all([
       this.#requestMetrics(timeoutMs),
-      known ?? this.#requestHistory(header?.historyId, timeoutMs),
+      known ?? this.#requestTimeline(header?.timelineId, timeoutMs),
     ]);
-    this.identity = header && { clusterId: header.clusterId, historyId: header.historyId, history };
+    this.identity = header && { clusterId: header.clusterId, timelineId: header.timelineId, timeline };
     // If the metrics timed out, the member may have stopped since it sent its status, so ask again.
     const metricsMs = performance.now() - startedMs - responseMs;
     if (metrics === undefined && metricsMs > timeoutMs / 2 && !isRepeated)
@@ -177,9 +177,9 @@ export class MemberPoller {
     };
   }
 
-  async #requestHistory(id: string | undefined, timeoutMs: number): Promise<Identity["history"]> {
+  async #requestTimeline(id: string | undefined, timeoutMs: number): Promise<Identity["timeline"]> {
     if (id === undefined) return undefined;
-    const records = await this.client.maintenance.histories({ timeoutMs }).catch(() => []);
+    const records = await this.client.maintenance.timelines({ timeoutMs }).catch(() => []);
     return records.find((record) => record.id === id);
   }
 

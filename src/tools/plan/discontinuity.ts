@@ -1,6 +1,6 @@
 /** Puts the result of `findDiscontinuity` into words, for plans, `mirror` and `edit`. */
 
-import { findDiscontinuity } from "../../lib/history.ts";
+import { findDiscontinuity } from "../../lib/timeline.ts";
 import type { PlanBase } from "./plan.ts";
 
 /** Returns why `later` does not continue `earlier`, or undefined if it does. The text follows "the cluster" in a message. */
@@ -8,7 +8,7 @@ export function describeDiscontinuity(earlier: PlanBase, later: PlanBase): strin
   const discontinuity = findDiscontinuity(earlier, later);
   if (discontinuity === undefined) return undefined;
   const change = {
-    history: `its history changed from ${earlier.historyId} to ${later.historyId}`,
+    timeline: `its timeline changed from ${earlier.timelineId} to ${later.timelineId}`,
     clusterId: `its ID changed from ${earlier.clusterId} to ${later.clusterId}`,
     revision: `its revision decreased from ${earlier.revision} to ${later.revision}`,
   }[discontinuity];

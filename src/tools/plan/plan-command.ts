@@ -17,7 +17,7 @@ import { Journal } from "./journal.ts";
 import type { Plan } from "./plan.ts";
 import { PlanFile, type PlanSecret } from "./plan-file.ts";
 import { countsText, keysWith, printPlan, printReport, questionFor, stoppedError } from "./report.ts";
-import { Spool } from "./spool.ts";
+import { SpillFile } from "./spill-file.ts";
 import { type WriterOptions, writePlan } from "./writer.ts";
 
 /** The flags of every command that makes a plan. */
@@ -61,17 +61,17 @@ const leaseConflicts = {
 };
 
 export abstract class PlanCommand extends ConnectedCommand {
-  #spool: Spool | undefined;
+  #spillFile: SpillFile | undefined;
   /** What the command has written, once the writing has ended. */
   #summary: string | undefined;
 
   /** Set by the commands whose plan can have values from an encrypted archive. */
-  protected readonly isSpoolEncrypted: boolean = false;
+  protected readonly isSpillFileEncrypted: boolean = false;
 
   /** The temporary file for the input and the plan. */
-  protected get spool(): Spool {
-    this.#spool ??= new Spool({ isEncrypted: this.isSpoolEncrypted });
-    return this.#spool;
+  protected get spillFile(): SpillFile {
+    this.#spillFile ??= new SpillFile({ isEncrypted: this.isSpillFileEncrypted });
+    return this.#spillFile;
   }
 
   /**
@@ -203,7 +203,7 @@ export abstract class PlanCommand extends ConnectedCommand {
 
   protected override async dispose(): Promise<void> {
     await super.dispose();
-    this.#spool?.close();
+    this.#spillFile?.close();
   }
 }
 

@@ -26,7 +26,7 @@ import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
 import { stateDirectory } from "../cli/state-directory.ts";
 import { Journal, type JournalEntry } from "./journal.ts";
 import { Plan, type PlanBase } from "./plan.ts";
-import type { Spool } from "./spool.ts";
+import type { SpillFile } from "./spill-file.ts";
 
 const FORMAT = "metastore plan 1";
 const fileName = /^metastore-\w+-[0-9a-f]+\.plan$/;
@@ -108,11 +108,15 @@ export class PlanFile {
    * @param secretsIn - Returns the candidates for the secret of an encrypted plan, given the file that had it.
    * @throws UsageError if the file is missing, incomplete, not a plan, or owned by another user.
    */
-  static async load(path: string, spool: Spool, secretsIn = async (_file: string): Promise<string[]> => []) {
+  static async load(
+    path: string,
+    spillFile: SpillFile,
+    secretsIn = async (_file: string): Promise<string[]> => [],
+  ) {
     const lines = linesOf(path);
     const header = await headerOf(path, lines);
-    const { clusterId, historyId, revision } = header;
-    const plan = new Plan(spool, { clusterId, historyId, revision });
+    const { clusterId, timelineId, revision } = header;
+    const plan = new Plan(spillFile, { clusterId, timelineId, revision });
     plan.counts.unchanged = header.unchanged;
     const { encryption } = header;
     const cipher = encryption && cipherFor(encryption, await secretsIn(encryption.file), path);

@@ -5,12 +5,12 @@
 
 import type { KeyValue } from "../../client/index.ts";
 import type { ByteString } from "../../lib/bytes.ts";
-import type { HistoryPoint } from "../../lib/history.ts";
 import { limits } from "../../lib/limits.ts";
 import { hexId } from "../../lib/text/format.ts";
+import type { TimelinePoint } from "../../lib/timeline.ts";
 import { BATCH_BYTES } from "./batches.ts";
 import type { Origin } from "./origin.ts";
-import { type Spool, SpooledList } from "./spool.ts";
+import { SpilledList, type SpillFile } from "./spill-file.ts";
 
 /** Upper bound of the bytes that a key adds to a transaction, besides the key and the value themselves. */
 const STEP_OVERHEAD_BYTES = 64;
@@ -73,11 +73,11 @@ export interface NumberedStep extends Step {
   readonly index: number;
 }
 
-/** The cluster for which a plan is made, and its history and revision when the planning began. */
-export type PlanBase = HistoryPoint<string>;
+/** The cluster for which a plan is made, and its timeline and revision when the planning began. */
+export type PlanBase = TimelinePoint<string>;
 
 export class Plan implements Iterable<NumberedStep> {
-  readonly spool: Spool;
+  readonly spillFile: SpillFile;
   readonly base: PlanBase;
   readonly counts: Record<KeyAction, number> = {
     create: 0,
@@ -89,15 +89,15 @@ export class Plan implements Iterable<NumberedStep> {
   };
   /** Number of steps. Keys that already have their wanted state are only counted. */
   length = 0;
-  readonly #puts: SpooledList<Step>;
-  readonly #deletions: SpooledList<Step>;
+  readonly #puts: SpilledList<Step>;
+  readonly #deletions: SpilledList<Step>;
   #writeBytes = 0;
 
-  constructor(spool: Spool, base: PlanBase) {
-    this.spool = spool;
+  constructor(spillFile: SpillFile, base: PlanBase) {
+    this.spillFile = spillFile;
     this.base = base;
-    this.#puts = new SpooledList(spool);
-    this.#deletions = new SpooledList(spool);
+    this.#puts = new SpilledList(spillFile);
+    this.#deletions = new SpilledList(spillFile);
   }
 
   get writeCount(): number {

@@ -13,13 +13,13 @@ import { type ByteString, keyAfter, toBytes } from "../../lib/bytes.ts";
 import { hexId } from "../../lib/text/format.ts";
 import { inBatches } from "./batches.ts";
 import type { PlanBase } from "./plan.ts";
-import { SortedList, type Spool } from "./spool.ts";
+import { SortedList, type SpillFile } from "./spill-file.ts";
 
 interface Keyed {
   readonly key: ByteString;
 }
 
-/** Returns the cluster's ID, its history and its current revision. Read permission for `target` is sufficient. */
+/** Returns the cluster's ID, its timeline and its current revision. Read permission for `target` is sufficient. */
 export async function readBase(
   store: Namespace,
   target: KeyTarget,
@@ -28,8 +28,8 @@ export async function readBase(
   return baseOf((await store.kv.range(target, { ...options, countOnly: true })).header);
 }
 
-export function baseOf({ clusterId, historyId, revision }: Header): PlanBase {
-  return { clusterId: hexId(clusterId), historyId, revision };
+export function baseOf({ clusterId, timelineId, revision }: Header): PlanBase {
+  return { clusterId: hexId(clusterId), timelineId, revision };
 }
 
 /** Returns the state of each key, now or at `revision`. The result is undefined for a key that does not exist. */
@@ -57,14 +57,14 @@ export async function readKeys(
  */
 export async function findDeletions(
   store: Namespace,
-  spool: Spool,
+  spillFile: SpillFile,
   items: Iterable<Keyed>,
   options: { readonly from: number; readonly to: number } & CallOptions,
 ): Promise<(key: ByteString) => boolean> {
   let first: ByteString | undefined;
   let last: ByteString | undefined;
   for (const { key } of items) [first, last] = [first ?? key, key];
-  const deletions = new SortedList<Keyed>(spool);
+  const deletions = new SortedList<Keyed>(spillFile);
   if (first !== undefined) {
     const target = first === last ? toBytes(first) : between(toBytes(first), toBytes(keyAfter(last!)));
     for await (const { type, kv } of store.changes(target, options)) {

@@ -27,7 +27,7 @@ import { findTransaction } from "./lost-response.ts";
 import { inputError } from "./origin.ts";
 import { actionFor, type NumberedStep, type PlanBase, type Step, sizeBytesOf } from "./plan.ts";
 import { baseOf, findDeletions, readBase, readKeys } from "./reads.ts";
-import { filter, SortedList } from "./spool.ts";
+import { filter, SortedList } from "./spill-file.ts";
 
 /** The writer tests whether the server accepts the largest put, unless no put exceeds this many bytes. */
 const SMALL_STEP_BYTES = 1_024;
@@ -217,17 +217,17 @@ class Writer {
     }
   }
 
-  /** Checks the cluster's history, and skips the keys to create that another client has created and deleted again. */
+  /** Checks the cluster's timeline, and skips the keys to create that another client has created and deleted again. */
   async #skipStale(): Promise<void> {
     const { plan } = this.#journal;
     const [first] = this.#journal.openSteps();
     if (first === undefined) return;
     const to = await this.#readRevision(first);
-    const creations = new SortedList<NumberedStep>(plan.spool);
+    const creations = new SortedList<NumberedStep>(plan.spillFile);
     for (const step of this.#journal.openSteps())
       if (step.action === "create") creations.push(step, step.after!.length);
     const options = { ...this.#callOptions, from: plan.base.revision + 1, to };
-    const wasDeleted = await findDeletions(this.#store, plan.spool, creations, options).catch(
+    const wasDeleted = await findDeletions(this.#store, plan.spillFile, creations, options).catch(
       async (error: MetaStoreError) => {
         if (error.etcdCode !== "compacted" && error.code !== "PERMISSION_DENIED") throw error;
         if (!this.#options.repeatsUnknown)

@@ -1,7 +1,7 @@
 /** Finds the keys that `export --snapshot` writes. It sorts on disk, so that they need not fit in memory. */
 
 import { type ByteString, fromBytes, toBytes } from "../../lib/bytes.ts";
-import { type Extent, SortedList, type Spool } from "../plan/index.ts";
+import { type Extent, SortedList, type SpillFile } from "../plan/index.ts";
 import type { ExportedKey } from "./formats/entry.ts";
 
 /** A version of a key in a backup. */
@@ -15,7 +15,7 @@ export interface BackupRecord {
   readonly tombstone: boolean;
 }
 
-interface SpooledRecord extends Omit<BackupRecord, "value" | "lease"> {
+interface SpilledRecord extends Omit<BackupRecord, "value" | "lease"> {
   readonly value: Extent;
   readonly lease: string;
 }
@@ -30,15 +30,15 @@ export interface BackupSelection {
 
 /** Receives all records of a backup, oldest first, and then yields the selected keys in byte order. */
 export class BackupKeys implements Iterable<ExportedKey> {
-  readonly #spool: Spool;
-  readonly #records: SortedList<SpooledRecord>;
+  readonly #spillFile: SpillFile;
+  readonly #records: SortedList<SpilledRecord>;
   readonly #namespaceBytes: number;
   readonly #start: ByteString;
   readonly #revision: number;
 
-  constructor(spool: Spool, { namespace, prefix, revision }: BackupSelection) {
-    this.#spool = spool;
-    this.#records = new SortedList(spool);
+  constructor(spillFile: SpillFile, { namespace, prefix, revision }: BackupSelection) {
+    this.#spillFile = spillFile;
+    this.#records = new SortedList(spillFile);
     this.#namespaceBytes = Buffer.byteLength(namespace);
     this.#start = fromBytes(Buffer.concat([Buffer.from(namespace), prefix]));
     this.#revision = revision ?? Number.POSITIVE_INFINITY;
@@ -49,7 +49,7 @@ export class BackupKeys implements Iterable<ExportedKey> {
     this.#records.push({
       // A copy, because a slice would keep the whole page of the backup in memory.
       key: fromBytes(toBytes(key).subarray(this.#namespaceBytes)),
-      value: this.#spool.append(toBytes(value)),
+      value: this.#spillFile.append(toBytes(value)),
       createRevision,
       modRevision,
       version,
@@ -60,7 +60,7 @@ export class BackupKeys implements Iterable<ExportedKey> {
 
   *[Symbol.iterator](): Generator<ExportedKey> {
     // The sort keeps the order of a key's versions, so the last one is the newest.
-    let newest: SpooledRecord | undefined;
+    let newest: SpilledRecord | undefined;
     for (const record of this.#records) {
       if (newest?.tombstone === false && newest.key !== record.key) yield this.#load(newest);
       newest = record;
@@ -68,11 +68,11 @@ export class BackupKeys implements Iterable<ExportedKey> {
     if (newest?.tombstone === false) yield this.#load(newest);
   }
 
-  #load(record: SpooledRecord): ExportedKey {
+  #load(record: SpilledRecord): ExportedKey {
     return {
       ...record,
       key: toBytes(record.key),
-      value: this.#spool.read(record.value),
+      value: this.#spillFile.read(record.value),
       lease: BigInt(record.lease),
     };
   }

@@ -3,8 +3,8 @@
 import { type KeyValue, type MetaStoreClient, type MetaStoreError, prefix } from "../../client/index.ts";
 import { type ByteString, fromBytes, toBytes } from "../../lib/bytes.ts";
 import { UsageError } from "../../lib/errors.ts";
-import { findDiscontinuity } from "../../lib/history.ts";
 import { hexId } from "../../lib/text/format.ts";
+import { findDiscontinuity } from "../../lib/timeline.ts";
 import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
 import { parseLeaseId } from "../cli/input/lease-id.ts";
 import {
@@ -21,8 +21,8 @@ import {
 import {
   isBackup,
   isSameCluster,
-  namespacedHistoryId,
   namespacedPoint,
+  namespacedTimelineId,
   type Source,
 } from "./formats/source.ts";
 import type { InputKey, SortedInput } from "./sorted-input.ts";
@@ -80,7 +80,7 @@ export async function planImport(
   assertUsable(input, options);
   const [first] = input;
   const plan = new Plan(
-    input.spool,
+    input.spillFile,
     await readBase(client, first ? toBytes(first.key) : prefix(input.prefix)),
   );
   const relationTo = options.overridesExport
@@ -108,7 +108,7 @@ export async function planImport(
         continue;
       }
       const wanted = {
-        value: fromBytes(input.spool.read(entry.value)),
+        value: fromBytes(input.spillFile.read(entry.value)),
         hasLease: (entry.lease ?? "0") !== "0",
       };
       const lease = { skip: undefined, ignore: "current", keep: entry.lease ?? "current" }[options.leases];
@@ -157,17 +157,17 @@ async function relationFinder(
 ): Promise<RelationTo> {
   const own = namespacedPoint({ ...base, clusterId: BigInt(`0x${base.clusterId}`) }, namespace);
   const ownId = hexId(own.clusterId);
-  const needsAncestry = input.exports.some(({ historyId }) => historyId && historyId !== own.historyId);
-  const ancestry = (needsAncestry ? await client.maintenance.histories() : [])
+  const needsAncestry = input.exports.some(({ timelineId }) => timelineId && timelineId !== own.timelineId);
+  const ancestry = (needsAncestry ? await client.maintenance.timelines() : [])
     .filter(({ parentId }) => parentId !== "")
-    .map((record) => ({ ...record, parentId: namespacedHistoryId(record.parentId, namespace) }));
-  return ({ clusterId, historyId, exportRevision }) => {
+    .map((record) => ({ ...record, parentId: namespacedTimelineId(record.parentId, namespace) }));
+  return ({ clusterId, timelineId, exportRevision }) => {
     // The revisions of a backup may be those of an unrelated cluster, so they cannot show that a key is unchanged.
     if (isBackup(clusterId)) return "discontinued";
     // A restore can change the cluster ID.
-    if (!isSameCluster(clusterId, ownId) && !ancestry.some(({ parentId }) => parentId === historyId))
+    if (!isSameCluster(clusterId, ownId) && !ancestry.some(({ parentId }) => parentId === timelineId))
       return undefined;
-    const exported = { clusterId: own.clusterId, historyId, revision: exportRevision! };
+    const exported = { clusterId: own.clusterId, timelineId, revision: exportRevision! };
     return findDiscontinuity(exported, own, ancestry) === undefined ? "continued" : "discontinued";
   };
 }
@@ -203,7 +203,7 @@ function exportedState(
 
 /**
  * Returns a function that selects, among absent keys of an export, those that no client has deleted since. Such a
- * key was added to the export by the user. It may also be from another history, as after the cluster was created
+ * key was added to the export by the user. It may also be from another timeline, as after the cluster was created
  * again. The function must be called with ascending keys.
  */
 function newKeyFinder(client: MetaStoreClient, input: SortedInput, base: PlanBase, relationTo: RelationTo) {
@@ -219,7 +219,7 @@ function newKeyFinder(client: MetaStoreClient, input: SortedInput, base: PlanBas
     }
     const others = absent.filter((entry) => !added.has(entry));
     for (const entry of await absentAt(client, others, base.revision)) {
-      deletions ??= findDeletions(client, input.spool, input, { from: 2, to: base.revision }).catch(
+      deletions ??= findDeletions(client, input.spillFile, input, { from: 2, to: base.revision }).catch(
         (error: MetaStoreError) => {
           if (error.etcdCode === "compacted" || error.code === "PERMISSION_DENIED") return () => true;
           throw error;

@@ -2,7 +2,14 @@
 
 import { type ByteString, fromBytes, toBytes } from "../../lib/bytes.ts";
 import { quotedKey } from "../cli/output/escape.ts";
-import { type Extent, inputError, type Origin, originText, SortedList, type Spool } from "../plan/index.ts";
+import {
+  type Extent,
+  inputError,
+  type Origin,
+  originText,
+  SortedList,
+  type SpillFile,
+} from "../plan/index.ts";
 import type { Entry, EntrySink } from "./formats/entry.ts";
 import { isBackup, type Source } from "./formats/source.ts";
 
@@ -19,24 +26,24 @@ export interface InputKey extends Source {
 
 export class SortedInput implements EntrySink, Iterable<InputKey> {
   readonly prefix: Buffer;
-  readonly spool: Spool;
+  readonly spillFile: SpillFile;
   isPartial = false;
   hasContainer: boolean | undefined;
   readonly warnings: string[] = [];
   /** Number of keys that `import` has read from its input, including duplicates. */
   count = 0;
   /**
-   * The oldest export in the input, for each cluster and history. A key that is missing from the input may have been
+   * The oldest export in the input, for each cluster and timeline. A key that is missing from the input may have been
    * created after that export.
    */
   readonly #exports = new Map<string, Source>();
   readonly #onEntry: () => void;
   readonly #keys: SortedList<InputKey>;
 
-  constructor(spool: Spool, prefix: Buffer, onEntry: () => void = () => undefined) {
-    this.spool = spool;
+  constructor(spillFile: SpillFile, prefix: Buffer, onEntry: () => void = () => undefined) {
+    this.spillFile = spillFile;
     this.prefix = prefix;
-    this.#keys = new SortedList(spool);
+    this.#keys = new SortedList(spillFile);
     this.#onEntry = onEntry;
   }
 
@@ -45,7 +52,7 @@ export class SortedInput implements EntrySink, Iterable<InputKey> {
    * @throws UsageError if the key is empty or does not start with `--prefix`.
    */
   add(entry: Entry): void {
-    const { key, origin, clusterId, historyId, exportRevision } = entry;
+    const { key, origin, clusterId, timelineId, exportRevision } = entry;
     if (key.length === 0) throw inputError(origin, "the key is empty");
     if (!key.subarray(0, this.prefix.length).equals(this.prefix)) {
       throw inputError(
@@ -53,17 +60,17 @@ export class SortedInput implements EntrySink, Iterable<InputKey> {
         `key ${quotedKey(key)} does not start with --prefix ${quotedKey(this.prefix)}`,
       );
     }
-    this.#keys.push({ ...entry, key: fromBytes(key), value: this.spool.append(entry.value) });
+    this.#keys.push({ ...entry, key: fromBytes(key), value: this.spillFile.append(entry.value) });
     if (clusterId !== undefined && exportRevision !== undefined) {
-      const name = `${clusterId} ${historyId}`;
+      const name = `${clusterId} ${timelineId}`;
       const oldest = Math.min(this.#exports.get(name)?.exportRevision ?? exportRevision, exportRevision);
-      this.#exports.set(name, { clusterId, historyId, exportRevision: oldest });
+      this.#exports.set(name, { clusterId, timelineId, exportRevision: oldest });
     }
     this.count++;
     this.#onEntry();
   }
 
-  /** The oldest export of each cluster and history in the input. */
+  /** The oldest export of each cluster and timeline in the input. */
   get exports(): Source[] {
     return [...this.#exports.values()];
   }
@@ -83,7 +90,7 @@ export class SortedInput implements EntrySink, Iterable<InputKey> {
       if (each.key !== previous?.key) yield each;
       else if (
         each.lease !== previous.lease ||
-        !this.spool.read(each.value).equals(this.spool.read(previous.value))
+        !this.spillFile.read(each.value).equals(this.spillFile.read(previous.value))
       ) {
         const other = originText(previous.origin);
         throw inputError(

@@ -46,7 +46,7 @@ function healthOf({ status, isCurrent, state, alarms }: MemberModel): string {
  * the member started, because a one-off report reads the metrics only once.
  */
 function fsyncP99Ms({ id }: MemberModel, model: ClusterModel): number | undefined {
-  const histogram = model.histories.get(id)?.metrics?.fsync;
+  const histogram = model.trends.get(id)?.metrics?.fsync;
   const seconds = histogram === undefined ? undefined : quantileOf(histogram, 0.99);
   return seconds === undefined ? undefined : seconds * 1_000;
 }
@@ -55,7 +55,7 @@ function fsyncP99Ms({ id }: MemberModel, model: ClusterModel): number | undefine
 export function statusRecord(model: ClusterModel): Record<string, unknown> {
   return {
     ...(model.clusterId === undefined ? {} : { clusterId: model.clusterId }),
-    ...(model.history === undefined ? {} : { history: model.history }),
+    ...(model.timeline === undefined ? {} : { timeline: model.timeline }),
     health: model.health,
     leader: model.leaderId ?? null,
     term: model.term,

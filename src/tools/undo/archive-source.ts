@@ -9,7 +9,7 @@ import { authorKinds, type JsonStamp, toJsonStamp } from "../../lib/api/stamp.ts
 import { type ByteString, EMPTY, fromUtf8, OPEN_END, prefixEnd, toUtf8 } from "../../lib/bytes.ts";
 import { SystemClock } from "../../lib/clock.ts";
 import { UsageError } from "../../lib/errors.ts";
-import { describeHistory, type HistoryRecord, historyReason } from "../../lib/history.ts";
+import { describeTimeline, type TimelineRecord, timelineReason } from "../../lib/timeline.ts";
 import {
   type RecordStamp,
   type ReplayedState,
@@ -59,8 +59,8 @@ export interface ArchiveSourceOptions {
   readonly location: ArchiveLocation;
   /** The prefix that the keys have in the archive and lack in the results. */
   readonly namespace: string;
-  /** The cluster's histories, newest first, or undefined without a cluster. */
-  readonly histories: readonly HistoryRecord[] | undefined;
+  /** The cluster's timelines, newest first, or undefined without a cluster. */
+  readonly timelines: readonly TimelineRecord[] | undefined;
   readonly out: Output;
 }
 
@@ -69,7 +69,7 @@ export class ArchiveSource implements ChangeSource {
   readonly #options: ArchiveSourceOptions;
   readonly #store: ObjectStore;
   readonly #namespace: ByteString;
-  /** The histories whose discarded revisions have been reported. */
+  /** The timelines whose discarded revisions have been reported. */
   readonly #reportedIds = new Set<string>();
   #catalog: Catalog;
 
@@ -86,27 +86,27 @@ export class ArchiveSource implements ChangeSource {
     this.#catalog = catalog;
   }
 
-  /** Lists the archive. @throws UsageError if it has neither the cluster's history nor one of its ancestors. */
+  /** Lists the archive. @throws UsageError if it has neither the cluster's timeline nor one of its ancestors. */
   static async open(options: ArchiveSourceOptions): Promise<ArchiveSource> {
     const identities = await identitiesOf(options.location);
     const store = await openStore(options.location.url, { access: "read" });
     const source = new ArchiveSource(options, store, identities, await readCatalog(store));
     await source.awaitArchiver(() => false);
     if (source.lineage.some(({ chains }) => chains.length > 0)) return source;
-    const [own] = options.histories ?? [];
+    const [own] = options.timelines ?? [];
     throw new UsageError(
-      source.#catalog.histories.length === 0
+      source.#catalog.timelines.length === 0
         ? `${store.url} contains no archive`
-        : `${store.url} is the archive of another cluster: it lacks the history ${own ? describeHistory(own) : "of this etcd cluster"} and its ancestors`,
+        : `${store.url} is the archive of another cluster: it lacks the timeline ${own ? describeTimeline(own) : "of this etcd cluster"} and its ancestors`,
       `check --archive and the context; ${source.#statusHint}`,
     );
   }
 
   get lineage(): Ancestor[] {
-    return lineageOf(this.#catalog, this.#options.histories);
+    return lineageOf(this.#catalog, this.#options.timelines);
   }
 
-  /** The last point of the current history, if that has been archived. */
+  /** The last point of the current timeline, if that has been archived. */
   get end(): CatalogPoint | undefined {
     const ends = this.lineage[0]?.chains.map(({ points }) => points.at(-1)!);
     return ends?.sort((left, right) => left.index - right.index || left.timeMs - right.timeMs).at(-1);
@@ -114,7 +114,7 @@ export class ArchiveSource implements ChangeSource {
 
   /** Waits while a running archiver has not stored a point yet. The cluster may have compacted that point a moment ago. */
   async awaitArchiver(isBehind: (end: CatalogPoint) => boolean): Promise<void> {
-    const [own] = this.#options.histories ?? [];
+    const [own] = this.#options.timelines ?? [];
     for (let waitedMs = 0; own !== undefined && waitedMs < LAG_MS_MAX; waitedMs += POLL_INTERVAL_MS) {
       // A new base can be stored before the last segment of the previous chain, so every period can still grow.
       const ends = periodsOf(this.lineage[0]!.chains).map(({ end }) => end);
@@ -274,14 +274,14 @@ export class ArchiveSource implements ChangeSource {
     const own = this.lineage.map(({ chains }) => chains).reverse();
     // A cluster that was created again repeats the revisions of the earlier one, but not its times.
     const ownIds = this.lineage.map(({ record }) => record.id);
-    const others = catalog.histories.filter(
+    const others = catalog.timelines.filter(
       ([first]) =>
-        at !== undefined || ancestryOf(catalog, first!.history).some(({ id }) => ownIds.includes(id)),
+        at !== undefined || ancestryOf(catalog, first!.timeline).some(({ id }) => ownIds.includes(id)),
     );
     let message = "";
-    for (const histories of [own, others]) {
+    for (const timelines of [own, others]) {
       try {
-        return chooseChain({ ...catalog, histories }, target);
+        return chooseChain({ ...catalog, timelines }, target);
       } catch (error) {
         if (!(error instanceof CommandError)) throw error;
         message = error.message.replace(/^cannot restore/, "cannot read");
@@ -301,7 +301,7 @@ export class ArchiveSource implements ChangeSource {
     if (last <= to || last < from || this.#reportedIds.has(record.id)) return;
     this.#reportedIds.add(record.id);
     this.#options.out.notice(
-      `A recovery has discarded the revisions ${to + 1} to ${last} of history ${record.id}, so they are left out. "diff --rev ${to}..${last}" shows what they changed.`,
+      `A recovery has discarded the revisions ${to + 1} to ${last} of timeline ${record.id}, so they are left out. "diff --rev ${to}..${last}" shows what they changed.`,
     );
   }
 
@@ -324,9 +324,9 @@ const wholeRange = {
 };
 
 /** Returns the revision of a point before a base, or undefined if the cluster had compacted it by then. */
-function revisionInBase(state: State, { history }: RestorableChain, { rev, at, mayPrecedeCluster }: Point) {
+function revisionInBase(state: State, { timeline }: RestorableChain, { rev, at, mayPrecedeCluster }: Point) {
   const { compactRevision } = state.store;
-  const isWhole = history.reason === historyReason.bootstrap && compactRevision <= 1;
+  const isWhole = timeline.reason === timelineReason.bootstrap && compactRevision <= 1;
   const revision = at
     ? (state.commitTimes.revisionAt(at.getTime()) ?? (isWhole && mayPrecedeCluster ? 1 : 0))
     : rev!;

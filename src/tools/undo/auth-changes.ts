@@ -8,7 +8,7 @@ import { isRestorable } from "../archive/index.ts";
 import { permissionText } from "../cli/output/permission-text.ts";
 import { stampOf } from "./archive-source.ts";
 import { SKEW_MS_MAX } from "./lineage.ts";
-import type { Timeline } from "./timeline.ts";
+import type { PastReader } from "./past-reader.ts";
 
 /** A user or a role. Its name has the form `user/NAME` or `role/NAME`. */
 export interface Entry {
@@ -53,12 +53,16 @@ const endOfReplay = new Error("the replay has reached its last change to users a
 /**
  * Returns the changes and the gaps of the chains that cover a period, oldest first, and the state after them.
  *
- * Chains are read newest first, each up to the auth revision at which the next one starts, and up to the fork of its history. That leaves
+ * Chains are read newest first, each up to the auth revision at which the next one starts, and up to the fork of its timeline. That leaves
  * out the overlap of two chains, and what a restore has discarded.
  */
-export async function readAuthChanges(timeline: Timeline, sinceMs = 0, untilMs = Number.POSITIVE_INFINITY) {
-  const archive = await timeline.archive();
-  const status = await timeline.ifAvailable(() => timeline.client.auth.status());
+export async function readAuthChanges(
+  pastReader: PastReader,
+  sinceMs = 0,
+  untilMs = Number.POSITIVE_INFINITY,
+) {
+  const archive = await pastReader.archive();
+  const status = await pastReader.ifAvailable(() => pastReader.client.auth.status());
   const nowMs = Date.now();
   await archive.awaitArchiver(({ timeMs }) => timeMs < Math.min(nowMs, untilMs));
   const chains = archive.lineage.flatMap(({ chains, to }) =>
@@ -108,7 +112,7 @@ export async function readAuthChanges(timeline: Timeline, sinceMs = 0, untilMs =
     const next =
       first ??
       (isBehind
-        ? { ...status, entries: await currentEntries(timeline.client, end.entries), timeMs: nowMs }
+        ? { ...status, entries: await currentEntries(pastReader.client, end.entries), timeMs: nowMs }
         : end);
     const missed = differencesOf(end.entries, next.entries);
     if (missed.length > 0 || end.revision < next.revision) {

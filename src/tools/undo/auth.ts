@@ -23,8 +23,8 @@ import {
   readAuthChanges,
   withGrants,
 } from "./auth-changes.ts";
+import type { PastReader } from "./past-reader.ts";
 import type { Selection } from "./selection.ts";
-import type { Timeline } from "./timeline.ts";
 
 /** The last selected changes of an entry, each of which continues from the result of the one before. */
 interface Run {
@@ -41,13 +41,13 @@ const NAMES_HINT = 'names have the form user/NAME or role/NAME; "metastore log -
 
 /** Prints the selected changes, newest first. @throws CommandError (exit code 8) if the archive has a gap. */
 export async function logAuth(
-  timeline: Timeline,
+  pastReader: PastReader,
   selection: Selection,
   out: Output,
   limit = 0,
 ): Promise<void> {
   const { changes, gaps, startMs } = await readAuthChanges(
-    timeline,
+    pastReader,
     selection.since?.getTime(),
     selection.at?.getTime(),
   );
@@ -73,15 +73,15 @@ export async function logAuth(
  * @throws CommandError (exit code 6) after the writes if an entry has a conflict.
  */
 export async function revertAuth(
-  timeline: Timeline,
+  pastReader: PastReader,
   selection: Selection,
   out: Output,
   flags: { readonly "dry-run": boolean; readonly yes: boolean },
   note: string,
 ): Promise<void> {
-  const { auth } = timeline.client;
+  const { auth } = pastReader.client;
   const { changes, gaps, startMs, current, status } = await readAuthChanges(
-    timeline,
+    pastReader,
     selection.since?.getTime(),
   );
   reportStart(out, startMs);

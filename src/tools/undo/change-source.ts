@@ -73,7 +73,7 @@ export interface Point {
 export interface PastKeys {
   readonly revision: number;
   /** The cluster that the keys are read from, or undefined for the archive. */
-  readonly origin: { readonly clusterId: bigint; readonly historyId: string | undefined } | undefined;
+  readonly origin: { readonly clusterId: bigint; readonly timelineId: string | undefined } | undefined;
   readonly count: number;
   /** The keys in ascending order. They can be read only once. */
   readonly pages: AsyncIterable<readonly KeyValue[]> | Iterable<readonly KeyValue[]>;

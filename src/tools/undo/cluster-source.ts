@@ -56,7 +56,7 @@ export class ClusterSource implements ChangeSource {
     let end = query.to;
     const read = (from: number, previous: boolean): Promise<List | undefined> =>
       this.#collect(query, { from, to: end }, previous, newList()).catch((error: CompactedError) => {
-        if (error.name !== "CompactedError" || error.isNewHistory || error.compactRevision <= from)
+        if (error.name !== "CompactedError" || error.isNewTimeline || error.compactRevision <= from)
           throw error;
         oldest = error.compactRevision;
         return undefined;
@@ -90,7 +90,7 @@ export class ClusterSource implements ChangeSource {
       [Symbol.asyncIterator]();
     // The first page shows whether the revision can be read.
     const first = await iterator.next();
-    const { revision, count, clusterId, historyId } = first.value;
+    const { revision, count, clusterId, timelineId } = first.value;
     const onProgress = this.#onProgress;
     async function* pages(): AsyncGenerator<readonly KeyValue[]> {
       for (let next = first; !next.done; next = await iterator.next()) {
@@ -100,7 +100,7 @@ export class ClusterSource implements ChangeSource {
     }
     const stampsOf = (kvs: readonly KeyValue[]) =>
       this.stamps.read(kvs.map(({ key, modRevision }) => ({ key, revision: modRevision })));
-    return { revision, count, origin: { clusterId, historyId }, pages: pages(), stampsOf };
+    return { revision, count, origin: { clusterId, timelineId }, pages: pages(), stampsOf };
   }
 
   /**

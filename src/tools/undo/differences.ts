@@ -8,7 +8,7 @@ import { parseLeaseId } from "../cli/input/lease-id.ts";
 import { escapeControls, keyText, toJsonField } from "../cli/output/escape.ts";
 import { type JsonRecord, toPutRecord } from "../cli/output/json-records.ts";
 import { unifiedDiff } from "../cli/terminal/unified-diff.ts";
-import { SortedList, type Spool } from "../plan/index.ts";
+import { SortedList, type SpillFile } from "../plan/index.ts";
 import type { Change, ChangeSource, Gap, PastKeys, Version } from "./change-source.ts";
 import { keysIn } from "./selection.ts";
 
@@ -52,7 +52,7 @@ export async function* differencesOf({ before, after }: Comparison): AsyncGenera
 export async function* withLastChanges(
   source: ChangeSource,
   comparison: Comparison,
-  spool: () => Spool,
+  spillFile: () => SpillFile,
 ): AsyncGenerator<readonly [Difference, LastChange | undefined], void> {
   const isForward = comparison.before.revision < comparison.after.revision;
   const newer = isForward ? comparison.after : comparison.before;
@@ -61,7 +61,8 @@ export async function* withLastChanges(
   const complete = async (batch: readonly Difference[]) => {
     const existing = batch.flatMap((difference) => newerOf(difference) ?? []);
     const stamps = (await newer.stampsOf(existing)).values();
-    if (existing.length < batch.length) lastDeletionOf ??= await findDeletions(source, comparison, spool());
+    if (existing.length < batch.length)
+      lastDeletionOf ??= await findDeletions(source, comparison, spillFile());
     return batch.map((difference) => {
       const kv = newerOf(difference);
       const { key } = (difference.before ?? difference.after)!.message;
@@ -82,8 +83,12 @@ export async function* withLastChanges(
 }
 
 /** Returns a function that gives the last deletion of a key between two states. It must be called with ascending keys. */
-async function findDeletions(source: ChangeSource, { range, before, after }: Comparison, spool: Spool) {
-  const deletions = new SortedList<{ key: ByteString; last: LastChange }>(spool);
+async function findDeletions(
+  source: ChangeSource,
+  { range, before, after }: Comparison,
+  spillFile: SpillFile,
+) {
+  const deletions = new SortedList<{ key: ByteString; last: LastChange }>(spillFile);
   const [from, to] = [
     Math.min(before.revision, after.revision) + 1,
     Math.max(before.revision, after.revision),

@@ -11,8 +11,8 @@ export {
 export { type KeyChange, keyHistory } from "./key-history.ts";
 export { LogPrinter, totalOf } from "./log-printer.ts";
 export { LogReader } from "./log-reader.ts";
+export { PastReader } from "./past-reader.ts";
 export { planRevert } from "./revert.ts";
 export { planRollback } from "./rollback.ts";
 export { keySetOf, rangeOfKey, Selection } from "./selection.ts";
 export { StampReader } from "./stamp-reader.ts";
-export { Timeline } from "./timeline.ts";

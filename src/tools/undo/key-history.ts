@@ -6,13 +6,13 @@ import { EMPTY, fromBytes } from "../../lib/bytes.ts";
 import type { Gap } from "./change-source.ts";
 import { toKeyValue } from "./differences.ts";
 import { LogReader } from "./log-reader.ts";
+import type { PastReader } from "./past-reader.ts";
 import { keysIn, rangeOfKey, Selection } from "./selection.ts";
-import type { Timeline } from "./timeline.ts";
 
 export type KeyChange = Pick<HistoryChange, "type" | "revision" | "kv"> & { readonly stamp: JsonStamp };
 
 export async function* keyHistory(
-  timeline: Timeline,
+  pastReader: PastReader,
   key: Buffer,
   onGap: (gap: Gap) => void,
 ): AsyncGenerator<KeyChange, void> {
@@ -20,8 +20,8 @@ export async function* keyHistory(
   let pending: KeyChange | undefined;
   let to = Number.POSITIVE_INFINITY;
   let compactRevision: number | undefined;
-  const items = timeline.client.history(key)[Symbol.asyncIterator]();
-  const first = await timeline.ifAvailable(() => items.next());
+  const items = pastReader.client.history(key)[Symbol.asyncIterator]();
+  const first = await pastReader.ifAvailable(() => items.next());
   for (let next = first; next?.done === false; next = await items.next()) {
     const item = next.value;
     if (item.type === "compacted") {
@@ -33,15 +33,15 @@ export async function* keyHistory(
       ...item,
       stamp: { ...toJsonStamp(item.stamp), ...(item.time && { time: item.time.toISOString() }) },
     };
-    pending = item.stamp === undefined && timeline.hasArchive ? change : undefined;
+    pending = item.stamp === undefined && pastReader.hasArchive ? change : undefined;
     if (pending === undefined) yield change;
     to = pending === undefined ? item.revision - 1 : item.revision;
   }
-  if (timeline.hasArchive && (first === undefined || compactRevision !== undefined)) {
-    to = Math.min(to, compactRevision ?? (await timeline.archive()).end!.revision);
+  if (pastReader.hasArchive && (first === undefined || compactRevision !== undefined)) {
+    to = Math.min(to, compactRevision ?? (await pastReader.archive()).end!.revision);
     const selection = new Selection(keysIn(rangeOfKey(key)), {});
     const period = { from: 1, to, latest: to, sinceMs: undefined, untilMs: undefined };
-    const reader = new LogReader(timeline, { selection, period, detail: "patch" });
+    const reader = new LogReader(pastReader, { selection, period, detail: "patch" });
     const name = fromBytes(key);
     try {
       for await (const { revision, stamp, changes } of reader.newestFirst()) {

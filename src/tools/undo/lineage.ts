@@ -1,33 +1,33 @@
 /** Finds the parts of an archive that lead to a cluster's current state, across restores. It needs only the catalog. */
 
 import { UsageError } from "../../lib/errors.ts";
-import type { HistoryRecord } from "../../lib/history.ts";
+import type { TimelineRecord } from "../../lib/timeline.ts";
 import { type Catalog, type Chain, isRestorable, type RestorableChain } from "../archive/index.ts";
 import type { Span } from "./change-source.ts";
 
 /** Time by which the clock of a point may differ from the commit times around it. */
 export const SKEW_MS_MAX = 10_000;
 
-/** One history, with the revisions of it that the current history contains. */
+/** One timeline, with the revisions of it that the current timeline contains. */
 export interface Ancestor extends Span {
-  readonly record: HistoryRecord;
+  readonly record: TimelineRecord;
   /** In log order, including the damaged ones. */
   readonly chains: readonly Chain[];
 }
 
 /**
- * Returns a history and its ancestors, newest first. Revisions never go backwards, so their spans descend.
- * @param records - The cluster's histories, newest first. Without a cluster, the newest history of the archive is used.
+ * Returns a timeline and its ancestors, newest first. Revisions never go backwards, so their spans descend.
+ * @param records - The cluster's timelines, newest first. Without a cluster, the newest timeline of the archive is used.
  */
-export function lineageOf(catalog: Catalog, records: readonly HistoryRecord[] | undefined): Ancestor[] {
-  const archived = catalog.histories.map(([first]) => first!.history);
+export function lineageOf(catalog: Catalog, records: readonly TimelineRecord[] | undefined): Ancestor[] {
+  const archived = catalog.timelines.map(([first]) => first!.timeline);
   const known = new Map([...archived, ...(records ?? [])].map((record) => [record.id, record]));
   const lineage: Ancestor[] = [];
   let to = Number.POSITIVE_INFINITY;
   for (let record = records ? records[0] : archived.at(-1); record; record = known.get(record.parentId)) {
     const { id, parentId, firstRevision, forkRevision } = record;
     known.delete(id);
-    const chains = catalog.histories.find(([first]) => first!.history.id === id) ?? [];
+    const chains = catalog.timelines.find(([first]) => first!.timeline.id === id) ?? [];
     lineage.push({ record, chains, from: parentId === "" ? 2 : firstRevision + 1, to });
     to = Math.min(to, forkRevision);
   }
@@ -59,7 +59,7 @@ export function spanAround(lineage: readonly Ancestor[], timeMs: number): Span {
  * Returns the chain from which to read the newest changes of `span`, and the first revision to read from it. Older chains have the rest.
  * A base contains the changes that the cluster had not compacted, so a chain can also fill a gap before it.
  *
- * @param chains - The chains of one history that have not been read, in log order.
+ * @param chains - The chains of one timeline that have not been read, in log order.
  */
 export function newestChainFor(
   chains: readonly Chain[],

@@ -3,10 +3,10 @@
 import type { MetaStoreError } from "../../client/index.ts";
 import type { JsonStamp } from "../../lib/api/stamp.ts";
 import type { ByteString } from "../../lib/bytes.ts";
-import { type Extent, Spool } from "../plan/index.ts";
+import { type Extent, SpillFile } from "../plan/index.ts";
 import type { Change, ChangeList, Gap } from "./change-source.ts";
+import type { PastReader } from "./past-reader.ts";
 import type { Period, Selection } from "./selection.ts";
-import type { Timeline } from "./timeline.ts";
 
 export const changeTypes = ["created", "changed", "deleted"] as const;
 export type ChangeType = (typeof changeTypes)[number];
@@ -24,9 +24,9 @@ export interface LogEntry {
   readonly counts: Record<ChangeType, number>;
   /** The longest prefix of all changed keys. */
   shared: ByteString;
-  /** The first changes for a summary. Otherwise the last ones, which follow those in `spooled`. */
+  /** The first changes for a summary. Otherwise the last ones, which follow those in `spilled`. */
   changes: ListedChange[];
-  readonly spooled: Extent[];
+  readonly spilled: Extent[];
 }
 
 /** Maximum number of keys that the summary of a revision names. */
@@ -50,14 +50,14 @@ export interface LogQuery {
 export class LogReader {
   /** The gaps that the reader has passed, newest first. */
   readonly gaps: Gap[] = [];
-  readonly #timeline: Timeline;
+  readonly #pastReader: PastReader;
   readonly #query: LogQuery;
   readonly #limits: typeof logLimits;
   /** Created on demand, so that a short log needs no writable directory. */
-  #spool: Spool | undefined;
+  #spillFile: SpillFile | undefined;
 
-  constructor(timeline: Timeline, query: LogQuery, limits = logLimits) {
-    this.#timeline = timeline;
+  constructor(pastReader: PastReader, query: LogQuery, limits = logLimits) {
+    this.#pastReader = pastReader;
     this.#query = query;
     this.#limits = limits;
   }
@@ -66,7 +66,8 @@ export class LogReader {
     const { keys, isDeletionRequired } = this.#query.selection;
     const onGap = (gap: Gap): void => void this.gaps.push(gap);
     const query = { ...this.#query.period, keys, isDeletionRequired, isPreviousOptional: true, onGap };
-    for await (const list of this.#timeline.readChanges(query, () => this.#newList())) yield* list.reversed();
+    for await (const list of this.#pastReader.readChanges(query, () => this.#newList()))
+      yield* list.reversed();
   }
 
   /** Yields the last `limit` revisions, or all if it is 0, oldest first. Then it calls `onLive`, and yields each new revision. */
@@ -87,7 +88,7 @@ export class LogReader {
     yield* past.reversed();
     listener.onLive();
     const from = Math.max(period.from, period.to + 1);
-    const lists = this.#timeline.cluster.follow(
+    const lists = this.#pastReader.cluster.follow(
       selection.keys,
       from,
       () => this.#newList(),
@@ -97,13 +98,13 @@ export class LogReader {
   }
 
   /** Yields the changes of a revision that are printed, in groups of bounded size. */
-  *groupsOf({ spooled, changes }: LogEntry): Generator<readonly ListedChange[]> {
-    for (const extent of spooled) yield this.#load(extent);
+  *groupsOf({ spilled, changes }: LogEntry): Generator<readonly ListedChange[]> {
+    for (const extent of spilled) yield this.#load(extent);
     yield changes;
   }
 
   close(): void {
-    this.#spool?.close();
+    this.#spillFile?.close();
   }
 
   #newList(): EntryList {
@@ -113,15 +114,15 @@ export class LogReader {
       detail,
       includes: (change) => selection.includes(change, period),
       save: (items) => {
-        this.#spool ??= new Spool({ isEncrypted: true });
-        return this.#spool.append(Buffer.from(JSON.stringify(items)));
+        this.#spillFile ??= new SpillFile({ isEncrypted: true });
+        return this.#spillFile.append(Buffer.from(JSON.stringify(items)));
       },
       load: (extent) => this.#load(extent),
     });
   }
 
   #load<T>(extent: Extent): T[] {
-    return JSON.parse(this.#spool!.read(extent).toString());
+    return JSON.parse(this.#spillFile!.read(extent).toString());
   }
 }
 
@@ -167,7 +168,7 @@ class EntryList implements ChangeList {
     const { detail, groupBytes, save } = this.#options;
     if (this.#entries.at(-1)?.revision !== revision) {
       const counts = { created: 0, changed: 0, deleted: 0 };
-      this.push({ revision, stamp, counts, shared: key, changes: [], spooled: [] }, 0);
+      this.push({ revision, stamp, counts, shared: key, changes: [], spilled: [] }, 0);
       this.#groupBytes = 0;
     }
     const entry = this.#entries.at(-1)!;
@@ -180,7 +181,7 @@ class EntryList implements ChangeList {
     }
     if (detail === "summary" && entry.changes.length === SUMMARY_KEYS_MAX) return;
     if (detail !== "summary" && this.#groupBytes >= groupBytes) {
-      entry.spooled.push(save(entry.changes));
+      entry.spilled.push(save(entry.changes));
       this.#bytes -= this.#groupBytes;
       [entry.changes, this.#groupBytes] = [[], 0];
     }

@@ -1,10 +1,18 @@
 /** Makes the plan of `revert`, which undoes the selected changes and keeps all others. */
 
 import type { ByteString } from "../../lib/bytes.ts";
-import { inBatches, merged, readBase, readKeys, SortedList, type Spool, SpooledList } from "../plan/index.ts";
+import {
+  inBatches,
+  merged,
+  readBase,
+  readKeys,
+  SortedList,
+  SpilledList,
+  type SpillFile,
+} from "../plan/index.ts";
 import { type Change, type Gap, NO_LEASE, type Span, toVersion, type Version } from "./change-source.ts";
+import type { PastReader } from "./past-reader.ts";
 import type { Selection } from "./selection.ts";
-import type { Timeline } from "./timeline.ts";
 import { authorsOf, planUndo, type Undo, type UndoPlan } from "./undo-plan.ts";
 
 /** A selected change, or another deletion. The current state reveals every other put, but not every other deletion. */
@@ -28,18 +36,18 @@ interface Run {
  * @throws CommandError (exit code 8) if the selection reaches into a gap.
  */
 export async function planRevert(
-  timeline: Timeline,
+  pastReader: PastReader,
   selection: Selection,
-  spool: Spool,
+  spillFile: SpillFile,
 ): Promise<(UndoPlan & Span) | undefined> {
-  const { client } = timeline;
+  const { client } = pastReader;
   const { keys } = selection;
-  const period = await timeline.periodOf(selection);
+  const period = await pastReader.periodOf(selection);
   const base = { ...(await readBase(client, keys.ranges[0]!)), revision: period.latest };
   let [from, to] = [Number.POSITIVE_INFINITY, 0];
   let mayBeMissing = false;
   const newList = (isSelected: (change: Change) => boolean) => () => {
-    const events = new SortedList<Event>(spool);
+    const events = new SortedList<Event>(spillFile);
     const add = (changes: readonly Change[]): void => {
       for (const change of changes) {
         const { key, before, after, revision, stamp } = change;
@@ -60,19 +68,19 @@ export async function planRevert(
   const gaps: Gap[] = [];
   const parts: SortedList<Event>[] = [];
   const query = { ...period, keys, onGap: (gap: Gap) => void gaps.push(gap) };
-  for await (const { events } of timeline.readChanges(
+  for await (const { events } of pastReader.readChanges(
     query,
     newList((change) => selection.includes(change, period)),
   ))
     parts.unshift(events.closed());
   // A time may reach back further than the archive, but what the cluster has just compacted may be part of the mistake.
   const isStartOpen =
-    selection.revisions === undefined && (timeline.hasArchive || !selection.hasStart) && to > 0;
-  if (gaps.some(({ isStart }) => !(isStart && isStartOpen))) throw timeline.gapError(gaps);
-  if (gaps.length > 0) timeline.reportStart(gaps[0]!);
+    selection.revisions === undefined && (pastReader.hasArchive || !selection.hasStart) && to > 0;
+  if (gaps.some(({ isStart }) => !(isStart && isStartOpen))) throw pastReader.gapError(gaps);
+  if (gaps.length > 0) pastReader.reportStart(gaps[0]!);
   if (to === 0) return undefined;
 
-  const states = new SpooledList<Pick<Undo, "current">>(spool);
+  const states = new SpilledList<Pick<Undo, "current">>(spillFile);
   await inBatches(
     lastRuns(merged(parts)),
     ({ key, wanted, result }) => key.length + Math.max(wanted?.value.length ?? 0, result?.value.length ?? 0),
@@ -92,7 +100,7 @@ export async function planRevert(
       isDeletionRequired: true,
       onGap: () => undefined,
     };
-    for await (const { events } of timeline.readChanges(
+    for await (const { events } of pastReader.readChanges(
       later,
       newList(() => false),
     ))
@@ -108,7 +116,7 @@ export async function planRevert(
       else yield { key, wanted, current, isConflict: isSuperseded || !isSame(current, result), authors };
     }
   }
-  const planned = await planUndo(client, spool, base, undos());
+  const planned = await planUndo(client, spillFile, base, undos());
   planned.plan.counts.unchanged += unchanged;
   return { ...planned, from, to };
 }

@@ -2,11 +2,11 @@
 
 import type { KeyRange } from "../../client/index.ts";
 import { UsageError } from "../../lib/errors.ts";
-import type { Spool } from "../plan/index.ts";
+import type { SpillFile } from "../plan/index.ts";
 import { readBase } from "../plan/index.ts";
 import { type Point, toVersion } from "./change-source.ts";
 import { withLastChanges } from "./differences.ts";
-import type { Timeline } from "./timeline.ts";
+import type { PastReader } from "./past-reader.ts";
 import { authorsOf, planUndo, type Undo, type UndoPlan } from "./undo-plan.ts";
 
 /**
@@ -14,12 +14,12 @@ import { authorsOf, planUndo, type Undo, type UndoPlan } from "./undo-plan.ts";
  * @throws UsageError if the revision does not exist yet.
  */
 export async function planRollback(
-  timeline: Timeline,
+  pastReader: PastReader,
   range: KeyRange,
   point: Point,
-  spool: Spool,
+  spillFile: SpillFile,
 ): Promise<UndoPlan & { readonly to: number }> {
-  const { client } = timeline;
+  const { client } = pastReader;
   const start = await readBase(client, range);
   if ((point.rev ?? 0) > start.revision) {
     throw new UsageError(
@@ -28,11 +28,15 @@ export async function planRollback(
     );
   }
   // Reading the archive can take longer than the cluster keeps a revision, so the current state is read afterwards.
-  const after = await timeline.readKeys(range, point);
-  const before = await timeline.cluster.readKeys(range, {});
+  const after = await pastReader.readKeys(range, point);
+  const before = await pastReader.cluster.readKeys(range, {});
   let unchanged = after.count;
   async function* undos(): AsyncGenerator<Undo> {
-    for await (const [difference, last] of withLastChanges(timeline, { range, before, after }, () => spool)) {
+    for await (const [difference, last] of withLastChanges(
+      pastReader,
+      { range, before, after },
+      () => spillFile,
+    )) {
       const [current, wanted] = [difference.before?.message, difference.after?.message];
       if (wanted !== undefined) unchanged--;
       const { key } = (current ?? wanted)!;
@@ -45,7 +49,7 @@ export async function planRollback(
       };
     }
   }
-  const planned = await planUndo(client, spool, { ...start, revision: before.revision }, undos());
+  const planned = await planUndo(client, spillFile, { ...start, revision: before.revision }, undos());
   planned.plan.counts.unchanged += unchanged;
   return { ...planned, to: after.revision };
 }

@@ -5,7 +5,7 @@ import type { JsonStamp } from "../../lib/api/stamp.ts";
 import type { ByteString } from "../../lib/bytes.ts";
 import { parseLeaseId } from "../cli/input/lease-id.ts";
 import { authorText } from "../cli/output/stamp-text.ts";
-import { isWrite, Plan, type PlanBase, SortedList, type Spool } from "../plan/index.ts";
+import { isWrite, Plan, type PlanBase, SortedList, type SpillFile } from "../plan/index.ts";
 import { NO_LEASE, type Version } from "./change-source.ts";
 import { toKeyValue } from "./differences.ts";
 
@@ -40,11 +40,11 @@ export function authorsOf(stamp: JsonStamp | undefined): string[] {
  */
 export async function planUndo(
   client: MetaStoreClient,
-  spool: Spool,
+  spillFile: SpillFile,
   base: PlanBase,
   undos: AsyncIterable<Undo> | Iterable<Undo>,
 ): Promise<UndoPlan> {
-  const ordered = new SortedList<{ key: ByteString; undo: Undo }>(spool);
+  const ordered = new SortedList<{ key: ByteString; undo: Undo }>(spillFile);
   for await (const undo of undos) {
     const { wanted, current } = undo;
     const isLast = current === undefined && undo.key.startsWith("/registry/namespaces/");
@@ -54,7 +54,7 @@ export async function planUndo(
     ) as ByteString;
     ordered.push({ key, undo }, undo.key.length + (wanted?.value.length ?? 0) + (current?.value.length ?? 0));
   }
-  const plan = new Plan(spool, base);
+  const plan = new Plan(spillFile, base);
   const authors = new Map<string, number>();
   const isAlive = new Map([[NO_LEASE, true]]);
   for (const { undo } of ordered) {

@@ -119,11 +119,11 @@ for (const kind of ["metastore", "etcd"] as const) {
         assert.equal(mirror.revision, after.revision + writes - 1);
         await put("later", "1");
         await follower.expect("put later=1");
-        const histories = await writer.maintenance.histories();
-        if (kind === "etcd") return assert.deepEqual([histories, after.historyId], [[], undefined]);
-        assert.equal(histories[0]?.id, after.historyId);
-        assert.notEqual(after.historyId, before.historyId);
-        assert.equal(((await watchFailure) as CompactedError).isNewHistory, true);
+        const timelines = await writer.maintenance.timelines();
+        if (kind === "etcd") return assert.deepEqual([timelines, after.timelineId], [[], undefined]);
+        assert.equal(timelines[0]?.id, after.timelineId);
+        assert.notEqual(after.timelineId, before.timelineId);
+        assert.equal(((await watchFailure) as CompactedError).isNewTimeline, true);
       });
     }
 
@@ -200,7 +200,7 @@ for (const kind of ["metastore", "etcd"] as const) {
 
       it("writes a session's keys again as they were before the restore, but does not overwrite keys that other clients wrote", async () => {
         const mirror = await reader.mirror("svc/");
-        // In a new history the session revokes its old lease, with the key that another client has attached to it.
+        // In a new timeline the session revokes its old lease, with the key that another client has attached to it.
         const attached = kind === "etcd" && { attached: "app" };
         const expected = { added: "new", ...attached, changed: "new", taken: "other" };
         await untilEqual(() => Object.fromEntries(mirror), expected);

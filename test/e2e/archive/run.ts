@@ -162,12 +162,12 @@ class Scenario {
     const chains = await untilSucceeds(async () => {
       const status = JSON.parse(await this.#metastore("archive", "status", this.#url("faults"), "--json"));
       assert.ok(status.newest.revision >= revision, `the archive ends at revision ${status.newest.revision}`);
-      return status.histories.map(({ periods, chains }: Record<string, unknown[]>) => [
+      return status.timelines.map(({ periods, chains }: Record<string, unknown[]>) => [
         periods!.length,
         chains!.length,
       ]);
     }, LIMIT_MS);
-    assert.equal(chains.length, 1, "the number of histories");
+    assert.equal(chains.length, 1, "the number of timelines");
     assert.equal(await this.#archiver!.kill("SIGTERM"), 0, "the archiver's exit code");
     return `${revision} revisions, ${chains[0][1]} chains, ${chains[0][0] - 1} gaps; kills: ${JSON.stringify(kills)}`;
   }
@@ -342,8 +342,8 @@ class Scenario {
       assert.ok(revision >= written, `the latest point has revision ${revision} instead of ${written}`);
       revisions.push(revision);
     }
-    const { histories } = await status();
-    const field = (name: string) => histories.map((history: Record<string, string>) => history[name]);
+    const { timelines } = await status();
+    const field = (name: string) => timelines.map((timeline: Record<string, string>) => timeline[name]);
     assert.deepEqual(field("parentId"), ["", ...field("id").slice(0, 2)]);
     assert.equal((await this.#restore("disaster", "--rev", String(revisions[0]))).revision, revisions[0]);
     return `revisions ${revisions.join(", ")}`;

@@ -103,7 +103,7 @@ export class Workload {
   /** Checks the current keys and the lease after a forced recovery, which has raised the revision and compacted the store. */
   verifyRecovered(client: MetaStoreClient): Promise<void> {
     return outlastStalls(async () => {
-      const { firstRevision } = (await client.maintenance.histories())[0]!;
+      const { firstRevision } = (await client.maintenance.timelines())[0]!;
       const bump = firstRevision - revisionOf(this.acknowledged);
       assert.ok(bump > 0, `the recovery did not raise the revision above ${firstRevision}`);
       const found = await readProgress(client, 0, bump);

@@ -19,13 +19,13 @@ export interface Point {
 export class Model {
   certain = new Map<string, string>();
   possible = new Set<string>();
-  /** The number of recoveries so far, which identifies the current history. */
-  history = 0;
+  /** The number of recoveries so far, which identifies the current timeline. */
+  timeline = 0;
   /** Identifies the Raft log. A forced recovery continues that of its survivor. */
   log = 0;
-  /** The histories that began with a wipe. */
+  /** The timelines that began with a wipe. */
   readonly wipes = new Set<number>();
-  /** The highest revision that was seen in the current history, and in any. */
+  /** The highest revision that was seen in the current timeline, and in any. */
   revision = 0;
   revisionMax = 0;
   #isFromWipe: boolean | undefined;
@@ -44,11 +44,11 @@ export class Model {
 
   /** Returns the bounds of a copy that begins now. They include later writes until `fixed` is applied to them. */
   point(): Point {
-    const isFromWipe = this.#isFromWipe || this.wipes.has(this.history);
+    const isFromWipe = this.#isFromWipe || this.wipes.has(this.timeline);
     return { certain: new Map(this.certain), possible: this.possible, isFromWipe };
   }
 
-  /** Begins a history. `found` is what the recovered cluster contains, and `source` is what it was recovered from. */
+  /** Begins a timeline. `found` is what the recovered cluster contains, and `source` is what it was recovered from. */
   recover(source: Point, found: Keys): void {
     assertMatches("the recovered cluster", source, found);
     const lost = [...source.possible].filter((key) => this.#acknowledged.has(key) && !found.has(key))[0];
@@ -59,7 +59,7 @@ export class Model {
     );
     this.certain = new Map(found);
     this.possible = new Set();
-    this.history++;
+    this.timeline++;
     this.#isFromWipe = source.isFromWipe;
     this.revision = 0;
   }

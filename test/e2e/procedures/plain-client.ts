@@ -1,4 +1,4 @@
-/** A client that knows only etcd's API. It shares no code with MetaStore's client, and ignores the ID of the history. */
+/** A client that knows only etcd's API. It shares no code with MetaStore's client, and ignores the ID of the timeline. */
 
 import { setTimeout as sleep } from "node:timers/promises";
 import { Client, credentials, Metadata } from "@grpc/grpc-js";

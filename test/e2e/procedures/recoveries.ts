@@ -1,4 +1,4 @@
-/** The steps that begin a new history: restores, forced recoveries and wipes. */
+/** The steps that begin a new timeline: restores, forced recoveries and wipes. */
 
 import assert from "node:assert/strict";
 import { mkdirSync, renameSync } from "node:fs";
@@ -18,7 +18,7 @@ export async function restoreBackup(scenario: Scenario, turn: Turn): Promise<voi
   await loseCluster(scenario, turn);
   let { file } = backup;
   if (backup === backups.at(-1)) {
-    // The directory stands for its last backup. If it holds several histories, the command may ask for a file instead.
+    // The directory stands for its last backup. If it holds several timelines, the command may ask for a file instead.
     const trial = await site.run(
       "snapshot",
       "restore",
@@ -26,10 +26,10 @@ export async function restoreBackup(scenario: Scenario, turn: Turn): Promise<voi
       "--data-dir",
       scenario.newName("kept/trial"),
     );
-    assert.ok(trial.status === 0 || backups[0]!.history !== backup.history, trial.describe());
+    assert.ok(trial.status === 0 || backups[0]!.timeline !== backup.timeline, trial.describe());
     if (trial.status === 0) file = "backups";
   }
-  turn.say(`${file}, from history ${backup.history}`);
+  turn.say(`${file}, from timeline ${backup.timeline}`);
   await restoreFile(scenario, turn, file, backup.point);
   if (!backup.hasOtherPassword) return;
   await scenario.applications.meetWrongPassword();
@@ -49,9 +49,9 @@ export async function restoreArchive(scenario: Scenario, turn: Turn): Promise<vo
   const restore = ["archive", "restore", "archive", "--identity=key.txt", ...target];
   const last = archive.marks.at(-1)!;
   if (target.length === 0 && last.point.isFromWipe) {
-    // The wipe may have been an accident, so the operator has to choose. The archive shows the descent only if it has every history.
-    const hasAll = new Set(archive.marks.map(({ history }) => history)).size === last.history + 1;
-    if (hasAll || model.wipes.has(last.history)) await site.expect(2, ...restore, "--output=kept/rejected");
+    // The wipe may have been an accident, so the operator has to choose. The archive shows the descent only if it has every timeline.
+    const hasAll = new Set(archive.marks.map(({ timeline }) => timeline)).size === last.timeline + 1;
+    if (hasAll || model.wipes.has(last.timeline)) await site.expect(2, ...restore, "--output=kept/rejected");
     restore.push(`--at=${last.time}`);
   }
   if (prng.below(3) === 0) {
@@ -75,7 +75,7 @@ export async function forceRecovery(scenario: Scenario, turn: Turn): Promise<voi
     for (let i = 0; i < 3; i++) await scenario.applications.writeOnce();
   }
   await loseCluster(scenario, turn, survivor, async () => {
-    if (!isBehind || !scenario.hasHistories) return;
+    if (!isBehind || !scenario.hasTimelines) return;
     // Both other members have every acknowledged write.
     const ahead = site.hosts.find((host) => host !== survivor)!;
     const older = directories.filter(({ host }) => host !== ahead).slice(-3);
@@ -111,8 +111,8 @@ export async function wipe(scenario: Scenario, turn: Turn): Promise<void> {
   await scenario.bootstrap();
   applications.allowLowerRevisions();
   model.recover({ certain: new Map(), possible: new Set() }, await readKeys(site, site.admin));
-  model.log = model.history;
-  model.wipes.add(model.history);
+  model.log = model.timeline;
+  model.wipes.add(model.timeline);
   await scenario.put(scenario.newName("data/first"), "after a wipe");
   if (passed > CATCH_UP_WRITES_MAX) {
     turn.say("again, because the old revision is out of reach");
@@ -173,7 +173,7 @@ async function restoreFile(scenario: Scenario, turn: Turn, file: string, point: 
   await Promise.all(site.hosts.map((host) => restoreOn(scenario, turn, host, restore)));
   for (const host of site.hosts) host.start();
   await adopt(scenario, pick(turn.prng, site.hosts), point);
-  model.log = model.history;
+  model.log = model.timeline;
 }
 
 async function force(
@@ -207,7 +207,7 @@ async function startAlone(
   });
   if (site.options.isRejoining) for (const other of others) other.start();
   await adopt(scenario, host, point);
-  model.log = model.history;
+  model.log = model.timeline;
   scenario.applications.startWriter();
   if (site.options.isRejoining) for (const other of others) await other.ready();
   else if (!turn.isDiscardedNext) for (const other of others) await scenario.join(other);

@@ -1,4 +1,4 @@
-/** The steps that keep the history. Several of them keep an artefact, or bring back one from an earlier history. */
+/** The steps that keep the timeline. Several of them keep an artefact, or bring back one from an earlier timeline. */
 
 import assert from "node:assert/strict";
 import { cpSync, existsSync, renameSync } from "node:fs";
@@ -36,7 +36,7 @@ export async function saveBackup(
     file,
     rotatedFile: saved.file,
     point: fixed(point),
-    history: model.history,
+    timeline: model.timeline,
     hasOtherPassword,
   });
   for (const { rotatedFile, point: old } of rotated) {
@@ -133,29 +133,29 @@ export async function keepPlanAndExport(scenario: Scenario): Promise<void> {
   await site.eventually("the quota is removed", () => site.admin.quotas.remove(NAMESPACE + prefix));
   for (const [key, value] of await readKeys(site, site.admin))
     if (keys.has(key)) model.certain.set(key, value);
-  scenario.plans.push({ file: plan, keys, history: model.history });
+  scenario.plans.push({ file: plan, keys, timeline: model.timeline });
   const [key, file] = [scenario.newName("data/exported"), `${scenario.newName("kept/export")}.jsonl`];
   await scenario.put(key, "exported");
   await site.expect(0, "export", key, `--file=${file}`, IN_NAMESPACE);
   await scenario.put(key, "changed");
-  scenario.exports.push({ file, key, history: model.history });
+  scenario.exports.push({ file, key, timeline: model.timeline });
 }
 
 /** Resumes kept plans and imports an export. A command that succeeds must write all its keys, and any other none. */
 export async function usePlansAndExport(scenario: Scenario, turn: Turn): Promise<void> {
   const { site, model } = scenario;
-  for (const { file, keys, history } of scenario.plans.filter(({ file }) => existsSync(file))) {
-    // Most plans are left for a later history.
-    if (history === model.history && turn.prng.below(3) > 0) continue;
+  for (const { file, keys, timeline } of scenario.plans.filter(({ file }) => existsSync(file))) {
+    // Most plans are left for a later timeline.
+    if (timeline === model.timeline && turn.prng.below(3) > 0) continue;
     const resume = await site.run("resume", file, IN_NAMESPACE);
-    turn.say(`a plan of history ${history}: exit code ${resume.status}`);
-    assert.ok(resume.status === 0 || (resume.status === 6 && history !== model.history), resume.describe());
+    turn.say(`a plan of timeline ${timeline}: exit code ${resume.status}`);
+    assert.ok(resume.status === 0 || (resume.status === 6 && timeline !== model.timeline), resume.describe());
     if (resume.status === 0) for (const [key, value] of keys) model.certain.set(key, value);
   }
-  const { file, key, history } = pick(turn.prng, scenario.exports);
+  const { file, key, timeline } = pick(turn.prng, scenario.exports);
   const isChanged = model.certain.get(key) === "changed";
   const imported = await site.run("import", file, "--yes", IN_NAMESPACE);
-  turn.say(`an export of history ${history}: exit code ${imported.status}`);
+  turn.say(`an export of timeline ${timeline}: exit code ${imported.status}`);
   assert.ok(imported.status === 0 || imported.status === 6, imported.describe());
   assert.ok(
     imported.status === 6 || !isChanged,
@@ -203,7 +203,7 @@ async function shareBucket(scenario: Scenario, foreign: Host): Promise<void> {
   const dataDir = scenario.newName("kept/trial");
   const { file } = await site.expect<{ file: string }>(0, "snapshot", "restore", url, "--data-dir", dataDir);
   assert.ok(file === own.file, `the restore chose ${file}, which is a backup of another cluster`);
-  // The second cluster has a later history, as after a recovery that the operator has abandoned.
+  // The second cluster has a later timeline, as after a recovery that the operator has abandoned.
   await save(url, [foreign]);
   const last = await save(url, site.hosts);
   const again = await site.run("snapshot", "restore", url, "--data-dir", scenario.newName("kept/trial"));
@@ -227,7 +227,7 @@ export async function bringBackDirectory(scenario: Scenario, turn: Turn): Promis
   host.start({}, true);
   await assert.rejects(host.client.ready({ timeoutMs: 4_000 }), "the old member has found a quorum");
   const health = await site.run("cluster", "health", ...site.connection(site.hosts, "2s"));
-  assert.ok(health.status !== 0, "cluster health passes a member with the data of another history");
+  assert.ok(health.status !== 0, "cluster health passes a member with the data of another timeline");
   await host.loseDisk();
   renameSync(site.path("aside"), host.dataDir);
   await host.restart();

@@ -15,7 +15,7 @@ export interface Backup {
   /** The original in the directory that `--keep` rotates. */
   readonly rotatedFile: string;
   readonly point: Point;
-  readonly history: number;
+  readonly timeline: number;
   readonly hasOtherPassword: boolean;
 }
 
@@ -48,12 +48,12 @@ export class Scenario {
   readonly #copy: Copy;
   readonly backups: Backup[] = [];
   readonly directories: KeptDirectory[] = [];
-  readonly plans: { readonly file: string; readonly keys: Map<string, string>; readonly history: number }[] =
+  readonly plans: { readonly file: string; readonly keys: Map<string, string>; readonly timeline: number }[] =
     [];
-  readonly exports: { readonly file: string; readonly key: string; readonly history: number }[] = [];
+  readonly exports: { readonly file: string; readonly key: string; readonly timeline: number }[] = [];
   /** Bounds on the data directory of each member, from the latest check. */
   checked!: Point;
-  readonly #historyIds: (string | undefined)[] = [];
+  readonly #timelineIds: (string | undefined)[] = [];
   /** Tokens of the user "guest". All were issued before the latest change of its password. */
   readonly #revokedTokens: string[] = [];
   #token: string | undefined;
@@ -93,9 +93,9 @@ export class Scenario {
     for (const host of site.hosts) host.closeClient();
   }
 
-  /** False for a build that is older than histories. It is judged only by what it does to the data. */
-  get hasHistories(): boolean {
-    return this.site.options.root === repositoryRoot || this.#historyIds[0] !== undefined;
+  /** False for a build that is older than timelines. It is judged only by what it does to the data. */
+  get hasTimelines(): boolean {
+    return this.site.options.root === repositoryRoot || this.#timelineIds[0] !== undefined;
   }
 
   newName(stem: string): string {
@@ -166,7 +166,7 @@ export class Scenario {
     await Promise.all([
       applications.check(lastKey),
       this.archive.check(model),
-      this.#copy.check(model, this.hasHistories),
+      this.#copy.check(model, this.hasTimelines),
     ]);
     model.see((await site.running[0]!.ready()).revision);
     this.checked = model.point();
@@ -183,7 +183,7 @@ export class Scenario {
 
   async #checkMembers(): Promise<void> {
     const { site, model } = this;
-    const ids = this.#historyIds;
+    const ids = this.#timelineIds;
     await site.eventually("exactly the running members are voters", async () => {
       const { members } = await site.admin.cluster.memberList();
       assert.deepEqual(
@@ -193,17 +193,17 @@ export class Scenario {
     });
     for (const host of site.running) {
       assertMatches(host.name, model, await readKeys(site, host.client));
-      const { historyId } = await host.ready();
-      ids[model.history] ??= historyId;
-      if (!this.hasHistories) continue;
+      const { timelineId } = await host.ready();
+      ids[model.timeline] ??= timelineId;
+      if (!this.hasTimelines) continue;
       assert.ok(
-        historyId && ids.indexOf(historyId) === model.history,
-        `${host.name} has the history ${historyId} after ${model.history} recoveries; the IDs were ${ids}`,
+        timelineId && ids.indexOf(timelineId) === model.timeline,
+        `${host.name} has the timeline ${timelineId} after ${model.timeline} recoveries; the IDs were ${ids}`,
       );
     }
   }
 
-  /** Changes the guest's password, as the guides demand after a recovery. No earlier token may work then, whichever history issued it. */
+  /** Changes the guest's password, as the guides demand after a recovery. No earlier token may work then, whichever timeline issued it. */
   async #checkTokens(): Promise<void> {
     const { site } = this;
     const guest = { name: "guest", password: this.newName("password") };

@@ -24,7 +24,7 @@ export class Archive {
   readonly marks: {
     readonly time: string;
     readonly revision: number;
-    readonly history: number;
+    readonly timeline: number;
     readonly point: Point;
   }[] = [];
   /** Bounds on the latest point. */
@@ -94,7 +94,7 @@ export class Archive {
     this.marks.push({
       time: new Date(timeMs).toISOString(),
       revision,
-      history: model.history,
+      timeline: model.timeline,
       point: fixed(this.latest),
     });
   }
@@ -151,7 +151,7 @@ export class Copy {
   }
 
   /** Checks that the mirror is current or has stopped, and that it has not deleted lost writes. Restarts it if it has stopped. */
-  async check(model: Model, hasHistories: boolean): Promise<void> {
+  async check(model: Model, hasTimelines: boolean): Promise<void> {
     const site = this.#site;
     const read = () => readKeys(site, this.#destination!);
     const settle = () =>
@@ -161,7 +161,7 @@ export class Copy {
     const mirror = ["mirror", "--from=app", "--to=copy", "--prefix=data/", "--yes"];
     await settle();
     // A service manager would start it again with the same flags.
-    if (hasHistories && this.#program?.isRunning === false) await site.run(...mirror, "--once");
+    if (hasTimelines && this.#program?.isRunning === false) await site.run(...mirror, "--once");
     const found = await read();
     const deleted = [...this.#copied.keys()].filter((key) => key.startsWith(WRITTEN) && !found.has(key));
     assert.ok(

@@ -131,12 +131,12 @@ export class Site {
     await Promise.all([this.#server, ...this.#programs].map((each) => each.kill()));
   }
 
-  /** Continues the model with the cluster's current history, and returns the revision at which that history forks. */
+  /** Continues the model with the cluster's current timeline, and returns the revision at which that timeline forks. */
   async #record(): Promise<number> {
     const { model } = this;
     const root = this.connect("root");
     this.root = root;
-    const { firstRevision, forkRevision } = (await root.maintenance.histories())[0]!;
+    const { firstRevision, forkRevision } = (await root.maintenance.timelines())[0]!;
     model.changes = model.changes.filter(({ revision }) => revision <= forkRevision);
     model.revision = this.compactRevision = Math.max(firstRevision, 1);
     const follow = async (): Promise<void> => {

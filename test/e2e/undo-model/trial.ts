@@ -29,11 +29,11 @@ export class Trial {
   readonly #prng: Prng;
   readonly #count: (what: string) => void;
   #authors: Author[] = [];
-  /** The changes of the histories that a restore has left, as far as the archive had them. */
+  /** The changes of the timelines that a restore has left, as far as the archive had them. */
   readonly #abandoned: Change[][] = [];
-  /** The first revision of the current history. */
+  /** The first revision of the current timeline. */
   #firstRevision = 1;
-  /** A revision of the current history from which on every revision follows a base. */
+  /** A revision of the current timeline from which on every revision follows a base. */
   #restorableRevision = 1;
 
   constructor(site: Site, seed: number, count: (what: string) => void) {
@@ -63,7 +63,7 @@ export class Trial {
     await this.#checkLog({ prefixes: [] });
   }
 
-  /** Writes before the archiver has a base of the history, so that some changes are only in that base. */
+  /** Writes before the archiver has a base of the timeline, so that some changes are only in that base. */
   async #begin(startArchiver?: () => Promise<void>): Promise<void> {
     this.#authors = authorNames.map((name) => new Author(name, this.#site.connect(name), this.#model));
     this.#firstRevision = this.#site.compactRevision;
@@ -85,7 +85,7 @@ export class Trial {
     const fork = await this.#site.restore(target);
     assert.ok(
       target === undefined ? fork >= archived : fork === target,
-      `the history forks at revision ${fork}`,
+      `the timeline forks at revision ${fork}`,
     );
     this.#count(`restore: ${target === undefined ? "the latest point" : "an earlier point"}`);
     await this.#begin();

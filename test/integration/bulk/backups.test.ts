@@ -154,9 +154,9 @@ describe("Encrypted backups and export --snapshot", function () {
       write.mock.restore();
       syncBuiltinESMExports();
     }
-    const spooled = write.mock.calls.filter((call) => typeof call.arguments[0] === "number");
-    assert.ok(spooled.length > 0);
-    assert.doesNotMatch(spooled.map((call) => call.arguments[1]).join(), /a known value/);
+    const spilled = write.mock.calls.filter((call) => typeof call.arguments[0] === "number");
+    assert.ok(spilled.length > 0);
+    assert.doesNotMatch(spilled.map((call) => call.arguments[1]).join(), /a known value/);
   });
 
   it("requires a choice of encryption for S3", async () => {

@@ -118,15 +118,15 @@ describe("The CLI commands for browsing and editing keys", function () {
     client: { kv: { range }, txn: client.txn.bind(client) } as library.MetaStoreClient,
   });
 
-  it("edit stores nothing if the cluster has begun a new history meanwhile", async () => {
-    await client.put("e/history", "old");
+  it("edit stores nothing if the cluster has begun a new timeline meanwhile", async () => {
+    await client.put("e/timeline", "old");
     let reads = 0;
     const recreated = readingWith(async (key) => {
       const result = await client.kv.range(key);
-      return { ...result, header: { ...result.header, historyId: String(++reads) } };
+      return { ...result, header: { ...result.header, timelineId: String(++reads) } };
     });
-    assert.deepEqual(await failureOf(edit("e/history", 'echo mine > "$1"', recreated)), [6, "mine"]);
-    assert.equal((await client.get("e/history"))?.string(), "old");
+    assert.deepEqual(await failureOf(edit("e/timeline", 'echo mine > "$1"', recreated)), [6, "mine"]);
+    assert.equal((await client.get("e/timeline"))?.string(), "old");
   });
 
   it("edit keeps the key's lease, and removes its temporary file, which only the owner can read", async () => {

@@ -6,7 +6,7 @@ import { Readable } from "node:stream";
 import * as library from "../../../src/client/index.ts";
 import { startCluster, startServer, type TestCluster } from "../../../src/testing/index.ts";
 import { formatErrorReport, toErrorReport } from "../../../src/tools/cli/errors/error-report.ts";
-import { Spool } from "../../../src/tools/plan/index.ts";
+import { SpillFile } from "../../../src/tools/plan/index.ts";
 import { Journal } from "../../../src/tools/plan/journal.ts";
 import type { Plan } from "../../../src/tools/plan/plan.ts";
 import { stoppedError } from "../../../src/tools/plan/report.ts";
@@ -20,16 +20,16 @@ describe("metastore import (loads keys from a file)", function () {
   this.timeout(60_000);
   let cluster: TestCluster;
   let store: { readonly client: library.MetaStoreClient };
-  let spool: Spool;
+  let spillFile: SpillFile;
 
   before(async () => {
     cluster = await startCluster({ members: 1, flags: { "max-txn-ops": 10, "max-request-bytes": 20_000 } });
     store = { client: cluster.connect({ timeoutMs: 30_000 }) };
-    spool = new Spool();
+    spillFile = new SpillFile();
   });
   beforeEach(() => store.client.delete(library.allKeys));
   after(async () => {
-    spool.close();
+    spillFile.close();
     await cluster.close();
     cleanUp();
   });
@@ -41,7 +41,7 @@ describe("metastore import (loads keys from a file)", function () {
   ): Promise<Plan> {
     const text =
       typeof records === "string" ? records : records.map((each) => JSON.stringify(each)).join("\n");
-    const input = new SortedInput(spool, Buffer.from("p/"));
+    const input = new SortedInput(spillFile, Buffer.from("p/"));
     await readEntries(Readable.from([Buffer.from(text)]), undefined, input);
     const defaults = { namespace: "", prunes: false, leases: "skip", onProgress() {} } as const;
     return (await planImport(using.client, input, { ...defaults, ...options })).plan;
@@ -98,7 +98,7 @@ describe("metastore import (loads keys from a file)", function () {
   });
 
   it("sorts an input that is too large for one in-memory batch, and finds duplicate keys across batches", () => {
-    const input = new SortedInput(spool, Buffer.alloc(0));
+    const input = new SortedInput(spillFile, Buffer.alloc(0));
     const keyOf = (index: number): string => String(index).padStart(3, "0").padEnd(100_000);
     const add = (index: number, value: string) =>
       input.add({ key: Buffer.from(keyOf(index)), value: Buffer.from(value), origin: input.count + 1 });
@@ -187,11 +187,11 @@ describe("metastore import (loads keys from a file)", function () {
     });
   }
 
-  it("keeps the keys of a cluster that has another history, or has not reached the exported revision", async () => {
+  it("keeps the keys of a cluster that has another timeline, or has not reached the exported revision", async () => {
     await store.client.put("p/b", "theirs");
     const { revision: modRevision } = await store.client.put("p/a", "theirs");
     const { header } = await store.client.kv.range("p/a");
-    const recreated = { ...header, historyId: "0000000000000001" };
+    const recreated = { ...header, timelineId: "0000000000000001" };
     for (const source of [
       toSourceToken(recreated, { key: Buffer.from("p/a"), modRevision }),
       toSourceToken(recreated),
@@ -226,7 +226,7 @@ describe("metastore import (loads keys from a file)", function () {
     const { header } = await store.client.kv.range("p/a");
     const records = ["p/deleted", "p/unheard-of"].map((key) => {
       const kv = { key: Buffer.from(key), modRevision: 2 };
-      return { key, value: "v", source: toSourceToken({ ...header, historyId: "0000000000000001" }, kv) };
+      return { key, value: "v", source: toSourceToken({ ...header, timelineId: "0000000000000001" }, kv) };
     });
     assert.deepEqual(await apply(await plan(records)), ["conflict p/deleted", "create p/unheard-of"]);
   });

@@ -37,7 +37,7 @@ describe("metastore cluster status with three members", function () {
       [status.leader],
     );
     assert.match(status.clusterId, /^[0-9a-f]+$/);
-    assert.equal(status.history.reason, "bootstrap");
+    assert.equal(status.timeline.reason, "bootstrap");
   });
 
   it("prints one row per member if its output is piped", async () => {

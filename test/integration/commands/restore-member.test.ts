@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { existsSync, mkdirSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { connect, type MetaStoreClient, prefix } from "../../../src/client/index.ts";
-import { revisionFloorAt } from "../../../src/lib/history.ts";
+import { revisionFloorAt } from "../../../src/lib/timeline.ts";
 import { rocksSkipReason } from "../../contract/rocks-module.ts";
 import { repositoryRoot } from "../../support/harness/index.ts";
 import { skipIf } from "../../support/harness/skip.ts";

@@ -5,8 +5,8 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 
 import { join } from "node:path";
 import { connect, type MetaStoreClient, op, prefix } from "../../../src/client/index.ts";
 import { encodeSnapshotResponse } from "../../../src/codec/index.ts";
-import { revisionFloorAt } from "../../../src/lib/history.ts";
 import { createPrng } from "../../../src/lib/prng.ts";
+import { revisionFloorAt } from "../../../src/lib/timeline.ts";
 import { findProgram } from "../../support/harness/index.ts";
 import { until } from "../../support/harness/polling.ts";
 import { freePort } from "../../support/harness/ports.ts";
@@ -92,7 +92,7 @@ describe("snapshot commands", function () {
 
   it("save a snapshot and report the same summary as a line, a table and JSON", async () => {
     const { kv } = clientOf(server.endpoint);
-    const { revision, historyId } = (await kv.range("none")).header;
+    const { revision, timelineId } = (await kv.range("none")).header;
     const path = join(folder, "summary.snap");
     const lines = (await succeeds(["snapshot", "save", path], server.endpoint)).split("\n");
     assert.equal(lines[0], `Snapshot saved at ${path}`);
@@ -100,7 +100,7 @@ describe("snapshot commands", function () {
     assert.match(hash!, /^hash [0-9a-f]{8}$/);
     assert.deepEqual(columns.slice(0, 2), [`revision ${revision}`, "keys 25"]);
     assert.equal(columns[3], "version 3.7.0");
-    assert.match(columns.at(-1)!, new RegExp(`^history ${historyId} \\(bootstrap at `));
+    assert.match(columns.at(-1)!, new RegExp(`^timeline ${timelineId} \\(bootstrap at `));
     assert.equal(await succeeds(["snapshot", "status", path]), `${lines[1]}\n`);
     const record = JSON.parse(await succeeds(["snapshot", "status", path, "-o", "json"]));
     assert.equal(record.hash, Number.parseInt(hash!.slice("hash ".length), 16));
@@ -386,7 +386,7 @@ describe("snapshot commands", function () {
     const floor = revisionFloorAt(Date.now());
     const restored = await startTestServer({ dataDir });
     const { kv, maintenance } = clientOf(restored.endpoint);
-    const { firstRevision, forkRevision } = (await maintenance.histories())[0]!;
+    const { firstRevision, forkRevision } = (await maintenance.timelines())[0]!;
     assert.ok(firstRevision >= floor, String(firstRevision));
     assert.equal(forkRevision, revision);
     assert.equal((await kv.put("k", "v")).header.revision, firstRevision + 1);

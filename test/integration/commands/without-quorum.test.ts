@@ -181,7 +181,7 @@ describe("An isolated member of a cluster with authentication", function () {
     assert.deepEqual([stale.isCurrent, current.isCurrent, current.endpoint], [false, true, other.endpoint]);
   });
 
-  it("issues a token only on request, and accepts it only for the status, the member list, the histories and a backup", async () => {
+  it("issues a token only on request, and accepts it only for the status, the member list, the timelines and a backup", async () => {
     const login = (headers: Record<string, string>) =>
       call(
         "/etcdserverpb.Auth/Authenticate",
@@ -192,7 +192,7 @@ describe("An isolated member of a cluster with authentication", function () {
     const { token } = decodeAuthenticateResponse((await login({ [localLoginHeader]: "true" })) as Buffer);
     const closed = rpcTable.filter(({ access }) => access === "user" || access === "root");
     const allowed = closed.filter(({ method }) =>
-      ["Status", "MemberList", "Histories", "Snapshot"].includes(method),
+      ["Status", "MemberList", "Timelines", "Snapshot"].includes(method),
     );
     for (const { path } of allowed) assert.ok(Buffer.isBuffer(await call(path, { token })), path);
     // Without a leader, the member would wait before it rejects a token.

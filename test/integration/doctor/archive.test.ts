@@ -93,7 +93,7 @@ describe("The check of the archive in 'metastore doctor'", function () {
     await assertReports(
       `--endpoints ${other.endpoints} --archive @archive --identity @key.txt`,
       "archive-foreign",
-      /but this cluster has the history/,
+      /but this cluster has the timeline/,
     ).finally(() => other.close());
   });
 

@@ -153,7 +153,7 @@ describe("The diagnostic command 'metastore doctor'", function () {
           for (const endpoint of endpoints)
             assert.match(
               stdout + stderr,
-              new RegExp(`${endpoint} [^;\\n]*has cluster \\w+, history \\w{16}`),
+              new RegExp(`${endpoint} [^;\\n]*has cluster \\w+, timeline \\w{16}`),
               line,
             );
         }

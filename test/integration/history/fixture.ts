@@ -6,16 +6,16 @@ import { Output } from "../../../src/tools/cli/output/output.ts";
 import { Journal } from "../../../src/tools/plan/journal.ts";
 import type { Plan } from "../../../src/tools/plan/plan.ts";
 import { type WriterOptions, writePlan } from "../../../src/tools/plan/writer.ts";
-import { Timeline, type TimelineOptions } from "../../../src/tools/undo/timeline.ts";
+import { PastReader, type PastReaderOptions } from "../../../src/tools/undo/past-reader.ts";
 
-/** Returns the timeline of a cluster, which prints nothing. */
-export function timelineOf(client: MetaStoreClient, options: Partial<TimelineOptions> = {}): Timeline {
+/** Returns the reader of a cluster, which prints nothing. */
+export function pastReaderOf(client: MetaStoreClient, options: Partial<PastReaderOptions> = {}): PastReader {
   const out = new Output(
     { format: "simple", isColored: false, isQuiet: true },
     new PassThrough(),
     new PassThrough(),
   );
-  return new Timeline({ client, out, ...options });
+  return new PastReader({ client, out, ...options });
 }
 
 /** Writes the open steps of a plan, and returns {@link outcomesOf} its journal. */

@@ -7,7 +7,7 @@ import { watchCatchUpLimits } from "../../../src/server/watch/catch-up.ts";
 import { startCluster, type TestCluster } from "../../../src/testing/index.ts";
 import { keySetOf, Selection } from "../../../src/tools/undo/index.ts";
 import { type Detail, type LogEntry, LogReader, logLimits } from "../../../src/tools/undo/log-reader.ts";
-import { timelineOf } from "./fixture.ts";
+import { pastReaderOf } from "./fixture.ts";
 
 const lineOf = ({ revision, counts }: LogEntry): string =>
   `${revision} +${counts.created} ~${counts.changed} -${counts.deleted}`;
@@ -25,10 +25,10 @@ describe("LogReader", function () {
     options: { rev?: string; prefixes?: string[]; detail?: Detail; listBytes?: number } = {},
   ): Promise<LogReader> {
     const { prefixes = [], detail = "summary", listBytes = logLimits.listBytes } = options;
-    const timeline = timelineOf(store);
+    const pastReader = pastReaderOf(store);
     const selection = new Selection(keySetOf(prefixes.map((each) => Buffer.from(each))), options);
-    const period = await timeline.periodOf(selection);
-    readers.push(new LogReader(timeline, { selection, period, detail }, { ...logLimits, listBytes }));
+    const period = await pastReader.periodOf(selection);
+    readers.push(new LogReader(pastReader, { selection, period, detail }, { ...logLimits, listBytes }));
     return readers.at(-1)!;
   }
 

@@ -6,10 +6,10 @@
 import assert from "node:assert/strict";
 import { between, type KeyValue, type MetaStoreClient, op, prefix } from "../../../src/client/index.ts";
 import { createPrng, type Prng } from "../../../src/lib/prng.ts";
-import { Spool } from "../../../src/tools/plan/index.ts";
+import { SpillFile } from "../../../src/tools/plan/index.ts";
 import { planRollback } from "../../../src/tools/undo/index.ts";
 import { forEachServer } from "../../contract/client/servers.ts";
-import { timelineOf, write } from "./fixture.ts";
+import { pastReaderOf, write } from "./fixture.ts";
 
 const firstSeed = Number(process.env["METASTORE_SEED"] ?? 1);
 const historyCount = process.env["METASTORE_FULL"] === "1" ? 200 : 4;
@@ -144,10 +144,10 @@ async function checkRollback(client: MetaStoreClient, model: Model, to: number):
       (await creationOf(key, base)) !== (await creationOf(key, to));
     if (after ? isAlive && !hasNewOwner : !before?.lease) writes.push(difference);
   }
-  const spool = new Spool();
-  const { plan } = await planRollback(timelineOf(client), prefix("p/"), { rev: to }, spool);
+  const spillFile = new SpillFile();
+  const { plan } = await planRollback(pastReaderOf(client), prefix("p/"), { rev: to }, spillFile);
   const outcomes = await write(client, plan);
-  spool.close();
+  spillFile.close();
   assert.equal(outcomes.filter((outcome) => !outcome.startsWith("leased")).length, writes.length);
   model.log.push({ revision: base + 1, writes: new Map(writes.map(({ key, after }) => [key, after])) });
   for (const key of keys) assert.deepEqual(toValue(await client.get(bytes(key))), model.valueAt(key), key);

@@ -4,23 +4,23 @@ import assert from "node:assert/strict";
 import { appendFileSync, readFileSync, statSync, truncateSync } from "node:fs";
 import { allKeys, type MetaStoreClient, op } from "../../../src/client/index.ts";
 import { assertSameCluster } from "../../../src/commands/resume.ts";
-import { PlanFile, Spool } from "../../../src/tools/plan/index.ts";
+import { PlanFile, SpillFile } from "../../../src/tools/plan/index.ts";
 import { Journal } from "../../../src/tools/plan/journal.ts";
 import { Plan } from "../../../src/tools/plan/plan.ts";
 import { keySetOf, planRevert, planRollback, Selection } from "../../../src/tools/undo/index.ts";
 import type { SelectionFlagValues } from "../../../src/tools/undo/selection.ts";
 import { readAll } from "../../contract/client/follow-fixture.ts";
 import { forEachServer } from "../../contract/client/servers.ts";
-import { loseNextResponse, outcomesOf, timelineOf, write } from "./fixture.ts";
+import { loseNextResponse, outcomesOf, pastReaderOf, write } from "./fixture.ts";
 
 forEachServer("The plans of rollback and revert", (server) => {
   let store: MetaStoreClient;
-  let spool: Spool;
+  let spillFile: SpillFile;
   beforeEach(() => {
     store = server.connect();
-    spool = new Spool();
+    spillFile = new SpillFile();
   });
-  afterEach(() => spool.close());
+  afterEach(() => spillFile.close());
 
   async function putAll(keys: Iterable<string>, value: string): Promise<number> {
     const operations = [...keys].map((key) => op.put(key, value));
@@ -30,13 +30,13 @@ forEachServer("The plans of rollback and revert", (server) => {
   const contents = async () => Object.fromEntries(await readAll(store));
   const currentRevision = async () => (await store.kv.range("a")).header.revision;
   const rollback = async (rev: number) =>
-    (await planRollback(timelineOf(store), allKeys, { rev }, spool)).plan;
+    (await planRollback(pastReaderOf(store), allKeys, { rev }, spillFile)).plan;
   const select = (flags: SelectionFlagValues, ...prefixes: string[]) => {
     const keys = keySetOf(
       prefixes.map((each) => Buffer.from(each)),
       flags,
     );
-    return planRevert(timelineOf(store), new Selection(keys, flags), spool);
+    return planRevert(pastReaderOf(store), new Selection(keys, flags), spillFile);
   };
   const revert = async (from: number, to = from) => (await select({ rev: `${from}..${to}` }))?.plan;
   const compact = async () => server.connectAsRoot().kv.compact(await currentRevision(), { physical: true });
@@ -178,10 +178,10 @@ forEachServer("The plans of rollback and revert", (server) => {
     try {
       assert.doesNotMatch(readFileSync(file.path, "utf8"), /first-key|"old"/);
       await assert.rejects(
-        PlanFile.load(file.path, spool, async () => ["other"]),
+        PlanFile.load(file.path, spillFile, async () => ["other"]),
         /encrypted with another key/,
       );
-      const loaded = await PlanFile.load(file.path, spool, async (name) =>
+      const loaded = await PlanFile.load(file.path, spillFile, async (name) =>
         name === "key.txt" ? ["secret"] : [],
       );
       assert.deepEqual(await write(store, loaded.journal), ["create first-key", "create second-key"]);
@@ -245,13 +245,17 @@ forEachServer("The plans of rollback and revert", (server) => {
     await putAll("ab", "old");
     const { revision } = await store.delete(allKeys);
     await store.put("a", "theirs");
-    const timeline = timelineOf(store);
-    const readChanges = timeline.readChanges.bind(timeline);
-    timeline.readChanges = async function* (query, newList) {
+    const pastReader = pastReaderOf(store);
+    const readChanges = pastReader.readChanges.bind(pastReader);
+    pastReader.readChanges = async function* (query, newList) {
       yield* readChanges(query, newList);
       await store.delete("a");
     };
-    const planned = await planRevert(timeline, new Selection(keySetOf([]), { rev: `${revision}` }), spool);
+    const planned = await planRevert(
+      pastReader,
+      new Selection(keySetOf([]), { rev: `${revision}` }),
+      spillFile,
+    );
     assert.deepEqual(await write(store, planned?.plan), ["conflict a", "create b"]);
   });
 
@@ -322,28 +326,28 @@ forEachServer("The plans of rollback and revert", (server) => {
       assert.deepEqual(outcomesOf(journal), ["unknown a", "unknown b\xc3\xa9"]);
       appendFileSync(file.path, '\n{"outcomes":[[0,');
       await store.put("a", "theirs");
-      const { journal: loaded } = await PlanFile.load(file.path, spool);
+      const { journal: loaded } = await PlanFile.load(file.path, spillFile);
       await assertSameCluster(store, loaded);
       assert.deepEqual(await write(store, loaded, { isStale: true }), ["create a", "create b\xc3\xa9"]);
       assert.deepEqual([(await store.get("a"))?.string(), mode & 0o077], ["theirs", 0]);
       truncateSync(file.path, size - 30);
-      await assert.rejects(PlanFile.load(file.path, spool), /is incomplete/);
+      await assert.rejects(PlanFile.load(file.path, spillFile), /is incomplete/);
     } finally {
       file.remove();
     }
   });
 
-  it("neither writes nor resumes a plan of another cluster, another history or a later revision", async () => {
+  it("neither writes nor resumes a plan of another cluster, another timeline or a later revision", async () => {
     const { plan } = await restoring("a");
     for (const [base, change] of [
       [{ clusterId: "1" }, "ID changed from 1 to"],
       [{ revision: plan.base.revision + 9 }, "revision decreased"],
-      ...(plan.base.historyId ? [[{ historyId: "1" }, "history changed from 1 to"] as const] : []),
+      ...(plan.base.timelineId ? [[{ timelineId: "1" }, "timeline changed from 1 to"] as const] : []),
     ] as const) {
-      const other = new Plan(spool, { ...plan.base, ...base });
+      const other = new Plan(spillFile, { ...plan.base, ...base });
       for (const step of plan) other.addStep(step);
       const file = PlanFile.create(new Journal(other), { command: "revert", note: "test", namespace: "" });
-      const { journal } = await PlanFile.load(file.path, spool).finally(() => file.remove());
+      const { journal } = await PlanFile.load(file.path, spillFile).finally(() => file.remove());
       const expected = {
         exitCode: 6,
         message: new RegExp(`restored, recovered or created again.*${change}`),
@@ -356,7 +360,7 @@ forEachServer("The plans of rollback and revert", (server) => {
 
   it("stops if the response to a write is from another cluster than the plan", async () => {
     const { plan } = await restoring("a");
-    const other = new Plan(spool, { ...plan.base, clusterId: "1" });
+    const other = new Plan(spillFile, { ...plan.base, clusterId: "1" });
     for (const step of plan) other.addStep(step);
     await assert.rejects(write(store, other), { exitCode: 6, message: /may lack the keys/ });
   });

@@ -252,13 +252,13 @@ describe("metastore mirror (copies keys to another cluster)", function () {
 
   const replacements = [
     ["source", "comes back empty", 0, /source cluster .* revision decreased from 3 to 1/],
-    ["source", "is created again and reaches a higher revision", 3, /source cluster .* history changed/],
-    ["source", "is created again and compacted", 3, /source cluster .* history changed/],
-    ["source", "is forced to be a new cluster", 3, /source cluster .* history changed/],
-    ["destination", "is forced to be a new cluster", 3, /destination cluster .* history changed/],
+    ["source", "is created again and reaches a higher revision", 3, /source cluster .* timeline changed/],
+    ["source", "is created again and compacted", 3, /source cluster .* timeline changed/],
+    ["source", "is forced to be a new cluster", 3, /source cluster .* timeline changed/],
+    ["destination", "is forced to be a new cluster", 3, /destination cluster .* timeline changed/],
     ["destination", "is started from an old copy and compacted", 4, /destination has been compacted/],
     ["destination", "comes back empty", 0, /destination cluster .* revision decreased from 2 to 1/],
-    ["destination", "is created again", 3, /destination cluster .* history changed/],
+    ["destination", "is created again", 3, /destination cluster .* timeline changed/],
   ] as const;
   for (const [side, change, puts, message] of replacements) {
     it(`stops without writing when the ${side} ${change}`, async () => {
@@ -293,7 +293,7 @@ describe("metastore mirror (copies keys to another cluster)", function () {
     });
   }
 
-  describe("from etcd, which has no history ID", () => {
+  describe("from etcd, which has no timeline ID", () => {
     let etcd: ServerProcess | undefined;
     beforeEach(async function () {
       skipIf(this, findProgram("etcd") === undefined && "etcd is not on the PATH");
@@ -335,7 +335,7 @@ describe("metastore mirror (copies keys to another cluster)", function () {
     }
   });
 
-  it("needs --force besides --yes to replace the copy of another history when it is started again", async () => {
+  it("needs --force besides --yes to replace the copy of another timeline when it is started again", async () => {
     const options = {
       once: true,
       note: "mirror",

@@ -376,7 +376,7 @@ describe("A start that fails", function () {
         fs.writeFileSync(join(member, "past-forgotten"), "");
         await (await start(engine, { "force-new-cluster": true })).close();
         const server = await start(engine);
-        assert.equal(server.node.state.histories.records[0]?.forkRevision, REVISION);
+        assert.equal(server.node.state.timelines.records[0]?.forkRevision, REVISION);
         await server.close();
         assert.deepEqual(
           listing().filter((line) => line.includes(".tmp ")),

@@ -4,7 +4,7 @@
  */
 
 import type { CrashMode } from "../environment/disk.ts";
-import { checkRecord } from "../invariants/forked-history.ts";
+import { checkRecord } from "../invariants/forked-timeline.ts";
 import type { GoldenHistory } from "../invariants/golden-history.ts";
 import type { Host } from "../members/cluster.ts";
 import type { Random } from "../random.ts";
@@ -24,8 +24,8 @@ const FAULTS_MS = 5_000;
 const RECOVER_MS = 120_000;
 /** Mean time until a lost member starts again. */
 const RETURN_MS = 3_000;
-/** Share of the fault phase that the new history gets at least. */
-const NEW_HISTORY_SHARE = 0.4;
+/** Share of the fault phase that the new timeline gets at least. */
+const NEW_TIMELINE_SHARE = 0.4;
 
 /** One forced recovery, at a random time of the fault phase. */
 export class ForcedRecovery {
@@ -67,7 +67,7 @@ export class ForcedRecovery {
       });
     }
     this.#nemesis.growTo(Math.max(2, settings.members));
-    await simulation.runUntil(time.nowMs + safetyMs * NEW_HISTORY_SHARE);
+    await simulation.runUntil(time.nowMs + safetyMs * NEW_TIMELINE_SHARE);
   }
 
   /** Picks any member that serves clients, and usually lets it fall behind. Returns undefined if the time is not right. */
@@ -142,13 +142,13 @@ export class ForcedRecovery {
         `not within ${RECOVER_MS} ms\n${cluster.describe()}`,
       );
     if (isRejected) return false;
-    const record = host.member!.state!.histories.records[0]!;
+    const record = host.member!.state!.timelines.records[0]!;
     checkRecord(record, parent, golden!, violationRecorder);
     counts.add("forced recoveries");
     if (parent.firstDifferenceFrom(golden!) !== undefined) counts.add("forced recoveries that lost writes");
     if (golden!.jump!.from > record.forkRevision)
       counts.add("forced recoveries that kept uncommitted writes");
-    simulation.beginHistory(host.observers, record.forkRevision);
+    simulation.beginTimeline(host.observers, record.forkRevision);
     return true;
   }
 

@@ -278,7 +278,7 @@ export const mutants: Readonly<Record<number, Mutant>> = {
   },
   611: {
     rule: "a forced recovery skips the revisions that the lost members may have used",
-    file: "src/server/state/histories.ts",
+    file: "src/server/state/timelines.ts",
     from: "firstRevisionAt(timeMs, Math.max(revisionKnown, pending?.revisionKnown ?? 0))",
     to: "committedRevision + 1",
   },

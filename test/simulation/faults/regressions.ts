@@ -259,14 +259,14 @@ export const regressions: readonly Regression[] = [
   {
     name: "a forced recovery reuses revisions that clients have seen",
     mutants: [611],
-    expectedFailure: /a new history begins above every earlier revision/,
+    expectedFailure: /a new timeline begins above every earlier revision/,
     faults: ["forced recovery"],
     storage: "memory",
   },
   {
     name: "a forced recovery claims to contain acknowledged writes that it has lost",
     mutants: [612],
-    expectedFailure: /a new history contains its parent up to the fork/,
+    expectedFailure: /a new timeline contains its parent up to the fork/,
     faults: ["forced recovery"],
     storage: "memory",
   },

@@ -20,9 +20,9 @@ export class GoldenHistory {
   /** For each key, the time at which its latest deletion was first applied. The lease checks use it. */
   readonly deletedAtMs = new Map<string, number>();
   hashesCompared = 0;
-  /** The revisions before and after the entry with which a forced recovery began this history. */
+  /** The revisions before and after the entry with which a forced recovery began this timeline. */
   jump: RevisionJump | undefined;
-  historyId: string | undefined;
+  timelineId: string | undefined;
   readonly #violationRecorder: ViolationRecorder;
 
   constructor(violationRecorder: ViolationRecorder) {
@@ -53,17 +53,17 @@ export class GoldenHistory {
     const { from, to } = this.jump ?? { from: this.lastRevision, to: jump.to };
     if (jump.from !== from || jump.to !== to) {
       const detail = `member ${memberId} jumps from ${jump.from} to ${jump.to}, not from ${from} to ${to}`;
-      this.#violationRecorder.fail("a history has one first revision", detail);
+      this.#violationRecorder.fail("a timeline has one first revision", detail);
     }
     this.jump = jump;
   }
 
-  /** Checks that all members serve clients under the same history ID. */
-  serves(memberId: bigint, historyId: string): void {
-    this.historyId ??= historyId;
-    if (historyId !== "" && historyId === this.historyId) return;
-    const detail = `member ${memberId} serves history "${historyId}", not "${this.historyId}"`;
-    this.#violationRecorder.fail("members serve one history", detail);
+  /** Checks that all members serve clients under the same timeline ID. */
+  serves(memberId: bigint, timelineId: string): void {
+    this.timelineId ??= timelineId;
+    if (timelineId !== "" && timelineId === this.timelineId) return;
+    const detail = `member ${memberId} serves timeline "${timelineId}", not "${this.timelineId}"`;
+    this.#violationRecorder.fail("members serve one timeline", detail);
   }
 
   committed(memberId: bigint, revision: number, records: readonly VersionedRecord[], nowMs: number): void {

@@ -52,7 +52,7 @@ export interface Host {
   isStray: boolean;
   /** A copy of the data directory, made by the operator. */
   backup: Disk | undefined;
-  /** The checks of the history to which the member's data belongs. */
+  /** The checks of the timeline to which the member's data belongs. */
   observers: Observers;
   /** Set while the member's flags include --force-new-cluster. */
   forced: ForcedStart | undefined;
@@ -93,7 +93,7 @@ export class Cluster {
   readonly #hosts = new Map<bigint, Host>();
   readonly #foundingMembers: FoundingMembers;
   #nextId: bigint;
-  /** The checks of the current history. */
+  /** The checks of the current timeline. */
   observers: Observers;
   /** The time at which the last disk operation that began before the healing ends. */
   slowDisksUntilMs = 0;

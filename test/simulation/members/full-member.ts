@@ -63,7 +63,7 @@ import { createSimNode, inMemory } from "./state-member.ts";
 /** Cache size of the disk engine. It is small so that most reads go to the database. */
 const DISK_CACHE_BYTES = 4_096;
 
-/** Follows a start with --force-new-cluster, and supplies the checks for the history that it begins. */
+/** Follows a start with --force-new-cluster, and supplies the checks for the timeline that it begins. */
 export interface ForcedStart {
   /** Called before the recovery changes anything, with the revision of the state that was found on disk. */
   accepted(revision: number): GoldenHistory;
@@ -457,7 +457,7 @@ export class FullMember {
     const node = this.node;
     if (node === undefined || this.process.isKilled || !this.process.takeHasRun()) return;
     const { invariants, golden } = this.#observers;
-    if (this.#isServing) golden.serves(this.id, node.state.histories.id);
+    if (this.#isServing) golden.serves(this.id, node.state.timelines.id);
     invariants.knowsCommit(this.id, node.raftIndex);
     this.#checkBuild(node);
     if (node.leaderId === this.id) {

@@ -116,7 +116,7 @@ export class ObservedState extends StateMachine {
     try {
       const result = super.apply(command, true, isLoaded, caller, origin);
       const to = this.store.currentRevision;
-      if (command.kind === "beginHistory" && to !== from) {
+      if (command.kind === "beginTimeline" && to !== from) {
         const { golden, violationRecorder } = this.observers;
         violationRecorder.guard(() => golden.jumped(this.#id, { from, to }));
       }

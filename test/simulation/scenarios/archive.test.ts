@@ -280,7 +280,7 @@ describe("An archive of a simulated cluster", function () {
     cluster.loseDisk(1n);
     await restart(cluster, cluster.member(1n));
     await putMany(cluster, 10);
-    await assert.rejects(catchUp(cluster, recording, cluster.leader), outOfRange(/another history/));
+    await assert.rejects(catchUp(cluster, recording, cluster.leader), outOfRange(/another timeline/));
   });
 
   it("restores the changes to roles and leases before a time, and no later ones, if it received them after a restart", async () => {
@@ -374,7 +374,7 @@ describe("An archive of a simulated cluster", function () {
     await restart(cluster, lagging);
     const { type, data } = lagging.node.archiveFeed.entryAt(forkIndex + 4)!;
     assert.deepEqual([type, data.length], [entryType.normal, 0]);
-    await assert.rejects(catchUp(cluster, recording, lagging), outOfRange(/another history/));
+    await assert.rejects(catchUp(cluster, recording, lagging), outOfRange(/another timeline/));
   });
 
   it("keeps entries in memory for a stalled reader only up to the member's limit, and then serves it from the WAL", async () => {

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { EMPTY, fromUtf8 } from "../../../src/lib/bytes.ts";
-import { historyReason } from "../../../src/lib/history.ts";
 import { silentLogger } from "../../../src/lib/logger.ts";
 import { createPrng } from "../../../src/lib/prng.ts";
+import { timelineReason } from "../../../src/lib/timeline.ts";
 import { inspectBackup } from "../../../src/server/backup/index.ts";
 import { forceNewCluster } from "../../../src/server/bootstrap/force-new-cluster.ts";
 import { openMemberStorage } from "../../../src/server/bootstrap/open-storage.ts";
@@ -90,19 +90,19 @@ for (const hasDatabase of [false, true]) {
       await cluster.pass(100);
       await cluster.settle(force(cluster, survivor));
       await restartSurvivor();
-      ({ firstRevision } = survivor.state.histories.records[0]!);
+      ({ firstRevision } = survivor.state.timelines.records[0]!);
       await archive(recording);
       await write(survivor, 3);
       await archive(recording);
     });
 
-    it("begins a history that forks from its parent at the survivor's last revision", () => {
-      const [record, ...ancestors] = survivor.state.histories.records;
-      const parent = parentRecording.start!.history!;
+    it("begins a timeline that forks from its parent at the survivor's last revision", () => {
+      const [record, ...ancestors] = survivor.state.timelines.records;
+      const parent = parentRecording.start!.timeline!;
       assert.deepEqual(ancestors, [parent]);
       assert.deepEqual(
         [record!.reason, record!.parentId, record!.forkRevision],
-        [historyReason.forced, parent.id, SURVIVED],
+        [timelineReason.forced, parent.id, SURVIVED],
       );
     });
 
@@ -130,12 +130,12 @@ for (const hasDatabase of [false, true]) {
       assert.deepEqual(await summaryOf(added), await summaryOf(survivor));
     });
 
-    it("does not continue the archive chain of the parent history", async () => {
+    it("does not continue the archive chain of the parent timeline", async () => {
       const error = await cluster.settle(parentRecording.follow(survivor.node));
-      assert.match(error.message, /belongs to another history/);
+      assert.match(error.message, /belongs to another timeline/);
     });
 
-    it("restores each revision of the new history from a new chain", async () => {
+    it("restores each revision of the new timeline from a new chain", async () => {
       for (const revision of [firstRevision, firstRevision + 1, firstRevision + 3]) {
         const target = { kind: "revision", revision } as const;
         assert.equal(await replay(recording.source(), target, ({ point }) => point.revision), revision);

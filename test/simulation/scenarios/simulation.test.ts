@@ -30,7 +30,7 @@ describe("A simulated cluster", function () {
     });
   }
 
-  it("violates no invariant in either history of a forced recovery", async () => {
+  it("violates no invariant in either timeline of a forced recovery", async () => {
     const faults = ["forced recovery", "crash"] as const;
     const { counts } = await run(SEED, { members: 3, safetyMs: 6_000, faults, storage: "mixed" });
     assert.equal(counts.of("forced recoveries"), 1);

@@ -14,7 +14,7 @@ import {
 } from "../../../src/codec/index.ts";
 import { type ByteString, EMPTY, fromUtf8, OPEN_END } from "../../../src/lib/bytes.ts";
 import { RequestError } from "../../../src/lib/errors.ts";
-import { historyReason, newHistoryId } from "../../../src/lib/history.ts";
+import { newTimelineId, timelineReason } from "../../../src/lib/timeline.ts";
 import { LEASE_TIME_UNKNOWN } from "../../../src/server/lease/index.ts";
 import { assertValidTxn } from "../../../src/server/mvcc/index.ts";
 import { confChangeType, type Entry, encodeConfChange, entryType } from "../../../src/server/raft/index.ts";
@@ -144,7 +144,7 @@ export class RandomLog {
     if (draw < 70) return { kind: "restrictedTxn", request: this.#txn(), fullPrefixes: [this.#prefix()] };
     if (draw < 80) return { kind: "leaseRevoke", request: { id: this.#lease() } };
     if (draw < 90) return this.#grant();
-    if (draw < 93 && random.chance(0.15)) return this.#beginHistory();
+    if (draw < 93 && random.chance(0.15)) return this.#beginTimeline();
     if (draw < 93) return { kind: "compaction", request: { revision: this.#revision(), physical: false } };
     if (draw < 95) {
       this.#next = () => ({ kind: "txn", request: this.#txn() });
@@ -153,13 +153,13 @@ export class RandomLog {
     return this.#nonKeyCommand();
   }
 
-  /** Draws the record of a forced recovery, or of a bootstrap, which is ignored unless a history is pending. */
-  #beginHistory(): Command {
-    const { histories, store } = this.#state;
+  /** Draws the record of a forced recovery, or of a bootstrap, which is ignored unless a timeline is pending. */
+  #beginTimeline(): Command {
+    const { timelines, store } = this.#state;
     const revision = store.currentRevision;
-    const forced = histories.forcedRecord(newHistoryId(this.#random), 1, revision, revision);
-    const record = this.#random.chance(0.7) ? forced : { ...forced, reason: historyReason.bootstrap };
-    return { kind: "beginHistory", record };
+    const forced = timelines.forcedRecord(newTimelineId(this.#random), 1, revision, revision);
+    const record = this.#random.chance(0.7) ? forced : { ...forced, reason: timelineReason.bootstrap };
+    return { kind: "beginTimeline", record };
   }
 
   #grant(): Command {

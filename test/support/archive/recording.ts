@@ -4,9 +4,9 @@ import type { ArchivedEntry, BaseStart, FollowPosition } from "../../../src/code
 import { SystemClock } from "../../../src/lib/clock.ts";
 import {
   type ArchiveRecord,
-  type ArchiveSource,
   type ReplayedState,
   type ReplayOptions,
+  type ReplaySource,
   type ReplayTarget,
   replayArchive,
 } from "../../../src/server/backup/replay/replay-archive.ts";
@@ -76,7 +76,7 @@ export class Recording {
   }
 
   /** Returns the chain up to an index. */
-  source(lastIndex = Number.POSITIVE_INFINITY): ArchiveSource {
+  source(lastIndex = Number.POSITIVE_INFINITY): ReplaySource {
     const records = this.records.flatMap((record): ArchiveRecord[] => {
       if (record.kind === "checkpoint") return record.index <= lastIndex ? [record] : [];
       return [{ kind: "entries", entries: record.entries.filter(({ index }) => index <= lastIndex) }];
@@ -96,7 +96,7 @@ export async function* each<T>(items: Iterable<T>): AsyncGenerator<T> {
 
 /** Replays in memory, unless `options` says otherwise. */
 export function replay<Result>(
-  source: ArchiveSource,
+  source: ReplaySource,
   target: ReplayTarget,
   use: (replayed: ReplayedState) => Result | Promise<Result>,
   options: Partial<ReplayOptions> = {},

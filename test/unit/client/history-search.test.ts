@@ -5,7 +5,7 @@ import { Metadata } from "@grpc/grpc-js";
 import { prefix } from "../../../src/client/index.ts";
 import { decodeStampsRequest, encodeRangeResponse, encodeStampsResponse } from "../../../src/codec/index.ts";
 import { catchUpProgressHeader } from "../../../src/lib/api/key-history.ts";
-import { historyHeader } from "../../../src/lib/history.ts";
+import { timelineHeader } from "../../../src/lib/timeline.ts";
 import { until } from "../../support/harness/polling.ts";
 import { TestClock } from "../../support/harness/test-clock.ts";
 import { openClients, startFakeServer } from "./fake-server.ts";
@@ -22,7 +22,7 @@ describe("MetaStoreClient.changes", () => {
     const watch = scripted((request, call) => {
       if (request.case === "create") {
         const metadata = new Metadata();
-        metadata.set(historyHeader, "history");
+        metadata.set(timelineHeader, "timeline");
         call.sendMetadata(metadata);
         respond(call, 1_000_000_000, { created: true });
       }

@@ -258,7 +258,7 @@ describe("Failure of a client's watch", () => {
         },
         {
           name: "CompactedError",
-          isNewHistory: true,
+          isNewTimeline: true,
           message: `the cluster was restored or replaced: ${evidence}; read the current state again`,
         },
       );

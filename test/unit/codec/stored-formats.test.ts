@@ -35,7 +35,7 @@ const stateChunk = {
     removed: [largestId, 5n],
     clusterVersion: 4,
     appliedSequences: [{ proposer: 4n, incarnationId: 6, last: 300, missing: [7, 8] }],
-    history: {
+    timeline: {
       records: [{ id: "b", reason: "r", timeMs: 1, firstRevision: 2, parentId: "a", forkRevision: 3 }],
       pending: { reason: "p", forkRevision: 4, revisionKnown: 5 },
       fingerprint: "f",

@@ -4,7 +4,7 @@ import { connect as connectHttp2 } from "node:http2";
 import { connect as connectTcp } from "node:net";
 import { AssertionError } from "../../../src/lib/assert.ts";
 import { EXCEPTION_MESSAGE } from "../../../src/lib/exceptions/connection-boundary.ts";
-import { Connection } from "../../../src/server/api/grpc/http2/connection.ts";
+import { Http2Connection } from "../../../src/server/api/grpc/http2/connection.ts";
 import { Sender } from "../../../src/server/api/grpc/http2/sender.ts";
 import { InFlightResponses } from "../../../src/server/api/http/io/in-flight-responses.ts";
 import { DeliveryQueue } from "../../../src/server/api/http/rest/watch/delivery-queue.ts";
@@ -90,10 +90,10 @@ describe("An exception while a member serves a connection", function () {
   after(() => fixture.end());
 
   for (const [place, prototype, name, headers] of [
-    ["the frame reader", Connection.prototype, "onFrame", grpcPut],
+    ["the frame reader", Http2Connection.prototype, "onFrame", grpcPut],
     ["a gRPC handler", Operations.prototype, "put", grpcPut],
     ["a response that the applier completes", Sender.prototype, "sendUnaryResponse", grpcPut],
-    ["a deferred flush", Connection.prototype, "flush", grpcPut],
+    ["a deferred flush", Http2Connection.prototype, "flush", grpcPut],
     ["a REST route", Operations.prototype, "put", { ":method": "PUT", ":path": "/v1/keys/k" }],
   ] as const) {
     it(`closes only that HTTP/2 connection if it is thrown in ${place}`, async () => {

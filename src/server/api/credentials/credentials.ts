@@ -53,7 +53,7 @@ export class Credentials {
     const tokens =
       jwt === undefined
         ? new SimpleTokens(users, memory, config.tokenTtlMs, node)
-        : new JwtTokens(jwt, memory, node.state.histories);
+        : new JwtTokens(jwt, memory, node.state.timelines);
     const passwords = new Passwords(config.bcryptCost, memory);
     return new Credentials({ node, tokens, localTokens: new LocalTokens(memory), passwords, config });
   }

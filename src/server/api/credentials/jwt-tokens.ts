@@ -8,7 +8,7 @@ import type { Clock } from "../../../lib/clock.ts";
 import { grpcCode, StatusError, UsageError } from "../../../lib/errors.ts";
 import type { Caller } from "../../auth/index.ts";
 import type { ClientMemory } from "../memory/client-memory.ts";
-import { TokenCache, type TokenHistory, type Tokens } from "./tokens.ts";
+import { TokenCache, type Tokens, type TokenTimeline } from "./tokens.ts";
 
 /** The options of --auth-token=jwt,..., with the contents of the key files. */
 export interface JwtSettings {
@@ -33,21 +33,21 @@ const keyHint =
 
 /**
  * Issues and verifies JSON Web Tokens (RFC 7519, --auth-token=jwt,...) with etcd's claims: `username`,
- * `revision` and `exp`. The further claim `history` binds a token to the history in which it was issued.
+ * `revision` and `exp`. The further claim `timeline` binds a token to the timeline in which it was issued.
  */
 export class JwtTokens implements Tokens {
   readonly #settings: JwtSettings;
   readonly #clock: Clock;
   readonly #keys: JwtKeys;
-  readonly #history: TokenHistory;
+  readonly #timeline: TokenTimeline;
   readonly #cache: TokenCache;
 
   /**
    * Loads the JWT keys. Throws UsageError if a key is missing or cannot be parsed, or if the public and
    * private key do not match.
    */
-  constructor(settings: JwtSettings, memory: ClientMemory, history: TokenHistory) {
-    this.#history = history;
+  constructor(settings: JwtSettings, memory: ClientMemory, timeline: TokenTimeline) {
+    this.#timeline = timeline;
     this.#settings = settings;
     this.#clock = memory.clock;
     this.#cache = new TokenCache(memory);
@@ -67,9 +67,9 @@ export class JwtTokens implements Tokens {
         algorithms: [this.#settings.signMethod],
         currentDate: new Date(wallMs),
       });
-      // As in etcd, a token from another issuer may have no expiry time, no history, and any 64-bit revision.
-      const { username, revision, history = this.#history.id, exp = Number.POSITIVE_INFINITY } = payload;
-      if (history !== this.#history.id) return undefined;
+      // As in etcd, a token from another issuer may have no expiry time, no timeline, and any 64-bit revision.
+      const { username, revision, timeline = this.#timeline.id, exp = Number.POSITIVE_INFINITY } = payload;
+      if (timeline !== this.#timeline.id) return undefined;
       if (typeof username !== "string" || typeof revision !== "number" || revision < 0) return undefined;
       const caller = { user: username, checkedAt: Math.min(Math.floor(revision), Number.MAX_SAFE_INTEGER) };
       this.#cache.add(token, { caller, expiresAtMs: this.#clock.nowMs() + exp * 1_000 - wallMs });
@@ -89,7 +89,7 @@ export class JwtTokens implements Tokens {
     return await new SignJWT({
       username: user,
       revision: checkedAt,
-      history: this.#history.id,
+      timeline: this.#timeline.id,
       exp: expSeconds,
     })
       .setProtectedHeader({ alg: this.#settings.signMethod, typ: "JWT" })

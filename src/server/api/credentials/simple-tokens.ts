@@ -10,10 +10,10 @@ import { RequestError } from "../../../lib/errors.ts";
 import type { AuthStore, Caller } from "../../auth/index.ts";
 import type { MemberNode } from "../../node/index.ts";
 import type { ClientMemory } from "../memory/client-memory.ts";
-import { TokenCache, type TokenHistory, type Tokens } from "./tokens.ts";
+import { TokenCache, type Tokens, type TokenTimeline } from "./tokens.ts";
 
 type Users = Pick<AuthStore, "tokenKey" | "revision" | "user">;
-type Issuer = ClockPeers & { readonly state: { readonly histories: TokenHistory } };
+type Issuer = ClockPeers & { readonly state: { readonly timelines: TokenTimeline } };
 
 /**
  * Issues and verifies the default kind of auth token (--auth-token=simple). Tokens are signed with a key that
@@ -23,13 +23,13 @@ export class SimpleTokens implements Tokens {
   // Using a token on a member extends its lifetime there, until the member restarts or evicts it from the
   // cache. Disabling authentication deletes the key and so invalidates all tokens. The signature covers the
   // user's password hash, so a stolen key can forge a user's tokens only until the password changes.
-  // It also covers the ID of the history, so a recovery invalidates all tokens.
+  // It also covers the ID of the timeline, so a recovery invalidates all tokens.
 
   readonly #users: Users;
   readonly #clock: Clock;
   readonly #ttlMs: number;
   readonly #memberId: bigint;
-  readonly #history: TokenHistory;
+  readonly #timeline: TokenTimeline;
   readonly #memberClocks: MemberClocks;
   readonly #cache: TokenCache;
   /**
@@ -40,7 +40,7 @@ export class SimpleTokens implements Tokens {
 
   constructor(users: Users, memory: ClientMemory, ttlMs: number, node: Issuer) {
     this.#memberId = node.memberId;
-    this.#history = node.state.histories;
+    this.#timeline = node.state.timelines;
     this.#memberClocks = new MemberClocks(node, memory.clock);
     this.#users = users;
     this.#clock = memory.clock;
@@ -64,7 +64,7 @@ export class SimpleTokens implements Tokens {
     const passwordHash = this.#passwordHashOf(caller.user);
     const isSigned = isEqualInConstantTime(
       token.slice(end + 1),
-      signature(key, [this.#history.id, passwordHash, token.slice(0, end)]),
+      signature(key, [this.#timeline.id, passwordHash, token.slice(0, end)]),
     );
     // A user without a password is never issued a token, and has no password that could be changed to revoke a forged one.
     if (!isSigned || key === EMPTY || passwordHash === "") return undefined;
@@ -100,7 +100,7 @@ export class SimpleTokens implements Tokens {
     if (key === EMPTY) throw new RequestError("authNotEnabled");
     const issuedSeconds = Math.floor(this.#clock.wallMs() / 1_000);
     const text = `${Buffer.from(user, "utf8").toString("base64url")}.${checkedAt}.${issuedSeconds}.${this.#memberId}`;
-    return `${text}.${signature(key, [this.#history.id, this.#passwordHashOf(user), text])}`;
+    return `${text}.${signature(key, [this.#timeline.id, this.#passwordHashOf(user), text])}`;
   }
 }
 

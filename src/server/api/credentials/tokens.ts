@@ -6,10 +6,10 @@ import type { BoundedCache } from "../../util/bounded-cache.ts";
 import type { ClientMemory } from "../memory/client-memory.ts";
 
 /**
- * The history that tokens are bound to. A recovery takes the auth revision back, so a password change after it might not revoke a
+ * The timeline that tokens are bound to. A recovery takes the auth revision back, so a password change after it might not revoke a
  * token from before it.
  */
-export interface TokenHistory {
+export interface TokenTimeline {
   readonly id: string;
 }
 

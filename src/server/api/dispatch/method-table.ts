@@ -21,6 +21,7 @@ import { createBackupService } from "../services/maintenance/backup-service.ts";
 import { createMaintenanceService } from "../services/maintenance/maintenance-service.ts";
 import { createQuotaService } from "../services/quota-service.ts";
 import type { ServiceContext } from "../services/shared/service-context.ts";
+import { createTimelineService } from "../services/timeline-service.ts";
 import { createWatchService } from "../services/watch/watch-service.ts";
 import type { CallContext, MethodHandler, MethodTable } from "../transport/transport.ts";
 import { audited } from "./audit.ts";
@@ -64,6 +65,7 @@ export function createMethodTable(operations: Operations, options: MethodTableOp
     "v3lockpb.Lock": createLockService(context),
     "v3electionpb.Election": createElectionService(context),
     "metastorepb.History": createHistoryService(context),
+    "metastorepb.Timeline": createTimelineService(context),
     "metastorepb.Quota": createQuotaService(context),
     "metastorepb.Archive": createArchiveService(context),
     "metastorepb.Backup": createBackupService(context),

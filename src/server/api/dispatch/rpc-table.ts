@@ -114,8 +114,8 @@ const services = {
   "metastorepb.History": {
     CommitTimes: unary("user", codec.decodeCommitTimesRequest),
     Stamps: unary("user", codec.decodeStampsRequest),
-    Histories: withLocalLogin(unary("user", noFields, "members")),
   },
+  "metastorepb.Timeline": { Timelines: withLocalLogin(unary("user", noFields, "members")) },
   "metastorepb.Quota": {
     QuotaSet: unary("root", codec.decodeQuotaRule),
     QuotaRemove: unary("root", codec.decodeQuotaRemoveRequest),

@@ -8,8 +8,8 @@ import { createDeferred } from "../../../lib/async/deferred.ts";
 import type { Timer } from "../../../lib/clock.ts";
 import { IntMap } from "../../../lib/collections/int-map.ts";
 import { grpcCode } from "../../../lib/errors.ts";
-import { historyHeader } from "../../../lib/history.ts";
 import { limits } from "../../../lib/limits.ts";
+import { timelineHeader } from "../../../lib/timeline.ts";
 import { Listeners } from "../transport/listener.ts";
 import type {
   MethodTable,
@@ -20,7 +20,7 @@ import type {
 import { invalidContentType } from "./grpc-status.ts";
 import { RepeatedField } from "./hpack/hpack-encoder.ts";
 import { HttpStream } from "./http-stream.ts";
-import { Connection, type ConnectionHooks } from "./http2/connection.ts";
+import { type ConnectionHooks, Http2Connection } from "./http2/connection.ts";
 import { FairScheduler } from "./http2/fair-scheduler.ts";
 import type { RequestHead } from "./http2/request-head.ts";
 import type { Http2Stream, StreamHost } from "./http2/stream.ts";
@@ -34,7 +34,7 @@ import { UnaryCall } from "./unary-call.ts";
  */
 const LATE_FLUSH_MS = 1;
 
-const flush = (connection: Connection): void => connection.flush();
+const flush = (connection: Http2Connection): void => connection.flush();
 
 /**
  * The gRPC server, built on this project's own HTTP/2 implementation (see DESIGN.md).
@@ -49,11 +49,11 @@ export class GrpcServer implements Transport, ConnectionHooks {
   readonly #options: TransportOptions;
   readonly #listeners: Listeners;
   /** The open HTTP/2 connections, by connection number. */
-  readonly #connections = new IntMap<Connection>();
-  #historyField: RepeatedField | undefined;
+  readonly #connections = new IntMap<Http2Connection>();
+  #timelineField: RepeatedField | undefined;
   #lastNumber = 0;
-  #toFlush: Connection[] = [];
-  #toFlushLate: Connection[] = [];
+  #toFlush: Http2Connection[] = [];
+  #toFlushLate: Http2Connection[] = [];
   #sweepTimer: Timer | undefined;
   #isClosing = false;
   #onAllClosed: () => void = () => {};
@@ -75,10 +75,10 @@ export class GrpcServer implements Transport, ConnectionHooks {
     return this.#listeners.ports;
   }
 
-  get historyField(): RepeatedField | undefined {
-    const id = this.#options.historyId?.();
-    if (id) this.#historyField ??= new RepeatedField(historyHeader, id);
-    return this.#historyField;
+  get timelineField(): RepeatedField | undefined {
+    const id = this.#options.timelineId?.();
+    if (id) this.#timelineField ??= new RepeatedField(timelineHeader, id);
+    return this.#timelineField;
   }
 
   listen(): Promise<number> {
@@ -95,7 +95,7 @@ export class GrpcServer implements Transport, ConnectionHooks {
     }
     const { clock, config } = this.#options;
     const number = ++this.#lastNumber;
-    this.#connections.set(number, new Connection(number, socket, peer, this.#options, this));
+    this.#connections.set(number, new Http2Connection(number, socket, peer, this.#options, this));
     this.#sweepTimer ??= clock.every(
       Math.min(limits.livenessCheckIntervalMsMax, config.keepalive.intervalMs),
       () => {
@@ -168,7 +168,7 @@ export class GrpcServer implements Transport, ConnectionHooks {
    * Schedules a flush at the end of this event-loop iteration, so that all responses on a connection share
    * one write.
    */
-  requestFlush(connection: Connection): void {
+  requestFlush(connection: Http2Connection): void {
     this.#toFlush.push(connection);
     if (this.#toFlush.length === 1) this.#options.clock.defer(this.#flush);
   }
@@ -178,12 +178,12 @@ export class GrpcServer implements Transport, ConnectionHooks {
    * acknowledgement share a system call with the next response. This matters because grpc-go clients send a
    * PING after nearly every response.
    */
-  requestLateFlush(connection: Connection): void {
+  requestLateFlush(connection: Http2Connection): void {
     this.#toFlushLate.push(connection);
     if (this.#toFlushLate.length === 1) this.#options.clock.after(LATE_FLUSH_MS, this.#flushLate);
   }
 
-  onClosed(connection: Connection): void {
+  onClosed(connection: Http2Connection): void {
     this.#connections.delete(connection.number);
     this.#notifyIfAllClosed();
   }
@@ -210,7 +210,7 @@ export class GrpcServer implements Transport, ConnectionHooks {
     this.#toFlush = [];
     // Connections with a completed call are flushed first, because there may be thousands that only carry
     // watch events.
-    const later: Connection[] = [];
+    const later: Http2Connection[] = [];
     for (const connection of connections) {
       if (connection.hasResponse) connection.boundary.run(flush, connection);
       else later.push(connection);

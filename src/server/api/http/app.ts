@@ -8,10 +8,10 @@ import { memoryUsage } from "node:process";
 import type { RequestHandler } from "express";
 import express, { type NextFunction, type Request, type Response } from "express";
 import { grpcCode } from "../../../lib/errors.ts";
-import { historyHeader } from "../../../lib/history.ts";
 import type { Logger } from "../../../lib/logger.ts";
 import type { Metrics } from "../../../lib/metrics/metrics.ts";
 import { admitOrigin } from "../../../lib/origin-check.ts";
+import { timelineHeader } from "../../../lib/timeline.ts";
 import type { MemberNode } from "../../node/index.ts";
 import { clusterVersionText } from "../../state/index.ts";
 import { descriptorsMax } from "../../util/fd-limit.ts";
@@ -90,9 +90,9 @@ export function createHttpApp(options: HttpAppOptions): RequestListener {
   const app = createExpressApp(options);
   return async (req, res) => {
     try {
-      // The metrics ports open while the history may still be pending.
-      const historyId = options.operations.node.state.histories.id;
-      if (historyId !== "") res.setHeader(historyHeader, historyId);
+      // The metrics ports open while the timeline may still be pending.
+      const timelineId = options.operations.node.state.timelines.id;
+      if (timelineId !== "") res.setHeader(timelineHeader, timelineId);
       if (!normalizeTarget(req, res)) return;
       const { url = "" } = req;
       const isRest = rest !== undefined && restTarget.test(url);

@@ -1,9 +1,8 @@
-/** The server side of the `metastorepb.History` service, which reports commit times, stamps and histories. */
+/** The server side of the `metastorepb.History` service, which reports commit times and stamps. */
 
 import {
   type CommitTimesRequest,
   encodeCommitTimesResponse,
-  encodeHistoriesResponse,
   encodeStampsResponse,
   type KeyVersion,
   type Stamp,
@@ -54,14 +53,6 @@ export function createHistoryService(context: ServiceContext): Handlers<"metasto
   return {
     CommitTimes: commitTimes,
     Stamps: (request, call) => respondToStamps(context, request, call),
-    Histories: () =>
-      encodeHistoriesResponse({
-        header: headerAt(node.kv.currentRevision, node),
-        histories: [...node.state.histories.records],
-        lastTerm: node.raft.lastTerm,
-        lastIndex: node.raft.lastIndex,
-        lastWriteTimeMs: node.state.commitTimes.latestTimeMs ?? 0,
-      }),
   };
 }
 

@@ -148,10 +148,10 @@ export interface TransportOptions extends ListenAddress {
   readonly observer: TransportObserver | undefined;
   readonly metrics?: Metrics;
   /**
-   * Returns the ID of the member's history, which successful responses carry in their initial metadata. It is called only
+   * Returns the ID of the member's timeline, which successful responses carry in their initial metadata. It is called only
    * after `listen`, and its result must not change from then on.
    */
-  readonly historyId?: () => string;
+  readonly timelineId?: () => string;
   /**
    * Called with the pseudo-headers of each HTTP/2 request that passes the protocol checks, for debugging
    * clients.

@@ -139,7 +139,7 @@ async function readMetadata(bolt: BoltReader): Promise<EtcdMetadata> {
       pendingVoters: [],
       clusterVersion: await clusterVersionIn(bolt),
       appliedSequences: [],
-      ...(origin && { history: { records: [...origin.histories], pending: undefined, fingerprint: "" } }),
+      ...(origin && { timeline: { records: [...origin.timelines], pending: undefined, fingerprint: "" } }),
       ...(quotas && { quotas }),
       auth: authRecordsOf({
         auth: await pairsIn(bolt, bucketName.auth),

@@ -5,8 +5,8 @@
 
 import { decoder, encoder, type Member, type Reader, type Writer } from "../../../codec/index.ts";
 import { DecodeError } from "../../../lib/errors.ts";
-import { type HistoryRecord, isHistoryId } from "../../../lib/history.ts";
 import { limits } from "../../../lib/limits.ts";
+import { isTimelineId, type TimelineRecord } from "../../../lib/timeline.ts";
 import type { LeaseRecord } from "../../lease/index.ts";
 import type { ConfState } from "../../raft/index.ts";
 
@@ -21,8 +21,8 @@ export interface Origin {
   readonly productVersion: string;
   readonly takenAtMs: number;
   readonly leaseTimeMs: number;
-  /** The history of the backup and its ancestors, newest first. */
-  readonly histories: readonly HistoryRecord[];
+  /** The timeline of the backup and its ancestors, newest first. */
+  readonly timelines: readonly TimelineRecord[];
   /**
    * Raft log index and revision at the time of the backup. If the database now has different values, it was
    * modified later and this metadata is outdated.
@@ -48,15 +48,15 @@ export function decodeOrigin(bytes: Buffer): Origin {
     productVersion: textOf(found["productVersion"]),
     takenAtMs: integerOf(found["takenAtMs"]),
     leaseTimeMs: integerOf(found["leaseTimeMs"]),
-    histories: historiesOf(found["histories"]),
+    timelines: timelinesOf(found["timelines"]),
     index: integerOf(found["index"]),
     revision: integerOf(found["revision"]),
   };
 }
 
-function historiesOf(value: unknown): HistoryRecord[] {
-  if (!Array.isArray(value) || value.length > limits.historyRecordsMax)
-    throw new DecodeError("the backup's list of histories is malformed");
+function timelinesOf(value: unknown): TimelineRecord[] {
+  if (!Array.isArray(value) || value.length > limits.timelineRecordsMax)
+    throw new DecodeError("the backup's list of timelines is malformed");
   return value.map((found: Record<string, unknown> | null) => {
     const record = {
       id: textOf(found?.["id"]),
@@ -66,7 +66,7 @@ function historiesOf(value: unknown): HistoryRecord[] {
       parentId: textOf(found?.["parentId"]),
       forkRevision: integerOf(found?.["forkRevision"]),
     };
-    if (!isHistoryId(record.id)) throw new DecodeError("a history in the backup has a malformed ID");
+    if (!isTimelineId(record.id)) throw new DecodeError("a timeline in the backup has a malformed ID");
     return record;
   });
 }

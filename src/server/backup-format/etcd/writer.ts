@@ -133,7 +133,7 @@ function metaPairs(
         productVersion,
         takenAtMs,
         leaseTimeMs,
-        histories: meta.history?.records ?? [],
+        timelines: meta.timeline?.records ?? [],
         index,
         revision,
       }),

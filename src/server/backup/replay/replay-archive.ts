@@ -26,7 +26,7 @@ export type ArchiveRecord =
   | ({ readonly kind: "checkpoint" } & Checkpoint);
 
 /** One chain of an archive. `base` is read to its end before `records` is started. Errors of both propagate. */
-export interface ArchiveSource {
+export interface ReplaySource {
   /** Identifies the chain in messages. */
   readonly name: string;
   /** The bytes of the `baseData` events. */
@@ -73,7 +73,7 @@ export interface ReplayedState {
 }
 
 export interface ReplayOptions extends ScratchOptions {
-  readonly source: ArchiveSource;
+  readonly source: ReplaySource;
   readonly target: ReplayTarget;
   /** Called after each batch of entries. */
   readonly onProgress?: (point: ReplayPoint) => void;
@@ -197,7 +197,7 @@ class Replay {
     }
     const selected = this.#cut?.select(entries) ?? entries;
     for (let at = 0; at < selected.length && this.#revision < this.#revisionMax; ) {
-      // Within one history an entry creates at most one revision, so a batch cannot pass the target.
+      // Within one timeline an entry creates at most one revision, so a batch cannot pass the target.
       const batch = selected.slice(at, at + Math.min(BATCH_ENTRIES_MAX, this.#revisionMax - this.#revision));
       const { onApplied } = this.#options;
       const compactionAt = onApplied

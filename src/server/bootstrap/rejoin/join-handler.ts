@@ -47,7 +47,7 @@ export class JoinHandler implements RejoinHandler {
     if (!this.#config.peers.isRejoining) throw new Error("the leader was started without --rejoin");
     if (node?.raft.isLeader !== true || request.clusterId !== this.#clusterId)
       throw new Error(`this member is not the leader of cluster ${hexId(request.clusterId)}`);
-    if (node.state.histories.isPending) throw new Error("the leader is still starting");
+    if (node.state.timelines.isPending) throw new Error("the leader is still starting");
     // This confirms that the leader has a quorum, and that its member list is current.
     await node.reads.waitForReadIndex();
     // The old member is chosen before the sender is checked, so that a delayed request cannot remove its successor.

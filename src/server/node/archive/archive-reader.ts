@@ -175,7 +175,7 @@ export class ArchiveReader {
       revision: state.store.currentRevision,
       timeMs: commitTimeProposer.clusterTimeMs(),
       sizeBytes: state.sizeBytes,
-      history: state.histories.records[0]!,
+      timeline: state.timelines.records[0]!,
     };
     return {
       start,
@@ -184,9 +184,9 @@ export class ArchiveReader {
     };
   }
 
-  async #resume({ historyId, index, term, entryHash }: FollowPosition): Promise<void> {
+  async #resume({ timelineId, index, term, entryHash }: FollowPosition): Promise<void> {
     const { state, stableLog, archiveFeed } = this.#node;
-    if (historyId !== state.histories.id) throw outOfRange(index, "it belongs to another history");
+    if (timelineId !== state.timelines.id) throw outOfRange(index, "it belongs to another timeline");
     if (index > state.appliedIndex) throw outOfRange(index, `the log ends at entry ${state.appliedIndex}`);
     this.sentIndex = index;
     let entry = archiveFeed.entryAt(index);
@@ -250,8 +250,8 @@ export class ArchiveReader {
   }
 
   #positionOf({ index, term }: Pick<Entry, "index" | "term">, entry: Entry | undefined): FollowPosition {
-    const historyId = this.#node.state.histories.id;
-    return { historyId, index, term, entryHash: entry === undefined ? "" : hashOf(entry) };
+    const timelineId = this.#node.state.timelines.id;
+    return { timelineId, index, term, entryHash: entry === undefined ? "" : hashOf(entry) };
   }
 }
 

@@ -63,7 +63,7 @@ export class CommitTimeProposer {
     if (!raft.isLeader) return;
     const wallMs = clock.wallMs();
     if (this.#isRecorded(wallMs + this.#correctionMs)) return;
-    if (state.histories.isPending) return;
+    if (state.timelines.isPending) return;
     const timeMs = Math.max(1, Math.floor(this.#agreedTimeMs(wallMs)));
     this.#correctionMs = timeMs - wallMs;
     if (

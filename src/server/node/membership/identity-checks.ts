@@ -3,13 +3,13 @@
  * has forgotten its log or its votes.
  */
 
-import type { HistoryRecord, Member } from "../../../codec/index.ts";
+import type { Member, TimelineRecord } from "../../../codec/index.ts";
 import {
   hasStarted,
-  historiesIn,
   type Membership,
   membershipInLog,
   recoverMembership,
+  timelinesIn,
 } from "../../state/index.ts";
 import type { MemberNode } from "../node.ts";
 import type { IdentityInfo } from "../peer-network.ts";
@@ -29,7 +29,7 @@ export class IdentityChecks implements IdentityInfo {
   readonly #recoveredFingerprint: string;
   readonly #startedInLog: ReadonlySet<bigint>;
   readonly #committedAtStart: Membership;
-  readonly #historiesAtStart: readonly HistoryRecord[];
+  readonly #timelinesAtStart: readonly TimelineRecord[];
   /**
    * The Raft commit index found on disk at startup. Until this member has replayed its log up to this index,
    * its member list may contain outdated peer URLs.
@@ -45,7 +45,7 @@ export class IdentityChecks implements IdentityInfo {
     this.#startedInLog = new Set(members.filter(hasStarted).map(({ id }) => id));
     const committed = entries.filter(({ index }) => index <= hardState.commit);
     this.#committedAtStart = membershipInLog(node.state, committed);
-    this.#historiesAtStart = historiesIn(committed);
+    this.#timelinesAtStart = timelinesIn(committed);
   }
 
   /**
@@ -58,24 +58,24 @@ export class IdentityChecks implements IdentityInfo {
 
   get clusterFingerprint(): string {
     const { state } = this.#node;
-    return state.histories.isPending ? this.#recoveredFingerprint : state.histories.fingerprint;
+    return state.timelines.isPending ? this.#recoveredFingerprint : state.timelines.fingerprint;
   }
 
   get fingerprintOnDisk(): string | undefined {
     const { state, stableLog } = this.#node;
-    if (!state.histories.isPending) return state.histories.fingerprint;
-    return historiesIn(
+    if (!state.timelines.isPending) return state.timelines.fingerprint;
+    return timelinesIn(
       stableLog.entries(stableLog.firstIndex(), stableLog.lastIndex() + 1, Number.POSITIVE_INFINITY),
     )[0]?.id;
   }
 
-  get historyId(): string {
-    return this.#node.state.histories.id;
+  get timelineId(): string {
+    return this.#node.state.timelines.id;
   }
 
-  isAncestor(historyId: string): boolean {
-    const records = [...this.#historiesAtStart, ...this.#node.state.histories.records];
-    return historyId !== "" && records.some(({ parentId }) => parentId === historyId);
+  isAncestor(timelineId: string): boolean {
+    const records = [...this.#timelinesAtStart, ...this.#node.state.timelines.records];
+    return timelineId !== "" && records.some(({ parentId }) => parentId === timelineId);
   }
 
   get lastIndex(): number {
@@ -83,7 +83,7 @@ export class IdentityChecks implements IdentityInfo {
   }
 
   get isRestored(): boolean {
-    return this.#node.state.histories.isPending && this.#snapshotIndex > 0;
+    return this.#node.state.timelines.isPending && this.#snapshotIndex > 0;
   }
 
   /**

@@ -208,12 +208,12 @@ export const admissionRules = [
   {
     name: "unknown-member",
     status: 404,
-    // A forced recovery cannot remove a member whose addition the survivor has missed. That member may lead the old history.
+    // A forced recovery cannot remove a member whose addition the survivor has missed. That member may lead the old timeline.
     rejects: ({ peer, isKnown, isSettled, provisionalPeers, options, status }) =>
       !isKnown &&
       (isSettled ||
         provisionalPeers >= options.limits.provisionalPeersMax ||
-        status.identityInfo.isAncestor(peer.historyId)),
+        status.identityInfo.isAncestor(peer.timelineId)),
     message: ({ peer }) => `the sender ${hexId(peer.from)} is not a known member`,
   },
   {
@@ -303,7 +303,7 @@ export class Admission {
       process,
       hasLeaderContact,
       fingerprint: identityInfo.clusterFingerprint,
-      historyId: identityInfo.historyId,
+      timelineId: identityInfo.timelineId,
       lastIndex: identityInfo.lastIndex,
       hasReceiverStarted: rejection === undefined && identityInfo.hasStarted(peer),
       connectedProcess: live?.isVerified ? live.process : "",

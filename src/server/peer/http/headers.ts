@@ -40,7 +40,7 @@ export interface Handshake {
    * for example because both were restored from one backup.
    */
   readonly fingerprint: string;
-  readonly historyId: string;
+  readonly timelineId: string;
   /**
    * True if the sender knows that the receiver has run as a member of the cluster before. Always false in a
    * response that rejects the connection.
@@ -67,7 +67,7 @@ export function encodeHandshake(handshake: Handshake): Record<string, string> {
     "X-Metastore-Version-Known": String(handshake.versionKnown),
     ...peerUrlsHeader(handshake.peerUrls),
     [FINGERPRINT_HEADER]: handshake.fingerprint,
-    "X-Metastore-History": handshake.historyId,
+    "X-Metastore-Timeline": handshake.timelineId,
     "X-Metastore-Has-Started": String(handshake.hasReceiverStarted),
     "X-Metastore-Last-Index": String(handshake.lastIndex),
     "X-Metastore-Is-Led": String(handshake.hasLeaderContact),
@@ -97,7 +97,7 @@ export function decodeHandshake(headers: IncomingHttpHeaders): Handshake {
     versionKnown: readCount(headers, "x-metastore-version-known"),
     peerUrls: text("X-Peer-URLs").split(",").filter(Boolean),
     fingerprint: text(FINGERPRINT_HEADER),
-    historyId: text("X-Metastore-History"),
+    timelineId: text("X-Metastore-Timeline"),
     hasReceiverStarted: text("X-Metastore-Has-Started") === "true",
     lastIndex: readCount(headers, "x-metastore-last-index"),
     hasLeaderContact: text("X-Metastore-Is-Led") === "true",

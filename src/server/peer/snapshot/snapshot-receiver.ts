@@ -11,7 +11,7 @@ import { type Message, messageType } from "../../raft/index.ts";
 import { createDigest, type Digest } from "../../util/sha256.ts";
 import type { PeerLimits } from "../limits.ts";
 import { decodeSnapshotRecord, type SnapshotEnd } from "../stream/frame.ts";
-import { FrameReader } from "../stream/frame-reader.ts";
+import { PeerFrameReader } from "../stream/frame-reader.ts";
 
 export interface SnapshotReceiverOptions {
   readonly request: IncomingMessage;
@@ -29,7 +29,7 @@ export interface SnapshotReceiverOptions {
  */
 export class SnapshotReceiver {
   readonly #options: SnapshotReceiverOptions;
-  readonly #reader: FrameReader;
+  readonly #reader: PeerFrameReader;
   readonly #body: AsyncIterator<Buffer>;
   /** The records of the incoming snapshot that have arrived and are waiting to be decoded. */
   #payloads: Buffer[] = [];
@@ -39,7 +39,9 @@ export class SnapshotReceiver {
 
   constructor(options: SnapshotReceiverOptions) {
     this.#options = options;
-    this.#reader = new FrameReader(options.limits.frameBytesMax, (payload) => this.#payloads.push(payload));
+    this.#reader = new PeerFrameReader(options.limits.frameBytesMax, (payload) =>
+      this.#payloads.push(payload),
+    );
     this.#body = options.request.iterator({ destroyOnReturn: false }) as AsyncIterator<Buffer>;
   }
 

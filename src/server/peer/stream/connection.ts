@@ -16,7 +16,7 @@ import type { PeerMetrics } from "../peer-metrics.ts";
 import type { Channel } from "../types.ts";
 import { Calls } from "./calls.ts";
 import { type CallFrame, decodeFrame, encodeFrame } from "./frame.ts";
-import { FrameReader } from "./frame-reader.ts";
+import { PeerFrameReader } from "./frame-reader.ts";
 import { StreamWriter } from "./stream-writer.ts";
 
 /** A socket to another member on which the HTTP Upgrade handshake has succeeded. */
@@ -56,7 +56,7 @@ const forwardedTypes = new Set<number>([messageType.prop, messageType.readIndex,
  * The member that opened the connection sends keepalive pings. Either member closes the connection if it
  * receives a corrupt or forbidden frame, or nothing for about `linkSilenceHeartbeatsMax` ping intervals.
  */
-export class Connection {
+export class PeerConnection {
   readonly calls: Calls;
   readonly url: string | undefined;
   readonly versionKnown: number;
@@ -67,7 +67,7 @@ export class Connection {
   hasWorked = false;
   readonly #options: ConnectionOptions;
   readonly #writer: StreamWriter;
-  readonly #reader: FrameReader;
+  readonly #reader: PeerFrameReader;
   readonly #heartbeat: Timer;
   #state: "open" | "ending" | "closed" = "open";
   /**
@@ -95,7 +95,7 @@ export class Connection {
         metrics.of(peer).sentBytes.value += bytes;
       },
     });
-    this.#reader = new FrameReader(limits.frameBytesMax, (payload) => this.#onFrame(payload));
+    this.#reader = new PeerFrameReader(limits.frameBytesMax, (payload) => this.#onFrame(payload));
     const boundary = guardConnection(socket, log);
     this.calls = new Calls({
       onException: (error) => boundary.fail(error),

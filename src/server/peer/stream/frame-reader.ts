@@ -19,7 +19,7 @@ const EMPTY_BUFFER = Buffer.alloc(0);
  * is never reused. A large declared length cannot force a large allocation, because a big frame's buffer
  * stays below twice the bytes received.
  */
-export class FrameReader {
+export class PeerFrameReader {
   readonly #payloadBytesMax: number;
   readonly #onPayload: (payload: Buffer) => void;
   /** Buffer for a frame that has only partly arrived. `#filled` is the number of bytes received so far. */

@@ -14,7 +14,7 @@ import type { PeerLimits } from "../limits.ts";
 import type { PeerMetrics } from "../peer-metrics.ts";
 import { type Channel, channels } from "../types.ts";
 import { NOT_EXECUTED } from "./calls.ts";
-import { Connection, type UpgradedSocket } from "./connection.ts";
+import { PeerConnection, type UpgradedSocket } from "./connection.ts";
 import { StreamDialer } from "./stream-dialer.ts";
 
 /** Minimum interval between log lines about a peer's protocol violations. */
@@ -53,8 +53,8 @@ export interface PeerLinkOptions {
  */
 export class PeerLink {
   readonly #options: PeerLinkOptions;
-  readonly #dialled = new Map<Channel, Connection>();
-  readonly #accepted = new Map<Channel, Connection>();
+  readonly #dialled = new Map<Channel, PeerConnection>();
+  readonly #accepted = new Map<Channel, PeerConnection>();
   readonly #dialers = new Map<Channel, StreamDialer>();
   readonly #errorsLogged = new Set<string>();
   #memberUrls: readonly string[] = [];
@@ -96,7 +96,7 @@ export class PeerLink {
    * connection for log entries and one for all other messages.
    */
   get connectedSinceMs(): number | undefined {
-    const sinceMs = (connection: Connection | undefined): number => connection?.sinceMs ?? Infinity;
+    const sinceMs = (connection: PeerConnection | undefined): number => connection?.sinceMs ?? Infinity;
     const latestMs = Math.max(
       ...channels.map((each) =>
         Math.min(sinceMs(this.#dialled.get(each)), sinceMs(this.#accepted.get(each))),
@@ -116,11 +116,11 @@ export class PeerLink {
     return this.#isConnected ? this.#connectionFor("bulk")?.versionKnown : undefined;
   }
 
-  get #connections(): Connection[] {
+  get #connections(): PeerConnection[] {
     return [...this.#dialled.values(), ...this.#accepted.values()];
   }
 
-  #connectionFor(channel: Channel): Connection | undefined {
+  #connectionFor(channel: Channel): PeerConnection | undefined {
     return this.#dialled.get(channel) ?? this.#accepted.get(channel);
   }
 
@@ -193,7 +193,7 @@ export class PeerLink {
       stream: channel,
       ...(url === undefined ? { by: "the peer" } : { url }),
     };
-    const connection: Connection = new Connection({
+    const connection: PeerConnection = new PeerConnection({
       ...upgraded,
       peer,
       self,
@@ -233,7 +233,7 @@ export class PeerLink {
     for (const connection of this.#connections) connection.close(reason);
   }
 
-  /** Stops dialling the peer, and lets the connections send what is queued. See `Connection.end`. */
+  /** Stops dialling the peer, and lets the connections send what is queued. See `PeerConnection.end`. */
   end(error?: ErrorName): void {
     this.#stopDialling();
     for (const connection of this.#connections) connection.end(error);

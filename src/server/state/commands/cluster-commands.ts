@@ -1,8 +1,8 @@
 /** The rows of the command table that concern the cluster as a whole. */
 
 import { type AlarmMember, alarmAction, encodeAlarmRequest, toJson } from "../../../codec/index.ts";
-import { isHistoryId } from "../../../lib/history.ts";
 import { limits } from "../../../lib/limits.ts";
+import { isTimelineId } from "../../../lib/timeline.ts";
 import { clusterVersionKnown } from "../../storage/cluster-version.ts";
 import type { CommandSpec } from "./command-spec.ts";
 
@@ -88,10 +88,10 @@ export const commitTime: CommandSpec<"commitTime", undefined> = {
   describe: ({ timeMs }) => ({ timeMs }),
 };
 
-/** Begins a history. If its first revision is ahead, the revisions in between are skipped and all earlier ones are compacted. */
-export const beginHistory: CommandSpec<"beginHistory", undefined> = {
-  isWellFormed: ({ record }) => isHistoryId(record.id) && record.firstRevision <= limits.restoredRevisionMax,
-  validateForwarded: () => "only the leader or a forced recovery may begin a history",
+/** Begins a timeline. If its first revision is ahead, the revisions in between are skipped and all earlier ones are compacted. */
+export const beginTimeline: CommandSpec<"beginTimeline", undefined> = {
+  isWellFormed: ({ record }) => isTimelineId(record.id) && record.firstRevision <= limits.restoredRevisionMax,
+  validateForwarded: () => "only the leader or a forced recovery may begin a timeline",
   authorize: "membersOnly",
   hasId: false,
   // The new revision has no records to stamp. It has the keys and the commit time that precede it.
@@ -105,8 +105,8 @@ export const beginHistory: CommandSpec<"beginHistory", undefined> = {
   isWithinKeyLimit: () => true,
   isRejectedIfCorrupt: false,
   needsSpace: () => false,
-  apply: ({ record }, { histories, store, commitTimes }) => {
-    if (!histories.begin(record) || record.firstRevision <= store.currentRevision) return undefined;
+  apply: ({ record }, { timelines, store, commitTimes }) => {
+    if (!timelines.begin(record) || record.firstRevision <= store.currentRevision) return undefined;
     store.bumpRevision(record.firstRevision - store.currentRevision);
     return void commitTimes.compact();
   },

@@ -10,7 +10,7 @@ import { type Fs, NodeFs } from "../../../lib/fs/fs.ts";
 import { limits } from "../../../lib/limits.ts";
 import { takeStdin } from "../../cli/input/stdin.ts";
 import type { Output } from "../../cli/output/output.ts";
-import { Progress } from "../../cli/terminal/progress.ts";
+import { ProgressLine } from "../../cli/terminal/progress.ts";
 import { peek } from "./byte-streams.ts";
 import {
   decodeStream,
@@ -176,7 +176,7 @@ export class StoredBackups {
 }
 
 async function* showingProgress(out: Output, label: string, blocks: Blocks): AsyncGenerator<Uint8Array> {
-  const progress = new Progress(out, label, { unit: "bytes" });
+  const progress = new ProgressLine(out, label, { unit: "bytes" });
   try {
     for await (const block of blocks) {
       progress.advance(block.length);

@@ -2,8 +2,8 @@
 
 import type { Member } from "../../../client/index.ts";
 import { alarmType } from "../../../codec/index.ts";
-import { describeHistory, type HistoryRecord } from "../../../lib/history.ts";
 import { formatSize, hexId } from "../../../lib/text/format.ts";
+import { describeTimeline, type TimelineRecord } from "../../../lib/timeline.ts";
 import type { JsonRecord } from "../output/json-records.ts";
 import { toMemberRecord } from "./members.ts";
 
@@ -20,8 +20,8 @@ export interface SnapshotSummary {
   /** Id of the cluster that the snapshot was taken from. This and `memberId` are 0n if unknown. */
   readonly clusterId: bigint;
   readonly memberId: bigint;
-  /** The history of the snapshot and its ancestors, newest first. Empty for a snapshot of etcd. */
-  readonly histories: readonly HistoryRecord[];
+  /** The timeline of the snapshot and its ancestors, newest first. Empty for a snapshot of etcd. */
+  readonly timelines: readonly TimelineRecord[];
   readonly index: number;
   readonly term: number;
   readonly members: readonly Member[];
@@ -48,7 +48,7 @@ export function snapshotLine(summary: SnapshotSummary): string {
     `member ${knownId(summary.memberId) ?? "-"}`,
     `log index ${summary.index}`,
     `log term ${summary.term}`,
-    `history ${historyText(summary)}`,
+    `timeline ${timelineText(summary)}`,
   ].join(", ");
 }
 
@@ -66,7 +66,7 @@ export function snapshotRows(summary: SnapshotSummary): string[][] {
     ["version", summary.storageVersion || "-"],
     ["taken", note === undefined ? "-" : toTime(note.takenAtMs)],
     ["cluster", knownId(summary.clusterId) ?? "-"],
-    ["history", historyText(summary)],
+    ["timeline", timelineText(summary)],
     ["member", knownId(summary.memberId) ?? "-"],
     ["log index, term", `${summary.index}, ${summary.term}`],
     ["members", members.map(({ id, name }) => name || hexId(id)).join(", ")],
@@ -92,8 +92,8 @@ export function snapshotRecord(summary: SnapshotSummary): JsonRecord {
     sha256: summary.sha256.toString("hex"),
     clusterId: knownId(summary.clusterId),
     memberId: knownId(summary.memberId),
-    historyId: summary.histories[0]?.id ?? null,
-    histories: summary.histories.map(({ timeMs, ...record }) => ({ ...record, time: toTime(timeMs) })),
+    timelineId: summary.timelines[0]?.id ?? null,
+    timelines: summary.timelines.map(({ timeMs, ...record }) => ({ ...record, time: toTime(timeMs) })),
     index: summary.index,
     term: summary.term,
     takenAt: note === undefined ? null : toTime(note.takenAtMs),
@@ -117,8 +117,8 @@ function alarmName(alarm: number): string {
   return alarm === alarmType.corrupt ? "CORRUPT" : String(alarm);
 }
 
-function historyText({ histories: [history] }: SnapshotSummary): string {
-  return history === undefined ? "-" : describeHistory(history);
+function timelineText({ timelines: [timeline] }: SnapshotSummary): string {
+  return timeline === undefined ? "-" : describeTimeline(timeline);
 }
 
 function knownId(id: bigint): string | null {

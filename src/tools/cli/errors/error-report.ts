@@ -163,9 +163,9 @@ export function isForbidden(error: MetaStoreError | undefined): boolean {
 
 function knownCallReport(error: MetaStoreError): CallText {
   const at = `${error.endpoint}`;
-  // The client's own messages name the histories and say what to do.
+  // The client's own messages name the timelines and say what to do.
   const own = { message: error.message, why: undefined, hint: undefined };
-  if ((error as CompactedError).isNewHistory) return { ...own, exitCode: exitCode.compacted };
+  if ((error as CompactedError).isNewTimeline) return { ...own, exitCode: exitCode.compacted };
   if (error.reason === "mixedEndpoints") return { ...own, exitCode: exitCode.runtime };
   const code = isTooLarge(error) ? "requestTooLarge" : error.etcdCode;
   const text = code === undefined ? undefined : requestErrorTexts[code];

@@ -142,7 +142,7 @@ export function revisionSince(store: Namespace, target: KeyTarget, time: Date): 
  * the oldest readable revision and its commit time, if they are known.
  */
 export async function explainCompacted(store: Namespace, error: MetaStoreError): Promise<never> {
-  if (error.etcdCode !== "compacted" || ("isNewHistory" in error && error.isNewHistory)) throw error;
+  if (error.etcdCode !== "compacted" || ("isNewTimeline" in error && error.isNewTimeline)) throw error;
   const { isForTime, compactRevision, oldestTime } = error as CompactedError;
   if (isForTime) {
     const earliest = oldestTime

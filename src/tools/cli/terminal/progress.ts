@@ -10,7 +10,7 @@ import type { Output } from "../output/output.ts";
 const REDRAW_INTERVAL_MS = 200;
 
 /** Counts completed work and shows it, as in "importing: 1,200 of 5,000 keys (24%), 950/s". */
-export class Progress {
+export class ProgressLine {
   readonly #out: Output;
   readonly #label: string;
   readonly #unit: string;
@@ -59,15 +59,15 @@ export class Progress {
 }
 
 /**
- * Runs `work` with a {@link Progress} line on the terminal, and erases that line when `work` succeeds or
+ * Runs `work` with a {@link ProgressLine} line on the terminal, and erases that line when `work` succeeds or
  * fails.
  */
 export async function withProgress<T>(
   out: Output,
   label: string,
-  work: (progress: Progress) => Promise<T>,
+  work: (progress: ProgressLine) => Promise<T>,
 ): Promise<T> {
-  const progress = new Progress(out, label);
+  const progress = new ProgressLine(out, label);
   try {
     return await work(progress);
   } finally {

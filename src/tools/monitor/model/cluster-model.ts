@@ -5,8 +5,8 @@
 
 import type { ClusterSample } from "../cluster-sample.ts";
 import type { ClusterEvent } from "./cluster-event.ts";
-import type { MemberHistory } from "./member-history.ts";
 import type { MemberModel } from "./member-model.ts";
+import type { MemberTrend } from "./member-trend.ts";
 
 export type ClusterHealth = "healthy" | "degraded" | "noLeader" | "noQuorum" | "late" | "unreachable";
 
@@ -16,7 +16,7 @@ export interface Series {
   /** The latest value of the time series, or undefined if it is unknown. */
   readonly current: number | undefined;
   /** The recent values of the time series, one per poll of the cluster, oldest first. */
-  readonly history: readonly (number | undefined)[];
+  readonly trend: readonly (number | undefined)[];
 }
 
 export interface SpaceModel {
@@ -39,8 +39,8 @@ export interface ClusterModel {
   readonly atMs: number;
   readonly wallMs: number;
   readonly clusterId: string | undefined;
-  readonly history: ClusterSample["history"];
-  /** Sentences about the user's endpoints that belong to another cluster or history, or to no member. */
+  readonly timeline: ClusterSample["timeline"];
+  /** Sentences about the user's endpoints that belong to another cluster or timeline, or to no member. */
   readonly endpointErrors: readonly string[];
   readonly revision: number;
   readonly term: number;
@@ -77,5 +77,5 @@ export interface ClusterModel {
   readonly respondedAtMs: number | undefined;
   /** Why no member could be reached, or undefined if any responded. */
   readonly failure: string | undefined;
-  readonly histories: ReadonlyMap<string, MemberHistory>;
+  readonly trends: ReadonlyMap<string, MemberTrend>;
 }

@@ -1,8 +1,8 @@
 /** Aggregates per-member data into cluster-wide health, alarms, throughput, latency and storage use. */
 
 import type { ClusterHealth, ClusterModel, Series, SpaceModel } from "./cluster-model.ts";
-import { type MemberHistory, type MemberRates, windowQuantileMs } from "./member-history.ts";
-import { alarmsIn, historySamples, type MemberModel } from "./member-model.ts";
+import { alarmsIn, type MemberModel, trendSamples } from "./member-model.ts";
+import { type MemberRates, type MemberTrend, windowQuantileMs } from "./member-trend.ts";
 
 export function votersOf(
   members: readonly MemberModel[],
@@ -45,10 +45,10 @@ export function alarmsOf(members: readonly MemberModel[]): string[] {
  */
 export function throughputOf(
   previous: ClusterModel | undefined,
-  histories: readonly MemberHistory[],
+  trends: readonly MemberTrend[],
   entriesPerSecond: number | undefined,
 ): Series[] {
-  const rates = (kind: keyof MemberRates) => histories.map((history) => history.rates[kind]);
+  const rates = (kind: keyof MemberRates) => trends.map((trend) => trend.rates[kind]);
   const currents: [string, number | undefined][] = [
     ["put", greatest(rates("puts"))],
     ["range", total(rates("ranges"))],
@@ -62,11 +62,11 @@ export function throughputOf(
 export function latencyOf(
   previous: ClusterModel | undefined,
   members: readonly MemberModel[],
-  histories: readonly MemberHistory[],
+  trends: readonly MemberTrend[],
 ): Series[] {
   return continueSeries(previous?.latency, [
     ["fsync", greatest(members.map(({ fsyncP99Ms }) => fsyncP99Ms))],
-    ["peers", greatest(histories.map(({ peerRoundTrips }) => windowQuantileMs(peerRoundTrips, 0.99)))],
+    ["peers", greatest(trends.map(({ peerRoundTrips }) => windowQuantileMs(peerRoundTrips, 0.99)))],
     ["status", greatest(members.map(({ responseMs }) => responseMs))],
   ]);
 }
@@ -76,8 +76,8 @@ function continueSeries(
   currents: readonly (readonly [string, number | undefined])[],
 ): Series[] {
   return currents.map(([name, current]) => {
-    const history = previous?.find((series) => series.name === name)?.history ?? [];
-    return { name, current, history: [...history, current].slice(-historySamples) };
+    const trend = previous?.find((series) => series.name === name)?.trend ?? [];
+    return { name, current, trend: [...trend, current].slice(-trendSamples) };
   });
 }
 
@@ -87,11 +87,11 @@ function continueSeries(
  */
 export function spaceOf(
   members: readonly MemberModel[],
-  histories: ReadonlyMap<string, MemberHistory>,
+  trends: ReadonlyMap<string, MemberTrend>,
 ): SpaceModel {
   const statuses = members.flatMap(({ status }) => (status === undefined ? [] : [status]));
   const fullest = statuses.sort((left, right) => right.dbSizeBytes - left.dbSizeBytes)[0];
-  const metrics = [...histories.values()].flatMap((member) =>
+  const metrics = [...trends.values()].flatMap((member) =>
     member.metrics === undefined ? [] : [member.metrics],
   );
   const reportedQuotas = statuses.map(({ quotaBytes }) => quotaBytes).filter((quotaBytes) => quotaBytes > 0);

@@ -55,12 +55,12 @@ export interface MemberModel {
    * remaining.
    */
   readonly progress: { readonly share: number; readonly leftMs: number | undefined } | undefined;
-  readonly lagHistory: readonly (number | undefined)[];
-  readonly responseHistory: readonly (number | undefined)[];
+  readonly lagTrend: readonly (number | undefined)[];
+  readonly responseTrend: readonly (number | undefined)[];
 }
 
 /** Number of recent polls whose values are kept for the dashboard's charts. */
-export const historySamples = 180;
+export const trendSamples = 180;
 
 /** The fsync p99 at which a member counts as slow, in milliseconds. etcd recommends a p99 below 10 ms. */
 export const slowFsyncMs = 100;

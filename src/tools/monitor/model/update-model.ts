@@ -6,10 +6,8 @@ import type { ClusterSample, MemberSample } from "../cluster-sample.ts";
 import { eventsBetween } from "./cluster-events.ts";
 import type { ClusterModel } from "./cluster-model.ts";
 import { alarmsOf, healthOf, latencyOf, spaceOf, throughputOf, votersOf } from "./cluster-stats.ts";
-import { type MemberHistory, type Observed, observe, windowQuantileMs } from "./member-history.ts";
 import {
   alarmsIn,
-  historySamples,
   isLagging,
   type MemberModel,
   type MemberState,
@@ -17,7 +15,9 @@ import {
   slowFsyncMs,
   slowResponseMs,
   slowSamplesMin,
+  trendSamples,
 } from "./member-model.ts";
+import { type MemberTrend, type Observed, observe, windowQuantileMs } from "./member-trend.ts";
 
 const eventsMax = 200;
 
@@ -26,20 +26,21 @@ const eventsMax = 200;
  * respond keep their last status, marked as stale. The function is pure and does not read the clock.
  */
 export function updateModel(last: ClusterModel | undefined, sample: ClusterSample): ClusterModel {
-  // Discard the previous model if a different cluster or history now runs at the same addresses.
+  // Discard the previous model if a different cluster or timeline now runs at the same addresses.
   const differ = (one?: string, other?: string) => one !== undefined && other !== undefined && one !== other;
-  const isOther = differ(sample.clusterId, last?.clusterId) || differ(sample.history?.id, last?.history?.id);
+  const isOther =
+    differ(sample.clusterId, last?.clusterId) || differ(sample.timeline?.id, last?.timeline?.id);
   const previous = isOther ? undefined : last;
   const samples = sample.members.length > 0 ? sample.members : unresponsiveMembers(previous, sample);
   const view = survey(samples, previous);
   const entriesPerSecond = entryRate(previous, sample.atMs, view.highestIndex);
-  const histories = new Map<string, MemberHistory>();
+  const trends = new Map<string, MemberTrend>();
   const members = samples.map((member) => {
-    const known = previous?.histories.get(member.id);
+    const known = previous?.trends.get(member.id);
     const observed = observe(known, member, sample.atMs);
     const context = { ...view, atMs: sample.atMs, entriesPerSecond: entriesPerSecond ?? 0 };
-    const next = updateHistory(known, observed, member, context);
-    histories.set(member.id, next);
+    const next = updateTrend(known, observed, member, context);
+    trends.set(member.id, next);
     return toModel(member, next, context);
   });
   members.sort((left, right) => compareNames(left.name, right.name) || compareNames(left.id, right.id));
@@ -57,7 +58,7 @@ export function updateModel(last: ClusterModel | undefined, sample: ClusterSampl
     atMs: sample.atMs,
     wallMs: sample.wallMs,
     clusterId: sample.clusterId ?? previous?.clusterId,
-    history: sample.history ?? previous?.history,
+    timeline: sample.timeline ?? previous?.timeline,
     endpointErrors,
     revision: Math.max(0, ...responding.map(({ status }) => status!.revision)) || (previous?.revision ?? 0),
     term: Math.max(0, ...responding.map(({ status }) => status!.term)) || (previous?.term ?? 0),
@@ -66,13 +67,13 @@ export function updateModel(last: ClusterModel | undefined, sample: ClusterSampl
     ...votersOf(members),
     health: health === "healthy" && endpointErrors.length > 0 ? "degraded" : health,
     members,
-    throughput: throughputOf(previous, [...histories.values()], entriesPerSecond),
-    latency: latencyOf(previous, members, [...histories.values()]),
-    space: hasResponse ? spaceOf(members, histories) : (previous?.space ?? spaceOf(members, histories)),
+    throughput: throughputOf(previous, [...trends.values()], entriesPerSecond),
+    latency: latencyOf(previous, members, [...trends.values()]),
+    space: hasResponse ? spaceOf(members, trends) : (previous?.space ?? spaceOf(members, trends)),
     alarms,
     respondedAtMs: hasResponse ? sample.atMs : previous?.respondedAtMs,
     failure: hasResponse ? undefined : (sample.failure ?? members[0]?.failure ?? "no member is responding"),
-    histories,
+    trends,
   };
   const happened = eventsBetween(previous, partial).reverse();
   return { ...partial, events: [...happened, ...(previous?.events ?? [])].slice(0, eventsMax) };
@@ -118,7 +119,7 @@ function survey(samples: readonly MemberSample[], previous: ClusterModel | undef
   const informed = statuses.filter(({ leaderId }) => leaderId !== undefined);
   const newest = informed.sort((left, right) => right.term - left.term)[0];
   const silent = samples.filter(({ status }) => status === undefined);
-  const known = silent.map(({ id }) => previous?.histories.get(id)?.status?.index ?? 0);
+  const known = silent.map(({ id }) => previous?.trends.get(id)?.status?.index ?? 0);
   return {
     leaderTerm: Math.max(0, ...leading),
     leaderId: newest?.leaderId,
@@ -133,17 +134,17 @@ function entryRate(
   highestIndex: number,
 ): number | undefined {
   if (previous === undefined || highestIndex === 0) return undefined;
-  const before = Math.max(0, ...[...previous.histories.values()].map(({ status }) => status?.index ?? 0));
+  const before = Math.max(0, ...[...previous.trends.values()].map(({ status }) => status?.index ?? 0));
   const seconds = (atMs - previous.atMs) / 1_000;
   return before === 0 || seconds <= 0 ? undefined : Math.max(0, highestIndex - before) / seconds;
 }
 
-function updateHistory(
-  known: MemberHistory | undefined,
+function updateTrend(
+  known: MemberTrend | undefined,
   observed: Observed,
   sample: MemberSample,
   context: Context,
-): MemberHistory {
+): MemberTrend {
   const { status } = sample;
   const lag = status === undefined ? undefined : Math.max(0, context.highestIndex - status.applied);
   const isBehind = lag !== undefined && isLagging(lag, context.entriesPerSecond);
@@ -159,8 +160,8 @@ function updateHistory(
     ...(known?.state === state
       ? { stateSinceMs: known.stateSinceMs, stateStartLag: known.stateStartLag }
       : { stateSinceMs: context.atMs, stateStartLag: lag ?? 0 }),
-    lagHistory: [...(known?.lagHistory ?? []), lag].slice(-historySamples),
-    responseHistory: [...(known?.responseHistory ?? []), sample.responseMs].slice(-historySamples),
+    lagTrend: [...(known?.lagTrend ?? []), lag].slice(-trendSamples),
+    responseTrend: [...(known?.responseTrend ?? []), sample.responseMs].slice(-trendSamples),
   };
 }
 
@@ -169,11 +170,11 @@ function updateHistory(
  * between slow and normal only after several consecutive polls agree.
  */
 function slowness(
-  known: MemberHistory | undefined,
+  known: MemberTrend | undefined,
   observed: Observed,
   { responseMs, status }: MemberSample,
   isBehind: boolean,
-): Pick<MemberHistory, "slowStreak" | "isSlow"> {
+): Pick<MemberTrend, "slowStreak" | "isSlow"> {
   if (status === undefined) return { slowStreak: 0, isSlow: false };
   const fsyncMs = windowQuantileMs(observed.fsyncs, 0.99) ?? 0;
   const isSlowNow = isBehind || fsyncMs >= slowFsyncMs || (responseMs ?? 0) >= slowResponseMs;
@@ -188,7 +189,7 @@ function slowness(
 
 function stateOf(
   sample: MemberSample,
-  seen: Pick<MemberHistory, "isSlow" | "isReturning"> & { readonly isBehind: boolean },
+  seen: Pick<MemberTrend, "isSlow" | "isReturning"> & { readonly isBehind: boolean },
 ): MemberState {
   const { status } = sample;
   if (status === undefined)
@@ -204,8 +205,8 @@ function stateOf(
   return seen.isSlow ? "slow" : "healthy";
 }
 
-function toModel(sample: MemberSample, history: MemberHistory, context: Context): MemberModel {
-  const { state } = history;
+function toModel(sample: MemberSample, trend: MemberTrend, context: Context): MemberModel {
+  const { state } = trend;
   return {
     id: sample.id,
     name: sample.name || sample.id,
@@ -215,18 +216,18 @@ function toModel(sample: MemberSample, history: MemberHistory, context: Context)
     clientUrls: sample.clientUrls,
     role: roleOf(sample, context),
     state,
-    stateSinceMs: history.stateSinceMs,
-    status: history.status,
+    stateSinceMs: trend.stateSinceMs,
+    status: trend.status,
     isCurrent: sample.status !== undefined,
     metastoreVersion: sample.metrics?.metastoreVersion,
     failure: sample.failure,
     alarms: sample.status === undefined ? [] : alarmsIn(sample.status).map(({ name }) => name),
-    lag: history.lag,
+    lag: trend.lag,
     responseMs: sample.responseMs,
-    fsyncP99Ms: windowQuantileMs(history.fsyncs, 0.99),
-    progress: state === "catchingUp" ? progressOf(history, context) : undefined,
-    lagHistory: history.lagHistory,
-    responseHistory: history.responseHistory,
+    fsyncP99Ms: windowQuantileMs(trend.fsyncs, 0.99),
+    progress: state === "catchingUp" ? progressOf(trend, context) : undefined,
+    lagTrend: trend.lagTrend,
+    responseTrend: trend.responseTrend,
   };
 }
 
@@ -234,10 +235,10 @@ function toModel(sample: MemberSample, history: MemberHistory, context: Context)
  * Returns how far a lagging member has caught up with the Raft log. The remaining time is estimated from its
  * average speed so far.
  */
-function progressOf(history: MemberHistory, { highestIndex, atMs }: Context): MemberModel["progress"] {
-  const lag = history.lag ?? 0;
-  const done = history.stateStartLag - lag;
-  const elapsedMs = atMs - history.stateSinceMs;
+function progressOf(trend: MemberTrend, { highestIndex, atMs }: Context): MemberModel["progress"] {
+  const lag = trend.lag ?? 0;
+  const done = trend.stateStartLag - lag;
+  const elapsedMs = atMs - trend.stateSinceMs;
   return {
     share: highestIndex === 0 ? 0 : 1 - lag / highestIndex,
     leftMs: done <= 0 || elapsedMs <= 0 ? undefined : (lag / done) * elapsedMs,

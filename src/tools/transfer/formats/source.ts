@@ -1,22 +1,22 @@
 /**
- * The source token of an export. It records from which cluster, history and revision a key was read, so that the
+ * The source token of an export. It records from which cluster, timeline and revision a key was read, so that the
  * import can detect later changes. The token passes through the user's filters, such as `sed s/db1/db2/` or
  * `sed s/30/60/`, which would change a hexadecimal cluster ID or a decimal revision. It is therefore written
  * in rare letters, and ends with a checksum.
  */
 
 import { crc32 } from "../../../lib/hash/crc32.ts";
-import type { HistoryPoint } from "../../../lib/history.ts";
 import { hexId } from "../../../lib/text/format.ts";
+import type { TimelinePoint } from "../../../lib/timeline.ts";
 
 /** The point that an export reads. It is a result of {@link namespacedPoint}, or has the cluster ID {@link BACKUP_ID}. */
-export type ExportPoint = HistoryPoint;
+export type ExportPoint = TimelinePoint;
 
 /** What an export saw. Each field is undefined if the input does not record it. */
 export interface Source {
   /** The cluster ID of the {@link ExportPoint}, as `hexId` formats it. */
   readonly clusterId?: string | undefined;
-  readonly historyId?: string | undefined;
+  readonly timelineId?: string | undefined;
   /** The revision at which the keys were read. */
   readonly exportRevision?: number | undefined;
   /**
@@ -50,21 +50,21 @@ export function isSameCluster(inputId: string | undefined, clusterId: string): b
  * own, because the same name is another key there. For the namespace "", the IDs are unchanged.
  */
 export function namespacedPoint(
-  { clusterId, historyId, revision }: HistoryPoint,
+  { clusterId, timelineId, revision }: TimelinePoint,
   namespace: string,
 ): ExportPoint {
   return {
     clusterId: namespacedId(clusterId, namespace),
-    historyId: historyId && namespacedHistoryId(historyId, namespace),
+    timelineId: timelineId && namespacedTimelineId(timelineId, namespace),
     revision,
   };
 }
 
-export function namespacedHistoryId(historyId: string, namespace: string): string {
-  return toHistoryId(namespacedId(BigInt(`0x${historyId}`), namespace));
+export function namespacedTimelineId(timelineId: string, namespace: string): string {
+  return toTimelineId(namespacedId(BigInt(`0x${timelineId}`), namespace));
 }
 
-const toHistoryId = (id: bigint): string => hexId(id).padStart(16, "0");
+const toTimelineId = (id: bigint): string => hexId(id).padStart(16, "0");
 
 function namespacedId(id: bigint, namespace: string): bigint {
   // The hash goes into the high bits, because `isSameCluster` rounds the low ones.
@@ -85,7 +85,7 @@ export function isTokenLike(value: unknown): boolean {
 
 /** Returns the token of a whole export, or of one key if `kv` is given. */
 export function toSourceToken(point: ExportPoint, kv?: { key: Buffer; modRevision: number }): string {
-  const numbers = [BigInt.asUintN(64, point.clusterId), BigInt(`0x${point.historyId ?? 0}`), point.revision];
+  const numbers = [BigInt.asUintN(64, point.clusterId), BigInt(`0x${point.timelineId ?? 0}`), point.revision];
   if (kv !== undefined) numbers.push(kv.modRevision, crc32(kv.key));
   const body = numbers.map(toLetters).join("_");
   return `${body}_${checksumOf(body)}`;
@@ -96,11 +96,11 @@ export function fromSourceToken(token: unknown, key?: Buffer): Source | undefine
   if (typeof token !== "string" || !tokenPattern.test(token)) return undefined;
   const parts = token.split("_");
   if (parts.pop() !== checksumOf(parts.join("_"))) return undefined;
-  const [clusterId, historyId, revision, modRevision, keyHash] = parts.map(fromLetters);
+  const [clusterId, timelineId, revision, modRevision, keyHash] = parts.map(fromLetters);
   const isSameKey = key !== undefined && Number(keyHash) === crc32(key);
   return {
     clusterId: hexId(clusterId!),
-    historyId: historyId ? toHistoryId(historyId) : undefined,
+    timelineId: timelineId ? toTimelineId(timelineId) : undefined,
     exportRevision: Number(revision),
     modRevision: isSameKey ? Number(modRevision) : undefined,
   };

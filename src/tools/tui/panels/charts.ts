@@ -11,11 +11,11 @@ const valueWidth = 9;
  * known.
  */
 export function throughputLines(model: ClusterModel, width: number, rows: number): StyledLine[] {
-  const { throughput, histories } = model;
+  const { throughput, trends } = model;
   const order = ["put", "range", "txn", "log", "delete"];
   const hasMetrics =
-    [...histories.values()].some(({ metrics }) => metrics !== undefined) ||
-    throughput.some(({ name, history }) => name !== "log" && history.some((value) => value !== undefined));
+    [...trends.values()].some(({ metrics }) => metrics !== undefined) ||
+    throughput.some(({ name, trend }) => name !== "log" && trend.some((value) => value !== undefined));
   if (!hasMetrics) {
     const log = throughput.filter(({ name }) => name === "log");
     return [
@@ -38,13 +38,13 @@ function rate(perSecond: number): string {
 }
 
 function seriesLine(
-  { name, current, history }: Series,
+  { name, current, trend }: Series,
   width: number,
   format: (value: number) => string,
 ): StyledLine {
   const head = `${toWidth(name, 6)} ${toWidth(current === undefined ? "-" : format(current), valueWidth, "right")}  `;
   const chartWidth = Math.max(0, width - textWidth(head));
-  return [{ text: head }, { text: sparkline(history, chartWidth), tone: "accent" }];
+  return [{ text: head }, { text: sparkline(trend, chartWidth), tone: "accent" }];
 }
 
 /** Renders each member's lag and status response time. */
@@ -57,10 +57,10 @@ export function memberChartLines(members: readonly MemberModel[], width: number)
     return [
       { text: `${toWidth(member.name, nameWidth)}  ` },
       { text: lag },
-      { text: sparkline(member.lagHistory, Math.max(0, half - textWidth(lag) - 2)), tone: "accent" },
+      { text: sparkline(member.lagTrend, Math.max(0, half - textWidth(lag) - 2)), tone: "accent" },
       { text: "  " },
       { text: response },
-      { text: sparkline(member.responseHistory, Math.max(0, half - textWidth(response))), tone: "accent" },
+      { text: sparkline(member.responseTrend, Math.max(0, half - textWidth(response))), tone: "accent" },
     ];
   });
 }

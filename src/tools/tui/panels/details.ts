@@ -40,19 +40,19 @@ export function detailLines(member: MemberModel, nowMs: number, width: number): 
     );
   }
   lines.push(field("fsync p99", text(member.fsyncP99Ms === undefined ? "-" : formatMs(member.fsyncP99Ms))));
-  const chart = (label: string, now: string, history: readonly (number | undefined)[]): StyledLine => {
+  const chart = (label: string, now: string, trend: readonly (number | undefined)[]): StyledLine => {
     const head = `${toWidth(now, 9)} `;
     return field(label, text(head), {
-      text: sparkline(history, Math.max(0, width - labelWidth - textWidth(head))),
+      text: sparkline(trend, Math.max(0, width - labelWidth - textWidth(head))),
       tone: "accent",
     });
   };
   lines.push(
-    chart("lag", member.lag === undefined ? "-" : formatCount(member.lag), member.lagHistory),
+    chart("lag", member.lag === undefined ? "-" : formatCount(member.lag), member.lagTrend),
     chart(
       "response time",
       member.responseMs === undefined ? "-" : formatMs(member.responseMs),
-      member.responseHistory,
+      member.responseTrend,
     ),
   );
   return lines.flatMap((line) => wrapLine(line, width, labelWidth));

@@ -7,7 +7,7 @@ import assert from "node:assert/strict";
 import { cpSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { revisionFloorAt } from "../../../../src/lib/history.ts";
+import { revisionFloorAt } from "../../../../src/lib/timeline.ts";
 import { until } from "../../../support/harness/polling.ts";
 import { type Hosts, runbook } from "../harness/index.ts";
 import type { Writers } from "./writers.ts";

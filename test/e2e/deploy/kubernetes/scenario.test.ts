@@ -484,7 +484,7 @@ describe(`The Helm chart on Kubernetes, with the ${engine} engine`, function () 
   );
 
   step(
-    "restores the newest history of an archive that has several, after a failed attempt",
+    "restores the newest timeline of an archive that has several, after a failed attempt",
     async () => {
       await untilNoAlerts();
       await untilWritesSucceed();

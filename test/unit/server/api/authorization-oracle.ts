@@ -192,7 +192,7 @@ export const casesOf: Readonly<Record<string, (cluster: ClusterState) => Case[]>
   ],
   "Maintenance/Status": () => [{ request: {} }],
   "History/CommitTimes": () => [{ request: { revisions: [1] } }],
-  "History/Histories": () => [{ request: {} }],
+  "Timeline/Timelines": () => [{ request: {} }],
   "History/Stamps": ({ revision }) =>
     [["a/key"], ["b/none"], ["a/key", "c/key"]].map((asked) => ({
       request: { versions: asked.map((each) => ({ key: base64(each), revision })) },
@@ -205,7 +205,7 @@ export const casesOf: Readonly<Record<string, (cluster: ClusterState) => Case[]>
   "Maintenance/Hash": () => rootOnly(),
   "Maintenance/HashKV": () => rootOnly(),
   "Maintenance/Snapshot": () => [{ request: {}, access: "root", returnsData: true }],
-  "Archive/Follow": () => rootOnly({ position: { history_id: "other" } }, /another history/),
+  "Archive/Follow": () => rootOnly({ position: { timeline_id: "other" } }, /another timeline/),
   "Backup/BackupSaved": () => rootOnly(),
   "Maintenance/MoveLeader": ({ memberId }) => rootOnly({ targetID: memberId }),
   "Maintenance/Downgrade": () => rootOnly({ action: "VALIDATE", version: "1.0" }, /downgrade/i),

@@ -61,13 +61,13 @@ describe("RequestGuard", () => {
     await api.rejects(path, encodeRangeRequest(rangeRequest("a")), "learner");
   });
 
-  it("rejects an empty request to any RPC on a learner, except health checks, Status, Snapshot and Histories", async () => {
+  it("rejects an empty request to any RPC on a learner, except health checks, Status, Snapshot and Timelines", async () => {
     stub(node, { isLearner: true });
     const api = new FakeApi(node);
     const others = rpcTable.filter(
       ({ path }) =>
         !path.startsWith("/grpc.health") &&
-        !/(Maintenance\/(Status|Snapshot)|History\/Histories)$/.test(path),
+        !/(Maintenance\/(Status|Snapshot)|Timeline\/Timelines)$/.test(path),
     );
     assert.ok(others.length > 15);
     for (const { path, kind } of others) {

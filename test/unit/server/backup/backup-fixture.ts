@@ -2,8 +2,8 @@
 
 import assert from "node:assert/strict";
 import type { Member } from "../../../../src/codec/index.ts";
-import { type HistoryRecord, historyReason } from "../../../../src/lib/history.ts";
 import { createPrng } from "../../../../src/lib/prng.ts";
+import { type TimelineRecord, timelineReason } from "../../../../src/lib/timeline.ts";
 import { BackupFile } from "../../../../src/server/backup/backup-file.ts";
 import { encodeBackup } from "../../../../src/server/backup-format/etcd/index.ts";
 import { confChangeType, emptyConfState } from "../../../../src/server/raft/index.ts";
@@ -42,16 +42,16 @@ export function busyState(seed: number, commands = 300): StateMachine {
   return state;
 }
 
-/** Returns the record of a history. Histories with a higher `serial` are newer. */
-export function historyOf(serial: number, parent?: HistoryRecord, forkRevision = 0): HistoryRecord {
-  const reason = parent === undefined ? historyReason.bootstrap : historyReason.restore;
+/** Returns the record of a timeline. Timelines with a higher `serial` are newer. */
+export function timelineOf(serial: number, parent?: TimelineRecord, forkRevision = 0): TimelineRecord {
+  const reason = parent === undefined ? timelineReason.bootstrap : timelineReason.restore;
   const id = String(serial).padStart(16, "0");
   return { id, reason, timeMs: serial, firstRevision: 1, parentId: parent?.id ?? "", forkRevision };
 }
 
-/** Gives a state a history and its ancestors, newest first. */
-export function withHistories(state: StateMachine, ...records: HistoryRecord[]): StateMachine {
-  state.histories.restore({ records, pending: undefined, fingerprint: records[0]!.id });
+/** Gives a state a timeline and its ancestors, newest first. */
+export function withTimelines(state: StateMachine, ...records: TimelineRecord[]): StateMachine {
+  state.timelines.restore({ records, pending: undefined, fingerprint: records[0]!.id });
   return state;
 }
 

@@ -1,41 +1,41 @@
 import assert from "node:assert/strict";
 import { newerBackupWarning } from "../../../../src/server/backup/newer-data.ts";
 import { SimFs } from "../../../simulation/environment/disk.ts";
-import { backupOf, busyState, header, historyOf, withHistories } from "./backup-fixture.ts";
+import { backupOf, busyState, header, timelineOf, withTimelines } from "./backup-fixture.ts";
 
 describe("newerBackupWarning", () => {
   const startMs = Date.parse("2026-03-01T15:00:00Z");
-  const history = { ...historyOf(2, historyOf(1), 5), timeMs: startMs };
-  const restored = { clusterId: header.clusterId, revision: 10, histories: [history] };
+  const timeline = { ...timelineOf(2, timelineOf(1), 5), timeMs: startMs };
+  const restored = { clusterId: header.clusterId, revision: 10, timelines: [timeline] };
   const urlOf = (revision: number, serial: number, hour = 16): string =>
-    `s3://bucket/metastore-000001-20260301T${hour}0000Z-c2-r${revision}-h${historyOf(serial).id}-${startMs + serial - 2}.snap`;
+    `s3://bucket/metastore-000001-20260301T${hour}0000Z-c2-r${revision}-tl${timelineOf(serial).id}-${startMs + serial - 2}.snap`;
   const warningFor = (...paths: string[]) => newerBackupWarning(new SimFs({ seed: 1 }), paths, restored);
 
-  it("names the newest backup of the same history", async () => {
+  it("names the newest backup of the same timeline", async () => {
     assert.match((await warningFor(urlOf(12, 2), urlOf(11, 2)))!, /-r12-.* is newer\. It has revision 12,/);
   });
 
-  it("does not call a backup newer if its name does not show where its history forked", async () => {
+  it("does not call a backup newer if its name does not show where its timeline forked", async () => {
     assert.match((await warningFor(urlOf(5, 3)))!, /-r5-.* has diverged .* each may have writes/);
   });
 
-  it("warns about the parent history only if it was in use after the restored history began", async () => {
+  it("warns about the parent timeline only if it was in use after the restored timeline began", async () => {
     assert.equal(await warningFor(urlOf(99, 1, 14)), undefined);
-    assert.match((await warningFor(urlOf(99, 1)))!, /has diverged .* revision 5 of history 0+1,/);
+    assert.match((await warningFor(urlOf(99, 1)))!, /has diverged .* revision 5 of timeline 0+1,/);
   });
 
   it("ignores the backup of a drill, and does not call that of a clone newer", async () => {
     const fs = new SimFs({ seed: 1 });
     const state = busyState(1, 50);
-    const child = { ...historyOf(3, history, 7), timeMs: startMs + 1 };
+    const child = { ...timelineOf(3, timeline, 7), timeMs: startMs + 1 };
     const drill = { ...child, firstRevision: state.store.currentRevision };
-    fs.place("/drill.snap", await backupOf(withHistories(state, drill, history)));
-    fs.place("/clone.snap", await backupOf(withHistories(state, child, history)));
+    fs.place("/drill.snap", await backupOf(withTimelines(state, drill, timeline)));
+    fs.place("/clone.snap", await backupOf(withTimelines(state, child, timeline)));
     assert.equal(await newerBackupWarning(fs, ["/drill.snap"], restored), undefined);
     const warning = (await newerBackupWarning(fs, ["/clone.snap"], restored))!;
     assert.match(
       warning,
-      /has diverged .* revision 7 of history 0+2, and each has writes that the other lacks/,
+      /has diverged .* revision 7 of timeline 0+2, and each has writes that the other lacks/,
     );
     assert.doesNotMatch(warning, /newer/);
   });
@@ -44,14 +44,14 @@ describe("newerBackupWarning", () => {
     assert.equal(await warningFor(urlOf(10, 2), urlOf(5, 1), "/missing.snap"), undefined);
   });
 
-  it("considers a file with another name only if it shares a history or the cluster id", async () => {
+  it("considers a file with another name only if it shares a timeline or the cluster id", async () => {
     const fs = new SimFs({ seed: 1 });
     const other = { ...header, clusterId: 0xc2n };
     fs.place(
       "/child.snap",
-      await backupOf(withHistories(busyState(1, 50), historyOf(3, history, 10), history), other),
+      await backupOf(withTimelines(busyState(1, 50), timelineOf(3, timeline, 10), timeline), other),
     );
-    fs.place("/staging.snap", await backupOf(withHistories(busyState(1, 5), historyOf(4)), other));
+    fs.place("/staging.snap", await backupOf(withTimelines(busyState(1, 5), timelineOf(4)), other));
     assert.match(
       (await newerBackupWarning(fs, ["/child.snap", "/staging.snap"], restored))!,
       /child\.snap is newer/,

@@ -98,12 +98,12 @@ describe("Backup of a stopped member", () => {
           fileOf(await joined(backupOfStopped(new NodeFs(), dataDir, scratch))),
         );
         assert.equal(report.keys, 1);
-        const { clusterId, memberId, members, histories, term, index, revision } = report;
+        const { clusterId, memberId, members, timelines, term, index, revision } = report;
         assert.deepEqual(await describeStoppedMember(new NodeFs(), dataDir, scratch), {
-          ...{ clusterId, memberId, members, histories, term, index, revision },
+          ...{ clusterId, memberId, members, timelines, term, index, revision },
           name: "default",
           timeMs: report.note!.takenAtMs,
-          historyId: server.node.state.histories.id,
+          timelineId: server.node.state.timelines.id,
         });
         assert.deepEqual(changeTimes(), before);
         assert.deepEqual(readdirSync(scratch), []);

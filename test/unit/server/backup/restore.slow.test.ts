@@ -3,10 +3,10 @@ import { createHash } from "node:crypto";
 import { alarmAction, alarmType } from "../../../../src/codec/index.ts";
 import { type ByteString, fromUtf8 } from "../../../../src/lib/bytes.ts";
 import { RequestError, StorageFailure, UsageError } from "../../../../src/lib/errors.ts";
-import { revisionFloorAt } from "../../../../src/lib/history.ts";
 import { limits } from "../../../../src/lib/limits.ts";
 import { silentLogger } from "../../../../src/lib/logger.ts";
 import { createPrng } from "../../../../src/lib/prng.ts";
+import { revisionFloorAt } from "../../../../src/lib/timeline.ts";
 import { authChange } from "../../../../src/server/auth/index.ts";
 import type { BackupFile } from "../../../../src/server/backup/backup-file.ts";
 import { type RestoredMember, restoreSnapshot } from "../../../../src/server/backup/restore.ts";
@@ -344,15 +344,15 @@ describe("Restoring a backup into a data directory", function () {
     await storage.close();
   });
 
-  it("leaves a pending history that jumps only without --bump-revision", async () => {
+  it("leaves a pending timeline that jumps only without --bump-revision", async () => {
     const { currentRevision } = source.store;
     for (const bumpRevision of [undefined, 0, 1_000]) {
       const fs = new SimFs({ seed: 1 });
       await restore(fs, backup, { bumpRevision });
       const { storage } = await opened(fs);
-      const { histories, store } = storage.state;
+      const { timelines, store } = storage.state;
       const nowMs = Date.UTC(2027, 0, 1);
-      const { firstRevision, forkRevision } = histories.pendingRecord("id", nowMs, store.currentRevision);
+      const { firstRevision, forkRevision } = timelines.pendingRecord("id", nowMs, store.currentRevision);
       const expected = bumpRevision === undefined ? revisionFloorAt(nowMs) : currentRevision + bumpRevision;
       assert.deepEqual([firstRevision, forkRevision], [expected, currentRevision]);
       await storage.close();

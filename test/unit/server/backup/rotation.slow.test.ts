@@ -15,7 +15,7 @@ import { StoredBackups } from "../../../../src/tools/archive/store/index.ts";
 import { Output } from "../../../../src/tools/cli/output/output.ts";
 import { SimFs, SimFsError, type SimFsOptions } from "../../../simulation/environment/disk.ts";
 import { MemoryStore } from "../../../support/archive/memory-store.ts";
-import { backupOf, blocksOf, busyState, header, historyOf, withHistories } from "./backup-fixture.ts";
+import { backupOf, blocksOf, busyState, header, timelineOf, withTimelines } from "./backup-fixture.ts";
 
 const directory = "/var/backups";
 const now = new Date("2026-03-01T14:00:00.250Z");
@@ -115,16 +115,16 @@ describe("Saving a backup and removing old ones (saveAndRotate)", () => {
     assert.deepEqual((await save(await withTwoBackups(), {}, blocks)).removed, []);
   });
 
-  it("removes a backup of an earlier history only if the new history has all of its writes", async () => {
-    const parent = historyOf(1);
-    const old = withHistories(busyState(1, 30), parent);
+  it("removes a backup of an earlier timeline only if the new timeline has all of its writes", async () => {
+    const parent = timelineOf(1);
+    const old = withTimelines(busyState(1, 30), parent);
     const { currentRevision } = old.store;
-    for (const [histories, isRemoved] of [
-      [[historyOf(2, parent, currentRevision), parent], true],
-      [[historyOf(2, parent, currentRevision - 1), parent], false],
-      [[historyOf(2)], false],
+    for (const [timelines, isRemoved] of [
+      [[timelineOf(2, parent, currentRevision), parent], true],
+      [[timelineOf(2, parent, currentRevision - 1), parent], false],
+      [[timelineOf(2)], false],
     ] as const) {
-      const recovered = await backupOf(withHistories(busyState(1, 100), ...histories));
+      const recovered = await backupOf(withTimelines(busyState(1, 100), ...timelines));
       // A store has the position of a backup in its name, and a directory has it in the file.
       const [fs, store] = [
         new SimFs({ seed: 1 }),
@@ -263,8 +263,8 @@ describe("Saving a backup and removing old ones (saveAndRotate)", () => {
 
 describe("Choosing the backup to restore from a directory (newestBackup)", () => {
   const fs = new SimFs({ seed: 1 });
-  const urlOf = (sequence: number, revision: number, history = 1): string =>
-    `s3://bucket/${nameOf(sequence).replace(".snap", `-c1-r${revision}-h${historyOf(history).id}-${history}.snap.gz.age`)}`;
+  const urlOf = (sequence: number, revision: number, timeline = 1): string =>
+    `s3://bucket/${nameOf(sequence).replace(".snap", `-c1-r${revision}-tl${timelineOf(timeline).id}-${timeline}.snap.gz.age`)}`;
 
   it("chooses the highest sequence number, and ignores incomplete and unrelated files", async () => {
     const others = [`${pathOf(1_000_001)}.0123abcd.part`, join(directory, "other.snap")];
@@ -280,7 +280,7 @@ describe("Choosing the backup to restore from a directory (newestBackup)", () =>
     );
   });
 
-  it("rejects the choice if the cluster went back to an earlier history after a recovery", async () => {
+  it("rejects the choice if the cluster went back to an earlier timeline after a recovery", async () => {
     const paths = [urlOf(1, 900), urlOf(2, 1e12, 2), urlOf(3, 1e12, 2), urlOf(4, 950)];
     await assert.rejects(newestBackup(fs, directory, paths), /000004\S+ has revision 950, but .*000003/);
   });

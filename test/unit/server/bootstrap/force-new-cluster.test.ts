@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
-import { revisionFloorAt } from "../../../../src/lib/history.ts";
 import { silentLogger } from "../../../../src/lib/logger.ts";
 import { createPrng } from "../../../../src/lib/prng.ts";
+import { revisionFloorAt } from "../../../../src/lib/timeline.ts";
 import type { FetchMembers } from "../../../../src/server/bootstrap/cluster-bootstrap.ts";
 import {
   assertForceable,
@@ -14,7 +14,7 @@ import { confChangeType, encodeConfChange, entryType } from "../../../../src/ser
 import { encodePeerUrls } from "../../../../src/server/state/index.ts";
 import { others, StoppedMemberFixture, self } from "../backup/stopped-fixture.ts";
 import { usageError } from "../config/config-fixture.ts";
-import { sampleHistory } from "../state/command-samples.ts";
+import { sampleTimeline } from "../state/command-samples.ts";
 
 const NOW_MS = Date.UTC(2027, 0, 1);
 const jumped = [revisionFloorAt(NOW_MS), revisionFloorAt(NOW_MS)];
@@ -52,7 +52,7 @@ describe("Starting a member with --force-new-cluster", () => {
       );
       assert.deepEqual(hardState, { term: 3, vote: self, commit: 8 });
       assert.equal(entries.length, 8);
-      assert.equal(storage.state.histories.records[0]?.reason, "forced recovery");
+      assert.equal(storage.state.timelines.records[0]?.reason, "forced recovery");
       for (const id of others) assert.ok(storage.state.membership.isRemoved(id));
       await storage.close();
       const again = await fixture.open();
@@ -62,15 +62,15 @@ describe("Starting a member with --force-new-cluster", () => {
   }
 
   it("records a fork before the writes that are not known to be committed", async () => {
-    const record = { ...sampleHistory, firstRevision: 1 };
+    const record = { ...sampleTimeline, firstRevision: 1 };
     const fixture = await new StoppedMemberFixture()
       .ofThree()
-      .command({ kind: "beginHistory", record })
+      .command({ kind: "beginTimeline", record })
       .put("tail")
       .write(1);
     const storage = await fixture.open();
     await force(fixture, storage);
-    const { parentId, forkRevision } = storage.state.histories.records[0]!;
+    const { parentId, forkRevision } = storage.state.timelines.records[0]!;
     assert.deepEqual([parentId, forkRevision], [record.id, 2]);
     await storage.close();
   });

@@ -75,7 +75,7 @@ const ownCommands: fc.Arbitrary<Sample>[] = [
   })),
   fc.maxSafeNat().map((revision) => ({
     command: {
-      kind: "beginHistory",
+      kind: "beginTimeline",
       record: {
         id: "b",
         reason: "restore",
@@ -86,7 +86,7 @@ const ownCommands: fc.Arbitrary<Sample>[] = [
       },
     },
     wire: {
-      begin_history: {
+      begin_timeline: {
         id: "b",
         reason: "restore",
         time_ms: "5",

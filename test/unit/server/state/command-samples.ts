@@ -5,7 +5,7 @@ import { EMPTY, fromUtf8 } from "../../../../src/lib/bytes.ts";
 import { authChange } from "../../../../src/server/auth/index.ts";
 import type { CommandKind, CommandOf } from "../../../../src/server/state/index.ts";
 
-export const sampleHistory = {
+export const sampleTimeline = {
   id: "0123456789abcdef",
   reason: "bootstrap",
   timeMs: 5,
@@ -35,5 +35,5 @@ export const commandSamples: { readonly [K in CommandKind]: CommandOf<K> } = {
   quotaSet: { kind: "quotaSet", request: { prefix: key, keysMax: 1, liveBytesMax: 2, historyBytesMax: 3 } },
   quotaRemove: { kind: "quotaRemove", request: { prefix: key } },
   restrictedTxn: { kind: "restrictedTxn", request: txn, fullPrefixes: [fromUtf8("p")] },
-  beginHistory: { kind: "beginHistory", record: sampleHistory },
+  beginTimeline: { kind: "beginTimeline", record: sampleTimeline },
 };

@@ -37,7 +37,7 @@ const encodings: Record<CommandKind, string> = {
   quotaSet: "0801100218039a01090a016b1001180220038201050a01751004",
   quotaRemove: "080110021803a201030a016b8201050a01751004",
   restrictedTxn: "080110021803aa01110a0c120a12080a016b12017620011201708201050a01751004",
-  beginHistory:
+  beginTimeline:
     "080110021803b201210a10303132333435363738396162636465661209626f6f747374726170180520078201050a01751004",
 };
 
@@ -124,7 +124,7 @@ describe("The table of commands", () => {
     );
     assert.deepEqual(
       denied.map(({ kind }) => kind),
-      ["leaseTick", "leaseFloat", "memberAttributes", "clusterVersion", "commitTime", "beginHistory"],
+      ["leaseTick", "leaseFloat", "memberAttributes", "clusterVersion", "commitTime", "beginTimeline"],
     );
     assert.deepEqual(
       samples.filter((command) => rejectionOf(() => state.apply(command)) === undefined),
@@ -166,8 +166,8 @@ describe("The table of commands", () => {
       const state = stateWithAuth();
       const before = state.store.currentRevision;
       state.apply(command, true, true, userNamed("root"));
-      // A new history changes no key, so its revision needs neither a stamp nor a time of its own.
-      const hasWritten = state.store.currentRevision > before && command.kind !== "beginHistory";
+      // A new timeline changes no key, so its revision needs neither a stamp nor a time of its own.
+      const hasWritten = state.store.currentRevision > before && command.kind !== "beginTimeline";
       assert.equal(specOf(command).mayCreateRevision, hasWritten, command.kind);
       assert.ok(specOf(command).needsCommitTime || !specOf(command).mayCreateRevision, command.kind);
     }

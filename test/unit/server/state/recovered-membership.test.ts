@@ -13,7 +13,7 @@ import {
   recoverMembership,
 } from "../../../../src/server/state/index.ts";
 import { createState } from "../../../simulation/members/state-member.ts";
-import { sampleHistory } from "./command-samples.ts";
+import { sampleTimeline } from "./command-samples.ts";
 
 const id = { proposer: 1n, incarnationId: 50, sequence: 1 };
 const normal = (index: number, data: Uint8Array): Entry => ({ term: 2, index, type: entryType.normal, data });
@@ -37,7 +37,7 @@ const attributes = (memberId: bigint): Command => ({
 const entries = [
   founder(1n),
   founder(2n),
-  normal(3, encodeCommand(noCommandId, { kind: "beginHistory", record: sampleHistory })),
+  normal(3, encodeCommand(noCommandId, { kind: "beginTimeline", record: sampleTimeline })),
   normal(4, encodeCommand(id, attributes(1n))),
   normal(5, encodeCommand({ ...id, proposer: 2n }, attributes(2n))),
 ];
@@ -52,14 +52,14 @@ describe("Recovering the cluster membership from stored state and the Raft log",
         ["m2", "http://m2:2380"],
       ],
     );
-    assert.equal(clusterFingerprint, sampleHistory.id);
+    assert.equal(clusterFingerprint, sampleTimeline.id);
   });
 
-  it("takes the fingerprint from the first history in the log, not from a later recovery", () => {
-    const record = { ...sampleHistory, id: "f".repeat(16), reason: "forced recovery" };
-    const forced = normal(6, encodeCommand(noCommandId, { kind: "beginHistory", record }));
+  it("takes the fingerprint from the first timeline in the log, not from a later recovery", () => {
+    const record = { ...sampleTimeline, id: "f".repeat(16), reason: "forced recovery" };
+    const forced = normal(6, encodeCommand(noCommandId, { kind: "beginTimeline", record }));
     const { clusterFingerprint } = recoverMembership(createState(), [...entries, forced], 6);
-    assert.equal(clusterFingerprint, sampleHistory.id);
+    assert.equal(clusterFingerprint, sampleTimeline.id);
   });
 
   it("keeps a member whose removal is not known to be committed", () => {

@@ -42,7 +42,7 @@ const chunks = record<StateChunk>({
           { maxLength: 3 },
         ),
       }),
-      history: fc.record(
+      timeline: fc.record(
         {
           records: fc.array(
             fc.record(
@@ -152,8 +152,8 @@ function toWire({ meta, leases, records }: StateChunk): object {
               last: String(session.last),
               missing: session.missing.map(String),
             })),
-            history: {
-              records: meta.history?.records.map((each) => ({
+            timeline: {
+              records: meta.timeline?.records.map((each) => ({
                 id: each.id,
                 reason: each.reason,
                 time_ms: String(each.timeMs),
@@ -162,7 +162,7 @@ function toWire({ meta, leases, records }: StateChunk): object {
                 fork_revision: String(each.forkRevision),
               })),
               pending: null,
-              fingerprint: meta.history?.fingerprint,
+              fingerprint: meta.timeline?.fingerprint,
             },
             auth: toBytes(meta.auth),
             written_bytes: String(meta.writtenBytes),

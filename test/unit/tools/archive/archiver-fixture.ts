@@ -9,8 +9,8 @@ import { Archiver, ChainReader, chooseNewest, readCatalog } from "../../../../sr
 import { collect, type ObjectStore } from "../../../../src/tools/archive/store/index.ts";
 import { SimClock } from "../../../simulation/environment/clock.ts";
 import { SimFs } from "../../../simulation/environment/disk.ts";
-import { historyOf } from "../../../support/archive/history.ts";
 import { MemoryStore } from "../../../support/archive/memory-store.ts";
+import { timelineOf } from "../../../support/archive/timeline.ts";
 import { settleIo, until, untilSucceeds } from "../../../support/harness/polling.ts";
 import { sampleOf } from "../../../support/metrics.ts";
 
@@ -25,7 +25,7 @@ export function clusterError(code: string): Error {
 /** Serves Archive.Follow from a log in which each entry creates a revision. */
 export class ScriptedCluster {
   readonly log: ArchivedEntry[] = [];
-  history = historyOf(1, 0);
+  timeline = timelineOf(1, 0);
   term = 2;
   /** Positions before this index are rejected. */
   compactedIndex = 0;
@@ -41,7 +41,10 @@ export class ScriptedCluster {
     this.write();
   }
 
-  write(count = 1, data = Buffer.from(`${SECRET} ${this.history.id} ${this.term} ${this.log.length}`)): void {
+  write(
+    count = 1,
+    data = Buffer.from(`${SECRET} ${this.timeline.id} ${this.term} ${this.log.length}`),
+  ): void {
     for (let i = 0; i < count; i++)
       this.log.push({
         index: this.log.length + 1,
@@ -54,7 +57,7 @@ export class ScriptedCluster {
   }
 
   baseAt(index: number): Buffer {
-    return Buffer.from(`${SECRET} ${this.history.id} at ${index} `.padEnd(5_000, "."));
+    return Buffer.from(`${SECRET} ${this.timeline.id} at ${index} `.padEnd(5_000, "."));
   }
 
   async *follow(
@@ -71,13 +74,13 @@ export class ScriptedCluster {
         position: this.#positionOf(index),
         revision: index,
         sizeBytes: base.length,
-        history: this.history,
+        timeline: this.timeline,
       };
       yield { kind: "baseStart", ...start, timeMs: this.#clock.wallMs() };
       for (let at = 0; at < base.length; at += 1_000)
         yield { kind: "baseData", data: base.subarray(at, at + 1_000) };
       yield { kind: "baseEnd", sizeBytes: base.length };
-    } else if (position.historyId !== this.history.id || this.log[index - 1]?.term !== position.term) {
+    } else if (position.timelineId !== this.timeline.id || this.log[index - 1]?.term !== position.term) {
       throw clusterError("OUT_OF_RANGE");
     }
     let isCheckpointDue = true;
@@ -108,7 +111,7 @@ export class ScriptedCluster {
   }
 
   #positionOf(index: number) {
-    return { historyId: this.history.id, index, term: this.log[index - 1]!.term, entryHash: "" };
+    return { timelineId: this.timeline.id, index, term: this.log[index - 1]!.term, entryHash: "" };
   }
 
   #wake(): void {

@@ -2,17 +2,17 @@ import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { gunzipSync } from "node:zlib";
 import { createDeferred } from "../../../../src/lib/async/deferred.ts";
-import { historyReason } from "../../../../src/lib/history.ts";
 import { createPrng } from "../../../../src/lib/prng.ts";
+import { timelineReason } from "../../../../src/lib/timeline.ts";
 import { periodsOf } from "../../../../src/tools/archive/catalog.ts";
-import { chooseChain, historyEnds, readCatalog } from "../../../../src/tools/archive/index.ts";
+import { chooseChain, readCatalog, timelineEnds } from "../../../../src/tools/archive/index.ts";
 import {
   type Encryption,
   generateKeyPair,
   ObjectStoreError,
 } from "../../../../src/tools/archive/store/index.ts";
 import { SimFs } from "../../../simulation/environment/disk.ts";
-import { historyOf } from "../../../support/archive/history.ts";
+import { timelineOf } from "../../../support/archive/timeline.ts";
 import { settleIo, until, untilSucceeds } from "../../../support/harness/polling.ts";
 import { findProgram } from "../../../support/harness/programs.ts";
 import { skipIf } from "../../../support/harness/skip.ts";
@@ -69,7 +69,7 @@ describe("Archiver", () => {
 
   const reboot = ({ fs }: Process) => fs.reboot("dropped", { seed: 1 });
   const periods = async () =>
-    (await readCatalog(fixture.store)).histories.map((each) => periodsOf(each).length);
+    (await readCatalog(fixture.store)).timelines.map((each) => periodsOf(each).length);
 
   describe("in normal operation", () => {
     it("stores a base in parts with its manifest last, and then every entry", async () => {
@@ -93,7 +93,7 @@ describe("Archiver", () => {
       await until(() => fixture.store.objects.size <= count && fixture.keys("head").length === 1);
     });
 
-    it("starts overlapping chains of one history, and removes those older than --keep", async () => {
+    it("starts overlapping chains of one timeline, and removes those older than --keep", async () => {
       const keepMs = 20 * INTERVAL_MS;
       const process = await running({ baseEveryMs: 5 * INTERVAL_MS, keepMs });
       const [first] = fixture.keys("manifest");
@@ -413,28 +413,28 @@ describe("Archiver", () => {
       });
     }
 
-    /** Makes the cluster lose its last three entries, and begin a history whose log is longer than the old one. */
-    function beginHistory(reason: string): void {
+    /** Makes the cluster lose its last three entries, and begin a timeline whose log is longer than the old one. */
+    function beginTimeline(reason: string): void {
       const { cluster, clock } = fixture;
-      cluster.history = historyOf(2, clock.wallMs(), { reason });
+      cluster.timeline = timelineOf(2, clock.wallMs(), { reason });
       cluster.log.length -= 3;
       cluster.write(5);
       cluster.error = undefined;
     }
 
-    for (const reason of [historyReason.bootstrap, historyReason.forced]) {
-      const isKept = reason === historyReason.bootstrap;
-      it(`archives the history of a ${reason}, and later ${isKept ? "keeps the end of" : "removes"} the old one`, async () => {
+    for (const reason of [timelineReason.bootstrap, timelineReason.forced]) {
+      const isKept = reason === timelineReason.bootstrap;
+      it(`archives the timeline of a ${reason}, and later ${isKept ? "keeps the end of" : "removes"} the old one`, async () => {
         const process = await running({ keepMs: INTERVAL_MS, baseEveryMs: 10 * INTERVAL_MS });
         await writeAndArchive(5);
         await fixture.until(() => fixture.keys("head").some((key) => key.includes("-r8-")));
         fixture.cluster.error = clusterError("UNAVAILABLE");
         await fixture.until(async () => (await process.metric('errors_total{activity="follow"}')) > 0);
-        beginHistory(reason);
+        beginTimeline(reason);
         await fixture.untilArchived();
-        const isRemoval = (line: string) => line.startsWith("removed") && line.includes("-h2222");
+        const isRemoval = (line: string) => line.startsWith("removed") && line.includes("-tl2222");
         while (!process.lines.some(isRemoval)) await writeAndArchive();
-        const ends = historyEnds(await readCatalog(fixture.store)).slice(0, -1);
+        const ends = timelineEnds(await readCatalog(fixture.store)).slice(0, -1);
         assert.deepEqual(
           ends.map(({ revision }) => revision),
           isKept ? [8] : [],
@@ -443,20 +443,20 @@ describe("Archiver", () => {
       });
     }
 
-    it("uploads its spool to the old history, and archives the new one, if it restarts after a restore", async () => {
+    it("uploads its spool to the old timeline, and archives the new one, if it restarts after a restore", async () => {
       const first = await running();
       await spoolDuringOutage(first);
       const fs = reboot(first);
-      beginHistory(historyReason.restore);
+      beginTimeline(timelineReason.restore);
       endOutage();
       await running({ fs });
       await fixture.until(async () => (await fs.readDirectory("/spool")).length === 1);
       const catalog = await readCatalog(fixture.store);
       assert.deepEqual(
-        catalog.histories.map(([chain]) => chain!.restorable!.lastIndex),
+        catalog.timelines.map(([chain]) => chain!.restorable!.lastIndex),
         [5, 9],
       );
-      assert.deepEqual(chooseChain(catalog, { kind: "latest" }).chain.history, fixture.cluster.history);
+      assert.deepEqual(chooseChain(catalog, { kind: "latest" }).chain.timeline, fixture.cluster.timeline);
     });
   });
 

@@ -1,7 +1,7 @@
 /** Tests everything that reads an archive, on chains whose points the test chooses. */
 
 import assert from "node:assert/strict";
-import { type HistoryRecord, historyReason } from "../../../../src/lib/history.ts";
+import { type TimelineRecord, timelineReason } from "../../../../src/lib/timeline.ts";
 import { periodsOf } from "../../../../src/tools/archive/catalog.ts";
 import {
   encodeEntries,
@@ -25,8 +25,8 @@ import {
 import { expiredChains, removeChain } from "../../../../src/tools/archive/retention.ts";
 import { collect, type Encryption, generateKeyPair } from "../../../../src/tools/archive/store/index.ts";
 import { Output, type OutputFormat } from "../../../../src/tools/cli/output/output.ts";
-import { historyOf } from "../../../support/archive/history.ts";
 import { MemoryStore } from "../../../support/archive/memory-store.ts";
+import { timelineOf } from "../../../support/archive/timeline.ts";
 
 const HOUR_MS = 3_600_000;
 const START_MS = Date.parse("2026-01-01T00:00:00Z");
@@ -35,18 +35,18 @@ const timeAt = (hours: number) => START_MS + hours * HOUR_MS;
 const atHour = (hours: number): Target => ({ kind: "time", timeMs: timeAt(hours) });
 const atRevision = (revision: number): Target => ({ kind: "revision", revision });
 
-const original = historyOf(1, timeAt(-100));
-const wipedAt = (hours: number) => historyOf(9, timeAt(hours));
-/** Returns a history whose revisions exceed its indexes by 1,000 times `digit`. */
+const original = timelineOf(1, timeAt(-100));
+const wipedAt = (hours: number) => timelineOf(9, timeAt(hours));
+/** Returns a timeline whose revisions exceed its indexes by 1,000 times `digit`. */
 const restoredAt = (hours: number, digit: number, { id: parentId } = original, forkRevision = 20) =>
-  historyOf(digit, timeAt(hours), {
-    reason: historyReason.restore,
+  timelineOf(digit, timeAt(hours), {
+    reason: timelineReason.restore,
     firstRevision: 1_000 * digit + 1,
     parentId,
     forkRevision,
   });
 
-/** A point. In a history that starts at revision 1, its revision equals its index. */
+/** A point. In a timeline that starts at revision 1, its revision equals its index. */
 type Step = readonly [hours: number, index: number, term?: number];
 
 describe("An archive", () => {
@@ -69,16 +69,16 @@ describe("An archive", () => {
   }
 
   /** Stores a chain with a base at the first step and a segment up to each later index, and returns its id. */
-  async function addChain(steps: readonly Step[], history = original): Promise<string> {
+  async function addChain(steps: readonly Step[], timeline = original): Promise<string> {
     const points = steps.map(
       ([hours, index, term = 2]): Point => ({
         index,
         term,
-        revision: history.firstRevision - 1 + index,
+        revision: timeline.firstRevision - 1 + index,
         timeMs: timeAt(hours),
       }),
     );
-    const folder = newChainFolder(history, points[0]!.timeMs);
+    const folder = newChainFolder(timeline, points[0]!.timeMs);
     const secret = `the secret of ${folder.slice(-16)}`;
     let previous = secret;
     for (const number of [1, 2])
@@ -104,7 +104,7 @@ describe("An archive", () => {
     return folder.slice(-16);
   }
 
-  const addUsualChain = (history?: HistoryRecord) =>
+  const addUsualChain = (timeline?: TimelineRecord) =>
     addChain(
       [
         [0, 10],
@@ -112,7 +112,7 @@ describe("An archive", () => {
         [2, 30],
         [3, 40],
       ],
-      history,
+      timeline,
     );
   const keysOf = (id: string, kind: string) =>
     [...store.objects.keys()].filter((key) => key.includes(`${id}/${kind}`));
@@ -127,13 +127,13 @@ describe("An archive", () => {
   const chosenId = async (target: Target, chainId?: string) => (await choose(target, chainId)).chain.id;
 
   /** Stores a chain of one hour and ten entries. */
-  const addHour = (hours: number, index: number, history: HistoryRecord) =>
+  const addHour = (hours: number, index: number, timeline: TimelineRecord) =>
     addChain(
       [
         [hours, index],
         [hours + 1, index + 10],
       ],
-      history,
+      timeline,
     );
 
   /** Reads a whole chain, and returns the number of its entries. */
@@ -158,13 +158,13 @@ describe("An archive", () => {
     assert.deepEqual(await readCatalog(store), before);
   });
 
-  it("has the record of a chain's history in the name of its folder", () => {
-    for (const reason of Object.values(historyReason))
-      for (const history of [
+  it("has the record of a chain's timeline in the name of its folder", () => {
+    for (const reason of Object.values(timelineReason))
+      for (const timeline of [
         { ...original, reason },
         { ...restoredAt(4, 2), reason },
       ])
-        assert.deepEqual(parseChainFolder(newChainFolder(history, START_MS))?.history, history);
+        assert.deepEqual(parseChainFolder(newChainFolder(timeline, START_MS))?.timeline, timeline);
   });
 
   it("has a highest revision only among the names that the key confirms", async () => {
@@ -369,7 +369,7 @@ describe("An archive", () => {
         [5, 40],
         [6, 50],
       ]);
-      assert.equal(periodsOf((await readCatalog(store)).histories[0]!).length, 1);
+      assert.equal(periodsOf((await readCatalog(store)).timelines[0]!).length, 1);
       const { chain, target } = await choose(atHour(4));
       assert.deepEqual([chain.id, target], [id, atRevision(40)]);
     });
@@ -419,7 +419,7 @@ describe("An archive", () => {
       assert.deepEqual((await choose(atHour(12), last)).target, atHour(12));
     });
 
-    it("remains one history if the clock jumps back", async () => {
+    it("remains one timeline if the clock jumps back", async () => {
       await addChain([
         [100, 10],
         [101, 20],
@@ -437,25 +437,25 @@ describe("An archive", () => {
     });
   });
 
-  describe("with several histories", () => {
-    it("restores the latest point from the newest history, although its log is shorter", async () => {
+  describe("with several timelines", () => {
+    it("restores the latest point from the newest timeline, although its log is shorter", async () => {
       await addUsualChain();
       await addHour(4, 20, restoredAt(4, 2));
-      const history = restoredAt(6, 3, original, 10);
-      const chainId = await addHour(6, 10, history);
+      const timeline = restoredAt(6, 3, original, 10);
+      const chainId = await addHour(6, 10, timeline);
       assert.equal(await chosenId(latest), chainId);
       assert.deepEqual(await warningsFor(latest), []);
       const point = { index: 20, term: 2, revision: 3_020, timeMs: timeAt(7) };
-      assert.deepEqual(newestPoint(await readCatalog(store)), { ...point, history, chainId });
+      assert.deepEqual(newestPoint(await readCatalog(store)), { ...point, timeline, chainId });
     });
 
-    it("does not fall back to an earlier history if the newest is damaged", async () => {
+    it("does not fall back to an earlier timeline if the newest is damaged", async () => {
       await addUsualChain();
       store.objects.delete(keysOf(await addHour(4, 20, restoredAt(4, 2)), "manifest")[0]!);
       await assert.rejects(choose(latest), /its manifest is missing/);
     });
 
-    it("restores a time or a revision from the history that has it, and none between two histories", async () => {
+    it("restores a time or a revision from the timeline that has it, and none between two timelines", async () => {
       const old = await addUsualChain();
       const next = await addHour(4, 20, restoredAt(4, 2));
       const targets = [atHour(2.5), atRevision(35), atHour(4.5), atRevision(2_025)];
@@ -464,17 +464,17 @@ describe("An archive", () => {
         await assert.rejects(choose(target), /in a gap .* revision 40 .* revision 2020/);
     });
 
-    it("needs --chain for a revision only if two histories have used it after their fork", async () => {
+    it("needs --chain for a revision only if two timelines have used it after their fork", async () => {
       const old = await addUsualChain();
       const next = await addHour(4, 20, { ...restoredAt(4, 2), firstRevision: 1 });
       await assert.rejects(choose(atRevision(21)), {
-        message: /revision 21 in 2 histories/,
+        message: /revision 21 in 2 timelines/,
         hint: new RegExp(`--chain ${old}.*--chain ${next}`),
       });
       assert.deepEqual([await chosenId(atRevision(20)), await chosenId(atRevision(21), next)], [old, next]);
     });
 
-    it("needs --chain for the latest point while the newest history descends from a later bootstrap", async () => {
+    it("needs --chain for the latest point while the newest timeline descends from a later bootstrap", async () => {
       const old = await addUsualChain();
       const empty = await addHour(4, 1, wipedAt(4));
       await assert.rejects(choose(latest), {
@@ -489,7 +489,7 @@ describe("An archive", () => {
       assert.equal(await chosenId(latest), restored);
     });
 
-    it("needs --chain for the latest point if an earlier history went on after the newest had ended", async () => {
+    it("needs --chain for the latest point if an earlier timeline went on after the newest had ended", async () => {
       await addUsualChain();
       const abandoned = await addHour(4, 20, restoredAt(4, 2));
       const resumed = await addChain([
@@ -504,29 +504,29 @@ describe("An archive", () => {
       assert.equal(await chosenId(latest), restored);
     });
 
-    it("calls another history newer only if it contains the restored point", async () => {
+    it("calls another timeline newer only if it contains the restored point", async () => {
       const old = await addUsualChain();
       await addHour(4, 20, restoredAt(4, 2));
-      assert.match((await warningsFor(atRevision(20))).at(-1)!, /has newer data, .* history 2{16} /);
+      assert.match((await warningsFor(atRevision(20))).at(-1)!, /has newer data, .* timeline 2{16} /);
       assert.match(
         (await warningsFor(latest, old)).join(),
-        /has diverged data, .* revision 20 of history 1{16}, and each has writes that the other lacks/,
+        /has diverged data, .* revision 20 of timeline 1{16}, and each has writes that the other lacks/,
       );
     });
 
-    it("warns of a later point, of a newer history, and of an older one that was written later", async () => {
+    it("warns of a later point, of a newer timeline, and of an older one that was written later", async () => {
       const old = await addUsualChain();
-      assert.match((await warningsFor(atRevision(30))).join(), /up to revision 40 .* the same history$/);
+      assert.match((await warningsFor(atRevision(30))).join(), /up to revision 40 .* the same timeline$/);
       const next = await addHour(4, 20, restoredAt(4, 2));
-      assert.match((await warningsFor(latest, old)).join(), /^[^,]*, up to revision 2030 .* history 2{16} /);
+      assert.match((await warningsFor(latest, old)).join(), /^[^,]*, up to revision 2030 .* timeline 2{16} /);
       await addHour(8, 40, original);
-      assert.match((await warningsFor(latest, next)).join(), /up to revision 50 .* history 1{16} /);
+      assert.match((await warningsFor(latest, next)).join(), /up to revision 50 .* timeline 1{16} /);
     });
   });
 
   describe("under retention", () => {
     /** Stores one chain that starts at each of the hours and lasts until the next, and returns their ids. */
-    async function addChains(hours: readonly number[], history = original): Promise<string[]> {
+    async function addChains(hours: readonly number[], timeline = original): Promise<string[]> {
       const ids = [];
       for (const [at, start] of hours.entries())
         ids.push(
@@ -535,7 +535,7 @@ describe("An archive", () => {
               [start, 100 + 10 * at],
               [hours[at + 1] ?? start + 1, 110 + 10 * at],
             ],
-            history,
+            timeline,
           ),
         );
       return ids;
@@ -573,14 +573,14 @@ describe("An archive", () => {
       assert.deepEqual(await expiredIds(ids[4]!, 25), []);
     });
 
-    it("loses the chains of an earlier history, but its end only once --keep has passed since it ended", async () => {
+    it("loses the chains of an earlier timeline, but its end only once --keep has passed since it ended", async () => {
       const old = [await addHour(-40, 200, original), await addHour(-34, 210, original)];
       const ids = await addChains([0, 6, 12], restoredAt(0, 2));
       assert.deepEqual(await expiredIds(ids[1]!, 11), []);
       assert.deepEqual(await expiredIds(ids[1]!, 12, 12), old);
     });
 
-    it("keeps the end of a history that a bootstrap follows, until that history is lost too", async () => {
+    it("keeps the end of a timeline that a bootstrap follows, until that timeline is lost too", async () => {
       const old = await addChains([-12, -6]);
       const empty = await addChains([0, 6, 12, 18], wipedAt(0));
       assert.deepEqual(await expiredIds(empty[3]!, 19), [old[0], empty[0]]);
@@ -590,7 +590,7 @@ describe("An archive", () => {
       assert.deepEqual(await expiredIds(ids[2]!, 37), old);
     });
 
-    it("loses no chain of a newer history to the archiver of an older one", async () => {
+    it("loses no chain of a newer timeline to the archiver of an older one", async () => {
       await addHour(-40, 20, restoredAt(-40, 2));
       const ids = await addChains([0, 6, 12, 18]);
       assert.deepEqual(await expiredIds(ids[3]!, 19), [ids[0]]);
@@ -631,7 +631,7 @@ describe("An archive", () => {
       return { text: chunks.join(""), exitCode };
     }
 
-    it("shows a timeline with the periods and gaps", async () => {
+    it("shows a bar with the periods and gaps", async () => {
       await addUsualChain();
       await addChain([
         [6, 70],
@@ -639,7 +639,7 @@ describe("An archive", () => {
       ]);
       const { text, exitCode } = await status(9);
       assert.deepEqual(text.split("\n").slice(0, 5), [
-        "History 1111111111111111 (bootstrap at 2025-12-27T20:00:00Z)",
+        "Timeline 1111111111111111 (bootstrap at 2025-12-27T20:00:00Z)",
         `2026-01-01T00:00:00Z ${"█".repeat(12)}▒${"·".repeat(11)}▒${"█".repeat(11)} now`,
         "  2026-01-01T00:00:00Z to 2026-01-01T03:00:00Z  revisions 10 to 40",
         "  gap of 3h",
@@ -658,15 +658,15 @@ describe("An archive", () => {
       assert.match(text, /^ {2}2026-01-01T00:00:00.500Z to 2026-01-01T00:00:00.750Z {2}revisions 10 to 20$/m);
     });
 
-    it("shows where each history forked, and judges its age by the newest", async () => {
+    it("shows where each timeline forked, and judges its age by the newest", async () => {
       await addUsualChain();
       await addHour(4, 20, restoredAt(4, 2));
       const { text, exitCode } = await status(5);
-      assert.match(text, /^History 2{16} \(restore at 2026-01-01T04:00:00Z, from 1{16} at revision 20\)$/m);
+      assert.match(text, /^Timeline 2{16} \(restore at 2026-01-01T04:00:00Z, from 1{16} at revision 20\)$/m);
       assert.equal(exitCode, 0);
-      const { newest, histories } = JSON.parse((await status(5, "json")).text);
+      const { newest, timelines } = JSON.parse((await status(5, "json")).text);
       assert.deepEqual([newest.revision, newest.index, newest.term], [2_030, 30, 2]);
-      assert.deepEqual([histories[1].parentId, histories[1].forkRevision], [original.id, 20]);
+      assert.deepEqual([timelines[1].parentId, timelines[1].forkRevision], [original.id, 20]);
     });
 
     it("rounds a start up to a time that can be restored, as does the error for an earlier time", async () => {

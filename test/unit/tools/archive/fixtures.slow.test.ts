@@ -13,7 +13,7 @@ import {
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { NodeFs } from "../../../../src/lib/fs/fs.ts";
-import { historyReason } from "../../../../src/lib/history.ts";
+import { timelineReason } from "../../../../src/lib/timeline.ts";
 import { inspectBackup } from "../../../../src/server/backup/index.ts";
 import type { ReplayedState } from "../../../../src/server/index.ts";
 import { decodeStateChunk } from "../../../../src/server/state/index.ts";
@@ -29,8 +29,8 @@ import {
 import { generateKeyPair, identitiesOf, openStore } from "../../../../src/tools/archive/store/index.ts";
 import { exitCode } from "../../../../src/tools/cli/errors/exit-codes.ts";
 import { run } from "../../../integration/grammar/in-process.ts";
-import { historyOf } from "../../../support/archive/history.ts";
 import { replay } from "../../../support/archive/recording.ts";
+import { timelineOf } from "../../../support/archive/timeline.ts";
 import type { RecordedPoint } from "../../../support/fixtures/archive/record.ts";
 import { repositoryRoot } from "../../../support/harness/index.ts";
 import { fileOf } from "../../server/backup/backup-fixture.ts";
@@ -136,18 +136,18 @@ describe("archive restore", function () {
     assert.match(stdout, new RegExp(`^Restored revision ${revision} at \\S+ \\(\\d+ \\w+ ago\\)`));
     assert.match(stdout, / snapshot restore \S+ --data-dir DIR\n$/);
     assert.match(stderr, new RegExp(`warning: .* newer data, up to revision ${points.at(-1)!.revision} `));
-    const [{ history }] = (await readCatalog(await openStore(url, { access: "read" }))).chains as [Chain];
-    assert.deepEqual((await inspectBackup(fileOf(readFileSync(output)))).histories, [history]);
+    const [{ timeline }] = (await readCatalog(await openStore(url, { access: "read" }))).chains as [Chain];
+    assert.deepEqual((await inspectBackup(fileOf(readFileSync(output)))).timelines, [timeline]);
     assert.equal(statSync(output).mode & 0o777, 0o600);
     const exported = await run(["export", "--snapshot", output, "config/", "--prefix"]);
     assert.equal(exported.stdout.trim().split("\n").length, 14);
   });
 
-  it("starts a member above the revisions of a history whose clock was ahead, but not above a forged name", async () => {
+  it("starts a member above the revisions of a timeline whose clock was ahead, but not above a forged name", async () => {
     const chain = readdirSync(url)[0]!.slice(-16);
     const { identity: other, recipient } = await generateKeyPair();
     writeFileSync(join(directory, "key.txt"), other);
-    const folder = newChainFolder(historyOf(2, Date.now(), { reason: historyReason.restore }), 0);
+    const folder = newChainFolder(timelineOf(2, Date.now(), { reason: timelineReason.restore }), 0);
     const point = { index: 1, term: 1, revision: 1e15, timeMs: Date.now() };
     const { key, bytes } = await sealObject(
       { folder, name: { kind: "head", lastIndex: 1, point }, previous: "" },
@@ -175,7 +175,7 @@ describe("archive restore", function () {
     const { chunks } = await readSnapshot(file, "the snapshot");
     const { meta } = decodeStateChunk((await chunks.next()).value!);
     file.destroy();
-    assert.equal(meta?.history?.pending?.revisionKnown, 1e15);
+    assert.equal(meta?.timeline?.pending?.revisionKnown, 1e15);
   });
 
   it("writes nothing if a segment is corrupt or missing, and still restores a point before it", async () => {

@@ -38,13 +38,13 @@ describe("verifyArchive", () => {
   async function archive(): Promise<void> {
     const { node } = cluster.leader;
     await cluster.until(() => recording.hasCaughtUpWith(node));
-    const { position, revision, timeMs, history } = recording.start!;
+    const { position, revision, timeMs, timeline } = recording.start!;
     const end: Point = {
       ...recording.position!,
       revision: node.kv.currentRevision,
       timeMs: cluster.clock.wallMs(),
     };
-    const folder = newChainFolder(history, timeMs);
+    const folder = newChainFolder(timeline, timeMs);
     store.objects.clear();
     for (const name of [
       { kind: "manifest", parts: 0, point: { ...position, revision, timeMs } },
@@ -58,7 +58,7 @@ describe("verifyArchive", () => {
   function verify(
     live = cluster,
     onPause = async (): Promise<void> => {},
-    historyId = recording.start!.history.id,
+    timelineId = recording.start!.timeline.id,
   ): ReturnType<typeof verifyArchive> {
     const hashKv: VerifyOptions["hashKv"] = async (revision) => {
       const { kv, clusterId } = live.leader.node;
@@ -67,7 +67,7 @@ describe("verifyArchive", () => {
       });
       return {
         ...hashed,
-        header: { clusterId, historyId, memberId: 1n, revision: kv.currentRevision, raftTerm: 1 },
+        header: { clusterId, timelineId, memberId: 1n, revision: kv.currentRevision, raftTerm: 1 },
       };
     };
     return verifyArchive({
@@ -114,10 +114,10 @@ describe("verifyArchive", () => {
     assert.equal(pauses, PAUSES_MAX);
   });
 
-  it("fails if the cluster has another history, although its data is the same", async () => {
+  it("fails if the cluster has another timeline, although its data is the same", async () => {
     await assert.rejects(verify(cluster, undefined, "f".repeat(16)), {
       code: "MISMATCH",
-      message: /it is from history \w+, not from f{16}/,
+      message: /it is from timeline \w+, not from f{16}/,
     });
   });
 

@@ -22,17 +22,17 @@ const restored = {
 };
 
 /** Returns a position at which each log entry has created a revision. */
-function positionAt(term: number, index: number, history: typeof first) {
+function positionAt(term: number, index: number, timeline: typeof first) {
   return {
-    histories: [history],
-    revision: history.firstRevision + index,
-    timeMs: history.timeMs + 1,
+    timelines: [timeline],
+    revision: timeline.firstRevision + index,
+    timeMs: timeline.timeMs + 1,
     term,
     index,
   };
 }
 
-function directory(number: number, term: number, index: number, history = first, size = 3): Source {
+function directory(number: number, term: number, index: number, timeline = first, size = 3): Source {
   const members = Array.from({ length: size }, (_, i) => ({
     id: BigInt(i + 1),
     name: `n${i + 1}`,
@@ -43,17 +43,17 @@ function directory(number: number, term: number, index: number, history = first,
   return {
     kind: "directory",
     location: `d${number}`,
-    ...positionAt(term, index, history),
+    ...positionAt(term, index, timeline),
     members,
     memberId: BigInt(number),
   };
 }
 
-function archive(term: number, index: number, history = first): Source {
+function archive(term: number, index: number, timeline = first): Source {
   return {
     kind: "archive",
     location: "s3://b/p",
-    ...positionAt(term, index, history),
+    ...positionAt(term, index, timeline),
     members: [],
     keyFiles: ["key.txt"],
   };
@@ -67,17 +67,17 @@ async function compare(...sources: Source[]) {
 describe("newestData (the recovery advice of doctor)", () => {
   const n1 = "--data-dir d1 --name n1 --initial-advertise-peer-urls https://10.0.0.1:2380";
 
-  it("prefers a restored history to the longer log that it replaced, and names both", async () => {
+  it("prefers a restored timeline to the longer log that it replaced, and names both", async () => {
     const { member, message } = await compare(directory(1, 9, 900), directory(2, 2, 10, restored));
     assert.equal(member, "n2");
     assert.match(
       message,
-      /member n1 at d1 has diverged .* revision 5 of history a, and each has writes .* replaced/,
+      /member n1 at d1 has diverged .* revision 5 of timeline a, and each has writes .* replaced/,
     );
     assert.doesNotMatch(message, /The newest data/);
   });
 
-  it("prefers a history that was still written to after a clone of it began", async () => {
+  it("prefers a timeline that was still written to after a clone of it began", async () => {
     const production = { ...directory(1, 2, 900), timeMs: 3_000 };
     const { member, message } = await compare(production, {
       ...directory(2, 2, 10, restored),
@@ -87,15 +87,15 @@ describe("newestData (the recovery advice of doctor)", () => {
     assert.match(message, /member n2 at d2 has diverged .* a test or a clone/);
   });
 
-  it("prefers a history to a later one that has no writes of its own, and names that one", async () => {
+  it("prefers a timeline to a later one that has no writes of its own, and names that one", async () => {
     for (const index of [4, 900]) {
       const { member, message } = await compare(directory(2, 2, 0, restored), directory(1, 2, index));
       assert.equal(member, "n1");
-      assert.match(message, /^The newest data is in member n1 .* member n2 at d2 is from a later history/);
+      assert.match(message, /^The newest data is in member n1 .* member n2 at d2 is from a later timeline/);
     }
   });
 
-  it("prefers the higher term to the higher index within one history", async () => {
+  it("prefers the higher term to the higher index within one timeline", async () => {
     assert.equal((await compare(directory(1, 2, 900, first, 5), directory(2, 3, 10, first, 5))).member, "n2");
   });
 
@@ -121,13 +121,13 @@ describe("newestData (the recovery advice of doctor)", () => {
     assert.match(commands[0]!, / --name n3 --initial-advertise-peer-urls https:..10.0.0.3:2380$/);
   });
 
-  it("prints no recovery if a majority has the data of the newest history", async () => {
+  it("prints no recovery if a majority has the data of the newest timeline", async () => {
     assert.deepEqual((await compare(directory(1, 2, 10), directory(2, 2, 9), archive(2, 11))).commands, []);
     const outdated = await compare(directory(1, 2, 10), directory(2, 2, 9), archive(2, 3, restored));
     assert.match(outdated.commands[0]!, /^metastore archive restore /);
   });
 
-  it("warns if the newest history began with an empty cluster", async () => {
+  it("warns if the newest timeline began with an empty cluster", async () => {
     const empty = archive(2, 5, { ...first, id: "c", timeMs: 3_000 });
     assert.match((await compare(directory(1, 2, 900), empty)).message, /began with an empty cluster/);
   });

@@ -2,12 +2,12 @@ import assert from "node:assert/strict";
 import type { KeyValue, MetaStoreClient, TxnResult } from "../../../../src/client/index.ts";
 import { fromUtf8 } from "../../../../src/lib/bytes.ts";
 import type { Continuity } from "../../../../src/tools/mirror/continuity.ts";
-import { Guard } from "../../../../src/tools/mirror/guard.ts";
+import { DestinationGuard } from "../../../../src/tools/mirror/guard.ts";
 
 describe("The guard of a mirror's destination", () => {
   it("detects another client's put that precedes its own latest write, although the watch has reported neither", async () => {
     const continuity = { noteRevision: () => {} } as unknown as Continuity;
-    const guard = new Guard({} as MetaStoreClient, continuity, 10);
+    const guard = new DestinationGuard({} as MetaStoreClient, continuity, 10);
     const result = { succeeded: true, header: { revision: 12 }, responses: [{ kind: "put" }] };
     const written = Promise.resolve(result as unknown as TxnResult);
     guard.track([{ key: fromUtf8("own"), after: fromUtf8("v") }], written);

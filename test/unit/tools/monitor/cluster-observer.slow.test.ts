@@ -204,7 +204,7 @@ describe("ClusterObserver (polls the members for the dashboard)", () => {
     const { clusterId, members, conflict } = await observe(cluster.servers[0]!.endpoint).sample();
     assert.deepEqual(
       [clusterId, conflict, members[2]!.status, members[2]!.failure],
-      ["7b89", undefined, undefined, "another cluster or history is at this address"],
+      ["7b89", undefined, undefined, "another cluster or timeline is at this address"],
     );
   });
 

@@ -30,7 +30,7 @@ import {
 type Pairs = readonly (readonly [key: string, value: string])[];
 
 const prefix = Buffer.from("p/");
-const point = { clusterId: 0xdb1d_b130_3030_db11n, historyId: "00db130db130db13", revision: 3_030 };
+const point = { clusterId: 0xdb1d_b130_3030_db11n, timelineId: "00db130db130db13", revision: 3_030 };
 const sorted = (pairs: Pairs): Pairs => [...pairs].sort(([left], [right]) => (left < right ? -1 : 1));
 
 async function* kvsOf(pairs: Pairs, failure?: Error): AsyncGenerator<KeyValue> {
@@ -147,9 +147,9 @@ describe("The file formats of the CLI's export and import commands", function ()
       );
     });
 
-    it(`${format} preserves the exported history`, async () => {
+    it(`${format} preserves the exported timeline`, async () => {
       const [entry] = await entriesOf((await exported(format, [["p/A", ""]])).join(""));
-      assert.equal(entry?.historyId, point.historyId);
+      assert.equal(entry?.timelineId, point.timelineId);
     });
 
     it(`import rejects ${format} input whose source token was edited`, async () => {

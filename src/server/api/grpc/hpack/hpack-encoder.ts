@@ -95,7 +95,7 @@ export class ResponseHeaderEncoder {
   readonly #contentType = new TablePosition(contentType);
   readonly #grpcStatus = new TablePosition(grpcStatus);
   readonly #grpcMessage = new TablePosition(grpcMessage);
-  readonly #history: TablePosition | undefined;
+  readonly #timeline: TablePosition | undefined;
   /**
    * Size limit of the client's HPACK dynamic table, in bytes. It starts at 4,096 and shrinks whenever the
    * client advertises a smaller size. It becomes 0 if the table is too small to hold all the fields of a
@@ -105,9 +105,9 @@ export class ResponseHeaderEncoder {
   #isUpdateDue = false;
   #isIndexing = true;
 
-  /** @param history - The field with the ID of the member's history, which is added to the headers. */
-  constructor(history?: RepeatedField) {
-    this.#history = history && new TablePosition(history);
+  /** @param timeline - The field with the ID of the member's timeline, which is added to the headers. */
+  constructor(timeline?: RepeatedField) {
+    this.#timeline = timeline && new TablePosition(timeline);
   }
 
   /** Returns an upper bound on the size of a list of header fields after HPACK encoding, in bytes. */
@@ -122,7 +122,7 @@ export class ResponseHeaderEncoder {
   setTableBytesMax(bytes: number): void {
     if (bytes >= this.#tableBytesMax) return;
     this.#isUpdateDue = true;
-    if (bytes >= REPEATED_BYTES + (this.#history?.field.sizeBytes ?? 0)) {
+    if (bytes >= REPEATED_BYTES + (this.#timeline?.field.sizeBytes ?? 0)) {
       this.#tableBytesMax = bytes;
       return;
     }
@@ -132,18 +132,18 @@ export class ResponseHeaderEncoder {
     this.#contentType.byte = 0;
     this.#grpcStatus.byte = 0;
     this.#grpcMessage.byte = 0;
-    if (this.#history !== undefined) this.#history.byte = 0;
+    if (this.#timeline !== undefined) this.#timeline.byte = 0;
   }
 
   /**
-   * Writes the HPACK-encoded gRPC response headers (`:status` 200, the content type and the history) into a buffer.
+   * Writes the HPACK-encoded gRPC response headers (`:status` 200, the content type and the timeline) into a buffer.
    * Returns the offset just past the written bytes.
    */
   writeGrpcHeaders(target: Buffer, offset: number): number {
     let at = this.#isUpdateDue ? this.#writeUpdate(target, offset) : offset;
     target[at++] = status200;
     at = this.#writeRepeated(target, at, this.#contentType);
-    return this.#history === undefined ? at : this.#writeRepeated(target, at, this.#history);
+    return this.#timeline === undefined ? at : this.#writeRepeated(target, at, this.#timeline);
   }
 
   /**
@@ -182,7 +182,7 @@ export class ResponseHeaderEncoder {
       this.#makeOlder(this.#contentType);
       this.#makeOlder(this.#grpcStatus);
       this.#makeOlder(this.#grpcMessage);
-      if (this.#history !== undefined) this.#makeOlder(this.#history);
+      if (this.#timeline !== undefined) this.#makeOlder(this.#timeline);
       position.byte = INDEXED | (STATIC_COUNT + 1);
     }
     assert(

@@ -1,5 +1,5 @@
 /**
- * The core of the server's HTTP/2 implementation. The gRPC server creates one `Connection` for each HTTP/2
+ * The core of the server's HTTP/2 implementation. The gRPC server creates one `Http2Connection` for each HTTP/2
  * client socket, and the other files of this folder implement parts of the protocol for it.
  */
 
@@ -58,8 +58,8 @@ const TINY_FRAME_BYTES_MAX = 64;
 
 /** The callbacks and shared services that the gRPC server provides to each HTTP/2 connection. */
 export interface ConnectionHooks extends StreamFactory {
-  /** The response header with the ID of the member's history, if there is one. */
-  readonly historyField: RepeatedField | undefined;
+  /** The response header with the ID of the member's timeline, if there is one. */
+  readonly timelineField: RepeatedField | undefined;
   /**
    * Limits the time that each connection spends on incoming frames per event-loop iteration, so that no
    * client starves the others.
@@ -69,13 +69,13 @@ export interface ConnectionHooks extends StreamFactory {
    * Schedules writing the connection's buffered HTTP/2 frames to its socket at the end of this event-loop
    * iteration.
    */
-  requestFlush(connection: Connection): void;
+  requestFlush(connection: Http2Connection): void;
   /**
    * Schedules writing the connection's buffered HTTP/2 frames after a short delay, so that a PING
    * acknowledgement can share a socket write with later frames.
    */
-  requestLateFlush(connection: Connection): void;
-  onClosed(connection: Connection): void;
+  requestLateFlush(connection: Http2Connection): void;
+  onClosed(connection: Http2Connection): void;
 }
 
 /**
@@ -84,7 +84,9 @@ export interface ConnectionHooks extends StreamFactory {
  * This class reads the socket, dispatches frames, handles DATA and its flow control, applies backpressure and
  * flushes the output. It delegates to `HeaderFrames`, `ControlFrames`, `StreamTable`, `Sender` and `Shutdown`.
  */
-export class Connection implements StreamHost, FrameSink, ControlFrameHost, ShutdownHost, ConnectionProtocol {
+export class Http2Connection
+  implements StreamHost, FrameSink, ControlFrameHost, ShutdownHost, ConnectionProtocol
+{
   readonly sender: Sender;
   readonly boundary: ConnectionBoundary;
   readonly account: ClientAccount;
@@ -141,7 +143,7 @@ export class Connection implements StreamHost, FrameSink, ControlFrameHost, Shut
     this.#hooks = hooks;
     this.account = options.memory.accountOf(socket, peer.replace(/:\d+$/, ""));
     this.#output = new WriteBuffer(socket, this.account, () => this.#onDrain());
-    this.sender = new Sender(this.#output, () => this.requestFlush(), hooks.historyField);
+    this.sender = new Sender(this.#output, () => this.requestFlush(), hooks.timelineField);
     this.#reader = new FrameReader(this);
     this.share = new ConnectionShare(hooks.scheduler);
     this.#streams = new StreamTable(this.sender, this.account, () => this.#shutdown.endIfIdle());

@@ -111,8 +111,8 @@ export class Sender {
    */
   readonly #readyStreams = new Set<SendState>();
 
-  constructor(output: WriteBuffer, requestFlush: () => void, history?: RepeatedField) {
-    this.#encoder = new ResponseHeaderEncoder(history);
+  constructor(output: WriteBuffer, requestFlush: () => void, timeline?: RepeatedField) {
+    this.#encoder = new ResponseHeaderEncoder(timeline);
     this.#output = output;
     this.#requestFlush = requestFlush;
   }

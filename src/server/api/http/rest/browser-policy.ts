@@ -2,7 +2,7 @@
 
 import type { IncomingMessage, ServerResponse } from "node:http";
 import cors from "cors";
-import { historyHeader } from "../../../../lib/history.ts";
+import { timelineHeader } from "../../../../lib/timeline.ts";
 import type { Route } from "./route.ts";
 
 type Middleware = (req: IncomingMessage, res: ServerResponse, next: (error?: unknown) => void) => void;
@@ -26,7 +26,7 @@ export function browserPolicy(origins: readonly string[], routes: readonly Route
     origin: isAnyAllowed ? "*" : [...origins],
     methods: ["GET", "HEAD", "PUT", "POST", "DELETE"],
     allowedHeaders: [...new Set(["Authorization", "Content-Type", "X-Requested-With", ...requestHeaders])],
-    exposedHeaders: [...new Set(["Retry-After", historyHeader, ...responseHeaders])],
+    exposedHeaders: [...new Set(["Retry-After", timelineHeader, ...responseHeaders])],
     maxAge: PREFLIGHT_SECONDS,
   });
   return (req, res, next) => {

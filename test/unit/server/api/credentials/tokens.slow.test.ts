@@ -11,10 +11,10 @@ import { TestClock } from "../../../../support/harness/test-clock.ts";
 
 const TTL_MS = 60_000;
 const caller = { user: "älice", checkedAt: 7 };
-const history = { id: "1111111111111111" };
+const timeline = { id: "1111111111111111" };
 const alone = {
   memberId: 1n,
-  state: { histories: history },
+  state: { timelines: timeline },
   peerRpc: { wallMsOf: () => Promise.reject(new Error("not connected")) },
 };
 
@@ -43,7 +43,7 @@ const jwt = (
   signMethod: string,
   keys: Pick<JwtSettings, "publicKey" | "privateKey">,
   clock: Clock,
-  of = history,
+  of = timeline,
 ) => new JwtTokens({ signMethod, ...keys, ttlMs: TTL_MS }, createMemory(clock), of);
 
 const kinds: Readonly<Record<string, (clock: Clock) => Tokens>> = {
@@ -88,14 +88,14 @@ for (const [kind, create] of Object.entries(kinds)) {
 }
 
 describe("Simple tokens", () => {
-  it("are rejected in another history, although the key and the password are the same", async () => {
+  it("are rejected in another timeline, although the key and the password are the same", async () => {
     const tokensOf = (id: string) =>
       new SimpleTokens(usersWith(), createMemory(new TestClock()), TTL_MS, {
         ...alone,
-        state: { histories: { id } },
+        state: { timelines: { id } },
       });
     assert.equal(
-      await tokensOf("2222222222222222").verify(await tokensOf(history.id).issue(caller)),
+      await tokensOf("2222222222222222").verify(await tokensOf(timeline.id).issue(caller)),
       undefined,
     );
   });
@@ -165,7 +165,7 @@ describe("Simple tokens", () => {
 });
 
 describe("JSON Web Tokens", () => {
-  it("are rejected in another history, unless they come from an issuer that names no history", async () => {
+  it("are rejected in another timeline, unless they come from an issuer that names no timeline", async () => {
     const clock = new SystemClock();
     const recovered = jwt("HS256", secret, clock, { id: "2222222222222222" });
     assert.equal(await recovered.verify(await jwt("HS256", secret, clock).issue(caller)), undefined);

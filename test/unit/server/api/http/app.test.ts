@@ -29,14 +29,14 @@ describe("createHttpApp", () => {
     assert.equal((await fixture.call("PUT", "/version")).status, 405);
   });
 
-  it("names the member's history in the responses of the REST API and the JSON gateway", async () => {
+  it("names the member's timeline in the responses of the REST API and the JSON gateway", async () => {
     const fixture = await start({ surface: "client" });
     for (const [method, path] of [
       ["GET", "/v1/keys/missing"],
       ["POST", "/v3/maintenance/status"],
     ] as const) {
       const { headers } = await fixture.call(method, path);
-      assert.equal(headers["metastore-history"], fixture.node.state.histories.id);
+      assert.equal(headers["metastore-timeline"], fixture.node.state.timelines.id);
     }
   });
 

@@ -76,7 +76,7 @@ describe("The reader of etcd database files", () => {
       productVersion: "0.1.0",
       takenAtMs: 5,
       leaseTimeMs: 6,
-      histories: [
+      timelines: [
         {
           id: "0123456789abcdef",
           reason: "bootstrap",

@@ -66,7 +66,7 @@ describe("Encoding of values in etcd's database file", () => {
       productVersion: "0.1.0",
       takenAtMs: 5,
       leaseTimeMs: 6,
-      histories: [
+      timelines: [
         {
           id: "0123456789abcdef",
           reason: "bootstrap",

@@ -8,7 +8,7 @@ import { authChange } from "../../../../../src/server/auth/index.ts";
 import { inspectBackup } from "../../../../../src/server/backup/index.ts";
 import type {
   ArchiveRecord,
-  ArchiveSource,
+  ReplaySource,
   ReplayTarget,
 } from "../../../../../src/server/backup/replay/replay-archive.ts";
 import {
@@ -59,7 +59,7 @@ describe("replayArchive", function () {
     | { commitMs: number }
     | { checkpointMs: number; revision: number };
 
-  function sourceOf(steps: readonly Step[]): ArchiveSource {
+  function sourceOf(steps: readonly Step[]): ReplaySource {
     let { index } = recording.start!.position;
     const entryOf = (command: Command | Buffer, timeMs: number): ArchivedEntry => {
       const id = { proposer: 9n, incarnationId: 1, sequence: ++index };
@@ -104,10 +104,10 @@ describe("replayArchive", function () {
     assert.deepEqual([...states, await restored(timely, latest)], ["0", "1", "2a", "2ab"]);
   });
 
-  it("ignores a second proposal to begin the history", async () => {
-    const record = { ...recording.start!.history, id: "f".repeat(16), firstRevision: 1e12 };
+  it("ignores a second proposal to begin the timeline", async () => {
+    const record = { ...recording.start!.timeline, id: "f".repeat(16), firstRevision: 1e12 };
     const steps: Step[] = [
-      [encodeCommand(noCommandId, { kind: "beginHistory", record }) as Buffer, 0],
+      [encodeCommand(noCommandId, { kind: "beginTimeline", record }) as Buffer, 0],
       [write, 1],
     ];
     assert.equal(await restored(steps, { kind: "revision", revision: 42 }), "1");

@@ -37,7 +37,7 @@ function createLeader(isRejoining = true) {
   const node = partialNode({
     raft: parts.raft,
     reads: { waitForReadIndex: () => parts.confirmQuorum() },
-    state: { membership: { list: () => parts.members }, histories: { isPending: false } },
+    state: { membership: { list: () => parts.members }, timelines: { isPending: false } },
     network: { connectedSinceMs: (id) => (id === 2n ? 0 : undefined) },
     members: {
       async remove(id) {

@@ -10,10 +10,10 @@ import {
 import { encodeCommand, encodePeerUrls, noCommandId } from "../../../../../src/server/state/index.ts";
 import { createState } from "../../../../simulation/members/state-member.ts";
 import { partialNode } from "../../../../support/partial-node.ts";
-import { sampleHistory } from "../../state/command-samples.ts";
+import { sampleTimeline } from "../../state/command-samples.ts";
 
 const id = { proposer: 1n, incarnationId: 50, sequence: 1 };
-const beginHistory = { kind: "beginHistory", record: sampleHistory } as const;
+const beginTimeline = { kind: "beginTimeline", record: sampleTimeline } as const;
 const members = [1n, 2n, 3n].map(
   (each): Member => ({
     id: each,
@@ -39,30 +39,30 @@ function setUp(options: { readonly snapshotIndex?: number; readonly commit?: num
   return { checks, state, log };
 }
 
-describe("A member's knowledge of its cluster's identity and history", () => {
-  it("includes a unique cluster fingerprint as soon as the log contains a history, even an uncommitted one", () => {
+describe("A member's knowledge of its cluster's identity and timeline", () => {
+  it("includes a unique cluster fingerprint as soon as the log contains a timeline, even an uncommitted one", () => {
     const { checks, log } = setUp();
     assert.equal(checks.fingerprintOnDisk, undefined);
     log.append([entry(1, 1), entry(2, 2)]);
     assert.equal(checks.fingerprintOnDisk, undefined);
-    log.append([{ ...entry(3, 2), data: encodeCommand(noCommandId, beginHistory) }]);
-    assert.equal(checks.fingerprintOnDisk, sampleHistory.id);
+    log.append([{ ...entry(3, 2), data: encodeCommand(noCommandId, beginTimeline) }]);
+    assert.equal(checks.fingerprintOnDisk, sampleTimeline.id);
     assert.equal(checks.clusterFingerprint, "");
   });
 
-  it("includes no unique cluster fingerprint after a restore from a backup, until its history is logged", () => {
+  it("includes no unique cluster fingerprint after a restore from a backup, until its timeline is logged", () => {
     const { checks, log } = setUp({ snapshotIndex: 9 });
     assert.ok(checks.isRestored && checks.fingerprintOnDisk === undefined);
-    log.append([{ ...entry(10, 5), data: encodeCommand(noCommandId, beginHistory) }]);
-    assert.equal(checks.fingerprintOnDisk, sampleHistory.id);
+    log.append([{ ...entry(10, 5), data: encodeCommand(noCommandId, beginTimeline) }]);
+    assert.equal(checks.fingerprintOnDisk, sampleTimeline.id);
   });
 
-  it("takes the unique cluster fingerprint from the state machine once the history has begun", () => {
+  it("takes the unique cluster fingerprint from the state machine once the timeline has begun", () => {
     const { checks, state } = setUp({ snapshotIndex: 9 });
-    state.apply(beginHistory);
+    state.apply(beginTimeline);
     assert.ok(
       !checks.isRestored &&
-        checks.clusterFingerprint === sampleHistory.id &&
+        checks.clusterFingerprint === sampleTimeline.id &&
         checks.fingerprintOnDisk === checks.clusterFingerprint,
     );
   });

@@ -59,9 +59,9 @@ const invalid: readonly (readonly [string, Entry])[] = [
   ["a lease clock tick", command({ kind: "leaseTick", leaseTimeMs: 2 ** 52, fixed: [] })],
   ["a commit time", command({ kind: "commitTime", timeMs: 1 })],
   [
-    "a new history",
+    "a new timeline",
     command({
-      kind: "beginHistory",
+      kind: "beginTimeline",
       record: {
         id: "0123456789abcdef",
         reason: "bootstrap",

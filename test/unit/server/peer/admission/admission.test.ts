@@ -83,7 +83,7 @@ function handshake(fields: Partial<Handshake>): Handshake {
     versionKnown: 0,
     peerUrls: [],
     fingerprint: "x",
-    historyId: "x",
+    timelineId: "x",
     hasReceiverStarted: true,
     lastIndex: 10,
     hasLeaderContact: false,
@@ -167,11 +167,11 @@ describe("Admission of peer connections", () => {
       assert.equal(outcome(request({ from: UNKNOWN }, "host")), "admitted");
     });
 
-    it("rejects an unknown sender from a history that a forced recovery has replaced, but not a member that is replaying it", () => {
+    it("rejects an unknown sender from a timeline that a forced recovery has replaced, but not a member that is replaying it", () => {
       const { request } = fixture({ isAncestor: (id) => id === "old" });
-      assert.equal(outcome(request({ from: UNKNOWN, historyId: "old" })), "unknown-member");
+      assert.equal(outcome(request({ from: UNKNOWN, timelineId: "old" })), "unknown-member");
       assert.equal(outcome(request({ from: UNKNOWN })), "admitted");
-      assert.equal(outcome(request({ historyId: "old" })), "admitted");
+      assert.equal(outcome(request({ timelineId: "old" })), "admitted");
     });
 
     it("accepts a member whose certificate names an unexpected host while this member has no leader, but not once it has one", () => {

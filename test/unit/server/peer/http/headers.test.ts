@@ -13,7 +13,7 @@ const handshake: Handshake = {
   versionKnown: 1,
   peerUrls: ["http://a:1", "https://b:2"],
   fingerprint: "1-x",
-  historyId: "2-x",
+  timelineId: "2-x",
   hasReceiverStarted: true,
   lastIndex: 42,
   hasLeaderContact: true,

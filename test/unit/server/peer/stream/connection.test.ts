@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { crc32 } from "../../../../../src/lib/hash/crc32.ts";
 import { peerLimits } from "../../../../../src/server/peer/limits.ts";
 import { decodeFrame, encodeFrame } from "../../../../../src/server/peer/stream/frame.ts";
-import { FrameReader } from "../../../../../src/server/peer/stream/frame-reader.ts";
+import { PeerFrameReader } from "../../../../../src/server/peer/stream/frame-reader.ts";
 import { type Message, messageType } from "../../../../../src/server/raft/index.ts";
 import { SimClock } from "../../../../simulation/environment/clock.ts";
 import { settleIo, until } from "../../../../support/harness/polling.ts";
@@ -29,7 +29,7 @@ describe("An incoming connection from another member", () => {
     stream.socket.write(encodeFrame({ messages: [], ping: 41, pong: 0 }));
     await until(() => stream.received.length > 0, "the pong");
     const pongs: number[] = [];
-    new FrameReader(1_000, (payload) => pongs.push(decodeFrame(payload, noBounds).pong)).push(
+    new PeerFrameReader(1_000, (payload) => pongs.push(decodeFrame(payload, noBounds).pong)).push(
       stream.received,
     );
     assert.equal(pongs.at(-1), 41);

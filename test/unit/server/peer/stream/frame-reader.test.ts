@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import fc from "fast-check";
 import { DecodeError } from "../../../../../src/lib/errors.ts";
 import { encodeFramed } from "../../../../../src/server/peer/stream/frame.ts";
-import { FrameReader } from "../../../../../src/server/peer/stream/frame-reader.ts";
+import { PeerFrameReader } from "../../../../../src/server/peer/stream/frame-reader.ts";
 
 const BYTES_MAX = 1_000_000;
 
@@ -14,7 +14,7 @@ function frameOf(payload: Buffer): Buffer {
 
 function readAll(chunks: readonly Buffer[], bytesMax = BYTES_MAX): Buffer[] {
   const payloads: Buffer[] = [];
-  const reader = new FrameReader(bytesMax, (payload) => payloads.push(payload));
+  const reader = new PeerFrameReader(bytesMax, (payload) => payloads.push(payload));
   for (const chunk of chunks) reader.push(chunk);
   return payloads;
 }
@@ -81,7 +81,7 @@ describe("FrameReader", () => {
     header.writeUInt32LE(100_000_000);
     const before = process.memoryUsage().arrayBuffers;
     const readers = Array.from({ length: 20 }, () => {
-      const reader = new FrameReader(150_000_000, () => {});
+      const reader = new PeerFrameReader(150_000_000, () => {});
       reader.push(header);
       reader.push(Buffer.alloc(10));
       return reader;
@@ -93,7 +93,7 @@ describe("FrameReader", () => {
   it("keeps memory use bounded if a large frame arrives in tiny pieces", () => {
     const frame = frameOf(Buffer.alloc(900_000, 5));
     const payloads: Buffer[] = [];
-    const reader = new FrameReader(BYTES_MAX, (payload) => payloads.push(payload));
+    const reader = new PeerFrameReader(BYTES_MAX, (payload) => payloads.push(payload));
     const before = process.memoryUsage().heapUsed;
     for (let at = 0; at < frame.length; at += 7) reader.push(frame.subarray(at, at + 7));
     assert.equal(payloads.length, 1);
@@ -110,7 +110,7 @@ describe("FrameReader", () => {
   });
 
   it("reports whether the stream is at a frame boundary", () => {
-    const reader = new FrameReader(BYTES_MAX, () => {});
+    const reader = new PeerFrameReader(BYTES_MAX, () => {});
     assert.ok(reader.isBetweenFrames);
     const frame = frameOf(Buffer.from("x"));
     reader.push(frame.subarray(0, 3));

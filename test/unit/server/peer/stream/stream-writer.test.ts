@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { Duplex } from "node:stream";
 import { type PeerLimits, peerLimits } from "../../../../../src/server/peer/limits.ts";
 import { decodeFrame } from "../../../../../src/server/peer/stream/frame.ts";
-import { FrameReader } from "../../../../../src/server/peer/stream/frame-reader.ts";
+import { PeerFrameReader } from "../../../../../src/server/peer/stream/frame-reader.ts";
 import { StreamWriter } from "../../../../../src/server/peer/stream/stream-writer.ts";
 import { type Message, messageType } from "../../../../../src/server/raft/index.ts";
 import { message } from "../peer-fixture.ts";
@@ -62,7 +62,7 @@ const app = (bytes: number, index = 1): Message =>
 
 function framesOf(writes: readonly Buffer[]): { messages: readonly Message[]; ping: number }[] {
   const frames: { messages: readonly Message[]; ping: number }[] = [];
-  const reader = new FrameReader(peerLimits.frameBytesMax, (payload) =>
+  const reader = new PeerFrameReader(peerLimits.frameBytesMax, (payload) =>
     frames.push(decodeFrame(payload, peerLimits)),
   );
   for (const write of writes) reader.push(Buffer.from(write));

@@ -298,7 +298,7 @@ describe("The dashboard's model of rates, latency and storage", () => {
     const first = modelOf(counting(1, 1));
     assert.equal(current(first, "put"), undefined);
     const model = modelOf(counting(0, 0), counting(10, 0), healthy, counting(30, 0), counting(40, 0));
-    assert.deepEqual(model.throughput.find(({ name }) => name === "put")?.history, [
+    assert.deepEqual(model.throughput.find(({ name }) => name === "put")?.trend, [
       undefined,
       10,
       undefined,
@@ -430,6 +430,6 @@ describe("The dashboard's model of the cluster after a series of polls", () => {
       );
     }
     assert.ok(model!.events.length <= 200);
-    assert.ok(model!.throughput.every(({ history }) => history.length <= 180));
+    assert.ok(model!.throughput.every(({ trend }) => trend.length <= 180));
   });
 });

@@ -31,8 +31,8 @@ export interface InitialPosition {
   readonly from: ByteString;
 }
 
-/** A position. One that a client has sent also names the history that its revision belongs to. */
-export type Position = (ChangePosition | InitialPosition) & { readonly historyId?: string };
+/** A position. One that a client has sent also names the timeline that its revision belongs to. */
+export type Position = (ChangePosition | InitialPosition) & { readonly timelineId?: string };
 
 /** The event id that marks a watch as impossible to resume. A reconnect with this id gets status 410. */
 export const ENDED_ID = "ended";
@@ -53,21 +53,21 @@ export function afterInitialKey(position: InitialPosition, suffix: ByteString): 
 
 /**
  * Formats a position in a watch stream as an event id: `REVISION`, `REVISION+COUNT`, or `REVISION+COUNT@KEY` while
- * the existing keys are being sent (`?initial`). A dot and the ID of the history follow.
+ * the existing keys are being sent (`?initial`). A dot and the ID of the timeline follow.
  */
-export function formatEventId(position: Position, historyId = ""): string {
+export function formatEventId(position: Position, timelineId = ""): string {
   const { revision, count } = position;
-  const history = historyId && `.${historyId}`;
+  const timeline = timelineId && `.${timelineId}`;
   if (position.phase === "initial")
-    return `${revision}+${count}@${toBytes(position.from).toString("base64url")}${history}`;
-  return count === 0 ? `${revision}${history}` : `${revision}+${count}${history}`;
+    return `${revision}+${count}@${toBytes(position.from).toString("base64url")}${timeline}`;
+  return count === 0 ? `${revision}${timeline}` : `${revision}+${count}${timeline}`;
 }
 
 /** Returns the position that an id stands for, or undefined if the id is malformed. */
 export function parseEventId(id: string): Position | undefined {
-  const [, revision, count = "0", key, historyId] =
+  const [, revision, count = "0", key, timelineId] =
     /^(\d{1,16})(?:\+(\d{1,15})(?:@([\w-]{0,64}))?)?(?:\.([\da-f]{16}))?$/.exec(id) ?? [];
-  const numbers = { revision: Number(revision), count: Number(count), ...(historyId && { historyId }) };
+  const numbers = { revision: Number(revision), count: Number(count), ...(timelineId && { timelineId }) };
   if (!(numbers.revision < Number.MAX_SAFE_INTEGER)) return undefined;
   if (key === undefined) return { phase: "changes", ...numbers };
   // A read at revision 0 would return the latest values.

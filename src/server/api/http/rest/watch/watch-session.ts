@@ -10,8 +10,8 @@ import {
 import type { WatchEvent } from "../../../../../lib/api/rest-types.ts";
 import { type ByteString, EMPTY, prefixEnd } from "../../../../../lib/bytes.ts";
 import { type GrpcCode, grpcCode, RequestError, StatusError } from "../../../../../lib/errors.ts";
-import { findDiscontinuity } from "../../../../../lib/history.ts";
 import { silentLogger } from "../../../../../lib/logger.ts";
+import { findDiscontinuity } from "../../../../../lib/timeline.ts";
 import type { KeyRange } from "../../../../auth/index.ts";
 import type { WatchDelivery } from "../../../../mvcc/index.ts";
 import { type RpcPath, rpcByPath } from "../../../dispatch/rpc-table.ts";
@@ -115,7 +115,7 @@ export class WatchSession {
 
   /**
    * Authorizes the watch and returns the position at which its stream starts. Throws `compacted` if the store's
-   * history does not contain that position.
+   * timeline does not contain that position.
    */
   async #locate(resumeAt: Position | undefined): Promise<Position> {
     const { operations, query } = this.#request;
@@ -128,10 +128,10 @@ export class WatchSession {
     const position: Position =
       resumeAt ??
       (query.initial ? { phase: "initial", revision, count: 0, from: EMPTY } : afterRevision(revision));
-    const seen = { clusterId: 0, historyId: position.historyId, revision: position.revision };
+    const seen = { clusterId: 0, timelineId: position.timelineId, revision: position.revision };
     const now = {
       clusterId: 0,
-      historyId: node.state.histories.id,
+      timelineId: node.state.timelines.id,
       revision: Math.max(currentRevision, revision),
     };
     const isForeign = findDiscontinuity(seen, now) !== undefined;
@@ -159,7 +159,7 @@ export class WatchSession {
     });
     let position = start;
     let skipCount = start.count;
-    const historyId = operations.node.state.histories.id;
+    const timelineId = operations.node.state.timelines.id;
     function* blocksOf(kvs: readonly KeyValue[]): Generator<EventBlock> {
       for (const kv of kvs) {
         if (skipCount-- > 0) continue;
@@ -169,7 +169,7 @@ export class WatchSession {
           ...jsonKeyValue(kv, query.keysOnly),
           initial: true,
         };
-        yield { id: formatEventId(position, historyId), event: "put", data };
+        yield { id: formatEventId(position, timelineId), event: "put", data };
       }
     }
     const trySend = async ({ kvs }: RangeResponse): Promise<number | undefined> => {
@@ -287,7 +287,7 @@ export class WatchSession {
   }
 
   #idOf(position: Position): string {
-    return formatEventId(position, this.#request.operations.node.state.histories.id);
+    return formatEventId(position, this.#request.operations.node.state.timelines.id);
   }
 
   #assertOpen(): void {

@@ -11,7 +11,7 @@ import { connectNodeClient } from "../raw-server.ts";
 
 const grpcHeaders = [":status", "200", "content-type", "application/grpc"];
 const okTrailers = ["grpc-status", "0", "grpc-message", ""];
-const history = ["metastore-history", "0123456789abcdef"] as const;
+const timeline = ["metastore-timeline", "0123456789abcdef"] as const;
 const contentTypeLiteral = `5f10${Buffer.from("application/grpc").toString("hex")}`;
 
 /** Returns the bytes that `write` produces, and asserts that they stay within `boundBytes`. */
@@ -61,14 +61,14 @@ describe("HPACK ResponseHeaderEncoder", () => {
     }
   });
 
-  it("adds the history to the headers, as one byte if the client's table holds all four fields", () => {
+  it("adds the timeline to the headers, as one byte if the client's table holds all four fields", () => {
     for (const tableBytes of [4_096, 213, 212, 0]) {
-      const encoder = new ResponseHeaderEncoder(new RepeatedField(...history));
+      const encoder = new ResponseHeaderEncoder(new RepeatedField(...timeline));
       const decoder = createDecoder();
       encoder.setTableBytesMax(tableBytes);
       for (let i = 0; i < 3; i++) {
         const [headers, trailers] = [headersOf(encoder), trailersOf(encoder)];
-        assert.deepEqual(decoded(decoder, headers), [...grpcHeaders, ...history]);
+        assert.deepEqual(decoded(decoder, headers), [...grpcHeaders, ...timeline]);
         assert.deepEqual(decoded(decoder, trailers), okTrailers);
         assert.equal(headers.length === 3, i > 0 && tableBytes >= 213);
         assert.ok(headers.length + trailers.length <= ResponseHeaderEncoder.fixedBytesMax);
@@ -117,9 +117,9 @@ describe("HPACK ResponseHeaderEncoder", () => {
 
   it("produces decodable header blocks for random sequences of headers and dynamic table size changes", () => {
     fc.assert(
-      fc.property(fc.array(step, { maxLength: 20 }), fc.boolean(), (steps, hasHistory) => {
-        const encoder = new ResponseHeaderEncoder(hasHistory ? new RepeatedField(...history) : undefined);
-        const headers = hasHistory ? [...grpcHeaders, ...history] : grpcHeaders;
+      fc.property(fc.array(step, { maxLength: 20 }), fc.boolean(), (steps, hasTimeline) => {
+        const encoder = new ResponseHeaderEncoder(hasTimeline ? new RepeatedField(...timeline) : undefined);
+        const headers = hasTimeline ? [...grpcHeaders, ...timeline] : grpcHeaders;
         const decoder = createDecoder();
         for (const step of steps) {
           if (typeof step === "number") encoder.setTableBytesMax(step);

@@ -25,7 +25,7 @@ describe("GET /v1/watch", () => {
   const watch = (target: string, headers = {}) =>
     EventClient.open(fixture.port, `/v1/watch/${target}`, headers);
   const resume = (target: string, id = "") => watch(target, { "last-event-id": id });
-  const idAt = (position: string) => `${position}.${fixture.node.state.histories.id}`;
+  const idAt = (position: string) => `${position}.${fixture.node.state.timelines.id}`;
   const put = (...keys: string[]) => putAll(fixture.node, keys);
   const compact = (revision: number) =>
     fixture.node.proposer.propose({ kind: "compaction", request: { revision, physical: false } });
@@ -89,11 +89,11 @@ describe("GET /v1/watch", () => {
       assert.deepEqual((await (await resume("?prefix", "2")).received(1)).summary, ["ready 2"]);
     });
 
-    it("does not resume at an id from another history, although the cluster has reached its revision", async () => {
+    it("does not resume at an id from another timeline, although the cluster has reached its revision", async () => {
       const { lastEventId } = await (await watch("a")).received(1);
       await put("a");
       assert.deepEqual((await (await resume("a", lastEventId)).received(2)).summary, ["ready 1", "put a"]);
-      stub(fixture.node.state.histories, { id: "00000000000000bb" });
+      stub(fixture.node.state.timelines, { id: "00000000000000bb" });
       assert.deepEqual((await (await resume("a", lastEventId)).closed()).summary, ["compacted 0"]);
     });
 

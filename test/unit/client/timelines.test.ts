@@ -1,4 +1,4 @@
-/** Checks against scripted servers how the client deals with a new history, and with endpoints of different clusters. */
+/** Checks against scripted servers how the client deals with a new timeline, and with endpoints of different clusters. */
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
@@ -13,7 +13,7 @@ import {
   encodeRangeResponse,
 } from "../../../src/codec/index.ts";
 import { errorTable, grpcCode } from "../../../src/lib/errors.ts";
-import { historyHeader } from "../../../src/lib/history.ts";
+import { timelineHeader } from "../../../src/lib/timeline.ts";
 import { until } from "../../support/harness/polling.ts";
 import { listenOnLoopback } from "../../support/harness/ports.ts";
 import { TestClock } from "../../support/harness/test-clock.ts";
@@ -22,35 +22,35 @@ import { put, respond, scripted, type WatchCall } from "./fake-watch.ts";
 
 const timeouts = { timeoutMs: 600_000, connectTimeoutMs: 600_000 };
 
-/** Starts a member at revision 5 whose ranges never end. Without a history, it behaves like etcd. */
-async function startMember(historyId: string | undefined, clusterId = 1n, port = 0) {
-  const state = { historyId, puts: 0, checks: 0, rejection: undefined as Rejection | undefined };
+/** Starts a member at revision 5 whose ranges never end. Without a timeline, it behaves like etcd. */
+async function startMember(timelineId: string | undefined, clusterId = 1n, port = 0) {
+  const state = { timelineId, puts: 0, checks: 0, rejection: undefined as Rejection | undefined };
   const streams: WatchCall[] = [];
   const header = { clusterId, memberId: 1n, revision: 5, raftTerm: 1 };
-  const sendHistory = (call: Pick<WatchCall, "sendMetadata">): void => {
+  const sendTimeline = (call: Pick<WatchCall, "sendMetadata">): void => {
     const metadata = new Metadata();
-    if (state.historyId !== undefined) metadata.set(historyHeader, state.historyId);
+    if (state.timelineId !== undefined) metadata.set(timelineHeader, state.timelineId);
     call.sendMetadata(metadata);
   };
   const stream = (script: (call: WatchCall) => unknown) => (call: WatchCall) => {
     streams.push(call.on("error", () => undefined));
-    sendHistory(call);
+    sendTimeline(call);
     script(call);
   };
   const unary = {
     [healthPath]: (_: Buffer, call: Pick<WatchCall, "sendMetadata">) => {
       state.checks += 1;
-      sendHistory(call);
+      sendTimeline(call);
       return Buffer.alloc(0);
     },
     "KV/Put": (_: Buffer, call: Pick<WatchCall, "sendMetadata">) => {
       state.puts += 1;
-      sendHistory(call);
+      sendTimeline(call);
       return encodePutResponse({ header, prevKv: undefined });
     },
     "KV/Range": (bytes: Buffer, call: Pick<WatchCall, "sendMetadata">) => {
       if (state.rejection) throw state.rejection;
-      sendHistory(call);
+      sendTimeline(call);
       const { kv } = put(decodeRangeRequest(bytes).key, 3);
       return encodeRangeResponse({ header, kvs: [kv], more: true, count: 100 });
     },
@@ -63,17 +63,17 @@ async function startMember(historyId: string | undefined, clusterId = 1n, port =
       call.on("data", () => call.write(encodeLeaseKeepAliveResponse({ header, id: 7n, ttl: 600 }))),
     ),
   };
-  /** Begins another history, and ends the open streams. */
+  /** Begins another timeline, and ends the open streams. */
   const restore = (id: string): void => {
-    state.historyId = id;
+    state.timelineId = id;
     for (const call of streams.splice(0)) call.emit("error", { code: grpcCode.unavailable, details: "down" });
   };
   return Object.assign(state, await startFakeServer({ unary, duplex }, port), { restore });
 }
 
-describe("A client whose cluster begins a new history with the same cluster ID and revision", () => {
+describe("A client whose cluster begins a new timeline with the same cluster ID and revision", () => {
   const open = openClients();
-  const newHistory = { name: "CompactedError", etcdCode: "compacted", isNewHistory: true };
+  const newTimeline = { name: "CompactedError", etcdCode: "compacted", isNewTimeline: true };
   let clock: TestClock;
 
   async function start() {
@@ -82,29 +82,29 @@ describe("A client whose cluster begins a new history with the same cluster ID a
     return { member, client: open({ endpoints: member.endpoint, ...timeouts }, clock) };
   }
 
-  it("reports the history in the header of each result", async () => {
+  it("reports the timeline in the header of each result", async () => {
     const { member, client } = await start();
-    assert.equal((await client.kv.put("a", "")).header.historyId, "old");
+    assert.equal((await client.kv.put("a", "")).header.timelineId, "old");
     member.restore("new");
-    assert.equal((await client.kv.range("a")).header.historyId, "new");
+    assert.equal((await client.kv.range("a")).header.timelineId, "new");
   });
 
-  it("fails a watch with a CompactedError that names both histories", async () => {
+  it("fails a watch with a CompactedError that names both timelines", async () => {
     const { member, client } = await start();
     const watcher = client.watch("a");
     await watcher.created;
     member.restore("new");
     const failed = assert.rejects(watcher[Symbol.asyncIterator]().next(), {
-      ...newHistory,
-      message: /its history is new instead of old/,
+      ...newTimeline,
+      message: /its timeline is new instead of old/,
     });
     await clock.advanceUntil(failed);
   });
 
-  it("fails a new watch whose start revision belongs to the earlier history", async () => {
+  it("fails a new watch whose start revision belongs to the earlier timeline", async () => {
     const { client } = await start();
-    await assert.rejects(client.watch("a", { startRevision: 4, historyId: "older" }).created, newHistory);
-    await client.watch("a", { startRevision: 4, historyId: "old" }).created;
+    await assert.rejects(client.watch("a", { startRevision: 4, timelineId: "older" }).created, newTimeline);
+    await client.watch("a", { startRevision: 4, timelineId: "old" }).created;
   });
 
   for (const operation of ["list", "history", "diff"] as const) {
@@ -114,14 +114,14 @@ describe("A client whose cluster begins a new history with the same cluster ID a
       const items = {
         list: () => client.list(allKeys),
         history: () => client.history("a"),
-        // Only the first of the two listings has begun when the history changes.
+        // Only the first of the two listings has begun when the timeline changes.
         diff: () => client.diff(allKeys, { from: 4, onProgress: restore }),
       }[operation]();
       await assert.rejects(
         async () => {
           for await (const _ of items) restore();
         },
-        { ...newHistory, operation },
+        { ...newTimeline, operation },
       );
     });
   }
@@ -132,11 +132,11 @@ describe("A client whose cluster begins a new history with the same cluster ID a
       const keys = client.list(allKeys)[Symbol.asyncIterator]();
       await keys.next();
       member.rejection = new Rejection(errorTable[name].grpc, errorTable[name].text);
-      await assert.rejects(keys.next(), { ...newHistory, isNewHistory: name === "futureRevision" });
+      await assert.rejects(keys.next(), { ...newTimeline, isNewTimeline: name === "futureRevision" });
     });
   }
 
-  it("runs a transaction again if its reads span both histories", async () => {
+  it("runs a transaction again if its reads span both timelines", async () => {
     const { member, client } = await start();
     let runs = 0;
     const transaction = client.atomic(async (tx) => {
@@ -169,7 +169,7 @@ describe("A client with several endpoints", () => {
   };
 
   for (const [kind, start, last] of [
-    ["histories", (id: number) => startMember(`h${id}`), "the history h2"],
+    ["timelines", (id: number) => startMember(`h${id}`), "the timeline h2"],
     ["etcd clusters", (id: number) => startMember(undefined, BigInt(id)), "the cluster ID 2"],
   ] as const) {
     it(`rejects its first calls, except those for one endpoint, if the endpoints belong to different ${kind}`, async () => {
@@ -182,7 +182,7 @@ describe("A client with several endpoints", () => {
       await assert.rejects(client.maintenance.snapshot()[Symbol.asyncIterator]().next(), mixed);
       assert.ok(members.every(({ puts }) => puts === 0));
       const health = await client.maintenance.endpointHealth();
-      const [first, second, third] = health.map(({ header }) => `${header!.clusterId} ${header!.historyId}`);
+      const [first, second, third] = health.map(({ header }) => `${header!.clusterId} ${header!.timelineId}`);
       assert.ok(first === second && second !== third);
     });
   }
@@ -216,7 +216,7 @@ describe("A client with several endpoints", () => {
     }
   });
 
-  it("waits while only some members have a new history, and continues when the others have stopped", async () => {
+  it("waits while only some members have a new timeline, and continues when the others have stopped", async () => {
     const [first, second] = [await startMember("old"), await startMember("old")];
     const client = connectTo(first, second);
     await client.put("a", "");
@@ -229,6 +229,6 @@ describe("A client with several endpoints", () => {
     const write = client.put("a", "");
     second.kill();
     await clock.advanceUntil(Promise.all([write, watcher.created]));
-    assert.deepEqual([second.puts, restored.puts, watcher.header?.historyId], [0, 1, "new"]);
+    assert.deepEqual([second.puts, restored.puts, watcher.header?.timelineId], [0, 1, "new"]);
   });
 });

@@ -1,12 +1,12 @@
 import assert from "node:assert/strict";
+import { createPrng } from "../../../src/lib/prng.ts";
 import {
   compareData,
   findDiscontinuity,
   firstRevisionAt,
-  isHistoryId,
-  newHistoryId,
-} from "../../../src/lib/history.ts";
-import { createPrng } from "../../../src/lib/prng.ts";
+  isTimelineId,
+  newTimelineId,
+} from "../../../src/lib/timeline.ts";
 
 const NOW_MS = Date.UTC(2027, 0, 1);
 
@@ -15,11 +15,11 @@ describe("compareData", () => {
   const child = { id: "b", timeMs: 2, firstRevision: 100, parentId: "a", forkRevision: 5 };
   const sibling = { id: "c", timeMs: 3, firstRevision: 200, parentId: "a", forkRevision: 7 };
   const grandchild = { id: "d", timeMs: 4, firstRevision: 300, parentId: "b", forkRevision: 101 };
-  const at = (revision: number, ...histories: (typeof root)[]) => ({ revision, histories });
+  const at = (revision: number, ...timelines: (typeof root)[]) => ({ revision, timelines });
   const opposite = { older: "newer", same: "same", newer: "older", diverged: "diverged" };
 
   for (const [title, left, right, order] of [
-    ["a higher revision of one history", at(6, root), at(5, root), "newer"],
+    ["a higher revision of one timeline", at(6, root), at(5, root), "newer"],
     ["a child without writes and its fork", at(100, child), at(5, root), "same"],
     ["a child with writes and its fork", at(101, child), at(5, root), "newer"],
     ["a child without writes and a parent that went on", at(100, child), at(6, root), "older"],
@@ -32,7 +32,7 @@ describe("compareData", () => {
       at(6, root),
       "diverged",
     ],
-    ["histories whose relation is unknown", at(300, grandchild), at(5, root), "diverged"],
+    ["timelines whose relation is unknown", at(300, grandchild), at(5, root), "diverged"],
     ["an empty cluster and an earlier one", at(1, { ...root, id: "e", timeMs: 5 }), at(5, root), "older"],
     ["an import with writes and its source in etcd", at(101, { ...child, parentId: "" }), at(5), "newer"],
   ] as const)
@@ -60,25 +60,25 @@ describe("firstRevisionAt", () => {
 });
 
 describe("findDiscontinuity", () => {
-  const earlier = { clusterId: 1n, historyId: "a", revision: 10 };
+  const earlier = { clusterId: 1n, timelineId: "a", revision: 10 };
 
-  it("accepts a later revision of the same history", () => {
+  it("accepts a later revision of the same timeline", () => {
     assert.equal(findDiscontinuity(earlier, { ...earlier, revision: 11 }), undefined);
   });
 
-  it("reports another history even if the cluster ID is the same and the revision is higher", () => {
-    assert.equal(findDiscontinuity(earlier, { ...earlier, historyId: "b", revision: 11 }), "history");
+  it("reports another timeline even if the cluster ID is the same and the revision is higher", () => {
+    assert.equal(findDiscontinuity(earlier, { ...earlier, timelineId: "b", revision: 11 }), "timeline");
   });
 
   it("accepts a descendant only for the revisions up to the fork", () => {
-    const later = { clusterId: 2n, historyId: "c", revision: 1e12 };
+    const later = { clusterId: 2n, timelineId: "c", revision: 1e12 };
     const ancestry = [
       { parentId: "b", forkRevision: 1e11 },
       { parentId: "a", forkRevision: 10 },
     ];
     assert.equal(findDiscontinuity(earlier, later, ancestry), undefined);
-    assert.equal(findDiscontinuity({ ...earlier, revision: 11 }, later, ancestry), "history");
-    assert.equal(findDiscontinuity({ ...earlier, historyId: "sibling" }, later, ancestry), "history");
+    assert.equal(findDiscontinuity({ ...earlier, revision: 11 }, later, ancestry), "timeline");
+    assert.equal(findDiscontinuity({ ...earlier, timelineId: "sibling" }, later, ancestry), "timeline");
   });
 
   it("compares the cluster ID and the revision of points from etcd", () => {
@@ -91,9 +91,9 @@ describe("findDiscontinuity", () => {
   });
 });
 
-describe("newHistoryId", () => {
+describe("newTimelineId", () => {
   it("returns a well-formed ID that depends on the generator", () => {
-    const ids = [1, 2].map((seed) => newHistoryId(createPrng(seed)));
-    assert.ok(ids.every(isHistoryId) && ids[0] !== ids[1], `${ids}`);
+    const ids = [1, 2].map((seed) => newTimelineId(createPrng(seed)));
+    assert.ok(ids.every(isTimelineId) && ids[0] !== ids[1], `${ids}`);
   });
 });

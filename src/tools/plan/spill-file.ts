@@ -9,7 +9,7 @@ import { secretBytes } from "../../lib/secure-random.ts";
 import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
 
 /**
- * Bytes that are buffered before a write to the temporary file. A {@link SpooledList} stores its items
+ * Bytes that are buffered before a write to the temporary file. A {@link SpilledList} stores its items
  * in that file in blocks of about the same size.
  */
 const BLOCK_BYTES = 32_768;
@@ -18,11 +18,11 @@ const BLOCK_BYTES = 32_768;
 const RUN_BYTES = 8 * 1024 * 1024;
 const ITEM_OVERHEAD_BYTES = 200;
 
-/** The offset and length of some bytes in a {@link Spool}. */
+/** The offset and length of some bytes in a {@link SpillFile}. */
 export type Extent = readonly [offset: number, length: number];
 
 /** An append-only temporary file. It is unlinked as soon as it is open, so that a crash leaves no data behind. */
-export class Spool {
+export class SpillFile {
   #descriptor: number;
   #pending: Buffer[] = [];
   #writtenBytes = 0;
@@ -33,7 +33,7 @@ export class Spool {
   /** @param options - `isEncrypted` is for data that is otherwise stored only with encryption. It slows down reads. */
   constructor({ isEncrypted = false } = {}) {
     this.#cipher = isEncrypted ? newFileCipher() : undefined;
-    const path = join(tmpdir(), `metastore-spool-${secretBytes(16).toString("hex")}`);
+    const path = join(tmpdir(), `metastore-spill-${secretBytes(16).toString("hex")}`);
     this.#descriptor = explained(() => openSync(path, "wx+", 0o600));
     unlinkSync(path);
   }
@@ -85,11 +85,11 @@ function explained<T>(action: () => T): T {
 }
 
 /**
- * An append-only list that keeps its items as blocks of JSON in a temporary file ({@link Spool}), to save
+ * An append-only list that keeps its items as blocks of JSON in a temporary file ({@link SpillFile}), to save
  * memory.
  */
-export class SpooledList<T> implements Iterable<T> {
-  readonly #spool: Spool;
+export class SpilledList<T> implements Iterable<T> {
+  readonly #spillFile: SpillFile;
   readonly #blocks: Extent[] = [];
   /**
    * The JSON text of the newest list items, which are not in the temporary file yet. A comma follows each
@@ -97,20 +97,20 @@ export class SpooledList<T> implements Iterable<T> {
    */
   #tail = "";
 
-  constructor(spool: Spool) {
-    this.#spool = spool;
+  constructor(spillFile: SpillFile) {
+    this.#spillFile = spillFile;
   }
 
   push(item: T): void {
     this.#tail += `${JSON.stringify(item)},`;
     if (this.#tail.length < BLOCK_BYTES) return;
-    this.#blocks.push(this.#spool.append(Buffer.from(this.#tail)));
+    this.#blocks.push(this.#spillFile.append(Buffer.from(this.#tail)));
     this.#tail = "";
   }
 
   *[Symbol.iterator](): Generator<T> {
     const itemsOf = (text: string): T[] => JSON.parse(`[${text.slice(0, -1)}]`);
-    for (const block of this.#blocks) yield* itemsOf(this.#spool.read(block).toString());
+    for (const block of this.#blocks) yield* itemsOf(this.#spillFile.read(block).toString());
     yield* itemsOf(this.#tail);
   }
 }
@@ -121,13 +121,13 @@ interface Keyed {
 
 /** A list that returns its items in key order, by an external merge sort. Equal keys keep their order. */
 export class SortedList<T extends Keyed> implements Iterable<T> {
-  readonly #spool: Spool;
-  readonly #runs: SpooledList<T>[] = [];
+  readonly #spillFile: SpillFile;
+  readonly #runs: SpilledList<T>[] = [];
   #unsorted: T[] = [];
   #unsortedBytes = 0;
 
-  constructor(spool: Spool) {
-    this.#spool = spool;
+  constructor(spillFile: SpillFile) {
+    this.#spillFile = spillFile;
   }
 
   /** @param valueBytes - The size of the values that the item holds besides its key. */
@@ -150,7 +150,7 @@ export class SortedList<T extends Keyed> implements Iterable<T> {
 
   #endRun(): void {
     if (this.#unsorted.length === 0) return;
-    const run = new SpooledList<T>(this.#spool);
+    const run = new SpilledList<T>(this.#spillFile);
     for (const each of this.#unsorted.sort((left, right) => compare(left.key, right.key))) run.push(each);
     this.#runs.push(run);
     this.#unsorted = [];

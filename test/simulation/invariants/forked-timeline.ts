@@ -1,9 +1,9 @@
 /**
- * Checks the history that a forced recovery begins. The checkers in test/support/checkers expect consecutive revisions
- * from an empty store, so this module presents the kept part of the parent and the new history to them as one history.
+ * Checks the timeline that a forced recovery begins. The checkers in test/support/checkers expect consecutive revisions
+ * from an empty store, so this module presents the kept part of the parent and the new timeline to them as one history.
  */
 
-import { type HistoryRecord, historyReason, revisionFloorAt } from "../../../src/lib/history.ts";
+import { revisionFloorAt, type TimelineRecord, timelineReason } from "../../../src/lib/timeline.ts";
 import type {
   Operation,
   RevisionEvents,
@@ -16,7 +16,7 @@ import type { GoldenHistory, RevisionJump } from "./golden-history.ts";
 import type { ViolationRecorder } from "./violation.ts";
 
 /** What the clients saw before a forced recovery. */
-export interface ParentHistory {
+export interface ParentTimeline {
   readonly operations: readonly Operation[];
   readonly forkRevision: number;
   /** The time at which the recovered member began to serve clients. */
@@ -35,7 +35,7 @@ const JUMP_KEY = "A";
 
 /** Checks the record of a forced recovery against the reference histories before and after it. */
 export function checkRecord(
-  record: HistoryRecord,
+  record: TimelineRecord,
   parent: GoldenHistory,
   child: GoldenHistory,
   violationRecorder: ViolationRecorder,
@@ -43,26 +43,26 @@ export function checkRecord(
   const { id, reason, parentId, firstRevision, forkRevision } = record;
   const fail = (invariant: string, detail: string): never =>
     violationRecorder.fail(invariant, `${detail}; the record is ${JSON.stringify(record)}`);
-  if (reason !== historyReason.forced || parentId !== parent.historyId || id === parentId)
-    fail("a forced recovery begins one child history", `the parent is ${parent.historyId}`);
+  if (reason !== timelineReason.forced || parentId !== parent.timelineId || id === parentId)
+    fail("a forced recovery begins one child timeline", `the parent is ${parent.timelineId}`);
   if (firstRevision <= parent.lastRevision || firstRevision !== child.jump?.to) {
     const detail = `the parent ends at ${parent.lastRevision}, and the store is at ${child.lastRevision}`;
-    fail("a new history begins above every earlier revision", detail);
+    fail("a new timeline begins above every earlier revision", detail);
   }
   if (firstRevision < revisionFloorAt(WALL_START_MS))
     fail("the first revision follows from the clock", `the floor is ${revisionFloorAt(WALL_START_MS)}`);
   const lostRevision = parent.firstDifferenceFrom(child);
   if (lostRevision !== undefined && lostRevision <= forkRevision)
-    fail("a new history contains its parent up to the fork", `revision ${lostRevision} is lost`);
+    fail("a new timeline contains its parent up to the fork", `revision ${lostRevision} is lost`);
 }
 
-/** Checks that each watch that resumes from a revision of the parent history is first cancelled as compacted. */
+/** Checks that each watch that resumes from a revision of the parent timeline is first cancelled as compacted. */
 export function checkOldWatches(watches: readonly WatchHistory[], { to }: RevisionJump): Violation[] {
   return watches.flatMap(({ client, startRevision, responses }) => {
     const first = responses.find(({ kind }) => kind !== "created" && kind !== "resumed");
     if (startRevision === 0 || (first?.kind === "compacted" && first.compactRevision >= to)) return [];
     const detail = `the watch of client ${client} resumed at ${startRevision} and received ${JSON.stringify(first)}`;
-    return [{ guarantee: "a watch does not continue in a new history", detail }];
+    return [{ guarantee: "a watch does not continue in a new timeline", detail }];
   });
 }
 
@@ -71,7 +71,7 @@ export function checkOldWatches(watches: readonly WatchHistory[], { to }: Revisi
  * parent keep their responses only if they precede the fork. The recovery may or may not have kept the others.
  */
 export function joinHistories(
-  parent: ParentHistory,
+  parent: ParentTimeline,
   jump: RevisionJump,
   child: ClientHistory,
 ): ClientHistory {

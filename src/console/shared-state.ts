@@ -2,8 +2,8 @@
 
 import { useLayoutEffect, useState } from "preact/hooks";
 
-/** A value whose changes re-render the components that read it with {@link useStore}. */
-export class Store<T> {
+/** A value whose changes re-render the components that read it with {@link useSharedState}. */
+export class SharedState<T> {
   readonly #listeners = new Set<() => void>();
   #value: T;
 
@@ -29,7 +29,7 @@ export class Store<T> {
 }
 
 /** Returns the current value of a store, and re-renders the component when the value changes. */
-export function useStore<T>(store: Store<T>): T {
+export function useSharedState<T>(store: SharedState<T>): T {
   const [, setRendered] = useState(store.value);
   useLayoutEffect(() => {
     const update = () => setRendered(() => store.value);

@@ -10,8 +10,8 @@ import { compare } from "../kv/txn.ts";
 import type { Scope } from "../scope.ts";
 
 /** Reads keys and ranges at one revision, and remembers what the transaction has seen. */
-export class Snapshot {
-  /** True if a read has found the revision compacted, or the cluster in another history. */
+export class TransactionReads {
+  /** True if a read has found the revision compacted, or the cluster in another timeline. */
   isLost = false;
   readonly #scope: Scope;
   readonly #signal: AbortSignal;
@@ -26,7 +26,7 @@ export class Snapshot {
   #revision: Promise<number> | undefined;
 
   constructor(scope: Scope, signal: AbortSignal) {
-    this.#scope = scope.inOneHistory();
+    this.#scope = scope.inOneTimeline();
     this.#signal = signal;
   }
 

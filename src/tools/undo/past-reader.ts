@@ -9,7 +9,7 @@ import { ExplainedError } from "../cli/errors/explained-error.ts";
 import type { Connected } from "../cli/index.ts";
 import { currentRevision, explainCompacted } from "../cli/input/points.ts";
 import type { Output } from "../cli/output/output.ts";
-import { Progress } from "../cli/terminal/progress.ts";
+import { ProgressLine } from "../cli/terminal/progress.ts";
 import type { PlanSecret } from "../plan/index.ts";
 import { namespaceOf } from "../plan/index.ts";
 import type { ArchiveSource } from "./archive-source.ts";
@@ -20,7 +20,7 @@ import type { Period, Selection } from "./selection.ts";
 const ARCHIVE_HINT =
   'to read older changes from an archive, add --archive URL --identity FILE, or save them with "metastore context add"';
 
-export interface TimelineOptions {
+export interface PastReaderOptions {
   readonly client: MetaStoreClient;
   readonly out: Output;
   readonly archive?: ArchiveLocation | undefined;
@@ -32,19 +32,19 @@ export interface TimelineOptions {
   readonly isSilent?: boolean;
 }
 
-export class Timeline implements ChangeSource {
+export class PastReader implements ChangeSource {
   readonly client: MetaStoreClient;
   readonly cluster: ClusterSource;
   /** Counts what is read from the cluster. Clear it before printing. */
-  readonly progress: Progress;
-  readonly #options: TimelineOptions;
+  readonly progress: ProgressLine;
+  readonly #options: PastReaderOptions;
   #archive: ArchiveSource | undefined;
   /** False once the cluster has turned out to be unavailable. */
   #hasCluster = true;
 
-  constructor(options: TimelineOptions) {
+  constructor(options: PastReaderOptions) {
     this.client = options.client;
-    this.progress = new Progress(options.out, "reading");
+    this.progress = new ProgressLine(options.out, "reading");
     this.cluster = new ClusterSource(
       options.client,
       options.isSilent ? undefined : (count) => this.progress.advance(count),
@@ -52,14 +52,19 @@ export class Timeline implements ChangeSource {
     this.#options = options;
   }
 
-  /** Returns the timeline of a command. The archive of its flags or its context is opened only if it is needed. */
+  /** Returns the reader of a command. The archive of its flags or its context is opened only if it is needed. */
   static async of(
     connected: Connected,
     flags: ArchiveFlagValues,
-    options: Pick<TimelineOptions, "out" | "needsCluster" | "isSilent">,
-  ): Promise<Timeline> {
+    options: Pick<PastReaderOptions, "out" | "needsCluster" | "isSilent">,
+  ): Promise<PastReader> {
     const { archive } = await resolveCluster(flags, process.env);
-    return new Timeline({ ...options, client: connected.client, archive, namespace: namespaceOf(connected) });
+    return new PastReader({
+      ...options,
+      client: connected.client,
+      archive,
+      namespace: namespaceOf(connected),
+    });
   }
 
   get hasArchive(): boolean {
@@ -78,8 +83,8 @@ export class Timeline implements ChangeSource {
     if (location === undefined) throw new UsageError("no archive is given", ARCHIVE_HINT);
     if (this.#archive === undefined) {
       const { ArchiveSource } = await import("./archive-source.ts");
-      const histories = await this.ifAvailable(() => this.client.maintenance.histories());
-      this.#archive = await ArchiveSource.open({ location, namespace, histories, out });
+      const timelines = await this.ifAvailable(() => this.client.maintenance.timelines());
+      this.#archive = await ArchiveSource.open({ location, namespace, timelines, out });
       const { end } = this.#archive;
       if (!this.#hasCluster && end !== undefined)
         out.notice(
@@ -179,7 +184,7 @@ export class Timeline implements ChangeSource {
   unlessCompacted<T>(read: () => Promise<T>): Promise<T | undefined> {
     return this.ifAvailable(read).catch(async (caught: MetaStoreError | ExplainedError) => {
       const error = caught instanceof ExplainedError ? caught.cause : caught;
-      if (error.etcdCode !== "compacted" || (error as CompactedError).isNewHistory) throw caught;
+      if (error.etcdCode !== "compacted" || (error as CompactedError).isNewTimeline) throw caught;
       if (this.hasArchive) return undefined;
       const explained: unknown = await explainCompacted(this.client, error).catch((each) => each);
       const explanation = explained instanceof ExplainedError ? explained.explanation : {};

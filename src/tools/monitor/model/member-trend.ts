@@ -23,7 +23,7 @@ const noRates: MemberRates = {
 };
 
 /** The data from earlier polls of one member that is needed to compute its rates, quantiles and state. */
-export interface MemberHistory {
+export interface MemberTrend {
   readonly status: MemberStatus | undefined;
   readonly metrics: MemberMetrics | undefined;
   /** Monotonic time at which `metrics` was sampled. */
@@ -48,8 +48,8 @@ export interface MemberHistory {
   readonly stateSinceMs: number;
   /** How many log entries the member was behind when it entered its current state, such as "catching up". */
   readonly stateStartLag: number;
-  readonly lagHistory: readonly (number | undefined)[];
-  readonly responseHistory: readonly (number | undefined)[];
+  readonly lagTrend: readonly (number | undefined)[];
+  readonly responseTrend: readonly (number | undefined)[];
 }
 
 /**
@@ -58,10 +58,10 @@ export interface MemberHistory {
  */
 const windowSamples = 10;
 
-export type Observed = Pick<MemberHistory, "metrics" | "metricsAtMs" | "rates" | "fsyncs" | "peerRoundTrips">;
+export type Observed = Pick<MemberTrend, "metrics" | "metricsAtMs" | "rates" | "fsyncs" | "peerRoundTrips">;
 
 /** Updates a member's operation rates and recent latency histograms with the metrics from a new poll. */
-export function observe(history: MemberHistory | undefined, sample: MemberSample, atMs: number): Observed {
+export function observe(trend: MemberTrend | undefined, sample: MemberSample, atMs: number): Observed {
   const { metrics } = sample;
   if (metrics === undefined) {
     // Discard the old metrics, because they say nothing about the member's current state.
@@ -69,20 +69,20 @@ export function observe(history: MemberHistory | undefined, sample: MemberSample
   }
   // If the metrics are the same object as in the previous sample, they were not fetched again, so there is
   // nothing to update.
-  if (history !== undefined && history.metrics === metrics) return history;
+  if (trend !== undefined && trend.metrics === metrics) return trend;
   return {
     metrics,
     metricsAtMs: atMs,
-    rates: ratesBetween(history, metrics, atMs),
-    fsyncs: append(history?.fsyncs ?? [], metrics.fsync),
-    peerRoundTrips: append(history?.peerRoundTrips ?? [], metrics.peerRoundTrip),
+    rates: ratesBetween(trend, metrics, atMs),
+    fsyncs: append(trend?.fsyncs ?? [], metrics.fsync),
+    peerRoundTrips: append(trend?.peerRoundTrips ?? [], metrics.peerRoundTrip),
   };
 }
 
-function ratesBetween(history: MemberHistory | undefined, metrics: MemberMetrics, atMs: number): MemberRates {
-  const earlier = history?.metrics;
-  if (history === undefined || earlier === undefined) return noRates;
-  const seconds = (atMs - history.metricsAtMs) / 1_000;
+function ratesBetween(trend: MemberTrend | undefined, metrics: MemberMetrics, atMs: number): MemberRates {
+  const earlier = trend?.metrics;
+  if (trend === undefined || earlier === undefined) return noRates;
+  const seconds = (atMs - trend.metricsAtMs) / 1_000;
   const rate = (later: number | undefined, before: number | undefined): number | undefined => {
     if (later === undefined || before === undefined || seconds <= 0) return undefined;
     // A counter that decreased means that the member restarted and counted from zero.

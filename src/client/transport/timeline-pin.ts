@@ -1,11 +1,11 @@
-/** Keeps the reads of an operation with several calls, such as a paged listing, in one history. */
+/** Keeps the reads of an operation with several calls, such as a paged listing, in one timeline. */
 
 import { discontinuityError, MetaStoreError, replacedError } from "../errors.ts";
 import type { Header } from "../kv/key-value.ts";
 import type { Caller } from "./unary-caller.ts";
 
-/** Sends reads, and fails them with a CompactedError unless they are served by the history of the first response. */
-export class HistoryPin implements Caller {
+/** Sends reads, and fails them with a CompactedError unless they are served by the timeline of the first response. */
+export class TimelinePin implements Caller {
   /** The header of the first response. */
   header: Header | undefined;
   readonly #caller: Caller;
