@@ -62,7 +62,7 @@ describe("HPACK ResponseHeaderEncoder", () => {
   });
 
   it("adds the timeline to the headers, as one byte if the client's table holds all four fields", () => {
-    for (const tableBytes of [4_096, 213, 212, 0]) {
+    for (const tableBytes of [4_096, 214, 213, 0]) {
       const encoder = new ResponseHeaderEncoder(new RepeatedField(...timeline));
       const decoder = createDecoder();
       encoder.setTableBytesMax(tableBytes);
@@ -70,7 +70,7 @@ describe("HPACK ResponseHeaderEncoder", () => {
         const [headers, trailers] = [headersOf(encoder), trailersOf(encoder)];
         assert.deepEqual(decoded(decoder, headers), [...grpcHeaders, ...timeline]);
         assert.deepEqual(decoded(decoder, trailers), okTrailers);
-        assert.equal(headers.length === 3, i > 0 && tableBytes >= 213);
+        assert.equal(headers.length === 3, i > 0 && tableBytes >= 214);
         assert.ok(headers.length + trailers.length <= ResponseHeaderEncoder.fixedBytesMax);
       }
     }
