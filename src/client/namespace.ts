@@ -44,11 +44,10 @@ import {
   toSeparatedPrefix,
 } from "./kv/key.ts";
 import type { KeyValue } from "./kv/key-value.ts";
-import type { KvClient } from "./kv/kv.ts";
+import { KvClient } from "./kv/kv.ts";
 import type { TxnResult } from "./kv/results.ts";
 import { type Txn, toTxnRequest } from "./kv/txn.ts";
 import type { CallOptions, WriteCallOptions } from "./options.ts";
-import { RecordingKv } from "./outside-reads.ts";
 import type { Scope } from "./scope.ts";
 import type { WatchEvent } from "./watch/watch-event.ts";
 import type { Watcher, WatchOptions } from "./watch/watcher.ts";
@@ -74,7 +73,7 @@ export class Namespace {
   /** @internal Creates the API for the keys under one prefix. Applications use `client.namespace()`. */
   constructor(scope: Scope) {
     this.#scope = scope;
-    this.kv = new RecordingKv(scope);
+    this.kv = new KvClient(scope.parts.caller, scope.prefix);
   }
 
   /** The complete prefix of this namespace, decoded as UTF-8. */
@@ -379,7 +378,8 @@ export class Namespace {
   view<T>(prefix: Bytes | KeyRange, codec: Codec<T>): View<T>;
   view<T, Input>(prefix: Bytes | KeyRange, codec: Codec<T, Input>): View<T, Input> {
     checkCodec("view", codec);
-    return new View(this.#scope.within(toSeparatedPrefix("view", prefix)), codec);
+    const viewPrefix = toSeparatedPrefix("view", prefix);
+    return new View(Object.assign(this.#scope.within(viewPrefix), { viewPrefix }), codec);
   }
 
   /**
@@ -402,6 +402,7 @@ export class Namespace {
    * ```
    */
   async txn(txn: Txn, options: WriteCallOptions = {}): Promise<TxnResult> {
+    this.#scope.assertOutsideAtomic("txn");
     return this.kv.commit(toTxnRequest(txn), options);
   }
 
@@ -410,8 +411,8 @@ export class Namespace {
    * committed together. The function runs again if it has written and a key or range that it read has changed
    * in the meantime, or if a read finds the snapshot compacted or restored. If the function throws, nothing is written.
    *
-   * Read and write through `tx`. A `get`, `list` or `kv.range` through the client is outside the snapshot, and makes the function
-   * run again only if the transaction writes a key that the read covers. A write through the client is not undone.
+   * Read and write only through `tx`. While the function runs, its calls through the client, a view or a lock fail with a
+   * `TypeError`, and so does a nested `atomic()`. To make such a call on purpose, use {@link Transaction.outside}.
    *
    * @typeParam T - The type of the function's result.
    * @param body - The function. It can run several times, so it should have no other side effects. If it writes,
@@ -531,6 +532,7 @@ export class Namespace {
    * ```
    */
   watch(target: KeyTarget, options: WatchOptions = {}): Watcher {
+    this.#scope.assertOutsideAtomic("watch");
     return this.#scope.watch(target, options);
   }
 

@@ -64,6 +64,8 @@ export class Scope {
   readonly closing: AbortSignal;
   /** True for the scope of a view from `lock.view()`. */
   isFenced = false;
+  /** For the scope of a view, the prefix that was passed to `view()`. */
+  viewPrefix: ByteString | undefined;
 
   /** @internal Creates an object that makes KV and watch calls under `prefix`, using the client's connections. */
   constructor(parts: ClientParts, prefix: ByteString) {
@@ -95,7 +97,7 @@ export class Scope {
   inOneTimeline(): Scope {
     const { innerCaller } = this.parts;
     if (innerCaller instanceof TimelinePin) return this;
-    return new Scope({ ...this.parts, innerCaller: new TimelinePin(innerCaller) }, this.prefix.bytes);
+    return this.#withParts({ innerCaller: new TimelinePin(innerCaller) });
   }
 
   /** Returns an object that makes the same calls under a longer key prefix: the current prefix followed by `prefix`. */
@@ -108,12 +110,31 @@ export class Scope {
    * watches, so the caller must cancel them. The stream sends `header` as a metadata field.
    */
   withOwnWatchStream(header?: string): Scope {
-    return new Scope({ ...this.parts, watchStream: this.parts.createWatchStream(header) }, this.prefix.bytes);
+    return this.#withParts({ watchStream: this.parts.createWatchStream(header) });
   }
 
   /** Returns a copy of this object that makes its KV calls through `kv`. */
   withKv(kv: KvClient): Scope {
-    return Object.assign(new Scope(this.parts, this.prefix.bytes), { kv });
+    return Object.assign(this.#withParts({}), { kv });
+  }
+
+  #withParts(changes: Partial<ClientParts>): Scope {
+    const copy = new Scope({ ...this.parts, ...changes }, this.prefix.bytes);
+    copy.viewPrefix = this.viewPrefix;
+    return copy;
+  }
+
+  /**
+   * Throws a TypeError inside the function of `atomic()`. `run` checks this itself, so only an operation that
+   * starts without `run`, such as a watch, has to call it.
+   */
+  assertOutsideAtomic(operation: string): void {
+    this.parts.inFlight.atomicGuard.assertOutside(operation, this.viewPrefix !== undefined);
+  }
+
+  /** Runs `work` as if no function of `atomic()` had started it. */
+  outsideAtomic<T>(work: () => T): T {
+    return this.parts.inFlight.atomicGuard.outside(work);
   }
 
   /** Returns a key, or the start of a range, with the namespace's prefix. Error messages use this form. */
@@ -127,6 +148,7 @@ export class Scope {
    * If it fails with a MetaStoreError, the error names the operation and the key.
    *
    * @throws MetaStoreError without running `work` if the client has begun to close.
+   * @throws TypeError without running `work` inside the function of `atomic()`.
    */
   run<T>(operation: string, target: KeyTarget, work: () => Promise<T>): Promise<T> {
     return this.runEvenIfClosing(operation, target, () => {
@@ -137,6 +159,7 @@ export class Scope {
 
   /** Runs an operation as `run` does, but also during a graceful close. */
   async runEvenIfClosing<T>(operation: string, target: KeyTarget, work: () => Promise<T>): Promise<T> {
+    this.assertOutsideAtomic(operation);
     const { inFlight } = this.parts;
     inFlight.begin();
     try {

@@ -111,7 +111,7 @@ async function attempt<T>(
   const tx = new Transaction(scope, snapshot);
   let result: T;
   try {
-    result = await tx.outsideReads.during(() => unlessAborted(tx.run(body), signal));
+    result = await scope.parts.inFlight.atomicGuard.during(() => unlessAborted(tx.run(body), signal));
   } catch (error) {
     if (snapshot.isLost) return "compacted";
     throw (signal.aborted && (await snapshot.lastFailure())) || error;

@@ -215,6 +215,7 @@ export class Election extends Emitter<ElectionEvents> {
    */
   observe(options: Pick<CallOptions, "signal"> = {}): AsyncGenerator<Leader | undefined, void, undefined> {
     checkOptions("election.observe", options, { signal: kinds.signal });
+    this.#queue.scope.assertOutsideAtomic("election.observe");
     return abortOnReturn((returned) => this.#observe([this.#queue.scope.closing, options.signal, returned]));
   }
 

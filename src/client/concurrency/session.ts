@@ -145,6 +145,7 @@ export class Session extends Emitter<SessionEvents> implements AsyncDisposable {
     const operation = "session.register";
     checkKey(operation, key);
     checkBytes(operation, "the value", value);
+    this.#scope.assertOutsideAtomic(operation);
     const [name, bytes] = [toByteString(key), toBytes(toByteString(value))];
     const wait = new AbortController();
     this.#cancelWait(name);
@@ -179,6 +180,7 @@ export class Session extends Emitter<SessionEvents> implements AsyncDisposable {
    */
   async unregister(key: Bytes): Promise<void> {
     checkKey("session.unregister", key);
+    this.#scope.assertOutsideAtomic("session.unregister");
     const name = toByteString(key);
     this.#cancelWait(name);
     void this.#enqueue(async () => {

@@ -35,11 +35,6 @@ export class TransactionReads {
     return this.#seen.has(key) || this.#ranges.some((range) => contains(range, key));
   }
 
-  /** Returns the mod revision that the conditions require of a key, if they cover it. */
-  modRevisionOf(key: ByteString): number | undefined {
-    return this.#hasSeen(key) ? (this.#seen.get(key)?.modRevision ?? 0) : undefined;
-  }
-
   async get(key: ByteString): Promise<KeyValue | undefined> {
     if (this.#hasSeen(key)) return this.#seen.get(key);
     if (!this.#reads.has(key)) {
@@ -66,7 +61,8 @@ export class TransactionReads {
       return { kvs, revision };
     };
     try {
-      const pending = this.#revision === undefined ? readAt(0) : this.#revision.then(readAt);
+      // The read may open the client's connection, whose later events must not count as part of the transaction.
+      const pending = scope.outsideAtomic(() => this.#revision?.then(readAt) ?? readAt(0));
       this.#requests.push(pending);
       this.#revision ??= pending.then(({ revision }) => revision);
       this.#revision.catch(() => undefined);

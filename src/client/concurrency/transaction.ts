@@ -24,7 +24,6 @@ import type { Compare, RequestOp } from "../kv/messages.ts";
 import { checkOneLease, leaseIdOf, type PutLeaseOptions, putLeaseKinds } from "../kv/requests.ts";
 import { op, toTxnRequest } from "../kv/txn.ts";
 import type { WriteCallOptions } from "../options.ts";
-import { OutsideReads } from "../outside-reads.ts";
 import type { Scope } from "../scope.ts";
 import { checkArgument, checkOptions, type Kind, kinds } from "../validate.ts";
 import { type TransactionReads, upTo } from "./transaction-reads.ts";
@@ -108,12 +107,10 @@ export function prefixOfView<T, Input>(call: string, outer: Scope, view: View<T,
  * The reads and writes of one attempt of {@link Namespace.atomic}.
  *
  * All reads see the store at the same revision, together with the transaction's own writes. Writes are
- * buffered until the function passed to `atomic()` returns. After that, every method fails with a
+ * buffered until the function passed to `atomic()` returns. After that, every read and write fails with a
  * `TypeError`.
  */
 export class Transaction {
-  /** @internal */
-  readonly outsideReads: OutsideReads;
   readonly #scope: Scope;
   readonly #snapshot: TransactionReads;
   readonly #writes = new Map<ByteString, Write>();
@@ -125,7 +122,6 @@ export class Transaction {
   constructor(scope: Scope, snapshot: TransactionReads) {
     this.#scope = scope;
     this.#snapshot = snapshot;
-    this.outsideReads = new OutsideReads(scope);
   }
 
   /**
@@ -229,6 +225,29 @@ export class Transaction {
     return this.#typed(view.parts.scope, view.parts.codec, prefix);
   }
 
+  /**
+   * Runs a function whose calls through the client are not part of the transaction. Its reads do not see the snapshot, and
+   * nothing checks that their results are still current at the commit. Its writes take effect immediately, are not
+   * undone, and are repeated whenever the transaction runs again.
+   *
+   * @typeParam T - The type of the function's result.
+   * @param work - The function. It may be asynchronous.
+   * @returns The function's result.
+   * @throws TypeError if `work` is not a function.
+   *
+   * @example Use a busy key without conflicting with its writers
+   * ```ts
+   * await client.atomic(async (tx) => {
+   *   const load = await tx.outside(() => client.get("metrics/load"));
+   *   tx.put("reports/load", load?.string() ?? "unknown");
+   * });
+   * ```
+   */
+  outside<T>(work: () => T): T {
+    checkArgument("tx.outside", "the argument", work, kinds.callback);
+    return this.#scope.outsideAtomic(work);
+  }
+
   /** @internal Runs the function passed to `atomic()`, and waits until the values that it has put are validated. */
   async run<T>(body: (tx: Transaction) => T | Promise<T>): Promise<T> {
     let result: T;
@@ -264,8 +283,6 @@ export class Transaction {
       }),
     );
     const conditions = [...guards, ...this.#snapshot.conditions()];
-    for (const key of this.#writes.keys())
-      conditions.push(...this.outsideReads.conditionsFor(key, this.#snapshot.modRevisionOf(key)));
     try {
       return (await this.#scope.kv.commit(toTxnRequest({ if: conditions, then: operations }), options))
         .succeeded;

@@ -207,7 +207,8 @@ export class Feed {
     return this.#pager.pages(
       target,
       revision,
-      (read) => this.#scope.run(this.#operation, target, read),
+      // The application may resume the iteration inside `atomic()`, but the feed decides when to read.
+      (read) => this.#scope.outsideAtomic(() => this.#scope.run(this.#operation, target, read)),
       signal,
     );
   }

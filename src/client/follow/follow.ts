@@ -111,6 +111,7 @@ export function followKeys(
 ): AsyncGenerator<KeyChange | Synced, void, undefined> {
   checkOptions("follow", options, followOptionKinds);
   checkTarget("follow", target);
+  scope.assertOutsideAtomic("follow");
   return abortOnReturn((returned) => keyChanges(scope, target, options, returned));
 }
 
@@ -124,6 +125,7 @@ export function followValues<T>(
   options: ViewFollowOptions,
 ): AsyncGenerator<ValueChange<T> | Synced, void, undefined> {
   checkOptions("follow", options, { ...followOptionKinds, onInvalid: kinds.callback });
+  scope.assertOutsideAtomic("follow");
   return abortOnReturn((returned) => valueChanges(scope, codec, options, returned));
 }
 

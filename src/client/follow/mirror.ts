@@ -188,6 +188,7 @@ export class Mirror<T> extends Emitter<MirrorEvents<T>> implements Iterable<[str
     options: MirrorOptions,
   ): Promise<Mirror<T>> {
     checkOptions("mirror", options, mirrorOptionKinds);
+    scope.assertOutsideAtomic("mirror");
     // `staleMs` depends on progress notifications. A server withholds them from a whole stream while any watch
     // on that stream is catching up or waits for a future revision.
     const mirror = new Mirror(scope.withOwnWatchStream(), target, codec, options);

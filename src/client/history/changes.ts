@@ -69,6 +69,7 @@ export function changesOf(
   checkOptions("changes", options, changesOptionKinds);
   checkArgument("changes", "the option from", options.from, kinds.count);
   checkArgument("changes", "the option to", options.to, kinds.whole);
+  scope.assertOutsideAtomic("changes");
   return { [Symbol.asyncIterator]: () => replay(scope.inOneTimeline(), "changes", target, options) };
 }
 

@@ -3,7 +3,6 @@
 import { type KeyRange, type KeyTarget, rangeOf } from "../kv/key.ts";
 import type { KeyValue } from "../kv/key-value.ts";
 import { type CallOptions, callOptionKinds, sharedDeadline } from "../options.ts";
-import { OutsideReads } from "../outside-reads.ts";
 import type { Scope } from "../scope.ts";
 import { checkOptions, describeValue, kinds, type OptionKinds } from "../validate.ts";
 import { checkAt, revisionAt } from "./commit-times.ts";
@@ -105,11 +104,7 @@ export async function* readPages(
     const callOptions = sharedDeadline(options, scope.parts);
     revision = await scope.run(operation, target, () => revisionAt(scope, operation, at, callOptions()));
   }
-  const pages = new Pager(scope, options).pages(target, revision, (request) =>
+  yield* new Pager(scope, options).pages(target, revision, (request) =>
     scope.run(operation, target, request),
   );
-  for await (const page of pages) {
-    if (revision === 0) OutsideReads.record(scope, target, page.revision, page.kvs);
-    yield page;
-  }
 }

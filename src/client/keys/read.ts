@@ -4,7 +4,6 @@ import { type Bytes, checkKey, KeyRange, oneKey } from "../kv/key.ts";
 import { type KeyValue, toKeyValue } from "../kv/key-value.ts";
 import { type RangeOptions, toRangeRequest } from "../kv/requests.ts";
 import { type CallOptions, callOptionKinds, sharedDeadline } from "../options.ts";
-import { OutsideReads } from "../outside-reads.ts";
 import type { Scope } from "../scope.ts";
 import { checkOptions, kinds, type OptionKinds } from "../validate.ts";
 import { checkAt, revisionAt } from "./commit-times.ts";
@@ -41,9 +40,7 @@ export async function readKey(scope: Scope, key: Bytes, options: GetOptions): Pr
       toRangeRequest(oneKey(key), { serializable: options.serializable ?? false }),
     );
     const response = await scope.run("get", key, () => scope.parts.getCombiner.get(request, options));
-    const kv = toKeyValue(scope.prefix.removeFrom(response).kvs[0]);
-    OutsideReads.record(scope, oneKey(key), kv?.modRevision ?? 0, kv === undefined ? [] : [kv]);
-    return kv;
+    return toKeyValue(scope.prefix.removeFrom(response).kvs[0]);
   }
   // A read of the past is not combined with others, because a compacted revision would fail them all.
   const { at, ...rangeOptions } = options;

@@ -1,12 +1,14 @@
 /** Counts a client's unfinished calls, so that a graceful close can wait for them. */
 
 import { setMaxListeners } from "node:events";
+import { AtomicGuard } from "../atomic-guard.ts";
 import { closedError } from "../errors.ts";
 import { Holders } from "../holders.ts";
 
 /** The calls that a client has started and not finished, and whether the client still accepts new calls. */
 export class InFlightCalls {
   readonly holders = new Holders();
+  readonly atomicGuard = new AtomicGuard();
   readonly #closing = new AbortController();
   #count = 0;
   #onIdle: (() => void) | undefined;

@@ -75,22 +75,23 @@ export class UnaryCaller {
   readonly #authenticator: Authenticator;
   readonly #options: ResolvedOptions;
   readonly #inFlight: InFlightCalls;
-  readonly #isAllowedWhileClosing: boolean;
+  readonly #isInner: boolean;
 
   /**
    * Creates the object that sends a client's unary RPCs.
    *
-   * @param isAllowedWhileClosing - True if calls may still start during a graceful close.
+   * @param isInner - True for the steps of the library's own operations. Unlike the application's calls, they may start
+   *   during a graceful close and inside `atomic()`.
    */
   constructor(
     pool: EndpointPool,
     authenticator: Authenticator,
     options: ResolvedOptions,
     inFlight: InFlightCalls,
-    isAllowedWhileClosing: boolean,
+    isInner: boolean,
   ) {
     this.#inFlight = inFlight;
-    this.#isAllowedWhileClosing = isAllowedWhileClosing;
+    this.#isInner = isInner;
     this.#pool = pool;
     this.#authenticator = authenticator;
     this.#options = options;
@@ -109,7 +110,10 @@ export class UnaryCaller {
     isRead: boolean = method.isRead,
   ): Promise<Response> {
     if (this.#options.readOnly && !isRead) throw readOnlyError();
-    if (!this.#isAllowedWhileClosing) this.#inFlight.assertOpen();
+    if (!this.#isInner) {
+      this.#inFlight.atomicGuard.assertOutside(method.path);
+      this.#inFlight.assertOpen();
+    }
     this.#inFlight.begin();
     try {
       if (options.progress) return await this.#retry(method, request, options, isRead, options.progress);

@@ -15,6 +15,7 @@ import {
   type Transaction,
 } from "../../../src/client/index.ts";
 import { Connection } from "../../../src/client/transport/connection.ts";
+import { createDeferred } from "../../../src/lib/async/deferred.ts";
 import { createPrng } from "../../../src/lib/prng.ts";
 import { HurriedClock } from "./faults.ts";
 import { compactAll, Gate, readAll } from "./follow-fixture.ts";
@@ -38,94 +39,100 @@ forEachServer("The client's atomic() transactions", (server) => {
       tx.put("a", "first");
       putJson(tx, "a", { n: await getJson(tx, "old") });
       tx.delete("old");
-      return [await getJson(tx, "a"), await tx.get("old"), await store.get("a")];
+      return [await getJson(tx, "a"), await tx.get("old"), await tx.outside(() => store.get("a"))];
     });
     assert.deepEqual(result, [{ n: 1 }, undefined, undefined]);
     const { kvs, header } = await store.kv.range(allKeys);
     assert.deepEqual([kvs.map((kv) => kv.string()), header.revision], [['{"n":1}'], revision + 1]);
   });
 
-  it("a transaction loses no update if its function reads a written key through the client instead of tx", async () => {
+  it("a call through the client inside a transaction throws, names the method of tx, and changes nothing", async () => {
     const store = server.connect();
-    const counters = store.view("n/", json(z.number()));
-    const reads = {
-      get: async () => (await counters.get("get"))?.value ?? 0,
-      list: async () => {
-        for await (const { key, value } of counters.list()) if (key === "list") return value;
-        return 0;
-      },
-      range: async () => Number((await store.kv.range("n/range")).kvs[0]?.string() ?? 0),
-      prefix: async () =>
-        Number((await store.kv.range("n/")).kvs.find(({ key }) => `${key}` === "n/prefix")?.string() ?? 0),
-    };
-    for (const [key, read] of Object.entries(reads)) {
-      const increment = () => store.atomic(async (tx) => putJson(tx, `n/${key}`, (await read()) + 1));
-      await Promise.all(Array.from({ length: 10 }, increment));
-      assert.equal((await counters.get(key))?.value, 10);
+    const view = store.view("n/", json(z.number()));
+    await using lock = await store.lock("job");
+    await using session = store.session();
+    const before = await store.put("n/a", "1");
+    const misuses: [() => unknown, RegExp][] = [
+      [() => store.get("a"), /^get: .* use tx\.get\(\)/],
+      [() => store.namespace("n/").put("a", ""), /use tx\.put\(\)/],
+      [() => store.create("a", ""), /use tx\.get\(\) and tx\.put\(\)/],
+      [() => store.delete("n/a"), /use tx\.delete\(\)/],
+      [() => store.list("n/")[Symbol.asyncIterator]().next(), /use tx\.list\(\)/],
+      [() => store.txn({ then: [op.put("a", "")] }), /^txn: .* use tx\.get\(\) and tx\.put\(\)/],
+      [() => store.kv.range("n/"), /use tx\.get\(\) and tx\.list\(\)/],
+      [() => store.kv.put("a", ""), /use tx\.put\(\)/],
+      [() => view.get("a"), /use tx\.view\(view\)\.get\(\)/],
+      [() => view.put("a", 2), /use tx\.view\(view\)\.put\(\)/],
+      [() => view.update("a", () => 2), /use tx\.view\(view\)\.update\(\)/],
+      [() => view.list()[Symbol.asyncIterator]().next(), /use tx\.view\(view\)\.list\(\)/],
+      [() => lock.put("a", ""), /use tx\.put\(\) inside lock\.atomic\(\)/],
+      [() => lock.view(view).put("a", 2), /use tx\.view\(view\)\.put\(\)/],
+      [() => store.atomic((inner) => inner.put("a", "")), /pass tx to the inner function/],
+      [() => lock.atomic((inner) => inner.put("a", "")), /pass tx to the inner function/],
+      [() => store.watch("a"), /^watch: .* move it out/],
+      [() => store.follow("a"), /^follow: .* move it out/],
+      [() => store.mirror("n/"), /^mirror: .* move it out/],
+      [() => store.history("a")[Symbol.asyncIterator]().next(), /^history: .* move it out/],
+      [() => store.changes("a", { from: 1, to: 1 }), /^changes: .* move it out/],
+      [() => store.withLock("other", () => undefined), /^withLock: .* move it out/],
+      [() => store.election("other").observe(), /^election.observe: .* move it out/],
+      [() => session.register("a", ""), /^session.register: .* move it out/],
+    ];
+    for (const [misuse, message] of misuses) {
+      const transaction = store.atomic(async (tx) => {
+        tx.put("b", String(await tx.get("a")));
+        await misuse();
+      });
+      await assert.rejects(transaction, { name: "TypeError", message });
     }
+    assert.equal((await store.kv.range("a")).header.revision, before.revision);
   });
 
-  it("a transaction runs again if it writes a key that was created after a list through the client", async () => {
-    const store = server.connect();
-    const counts: number[] = [];
-    await store.atomic(async (tx) => {
-      const { count } = await store.kv.range("slots/", { countOnly: true });
-      if (counts.push(count) === 1) await store.put("slots/0", "theirs");
-      // Later reads see the new key, but the function has already decided.
-      await Promise.all([store.get("slots/0"), tx.get("slots/0")]);
-      tx.put(`slots/${count}`, "ours");
-    });
-    assert.deepEqual([counts, (await store.get("slots/0"))?.string()], [[0, 1], "theirs"]);
-  });
-
-  it("a transaction runs again if a key that appeared between two reads through the client is deleted", async () => {
-    const store = server.connect();
-    let runs = 0;
-    const hasClaimed = await store.atomic(async (tx) => {
-      await store.kv.range("jobs/");
-      if (++runs === 1) await store.put("jobs/1", "");
-      if ((await store.kv.range("jobs/")).count === 0) return false;
-      await store.delete("jobs/1");
-      tx.delete("jobs/1");
-      return true;
-    });
-    assert.equal(hasClaimed, false);
-  });
-
-  it("a transaction commits at once if it writes an unchanged key that the limit of a read through the client hid", async () => {
-    const store = server.connect();
-    await putAll(store, ["d/1", "d/2"]);
-    let runs = 0;
-    await store.atomic(async (tx) => {
-      assert.equal(++runs, 1);
-      await store.kv.range("d/", { limit: 1 });
-      tx.put("d/2", "new");
-    });
-    assert.equal((await store.get("d/2"))?.string(), "new");
-  });
-
-  it("a transaction counts a key once towards the limit if its function reads it through the client and tx", async () => {
-    const store = server.connect();
-    await putAll(
-      store,
-      Array.from({ length: 100 }, (_, index) => `d/${index}`),
-    );
-    await store.atomic(async (tx) => {
-      await tx.list("d/");
-      for await (const { key } of store.list("d/", { keysOnly: true })) tx.put(key, "new");
-    });
-    assert.equal((await store.get("d/99"))?.string(), "new");
-  });
-
-  it("a transaction is not repeated because of a key that its function reads through the client and does not write", async () => {
+  it("tx.outside() allows calls through the client, which do not make the transaction run again", async () => {
     const store = server.connect();
     let runs = 0;
     await store.atomic(async (tx) => {
-      await store.get("busy");
-      await store.put("busy", String(++runs));
+      await tx.outside(async () => {
+        await store.get("busy");
+        await store.put("busy", String(++runs));
+      });
+      await assert.rejects(store.get("busy"), TypeError);
       tx.put("other", "");
     });
     assert.equal(runs, 1);
+  });
+
+  it("code that a transaction has not started, or that outlives its attempt, may use the client", async () => {
+    const store = server.connect();
+    const [hasStarted, mayFinish] = [createDeferred<void>(), createDeferred<void>()];
+    let leftBehind: Promise<unknown> | undefined;
+    await store.atomic(() => {
+      leftBehind = hasStarted.promise.then(() => store.put("late", ""));
+    });
+    const running = store.atomic(() => {
+      hasStarted.resolve();
+      return mayFinish.promise;
+    });
+    await leftBehind;
+    await store.put("concurrent", "");
+    mayFinish.resolve();
+    await running;
+  });
+
+  it("a listener may use the client although a transaction has opened the connection", async () => {
+    const store = server.connect();
+    const hasRead = createDeferred<void>();
+    const copied = createDeferred<unknown>();
+    const transaction = store.atomic(async (tx) => {
+      await tx.get("a");
+      hasRead.resolve();
+      await copied.promise;
+    });
+    await hasRead.promise;
+    await using mirror = await store.mirror("flags/");
+    mirror.on("change", ({ key }) => store.put(key, "").then(copied.resolve, copied.reject));
+    await store.put("flags/a", "");
+    await transaction;
   });
 
   it("a transaction's reads, including concurrent ones, see one snapshot while another client writes", async () => {
@@ -137,7 +144,7 @@ forEachServer("The client's atomic() transactions", (server) => {
       const values = await store.atomic(async (tx) => {
         const early = await Promise.all(keys.slice(1).map((key) => getJson(tx, key)));
         await racing;
-        await writeAll(round * 4 + 3);
+        await tx.outside(() => writeAll(round * 4 + 3));
         return [...early, await getJson(tx, "a")];
       });
       assert.equal(new Set(values).size, 1, `read ${values}`);
@@ -150,7 +157,7 @@ forEachServer("The client's atomic() transactions", (server) => {
     const seen: unknown[] = [];
     await store.atomic(async (tx) => {
       seen.push(await getJson(tx, "in"));
-      await interference.shift()?.();
+      await tx.outside(() => interference.shift()?.());
       putJson(tx, "out", seen.length);
     });
     assert.deepEqual(seen, [undefined, 1, 2, undefined]);
@@ -176,7 +183,7 @@ forEachServer("The client's atomic() transactions", (server) => {
       let attempts = 0;
       await store.atomic(async (tx) => {
         putJson(tx, "count", (await tx.list(prefix("r/"))).length);
-        if (++attempts === 1) await change();
+        if (++attempts === 1) await tx.outside(change);
       });
       assert.equal(attempts, isRetried ? 2 : 1, String(change));
     }
@@ -194,7 +201,7 @@ forEachServer("The client's atomic() transactions", (server) => {
       tx.put("z", "new");
       const kvs = await tx.list(allKeys, { limit: 3 });
       listings.push(kvs.map((kv) => `${kv.keyString()}=${kv.string()}`).join(" "));
-      await changes.shift()?.();
+      await tx.outside(() => changes.shift()?.());
     });
     assert.deepEqual(listings, ["b=new c=new d=old", "b=new c=new e=old"]);
   });
