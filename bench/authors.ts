@@ -120,7 +120,7 @@ async function measure(programs: readonly string[], keys: number, parent: string
     }
     const { root } = subjects.at(-1)!;
     const key = keyOf(keys - 1);
-    const [stamp] = await root.stamps([{ key, revision: (await root.get(key))!.modRevision }]);
+    const [stamp] = await root.stamps([{ key, revision: (await root.get(key))!.revision }]);
     assert.equal(stamp?.author, userOf(keys - 1));
     return results;
   } finally {

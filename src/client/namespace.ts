@@ -175,7 +175,7 @@ export class Namespace {
    *
    * etcd's API limits a page by its number of keys, which the client chooses from the sizes seen so far. If large
    * values follow small ones, a page can therefore hold `pageSize` large values: 1 GB for 1,000 values of 1 MB. To
-   * bound a page, lower `pageSize` or set {@link ConnectOptions.responseBytesMax}. `follow()` and `mirror()`
+   * bound a page, lower `pageSize` or set {@link ConnectOptions.maxResponseBytes}. `follow()` and `mirror()`
    * read their range in the same way, in pages of up to 1,000 keys.
    *
    * @param range - A prefix such as `"jobs/"`, or a range. One key is rejected with a `TypeError`.

@@ -116,7 +116,7 @@ export interface ConnectOptions {
    *
    * @defaultValue No limit other than `timeoutMs`
    */
-  readonly retryRoundsMax?: number | undefined;
+  readonly maxRetryRounds?: number | undefined;
   /**
    * A prefix for all keys of this client, such as `"shop/"`. See {@link Namespace}. It does not apply to
    * `leases`, `auth`, `cluster`, `maintenance` and `quotas`.
@@ -139,7 +139,7 @@ export interface ConnectOptions {
    *
    * @defaultValue No limit
    */
-  readonly responseBytesMax?: number | undefined;
+  readonly maxResponseBytes?: number | undefined;
   /**
    * Sends concurrent calls of `get()` together in read-only transactions, which takes far less CPU time. A lone
    * call is not delayed, and each call keeps its own result, error, timeout, signal and consistency. If false,
@@ -198,10 +198,10 @@ const connectOptionKinds: OptionKinds<ConnectOptions> = {
   user: kinds.object,
   timeoutMs: kinds.above0,
   connectTimeoutMs: kinds.above0,
-  retryRoundsMax: kinds.above0,
+  maxRetryRounds: kinds.above0,
   namespace: kinds.bytes,
   readOnly: kinds.flag,
-  responseBytesMax: kinds.count,
+  maxResponseBytes: kinds.count,
   combineGets: kinds.flag,
   note: kinds.note,
   onEvent: kinds.callback,
@@ -218,11 +218,11 @@ export interface ResolvedOptions {
   readonly clock: ClientClock;
   readonly timeoutMs: number;
   readonly connectTimeoutMs: number;
-  readonly retryRoundsMax: number;
+  readonly maxRetryRounds: number;
   readonly tls: ConnectOptions["tls"];
   readonly user: User | undefined;
   readonly readOnly?: boolean;
-  readonly responseBytesMax?: number | undefined;
+  readonly maxResponseBytes?: number | undefined;
   readonly combineGets?: boolean | undefined;
   readonly note?: string | undefined;
   readonly onEvent: ((event: ConnectionEvent) => void) | undefined;
@@ -247,11 +247,11 @@ export function resolveOptions(options: ConnectOptions, clock: ClientClock): Res
     clock,
     timeoutMs: Math.min(options.timeoutMs ?? 5_000, TIMER_MS_MAX),
     connectTimeoutMs: Math.min(options.connectTimeoutMs ?? 2_000, TIMER_MS_MAX),
-    retryRoundsMax: options.retryRoundsMax ?? Number.POSITIVE_INFINITY,
+    maxRetryRounds: options.maxRetryRounds ?? Number.POSITIVE_INFINITY,
     tls: options.tls,
     user: options.user,
     readOnly: options.readOnly === true,
-    responseBytesMax: options.responseBytesMax,
+    maxResponseBytes: options.maxResponseBytes,
     combineGets: options.combineGets,
     note: options.note,
     onEvent: options.onEvent,

@@ -15,11 +15,11 @@ import { checkArgument, checkOptions, kinds } from "./validate.ts";
  */
 export interface QuotaLimits {
   /** The maximum number of keys. */
-  readonly keysMax?: number | undefined;
+  readonly maxKeys?: number | undefined;
   /** The maximum size of the keys' current versions, in bytes. */
-  readonly liveBytesMax?: number | undefined;
+  readonly maxLiveBytes?: number | undefined;
   /** The maximum size of all versions that were put since the last compaction, in bytes. */
-  readonly historyBytesMax?: number | undefined;
+  readonly maxHistoryBytes?: number | undefined;
 }
 
 /** What a prefix holds, in the units of {@link QuotaLimits}. */
@@ -48,7 +48,7 @@ export interface QuotaList {
   readonly isCompactionAutomatic: boolean;
 }
 
-const limitKinds = { keysMax: kinds.count, liveBytesMax: kinds.count, historyBytesMax: kinds.count };
+const limitKinds = { maxKeys: kinds.count, maxLiveBytes: kinds.count, maxHistoryBytes: kinds.count };
 
 /**
  * Manages the quotas per prefix. Available as {@link MetaStoreClient.quotas}. A write that would exceed a quota
@@ -78,7 +78,7 @@ export class QuotaClient {
    *
    * @example
    * ```ts
-   * await client.quotas.set("team-a/", { keysMax: 100_000, historyBytesMax: 400_000_000 });
+   * await client.quotas.set("team-a/", { maxKeys: 100_000, maxHistoryBytes: 400_000_000 });
    * ```
    */
   async set(
@@ -89,8 +89,8 @@ export class QuotaClient {
     checkArgument("quotas.set", "the limits", limits, kinds.object);
     checkOptions("quotas.set", limits, limitKinds);
     checkOptions("quotas.set", options, callOptionKinds);
-    const { keysMax = 0, liveBytesMax = 0, historyBytesMax = 0 } = limits;
-    const rule = { prefix: toPrefixBytes("quotas.set", prefix), keysMax, liveBytesMax, historyBytesMax };
+    const { maxKeys = 0, maxLiveBytes = 0, maxHistoryBytes = 0 } = limits;
+    const rule = { prefix: toPrefixBytes("quotas.set", prefix), maxKeys, maxLiveBytes, maxHistoryBytes };
     const { previous } = await this.#call(methods.quotaSet, rule, options);
     return previous && limitsOf(previous);
   }
@@ -142,10 +142,10 @@ export class QuotaClient {
   }
 }
 
-function limitsOf({ keysMax, liveBytesMax, historyBytesMax }: QuotaRule): QuotaLimits {
+function limitsOf({ maxKeys, maxLiveBytes, maxHistoryBytes }: QuotaRule): QuotaLimits {
   return {
-    keysMax: keysMax || undefined,
-    liveBytesMax: liveBytesMax || undefined,
-    historyBytesMax: historyBytesMax || undefined,
+    maxKeys: maxKeys || undefined,
+    maxLiveBytes: maxLiveBytes || undefined,
+    maxHistoryBytes: maxHistoryBytes || undefined,
   };
 }

@@ -888,34 +888,34 @@ export const decodeCheckpoint = /* @__PURE__ */ decoder(readCheckpoint);
  */
 export interface QuotaRule {
   readonly prefix: ByteString;
-  readonly keysMax: number;
+  readonly maxKeys: number;
   /** The limit on the current versions of the keys. */
-  readonly liveBytesMax: number;
+  readonly maxLiveBytes: number;
   /** The limit on the versions that were put after the compact revision. */
-  readonly historyBytesMax: number;
+  readonly maxHistoryBytes: number;
 }
 
 export function writeQuotaRule(writer: Writer, message: QuotaRule): void {
-  writer.int64(32, message.historyBytesMax);
-  writer.int64(24, message.liveBytesMax);
-  writer.int64(16, message.keysMax);
+  writer.int64(32, message.maxHistoryBytes);
+  writer.int64(24, message.maxLiveBytes);
+  writer.int64(16, message.maxKeys);
   writer.bytes(10, message.prefix);
 }
 
 export function readQuotaRule(reader: Reader): QuotaRule {
   let prefix = EMPTY;
-  let keysMax = 0;
-  let liveBytesMax = 0;
-  let historyBytesMax = 0;
+  let maxKeys = 0;
+  let maxLiveBytes = 0;
+  let maxHistoryBytes = 0;
   while (reader.hasMore) {
     const tag = reader.tag();
     if (tag === 10) prefix = reader.bytes();
-    else if (tag === 16) keysMax = reader.uint64();
-    else if (tag === 24) liveBytesMax = reader.uint64();
-    else if (tag === 32) historyBytesMax = reader.uint64();
+    else if (tag === 16) maxKeys = reader.uint64();
+    else if (tag === 24) maxLiveBytes = reader.uint64();
+    else if (tag === 32) maxHistoryBytes = reader.uint64();
     else reader.skip(tag);
   }
-  return { prefix, keysMax, liveBytesMax, historyBytesMax };
+  return { prefix, maxKeys, maxLiveBytes, maxHistoryBytes };
 }
 
 export const encodeQuotaRule = /* @__PURE__ */ encoder(writeQuotaRule);
@@ -1032,7 +1032,7 @@ export function readQuotaStatus(reader: Reader): QuotaStatus {
     else reader.skip(tag);
   }
   return {
-    rule: rule ?? { prefix: EMPTY, keysMax: 0, liveBytesMax: 0, historyBytesMax: 0 },
+    rule: rule ?? { prefix: EMPTY, maxKeys: 0, maxLiveBytes: 0, maxHistoryBytes: 0 },
     isCounting,
     keys,
     liveBytes,

@@ -44,7 +44,7 @@ In a pipe, prints one KEY<TAB>REVISION<TAB>TIME<TAB>AUTHOR<TAB>NOTE line per key
   protected override async execute(): Promise<void> {
     const { args, flags } = await this.parse(Blame);
     const out = this.outputFor(flags);
-    const connected = await this.connect(flags, { responseBytesMax: limits.bulkResponseBytesMax });
+    const connected = await this.connect(flags, { maxResponseBytes: limits.bulkResponseBytesMax });
     const needsCluster = !flags.rev && !flags.at;
     const pastReader = await PastReader.of(connected, flags, { out, needsCluster, isSilent: true });
     const range = connected.library.prefix(args.prefix ?? "");
@@ -62,7 +62,7 @@ In a pipe, prints one KEY<TAB>REVISION<TAB>TIME<TAB>AUTHOR<TAB>NOTE line per key
         : cells.map((cell) => cell || "-").join("\t");
     let count = 0;
     for await (const kvs of pages) {
-      const versions = kvs.map(({ key, modRevision }) => ({ key, revision: modRevision }));
+      const versions = kvs.map(({ key, revision }) => ({ key, revision }));
       const stamps = await stampsOf(kvs);
       const rows = versions.map(({ key, revision }, index) => {
         const stamp = stamps[index]!;

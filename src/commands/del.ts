@@ -166,18 +166,16 @@ async function removeIf(
   const value = flags["if-value"];
   const { header, succeeded, responses } = await client.txn({
     if: [
-      value === undefined
-        ? compare.modRevision(key).equals(flags["if-rev"]!)
-        : compare.value(key).equals(value),
+      value === undefined ? compare.revision(key).equals(flags["if-rev"]!) : compare.value(key).equals(value),
     ],
-    then: [flags["dry-run"] ? op.range(key) : op.delete(key, { previous: flags.prev })],
-    else: [op.range(key, { keysOnly: true })],
+    then: [flags["dry-run"] ? op.get(key) : op.delete(key, { previous: flags.prev })],
+    else: [op.get(key, { keysOnly: true })],
   });
   const [response] = responses;
-  if (response?.kind === "delete") return { ...response, header };
-  const found = response?.kind === "range" ? response.kvs : [];
+  if (response?.type === "delete") return { ...response, header };
+  const found = response?.type === "get" ? response.kvs : [];
   if (succeeded) return { header, deleted: found.length, previous: found };
-  let state = `was last modified at revision ${found[0]?.modRevision}`;
+  let state = `was last modified at revision ${found[0]?.revision}`;
   if (found.length === 0) state = "does not exist";
   else if (value !== undefined) state = "has a different value";
   const message = `nothing was deleted: key ${quotedKey(key)} ${state}`;
@@ -207,7 +205,7 @@ async function remove(
     });
     header = result.header;
     for (const response of result.responses) {
-      if (response.kind !== "delete") continue;
+      if (response.type !== "delete") continue;
       deleted += response.deleted;
       pairs.push(...response.previous);
     }

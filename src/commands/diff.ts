@@ -61,7 +61,7 @@ export default class Diff extends ConnectedCommand {
         "diff needs an earlier revision or time to compare with",
         "add --rev 100..200 or --since 1h",
       );
-    const connected = await this.connect(flags, { responseBytesMax: limits.bulkResponseBytesMax });
+    const connected = await this.connect(flags, { maxResponseBytes: limits.bulkResponseBytesMax });
     const range = connected.library.prefix(args.prefix ?? "");
     const pastReader = await PastReader.of(connected, flags, { out });
     const before = await pastReader.readKeys(range, {

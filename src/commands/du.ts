@@ -58,7 +58,7 @@ In a pipe, each line is BYTES<tab>COUNT<tab>PREFIX.`;
       separator: flags.separator,
       depth: flags.depth ?? 1,
     };
-    const { client, library } = await this.connect(flags, { responseBytesMax: limits.bulkResponseBytesMax });
+    const { client, library } = await this.connect(flags, { maxResponseBytes: limits.bulkResponseBytesMax });
     if (flags.history) return printHistory({ client, library }, levels, out);
     const listing = client.list(library.prefix(args.prefix ?? ""), {
       revision: (await resolveRevision(client, flags)) ?? 0,

@@ -172,9 +172,9 @@ async function save({ client, library }: Connected, edit: EditedKey, signals: Ed
     }
     return client.txn(
       {
-        if: [library.compare.modRevision(key).equals(current?.modRevision ?? 0)],
+        if: [library.compare.revision(key).equals(current?.revision ?? 0)],
         then: [library.op.put(key, edited, { keepLease: current !== undefined })],
-        else: [library.op.range(key)],
+        else: [library.op.get(key)],
       },
       { signal },
     );
@@ -188,8 +188,8 @@ async function save({ client, library }: Connected, edit: EditedKey, signals: Ed
     });
   });
   if (succeeded) return header.revision;
-  const latest = responses[0]?.kind === "range" ? responses[0].kvs[0] : undefined;
-  const change = latest === undefined ? "deleted" : `changed at revision ${latest.modRevision}`;
+  const latest = responses[0]?.type === "get" ? responses[0].kvs[0] : undefined;
+  const change = latest === undefined ? "deleted" : `changed at revision ${latest.revision}`;
   const merge =
     latest === undefined
       ? "to create the key again from your edited file, run"
@@ -212,8 +212,7 @@ function keptText(file: string): string {
  * undefined.
  */
 function storeCommand(key: Buffer, file: string, expected: KeyValue | undefined): string {
-  const condition =
-    expected === undefined ? "--if-absent" : `--if-rev ${expected.modRevision} --ignore-lease`;
+  const condition = expected === undefined ? "--if-absent" : `--if-rev ${expected.revision} --ignore-lease`;
   return `metastore put ${shellWord(keyText(key))} --file ${shellWord(file)} ${condition}`;
 }
 

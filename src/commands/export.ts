@@ -146,7 +146,7 @@ If there is no key to export, nothing is written and the exit code is 3. If the 
   }
 
   async #readServer(flags: SourceFlags, prefix: Buffer, out: Output): Promise<AsyncIterable<Page>> {
-    const connected = await this.connect(flags, { responseBytesMax: limits.bulkResponseBytesMax });
+    const connected = await this.connect(flags, { maxResponseBytes: limits.bulkResponseBytesMax });
     const needsCluster = !flags.rev && flags.at === undefined;
     const pastReader = await PastReader.of(connected, flags, { out, needsCluster, isSilent: true });
     const { revision, count, origin, pages } = await pastReader.readKeys(

@@ -192,7 +192,7 @@ async function printRange(out: Output, result: Result, isKeysOnly: boolean): Pro
   if (out.format === "table" && !isKeysOnly) {
     const rows = result.kvs.map((kv) => [
       keyText(kv.key),
-      String(kv.modRevision),
+      String(kv.revision),
       String(kv.version),
       kv.lease === 0n ? "-" : hexId(kv.lease),
       toLine(kv.value),
@@ -213,5 +213,5 @@ async function printOne(out: Output, kv: KeyValue, isRaw: boolean): Promise<void
   if (isRaw) return;
   if (out.format === "table" && !out.isTerminal && kv.value.at(-1) !== 0x0a) await out.bytes("\n");
   const lease = kv.lease === 0n ? "" : ` · lease ${hexId(kv.lease)}`;
-  out.remark(`rev ${kv.modRevision} · v${kv.version}${lease}`);
+  out.remark(`rev ${kv.revision} · v${kv.version}${lease}`);
 }

@@ -66,7 +66,7 @@ In JSON, the field omitted counts the keys that a record leaves out. With --keys
     const openRev = follow && rev !== undefined && !rev.includes("..") ? `${rev}..` : rev;
     const selection = new Selection(keySetOf(prefixes, flags), { ...flags, rev: openRev });
     if (follow) assertFollowable(selection);
-    const connected = await this.connect(flags, { responseBytesMax: limits.bulkResponseBytesMax });
+    const connected = await this.connect(flags, { maxResponseBytes: limits.bulkResponseBytesMax });
     await this.exitWhenPipeCloses();
     const pastReader = await PastReader.of(connected, flags, { out, needsCluster: follow });
     if (flags.auth)

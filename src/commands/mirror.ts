@@ -142,7 +142,7 @@ The TLS and user flags apply to every cluster that is given as endpoints. So do 
    */
   async #connect(cluster: string, flags: ConnectionFlagValues, range: library.KeyRange) {
     const options = await toConnectOptionsFor(cluster, flags, process.env, readInput);
-    const { retryRoundsMax: _, ...withRetries } = options;
+    const { maxRetryRounds: _, ...withRetries } = options;
     const { connect } = securedLibrary(library, options);
     const [probe, client] = [connect(options), connect(withRetries)];
     this.#clients.push(probe, client);

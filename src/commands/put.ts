@@ -128,17 +128,17 @@ To make the write conditional, use one of --if-absent, --if-rev and --if-value. 
     const { header, succeeded, responses } = await client.txn({
       if: [condition],
       then: [op.put(key, value, options)],
-      else: [op.range(key)],
+      else: [op.get(key)],
     });
     const response = responses[0];
-    if (succeeded && response?.kind === "put") return { header, previous: response.previous };
-    const current = response?.kind === "range" ? response.kvs[0] : undefined;
+    if (succeeded && response?.type === "put") return { header, previous: response.previous };
+    const current = response?.type === "get" ? response.kvs[0] : undefined;
     throw new CommandError(
       "CONDITION_FAILED",
       exitCode.conditionFailed,
       current === undefined
         ? `nothing was stored: key ${quotedKey(key)} does not exist`
-        : `nothing was stored: key ${quotedKey(key)} exists and was last modified at revision ${current.modRevision}`,
+        : `nothing was stored: key ${quotedKey(key)} exists and was last modified at revision ${current.revision}`,
       `metastore get ${shellWord(keyText(key))}`,
     );
   }
@@ -203,7 +203,7 @@ function conditionOf(
 ): Compare | undefined {
   const { compare } = library;
   if (flags["if-absent"]) return compare.createRevision(key).equals(0);
-  if (flags["if-rev"] !== undefined) return compare.modRevision(key).equals(flags["if-rev"]);
+  if (flags["if-rev"] !== undefined) return compare.revision(key).equals(flags["if-rev"]);
   return flags["if-value"] === undefined ? undefined : compare.value(key).equals(flags["if-value"]);
 }
 

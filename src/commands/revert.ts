@@ -61,7 +61,7 @@ ${leaseHelp} ${planHelp}`;
       );
     }
     const connected = await this.connect(flags, {
-      responseBytesMax: limits.bulkResponseBytesMax,
+      maxResponseBytes: limits.bulkResponseBytesMax,
       note: AUTH_NOTE,
     });
     const pastReader = await PastReader.of(connected, flags, { out, needsCluster: true });

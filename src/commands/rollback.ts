@@ -55,7 +55,7 @@ ${leaseHelp} ${planHelp}`;
         "add --rev 100 or --at 10m; revisions start at 1, which is the empty store",
       );
     }
-    const connected = await this.connect(flags, { responseBytesMax: limits.bulkResponseBytesMax });
+    const connected = await this.connect(flags, { maxResponseBytes: limits.bulkResponseBytesMax });
     const range = args.key ? rangeOfKey(args.key) : connected.library.prefix(flags.prefix!);
     const pastReader = await PastReader.of(connected, flags, { out, needsCluster: true });
     const { plan, authors, to } = await planRollback(pastReader, range, flags, this.spillFile).finally(() =>

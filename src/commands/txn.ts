@@ -131,8 +131,8 @@ function toRecord(result: TxnResult): JsonRecord {
 }
 
 function toResponseRecord(response: OperationResult): JsonRecord {
-  switch (response.kind) {
-    case "range":
+  switch (response.type) {
+    case "get":
       return {
         get: { count: response.count, more: response.more, kvs: response.kvs.map((kv) => toPutRecord(kv)) },
       };
@@ -157,8 +157,8 @@ async function print(out: Output, result: TxnResult): Promise<void> {
   await out.line(result.succeeded ? "SUCCESS" : "FAILURE");
   for (const response of result.responses) {
     await out.line("");
-    switch (response.kind) {
-      case "range":
+    switch (response.type) {
+      case "get":
         for (const kv of response.kvs) await out.line(`${keyText(kv.key)}\t${toLine(kv.value)}`);
         break;
       case "put":

@@ -127,7 +127,7 @@ describe("The example programs", function () {
     const program = start("plain-grpc.ts");
     await program.exits();
     const stored = (await client.get("config/color"))!;
-    assert.equal(program.output, `config/color is blue since revision ${stored.modRevision}\n`);
+    assert.equal(program.output, `config/color is blue since revision ${stored.revision}\n`);
   });
 
   it("fenced-lock.ts prints the output shown in the README, in which a former lock holder's write is rejected", async () => {

@@ -48,7 +48,7 @@ describe("A cluster of three processes", function () {
 
         for (const { name, admin } of cluster.members) {
           const { kvs } = await untilSucceeds(() => admin.client.kv.range(prefix("key/")), WAIT_LIMIT_MS);
-          const stored = new Map(kvs.map((kv) => [kv.string(), kv.modRevision]));
+          const stored = new Map(kvs.map((kv) => [kv.string(), kv.revision]));
           const lost = [...acknowledged].filter(([key, revision]) => stored.get(key) !== revision);
           assert.deepEqual(lost, [], `${name} lacks acknowledged writes`);
         }

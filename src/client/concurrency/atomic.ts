@@ -131,7 +131,7 @@ async function assertHolds(scope: Scope, { conditions, error }: Guard, signal: A
   const { key } = toTxnRequest({ if: conditions }).compare[0]!;
   const request = toTxnRequest({
     if: conditions,
-    then: [op.range(new KeyRange(key, EMPTY), { countOnly: true })],
+    then: [op.get(new KeyRange(key, EMPTY), { countOnly: true })],
   });
   if (!(await scope.kv.commit(request, { signal })).succeeded) throw error();
 }

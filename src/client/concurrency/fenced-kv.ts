@@ -107,7 +107,7 @@ class FencedKv extends KvClient {
     const { succeeded, responses, header } = await fence.entry.queue.scope.kv.commit(request, options);
     if (!succeeded) throw fence.error();
     // Only the outer transaction has a complete header.
-    const { kind: _, ...result } = responses[0]!;
+    const { type: _, ...result } = responses[0]!;
     return { ...result, header } as Result;
   }
 }

@@ -138,7 +138,7 @@ export class QueueEntry {
    */
   untilFirst(cancel: AbortSignal): Promise<void> {
     const { scope, name } = this.queue;
-    const readPredecessor = op.range(prefix(`${name}/`), {
+    const readPredecessor = op.get(prefix(`${name}/`), {
       sort: { by: "create", order: "descend" },
       maxCreateRevision: this.revision - 1,
       // The value is read too, because etcd 3.7 omits the lease from the response to a keys-only read.
@@ -285,11 +285,11 @@ export class QueueEntry {
 
   async #create(value: Bytes, signal: AbortSignal): Promise<TxnResult> {
     const { scope, name, operation } = this.queue;
-    const readFirst = op.range(prefix(`${name}/`), { ...firstInQueue, keysOnly: true });
+    const readFirst = op.get(prefix(`${name}/`), { ...firstInQueue, keysOnly: true });
     const request = toTxnRequest({
       if: [compare.createRevision(this.key).equals(0)],
       then: [op.put(this.key, value, { lease: this.lease.id }), readFirst],
-      else: [op.range(this.key, { keysOnly: true }), readFirst],
+      else: [op.get(this.key, { keysOnly: true }), readFirst],
     });
     try {
       return await this.lease.use(operation, scope.fullKey(name), () => scope.kv.commit(request, { signal }));
@@ -398,5 +398,5 @@ export async function untilChanged(
 /** Returns the first key-value pair of the read at position `index` of a transaction. */
 function firstOf({ responses }: TxnResult, index: number): KeyValue | undefined {
   const response = responses[index];
-  return response?.kind === "range" ? response.kvs[0] : undefined;
+  return response?.type === "get" ? response.kvs[0] : undefined;
 }

@@ -384,7 +384,7 @@ export class Session extends Emitter<SessionEvents> implements AsyncDisposable {
         "session.register",
         scope.fullKey(key),
         `${describeOwner(kv)}; ${advice}`,
-        kv.modRevision,
+        kv.revision,
       );
     if (kv.lease === 0n) throw conflict("delete it, or register another key");
     signal.throwIfAborted();
@@ -445,9 +445,9 @@ export class Session extends Emitter<SessionEvents> implements AsyncDisposable {
       const { kv, revision } = await this.#read(name);
       registration.seenRevision = revision;
       if (kv !== undefined && !this.#owns(kv))
-        return markLost(`${describeOwner(kv)}; it is registered again when it is deleted`, kv.modRevision);
+        return markLost(`${describeOwner(kv)}; it is registered again when it is deleted`, kv.revision);
       // A lower mod revision means that a restore from a backup has undone the session's write.
-      if (kv?.lease === lease.id && kv.modRevision >= registration.revision) break;
+      if (kv?.lease === lease.id && kv.revision >= registration.revision) break;
       const written = await this.#put(lease, name, registration.value, kv).finally(() => {
         // Only the write shows whether the key was deleted together with the lease, which has its own event.
         if (kv === undefined && !this.#isLeaseLost) markLost("another client has deleted the key", 0);
@@ -514,7 +514,7 @@ export class Session extends Emitter<SessionEvents> implements AsyncDisposable {
     seen: KeyValue | undefined,
     change: RequestOp,
   ): Promise<number | undefined> {
-    const isUnchanged = compare.modRevision(toBytes(name)).equals(seen?.modRevision ?? 0);
+    const isUnchanged = compare.revision(toBytes(name)).equals(seen?.revision ?? 0);
     const { succeeded, header } = await this.#scope.kv.commit(
       toTxnRequest({ if: [isUnchanged], then: [change] }),
     );

@@ -96,7 +96,7 @@ export class TransactionReads {
     const conditions: Compare[] = [];
     const add = (start: ByteString, end: ByteString, key: ByteString | undefined): void => {
       const kv = key === undefined ? undefined : this.#seen.get(key);
-      conditions.push(compare.modRevision(new KeyRange(start, end)).equals(kv?.modRevision ?? 0));
+      conditions.push(compare.revision(new KeyRange(start, end)).equals(kv?.revision ?? 0));
     };
     const ranges = union(this.#ranges);
     const keys = [...this.#seen.keys()].sort();

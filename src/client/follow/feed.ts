@@ -19,7 +19,7 @@ import type { Watcher } from "../watch/watcher.ts";
 import { Digests, tombstone } from "./digests.ts";
 import type { Freshness } from "./freshness.ts";
 
-/** A change to one key. For a deletion, only the key and `modRevision` of `kv` are meaningful. */
+/** A change to one key. For a deletion, only the key and `revision` of `kv` are meaningful. */
 export interface FeedChange {
   readonly type: "put" | "delete";
   readonly kv: KeyValue;

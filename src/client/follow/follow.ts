@@ -55,7 +55,7 @@ export interface KeyChange {
   readonly type: "put" | "delete";
   /** The key, decoded as UTF-8. Use `kv.key` for binary keys. */
   readonly key: string;
-  /** The key-value pair. For a deletion, only the key and `modRevision` are meaningful. */
+  /** The key-value pair. For a deletion, only the key and `revision` are meaningful. */
   readonly kv: KeyValue;
   /**
    * The revision of the change. If the client only noticed a deletion by rereading the range, this is the revision
@@ -146,7 +146,7 @@ async function* keyChanges(
       else {
         for (const { type, kv } of batch.changes) {
           if (ended.signal.aborted) return;
-          yield { type, key: kv.keyString(), kv, revision: kv.modRevision };
+          yield { type, key: kv.keyString(), kv, revision: kv.revision };
         }
       }
     }
@@ -179,7 +179,7 @@ export async function decodeChange<T>(
   { type, kv }: Pick<KeyChange, "type" | "kv">,
 ): Promise<ValueChange<T> | InvalidValueError> {
   const key = kv.keyString();
-  const revision = kv.modRevision;
+  const revision = kv.revision;
   if (type === "delete") return { type, key, revision };
   try {
     const { value } = await decodeEntry(scope, codec, operation, kv);

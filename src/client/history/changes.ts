@@ -217,7 +217,7 @@ async function* listRevision(
     for await (const { before: previous, after } of pairs) {
       if (after === undefined)
         yield { type: "delete", kv: tombstone(previous!.message.key, revision), previous, revision };
-      else if (after.modRevision === revision) yield { type: "put", kv: after, previous, revision };
+      else if (after.revision === revision) yield { type: "put", kv: after, previous, revision };
     }
   } catch (error) {
     throw asCompactedError(error, revision);

@@ -36,7 +36,7 @@ export interface HistoryChange {
   readonly type: "put" | "delete";
   /** The revision of the change. */
   readonly revision: number;
-  /** The key and its new value. For a deletion, only the key and `modRevision` are meaningful. */
+  /** The key and its new value. For a deletion, only the key and `revision` are meaningful. */
   readonly kv: KeyValue;
   /** The commit time. It is undefined with etcd, and if the time was compacted or never recorded. */
   readonly time: Date | undefined;
@@ -135,8 +135,7 @@ class HistoryReader {
    * that revision.
    */
   async #latestChange(kv: KeyValue | undefined, revision: number): Promise<HistoryChange | undefined> {
-    if (kv)
-      return { type: "put", revision: kv.modRevision, kv, ...(await this.#stampAndTimeOf(kv.modRevision)) };
+    if (kv) return { type: "put", revision: kv.revision, kv, ...(await this.#stampAndTimeOf(kv.revision)) };
     const deleted = (await this.#lookUp(revision)) ?? (await this.#replayedDeletion(revision));
     if (deleted === 0) return undefined;
     const deletion = tombstone(toByteString(this.#key), deleted);

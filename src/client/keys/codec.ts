@@ -291,8 +291,8 @@ export async function decodeEntry<T>(
   kv: KeyValue,
 ): Promise<Entry<T>> {
   try {
-    return { key: kv.keyString(), value: await codec.decode(kv.value), revision: kv.modRevision };
+    return { key: kv.keyString(), value: await codec.decode(kv.value), revision: kv.revision };
   } catch (error) {
-    throw new InvalidValueError(operation, scope.fullKey(kv.key), kv.modRevision, error);
+    throw new InvalidValueError(operation, scope.fullKey(kv.key), kv.revision, error);
   }
 }

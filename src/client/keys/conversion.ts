@@ -72,7 +72,7 @@ export async function encodeUpdate<T, Input>(
     const input = await (codec.decodeInput ? codec.decodeInput(bytes) : codec.decode(bytes));
     return [input as Input, decoded];
   };
-  const next = await change(...(await decodeOld().catch(rejectAsInvalid(destination, stored?.modRevision))));
+  const next = await change(...(await decodeOld().catch(rejectAsInvalid(destination, stored?.revision))));
   return encodeChecked(codec, next, stored?.value).catch(rejectAsInvalid(destination));
 }
 

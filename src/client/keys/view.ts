@@ -160,7 +160,7 @@ export class View<T, Input = T> {
       const { bytes, value } = await withinLimits(scope, "the update function", compute, callOptions());
       const put = op.put(key, bytes, { keepLease: kv !== undefined });
       const writeOptions = { ...callOptions(), note: options.note };
-      const { header } = await commitIf(scope, "update", key, kv?.modRevision ?? 0, put, writeOptions);
+      const { header } = await commitIf(scope, "update", key, kv?.revision ?? 0, put, writeOptions);
       return { key, value, revision: header.revision };
     };
     return scope.run("update", key, async () => {

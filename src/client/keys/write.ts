@@ -141,15 +141,15 @@ export async function commitIf(
 ): Promise<TxnResult> {
   const result = await scope.kv.commit(
     toTxnRequest({
-      if: [compare.modRevision(oneKey(key)).equals(expected)],
+      if: [compare.revision(oneKey(key)).equals(expected)],
       then: [change],
-      else: [op.range(oneKey(key), { keysOnly: true })],
+      else: [op.get(oneKey(key), { keysOnly: true })],
     }),
     options,
   );
   if (result.succeeded) return result;
   const [read] = result.responses;
-  const actual = (read?.kind === "range" && read.kvs[0]?.modRevision) || 0;
+  const actual = (read?.type === "get" && read.kvs[0]?.revision) || 0;
   if (operation === "create") throw new ExistsError(scope.fullKey(key), actual);
   const wanted = expected === 0 ? "not to exist" : `to be at revision ${expected}`;
   const found = actual === 0 ? "does not exist" : `is at revision ${actual}`;

@@ -30,7 +30,7 @@ const lazyValue = {
  * ```ts
  * await client.put("config/limits", JSON.stringify({ connections: 100 }));
  * const pair = await client.get("config/limits");
- * console.log(pair?.keyString(), pair?.json(), pair?.modRevision);
+ * console.log(pair?.keyString(), pair?.json(), pair?.revision);
  * ```
  */
 export class KeyValue {
@@ -40,8 +40,11 @@ export class KeyValue {
   declare readonly value: Buffer;
   /** The revision at which the key was created. It is 0 in a delete event. */
   declare readonly createRevision: number;
-  /** The revision of the latest change to the key. */
-  declare readonly modRevision: number;
+  /**
+   * The revision of the key's latest change, which etcd calls `mod_revision`. Pass it as `ifRevision` to write only if the
+   * key is unchanged.
+   */
+  declare readonly revision: number;
   /** The number of writes to the key since it was created, starting at 1. It is 0 in a delete event. */
   declare readonly version: number;
   /** The id of the lease that the key is attached to, or `0n` if there is none. */
@@ -54,7 +57,7 @@ export class KeyValue {
     Object.defineProperty(this, "key", lazyKey);
     Object.defineProperty(this, "value", lazyValue);
     this.createRevision = message.createRevision;
-    this.modRevision = message.modRevision;
+    this.revision = message.modRevision;
     this.version = message.version;
     this.lease = message.lease;
   }
@@ -101,7 +104,7 @@ export class KeyValue {
     try {
       return parseJson(this.string());
     } catch (error) {
-      throw new InvalidValueError("json", this.keyString(), this.modRevision || undefined, error);
+      throw new InvalidValueError("json", this.keyString(), this.revision || undefined, error);
     }
   }
 
@@ -121,12 +124,12 @@ export class KeyValue {
   }
 
   #toDisplay(): Record<string, unknown> {
-    const { key, value, createRevision, modRevision, version, lease } = this;
+    const { key, value, createRevision, revision, version, lease } = this;
     return {
       key: toTextIfUtf8(key),
       value: toTextIfUtf8(value),
       createRevision,
-      modRevision,
+      revision,
       version,
       lease,
     };

@@ -54,23 +54,23 @@ export interface TxnResult {
   readonly responses: readonly OperationResult[];
 }
 
-/** The result of one operation of a transaction. Check `kind` to narrow the type. */
+/** The result of one operation of a transaction. Check `type` to narrow the type. */
 export type OperationResult =
   | ({
-      /** Identifies this result as that of a range read in a transaction. */
-      readonly kind: "range";
+      /** Identifies this result as that of a read in a transaction. */
+      readonly type: "get";
     } & RangeResult)
   | ({
       /** Identifies this result as that of a put in a transaction. */
-      readonly kind: "put";
+      readonly type: "put";
     } & PutResult)
   | ({
       /** Identifies this result as that of a delete in a transaction. */
-      readonly kind: "delete";
+      readonly type: "delete";
     } & DeleteResult)
   | ({
       /** Identifies this result as that of a nested transaction. */
-      readonly kind: "txn";
+      readonly type: "txn";
     } & TxnResult);
 
 export function toRangeResult(response: RangeResponse): RangeResult {
@@ -105,12 +105,12 @@ export function toTxnResult(response: TxnResponse): TxnResult {
 function toOperationResult(op: ResponseOp): OperationResult {
   switch (op.case) {
     case "range":
-      return { kind: "range", ...toRangeResult(op.response) };
+      return { type: "get", ...toRangeResult(op.response) };
     case "put":
-      return { kind: "put", ...toPutResult(op.response) };
+      return { type: "put", ...toPutResult(op.response) };
     case "deleteRange":
-      return { kind: "delete", ...toDeleteResult(op.response) };
+      return { type: "delete", ...toDeleteResult(op.response) };
     case "txn":
-      return { kind: "txn", ...toTxnResult(op.response) };
+      return { type: "txn", ...toTxnResult(op.response) };
   }
 }

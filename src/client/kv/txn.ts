@@ -114,8 +114,8 @@ export const compare = {
       case: "createRevision",
       value: checked(value, kinds.integer),
     })),
-  /** Compares the revision of the key's latest change. */
-  modRevision: (keys: KeyTarget): Comparison<number> =>
+  /** Compares the revision of the key's latest change, which etcd calls `mod_revision`. */
+  revision: (keys: KeyTarget): Comparison<number> =>
     comparison(compareTarget.mod, keys, (value) => ({
       case: "modRevision",
       value: checked(value, kinds.integer),
@@ -136,7 +136,7 @@ export const compare = {
  */
 export const op = {
   /** Reads a key or a range, like {@link KvClient.range}. */
-  range: (target: KeyTarget, options?: RangeOptions): RequestOp =>
+  get: (target: KeyTarget, options?: RangeOptions): RequestOp =>
     asOperation({ case: "range", request: toRangeRequest(target, options) }),
   /** Writes a key, like {@link KvClient.put}. */
   put: (key: Bytes, value: Bytes, options?: PutOptions): RequestOp =>

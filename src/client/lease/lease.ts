@@ -242,7 +242,7 @@ export class LeaseClient {
         keepAlive.on("disconnected", (error) => {
           // As for other calls, waiting for an election does not count as a retry.
           if (error.etcdCode !== "noLeader") disconnects += 1;
-          if (disconnects >= this.#options.retryRoundsMax * this.#pool.size) reject(error);
+          if (disconnects >= this.#options.maxRetryRounds * this.#pool.size) reject(error);
         });
         timer = this.#options.clock.after(timeoutMs, () =>
           keepAlive.expire("the lease was not renewed in time"),

@@ -88,7 +88,7 @@ const noResponseText = "No message received";
 const deadlineText = "Deadline exceeded after ";
 
 /**
- * Matches the error text that grpc-js uses if a response exceeds `responseBytesMax`. The servers' text for an
+ * Matches the error text that grpc-js uses if a response exceeds `maxResponseBytes`. The servers' text for an
  * oversized request is similar, but starts differently and has a period after "vs".
  */
 const oversizedResponseText = /^Received message larger than max \(\d+ vs \d+\)$/;

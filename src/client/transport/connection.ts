@@ -146,7 +146,7 @@ export class Connection {
   readonly #clock: ClientClock;
   readonly #livenessProbe: LivenessProbe;
   readonly #readyMsMax: number;
-  readonly #responseBytesMax: number | undefined;
+  readonly #maxResponseBytes: number | undefined;
   readonly #onEvent: ((event: ConnectionEvent) => void) | undefined;
   #lastEvent: ConnectionEvent["type"] | undefined;
   #client: Client | undefined;
@@ -173,7 +173,7 @@ export class Connection {
    */
   constructor(
     destination: Destination,
-    { clock, connectTimeoutMs, responseBytesMax, onEvent }: ResolvedOptions,
+    { clock, connectTimeoutMs, maxResponseBytes, onEvent }: ResolvedOptions,
   ) {
     this.endpoint = destination.endpoint;
     this.destination = destination;
@@ -182,7 +182,7 @@ export class Connection {
       this.#disconnect(new CallFailure(grpcCode.unavailable, "the server stopped responding", true)),
     );
     this.#onEvent = onEvent;
-    this.#responseBytesMax = responseBytesMax;
+    this.#maxResponseBytes = maxResponseBytes;
     this.#readyMsMax = Math.max(readyMsMin, connectTimeoutMs);
   }
 
@@ -427,7 +427,7 @@ export class Connection {
     this.#client = new Client(addresses.target, credentials, {
       ...channelOptions,
       ...dialOptions,
-      "grpc.max_receive_message_length": this.#responseBytesMax ?? -1,
+      "grpc.max_receive_message_length": this.#maxResponseBytes ?? -1,
     });
     this.#observe(this.#client);
     return this.#client;

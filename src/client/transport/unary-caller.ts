@@ -133,7 +133,7 @@ export class UnaryCaller {
     progress: CallProgress | undefined,
   ): Promise<Response> {
     const { signal, connection: chosen } = options;
-    const { clock, retryRoundsMax } = this.#options;
+    const { clock, maxRetryRounds } = this.#options;
     const timeoutMs = timeoutMsOf(options, this.#options);
     const call: Call = {
       path: method.path,
@@ -160,7 +160,7 @@ export class UnaryCaller {
       const endpoints = chosen ? 1 : this.#pool.size;
       const startedMs = clock.nowMs();
       // A single address may lead to several members, so the first attempt leaves time for a second connection.
-      const isSplit = endpoints === 1 && tries === 0 && call.isLeaderRequired && retryRoundsMax > 1;
+      const isSplit = endpoints === 1 && tries === 0 && call.isLeaderRequired && maxRetryRounds > 1;
       const shareMs = (call.deadlineMs - startedMs) / (isSplit ? 2 : endpoints - (tries % endpoints));
       if (progress)
         Object.assign(progress, { endpoint: connection.endpoint.name, attempts: tries + renewals + 1 });
@@ -196,7 +196,7 @@ export class UnaryCaller {
       failures.add(failure, name, isSafe && (isCutShort || failure.message === tooLateText), isSafe);
       // A member that has no leader yet is waited for, as the member itself would do with an ordinary request.
       const isOutOfRounds =
-        !isAboutCredentials && tries >= retryRoundsMax * endpoints && !failures.isNoLeader;
+        !isAboutCredentials && tries >= maxRetryRounds * endpoints && !failures.isNoLeader;
       if (!isSafe) throw failures.toError(signal);
       if (isOutOfRounds || clock.nowMs() + delayMs >= lastStartMs) {
         const late = await lateResponse(attempts);

@@ -10,7 +10,7 @@ import { KeyValue, toKeyValue } from "../kv/key-value.ts";
 export interface WatchEvent {
   /** `"put"` if the key was created or updated, and `"delete"` if it was deleted or its lease ended. */
   readonly type: "put" | "delete";
-  /** The key and its new value. In a delete event, only the key and `modRevision` are meaningful. */
+  /** The key and its new value. In a delete event, only the key and `revision` are meaningful. */
   readonly kv: KeyValue;
   /**
    * The key-value pair as it was before this change. It is set only if the watch has the `previous` option,

@@ -12,7 +12,7 @@ export default class QuotaList extends ConnectedCommand {
 In a pipe, each line is KEYS, MAX KEYS, BYTES, MAX BYTES, HISTORY, MAX HISTORY and PREFIX, separated by tabs. A dash means no limit or an unknown usage.`;
   static override examples = [
     "<%= config.bin %> <%= command.id %>",
-    "<%= config.bin %> <%= command.id %> -o jsonl | jq 'select(.keysMax and .keys > 0.8 * .keysMax)'",
+    "<%= config.bin %> <%= command.id %> -o jsonl | jq 'select(.maxKeys and .keys > 0.8 * .maxKeys)'",
   ];
 
   protected override async execute(): Promise<void> {

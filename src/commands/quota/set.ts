@@ -49,9 +49,9 @@ Each version of a key counts as the size of its key, value and note, plus 256 by
     const { args, flags } = await this.parse(QuotaSet);
     const out = this.outputFor(flags);
     const limits = {
-      keysMax: flags["max-keys"],
-      liveBytesMax: flags["max-bytes"],
-      historyBytesMax: flags["max-history"],
+      maxKeys: flags["max-keys"],
+      maxLiveBytes: flags["max-bytes"],
+      maxHistoryBytes: flags["max-history"],
     };
     const limited = quotaResources.filter(({ max }) => limits[max] !== undefined);
     if (limited.length === 0)
@@ -78,7 +78,7 @@ Each version of a key counts as the size of its key, value and note, plus 256 by
         out.notice(
           `The prefix already exceeds ${resource.flag} with ${amountText(resource, usage[resource.used])}. Writes that add to it are rejected.`,
         );
-    if (limits.historyBytesMax !== undefined && list?.isCompactionAutomatic === false)
+    if (limits.maxHistoryBytes !== undefined && list?.isCompactionAutomatic === false)
       out.notice(
         withProgramName(
           this.hintFor(

@@ -57,7 +57,7 @@ In a pipe, prints one key per line, escaped as by ls. With -o json or -o jsonl, 
 }
 
 function toRecord(listed: ListedKey): JsonRecord {
-  const kv = { ...listed, key: toBytes(listed.key), value: Buffer.alloc(0) };
+  const kv = { ...listed, revision: listed.modRevision, key: toBytes(listed.key), value: Buffer.alloc(0) };
   return toPutRecord(kv, { isKeysOnly: true });
 }
 

@@ -4,9 +4,9 @@ import { formatSize } from "../text/format.ts";
 
 /** The resources that a quota can limit, with the names of their fields and of their flags in `metastore quota set`. */
 export const quotaResources = [
-  { name: "keys", used: "keys", max: "keysMax", flag: "--max-keys" },
-  { name: "bytes", used: "liveBytes", max: "liveBytesMax", flag: "--max-bytes" },
-  { name: "history", used: "historyBytes", max: "historyBytesMax", flag: "--max-history" },
+  { name: "keys", used: "keys", max: "maxKeys", flag: "--max-keys" },
+  { name: "bytes", used: "liveBytes", max: "maxLiveBytes", flag: "--max-bytes" },
+  { name: "history", used: "historyBytes", max: "maxHistoryBytes", flag: "--max-history" },
 ] as const;
 export type QuotaResource = (typeof quotaResources)[number];
 

@@ -11,10 +11,10 @@ import { limits } from "../../lib/limits.ts";
 import type { UsageCounter } from "../mvcc/index.ts";
 
 /** Throws RequestError `quotaInvalid` unless the rule can be stored. */
-export function assertValidQuota({ prefix, keysMax, liveBytesMax, historyBytesMax }: QuotaRule): void {
+export function assertValidQuota({ prefix, maxKeys, maxLiveBytes, maxHistoryBytes }: QuotaRule): void {
   if (prefix === EMPTY || prefix.length > limits.quotaPrefixBytesMax)
     throw new RequestError("quotaInvalid", `the prefix must have 1 to ${limits.quotaPrefixBytesMax} bytes`);
-  if (keysMax + liveBytesMax + historyBytesMax === 0)
+  if (maxKeys + maxLiveBytes + maxHistoryBytes === 0)
     throw new RequestError("quotaInvalid", "it must limit the keys, the bytes or the history");
 }
 

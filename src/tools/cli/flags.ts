@@ -179,7 +179,7 @@ export async function connectOptionsOf(
     timeoutMs,
     connectTimeoutMs: Math.min(timeoutMs, 2_000),
     // A user or script is waiting, so fail quickly if no server responds.
-    retryRoundsMax: 1,
+    maxRetryRounds: 1,
     ...(tls === undefined ? {} : { tls }),
     ...(user === undefined ? {} : { user }),
     ...(flags.message === undefined ? {} : { note: flags.message }),

@@ -40,10 +40,10 @@ export class Continuity {
    * history still has it. For a deletion, `kv.version` is 0.
    */
   noteChange(kv: KeyValue): void {
-    const { modRevision } = kv;
-    this.noteRevision("source", modRevision);
+    const { revision } = kv;
+    this.noteRevision("source", revision);
     if (kv.version === 0) this.#deletion = kv;
-    else if (modRevision > (this.#put?.modRevision ?? 0)) this.#put = kv;
+    else if (revision > (this.#put?.revision ?? 0)) this.#put = kv;
   }
 
   /**
@@ -76,21 +76,21 @@ export class Continuity {
    * is there, and false if a compaction makes that impossible to check. Throws if the history contradicts it.
    */
   async #findInHistory(change: KeyValue): Promise<boolean> {
-    const { key, modRevision, version } = change;
+    const { key, revision: revision, version } = change;
     const read = async (revision: number) => (await this.#clusters.source.kv.range(key, { revision })).kvs[0];
     let kv: KeyValue | undefined;
     try {
-      kv = await read(modRevision);
+      kv = await read(revision);
     } catch (error) {
       if ((error as MetaStoreError).etcdCode !== "compacted") throw error;
       kv = await read(0);
       // A later version proves only the put that created the key, because it may have been written after a restore.
-      if (kv === undefined || kv.modRevision > modRevision) return kv?.createRevision === modRevision;
+      if (kv === undefined || kv.revision > revision) return kv?.createRevision === revision;
     }
-    const isSame = kv ? kv.modRevision === modRevision && kv.value.equals(change.value) : version === 0;
+    const isSame = kv ? kv.revision === revision && kv.value.equals(change.value) : version === 0;
     if (isSame) return true;
     throw discontinuityError(
-      `a change that was mirrored earlier (key ${quotedKey(key)}, revision ${modRevision}) is now missing from the source's history`,
+      `a change that was mirrored earlier (key ${quotedKey(key)}, revision ${revision}) is now missing from the source's history`,
     );
   }
 }

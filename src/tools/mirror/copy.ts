@@ -43,7 +43,7 @@ export async function planCopy(
     if (isCopyable) copyableCount++;
     if (found) guard.assertOwn(found);
     if (found?.lease) guard.leased.set(key, isCopyable);
-    else if (found && found.modRevision > (newest?.modRevision ?? 0)) newest = found;
+    else if (found && found.revision > (newest?.revision ?? 0)) newest = found;
     plan.add({ key, wanted, current: found });
   }
   continuity.noteRevision("source", comparison.revision);
@@ -74,7 +74,7 @@ export async function assertSameSource(
   newest: KeyValue,
   { counts }: Plan,
 ): Promise<void> {
-  const { key, modRevision: revision } = newest;
+  const { key, revision: revision } = newest;
   const [stamp] = await mirror.clusters.destination.stamps([{ key, revision }]);
   const copied = /\(timeline (\w{16})\)$/.exec(stamp?.note ?? "")?.[1];
   const current = mirror.continuity.sourceTimelineId;

@@ -58,7 +58,7 @@ export class DestinationGuard {
   /** Returns the condition that no other client has put a key since the mirror started. */
   isUntouched(key: ByteString): Compare {
     const own = this.#ownChanges.get(key);
-    const modRevision = compare.modRevision(toBytes(key));
+    const modRevision = compare.revision(toBytes(key));
     if (own === undefined) return modRevision.lessThan(this.#checkedRevision + 1);
     return modRevision.equals(own.isDeletion ? 0 : own.revision);
   }
@@ -70,8 +70,8 @@ export class DestinationGuard {
         this.#continuity.noteRevision("destination", revision);
         for (const [index, response] of succeeded ? responses.entries() : []) {
           // Deleting a key that does not exist changes nothing.
-          if (response.kind === "delete" && response.deleted === 0) continue;
-          this.#ownChanges.set(writes[index]!.key, { revision, isDeletion: response.kind === "delete" });
+          if (response.type === "delete" && response.deleted === 0) continue;
+          this.#ownChanges.set(writes[index]!.key, { revision, isDeletion: response.type === "delete" });
           this.#ownRevisions.add(revision);
         }
       },
@@ -87,9 +87,9 @@ export class DestinationGuard {
    * @throws CommandError if another client has written the key.
    */
   assertOwn(kv: KeyValue): void {
-    const isKnown = kv.modRevision <= this.#checkedRevision || this.#ownRevisions.has(kv.modRevision);
+    const isKnown = kv.revision <= this.#checkedRevision || this.#ownRevisions.has(kv.revision);
     if (!isKnown && !this.#uncertain.some((writes) => includes(writes, kv)))
-      throw foreignWriteError(`key ${quotedKey(kv.key)}`, kv.modRevision);
+      throw foreignWriteError(`key ${quotedKey(kv.key)}`, kv.revision);
   }
 
   /**

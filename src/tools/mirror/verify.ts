@@ -106,11 +106,11 @@ async function removeCaughtUp(
     else suspects.get(kv.message.key)?.digests.add(digestOf(type === "put" ? kv : undefined));
   });
   const readAgain = async (keys: readonly ByteString[]): Promise<void> => {
-    const reads = keys.map((key) => op.range(toBytes(key)));
+    const reads = keys.map((key) => op.get(toBytes(key)));
     const { responses } = await clusters.destination.txn({ then: reads });
     for (const [index, key] of keys.entries()) {
       const response = responses[index];
-      const found = response?.kind === "range" ? response.kvs[0] : undefined;
+      const found = response?.type === "get" ? response.kvs[0] : undefined;
       if (!found?.lease && suspects.get(key)?.digests.has(digestOf(found))) suspects.delete(key);
     }
   };

@@ -86,7 +86,7 @@ export class MemberPoller {
     requester: MetricsRequester,
   ) {
     this.endpoints = library.parseEndpoints(addresses);
-    this.client = library.connect({ ...options, endpoints: addresses, retryRoundsMax: 1 });
+    this.client = library.connect({ ...options, endpoints: addresses, maxRetryRounds: 1 });
     this.#requester = requester;
   }
 

@@ -28,14 +28,14 @@ export async function findTransaction(
 ): Promise<number | "absent" | "compacted"> {
   const { steps, since, now } = transaction;
   const current = await readKeys(store, steps, options);
-  if (current.some((kv, index) => kv?.modRevision === steps[index]!.modRevision)) return "absent";
+  if (current.some((kv, index) => kv?.revision === steps[index]!.modRevision)) return "absent";
   const first = steps[0]!;
   try {
     const events = store.changes(toBytes(first.key), { ...options, from: since + 1, to: now });
     for await (const { type, kv, revision } of events) {
       if ((type === "put" ? kv.message.value : undefined) !== first.after) continue;
       const before = await readKeys(store, steps, { ...options, revision: revision - 1 });
-      if (steps.some(({ modRevision }, index) => modRevision !== (before[index]?.modRevision ?? 0))) continue;
+      if (steps.some(({ modRevision }, index) => modRevision !== (before[index]?.revision ?? 0))) continue;
       const after = await readKeys(store, steps, { ...options, revision });
       if (!steps.every((step, index) => isResultOf(step, after[index], revision))) continue;
       if ((await hasNote(store, first, revision, transaction, options)) !== false) return revision;
@@ -56,8 +56,8 @@ async function findWithoutHistory(
 ): Promise<number | "compacted"> {
   const { steps } = transaction;
   // The transaction wrote every key, so only the oldest of the current versions can be from it.
-  const revision = Math.min(...current.map((kv) => kv?.modRevision ?? Number.POSITIVE_INFINITY));
-  const oldest = steps.filter((_, index) => current[index]?.modRevision === revision);
+  const revision = Math.min(...current.map((kv) => kv?.revision ?? Number.POSITIVE_INFINITY));
+  const oldest = steps.filter((_, index) => current[index]?.revision === revision);
   const matching = steps.filter((step, index) => isResultOf(step, current[index], revision));
   if (oldest.length === 0 || !oldest.every((step) => matching.includes(step))) return "compacted";
   const isOwn = await hasNote(store, oldest[0]!, revision, transaction, options);
@@ -65,7 +65,7 @@ async function findWithoutHistory(
 }
 
 function isResultOf({ after }: Step, kv: KeyValue | undefined, revision: number): boolean {
-  return kv === undefined ? after === undefined : kv.modRevision === revision && kv.message.value === after;
+  return kv === undefined ? after === undefined : kv.revision === revision && kv.message.value === after;
 }
 
 /** Returns whether a version has the transaction's note, or undefined if the cluster records no notes. */

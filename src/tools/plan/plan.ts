@@ -115,7 +115,7 @@ export class Plan implements Iterable<NumberedStep> {
     const action = actionFor(candidate);
     const [before, after] = [current?.message.value, wanted?.value as ByteString | undefined];
     if (action === "unchanged") this.counts.unchanged++;
-    else this.addStep({ action, key, modRevision: current?.modRevision ?? 0, before, after, lease, origin });
+    else this.addStep({ action, key, modRevision: current?.revision ?? 0, before, after, lease, origin });
     return action;
   }
 
@@ -145,7 +145,7 @@ export function actionFor({ wanted, current, seen, lease }: Candidate): KeyActio
       : lease === "current" || current === undefined || lease === hexId(current.lease);
   if (wanted?.value === content?.value && isSameLease) return "unchanged";
   if (lease === undefined && (wanted?.hasLease || content?.hasLease)) return "leased";
-  if (seen && (seen.isSuperseded || seen.modRevision !== (current?.modRevision ?? 0))) return "conflict";
+  if (seen && (seen.isSuperseded || seen.modRevision !== (current?.revision ?? 0))) return "conflict";
   if (wanted === undefined) return "delete";
   return current === undefined ? "create" : "overwrite";
 }

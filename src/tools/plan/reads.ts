@@ -40,9 +40,9 @@ export async function readKeys(
 ): Promise<(KeyValue | undefined)[]> {
   const states: (KeyValue | undefined)[] = [];
   const read = async (batch: readonly Keyed[]): Promise<void> => {
-    const reads = batch.map(({ key }) => op.range(toBytes(key), { revision }));
+    const reads = batch.map(({ key }) => op.get(toBytes(key), { revision }));
     const { responses } = await store.txn({ then: reads }, options);
-    for (const response of responses) states.push(response.kind === "range" ? response.kvs[0] : undefined);
+    for (const response of responses) states.push(response.type === "get" ? response.kvs[0] : undefined);
   };
   await inBatches(items, ({ key }) => key.length, read);
   return states;

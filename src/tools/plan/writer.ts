@@ -154,9 +154,9 @@ class Writer {
       const options =
         lease === "current" ? { keepLease: action === "overwrite" } : { lease: parseLeaseId(lease) };
       // Only a put attaches a lease, so this condition also excludes a lease that is newer than the plan.
-      conditions.push(compare.modRevision(key).equals(modRevision));
+      conditions.push(compare.revision(key).equals(modRevision));
       writes.push(after === undefined ? op.delete(key) : op.put(key, toBytes(after), options));
-      reads.push(op.range(key, { keysOnly: true }));
+      reads.push(op.get(key, { keysOnly: true }));
     }
     const callOptions = { ...this.#callOptions, note: this.#options.note };
     return this.#store.txn({ if: conditions, then: writes, else: reads }, callOptions);
@@ -282,5 +282,5 @@ function isTemporary(error: unknown): boolean {
 
 function modRevisionIn({ responses }: TxnResult, index: number): number {
   const response = responses[index];
-  return (response?.kind === "range" && response.kvs[0]?.modRevision) || 0;
+  return (response?.type === "get" && response.kvs[0]?.revision) || 0;
 }

@@ -71,6 +71,7 @@ export class BackupKeys implements Iterable<ExportedKey> {
   #load(record: SpilledRecord): ExportedKey {
     return {
       ...record,
+      revision: record.modRevision,
       key: toBytes(record.key),
       value: this.#spillFile.read(record.value),
       lease: BigInt(record.lease),

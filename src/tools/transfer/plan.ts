@@ -197,7 +197,7 @@ function exportedState(
   relationTo: RelationTo,
 ): Candidate["seen"] {
   if (current === undefined || relationTo(source) !== "continued") return superseded;
-  const { modRevision = current.modRevision, exportRevision } = source;
+  const { modRevision = current.revision, exportRevision } = source;
   return modRevision <= exportRevision! ? { modRevision } : superseded;
 }
 

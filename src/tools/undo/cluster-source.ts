@@ -99,7 +99,7 @@ export class ClusterSource implements ChangeSource {
       }
     }
     const stampsOf = (kvs: readonly KeyValue[]) =>
-      this.stamps.read(kvs.map(({ key, modRevision }) => ({ key, revision: modRevision })));
+      this.stamps.read(kvs.map(({ key, revision }) => ({ key, revision })));
     return { revision, count, origin: { clusterId, timelineId }, pages: pages(), stampsOf };
   }
 

@@ -68,7 +68,7 @@ export async function* withLastChanges(
       const { key } = (difference.before ?? difference.after)!.message;
       return [
         difference,
-        kv ? { revision: kv.modRevision, ...stamps.next().value } : lastDeletionOf!(key),
+        kv ? { revision: kv.revision, ...stamps.next().value } : lastDeletionOf!(key),
       ] as const;
     });
   };

@@ -48,7 +48,7 @@ forEachServer("The client's combined gets", (server) => {
       [`${server.namespace}huge`, {}, "responseTooLarge"],
       [`${server.namespace}a`, { revision: revision - 1 }, "compacted"],
     ] as const) {
-      const client = server.connect({ namespace: "", responseBytesMax: 50_000 });
+      const client = server.connect({ namespace: "", maxResponseBytes: 50_000 });
       await Promise.all([
         getAll(client.namespace(server.namespace)),
         assert.rejects(client.get(key, options), { etcdCode, operation: "get", key }),

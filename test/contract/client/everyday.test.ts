@@ -23,7 +23,7 @@ forEachServer("The client's everyday calls", (server) => {
     const store = server.connect();
     const { revision } = await store.put("a", "1");
     const kv = await store.get("a");
-    assert.deepEqual([kv?.keyString(), kv?.string(), kv?.modRevision], ["a", "1", revision]);
+    assert.deepEqual([kv?.keyString(), kv?.string(), kv?.revision], ["a", "1", revision]);
     assert.deepEqual(await store.delete("a"), { deleted: 1, revision: revision + 1 });
     assert.equal(await store.get("a"), undefined);
     assert.equal((await store.get("a", { revision }))?.string(), "1");
@@ -126,8 +126,8 @@ forEachServer("The client's everyday calls", (server) => {
     await shop.put("a", "1");
     const nested = { if: [compare.value("a").equals("1")], then: [op.put("a", "2", { previous: true })] };
     const [result] = (await shop.txn({ then: [op.txn(nested)] })).responses;
-    const put = result?.kind === "txn" && result.responses[0];
-    assert.equal(put && put.kind === "put" && put.previous?.keyString(), "a");
+    const put = result?.type === "txn" && result.responses[0];
+    assert.equal(put && put.type === "put" && put.previous?.keyString(), "a");
     for (const range of [allKeys, prefix(""), fromKey("a"), between("", "z")])
       assert.deepEqual(
         (await collect(shop.list(range))).map((kv) => kv.keyString()),

@@ -292,13 +292,13 @@ forEachServer("The client's distributed locks", (server) => {
     const client = server.connect();
     const lock = await client.lock("job", { ttl });
     const { revision } = await lock.put("a", "1");
-    assert.equal((await client.get("a"))?.modRevision, revision);
+    assert.equal((await client.get("a"))?.revision, revision);
     const result = await lock.txn({
       if: [compare.version("a").equals(0)],
-      else: [op.range("a"), op.put("b", "2")],
+      else: [op.get("a"), op.put("b", "2")],
     });
     assert.deepEqual([result.succeeded, result.header.revision], [false, revision + 1]);
-    assert.equal(result.responses[0]?.kind === "range" && result.responses[0].kvs[0]?.keyString(), "a");
+    assert.equal(result.responses[0]?.type === "get" && result.responses[0].kvs[0]?.keyString(), "a");
     assert.equal((await lock.delete("b")).deleted, 1);
   });
 
@@ -390,7 +390,7 @@ forEachServer("The client's distributed locks", (server) => {
     for (const writer of [client, await client.lock("job", { ttl })]) {
       const created = await writer.create("a", "1", { ttl });
       const kv = (await client.get("a"))!;
-      assert.deepEqual(created, { revision: kv.modRevision });
+      assert.deepEqual(created, { revision: kv.revision });
       assert.equal((await client.leases.timeToLive(kv.lease))?.grantedTtl, ttl);
       await assert.rejects(writer.create("a", "2"), { name: "ExistsError", ...created });
       await assert.rejects(writer.put("a", "2", { ifRevision: 1 }), { name: "ConflictError", ...created });

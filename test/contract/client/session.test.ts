@@ -55,7 +55,7 @@ forEachServer("The client's lease objects and sessions", (server) => {
     const lease = await client.lease({ ttl: 600 });
     const { revision } = await client.put("a", "1", { lease });
     const kv = await client.get("a");
-    assert.deepEqual([kv?.lease, kv?.modRevision, lease.ttl], [lease.id, revision, 600]);
+    assert.deepEqual([kv?.lease, kv?.revision, lease.ttl], [lease.id, revision, 600]);
     assert.ok(lease.remainingMs > 400_000 && lease.remainingMs <= 600_000);
     const revocation = lease.revoke();
     assert.ok(lease.signal.reason instanceof LeaseLostError);

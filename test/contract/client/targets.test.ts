@@ -48,8 +48,8 @@ type Read = (client: MetaStoreClient, target: KeyTarget, revision: number) => Pr
 const reads: Record<string, Read> = {
   "kv.range": async (client, target) => valuesOf((await client.kv.range(target)).kvs),
   "op.range": async (client, target) => {
-    const [response] = (await client.txn({ then: [op.range(target)] })).responses;
-    return response?.kind === "range" ? valuesOf(response.kvs) : [];
+    const [response] = (await client.txn({ then: [op.get(target)] })).responses;
+    return response?.type === "get" ? valuesOf(response.kvs) : [];
   },
   list: async (client, target) => collect(client.list(target as string), (kv) => kv),
   "tx.list": async (client, target) => valuesOf(await client.atomic((tx) => tx.list(target as string))),
@@ -68,7 +68,7 @@ const reads: Record<string, Read> = {
 const deletes: Record<string, (client: MetaStoreClient, key: Bytes) => Promise<unknown>> = {
   delete: (client, key) => client.delete(key),
   "delete with ifRevision": async (client, key) =>
-    client.delete(key, { ifRevision: (await client.get(key))!.modRevision }),
+    client.delete(key, { ifRevision: (await client.get(key))!.revision }),
   "kv.delete": (client, key) => client.kv.delete(key),
   "op.delete": async (client, key) => client.txn({ then: [op.delete(key)] }),
   compare: async (client, key) =>
@@ -146,7 +146,7 @@ forEachServer("Keys and prefixes as arguments", (server) => {
   if (server.kind !== "etcd") {
     it("quotas accept prefix()", async () => {
       const { quotas } = server.connectAsRoot();
-      await quotas.set(prefix(server.namespace), { keysMax: 1 });
+      await quotas.set(prefix(server.namespace), { maxKeys: 1 });
       assert.equal(String((await quotas.list()).quotas[0]?.prefix), server.namespace);
       await quotas.remove(prefix(server.namespace));
     });
@@ -271,7 +271,7 @@ forEachServer("Keys and prefixes as arguments", (server) => {
       () => client.get("dir", { revision }),
       () => collect(client.list("dir/", { revision }), (kv) => kv),
       () => client.kv.range("dir/", { revision }),
-      () => client.txn({ then: [op.range("dir/", { revision })] }),
+      () => client.txn({ then: [op.get("dir/", { revision })] }),
       () => reads.watch!(client, "dir/", revision),
     ])
       await assert.rejects(read, CompactedError);

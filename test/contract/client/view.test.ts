@@ -54,7 +54,7 @@ forEachServer("Typed views", (server) => {
       };
       await assert.rejects(config.get("api"), { ...expected, revision });
       await assert.rejects(config.put("api", { replicas: Number.NaN }), { ...expected, revision: undefined });
-      assert.equal((await store.get("config/api"))?.modRevision, revision);
+      assert.equal((await store.get("config/api"))?.revision, revision);
     });
   }
 
@@ -138,7 +138,7 @@ forEachServer("Typed views", (server) => {
       () => store.txn({ if: [compare.version("").equals(0)] }),
       () => store.txn({ if: [condition] }),
       () => store.txn({ then: [nested] }),
-      () => store.txn({ then: [op.range("")] }),
+      () => store.txn({ then: [op.get("")] }),
       () => store.txn({ then: [{ case: "deleteRange", request: emptyStart } as never] }),
     ])
       await assert.rejects(call, /key is not provided/, String(call));

@@ -70,7 +70,7 @@ class Scenario {
     const endpoints = cluster.members.map(({ endpoint }) => endpoint);
     this.#client = connect({ endpoints, user: root });
     this.#memberClients = endpoints.map((endpoint) =>
-      connect({ endpoints: endpoint, user: root, retryRoundsMax: 1 }),
+      connect({ endpoints: endpoint, user: root, maxRetryRounds: 1 }),
     );
   }
 

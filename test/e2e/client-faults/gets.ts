@@ -31,7 +31,7 @@ export function startGets(workload: Workload, client: MetaStoreClient, writer: M
   const get = async (register: (typeof registers)[number]): Promise<void> => {
     const { key, revision: known } = register;
     const kv = await client.get(key);
-    const revision = kv?.modRevision ?? 0;
+    const revision = kv?.revision ?? 0;
     if (revision < known)
       workload.violate(`a get of ${key} returned revision ${revision} after revision ${known}`);
     if (kv !== undefined && kv.string() !== key) workload.violate(`a get of ${key} returned ${kv.string()}`);

@@ -109,7 +109,7 @@ describe("Prometheus scraping a three-member cluster under load", function () {
     ];
     prometheus = spawn("prometheus", flags, { cwd: folder, stdio: ["ignore", "ignore", "inherit"] });
     client = connect({ endpoints: targets });
-    await client.quotas.set("load/", { keysMax: 1_000 });
+    await client.quotas.set("load/", { maxKeys: 1_000 });
     void generateLoad(client, stop.signal);
     await waitForPanel("Members up", [3]);
   });

@@ -46,7 +46,7 @@ export class Member extends Command {
     if (!this.isRunning) throw new Error(this.describe());
     this.#client ??= connect({
       endpoints: this.endpoint,
-      retryRoundsMax: 1,
+      maxRetryRounds: 1,
       timeoutMs: WAIT_LIMIT_MS,
       connectTimeoutMs: WAIT_LIMIT_MS,
       ...this.#options,

@@ -163,7 +163,7 @@ describe("The Prometheus alert rules that have thresholds, tested on running mem
     try {
       await client.kv.put("a", Buffer.alloc(280_000));
       await waitUntilFiring("MetaStoreQuotaFilling", server);
-      await client.quotas.set("a", { liveBytesMax: 300_000 });
+      await client.quotas.set("a", { maxLiveBytes: 300_000 });
       await waitUntilFiring("MetaStorePrefixQuotaFilling", server);
       assert.equal(isFiring("MetaStoreNoSpaceAlarm", await scrape(server)), false);
       await assert.rejects(client.kv.put("b", Buffer.alloc(100_000)), /database space exceeded/);

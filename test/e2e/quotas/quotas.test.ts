@@ -50,7 +50,7 @@ describe("Quotas per prefix on real members", function () {
     folder = mkdtempSync(join(tmpdir(), "metastore-quotas-"));
     const snapshots = ["--snapshot-count=500", "--snapshot-catchup-entries=100"];
     cluster = await start("flood", { flags: ["--quota-backend-bytes=67108864", ...snapshots] });
-    await clientOf(cluster.members[0]!).quotas.set("first/", { keysMax: 1 });
+    await clientOf(cluster.members[0]!).quotas.set("first/", { maxKeys: 1 });
   });
 
   after(async () => {
@@ -59,9 +59,9 @@ describe("Quotas per prefix on real members", function () {
   });
 
   for (const [under, limits, valueBytes] of [
-    ["keys/", { keysMax: 2_000 }, 10],
-    ["bytes/", { liveBytesMax: 8_000_000 }, 20_000],
-    ["history/", { historyBytesMax: 16_000_000 }, 200_000],
+    ["keys/", { maxKeys: 2_000 }, 10],
+    ["bytes/", { maxLiveBytes: 8_000_000 }, 20_000],
+    ["history/", { maxHistoryBytes: 16_000_000 }, 200_000],
   ] as const) {
     it(`keep ${under} within 130% of its limit under a flood, without an error on another prefix`, async () => {
       const clients = cluster.members.map(clientOf);
@@ -86,7 +86,7 @@ describe("Quotas per prefix on real members", function () {
       await member.stop();
       const client = clientOf(await cluster.waitForLeader(LIMIT_MS));
       const under = `${member.name}/`;
-      await client.quotas.set(under, { keysMax: 1_500 });
+      await client.quotas.set(under, { maxKeys: 1_500 });
       for (let i = 0; i < 15; i++)
         await Promise.all(Array.from({ length: 100 }, (_, j) => client.kv.put(`${under}${i}-${j}`, "")));
       const logFile = join(member.folder, "server.log");

@@ -161,7 +161,7 @@ for (const kind of ["metastore", "etcd"] as const) {
       await assertWorks("the certificate had expired");
 
       assert.deepEqual(watched, steps);
-      assert.equal((await admin.get("app/services/a"))?.modRevision, registered!.modRevision);
+      assert.equal((await admin.get("app/services/a"))?.revision, registered!.revision);
     });
   });
 }

@@ -139,11 +139,11 @@ export class Deployment {
     const { auth, quotas } = client;
     await client.put(`${FULL_PREFIX}only`, "");
     // A cluster supports quotas once its members have agreed on the cluster version.
-    await untilSucceeds(() => quotas.set(FULL_PREFIX, { keysMax: 1 }), LIMIT_MS);
+    await untilSucceeds(() => quotas.set(FULL_PREFIX, { maxKeys: 1 }), LIMIT_MS);
     await quotas.set(APP_PREFIX, {
-      keysMax: 2_000,
-      liveBytesMax: 8 * 2 ** 20,
-      historyBytesMax: 64 * 2 ** 20,
+      maxKeys: 2_000,
+      maxLiveBytes: 8 * 2 ** 20,
+      maxHistoryBytes: 64 * 2 ** 20,
     });
     for (const { name, password } of [root, app]) {
       await auth.userAdd(name, password);

@@ -6,9 +6,9 @@
 import assert from "node:assert/strict";
 import type { KeyValue } from "../../../src/client/index.ts";
 
-export type Pair = Pick<KeyValue, "version" | "modRevision" | "value">;
+export type Pair = Pick<KeyValue, "version" | "revision" | "value">;
 
-const ABSENT: Pair = { version: 0, modRevision: 0, value: Buffer.alloc(0) };
+const ABSENT: Pair = { version: 0, revision: 0, value: Buffer.alloc(0) };
 
 /** What the client knows about one key. At most one request for the key may be in flight. */
 export class LedgerEntry {
@@ -21,33 +21,33 @@ export class LedgerEntry {
     this.key = key;
   }
 
-  get modRevision(): number {
-    return this.#known.modRevision;
+  get revision(): number {
+    return this.#known.revision;
   }
 
   /** Throws unless a linearizable read may return `pair`. */
   observe(pair: Pair = ABSENT): void {
-    const { version, modRevision, value } = pair;
+    const { version, revision, value } = pair;
     const known = this.#known;
     const added = version - known.version;
     const isPossible =
       added === 0
-        ? modRevision === known.modRevision && value.equals(known.value)
-        : added > 0 && added <= this.#unknownCount && modRevision > known.modRevision;
+        ? revision === known.revision && value.equals(known.value)
+        : added > 0 && added <= this.#unknownCount && revision > known.revision;
     assert.ok(
       isPossible,
-      `${this.key} has version ${version} from revision ${modRevision} with ${value.length} bytes, but version ` +
-        `${known.version} from revision ${known.modRevision} with ${known.value.length} bytes was acknowledged, ` +
+      `${this.key} has version ${version} from revision ${revision} with ${value.length} bytes, but version ` +
+        `${known.version} from revision ${known.revision} with ${known.value.length} bytes was acknowledged, ` +
         `and ${this.#unknownCount} other writes have an unknown outcome`,
     );
     if (added === 0) return;
     this.#unknownCount -= added;
-    this.#known = { version, modRevision, value: Buffer.from(value) };
+    this.#known = { version, revision, value: Buffer.from(value) };
   }
 
   /** Records a write that has replaced the last observed pair. */
-  acknowledge(modRevision: number, value: Buffer): void {
-    this.#known = { version: this.#known.version + 1, modRevision, value };
+  acknowledge(revision: number, value: Buffer): void {
+    this.#known = { version: this.#known.version + 1, revision, value };
   }
 
   addUnknownWrite(): void {

@@ -119,11 +119,11 @@ export class Workload {
       this.#withEntry(async (entry) => {
         const value = this.#newValue();
         const { header, succeeded, responses } = await this.#client.txn({
-          if: [compare.modRevision(entry.key).equals(entry.modRevision)],
-          then: [op.range(entry.key), op.put(entry.key, value)],
-          else: [op.range(entry.key)],
+          if: [compare.revision(entry.key).equals(entry.revision)],
+          then: [op.get(entry.key), op.put(entry.key, value)],
+          else: [op.get(entry.key)],
         });
-        assert.ok(responses[0]?.kind === "range");
+        assert.ok(responses[0]?.type === "get");
         entry.observe(responses[0].kvs[0]);
         if (succeeded) entry.acknowledge(header.revision, value);
       }),
@@ -148,7 +148,7 @@ export class Workload {
     },
     watch: async () => {
       const target = this.#prng.below(2) === 0 ? prefix(`${this.#prefix}keys/1`) : this.#newName("absent");
-      const startRevision = this.entries[this.#prng.below(KEY_COUNT)]!.modRevision;
+      const startRevision = this.entries[this.#prng.below(KEY_COUNT)]!.revision;
       const watcher = this.#client.watch(target, { previous: true, startRevision });
       const timer = setTimeout(() => watcher.cancel(), WAIT_MS + this.#prng.below(WAIT_MS));
       try {

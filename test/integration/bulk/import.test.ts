@@ -73,11 +73,11 @@ describe("metastore import (loads keys from a file)", function () {
     );
   });
 
-  it("reads fewer keys at a time if a response exceeds responseBytesMax", async () => {
+  it("reads fewer keys at a time if a response exceeds maxResponseBytes", async () => {
     await apply(await plan(numbered(20, "v".repeat(6_000))));
-    const client = cluster.connect({ responseBytesMax: 15_000, timeoutMs: 30_000 });
+    const client = cluster.connect({ maxResponseBytes: 15_000, timeoutMs: 30_000 });
     await assert.rejects(client.kv.range(library.allKeys), { etcdCode: "responseTooLarge" });
-    const transaction = client.txn({ then: [library.op.put("q", ""), library.op.range(library.allKeys)] });
+    const transaction = client.txn({ then: [library.op.put("q", ""), library.op.get(library.allKeys)] });
     await assert.rejects(transaction, { etcdCode: "responseTooLarge", outcome: "unknown" });
     const { counts } = await plan(numbered(10), { prunes: true }, { client });
     assert.deepEqual([counts.overwrite, counts.delete], [10, 10]);
@@ -189,11 +189,11 @@ describe("metastore import (loads keys from a file)", function () {
 
   it("keeps the keys of a cluster that has another timeline, or has not reached the exported revision", async () => {
     await store.client.put("p/b", "theirs");
-    const { revision: modRevision } = await store.client.put("p/a", "theirs");
+    const { revision } = await store.client.put("p/a", "theirs");
     const { header } = await store.client.kv.range("p/a");
     const recreated = { ...header, timelineId: "0000000000000001" };
     for (const source of [
-      toSourceToken(recreated, { key: Buffer.from("p/a"), modRevision }),
+      toSourceToken(recreated, { key: Buffer.from("p/a"), revision }),
       toSourceToken(recreated),
       toSourceToken({ ...header, revision: modRevision + 1 }),
     ]) {
@@ -225,7 +225,7 @@ describe("metastore import (loads keys from a file)", function () {
     await store.client.delete("p/deleted");
     const { header } = await store.client.kv.range("p/a");
     const records = ["p/deleted", "p/unheard-of"].map((key) => {
-      const kv = { key: Buffer.from(key), modRevision: 2 };
+      const kv = { key: Buffer.from(key), revision: 2 };
       return { key, value: "v", source: toSourceToken({ ...header, timelineId: "0000000000000001" }, kv) };
     });
     assert.deepEqual(await apply(await plan(records)), ["conflict p/deleted", "create p/unheard-of"]);

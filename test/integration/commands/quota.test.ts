@@ -44,7 +44,7 @@ describe("Quotas per prefix", function () {
     await flood({
       clients,
       under: "flood/",
-      limits: { keysMax: 40 },
+      limits: { maxKeys: 40 },
       valueBytes: 1,
       writersPerMember: 8,
       rejections: 1,
@@ -84,7 +84,7 @@ describe("Quotas per prefix", function () {
     assert.equal((await cli("quota list")).stdout, "1\t1\t263\t1500\t263\t-\tfull/\n");
     const usage = { counting: false, keys: 1, liveBytes: 263, historyBytes: 263 };
     assert.deepEqual(await (await http("/v1/quotas")).json(), {
-      quotas: [{ prefix: "full/", ...usage, keysMax: 1, liveBytesMax: 1_500 }],
+      quotas: [{ prefix: "full/", ...usage, maxKeys: 1, maxLiveBytes: 1_500 }],
     });
     assert.match(
       await (await http("/metrics")).text(),
@@ -141,7 +141,7 @@ describe("Quotas per prefix", function () {
     const team = as("team");
     for (const attempt of [
       () => team.put("full/2", "v"),
-      () => team.quotas.set("a/", { keysMax: 9 }),
+      () => team.quotas.set("a/", { maxKeys: 9 }),
       () => team.quotas.remove("a/"),
     ])
       await assert.rejects(attempt, { etcdCode: "permissionDenied" });
@@ -153,8 +153,8 @@ describe("Quotas per prefix", function () {
     const metrics = await (await http("/metrics")).text();
     assert.match(metrics, /^metastore_prefix_quota_used_ratio\{prefix="",resource="keys"\} 1$/m);
     assert.doesNotMatch(metrics, /full\//);
-    await as("root").quotas.set("é/", { keysMax: 7 });
-    const entry = /QuotaSet.*"user":"root".*"request":\{"prefix":"é\/","keys_max":7\}/;
+    await as("root").quotas.set("é/", { maxKeys: 7 });
+    const entry = /QuotaSet.*"user":"root".*"request":\{"prefix":"é\/","max_keys":7\}/;
     await until(() => entry.test(readFileSync(auditLog, "utf8")), "the change is in the audit log", 60_000);
   });
 });

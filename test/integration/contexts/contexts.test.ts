@@ -104,8 +104,8 @@ END`,
 
   it("with the readOnly setting, the client sends a transaction only if neither branch writes", async () => {
     const reader = cluster.connect({ ...root, readOnly: true });
-    await reader.txn({ then: [op.range("a")] });
-    await assert.rejects(reader.txn({ then: [op.range("a")], else: [op.put("a", "1")] }), {
+    await reader.txn({ then: [op.get("a")] });
+    await assert.rejects(reader.txn({ then: [op.get("a")], else: [op.put("a", "1")] }), {
       code: "PERMISSION_DENIED",
       outcome: "not-applied",
     });

@@ -257,7 +257,7 @@ describe("Every command", function () {
 
   it("reports the member that has no quorum, whichever endpoint is tried last", async () => {
     const [survivor, dead] = endpoints.noQuorum.split(",");
-    const client = clusters[1]!.connect({ endpoints: [survivor!, dead!], retryRoundsMax: 1 });
+    const client = clusters[1]!.connect({ endpoints: [survivor!, dead!], maxRetryRounds: 1 });
     await client.kv.range("k", { serializable: true });
     await assert.rejects(client.kv.range("k", { timeoutMs: 1_000 }), {
       endpoint: survivor,

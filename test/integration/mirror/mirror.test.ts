@@ -102,7 +102,7 @@ describe("metastore mirror (copies keys to another cluster)", function () {
       source.txn({ then: "abcde".split("").map((key) => op.put(`${n % 7}${key}`, String(n))) });
     const results = await Promise.all(Array.from({ length: 100 }, (_, n) => transact(n)));
     await reaches(await contents(source, ""));
-    const last = Math.max(...(await destination.kv.range(prefix(""))).kvs.map((kv) => kv.modRevision));
+    const last = Math.max(...(await destination.kv.range(prefix(""))).kvs.map((kv) => kv.revision));
     await until(() => seen[last] !== undefined);
     // After an interruption, the mirror copies the differences, which is not atomic. A failure here names the cause.
     assert.deepEqual(

@@ -181,7 +181,7 @@ export class RandomLog {
       case 2:
         return { kind: "memberAttributes", memberId: 2n, name: `m${id}`, clientUrls: [] };
       case 3: {
-        const request = { prefix: this.#prefix(), keysMax: 1, liveBytesMax: 0, historyBytesMax: 1_000 };
+        const request = { prefix: this.#prefix(), maxKeys: 1, maxLiveBytes: 0, maxHistoryBytes: 1_000 };
         return { kind: "quotaSet", request };
       }
       case 4:

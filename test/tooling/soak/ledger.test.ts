@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { LedgerEntry, type Pair } from "../../e2e/soak/ledger.ts";
 
-const pair = (version: number, modRevision: number, text: string): Pair => ({
+const pair = (version: number, revision: number, text: string): Pair => ({
   version,
-  modRevision,
+  revision,
   value: Buffer.from(text),
 });
 

@@ -29,7 +29,7 @@ const limits = json(z.object({ rate: z.number() }));
 export async function transactions(client: MetaStoreClient, lock: Lock): Promise<void> {
   const put = op.put("a", "1");
   const isNew = compare.version("a").equals(0);
-  (await client.txn({ if: [isNew], then: [put], else: [op.range("a")] })).succeeded satisfies boolean;
+  (await client.txn({ if: [isNew], then: [put], else: [op.get("a")] })).succeeded satisfies boolean;
   // @ts-expect-error There is no builder, which could be awaited without being sent.
   await client.txn().do(put);
   // @ts-expect-error A lock has no builder either.
@@ -70,9 +70,9 @@ export async function writes(
   // @ts-expect-error A lock needs the lease itself, in order to notice its loss.
   await client.lock("a", { lease: lease.id });
 
-  await client.put("a", "1", { ifRevision: pair?.modRevision ?? 0 });
+  await client.put("a", "1", { ifRevision: pair?.revision ?? 0 });
   // @ts-expect-error With exactOptionalPropertyTypes, a revision that may be undefined is rejected.
-  await client.put("a", "1", { ifRevision: pair?.modRevision });
+  await client.put("a", "1", { ifRevision: pair?.revision });
 
   lock.token satisfies number;
   // @ts-expect-error The fencing token is called `token`.

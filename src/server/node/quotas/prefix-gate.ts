@@ -130,7 +130,7 @@ export class PrefixGate {
 
   /** Returns whether the usage is known, and the write may join the proposals in flight. One write always may. */
   #hasCapacityFor(worst: Growth, { rule, usage }: Quota): boolean {
-    if (usage.counted === "nothing" || (usage.counted === "live" && rule.historyBytesMax > 0)) return false;
+    if (usage.counted === "nothing" || (usage.counted === "live" && rule.maxHistoryBytes > 0)) return false;
     const reserved = this.#reserved;
     return (
       reserved.keys === 0 ||

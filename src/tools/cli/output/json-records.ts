@@ -11,7 +11,7 @@ export type JsonRecord = Record<string, unknown>;
  * `"more": true`, which means that further keys follow.
  */
 export function toPutRecord(
-  kv: Pick<KeyValue, "key" | "value" | "createRevision" | "modRevision" | "version" | "lease">,
+  kv: Pick<KeyValue, "key" | "value" | "createRevision" | "revision" | "version" | "lease">,
   fields: { readonly isKeysOnly?: boolean; readonly hasMore?: boolean } = {},
 ): JsonRecord {
   return {
@@ -19,7 +19,7 @@ export function toPutRecord(
     ...toJsonField("key", kv.key),
     ...(fields.isKeysOnly ? {} : toJsonField("value", kv.value)),
     createRevision: kv.createRevision,
-    modRevision: kv.modRevision,
+    modRevision: kv.revision,
     version: kv.version,
     lease: hexId(kv.lease),
     ...(fields.hasMore ? { more: true } : {}),
@@ -32,7 +32,7 @@ export function toEventRecord(event: WatchEvent): JsonRecord {
   return {
     type: "delete",
     ...toJsonField("key", event.kv.key),
-    modRevision: event.kv.modRevision,
+    modRevision: event.kv.revision,
     ...previous,
   };
 }

@@ -106,7 +106,7 @@ export class ChangeRunner {
     this.#job = undefined;
     if (exit.code === 0 || this.#isStopped) return;
     this.#failedExitCode = exit.code;
-    this.#out.notice(`${this.#command[0]} ${describeExit(exit)} for revision ${change.kv.modRevision}`);
+    this.#out.notice(`${this.#command[0]} ${describeExit(exit)} for revision ${change.kv.revision}`);
   }
 
   #start(change: Change, hasData: boolean): Promise<CommandExit> {
@@ -134,9 +134,9 @@ const variableBytesMax = 128 * 1024;
 function changeVariables({ type, kv }: Change, hasData = true): NodeJS.ProcessEnv {
   const variables: NodeJS.ProcessEnv = {
     METASTORE_WATCH_EVENT_TYPE: type.toUpperCase(),
-    METASTORE_WATCH_REVISION: String(kv.modRevision),
+    METASTORE_WATCH_REVISION: String(kv.revision),
     ETCD_WATCH_EVENT_TYPE: `"${type.toUpperCase()}"`,
-    ETCD_WATCH_REVISION: String(kv.modRevision),
+    ETCD_WATCH_REVISION: String(kv.revision),
   };
   const set = (name: string, text: string | undefined): void => {
     const fits = text !== undefined && Buffer.byteLength(`${name}=${text}`) < variableBytesMax;

@@ -29,7 +29,7 @@ export interface Entry extends Source {
 /** A key in an export. */
 export type ExportedKey = Pick<
   KeyValue,
-  "key" | "value" | "createRevision" | "modRevision" | "version" | "lease"
+  "key" | "value" | "createRevision" | "revision" | "version" | "lease"
 >;
 
 /** Receives the keys and values that a parser reads from the input of `import`. */

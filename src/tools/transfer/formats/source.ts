@@ -84,9 +84,9 @@ export function isTokenLike(value: unknown): boolean {
 }
 
 /** Returns the token of a whole export, or of one key if `kv` is given. */
-export function toSourceToken(point: ExportPoint, kv?: { key: Buffer; modRevision: number }): string {
+export function toSourceToken(point: ExportPoint, kv?: { key: Buffer; revision: number }): string {
   const numbers = [BigInt.asUintN(64, point.clusterId), BigInt(`0x${point.timelineId ?? 0}`), point.revision];
-  if (kv !== undefined) numbers.push(kv.modRevision, crc32(kv.key));
+  if (kv !== undefined) numbers.push(kv.revision, crc32(kv.key));
   const body = numbers.map(toLetters).join("_");
   return `${body}_${checksumOf(body)}`;
 }

@@ -29,10 +29,10 @@ export async function readContent(
   }
   if (known?.type === "key" && isSameRow(row, known)) {
     const { kvs } = await client.kv.range(toBytes(path), { keysOnly: true });
-    if (kvs[0]?.modRevision === known.kv?.modRevision) return known;
+    if (kvs[0]?.revision === known.kv?.revision) return known;
   }
   const kv = await client.get(toBytes(path));
-  const [stamp] = kv ? await client.stamps([{ key: kv.key, revision: kv.modRevision }]) : [];
+  const [stamp] = kv ? await client.stamps([{ key: kv.key, revision: kv.revision }]) : [];
   return { type: "key", path, kv, stamp };
 }
 
@@ -52,7 +52,7 @@ export async function* searchKeys(
   for (let start = whole.key; ; ) {
     const range = new library.KeyRange(start, whole.rangeEnd);
     const { kvs, more } = await client.kv.range(range, { keysOnly: true, limit: searchPageKeys });
-    for (const { message, modRevision } of kvs) {
+    for (const { message, revision: modRevision } of kvs) {
       scannedKeys++;
       if (!toUtf8(message.key).toLowerCase().includes(wanted)) continue;
       const row: Row = { type: "key", path: message.key, parentLength: root.length, depth: 0, modRevision };
@@ -108,7 +108,7 @@ export async function commitWrite({ client, library }: Store, write: Write): Pro
   const key = toBytes(write.key);
   const { compare, op } = library;
   const { succeeded, header } = await client.txn({
-    if: [compare.modRevision(key).equals(current?.modRevision ?? 0)],
+    if: [compare.revision(key).equals(current?.revision ?? 0)],
     then: [value === undefined ? op.delete(key) : op.put(key, value, { keepLease: current !== undefined })],
   });
   if (!succeeded)

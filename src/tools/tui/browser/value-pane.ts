@@ -133,7 +133,7 @@ function formatted(value: Buffer, formats: readonly Format[], chosen: Format | u
   return { body, formats, format };
 }
 
-function summaryOf({ message, modRevision, version, lease }: KeyValue): string {
+function summaryOf({ message, revision: modRevision, version, lease }: KeyValue): string {
   const parts = [formatSize(message.value.length), `rev ${formatCount(modRevision)}`];
   parts.push(`version ${formatCount(version)}`, ...(lease === 0n ? [] : [`lease ${hexId(lease)}`]));
   return parts.join(" · ");

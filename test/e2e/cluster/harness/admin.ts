@@ -11,7 +11,7 @@ export class Admin {
   constructor(endpoint: string, user?: User) {
     this.client = connect({
       endpoints: endpoint,
-      retryRoundsMax: 1,
+      maxRetryRounds: 1,
       connectTimeoutMs: 500,
       ...(user && { user }),
     });

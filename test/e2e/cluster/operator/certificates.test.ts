@@ -128,7 +128,7 @@ describe("Certificate rotation", function () {
     const late = connect({
       endpoints,
       tls: { ...(await identityOf(oldCa)), ca: identity.ca },
-      retryRoundsMax: 1,
+      maxRetryRounds: 1,
     });
     await assert.rejects(late.kv.put("late", "x", { timeoutMs: 3_000 }));
     late.destroy();

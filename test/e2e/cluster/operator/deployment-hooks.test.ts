@@ -245,7 +245,7 @@ for (const engine of ["memory", "rocksdb"]) {
       await assert.rejects(clientOf().put("k", "v"), { etcdCode: "userEmpty" });
       const response = await fetch(`${clientUrl(0)}/v3/kv/range`, { method: "POST", body: '{"key":"aw=="}' });
       assert.match(await response.text(), /user name is empty/);
-      const withoutCertificate = clientOf({ endpoints, tls: { ca: ca! }, retryRoundsMax: 1 });
+      const withoutCertificate = clientOf({ endpoints, tls: { ca: ca! }, maxRetryRounds: 1 });
       await assert.rejects(withoutCertificate.auth.status(), { code: "UNAVAILABLE" });
     });
   });

@@ -19,7 +19,7 @@ export class OperatedMember {
     this.name = name;
     this.peerPort = peerPort;
     this.#process = process;
-    this.client = connect({ endpoints: process.endpoint, retryRoundsMax: 1, connectTimeoutMs: 5_000 });
+    this.client = connect({ endpoints: process.endpoint, maxRetryRounds: 1, connectTimeoutMs: 5_000 });
   }
 
   static async prepare(folder: string, name: string): Promise<OperatedMember> {

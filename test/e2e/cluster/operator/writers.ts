@@ -83,9 +83,9 @@ export class Writers {
     const found = new Map(kvs.map((kv) => [kv.keyString(), kv]));
     return expected.flatMap(([key, revision]) => {
       const kv = found.get(key);
-      if (kv?.string() === key && kv.modRevision === revision) return [];
+      if (kv?.string() === key && kv.revision === revision) return [];
       return [
-        `${key}, written at revision ${revision}, is ${kv === undefined ? "missing" : `at revision ${kv.modRevision}`}`,
+        `${key}, written at revision ${revision}, is ${kv === undefined ? "missing" : `at revision ${kv.revision}`}`,
       ];
     });
   }

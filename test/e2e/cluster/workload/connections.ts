@@ -51,7 +51,7 @@ export class Connections {
         endpoints: member.endpoint,
         timeoutMs: CALL_TIMEOUT_MS,
         connectTimeoutMs: CONNECT_TIMEOUT_MS,
-        retryRoundsMax: 1,
+        maxRetryRounds: 1,
       });
       // A call that starts after `close()` must not leave behind a client that reconnects forever.
       if (this.#isClosed) client.destroy();

@@ -131,21 +131,21 @@ function leaseId(lease: string): bigint {
 
 function comparison({ key, target, equals }: Compare): Condition {
   if (target === "value") return compare.value(key).equals(String(equals));
-  return compare[target](key).equals(Number(equals));
+  return compare[target === "modRevision" ? "revision" : target](key).equals(Number(equals));
 }
 
 function operation(part: WriteOrRead): RequestOp {
   if (part.kind === "put") return op.put(part.key, part.value, { lease: leaseId(part.lease) });
-  return op[part.kind](target(part.key, part.rangeEnd));
+  return op[part.kind === "range" ? "get" : part.kind](target(part.key, part.rangeEnd));
 }
 
 function toModelResult(result: OperationResult): (ModelResponse & { kind: "txn" })["results"][number] {
-  switch (result.kind) {
+  switch (result.type) {
     case "put":
       return { kind: "put" };
     case "delete":
       return { kind: "delete", deleted: result.deleted };
-    case "range":
+    case "get":
       return { kind: "range", kvs: result.kvs.map(toModelKeyValue) };
     case "txn":
       throw new Error("the model does not support nested transactions");

@@ -251,7 +251,7 @@ describe(`The Helm chart on Kubernetes, with the ${engine} engine`, function () 
     await follow("allow-tls");
     await workload.reconnect();
     await follow("require-tls");
-    const plain = connect({ endpoints: `http://${SERVICE_HOST}:2379`, retryRoundsMax: 1 });
+    const plain = connect({ endpoints: `http://${SERVICE_HOST}:2379`, maxRetryRounds: 1 });
     await assert.rejects(storedKeys(plain), { code: "UNAVAILABLE" }).finally(() => plain.destroy());
     await assert.rejects(workload.client.auth.userList(), { etcdCode: "permissionDenied" });
   });

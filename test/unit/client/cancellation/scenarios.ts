@@ -283,7 +283,7 @@ const administration: Record<string, Run | Scenario> = {
     client.cluster.memberUpdate(1n, ["http://127.0.0.1:1"], { signal }),
   ),
   "ClusterClient.memberPromote": denied(({ client, signal }) => client.cluster.memberPromote(1n, { signal })),
-  "QuotaClient.set": denied(({ client, signal }) => client.quotas.set("other/", { keysMax: 1 }, { signal })),
+  "QuotaClient.set": denied(({ client, signal }) => client.quotas.set("other/", { maxKeys: 1 }, { signal })),
   "QuotaClient.remove": denied(({ client, signal }) => client.quotas.remove("other/", { signal })),
   "QuotaClient.list": ({ client, signal }) => client.quotas.list({ signal }),
   "MaintenanceClient.status": asRoot(({ client, signal }) => client.maintenance.status({ signal })),

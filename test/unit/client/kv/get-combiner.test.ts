@@ -186,7 +186,7 @@ describe("GetCombiner (concurrent gets of a client)", () => {
   });
 
   it("names each get's own key if their transaction times out, and does not fail a get with another timeout", async () => {
-    const { client, server, endpoint } = await start({ retryRoundsMax: 1 });
+    const { client, server, endpoint } = await start({ maxRetryRounds: 1 });
     server.onTxn = () => Promise.reject(new Rejection(grpcCode.deadlineExceeded, "too late"));
     const expected = { code: "DEADLINE_EXCEEDED", operation: "get", endpoint };
     await Promise.all([

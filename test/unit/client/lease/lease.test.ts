@@ -151,12 +151,12 @@ describe("The client's lease keep-alive", () => {
     const client = open({ endpoints: server.endpoint });
     assert.equal(await client.leases.keepAliveOnce(7n), 30);
     await assert.rejects(client.leases.keepAliveOnce(8n), { etcdCode: "leaseNotFound" });
-    const absent = open({ endpoints: `127.0.0.1:${await freePort()}`, retryRoundsMax: 1 });
+    const absent = open({ endpoints: `127.0.0.1:${await freePort()}`, maxRetryRounds: 1 });
     await assert.rejects(absent.leases.keepAliveOnce(7n), { code: "UNAVAILABLE", outcome: "not-applied" });
     const dying = await startFakeServer({
       duplex: { "Lease/LeaseKeepAlive": (call) => call.on("data", () => dying.kill()) },
     });
-    const { leases } = open({ endpoints: dying.endpoint, retryRoundsMax: 1 });
+    const { leases } = open({ endpoints: dying.endpoint, maxRetryRounds: 1 });
     await assert.rejects(leases.keepAliveOnce(7n), { code: "UNAVAILABLE", outcome: "unknown" });
   });
 

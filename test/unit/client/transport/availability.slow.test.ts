@@ -299,7 +299,7 @@ describe("The client's availability", () => {
     const member = await startMember("leaderless");
     let connections = 0;
     const port = await listenOnLoopback(forwarder(() => ++connections && member.port));
-    const { kv } = open({ endpoints: `127.0.0.1:${port}`, retryRoundsMax: 1 });
+    const { kv } = open({ endpoints: `127.0.0.1:${port}`, maxRetryRounds: 1 });
     const writes = Promise.all(Array.from({ length: 10 }, () => kv.put("a", "1")));
     await clock.advanceInSteps(500, 20);
     assert.ok(connections <= 4, `${connections} connections`);
@@ -311,7 +311,7 @@ describe("The client's availability", () => {
   it('reports "no leader" and that nothing was applied if no member has a leader until the deadline', async () => {
     const endpoints = [`127.0.0.1:${(await startMember("leaderless")).port}`, "127.0.0.1:1"];
     const errors: unknown[] = [];
-    const write = open({ endpoints, retryRoundsMax: 1, onEvent: ({ type }) => errors.push(type) }).kv.put(
+    const write = open({ endpoints, maxRetryRounds: 1, onEvent: ({ type }) => errors.push(type) }).kv.put(
       "a",
       "1",
     );
@@ -342,8 +342,8 @@ describe("The client's availability", () => {
     for (const [call, expected] of [
       [() => kv.range("a"), true],
       [() => kv.range("a", serializable), false],
-      [() => client.txn({ then: [op.range("a", serializable)], else: [op.put("a", "1")] }), true],
-      [() => client.txn({ then: [op.range("a", serializable)] }), false],
+      [() => client.txn({ then: [op.get("a", serializable)], else: [op.put("a", "1")] }), true],
+      [() => client.txn({ then: [op.get("a", serializable)] }), false],
       [() => cluster.memberList(), true],
       [() => cluster.memberList(serializable), false],
       [() => leases.grant(5), true],

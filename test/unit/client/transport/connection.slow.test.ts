@@ -282,7 +282,7 @@ describe("MetaStoreClient.setEndpoints()", () => {
   const open = openClients();
 
   it("reports an unknown outcome for a lease renewal that was pending on a removed endpoint", async () => {
-    const client = open({ endpoints: (await startServer()).endpoint, retryRoundsMax: 1 });
+    const client = open({ endpoints: (await startServer()).endpoint, maxRetryRounds: 1 });
     await client.get("a");
     const renewal = assert.rejects(client.leases.keepAliveOnce(7n), { outcome: "unknown" });
     await settleIo();

@@ -47,7 +47,7 @@ describe("A transaction of the client", () => {
     const request = toTxnRequest({
       if: [compare.version("k").equals(0), compare.value(prefix("p")).notEquals("x")],
       then: [op.put("k", "v", { lease: 3n })],
-      else: [op.range("k"), op.txn({ then: [op.delete(prefix("p"))] })],
+      else: [op.get("k"), op.txn({ then: [op.delete(prefix("p"))] })],
     });
     assert.deepEqual(request.compare[0], {
       result: 0,
@@ -62,10 +62,7 @@ describe("A transaction of the client", () => {
       ["put", "range", "txn"],
     );
     assert.equal(isReadOnlyTxn(request), false);
-    assert.equal(
-      isReadOnlyTxn(toTxnRequest({ then: [op.range("a"), op.txn({ then: [op.range("b")] })] })),
-      true,
-    );
+    assert.equal(isReadOnlyTxn(toTxnRequest({ then: [op.get("a"), op.txn({ then: [op.get("b")] })] })), true);
   });
 });
 

@@ -28,7 +28,7 @@ describe("The client over TLS", () => {
     const { port } = server.address() as AddressInfo;
     for (const host of ["localhost", "127.0.0.1"]) {
       const endpoints = `${host}:${port}`;
-      const client = connect({ endpoints, tls: { ca }, timeoutMs: 2_000, retryRoundsMax: 1 });
+      const client = connect({ endpoints, tls: { ca }, timeoutMs: 2_000, maxRetryRounds: 1 });
       await assert.rejects(client.get("a"));
       client.destroy();
     }
@@ -38,7 +38,7 @@ describe("The client over TLS", () => {
   it("reports the error of the function in the option tls as the cause if the function has never succeeded", async () => {
     const cause = new Error("the file is missing");
     const endpoints = `127.0.0.1:${(server.address() as AddressInfo).port}`;
-    const longTimeouts = { timeoutMs: 60_000, connectTimeoutMs: 60_000, retryRoundsMax: 1 };
+    const longTimeouts = { timeoutMs: 60_000, connectTimeoutMs: 60_000, maxRetryRounds: 1 };
     const client = connect({ endpoints, tls: () => Promise.reject(cause), ...longTimeouts });
     await assert.rejects(client.kv.put("a", "1"), { reason: "noCredentials", retryable: true, cause });
     client.destroy();

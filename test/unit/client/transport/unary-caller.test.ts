@@ -117,7 +117,7 @@ describe("UnaryCaller (the client's unary RPCs)", () => {
         },
       },
     });
-    const both = { endpoints: [slow.endpoint, down.endpoint], timeoutMs: 60_000, retryRoundsMax: 1 };
+    const both = { endpoints: [slow.endpoint, down.endpoint], timeoutMs: 60_000, maxRetryRounds: 1 };
     const readFromBoth = async (options: CallOptions = {}) => {
       const clock = new TestClock();
       respondNow = undefined;
@@ -255,7 +255,7 @@ describe("UnaryCaller (the client's unary RPCs)", () => {
 
   it("reports the endpoint and ECONNREFUSED after the last retry if nothing is listening", async () => {
     const endpoint = `127.0.0.1:${await freePort()}`;
-    const { kv } = open({ endpoints: endpoint, retryRoundsMax: 3 });
+    const { kv } = open({ endpoints: endpoint, maxRetryRounds: 3 });
     await assert.rejects(kv.put("a", "1"), (error: unknown) => {
       assert.ok(error instanceof MetaStoreError);
       assert.match(error.message, /ECONNREFUSED/);

@@ -26,7 +26,7 @@ describe("The transaction document", () => {
     const nested = { compare: [], success: [], failure: [op.delete(prefix("c/"), { previous: true })] };
     assert.deepEqual(convert(json), {
       compare: [
-        compare.modRevision("é").equals(17),
+        compare.revision("é").equals(17),
         compare.createRevision("a").greaterThan(0),
         compare.version("a").lessThan(2),
         compare.value("a").notEquals(""),
@@ -39,9 +39,9 @@ describe("The transaction document", () => {
         { case: "txn", request: nested },
       ],
       failure: [
-        op.range(prefix(""), { limit: 3, keysOnly: true }),
-        op.range(fromKey("a"), { countOnly: true }),
-        op.range(between("a", "b"), { revision: 4 }),
+        op.get(prefix(""), { limit: 3, keysOnly: true }),
+        op.get(fromKey("a"), { countOnly: true }),
+        op.get(between("a", "b"), { revision: 4 }),
       ],
     });
   });
@@ -53,7 +53,7 @@ describe("The transaction document", () => {
       "else": null
     }`);
     assert.deepEqual(request, {
-      compare: [compare.modRevision("a").equals(10), compare.lease("a").equals(0n)],
+      compare: [compare.revision("a").equals(10), compare.lease("a").equals(0n)],
       success: [op.put("a", "x", { lease: 0x1fn })],
       failure: [],
     });

@@ -198,7 +198,7 @@ export const casesOf: Readonly<Record<string, (cluster: ClusterState) => Case[]>
       request: { versions: asked.map((each) => ({ key: base64(each), revision })) },
       reads: asked.map((each): Span => [each]),
     })),
-  "Quota/QuotaSet": () => rootOnly({ prefix: base64("z/"), keys_max: 1 }),
+  "Quota/QuotaSet": () => rootOnly({ prefix: base64("z/"), max_keys: 1 }),
   "Quota/QuotaRemove": () => rootOnly({ prefix: base64("none/") }, /has no quota/),
   "Quota/QuotaList": () => [{ request: {} }],
   "Maintenance/Defragment": () => rootOnly(),

@@ -32,7 +32,7 @@ export const commandSamples: { readonly [K in CommandKind]: CommandOf<K> } = {
   auth: { kind: "auth", change: authChange("userAdd", { name: "u", passwordHash: "h" }) },
   clusterVersion: { kind: "clusterVersion", version: 4 },
   commitTime: { kind: "commitTime", timeMs: 3_000 },
-  quotaSet: { kind: "quotaSet", request: { prefix: key, keysMax: 1, liveBytesMax: 2, historyBytesMax: 3 } },
+  quotaSet: { kind: "quotaSet", request: { prefix: key, maxKeys: 1, maxLiveBytes: 2, maxHistoryBytes: 3 } },
   quotaRemove: { kind: "quotaRemove", request: { prefix: key } },
   restrictedTxn: { kind: "restrictedTxn", request: txn, fullPrefixes: [fromUtf8("p")] },
   beginTimeline: { kind: "beginTimeline", record: sampleTimeline },

@@ -38,7 +38,7 @@ const chunks = record<StateChunk>({
       commitTimes: fc.uint8Array({ minLength: 1 }).map(fromBytes),
       quotas: record({
         rules: fc.array(
-          record({ prefix: bytes, keysMax: number, liveBytesMax: number, historyBytesMax: number }),
+          record({ prefix: bytes, maxKeys: number, maxLiveBytes: number, maxHistoryBytes: number }),
           { maxLength: 3 },
         ),
       }),
@@ -141,9 +141,9 @@ function toWire({ meta, leases, records }: StateChunk): object {
             quotas: {
               rules: meta.quotas?.rules.map((rule) => ({
                 prefix: Buffer.from(rule.prefix, "latin1"),
-                keys_max: String(rule.keysMax),
-                live_bytes_max: String(rule.liveBytesMax),
-                history_bytes_max: String(rule.historyBytesMax),
+                max_keys: String(rule.maxKeys),
+                max_live_bytes: String(rule.maxLiveBytes),
+                max_history_bytes: String(rule.maxHistoryBytes),
               })),
             },
             applied_sequences: meta.appliedSequences.map((session) => ({

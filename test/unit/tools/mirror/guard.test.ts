@@ -12,7 +12,7 @@ describe("The guard of a mirror's destination", () => {
     const written = Promise.resolve(result as unknown as TxnResult);
     guard.track([{ key: fromUtf8("own"), after: fromUtf8("v") }], written);
     await written;
-    const writtenAt = (modRevision: number) => ({ key: Buffer.from("k"), modRevision }) as KeyValue;
+    const writtenAt = (revision: number) => ({ key: Buffer.from("k"), revision }) as KeyValue;
     guard.assertOwn(writtenAt(10));
     guard.assertOwn(writtenAt(12));
     assert.throws(() => guard.assertOwn(writtenAt(11)), /another client changed key "k"/);

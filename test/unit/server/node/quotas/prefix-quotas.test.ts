@@ -36,7 +36,7 @@ for (const engine of engines) {
     });
 
     it("rejects new keys but admits updates, deletes and other prefixes if it is set below the usage", async () => {
-      await fixture.inOrder(put("a/1"), put("a/2"), put("a/3"), set("a/", { keysMax: 2 }));
+      await fixture.inOrder(put("a/1"), put("a/2"), put("a/3"), set("a/", { maxKeys: 2 }));
       assert.deepEqual(
         await fixture.inOrder(put("a/4"), put("a/1", "new"), put("a0"), put("a"), del("a/1"), put("a/1")),
         [EXCEEDED, OK, OK, OK, OK, EXCEEDED],
@@ -51,7 +51,7 @@ for (const engine of engines) {
     });
 
     it("lets existing keys grow to 110% of the limit on bytes, and always lets them shrink", async () => {
-      await fixture.inOrder(set("a/", { liveBytesMax: 1_000 }));
+      await fixture.inOrder(set("a/", { maxLiveBytes: 1_000 }));
       const sizes = [1_001, 1_000, 1_101, 1_100];
       assert.deepEqual(await fixture.inOrder(...sizes.map((size) => put("a/1", costing(size)))), [
         EXCEEDED,
@@ -59,7 +59,7 @@ for (const engine of engines) {
         EXCEEDED,
         OK,
       ]);
-      await fixture.inOrder(set("a/", { liveBytesMax: 300 }));
+      await fixture.inOrder(set("a/", { maxLiveBytes: 300 }));
       assert.deepEqual(await fixture.inOrder(put("a/1", costing(900)), put("a/1", costing(901))), [
         OK,
         EXCEEDED,
@@ -67,7 +67,7 @@ for (const engine of engines) {
     });
 
     it("charges a put with ignore_value for the value that it repeats, until a compaction", async () => {
-      await fixture.inOrder(set("a/", { historyBytesMax: 30_000 }));
+      await fixture.inOrder(set("a/", { maxHistoryBytes: 30_000 }));
       const repeats = times(10, () => put("a/1", "", { ignoreValue: true }));
       const outcomes = await fixture.concurrently([put("a/1", costing(10_000)), ...repeats]);
       assert.deepEqual(outcomes, [OK, OK, OK, ...times(8, () => EXCEEDED)]);
@@ -78,7 +78,7 @@ for (const engine of engines) {
     });
 
     it("admits exactly the limit out of concurrent writes, even immediately after a crash", async () => {
-      await fixture.inOrder(set("a/", { keysMax: 30 }));
+      await fixture.inOrder(set("a/", { maxKeys: 30 }));
       assert.equal(countOf(await fixture.concurrently(times(20, (i) => put(`a/${i}`))), OK), 20);
       await fixture.crash();
       const outcomes = await fixture.concurrently(times(20, (i) => put(`a/new${i}`)));
@@ -86,7 +86,7 @@ for (const engine of engines) {
     });
 
     it("rejects a transaction only if the branches that it takes put under the full prefix", async () => {
-      await fixture.inOrder(put("a/1"), put("a/2"), put("b"), set("a/", { historyBytesMax: 1 }));
+      await fixture.inOrder(put("a/1"), put("a/2"), put("b"), set("a/", { maxHistoryBytes: 1 }));
       const toggle = { compare: exists("a/1"), success: [op.del("a/1")], failure: [op.put("a/1")] };
       assert.deepEqual(await fixture.concurrently([txn(toggle), txn(toggle)]), [OK, EXCEEDED]);
       const nested = (key: string) =>
@@ -109,7 +109,7 @@ describe("PrefixQuotas", function () {
 
   it("counts only the costlier branch of a transaction, for each prefix separately", async () => {
     const fixture = await QuotaFixture.open("memory");
-    await fixture.inOrder(set("a/", { keysMax: 2 }), set("\xff", { keysMax: 1 }));
+    await fixture.inOrder(set("a/", { maxKeys: 2 }), set("\xff", { maxKeys: 1 }));
     const both = [op.put("a/1"), op.put("a/2"), op.put("\xff\xff")];
     assert.deepEqual(
       await fixture.inOrder(
@@ -127,7 +127,7 @@ describe("PrefixQuotas", function () {
 
   it("keeps at most a tenth of a limit in flight, and makes the other writes wait", async () => {
     const fixture = await QuotaFixture.open("memory");
-    await fixture.inOrder(set("a/", { keysMax: 50 }), put("a/0"));
+    await fixture.inOrder(set("a/", { maxKeys: 50 }), put("a/0"));
     let pendingMax = 0;
     fixture.node.kv.onCommit(() => {
       pendingMax = Math.max(pendingMax, fixture.node.proposals.pending);
@@ -138,7 +138,7 @@ describe("PrefixQuotas", function () {
 
   it("keeps a proposal with an unknown outcome in flight until the member has caught up", async () => {
     const fixture = await QuotaFixture.open("memory");
-    await fixture.inOrder(set("a/", { keysMax: 10 }), put("a/0"));
+    await fixture.inOrder(set("a/", { maxKeys: 10 }), put("a/0"));
     const heal = failReads(fixture.node as TestNode, new RequestError("timeout"));
     const lost = new Pending<unknown>();
     fixture.node.prefixQuotas.submit(put("a/1"), 0, undefined, () => lost);
@@ -152,7 +152,7 @@ describe("PrefixQuotas", function () {
 
   it("catches up before it rejects a write, in case another member has applied a delete", async () => {
     const fixture = await QuotaFixture.open("memory");
-    await fixture.inOrder(set("a/", { keysMax: 1 }), put("a/1"));
+    await fixture.inOrder(set("a/", { maxKeys: 1 }), put("a/1"));
     stub(fixture.node.reads, { waitForReadIndex: async () => void (await fixture.outcomeOf(del("a/1"))) });
     assert.deepEqual(await fixture.inOrder(put("a/2")), [OK]);
   });
@@ -160,7 +160,7 @@ describe("PrefixQuotas", function () {
   it("limits the memory of the writes that wait for one prefix, without affecting others", async () => {
     const memory = { ...defaultConfig().memory, proposalBytes: 400_000 };
     const fixture = await QuotaFixture.open("memory", 1, { settings: { memory } });
-    await fixture.inOrder(set("a/", { keysMax: 1 }), set("b/", { keysMax: 2 }), put("a/1"));
+    await fixture.inOrder(set("a/", { maxKeys: 1 }), set("b/", { maxKeys: 2 }), put("a/1"));
     const flood = times(20, () => put("a/1", "v".repeat(10_000)));
     const outcomes = await fixture.concurrently([...flood, put("b/1"), put("b/2"), del("a/2")]);
     assert.deepEqual(outcomes, [...times(8, () => OK), ...times(12, () => "tooManyRequests"), OK, OK, OK]);
@@ -169,7 +169,7 @@ describe("PrefixQuotas", function () {
   it("rejects the waiting writes when the member stops", async () => {
     const fixture = await QuotaFixture.open("memory");
     stub(fixture.node.kv.usage, { count: () => createDeferred<void>().promise });
-    await fixture.inOrder(set("a/", { keysMax: 1 }));
+    await fixture.inOrder(set("a/", { maxKeys: 1 }));
     const waiting = fixture.outcomeOf(put("a/1"));
     await fixture.pass(50);
     await fixture.settle(fixture.member.close());
@@ -178,7 +178,7 @@ describe("PrefixQuotas", function () {
 });
 
 describe("Quotas", () => {
-  const one = { keysMax: 1 };
+  const one = { maxKeys: 1 };
 
   it("rejects an empty or long prefix, a rule without a limit, an overlap and the removal of an unknown rule", () => {
     const state = createState();
@@ -200,6 +200,6 @@ describe("Quotas", () => {
     const rules = times(limits.quotasMax, (i) => set(`${i}/`, one).request);
     state.quotas.restore({ rules });
     assert.throws(() => state.apply(set("x", one)), { code: "quotasTooMany" });
-    state.apply(set("0/", { keysMax: 2 }));
+    state.apply(set("0/", { maxKeys: 2 }));
   });
 });

@@ -9,7 +9,7 @@ import { bytes, op, putOf, StoreDriver, txnOf } from "../../mvcc/store-fixture.t
 import { compact, del, engines, put, QuotaFixture, remove, set, txn } from "./quota-fixture.ts";
 
 const prefixes = ["key1", "key2", "key5", "\xff"];
-const unreachable = { keysMax: 1e9, historyBytesMax: 1e12 };
+const unreachable = { maxKeys: 1e9, maxHistoryBytes: 1e12 };
 
 function sizeOf(records: readonly VersionedRecord[]): number {
   return records.reduce(

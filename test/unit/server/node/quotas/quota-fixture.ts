@@ -23,7 +23,7 @@ export const compact = (revision: number): Command => ({
 });
 export const set = (prefix: string, limits: Partial<QuotaRule>): CommandOf<"quotaSet"> => ({
   kind: "quotaSet",
-  request: { keysMax: 0, liveBytesMax: 0, historyBytesMax: 0, ...limits, prefix: bytes(prefix) },
+  request: { maxKeys: 0, maxLiveBytes: 0, maxHistoryBytes: 0, ...limits, prefix: bytes(prefix) },
 });
 export const remove = (prefix: string): Command => ({
   kind: "quotaRemove",

@@ -46,7 +46,7 @@ describe("withDiagnosis (the CLI's explanation of connection failures)", () => {
 
   /** Attempts a read and returns the error report that the user would see. */
   async function reportOf(endpoints: string, tls?: library.TlsOptions): Promise<ErrorReport> {
-    const options = { endpoints, retryRoundsMax: 1, timeoutMs: 5_000, ...(tls === undefined ? {} : { tls }) };
+    const options = { endpoints, maxRetryRounds: 1, timeoutMs: 5_000, ...(tls === undefined ? {} : { tls }) };
     const client = library.connect(options);
     try {
       const error = await client.get("a").then(

@@ -17,9 +17,9 @@ describe("transaction text parser", () => {
   it("parses comparisons, success operations and failure operations separated by empty lines", async () => {
     const text = 'mod("k 1") > "0"\nver(k)="3"\n\nput k "v v"\n\nget k --prefix\ndel a c --range\n\n';
     assert.deepEqual(await parseTxn(text), {
-      compare: [compare.modRevision("k 1").greaterThan(0), compare.version("k").equals(3)],
+      compare: [compare.revision("k 1").greaterThan(0), compare.version("k").equals(3)],
       success: [op.put("k", "v v")],
-      failure: [op.range(prefix("k")), op.delete(between("a", "c"))],
+      failure: [op.get(prefix("k")), op.delete(between("a", "c"))],
     });
   });
 
@@ -73,7 +73,7 @@ describe("transaction text parser", () => {
       await operationOf("put k v --lease=1f --prev-kv"),
       op.put("k", "v", { lease: 0x1fn, previous: true }),
     );
-    assert.deepEqual(await operationOf("get --limit 3 -- --k"), op.range("--k", { limit: 3 }));
+    assert.deepEqual(await operationOf("get --limit 3 -- --k"), op.get("--k", { limit: 3 }));
     assert.throws(() => parseOperation("get k --bogus"), /no flag --bogus/);
     assert.throws(() => parseOperation("get k --limit"), /requires a value/);
   });
@@ -249,8 +249,8 @@ describe("YAML and JSON transaction parser", () => {
       '{"if": [{"key": "k", "mod": 17.0}], "then": [{"get": {"key": "k", "revision": 3.0}}]}',
       undefined,
     );
-    assert.deepEqual(request.compare, [compare.modRevision("k").equals(17)]);
-    assert.deepEqual(request.success, [op.range("k", { revision: 3 })]);
+    assert.deepEqual(request.compare, [compare.revision("k").equals(17)]);
+    assert.deepEqual(request.success, [op.get("k", { revision: 3 })]);
   });
 
   it("rejects unpaired surrogates, which would make different keys equal", async () => {

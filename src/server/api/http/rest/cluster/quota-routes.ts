@@ -14,9 +14,9 @@ const quotaSchema = z
     keys: z.int().optional().describe("The number of keys."),
     liveBytes: z.int().optional().describe("The size of the keys' current versions."),
     historyBytes: z.int().optional().describe("The size of all puts since the last compaction."),
-    keysMax: z.int().optional().describe("The limit on `keys`, if any."),
-    liveBytesMax: z.int().optional().describe("The limit on `liveBytes`, if any."),
-    historyBytesMax: z.int().optional().describe("The limit on `historyBytes`, if any."),
+    maxKeys: z.int().optional().describe("The limit on `keys`, if any."),
+    maxLiveBytes: z.int().optional().describe("The limit on `liveBytes`, if any."),
+    maxHistoryBytes: z.int().optional().describe("The limit on `historyBytes`, if any."),
   })
   .meta({ id: "Quota", description: "The limits and the usage of a prefix." });
 
@@ -41,9 +41,9 @@ const getQuotas = defineRoute({
         prefixB64: keyB64,
         counting: isCounting,
         ...(!isCounting && usage),
-        keysMax: rule.keysMax || undefined,
-        liveBytesMax: rule.liveBytesMax || undefined,
-        historyBytesMax: rule.historyBytesMax || undefined,
+        maxKeys: rule.maxKeys || undefined,
+        maxLiveBytes: rule.maxLiveBytes || undefined,
+        maxHistoryBytes: rule.maxHistoryBytes || undefined,
       };
     });
     return { status: 200, json: { quotas: documents } };
