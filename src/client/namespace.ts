@@ -444,7 +444,8 @@ export class Namespace {
    * @param target - One key, a prefix such as `"config/"`, or a range.
    * @param options - A callback that receives the reason for each retry, and cancellation.
    * @returns An iterator that ends when the loop is left, the signal is aborted or the client is closed.
-   * @throws {@link MetaStoreError} from the iterator if a failure is permanent, such as a denied permission.
+   * @throws {@link MetaStoreError} from the iterator if a failure is permanent, such as a denied permission. The `code` is
+   *   `"FAILED_PRECONDITION"` if a string such as `"flags"` names a missing key that has keys below it.
    *
    * @example
    * ```ts

@@ -2,7 +2,7 @@
 
 import type { ClientClock, Timer } from "../clock.ts";
 import { CompactedError, closedError, isRejection, MetaStoreError } from "../errors.ts";
-import { type Bytes, checkKey } from "../kv/key.ts";
+import { type Bytes, checkNotEmpty } from "../kv/key.ts";
 import { pause } from "../transport/abort.ts";
 import { backoffMs } from "../transport/backoff.ts";
 import { checkText, kinds, type OptionKinds } from "../validate.ts";
@@ -57,7 +57,7 @@ const removalWaitMsMax = 1_000;
 /** Throws a TypeError unless `name` can name a lock or an election. */
 export function checkName(call: string, name: string): void {
   checkText(call, "the name", name);
-  checkKey(call, name, "the name");
+  checkNotEmpty(call, "the name", name);
 }
 
 /**

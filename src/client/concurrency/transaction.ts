@@ -12,7 +12,6 @@ import {
   type Bytes,
   checkBytes,
   checkKey,
-  checkUnambiguous,
   contains,
   KeyRange,
   toByteString,
@@ -48,14 +47,14 @@ export interface TransactionListOptions {
  */
 export interface TransactionView<T, Input = T> {
   /** Reads and decodes a key, like {@link Transaction.get}. Returns undefined if the key does not exist. */
-  get(key: string): Promise<Entry<T> | undefined>;
+  get(key: Bytes): Promise<Entry<T> | undefined>;
   /** Reads and decodes all keys of the view, like {@link Transaction.list}. */
   list(options?: TransactionListOptions): Promise<Entry<T>[]>;
   /** Encodes a value and writes it when the transaction commits, like {@link Transaction.put}. */
-  put(key: string, value: Input, options?: PutLeaseOptions): void;
+  put(key: Bytes, value: Input, options?: PutLeaseOptions): void;
   /** Reads a key and writes the result of a function, like {@link View.update}. Returns the new value. */
   update(
-    key: string,
+    key: Bytes,
     change: (stored: Input, decoded: T) => Input | Promise<Input>,
     options?: Pick<UpdateOptions<Input>, "initial">,
   ): Promise<T>;
@@ -190,10 +189,9 @@ export class Transaction {
    * Deletes a key when the transaction commits.
    *
    * @param key - The key.
-   * @throws TypeError if `key` is not a single key, or is a string that ends in `/`.
+   * @throws TypeError if `key` is not a single key.
    */
   delete(key: Bytes): void {
-    checkUnambiguous("tx.delete", key, { takesRanges: false });
     this.#writes.set(this.#checkKey("delete", key), { value: undefined, lease: 0n });
   }
 
@@ -303,7 +301,7 @@ export class Transaction {
       const key = message.key.slice(prefix.bytes.length) as ByteString;
       return decodeEntry(scope, codec, "atomic", new KeyValue({ ...message, key }));
     };
-    const destination = (key: string) => ({ scope, codec, operation: "atomic", key });
+    const destination = (key: Bytes) => ({ scope, codec, operation: "atomic", key });
     return {
       get: async (key) => {
         const kv = await this.get(outerKey("get", key));
@@ -336,7 +334,6 @@ export class Transaction {
         }
       },
       delete: (key) => {
-        checkUnambiguous("tx.view().delete", key, { takesRanges: false });
         this.delete(outerKey("delete", key));
       },
     };

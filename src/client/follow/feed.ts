@@ -8,9 +8,11 @@
  * Otherwise it reads the current range and delivers the differences.
  */
 
+import { prefixBelow, toBytes, toUtf8 } from "../../lib/bytes.ts";
+import { grpcCode } from "../../lib/errors.ts";
 import { inContext, isRejection, MetaStoreError, RevisionTooLargeError, replacedError } from "../errors.ts";
 import { type Page, Pager } from "../keys/pager.ts";
-import type { KeyTarget } from "../kv/key.ts";
+import { type KeyTarget, prefix, rangeOf, toByteString } from "../kv/key.ts";
 import type { KeyValue } from "../kv/key-value.ts";
 import type { Scope } from "../scope.ts";
 import { abortWith, pause } from "../transport/abort.ts";
@@ -72,6 +74,7 @@ export class Feed {
    * the retry delay.
    */
   #failures = 0;
+  #hasSynced = false;
 
   /**
    * Creates the source of changes for one key range. Nothing is read until `batches()` is iterated.
@@ -183,13 +186,30 @@ export class Feed {
       }
       yield { type: "listed", changes, revision };
     }
+    if (!this.#hasSynced && this.#digests.size === 0) await this.#assertNotPrefix(signal);
     if (signal.aborted) return;
+    this.#hasSynced = true;
     for (const key of missing) {
       this.#digests.delete(key);
       yield { type: "listed", changes: [{ type: "delete", kv: tombstone(key, revision) }], revision };
     }
     this.#revision = revision;
     yield { type: "synced", revision, startedAtMs };
+  }
+
+  /** Throws if a string names a key that is missing but has keys below it, because the caller probably meant those. */
+  async #assertNotPrefix(signal: AbortSignal): Promise<void> {
+    const target = this.#target;
+    if (typeof target !== "string" || rangeOf(target) !== undefined) return;
+    const below = prefixBelow(toByteString(target));
+    const { count } = await this.#scope.kv
+      .range(prefix(toBytes(below)), { countOnly: true, signal })
+      // The user may have permission for only the key itself.
+      .catch(() => ({ count: 0 }));
+    if (count === 0) return;
+    const [call, key, start] = [this.#operation, JSON.stringify(target), JSON.stringify(toUtf8(below))];
+    const message = `the key does not exist, but keys under ${start} do; use ${call}(prefix(${start})) for those keys, or ${call}(Buffer.from(${key})) for the missing key`;
+    throw new MetaStoreError({ grpc: grpcCode.failedPrecondition, message, endpoint: "" });
   }
 
   /** Returns true if the key range at `revision` has exactly the keys and values delivered so far. */

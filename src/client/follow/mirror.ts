@@ -4,7 +4,7 @@
  */
 
 import { createDeferred } from "../../lib/async/deferred.ts";
-import { type ByteString, EMPTY, prefixBelow, toBytes, toUtf8 } from "../../lib/bytes.ts";
+import { type ByteString, EMPTY, toBytes, toUtf8 } from "../../lib/bytes.ts";
 import { TIMER_MS_MAX } from "../../lib/clock.ts";
 import { grpcCode } from "../../lib/errors.ts";
 import { Emitter } from "../emitter.ts";
@@ -12,15 +12,7 @@ import { closedText, MetaStoreError } from "../errors.ts";
 import type { Decoder } from "../keys/codec.ts";
 import { InvalidValueError } from "../keys/errors.ts";
 import { freezeDeeply } from "../keys/plain.ts";
-import {
-  type Bytes,
-  type KeyTarget,
-  prefix,
-  rangeOf,
-  toByteString,
-  toInterval,
-  toPrefixBytes,
-} from "../kv/key.ts";
+import { type Bytes, type KeyTarget, rangeOf, toByteString, toInterval, toPrefixBytes } from "../kv/key.ts";
 import { type CallOptions, callOptionKinds } from "../options.ts";
 import type { Scope } from "../scope.ts";
 import { abortWith, onAbort } from "../transport/abort.ts";
@@ -362,25 +354,9 @@ export class Mirror<T> extends Emitter<MirrorEvents<T>> implements Iterable<[str
     const feed = new Feed(this.#scope, "mirror", this.#target, this.signal, onRetry, this.#freshness);
     for await (const batch of feed.batches()) {
       if (batch.type !== "synced") for (const change of batch.changes) await this.#stage(change);
-      if (batch.type === "synced" && !this.#isLoaded) await this.#assertNotPrefix();
       if (this.signal.aborted) return;
       if (batch.type !== "listed") this.#commit(batch);
     }
-  }
-
-  /** Throws if a string names a key that is missing but has keys below it, because the caller probably meant those. */
-  async #assertNotPrefix(): Promise<void> {
-    if (this.#onlyKey === undefined || typeof this.#target !== "string") return;
-    if (this.#staged.size > 0 || this.#invalidKeys.size > 0) return;
-    const below = prefixBelow(this.#onlyKey);
-    const { count } = await this.#scope.kv
-      .range(prefix(toBytes(below)), { countOnly: true, signal: this.signal })
-      // The user may have permission for only the key itself.
-      .catch(() => ({ count: 0 }));
-    if (count === 0) return;
-    const [key, start] = [this.#target, toUtf8(below)].map((each) => JSON.stringify(each));
-    const text = `the key does not exist, but keys under ${start} do; use mirror(prefix(${start})) for those keys, or mirror(Buffer.from(${key})) for the missing key`;
-    throw this.#error(grpcCode.failedPrecondition, text);
   }
 
   async #stage(raw: FeedChange): Promise<void> {

@@ -7,7 +7,7 @@
 import { CompactedError, MetaStoreError } from "../errors.ts";
 import { tombstone } from "../follow/digests.ts";
 import { commitTimes } from "../keys/commit-times.ts";
-import { type Bytes, checkKey, oneKey, toByteString } from "../kv/key.ts";
+import { type Bytes, checkKey, toByteString } from "../kv/key.ts";
 import type { KeyValue } from "../kv/key-value.ts";
 import { type CallOptions, callOptionKinds } from "../options.ts";
 import type { Scope } from "../scope.ts";
@@ -76,7 +76,7 @@ export function keyHistory(
   checkKey("history", key);
   checkOptions("history", options, historyOptionKinds);
   const { revision = 0, ...callOptions } = options;
-  const read = () => new HistoryReader(scope.inOneTimeline(), oneKey(key), callOptions).changes(revision);
+  const read = () => new HistoryReader(scope.inOneTimeline(), key, callOptions).changes(revision);
   return { [Symbol.asyncIterator]: read };
 }
 

@@ -1,6 +1,6 @@
 /** Reads a single key for the high-level API. */
 
-import { type Bytes, checkKey, KeyRange, oneKey } from "../kv/key.ts";
+import { type Bytes, checkKey, KeyRange } from "../kv/key.ts";
 import { type KeyValue, toKeyValue } from "../kv/key-value.ts";
 import { type RangeOptions, toRangeRequest } from "../kv/requests.ts";
 import { type CallOptions, callOptionKinds, sharedDeadline } from "../options.ts";
@@ -36,20 +36,18 @@ export async function readKey(scope: Scope, key: Bytes, options: GetOptions): Pr
   checkOptions("get", options, getOptionKinds);
   checkAt("get", options);
   if (options.at === undefined && !options.revision) {
-    const request = scope.prefix.addTo(
-      toRangeRequest(oneKey(key), { serializable: options.serializable ?? false }),
-    );
+    const request = scope.prefix.addTo(toRangeRequest(key, { serializable: options.serializable ?? false }));
     const response = await scope.run("get", key, () => scope.parts.getCombiner.get(request, options));
     return toKeyValue(scope.prefix.removeFrom(response).kvs[0]);
   }
   // A read of the past is not combined with others, because a compacted revision would fail them all.
   const { at, ...rangeOptions } = options;
   const read = async () => {
-    if (at === undefined) return scope.kv.range(oneKey(key), rangeOptions);
+    if (at === undefined) return scope.kv.range(key, rangeOptions);
     const callOptions = sharedDeadline(options, scope.parts);
     const revision = await revisionAt(scope, "get", at, callOptions());
     // A serializable read could reach a member that does not have the revision yet.
-    return scope.kv.range(oneKey(key), { ...callOptions(), revision });
+    return scope.kv.range(key, { ...callOptions(), revision });
   };
   return (await scope.run("get", key, read)).kvs[0];
 }

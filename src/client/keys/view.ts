@@ -1,10 +1,11 @@
 /** Typed views, which encode and decode the values under one key prefix. */
 
+import { toUtf8 } from "../../lib/bytes.ts";
 import { TIMER_MS_MAX } from "../../lib/clock.ts";
 import { grpcCode } from "../../lib/errors.ts";
 import { MetaStoreError } from "../errors.ts";
 import { followValues, type Synced, type ValueChange, type ViewFollowOptions } from "../follow/follow.ts";
-import { allKeys, type Bytes, checkKey, checkUnambiguous, oneKey } from "../kv/key.ts";
+import { allKeys, type Bytes, checkKey, toByteString } from "../kv/key.ts";
 import { op } from "../kv/txn.ts";
 import { type CallOptions, sharedDeadline, type WriteCallOptions, writeCallOptionKinds } from "../options.ts";
 import type { Scope } from "../scope.ts";
@@ -79,7 +80,7 @@ export class View<T, Input = T> {
    * @param options - The revision and consistency of the read, timeout and cancellation.
    * @returns The value and its revision, or undefined if the key does not exist.
    */
-  async get(key: string, options: GetOptions = {}): Promise<Entry<T> | undefined> {
+  async get(key: Bytes, options: GetOptions = {}): Promise<Entry<T> | undefined> {
     const kv = await readKey(this.#scope, key, options);
     return kv && decodeEntry(this.#scope, this.#codec, "get", kv);
   }
@@ -98,7 +99,7 @@ export class View<T, Input = T> {
    * @throws {@link InvalidValueError} if the value is invalid, has a field that the schema drops, or would differ on
    *   each read.
    */
-  put(key: string, value: Input, options: WriteOptions = {}): Promise<Written> {
+  put(key: Bytes, value: Input, options: WriteOptions = {}): Promise<Written> {
     return this.#write("put", key, value, options);
   }
 
@@ -111,7 +112,7 @@ export class View<T, Input = T> {
    * @returns The revision of the write.
    * @throws {@link ExistsError} if the key exists.
    */
-  create(key: string, value: Input, options: CreateOptions = {}): Promise<Written> {
+  create(key: Bytes, value: Input, options: CreateOptions = {}): Promise<Written> {
     return this.#write("create", key, value, options);
   }
 
@@ -143,7 +144,7 @@ export class View<T, Input = T> {
    * ```
    */
   async update(
-    key: string,
+    key: Bytes,
     change: (stored: Input, decoded: T) => Input | Promise<Input>,
     options: UpdateOptions<Input> = {},
   ): Promise<Entry<T>> {
@@ -154,14 +155,14 @@ export class View<T, Input = T> {
     const codec = this.#codec;
     const callOptions = sharedDeadline(options, scope.parts);
     const attempt = async (): Promise<Entry<T>> => {
-      const kv = (await scope.kv.range(oneKey(key), callOptions())).kvs[0];
+      const kv = (await scope.kv.range(key, callOptions())).kvs[0];
       const compute = () =>
         encodeUpdate({ scope, codec, operation: "update", key }, kv, change, options.initial);
       const { bytes, value } = await withinLimits(scope, "the update function", compute, callOptions());
       const put = op.put(key, bytes, { keepLease: kv !== undefined });
       const writeOptions = { ...callOptions(), note: options.note };
       const { header } = await commitIf(scope, "update", key, kv?.revision ?? 0, put, writeOptions);
-      return { key, value, revision: header.revision };
+      return { key: toUtf8(toByteString(key)), value, revision: header.revision };
     };
     return scope.run("update", key, async () => {
       for (let round = 1; ; round++) {
@@ -183,14 +184,13 @@ export class View<T, Input = T> {
   /**
    * Deletes one key. Deleting a key that does not exist is not an error.
    *
-   * @param key - The key, without the view's prefix. Pass a Buffer if the key ends in `/`.
+   * @param key - The key, without the view's prefix.
    * @param options - The expected revision, timeout and cancellation.
    * @returns The number of deleted keys, which is 0 or 1.
    * @throws {@link ConflictError} if the key does not have the revision `ifRevision`.
    */
   async delete(key: Bytes, options: ConditionOptions = {}): Promise<Deleted> {
     checkKey("delete", key);
-    checkUnambiguous("delete", key, { takesRanges: false });
     return this.#scope.run("delete", key, () => deleteKeys(this.#scope, key, options));
   }
 
@@ -228,7 +228,7 @@ export class View<T, Input = T> {
 
   async #write(
     operation: "put" | "create",
-    key: string,
+    key: Bytes,
     value: Input,
     options: WriteOptions,
   ): Promise<Written> {

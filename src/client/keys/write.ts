@@ -1,7 +1,7 @@
 /** Writes and deletes for the high-level API, with an optional TTL or condition on the key's revision. */
 
 import { MetaStoreError } from "../errors.ts";
-import { type Bytes, KeyRange, type KeyTarget, oneKey } from "../kv/key.ts";
+import { type Bytes, KeyRange, type KeyTarget } from "../kv/key.ts";
 import type { RequestOp } from "../kv/messages.ts";
 import { checkOneLease, leaseIdOf, type PutLeaseOptions, putLeaseKinds } from "../kv/requests.ts";
 import type { TxnResult } from "../kv/results.ts";
@@ -141,9 +141,9 @@ export async function commitIf(
 ): Promise<TxnResult> {
   const result = await scope.kv.commit(
     toTxnRequest({
-      if: [compare.revision(oneKey(key)).equals(expected)],
+      if: [compare.revision(key).equals(expected)],
       then: [change],
-      else: [op.get(oneKey(key), { keysOnly: true })],
+      else: [op.get(key, { keysOnly: true })],
     }),
     options,
   );

@@ -26,8 +26,8 @@ export type Bytes = string | Uint8Array;
  * One key or a range of keys:
  *
  * - {@link prefix}, {@link fromKey}, {@link between} and {@link allKeys} select a range.
- * - A string that ends in `/` selects that prefix. Deletes, comparisons and permissions reject such a string with a
- *   `TypeError`, so that an empty id in `"jobs/" + id` cannot affect all jobs.
+ * - A string that ends in `/` selects that prefix. Methods that take one key reject such a string with a `TypeError`. So
+ *   do deletes, comparisons and permissions, so that an empty id in `"jobs/" + id` cannot affect all jobs.
  * - Any other string, and any `Uint8Array`, selects exactly one key.
  */
 export type KeyTarget = Bytes | KeyRange;
@@ -143,15 +143,30 @@ export function checkBytes(call: string, name: string, value: unknown): void {
   if (typeof value === "string") checkText(call, name, value);
 }
 
-/** Throws a TypeError that names the argument if `key` is empty or is not valid {@link Bytes}. */
-export function checkKey(call: string, key: unknown, name = "the key"): void {
-  checkBytes(call, name, key);
-  if ((key as Bytes).length === 0) throw new TypeError(`${call}: ${name} must not be empty`);
+/** Throws a TypeError that names the argument if `value` is empty or is not valid {@link Bytes}. */
+export function checkNotEmpty(call: string, name: string, value: unknown): void {
+  checkBytes(call, name, value);
+  if ((value as Bytes).length === 0) throw new TypeError(`${call}: ${name} must not be empty`);
 }
 
-/** Throws a TypeError if `target` is neither a range nor a valid key. */
+/** Throws a TypeError unless `key` selects exactly one key. */
+export function checkKey(call: string, key: unknown): void {
+  checkNotEmpty(call, "the key", key);
+  checkNotPrefix(call, key);
+}
+
+/** Throws a TypeError for a string that selects a prefix. It guards the calls that take one key. */
+export function checkNotPrefix(call: string, key: unknown): void {
+  if (!isPrefixText(key)) return;
+  const text = JSON.stringify(key);
+  throw new TypeError(
+    `${call}: expected one key, but ${text} is a prefix, because it ends in "/"; append the name of a key, use a method that takes a range, or pass Buffer.from(${text}) for a key of exactly that name`,
+  );
+}
+
+/** Throws a TypeError if `target` selects neither a range nor a valid key. */
 export function checkTarget(call: string, target: unknown): void {
-  if (!(target instanceof KeyRange)) checkKey(call, target);
+  if (!(target instanceof KeyRange)) checkNotEmpty(call, "the key", target);
 }
 
 /** Returns true for a string that selects a prefix. This is the only place that has the rule of {@link KeyTarget}. */
@@ -165,18 +180,12 @@ export function rangeOf(target: KeyTarget): KeyRange | undefined {
   return target instanceof KeyRange ? target : undefined;
 }
 
-/** Returns a target that selects exactly `key`, even if the key ends in "/". */
-export function oneKey(key: Bytes): Bytes {
-  return isPrefixText(key) ? toBytes(toByteString(key)) : key;
-}
-
 /** Throws a TypeError for a string that ends in "/". It guards the calls for which a wrong guess would do harm. */
-export function checkUnambiguous(call: string, target: KeyTarget, { takesRanges = true } = {}): void {
+export function checkUnambiguous(call: string, target: KeyTarget): void {
   if (!isPrefixText(target)) return;
   const text = JSON.stringify(target);
-  const range = takesRanges ? `prefix(${text})` : "delete(prefix(...)) of a client or namespace";
   throw new TypeError(
-    `${call}: ${text} is ambiguous, because it ends in "/"; use ${range} for all keys under it, or Buffer.from(${text}) for that one key`,
+    `${call}: ${text} is ambiguous, because it ends in "/"; use prefix(${text}) for all keys under it, or Buffer.from(${text}) for that one key`,
   );
 }
 

@@ -15,7 +15,14 @@ import {
   writeCallOptionKinds,
 } from "../options.ts";
 import { checkOptions, type Kind, kinds, type OptionKinds, oneOf } from "../validate.ts";
-import { type Bytes, checkDeliberate, type KeyTarget, toByteString, toInterval } from "./key.ts";
+import {
+  type Bytes,
+  checkDeliberate,
+  checkNotPrefix,
+  type KeyTarget,
+  toByteString,
+  toInterval,
+} from "./key.ts";
 
 /** Options for reading keys. */
 export interface RangeOptions {
@@ -231,6 +238,7 @@ export function checkOneLease(
 }
 
 export function toPutRequest(key: Bytes, value: Bytes, options: PutOptions = {}): PutRequest {
+  checkNotPrefix("put", key);
   checkOptions("put", options, putOptionKinds);
   return {
     key: toByteString(key),

@@ -18,7 +18,7 @@ import {
   RevisionTooLargeError,
   replacedError,
 } from "../errors.ts";
-import { checkKey, KeyRange, type KeyTarget, toInterval } from "../kv/key.ts";
+import { checkNotEmpty, KeyRange, type KeyTarget, toInterval } from "../kv/key.ts";
 import type { KeyPrefix } from "../kv/key-prefix.ts";
 import { onAbort } from "../transport/abort.ts";
 import { backoffMs } from "../transport/backoff.ts";
@@ -341,7 +341,7 @@ const watchOptionKinds: OptionKinds<WatchOptions> = {
 
 function toCreateRequest(target: KeyTarget, options: WatchOptions): WatchCreateRequest {
   // Servers reject an empty key in other requests, but a watch takes it as "\0", which is outside any namespace.
-  checkKey("watch", target instanceof KeyRange ? target.key : target);
+  checkNotEmpty("watch", "the key", target instanceof KeyRange ? target.key : target);
   checkOptions("watch", options, watchOptionKinds);
   const filters =
     options.only === "put" ? [watchFilter.noDelete] : options.only === "delete" ? [watchFilter.noPut] : [];

@@ -168,7 +168,7 @@ forEachServer("The client's atomic() transactions", (server) => {
     const store = server.connect();
     const changes: [change: () => Promise<unknown>, isRetried: boolean][] = [
       [() => store.put("r/d", ""), true],
-      [() => store.put("r/", ""), true],
+      [() => store.put(Buffer.from("r/"), ""), true],
       [() => store.put("r/z", ""), true],
       [() => store.put("r/e", ""), true],
       [() => store.put("r/e", "changed"), true],

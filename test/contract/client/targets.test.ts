@@ -25,7 +25,7 @@ const slashKey = Buffer.from("dir/");
 
 /** Writes the keys in one transaction, and returns its revision. */
 async function fill(client: MetaStoreClient): Promise<number> {
-  return (await client.txn({ then: keys.map((key) => op.put(key, key)) })).header.revision;
+  return (await client.txn({ then: keys.map((key) => op.put(Buffer.from(key), key)) })).header.revision;
 }
 
 const valuesOf = (kvs: readonly KeyValue[]) => kvs.map((kv) => kv.string());
@@ -47,7 +47,7 @@ type Read = (client: MetaStoreClient, target: KeyTarget, revision: number) => Pr
 
 const reads: Record<string, Read> = {
   "kv.range": async (client, target) => valuesOf((await client.kv.range(target)).kvs),
-  "op.range": async (client, target) => {
+  "op.get": async (client, target) => {
     const [response] = (await client.txn({ then: [op.get(target)] })).responses;
     return response?.type === "get" ? valuesOf(response.kvs) : [];
   },
@@ -103,7 +103,7 @@ forEachServer("Keys and prefixes as arguments", (server) => {
       await fill(client);
       await assert.rejects(
         remove(client, "dir/"),
-        /TypeError: .*"dir\/" is ambiguous.*prefix\(.*Buffer\.from/,
+        /TypeError: .*"dir\/" is (ambiguous|a prefix).*Buffer\.from/,
       );
       assert.equal((await client.kv.range(prefix("dir"))).count, keys.length);
       await remove(client, slashKey);
@@ -168,7 +168,7 @@ forEachServer("Keys and prefixes as arguments", (server) => {
 
   it("a mirror of a prefix skips a folder key, and freezes its values except for bytes", async () => {
     const client = server.connect();
-    await client.put("flags/", "");
+    await client.put(Buffer.from("flags/"), "");
     await client.put("flags/a", "{}");
     const codec = json(() => ({ list: [{ n: 1 }], bytes: Buffer.from("a") }));
     const mirror = await client.mirror("flags/", codec);
@@ -195,31 +195,63 @@ forEachServer("Keys and prefixes as arguments", (server) => {
     assert.equal((await collect(listed, (kv) => (kv.lease === 0n ? kv : undefined))).length, 3);
   });
 
-  it("methods that take only one key take a string that ends in a slash as that key", async () => {
+  it("methods that take only one key reject a string that ends in a slash", async () => {
+    const client = server.connect();
+    const view = client.view("v/", text);
+    for (const call of [
+      () => client.get("dir/"),
+      () => client.put("dir/", ""),
+      () => client.create("dir/", ""),
+      () => client.kv.put("dir/", ""),
+      async () => op.put("dir/", ""),
+      async () => client.history("dir/"),
+      () => view.get("dir/"),
+      () => view.put("dir/", ""),
+      () => view.update("dir/", (old) => old),
+      () => client.atomic((tx) => tx.get("dir/")),
+      () => client.atomic((tx) => tx.view(view).put("dir/", "")),
+      () => client.withLock("lock", (lock) => lock.put("dir/", "")),
+      () => client.session().register("dir/", ""),
+    ])
+      await assert.rejects(call, /TypeError: .*expected one key, but "dir\/" is a prefix/);
+    assert.equal((await client.kv.range(allKeys)).count, 0);
+  });
+
+  it("follow rejects a string that names a missing key with keys below it, and accepts the same bytes", async () => {
+    const client = server.connect();
+    await client.put("flags/a", "");
+    await assert.rejects(client.follow("flags").next(), {
+      code: "FAILED_PRECONDITION",
+      message: /use follow\(prefix\("flags\/"\)\)/,
+    });
+    assert.equal((await client.follow(Buffer.from("flags")).next()).value?.type, "synced");
+  });
+
+  it("methods that take only one key accept bytes that end in a slash", async () => {
     const client = server.connect();
     const view = client.view("", text);
     await client.put("dir/a", "below");
-    assert.equal(await client.get("dir/"), undefined);
-    assert.equal(await view.get("dir/"), undefined);
-    assert.equal(await client.atomic((tx) => tx.get("dir/")), undefined);
+    assert.equal(await client.get(slashKey), undefined);
+    assert.equal(await view.get(slashKey), undefined);
+    assert.equal(await client.atomic((tx) => tx.get(slashKey)), undefined);
     await assert.rejects(
-      view.update("dir/", (old) => old),
+      view.update(slashKey, (old) => old),
       { name: "NotFoundError" },
     );
-    await assert.rejects(client.put("dir/", "", { ifRevision: 1 }), { name: "ConflictError", revision: 0 });
-    await assert.rejects(client.put("dir/", "", { keepLease: true }), { name: "NotFoundError" });
-    const { revision } = await client.create("dir/", "1");
-    await client.put("dir/", "2", { ifRevision: revision });
-    await view.update("dir/", (old) => `${old}3`);
-    await client.atomic(async (tx) => tx.put("dir/", `${(await tx.get("dir/"))?.string()}4`));
-    await client.withLock("dir/", (lock) => lock.put("dir/", "5"));
-    const history = await collect(client.history("dir/"), (each) => ("kv" in each ? each.kv : undefined));
+    await assert.rejects(client.put(slashKey, "", { ifRevision: 1 }), { name: "ConflictError", revision: 0 });
+    await assert.rejects(client.put(slashKey, "", { keepLease: true }), { name: "NotFoundError" });
+    const { revision } = await client.create(slashKey, "1");
+    await client.put(slashKey, "2", { ifRevision: revision });
+    await view.update(slashKey, (old) => `${old}3`);
+    await client.atomic(async (tx) => tx.put(slashKey, `${(await tx.get(slashKey))?.string()}4`));
+    await client.withLock("dir/", (lock) => lock.put(slashKey, "5"));
+    const history = await collect(client.history(slashKey), (each) => ("kv" in each ? each.kv : undefined));
     assert.deepEqual(history, ["5", "234", "23", "2", "1"]);
     await client.delete(slashKey);
     const session = client.session({ ttl: 600 });
-    await session.register("dir/", "up");
+    await session.register(slashKey, "up");
     assert.deepEqual(valuesOf((await client.kv.range("dir/")).kvs), ["up", "below"]);
-    await session.unregister("dir/");
+    await session.unregister(slashKey);
     assert.deepEqual(valuesOf((await client.kv.range("dir/")).kvs), ["below"]);
   });
 

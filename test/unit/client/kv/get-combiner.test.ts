@@ -92,7 +92,7 @@ describe("GetCombiner (concurrent gets of a client)", () => {
     const { client, takeRequests } = await start({ readOnly: true });
     const codec = { encode: String, decode: String };
     const [kv, entry] = await Promise.all([
-      client.namespace("n/").get("a/"),
+      client.namespace("n/").get(Buffer.from("a/")),
       client.view("v/", codec).get("b"),
     ]);
     assert.deepEqual([kv?.keyString(), kv?.string(), entry?.key, entry?.value], ["a/", "n/a/", "b", "v/b"]);
