@@ -19,5 +19,5 @@ async function lead(leader: Leadership): Promise<void> {
 }
 
 const election = client.election("reporter");
-election.on("retry", (error) => console.error(`${name} tries again: ${error.message}`));
-await election.run(lead, { value: name, ttl: 5 });
+const onRetry = (error: Error) => console.error(`${name} tries again: ${error.message}`);
+await election.run(lead, { value: name, ttl: 5, onRetry });

@@ -6,7 +6,6 @@
 // biome-ignore assist/source/organizeImports: The names are grouped by task.
 export {
   // Locks, elections and sessions
-  type CampaignOptions,
   type Election,
   type ElectionRunOptions,
   type Leader,

@@ -109,6 +109,7 @@ export class MetaStoreClient extends Namespace {
       createWatchStream,
       revisionReader: new RevisionReader(),
       inFlight,
+      warnings: pool.warnings,
       destroyed: destroyed.signal,
       clock,
       timeoutMs: resolved.timeoutMs,

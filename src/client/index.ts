@@ -24,11 +24,10 @@ export type {
   MemberList,
   MemberListOptions,
 } from "./cluster.ts";
-export type { CampaignOptions, LockOptions } from "./concurrency/acquire.ts";
+export type { LockOptions } from "./concurrency/acquire.ts";
 export type { AtomicOptions } from "./concurrency/atomic.ts";
 export type {
   Election,
-  ElectionEvents,
   ElectionRunOptions,
   Leader,
   Leadership,
@@ -36,7 +35,7 @@ export type {
 export { LeaseLostError, LockLostError, LockTimeoutError } from "./concurrency/errors.ts";
 export type { Lease, LeaseOptions } from "./concurrency/lease.ts";
 export type { Lock } from "./concurrency/lock.ts";
-export type { Session, SessionEvents } from "./concurrency/session.ts";
+export type { Session, SessionEvents, SessionOptions } from "./concurrency/session.ts";
 export type {
   Transaction,
   TransactionListOptions,
@@ -122,6 +121,7 @@ export type {
   CallOptions,
   ConnectionEvent,
   ConnectOptions,
+  RetryOptions,
   TlsOptions,
   User,
   WriteCallOptions,

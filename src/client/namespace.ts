@@ -6,7 +6,7 @@ import { type AtomicOptions, runAtomic } from "./concurrency/atomic.ts";
 import { Election } from "./concurrency/election.ts";
 import { type Lease, type LeaseOptions, openLease } from "./concurrency/lease.ts";
 import { acquireLock, type Lock, runWithLock } from "./concurrency/lock.ts";
-import { Session } from "./concurrency/session.ts";
+import { Session, type SessionOptions } from "./concurrency/session.ts";
 import type { Transaction } from "./concurrency/transaction.ts";
 import { type FollowOptions, followKeys, type KeyChange, type Synced } from "./follow/follow.ts";
 import { Mirror, type MirrorOptions } from "./follow/mirror.ts";
@@ -518,7 +518,7 @@ export class Namespace {
    * been compacted, or if the cluster has begun a new timeline. With etcd, it cannot detect every restore.
    *
    * @param target - One key, a prefix such as `"config/"`, or a range.
-   * @param options - The start revision, filters and cancellation.
+   * @param options - The start revision, filters, the listener for retries, and cancellation.
    * @returns The watcher. Iterate over it to receive the events. The loop throws if the watch fails.
    * @throws TypeError if the key is empty, an argument has the wrong type or an option is unknown.
    *
@@ -534,7 +534,8 @@ export class Namespace {
    */
   watch(target: KeyTarget, options: WatchOptions = {}): Watcher {
     this.#scope.assertOutsideAtomic("watch");
-    return this.#scope.watch(target, options);
+    const watcher = this.#scope.watch(target, options);
+    return watcher.on("disconnected", this.#scope.parts.warnings.retryListener("watch", options));
   }
 
   /**
@@ -559,7 +560,8 @@ export class Namespace {
    * Creates a session: a set of keys that share an automatically renewed lease. If the lease is lost, the session
    * writes the keys again with a new one. Creating the session sends no request.
    *
-   * @param options - The lease's TTL, and how long before a possible expiry the lease is treated as lost.
+   * @param options - The lease's TTL, how long before a possible expiry the lease is treated as lost, and the listener
+   *   for retries.
    * @returns The session.
    *
    * @example
@@ -569,7 +571,7 @@ export class Namespace {
    * await session.close();
    * ```
    */
-  session(options: LeaseOptions = {}): Session {
+  session(options: SessionOptions = {}): Session {
     return new Session(this.#scope, options);
   }
 

@@ -2,6 +2,7 @@
 
 import { TIMER_MS_MAX } from "../lib/clock.ts";
 import type { ClientClock } from "./clock.ts";
+import type { MetaStoreError } from "./errors.ts";
 import { type Bytes, checkBytes } from "./kv/key.ts";
 import { checkArgument, checkOptions, checkText, kinds, type OptionKinds } from "./validate.ts";
 
@@ -156,7 +157,10 @@ export interface ConnectOptions {
    * @experimental
    */
   readonly note?: string | undefined;
-  /** Called when a connection is established, is lost or cannot be established. It is meant for logging. */
+  /**
+   * Called when a connection is established, is lost or cannot be established. It is meant for logging. To learn why
+   * an operation is waiting, use its {@link RetryOptions.onRetry | onRetry} instead.
+   */
   readonly onEvent?: ((event: ConnectionEvent) => void) | undefined;
 }
 
@@ -176,6 +180,18 @@ export interface CallOptions {
 }
 
 export const callOptionKinds: OptionKinds<CallOptions> = { timeoutMs: kinds.above0, signal: kinds.signal };
+
+/** The option of every operation that outlasts an outage, such as a watch, a mirror, a lock or a session. */
+export interface RetryOptions {
+  /**
+   * Receives each failure after which the operation keeps trying, such as a lost connection. It is meant for logging.
+   *
+   * @defaultValue One process warning if no endpoint has answered yet. Later retries are not reported
+   */
+  readonly onRetry?: ((error: MetaStoreError) => void) | undefined;
+}
+
+export const retryOptionKinds: OptionKinds<RetryOptions> = { onRetry: kinds.callback };
 
 /** The options of a call that changes keys. */
 export interface WriteCallOptions extends CallOptions {

@@ -15,6 +15,7 @@ import type { LeaseClient } from "./lease/lease.ts";
 import type { InFlightCalls } from "./transport/in-flight.ts";
 import { TimelinePin } from "./transport/timeline-pin.ts";
 import type { Caller } from "./transport/unary-caller.ts";
+import type { Warnings } from "./warnings.ts";
 import type { WatchStream } from "./watch/watch-stream.ts";
 import type { Watcher, WatchOptions } from "./watch/watcher.ts";
 
@@ -42,6 +43,7 @@ export interface ClientParts {
   readonly createWatchStream: (header?: string) => WatchStream;
   readonly revisionReader: RevisionReader;
   readonly inFlight: InFlightCalls;
+  readonly warnings: Warnings;
   /** A signal that is aborted when the client's connections are closed, so that no operation can finish any more. */
   readonly destroyed: AbortSignal;
   readonly clock: ClientClock;

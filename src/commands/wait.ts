@@ -99,14 +99,14 @@ async function waitForKey(
   let kv: KeyValue | undefined;
   let isKnown = false;
   let failure: MetaStoreError | undefined;
-  // `follow` retries silently, so a separate read reports a wrong address or a stopped cluster.
-  client.kv.range(key, { keysOnly: true, signal }).catch((error: MetaStoreError) => {
-    if (signal.aborted || isKnown || !["UNAVAILABLE", "DEADLINE_EXCEEDED"].includes(error.code)) return;
+  const onRetry = (error: MetaStoreError): void => {
+    if (isKnown) return;
+    if (failure === undefined && !out.isJson)
+      out.notice(`the cluster is unavailable (${error.message}); still trying`);
     failure = error;
-    if (!out.isJson) out.notice(`the cluster is unavailable (${error.message}); still trying`);
-  });
+  };
   try {
-    for await (const event of client.follow(key, { signal })) {
+    for await (const event of client.follow(key, { signal, onRetry })) {
       if (event.type !== "synced") kv = event.type === "put" ? event.kv : undefined;
       if (!isKnown && kv === undefined) await onMissing(signal);
       const holds = kv === undefined ? isAbsent : !isAbsent && (expected?.equals(kv.value) ?? true);

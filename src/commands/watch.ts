@@ -125,6 +125,8 @@ A failed run is reported, and the watch continues. With --once or --until-rev, t
     if (isBeyond(startRevision, untilRevision)) return;
     const watcher = connected.client.watch(target, {
       previous: flags.prev,
+      // `accepted` and `reportConnection` report the failures.
+      onRetry: () => undefined,
       ...(startRevision === undefined ? {} : { startRevision }),
       ...(only === undefined ? {} : { only }),
     });

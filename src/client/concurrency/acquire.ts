@@ -3,6 +3,7 @@
 import type { ClientClock, Timer } from "../clock.ts";
 import { CompactedError, closedError, isRejection, MetaStoreError } from "../errors.ts";
 import { type Bytes, checkNotEmpty } from "../kv/key.ts";
+import { type RetryOptions, retryOptionKinds } from "../options.ts";
 import { pause } from "../transport/abort.ts";
 import { backoffMs } from "../transport/backoff.ts";
 import { checkText, kinds, type OptionKinds } from "../validate.ts";
@@ -11,8 +12,8 @@ import { checkTtl, grantLease, Lease, type LeaseOptions, leaseOptionKinds } from
 import { type Queue, QueueEntry } from "./queue-entry.ts";
 import { duringElection, type RetryPolicy, retry, whileTemporary, withAnySignal } from "./retry.ts";
 
-/** Options of {@link Election.campaign}, which locks have too. */
-export interface CampaignOptions extends LeaseOptions {
+/** Options of {@link Namespace.withLock}, {@link Namespace.lock} and {@link Election.campaign}. */
+export interface LockOptions extends LeaseOptions, RetryOptions {
   /**
    * An existing lease to use, which saves a round trip. Releasing the lock does not revoke it. `ttl` and
    * `marginMs` must not be set, because those of the lease apply.
@@ -35,14 +36,9 @@ export interface CampaignOptions extends LeaseOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
-/** Options of {@link Namespace.withLock} and {@link Namespace.lock}. */
-export interface LockOptions extends CampaignOptions {
-  /** Called with each failure after which the client keeps trying, such as a lost connection during the wait. */
-  readonly onRetry?: ((error: MetaStoreError) => void) | undefined;
-}
-
-export const campaignOptionKinds: OptionKinds<CampaignOptions> = {
+export const lockOptionKinds: OptionKinds<LockOptions> = {
   ...leaseOptionKinds,
+  ...retryOptionKinds,
   lease: { description: "a Lease from client.lease()", matches: (value) => value instanceof Lease },
   waitMs: kinds.atLeast0,
   signal: kinds.signal,
@@ -64,7 +60,7 @@ export function checkName(call: string, name: string): void {
  * Waits for a lock or for the leadership of an election, with options of the right types. Returns the caller's
  * entry in the queue of waiting clients once that entry is first and its signal is not aborted.
  */
-export function acquire(queue: Queue, value: Bytes, options: CampaignOptions): Promise<QueueEntry> {
+export function acquire(queue: Queue, value: Bytes, options: LockOptions): Promise<QueueEntry> {
   const { scope, name, operation: call } = queue;
   if (options.lease !== undefined && (options.ttl !== undefined || options.marginMs !== undefined))
     throw new TypeError(
@@ -88,7 +84,7 @@ export function acquire(queue: Queue, value: Bytes, options: CampaignOptions): P
 class Waiter {
   readonly #queue: Queue;
   readonly #value: Bytes;
-  readonly #options: CampaignOptions;
+  readonly #options: LockOptions;
   /**
    * Cancels a `lock()` or `campaign()` call. It is aborted by the caller's signal and by closing the client.
    */
@@ -103,7 +99,7 @@ class Waiter {
   #hasJoined = false;
   #lastFailure: MetaStoreError | undefined;
 
-  constructor(queue: Queue, value: Bytes, options: CampaignOptions, cancel: AbortSignal) {
+  constructor(queue: Queue, value: Bytes, options: LockOptions, cancel: AbortSignal) {
     const onRetry = (error: MetaStoreError): void => {
       this.#lastFailure = error;
       queue.onRetry(error);

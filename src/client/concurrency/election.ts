@@ -1,8 +1,8 @@
 /** Leader election. The candidates form the same queue as the contenders for a lock, and each key has a value. */
 
 import { isDeepStrictEqual } from "node:util";
-import { Emitter } from "../emitter.ts";
 import { closedError, isRejection, MetaStoreError } from "../errors.ts";
+import type { FollowOptions } from "../follow/follow.ts";
 import { ConflictError } from "../keys/errors.ts";
 import { commitIf } from "../keys/write.ts";
 import { type Bytes, checkBytes, prefix } from "../kv/key.ts";
@@ -11,6 +11,8 @@ import { op } from "../kv/txn.ts";
 import {
   type CallOptions,
   callOptionKinds,
+  type RetryOptions,
+  retryOptionKinds,
   sharedDeadline,
   type WriteCallOptions,
   writeCallOptionKinds,
@@ -19,13 +21,17 @@ import type { Scope } from "../scope.ts";
 import { abortOnReturn, pause, unlessAborted } from "../transport/abort.ts";
 import { backoffMs } from "../transport/backoff.ts";
 import { checkArgument, checkOptions, kinds } from "../validate.ts";
-import { acquire, type CampaignOptions, campaignOptionKinds, checkName } from "./acquire.ts";
+import { acquire, checkName, type LockOptions, lockOptionKinds } from "./acquire.ts";
 import { LockLostError } from "./errors.ts";
 import { runFenced } from "./fenced-kv.ts";
 import { type LeaseOptions, leaseOptionKinds } from "./lease.ts";
 import { Lock } from "./lock.ts";
 import { firstInQueue, type Queue, type QueueEntry, untilChanged } from "./queue-entry.ts";
 import { retry, whileTemporary, withAnySignal } from "./retry.ts";
+
+/** The warning for a function that only starts a timer or a scheduler, which then runs on every candidate. */
+const idleLeaderText =
+  'election.run: the function returned immediately, so this candidate resigns and the next one leads; if the function has started a timer or a scheduler, await once(leadership.signal, "abort") from node:events and then stop that work';
 
 /** The leader of an {@link Election}, as any client sees it. */
 export interface Leader {
@@ -38,7 +44,7 @@ export interface Leader {
 }
 
 /** Options of {@link Election.run}. */
-export interface ElectionRunOptions extends LeaseOptions {
+export interface ElectionRunOptions extends LeaseOptions, RetryOptions {
   /**
    * The value that other clients see while this candidate leads, such as its address.
    *
@@ -49,50 +55,47 @@ export interface ElectionRunOptions extends LeaseOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
-/** The events of an {@link Election}, with the arguments of their listeners. */
-export interface ElectionEvents {
-  /**
-   * A call of this object keeps trying after a failure, such as a lost connection. If the leadership or the place
-   * in the queue was lost, the error is a {@link LockLostError}.
-   */
-  retry: [error: MetaStoreError];
-}
-
 /**
  * An election, in which candidates become the leader in the order in which they campaigned. Create it with
  * {@link Namespace.election}. The object holds no resources and does not have to be closed.
- *
- * The object is an `EventEmitter` with the events in {@link ElectionEvents}.
  */
-export class Election extends Emitter<ElectionEvents> {
-  readonly #queue: Queue;
+export class Election {
+  readonly #scope: Scope;
+  readonly #name: string;
 
   /** @internal Creates the object for the election called `name`. Applications call `client.election()` instead. */
   constructor(scope: Scope, name: string) {
-    super();
     checkName("election", name);
+    this.#scope = scope;
+    this.#name = name;
+  }
+
+  /** Returns the queue as one call of this object uses it. */
+  #queueFor(operation: Queue["operation"], options: RetryOptions): Queue {
+    const reportRetry = this.#scope.parts.warnings.retryListener(operation, options);
     let reported: MetaStoreError | undefined;
     const onRetry = (error: MetaStoreError): void => {
       // A waiting candidate has two watches, and a lost connection gives both the same error.
-      if (error !== reported) this.emitSafely("retry", error);
+      if (error !== reported) reportRetry(error);
       reported = error;
     };
-    this.#queue = { scope, name, operation: "campaign", title: "the leadership", onRetry };
+    return { scope: this.#scope, name: this.#name, operation, title: "the leadership", onRetry };
   }
 
   /**
    * Campaigns, and calls a function each time that this candidate becomes the leader. The function should work
-   * until the signal of its leadership is aborted. The candidate resigns when the function has returned.
+   * until the signal of its leadership is aborted. The candidate resigns when the function has returned, so a function
+   * that starts a timer must wait for that signal. A function that returns immediately causes a process warning.
    *
    * The candidate then campaigns again if it had lost the leadership, or if the function threw a
-   * {@link MetaStoreError} that reports an outage. The event `retry` gives the reason.
+   * {@link MetaStoreError} that reports an outage. `onRetry` receives the reason.
    *
    * Closing the client and aborting `options.signal` both abort the signal of the leadership. The candidate stays
    * the leader until the function has returned, and its fenced writes keep working until then.
    *
    * @param callback - The leader's work. It may end by throwing the reason of the signal, an `AbortError`, or an
    *   error that has one of them as its `cause`.
-   * @param options - The leader's value, the TTL of its lease, and cancellation.
+   * @param options - The leader's value, the TTL of its lease, the listener for retries, and cancellation.
    * @returns A promise that resolves after a shutdown, or if the function returns while the candidate still leads.
    * @throws Any other error of the function, after the candidate has resigned.
    * @throws {@link MetaStoreError} if the server rejects the campaign, or the client was already closed.
@@ -100,25 +103,30 @@ export class Election extends Emitter<ElectionEvents> {
    *
    * @example
    * ```ts
-   * const election = client.election("migrator").on("retry", (error) => console.error(error.message));
-   * await election.run(
+   * await client.election("migrator").run(
    *   async (leadership) => {
    *     await leadership.put("schema-version", "2");
    *   },
-   *   { value: "host-1" },
+   *   { value: "host-1", onRetry: (error) => console.error(error.message) },
    * );
    * ```
    */
   async run(callback: (leadership: Leadership) => unknown, options: ElectionRunOptions = {}): Promise<void> {
     checkArgument("election.run", "the first argument", callback, kinds.callback);
-    checkOptions("election.run", options, { ...leaseOptionKinds, value: kinds.bytes, signal: kinds.signal });
+    checkOptions("election.run", options, {
+      ...leaseOptionKinds,
+      ...retryOptionKinds,
+      value: kinds.bytes,
+      signal: kinds.signal,
+    });
     checkBytes("election.run", "value", options.value ?? "");
-    const { scope, name, onRetry } = this.#queue;
+    const queue = this.#queueFor("election.run", options);
+    const { scope, name, onRetry } = queue;
     if (scope.closing.aborted)
       throw closedError().with({ operation: "election.run", key: scope.fullKey(name) });
     await withAnySignal([scope.closing, options.signal], async (stop) => {
       for (let round = 1; !stop.aborted; round++) {
-        const failure = await this.#leadOnce(callback, options, stop);
+        const failure = await this.#leadOnce(queue, callback, options, stop);
         if (failure === undefined || stop.aborted) return;
         onRetry(failure);
         await pause(scope.clock, backoffMs(round), stop);
@@ -128,13 +136,14 @@ export class Election extends Emitter<ElectionEvents> {
 
   /** Campaigns, runs the callback and resigns. Returns the failure that calls for another campaign, if any. */
   async #leadOnce(
+    queue: Queue,
     callback: (leadership: Leadership) => unknown,
     options: ElectionRunOptions,
     stop: AbortSignal,
   ): Promise<MetaStoreError | undefined> {
     let entry: QueueEntry;
     try {
-      entry = await acquire({ ...this.#queue, operation: "election.run" }, options.value ?? "", options);
+      entry = await acquire(queue, options.value ?? "", options);
     } catch (error) {
       if (error instanceof MetaStoreError && !isRejection(error)) return error;
       throw error;
@@ -142,9 +151,15 @@ export class Election extends Emitter<ElectionEvents> {
     const { signal } = entry;
     let wasAborted = true;
     const lead = async (): Promise<void> => {
+      let hasWaited = false;
+      const nextIteration = setImmediate(() => {
+        hasWaited = true;
+      });
       try {
         await callback(new Leadership(entry));
+        if (!hasWaited) this.#scope.parts.warnings.emitOnce("METASTORE_IDLE_LEADER", idleLeaderText);
       } finally {
+        clearImmediate(nextIteration);
         wasAborted = signal.aborted;
       }
     };
@@ -155,8 +170,10 @@ export class Election extends Emitter<ElectionEvents> {
       // After a loss, any error may be its consequence, such as another system's rejection of the fencing token.
       if (entry.isLost && isAbortion(error)) return signal.reason;
       if (entry.isLost) {
-        const { scope, name } = this.#queue;
-        return new LockLostError("election.run", scope.fullKey(name), { ...entry.loss!, cause: error });
+        return new LockLostError("election.run", this.#scope.fullKey(this.#name), {
+          ...entry.loss!,
+          cause: error,
+        });
       }
       if (wasAborted && isAbortion(error)) return undefined;
       if (error instanceof MetaStoreError && whileTemporary(error) && !stop.aborted) return error;
@@ -181,10 +198,10 @@ export class Election extends Emitter<ElectionEvents> {
    *   no lease. The `code` is `"CANCELLED"` if the signal is aborted or the client is closed.
    * @throws TypeError if an argument has the wrong type or an option is unknown.
    */
-  async campaign(value: Bytes, options: CampaignOptions = {}): Promise<Leadership> {
+  async campaign(value: Bytes, options: LockOptions = {}): Promise<Leadership> {
     checkBytes("campaign", "the value", value);
-    checkOptions("campaign", options, campaignOptionKinds);
-    return new Leadership(await acquire(this.#queue, value, options));
+    checkOptions("campaign", options, lockOptionKinds);
+    return new Leadership(await acquire(this.#queueFor("campaign", options), value, options));
   }
 
   /**
@@ -197,8 +214,7 @@ export class Election extends Emitter<ElectionEvents> {
    */
   async leader(options: CallOptions = {}): Promise<Leader | undefined> {
     checkOptions("election.leader", options, callOptionKinds);
-    const { scope, name } = this.#queue;
-    return scope.run("election.leader", name, async () => (await this.#read(options)).leader);
+    return this.#scope.run("election.leader", this.#name, async () => (await this.#read(options)).leader);
   }
 
   /**
@@ -208,25 +224,30 @@ export class Election extends Emitter<ElectionEvents> {
    * The iteration continues through compactions, outages and restores. It ends when the loop is left, the signal is
    * aborted or the client is closed.
    *
-   * @param options - Cancellation.
+   * @param options - The listener for retries, and cancellation.
    * @returns The successive leaders.
    * @throws {@link MetaStoreError} from the iterator if the server rejects the read or the watch.
    * @throws TypeError if an option is unknown or has the wrong type.
    */
-  observe(options: Pick<CallOptions, "signal"> = {}): AsyncGenerator<Leader | undefined, void, undefined> {
-    checkOptions("election.observe", options, { signal: kinds.signal });
-    this.#queue.scope.assertOutsideAtomic("election.observe");
-    return abortOnReturn((returned) => this.#observe([this.#queue.scope.closing, options.signal, returned]));
+  observe(options: FollowOptions = {}): AsyncGenerator<Leader | undefined, void, undefined> {
+    checkOptions("election.observe", options, { ...retryOptionKinds, signal: kinds.signal });
+    this.#scope.assertOutsideAtomic("election.observe");
+    const onRetry = this.#scope.parts.warnings.retryListener("election.observe", options);
+    return abortOnReturn((returned) =>
+      this.#observe([this.#scope.closing, options.signal, returned], onRetry),
+    );
   }
 
-  async *#observe(stops: (AbortSignal | undefined)[]): AsyncGenerator<Leader | undefined, void, undefined> {
-    const { scope, name } = this.#queue;
+  async *#observe(
+    stops: (AbortSignal | undefined)[],
+    onRetry: Queue["onRetry"],
+  ): AsyncGenerator<Leader | undefined, void, undefined> {
     let state: ElectionState | undefined;
     for (;;) {
       const previous = state;
       try {
-        state = await scope.run("election.observe", name, () =>
-          withAnySignal(stops, (signal) => this.#readChanged(previous, signal)),
+        state = await this.#scope.run("election.observe", this.#name, () =>
+          withAnySignal(stops, (signal) => this.#readChanged(previous, signal, onRetry)),
         );
       } catch (error) {
         if (stops.some((signal) => signal?.aborted)) return;
@@ -241,8 +262,12 @@ export class Election extends Emitter<ElectionEvents> {
    * reads before it watches, because the store may have been restored from a backup while the application was
    * handling the previous state.
    */
-  async #readChanged(previous: ElectionState | undefined, signal: AbortSignal): Promise<ElectionState> {
-    const { scope, name, onRetry } = this.#queue;
+  async #readChanged(
+    previous: ElectionState | undefined,
+    signal: AbortSignal,
+    onRetry: Queue["onRetry"],
+  ): Promise<ElectionState> {
+    const scope = this.#scope;
     for (;;) {
       const state = await retry(scope.clock, whileTemporary, signal, () => this.#read({ signal }), onRetry);
       const kv = state.leader?.kv;
@@ -251,7 +276,7 @@ export class Election extends Emitter<ElectionEvents> {
         return state;
       await untilChanged(
         scope,
-        kv?.key ?? prefix(`${name}/`),
+        kv?.key ?? prefix(`${this.#name}/`),
         { startRevision: state.header.revision + 1, timelineId: state.header.timelineId, signal },
         onRetry,
       );
@@ -259,8 +284,10 @@ export class Election extends Emitter<ElectionEvents> {
   }
 
   async #read(options: CallOptions): Promise<ElectionState> {
-    const { scope, name } = this.#queue;
-    const { kvs, header } = await scope.kv.range(prefix(`${name}/`), { ...options, ...firstInQueue });
+    const { kvs, header } = await this.#scope.kv.range(prefix(`${this.#name}/`), {
+      ...options,
+      ...firstInQueue,
+    });
     const [kv] = kvs;
     return {
       leader: kv && { value: kv.string(), token: kv.createRevision, kv },

@@ -1,7 +1,5 @@
 /** A held lock with its signal, fencing token and fenced writes, and the two ways of acquiring one. */
 
-import { callSafely } from "../emitter.ts";
-import type { MetaStoreError } from "../errors.ts";
 import { View } from "../keys/view.ts";
 import {
   type ConditionOptions,
@@ -18,7 +16,7 @@ import { type Txn, toTxnRequest } from "../kv/txn.ts";
 import { type WriteCallOptions, writeCallOptionKinds } from "../options.ts";
 import type { Scope } from "../scope.ts";
 import { checkArgument, checkOptions, kinds } from "../validate.ts";
-import { acquire, campaignOptionKinds, checkName, type LockOptions } from "./acquire.ts";
+import { acquire, checkName, type LockOptions, lockOptionKinds } from "./acquire.ts";
 import { type AtomicOptions, runAtomic } from "./atomic.ts";
 import { fenceScope, runFenced } from "./fenced-kv.ts";
 import type { QueueEntry } from "./queue-entry.ts";
@@ -48,8 +46,8 @@ function acquireEntry(
   options: LockOptions,
 ): Promise<QueueEntry> {
   checkName(operation, name);
-  checkOptions(operation, options, { ...campaignOptionKinds, onRetry: kinds.callback });
-  const onRetry = (error: MetaStoreError): void => callSafely(() => options.onRetry?.(error));
+  checkOptions(operation, options, lockOptionKinds);
+  const onRetry = scope.parts.warnings.retryListener(operation, options);
   return acquire({ scope, name, operation, title: "the lock", onRetry }, "", options);
 }
 

@@ -15,6 +15,7 @@ import { type Bytes, checkBytes, checkKey, toByteString } from "../kv/key.ts";
 import type { KeyValue } from "../kv/key-value.ts";
 import type { RequestOp } from "../kv/messages.ts";
 import { compare, op, toTxnRequest } from "../kv/txn.ts";
+import { type RetryOptions, retryOptionKinds } from "../options.ts";
 import type { Scope } from "../scope.ts";
 import { abortWith, onAbort, pause } from "../transport/abort.ts";
 import { checkOptions } from "../validate.ts";
@@ -60,6 +61,9 @@ interface KeyState {
   readonly raftTerm: number;
 }
 
+/** Options of {@link Namespace.session}. `onRetry` is called if the session cannot write, delete or watch a key. */
+export interface SessionOptions extends LeaseOptions, RetryOptions {}
+
 /** The events of a {@link Session}, with the arguments of their listeners. */
 export interface SessionEvents {
   /**
@@ -70,8 +74,6 @@ export interface SessionEvents {
   lost: [error: LeaseLostError | ConflictError];
   /** The session has all of its registered keys again. */
   restored: [];
-  /** The session could not write, delete or watch a key, and keeps trying. */
-  restoreFailed: [error: MetaStoreError];
 }
 
 /**
@@ -112,15 +114,16 @@ export class Session extends Emitter<SessionEvents> implements AsyncDisposable {
   #takeover: Promise<void> | undefined;
   #closure: Promise<void> | undefined;
 
-  readonly #reportFailure = (error: MetaStoreError): void => this.emitSafely("restoreFailed", error);
+  readonly #reportFailure: (error: MetaStoreError) => void;
 
   /** @internal Validates the lease options and creates a session without any keys. */
-  constructor(scope: Scope, options: LeaseOptions) {
+  constructor(scope: Scope, options: SessionOptions) {
     super();
-    checkOptions("session", options, leaseOptionKinds);
+    checkOptions("session", options, { ...leaseOptionKinds, ...retryOptionKinds });
     checkTtl("session", options);
     this.#scope = scope;
     this.#options = { ...options };
+    this.#reportFailure = scope.parts.warnings.retryListener("session", options);
   }
 
   /** The id of the session's current lease, or undefined before the first registration. The lease can change. */
@@ -131,7 +134,7 @@ export class Session extends Emitter<SessionEvents> implements AsyncDisposable {
   /**
    * Writes a key, and writes it again whenever it has been lost. Registering a key again replaces its value.
    *
-   * If the key has another lease, such as that of a crashed predecessor, the call emits `restoreFailed` and waits
+   * If the key has another lease, such as that of a crashed predecessor, the call reports that to `onRetry` and waits
    * for that lease to expire. A later call for the same key cancels the wait.
    *
    * @param key - The key. With authentication, the user needs permission to read and write it.

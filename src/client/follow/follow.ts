@@ -1,25 +1,20 @@
 /** The iterators behind `follow()`: the current values of a range, then its changes. */
 
-import { callSafely } from "../emitter.ts";
-import { closedError, type MetaStoreError } from "../errors.ts";
+import { closedError } from "../errors.ts";
 import { type Decoder, decodeEntry } from "../keys/codec.ts";
 import { InvalidValueError } from "../keys/errors.ts";
 import { allKeys, checkTarget, type KeyTarget } from "../kv/key.ts";
 import type { KeyValue } from "../kv/key-value.ts";
+import type { RetryOptions } from "../options.ts";
 import type { Scope } from "../scope.ts";
 import { abortOnReturn, abortWith } from "../transport/abort.ts";
 import { checkOptions, kinds } from "../validate.ts";
 import { Feed } from "./feed.ts";
 
-/** Options of {@link Namespace.follow}. */
-export interface FollowOptions {
+/** Options of {@link Namespace.follow} and {@link Election.observe}. */
+export interface FollowOptions extends RetryOptions {
   /** Aborting this signal ends the iteration without an error. */
   readonly signal?: AbortSignal | undefined;
-  /**
-   * Receives the reason whenever `follow()` has to try again, for example because the cluster cannot be reached or
-   * was compacted or restored. The iteration continues.
-   */
-  readonly onRetry?: ((error: MetaStoreError) => void) | undefined;
 }
 
 const followOptionKinds = { signal: kinds.signal, onRetry: kinds.callback };
@@ -132,13 +127,13 @@ export function followValues<T>(
 async function* keyChanges(
   scope: Scope,
   target: KeyTarget,
-  { signal, onRetry }: FollowOptions,
+  options: FollowOptions,
   returned: AbortSignal,
 ): AsyncGenerator<KeyChange | Synced, void, undefined> {
   if (scope.closing.aborted) throw closedError().with({ operation: "follow", key: scope.fullKey(target) });
   const ended = new AbortController();
-  abortWith(ended, signal, returned, scope.closing);
-  const report = (error: MetaStoreError) => callSafely(() => onRetry?.(error));
+  abortWith(ended, options.signal, returned, scope.closing);
+  const report = scope.parts.warnings.retryListener("follow", options);
   try {
     for await (const batch of new Feed(scope, "follow", target, ended.signal, report).batches()) {
       if (ended.signal.aborted) return;

@@ -13,7 +13,7 @@ import type { Decoder } from "../keys/codec.ts";
 import { InvalidValueError } from "../keys/errors.ts";
 import { freezeDeeply } from "../keys/plain.ts";
 import { type Bytes, type KeyTarget, rangeOf, toByteString, toInterval, toPrefixBytes } from "../kv/key.ts";
-import { type CallOptions, callOptionKinds } from "../options.ts";
+import { type CallOptions, callOptionKinds, type RetryOptions } from "../options.ts";
 import type { Scope } from "../scope.ts";
 import { abortWith, onAbort } from "../transport/abort.ts";
 import { checkArgument, checkOptions, kinds, type OptionKinds } from "../validate.ts";
@@ -22,7 +22,7 @@ import { decodeChange, type ValueChange } from "./follow.ts";
 import { Freshness } from "./freshness.ts";
 
 /** Options of {@link Namespace.mirror}. */
-export interface MirrorOptions {
+export interface MirrorOptions extends RetryOptions {
   /**
    * Maximum size of the mirrored data, in bytes: the keys, the values as they are stored, and 200 bytes per
    * key. A key with an invalid value counts too, without that value. A mirror that would exceed it fails
@@ -45,8 +45,6 @@ export interface MirrorOptions {
    * @defaultValue The initial load rejects with the error, and a running mirror emits `invalid`
    */
   readonly onInvalid?: ((error: InvalidValueError) => void) | undefined;
-  /** A listener for the `retry` event that is added before the initial load, so that it reports why that load waits. */
-  readonly onRetry?: ((error: MetaStoreError) => void) | undefined;
   /**
    * Maximum duration of the initial load, in milliseconds. The error has the last failure, if any, as its `cause`.
    *
@@ -82,11 +80,6 @@ export interface MirrorEvents<T> {
    * `onInvalid` option, the error becomes a process warning.
    */
   invalid: [error: InvalidValueError];
-  /**
-   * The mirror has to try again, for example because the cluster cannot be reached or was compacted or restored. It
-   * keeps its data and recovers by itself.
-   */
-  retry: [error: MetaStoreError];
   /**
    * The mirror has stopped for good, for example because it exceeded `maxBytes` or lost its permission. If
    * there is no listener, the error becomes an uncaught exception.
@@ -157,7 +150,6 @@ export class Mirror<T> extends Emitter<MirrorEvents<T>> implements Iterable<[str
     this.#maxBytes = options.maxBytes ?? 64 * 1024 * 1024;
     this.#hasInvalidHandler = options.onInvalid !== undefined;
     if (options.onInvalid) this.on("invalid", options.onInvalid);
-    if (options.onRetry) this.on("retry", options.onRetry);
     // Reading one key is cheap, whereas the server counts all keys of a range. The user may read the first key.
     const read = async (signal: AbortSignal): Promise<number> =>
       (await scope.kv.range(toBytes(firstKey), { countOnly: true, signal })).header.revision;
@@ -189,7 +181,9 @@ export class Mirror<T> extends Emitter<MirrorEvents<T>> implements Iterable<[str
       const text = `the initial load did not finish within ${timeoutMs} ms (keys read: ${mirror.#staged.size})`;
       mirror.#fail(mirror.#timeoutError(text, "raise timeoutMs, or check that the cluster is available"));
     });
-    mirror.#run().catch((error: Error) => mirror.#fail(error));
+    mirror
+      .#run(scope.parts.warnings.retryListener("mirror", options))
+      .catch((error: Error) => mirror.#fail(error));
     await mirror.#loaded.promise.finally(() => timer.cancel());
     return mirror;
   }
@@ -346,10 +340,10 @@ export class Mirror<T> extends Emitter<MirrorEvents<T>> implements Iterable<[str
     );
   }
 
-  async #run(): Promise<void> {
+  async #run(reportRetry: (error: MetaStoreError) => void): Promise<void> {
     const onRetry = (error: MetaStoreError): void => {
       this.#lastRetry = { error, atMs: this.#scope.clock.nowMs() };
-      this.emitSafely("retry", error);
+      reportRetry(error);
     };
     const feed = new Feed(this.#scope, "mirror", this.#target, this.signal, onRetry, this.#freshness);
     for await (const batch of feed.batches()) {

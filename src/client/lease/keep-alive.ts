@@ -11,10 +11,7 @@ import { checkOnRead } from "../transport/abort.ts";
 export interface LeaseKeepAliveEvents {
   /** The server renewed the lease for `ttl` seconds. */
   renewed: [ttl: number];
-  /**
-   * The connection was lost or could not be established, or the server was too slow to respond. The client
-   * reconnects and keeps trying to renew the lease until its TTL runs out.
-   */
+  /** @internal The renewals are about to be resumed after a failure. Applications use the option `onRetry`. */
   disconnected: [error: MetaStoreError];
   /**
    * The lease has expired or was revoked, its TTL passed without a confirmed renewal, or a renewal failed

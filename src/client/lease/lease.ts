@@ -10,6 +10,8 @@ import {
   type CallOptions,
   callOptionKinds,
   type ResolvedOptions,
+  type RetryOptions,
+  retryOptionKinds,
   timeoutMsOf,
   type WriteCallOptions,
   writeCallOptionKinds,
@@ -192,6 +194,7 @@ export class LeaseClient {
    * using the returned object's `signal`. Using it earlier can make the lease count as lost.
    *
    * @param id - The id of the lease.
+   * @param options - The listener for retries.
    * @returns The keep-alive, which reports a lost lease through its `signal` and its `lost` event.
    *
    * @example
@@ -206,10 +209,12 @@ export class LeaseClient {
    * await client.leases.revoke(id);
    * ```
    */
-  keepAlive(id: bigint): LeaseKeepAlive {
+  keepAlive(id: bigint, options: RetryOptions = {}): LeaseKeepAlive {
     checkArgument("leases.keepAlive", "the id", id, kinds.id);
+    checkOptions("leases.keepAlive", options, retryOptionKinds);
     if (this.#options.readOnly) throw readOnlyError();
-    return this.#keepAliveStream.keep(id);
+    const onRetry = this.#pool.warnings.retryListener("leases.keepAlive", options);
+    return this.#keepAliveStream.keep(id).on("disconnected", onRetry);
   }
 
   /**

@@ -64,6 +64,8 @@ export interface Destination {
   replacedMs: number;
   /** Number of replacements since a call that needs a leader last succeeded at this endpoint. */
   replacementCount: number;
+  /** True once a connection to this endpoint has been established. */
+  hasConnected: boolean;
 }
 
 const channelOptions = {
@@ -439,6 +441,7 @@ export class Connection {
     const channel = client.getChannel();
     const state = channel.getConnectivityState(false);
     this.identity = undefined;
+    this.destination.hasConnected ||= state === connectivityState.READY;
     this.#report(state === connectivityState.READY ? "connected" : "disconnected");
     if (state === connectivityState.TRANSIENT_FAILURE) this.#report("unreachable");
     channel.watchConnectivityState(state, Number.POSITIVE_INFINITY, () => this.#observe(client));

@@ -7,6 +7,7 @@ import { grpcCode } from "../../lib/errors.ts";
 import type { Timer } from "../clock.ts";
 import { reasonOf } from "../errors.ts";
 import type { ResolvedOptions } from "../options.ts";
+import { Warnings } from "../warnings.ts";
 import { abortWith, pause, unlessAborted } from "./abort.ts";
 import { AddressList } from "./address-list.ts";
 import { shuffled } from "./backoff.ts";
@@ -37,6 +38,7 @@ const replacementSlowdownMax = 4;
  * member has failed.
  */
 export class EndpointPool {
+  readonly warnings = new Warnings(this);
   readonly #options: ResolvedOptions;
   /** TLS credentials, created on first use because loading the system's CAs is slow. */
   #secure: ChannelCredentials | undefined;
@@ -87,6 +89,11 @@ export class EndpointPool {
    */
   get isNoneTrusted(): boolean {
     return this.#connections.every(({ destination }) => destination.credentials.isServerUntrusted);
+  }
+
+  /** True if a connection to one of the current endpoints has ever been established. */
+  get hasConnected(): boolean {
+    return this.#connections.some(({ destination }) => destination.hasConnected);
   }
 
   /** Returns the connection to the endpoint that the client currently sends its calls to. */
@@ -254,6 +261,7 @@ export class EndpointPool {
       addresses: new AddressList(endpoint, options.clock),
       replacedMs: Number.NEGATIVE_INFINITY,
       replacementCount: 0,
+      hasConnected: false,
     };
     return new Connection(destination, options);
   }

@@ -336,6 +336,7 @@ const watchOptionKinds: OptionKinds<WatchOptions> = {
   timelineId: kinds.text,
   previous: kinds.flag,
   only: oneOf("put", "delete"),
+  onRetry: kinds.callback,
   signal: kinds.signal,
 };
 

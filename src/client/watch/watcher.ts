@@ -10,10 +10,11 @@ import { grpcCode } from "../../lib/errors.ts";
 import { Emitter } from "../emitter.ts";
 import { MetaStoreError } from "../errors.ts";
 import type { Header, KeyValue } from "../kv/key-value.ts";
+import type { RetryOptions } from "../options.ts";
 import { toWatchEvent, type WatchEvent } from "./watch-event.ts";
 
 /** Options of {@link Namespace.watch}. */
-export interface WatchOptions {
+export interface WatchOptions extends RetryOptions {
   /**
    * The first revision to report. To continue from a read, pass that read's `header.revision + 1`.
    *
@@ -62,10 +63,7 @@ export interface WatcherEvents {
   created: [revision: number];
   /** All events up to `revision` have been passed to the listeners or consumed by an iterator. */
   progress: [revision: number];
-  /**
-   * The connection was lost or could not be established, the member could not serve a watch, or the auth
-   * token had to be renewed. The watch resumes automatically where it left off.
-   */
+  /** @internal The watch is about to be resumed after a failure. Applications use the option `onRetry`. */
   disconnected: [error: MetaStoreError];
   /**
    * The watch has failed. If there is an `event` listener but no `error` listener, the error becomes an

@@ -29,10 +29,10 @@ export default class LeaseKeepAlive extends ConnectedCommand {
     // The first renewal checks, within --timeout, that a server is reachable and the lease exists.
     await printRenewal(out, id, await client.leases.keepAliveOnce(id));
     if (flags.once) return;
-    const keepAlive = client.leases.keepAlive(id);
-    keepAlive.on("disconnected", (error) =>
-      out.notice(`lost the connection to ${error.endpoint}: ${error.message}; reconnecting`),
-    );
+    const keepAlive = client.leases.keepAlive(id, {
+      onRetry: (error) =>
+        out.notice(`lost the connection to ${error.endpoint}: ${error.message}; reconnecting`),
+    });
     await printUntilLost(out, keepAlive);
   }
 }

@@ -6,7 +6,9 @@ import { once } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Leadership, LockLostError, LockTimeoutError, prefix } from "../../../src/client/index.ts";
 import { findProgram } from "../../support/harness/index.ts";
+import { until } from "../../support/harness/polling.ts";
 import { skipIf } from "../../support/harness/skip.ts";
+import { warningsOf } from "../../support/harness/warnings.ts";
 import { delayNextTxn, unknownOutcome, untilAborted } from "./faults.ts";
 import { forEachServer, user } from "./servers.ts";
 
@@ -23,8 +25,8 @@ forEachServer("The client's leader elections", (server) => {
     const store = server.connect({ timeoutMs: 500 });
     await server.process.kill();
     const retries: string[] = [];
-    const election = store.election("scheduler").on("retry", (error) => retries.push(error.endpoint));
-    const campaign = election.campaign("a", { ttl: 60 });
+    const election = store.election("scheduler");
+    const campaign = election.campaign("a", { ttl: 60, onRetry: (error) => retries.push(error.endpoint) });
     campaign.catch(() => undefined);
     for (let count = 0; count < 2; count++)
       await assert.rejects(store.get("a"), { message: new RegExp(`endpoint ${server.process.endpoint}`) });
@@ -38,12 +40,12 @@ forEachServer("The client's leader elections", (server) => {
     await server.connect().election("scheduler").campaign("a", { ttl: 600 });
     const client = server.connect();
     const errors: Error[] = [];
-    const election = client.election("scheduler").on("retry", (error) => errors.push(error));
-    election.campaign("b", { ttl: 600 }).catch(() => undefined);
+    const election = client.election("scheduler");
+    election.campaign("b", { ttl: 600, onRetry: (error) => errors.push(error) }).catch(() => undefined);
     while ((await client.kv.range("scheduler/")).count < 2);
     // The candidate starts its second watch after one more read, which this round trip outlasts.
     await client.put("other", "");
-    await Promise.all([once(election, "retry"), server.process.kill()]);
+    await Promise.all([until(() => errors.length > 0), server.process.kill()]);
     server.process.spawn();
     await server.process.ready(60_000);
     assert.equal(new Set(errors).size, errors.length);
@@ -52,7 +54,7 @@ forEachServer("The client's leader elections", (server) => {
   it("run() campaigns again after a loss and after an outage, but only when the callback has returned", async () => {
     const [client, other] = [server.connect(), server.connect()];
     const steps: string[] = [];
-    const election = client.election("scheduler").on("retry", (error) => steps.push(error.name));
+    const election = client.election("scheduler");
     const terms = [
       async ({ leaseId, signal }: Leadership) => {
         await Promise.all([other.leases.revoke(leaseId), untilAborted(signal)]);
@@ -67,10 +69,21 @@ forEachServer("The client's leader elections", (server) => {
       () => Promise.reject(unknownOutcome()),
       async () => steps.push(`${(await election.leader())?.value} leads`),
     ];
-    await election.run((leadership) => terms.shift()!(leadership), { value: "a", ttl: 600 });
+    await election.run((leadership) => terms.shift()!(leadership), {
+      value: "a",
+      ttl: 600,
+      onRetry: (error) => steps.push(error.name),
+    });
     const retries = ["LockLostError", "LockLostError", "LockLostError", "OutcomeUnknownError"];
     assert.deepEqual(steps, ["other leads: true", ...retries, "a leads"]);
     assert.equal(await election.leader(), undefined);
+  });
+
+  it("run() warns if its function returns without waiting for anything, and not otherwise", async () => {
+    const election = server.connect().election("scheduler");
+    assert.deepEqual(await warningsOf(() => election.run((leader) => leader.put("a", ""))), []);
+    const [warning] = await warningsOf(() => election.run(async () => undefined));
+    assert.match(warning!, /^METASTORE_IDLE_LEADER .* returned immediately/);
   });
 
   it("run() resigns and rejects if the callback fails for a reason of its own, or if the campaign is rejected", async () => {
@@ -89,8 +102,8 @@ forEachServer("The client's leader elections", (server) => {
   for (const how of ["the client is closed", "its signal is aborted"]) {
     it(`run() resolves when ${how}, for a waiting candidate and for a leader whose callback has returned`, async () => {
       const [client, other, stop] = [server.connect(), server.connect(), new AbortController()];
-      const options = { value: "a", ttl: 600, signal: stop.signal };
-      const election = client.election("scheduler").on("retry", assert.ifError);
+      const options = { value: "a", ttl: 600, signal: stop.signal, onRetry: assert.ifError };
+      const election = client.election("scheduler");
       await election.run(async (leadership) => {
         const waiter = election.run(() => assert.fail("two candidates lead"), options);
         while ((await other.kv.range(prefix("scheduler/"))).count < 2);

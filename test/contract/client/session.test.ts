@@ -26,7 +26,7 @@ async function contentsOf(client: MetaStoreClient): Promise<Record<string, strin
 /** Returns a list that collects the events of a session, each with the name of its error. */
 function eventsOf(session: Session): string[] {
   const events: string[] = [];
-  for (const name of ["lost", "restoreFailed", "restored"] as const)
+  for (const name of ["lost", "restored"] as const)
     session.on(name, (error?: Error) => events.push(error ? `${name} ${error.name}` : name));
   return events;
 }
@@ -99,8 +99,8 @@ forEachServer("The client's lease objects and sessions", (server) => {
   it("a session writes its keys again with their latest values after its lease is revoked, even if the first attempt fails", async () => {
     const clock = new HurriedClock();
     const client = server.connect({ connectTimeoutMs: 30_000 }, clock);
-    const session = client.session({ ttl: 600 });
-    const events = eventsOf(session);
+    const session = client.session({ ttl: 600, onRetry: (error) => events.push(`retry ${error.name}`) });
+    const events: string[] = eventsOf(session);
     for (const [key, value] of ["a1", "a2", "b1"]) await session.register(key!, value!);
     await session.unregister("b");
     const [lost, restored] = [once(session, "lost"), once(session, "restored")];
@@ -109,7 +109,7 @@ forEachServer("The client's lease objects and sessions", (server) => {
     const sendLate = delayNextTxn();
     skipTakeover(clock);
     await restored;
-    assert.deepEqual(events, ["lost LeaseLostError", "restoreFailed OutcomeUnknownError", "restored"]);
+    assert.deepEqual(events, ["lost LeaseLostError", "retry OutcomeUnknownError", "restored"]);
     assert.deepEqual(await contentsOf(client), { a: "2" });
     await session.unregister("a");
     await sendLate();
@@ -120,11 +120,12 @@ forEachServer("The client's lease objects and sessions", (server) => {
     const clock = new HurriedClock();
     const root = server.connectAsRoot();
     await root.auth.roleGrantPermission(user.name, "readWrite", "denied");
-    const session = server.connect({ namespace: "" }, clock).session({ ttl: 600 });
+    const failedKeys: unknown[] = [];
+    const session = server
+      .connect({ namespace: "" }, clock)
+      .session({ ttl: 600, onRetry: ({ key }) => failedKeys.push(key) });
     const permitted = `${server.namespace}a`;
     for (const key of ["denied", permitted]) await session.register(key, "1");
-    const failedKeys: unknown[] = [];
-    session.on("restoreFailed", ({ key }) => failedKeys.push(key));
     await root.auth.roleRevokePermission(user.name, "denied");
     const lost = once(session, "lost");
     await Promise.all([root.leases.revoke(session.leaseId!), lost]);
@@ -253,7 +254,8 @@ forEachServer("The client's lease objects and sessions", (server) => {
   it("register() waits for the lease of a predecessor to end, and rejects if the key has a live owner or no lease", async () => {
     const clock = new HurriedClock();
     const client = server.connect({}, clock);
-    const session = client.session({ ttl: 60 });
+    let retryCount = 0;
+    const session = client.session({ ttl: 60, onRetry: () => retryCount++ });
     await client.put("permanent", "theirs");
     await assert.rejects(session.register("permanent", "mine"), {
       name: "ConflictError",
@@ -265,8 +267,9 @@ forEachServer("The client's lease objects and sessions", (server) => {
     await Promise.all([clock.fire(5_000_000, 7_000_000), overdue]);
     const replaced = assert.rejects(session.register("a", "replaced"), { code: "CANCELLED" });
     await Promise.all([session.unregister("a"), replaced]);
+    retryCount = 0;
     const registered = session.register("a", "mine");
-    await once(session, "restoreFailed");
+    await until(() => retryCount > 0);
     await session.register("b", "mine");
     assert.deepEqual(await contentsOf(client), { a: "theirs", b: "mine", permanent: "theirs" });
     await Promise.all([client.leases.revoke(id), registered]);

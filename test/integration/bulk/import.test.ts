@@ -195,7 +195,7 @@ describe("metastore import (loads keys from a file)", function () {
     for (const source of [
       toSourceToken(recreated, { key: Buffer.from("p/a"), revision }),
       toSourceToken(recreated),
-      toSourceToken({ ...header, revision: modRevision + 1 }),
+      toSourceToken({ ...header, revision: revision + 1 }),
     ]) {
       const planned = await plan([{ key: "p/a", value: "old", source }], { prunes: true });
       assert.deepEqual(await apply(planned), ["conflict p/a", "conflict p/b"]);

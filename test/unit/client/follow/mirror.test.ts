@@ -123,10 +123,9 @@ describe("Listings, mirrors and follow() against a scripted server", () => {
       if (countOnly && isRevoked) throw new Rejection(grpc, text);
     });
     let isRevoked = false;
-    const mirror = await client.mirror(allKeys);
     const codes: unknown[] = [];
+    const mirror = await client.mirror(allKeys, undefined, { onRetry: () => codes.push("retry") });
     mirror.on("error", (error) => codes.push((error as MetaStoreError).code));
-    mirror.on("retry", () => codes.push("retry"));
     isRevoked = true;
     await until(() => {
       clock.advance(1_000);

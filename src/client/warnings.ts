@@ -1,0 +1,39 @@
+/** Reports probable mistakes of the application that are not certain enough for an error, as process warnings. */
+
+import { callSafely } from "./emitter.ts";
+import type { MetaStoreError } from "./errors.ts";
+import type { RetryOptions } from "./options.ts";
+
+/** The `code` of each warning, which Node's `--disable-warning` accepts. */
+type WarningCode = "METASTORE_UNREACHABLE" | "METASTORE_REPEATED_PREFIX" | "METASTORE_IDLE_LEADER";
+
+/** The warnings of one client. Each kind is emitted once, so that a loop cannot flood the application's log. */
+export class Warnings {
+  readonly #emitted = new Set<WarningCode>();
+  readonly #connections: { readonly hasConnected: boolean };
+
+  constructor(connections: { readonly hasConnected: boolean }) {
+    this.#connections = connections;
+  }
+
+  emitOnce(code: WarningCode, message: string): void {
+    if (this.#emitted.has(code)) return;
+    this.#emitted.add(code);
+    process.emitWarning(message, { code });
+  }
+
+  /**
+   * Returns the function through which an operation reports its retries. It calls the application's `onRetry`. Without
+   * one, it warns if no endpoint has ever answered, because the address is then probably wrong and the wait would not end.
+   */
+  retryListener(operation: string, { onRetry }: RetryOptions): (error: MetaStoreError) => void {
+    if (onRetry !== undefined) return (error) => callSafely(() => onRetry(error));
+    return ({ message }) => {
+      if (this.#connections.hasConnected) return;
+      this.emitOnce(
+        "METASTORE_UNREACHABLE",
+        `${operation} keeps trying, but no MetaStore endpoint has answered yet: ${message}; check the endpoints, or pass onRetry to report this yourself`,
+      );
+    };
+  }
+}
