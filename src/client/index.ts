@@ -69,6 +69,7 @@ export type { Stamp } from "./history/stamps.ts";
 export {
   type Codec,
   type Entry,
+  type InvalidValueOptions,
   type JsonOptions,
   json,
   type SchemaResult,
@@ -77,10 +78,10 @@ export {
 } from "./keys/codec.ts";
 export type { OldestRevision } from "./keys/commit-times.ts";
 export { ConflictError, ExistsError, InvalidValueError } from "./keys/errors.ts";
-export type { Listing, ListOptions } from "./keys/list.ts";
+export type { AsyncList, Listing, ListOptions } from "./keys/list.ts";
 export type { Page } from "./keys/pager.ts";
 export type { GetOptions } from "./keys/read.ts";
-export type { UpdateOptions, View } from "./keys/view.ts";
+export type { UpdateOptions, View, ViewGetOptions, ViewListOptions } from "./keys/view.ts";
 export type { ConditionOptions, CreateOptions, Deleted, WriteOptions, Written } from "./keys/write.ts";
 export { allKeys, type Bytes, between, fromKey, KeyRange, type KeyTarget, prefix } from "./kv/key.ts";
 export { type Header, KeyValue } from "./kv/key-value.ts";

@@ -179,7 +179,7 @@ export class Namespace {
    * read their range in the same way, in pages of up to 1,000 keys.
    *
    * @param range - A prefix such as `"jobs/"`, or a range. One key is rejected with a `TypeError`.
-   * @param options - The revision, the page size, the timeout of each page, and cancellation.
+   * @param options - The revision, the number of keys, the page size, the timeout of each page, and cancellation.
    * @returns The key-value pairs, in ascending key order.
    * @throws {@link CompactedError} from the iterator if the revision is compacted
    *   before the last page has been read.

@@ -8,7 +8,7 @@ import type { ClientClock } from "./clock.ts";
 import { inContext } from "./errors.ts";
 import type { RevisionReader } from "./follow/revision-reader.ts";
 import type { GetCombiner } from "./kv/get-combiner.ts";
-import { KeyRange, type KeyTarget, toByteString } from "./kv/key.ts";
+import { type Bytes, checkKey, KeyRange, type KeyTarget, toByteString } from "./kv/key.ts";
 import { KeyPrefix } from "./kv/key-prefix.ts";
 import { KvClient } from "./kv/kv.ts";
 import type { LeaseClient } from "./lease/lease.ts";
@@ -132,6 +132,13 @@ export class Scope {
    */
   assertOutsideAtomic(operation: string): void {
     this.parts.inFlight.atomicGuard.assertOutside(operation, this.viewPrefix !== undefined);
+  }
+
+  /** Throws a TypeError unless `key` is one key. In a view, also warns if the key repeats the view's prefix. */
+  checkKey(call: string, key: Bytes): void {
+    checkKey(call, key);
+    if (this.viewPrefix !== undefined)
+      this.parts.warnings.checkRelativeKey(call, this.viewPrefix, toByteString(key));
   }
 
   /** Runs `work` as if no function of `atomic()` had started it. */

@@ -1,5 +1,6 @@
 /** Reports probable mistakes of the application that are not certain enough for an error, as process warnings. */
 
+import { type ByteString, toUtf8 } from "../lib/bytes.ts";
 import { callSafely } from "./emitter.ts";
 import type { MetaStoreError } from "./errors.ts";
 import type { RetryOptions } from "./options.ts";
@@ -20,6 +21,16 @@ export class Warnings {
     if (this.#emitted.has(code)) return;
     this.#emitted.add(code);
     process.emitWarning(message, { code });
+  }
+
+  /** Warns if a key that is relative to the prefix of a view or a mirror starts with that prefix. */
+  checkRelativeKey(call: string, prefix: ByteString | undefined, key: ByteString): void {
+    if (!prefix?.endsWith("/") || !key.startsWith(prefix)) return;
+    const [given, meant] = [key, prefix + key].map((each) => JSON.stringify(toUtf8(each as ByteString)));
+    this.emitOnce(
+      "METASTORE_REPEATED_PREFIX",
+      `${call}: ${given} means the key ${meant}, because the prefix is added to it; pass the key without the prefix`,
+    );
   }
 
   /**

@@ -1,7 +1,6 @@
 /** Implements `metastore diff`, which compares the keys under a prefix at two revisions. */
 
 import { Flags } from "@oclif/core";
-import type { Difference } from "../client/index.ts";
 import { UsageError } from "../lib/errors.ts";
 import { limits } from "../lib/limits.ts";
 import {
@@ -21,6 +20,7 @@ import {
   differenceRecord,
   differencesOf,
   diffText,
+  type KeyDifference,
   type LastChange,
   PastReader,
   withLastChanges,
@@ -73,7 +73,7 @@ export default class Diff extends ConnectedCommand {
     const [from, to] = [before.revision, after.revision];
     const printer = new ListPrinter(out, "changes");
     const counts = { added: 0, changed: 0, removed: 0 };
-    const print = async (each: Difference, last?: LastChange): Promise<void> => {
+    const print = async (each: KeyDifference, last?: LastChange): Promise<void> => {
       counts[each.type] += 1;
       if (out.isTerminal) pastReader.progress.clear();
       if (out.isJson || flags.keys) {

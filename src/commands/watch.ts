@@ -179,7 +179,9 @@ async function printInitial(
 ): Promise<number> {
   const { kvs, header } = await client.kv.range(target, { sort: { by: "mod", order: "ascend" } });
   if (only !== "delete")
-    await printer.events(kvs.map((kv) => ({ type: "put", kv, previous: undefined, revision: kv.revision })));
+    await printer.events(
+      kvs.map((kv) => ({ type: "put", key: kv.keyString(), kv, previous: undefined, revision: kv.revision })),
+    );
   await printer.control({ type: "sync", revision: header.revision });
   return header.revision + 1;
 }

@@ -1,9 +1,15 @@
 /** The object that the function passed to `atomic()` receives. It reads from a snapshot and buffers its writes. */
 
-import { type ByteString, toBytes } from "../../lib/bytes.ts";
+import { type ByteString, toBytes, toUtf8 } from "../../lib/bytes.ts";
 import { grpcCode } from "../../lib/errors.ts";
 import { MetaStoreError, NotFoundError } from "../errors.ts";
-import { type Codec, decodeEntry, type Entry } from "../keys/codec.ts";
+import {
+  type Codec,
+  decodeEntry,
+  type Entry,
+  type InvalidValueOptions,
+  invalidValueOptionKinds,
+} from "../keys/codec.ts";
 import { encodeInput, encodeUpdate } from "../keys/conversion.ts";
 import { requireRange } from "../keys/list.ts";
 import type { UpdateOptions, View } from "../keys/view.ts";
@@ -47,17 +53,20 @@ export interface TransactionListOptions {
  */
 export interface TransactionView<T, Input = T> {
   /** Reads and decodes a key, like {@link Transaction.get}. Returns undefined if the key does not exist. */
-  get(key: Bytes): Promise<Entry<T> | undefined>;
+  get(key: Bytes, options?: InvalidValueOptions): Promise<Entry<T> | undefined>;
   /** Reads and decodes all keys of the view, like {@link Transaction.list}. */
-  list(options?: TransactionListOptions): Promise<Entry<T>[]>;
+  list(options?: TransactionListOptions & InvalidValueOptions): Promise<Entry<T>[]>;
   /** Encodes a value and writes it when the transaction commits, like {@link Transaction.put}. */
   put(key: Bytes, value: Input, options?: PutLeaseOptions): void;
-  /** Reads a key and writes the result of a function, like {@link View.update}. Returns the new value. */
+  /**
+   * Reads a key and writes the result of a function, like {@link View.update}. Returns the new entry, whose revision is 0
+   * because the write is not committed yet.
+   */
   update(
     key: Bytes,
     change: (stored: Input, decoded: T) => Input | Promise<Input>,
     options?: Pick<UpdateOptions<Input>, "initial">,
-  ): Promise<T>;
+  ): Promise<Entry<T>>;
   /** Deletes a key when the transaction commits. */
   delete(key: Bytes): void;
 }
@@ -295,21 +304,28 @@ export class Transaction {
 
   /** Implements `view()`. `scope` is the view's, and `prefix` is the view's prefix within the transaction's scope. */
   #typed<T, Input>(scope: Scope, codec: Codec<T, Input>, prefix: KeyPrefix): TransactionView<T, Input> {
-    const outerKey = (method: string, key: Bytes): Buffer =>
-      toBytes((prefix.bytes + this.#checkKey(`view().${method}`, key)) as ByteString);
-    const decode = ({ message }: KeyValue): Promise<Entry<T>> => {
+    const outerKey = (method: string, key: Bytes): Buffer => {
+      this.#checkActive(`view().${method}`);
+      scope.checkKey(`tx.view().${method}`, key);
+      return toBytes((prefix.bytes + toByteString(key)) as ByteString);
+    };
+    const decode = ({ message }: KeyValue, { onInvalid }: InvalidValueOptions) => {
       const key = message.key.slice(prefix.bytes.length) as ByteString;
-      return decodeEntry(scope, codec, "atomic", new KeyValue({ ...message, key }));
+      return decodeEntry(scope, codec, "atomic", new KeyValue({ ...message, key }), onInvalid);
     };
     const destination = (key: Bytes) => ({ scope, codec, operation: "atomic", key });
     return {
-      get: async (key) => {
+      get: async (key, options = {}) => {
+        checkOptions("tx.view().get", options, invalidValueOptionKinds);
         const kv = await this.get(outerKey("get", key));
-        return kv && decode(kv);
+        return kv && decode(kv, options);
       },
-      list: async (options) => {
+      list: async (options = {}) => {
+        checkOptions("tx.view().list", options, { limit: kinds.count, ...invalidValueOptionKinds });
         const { key, rangeEnd } = prefix.addTo(toInterval(allKeys));
-        return Promise.all((await this.list(new KeyRange(key, rangeEnd), options)).map(decode));
+        const kvs = await this.list(new KeyRange(key, rangeEnd), { limit: options.limit });
+        const entries = await Promise.all(kvs.map((kv) => decode(kv, options)));
+        return entries.filter((entry) => entry !== undefined);
       },
       put: (key, value, options = {}) =>
         this.#put("view().put", outerKey("put", key), options, () => {
@@ -330,7 +346,7 @@ export class Transaction {
           const { bytes, value } = await encodeUpdate(destination(key), kv, change, options.initial);
           if (this.#writes.get(id) !== write) continue;
           this.#put("view().update", toBytes(id), { keepLease: kv !== undefined }, () => toByteString(bytes));
-          return value;
+          return { key: toUtf8(toByteString(key)), value, revision: 0 };
         }
       },
       delete: (key) => {

@@ -1,8 +1,13 @@
 /** The iterators behind `follow()`: the current values of a range, then its changes. */
 
+import type { ByteString } from "../../lib/bytes.ts";
 import { closedError } from "../errors.ts";
-import { type Decoder, decodeEntry } from "../keys/codec.ts";
-import { InvalidValueError } from "../keys/errors.ts";
+import {
+  type Decoder,
+  decodeEntry,
+  type InvalidValueOptions,
+  invalidValueOptionKinds,
+} from "../keys/codec.ts";
 import { allKeys, checkTarget, type KeyTarget } from "../kv/key.ts";
 import type { KeyValue } from "../kv/key-value.ts";
 import type { RetryOptions } from "../options.ts";
@@ -20,15 +25,7 @@ export interface FollowOptions extends RetryOptions {
 const followOptionKinds = { signal: kinds.signal, onRetry: kinds.callback };
 
 /** Options of {@link View.follow}. */
-export interface ViewFollowOptions extends FollowOptions {
-  /**
-   * Receives the error for each value that cannot be decoded. That value is skipped, and the iteration
-   * continues.
-   *
-   * @defaultValue The iterator throws the error
-   */
-  readonly onInvalid?: ((error: InvalidValueError) => void) | undefined;
-}
+export interface ViewFollowOptions extends FollowOptions, InvalidValueOptions {}
 
 /**
  * The event with which `follow()` reports that it has delivered the complete state of the range at `revision`. It
@@ -75,7 +72,7 @@ export interface ValuePut<T> {
   readonly revision: number;
 }
 
-/** A key of a view or mirror that no longer exists. */
+/** A key of a view or mirror that no longer exists, or whose new value was passed to `onInvalid`. */
 export interface ValueDelete {
   /** Identifies this change as a deletion. */
   readonly type: "delete";
@@ -119,7 +116,7 @@ export function followValues<T>(
   codec: Decoder<T>,
   options: ViewFollowOptions,
 ): AsyncGenerator<ValueChange<T> | Synced, void, undefined> {
-  checkOptions("follow", options, { ...followOptionKinds, onInvalid: kinds.callback });
+  checkOptions("follow", options, { ...followOptionKinds, ...invalidValueOptionKinds });
   scope.assertOutsideAtomic("follow");
   return abortOnReturn((returned) => valueChanges(scope, codec, options, returned));
 }
@@ -157,30 +154,20 @@ async function* valueChanges<T>(
   returned: AbortSignal,
 ): AsyncGenerator<ValueChange<T> | Synced, void, undefined> {
   const { signal, onInvalid } = options;
+  const isEnded = (): boolean => Boolean(signal?.aborted) || returned.aborted || scope.closing.aborted;
+  /** The keys for which the application has a value. Only these can be deleted, or become invalid. */
+  const delivered = new Set<ByteString>();
   for await (const event of keyChanges(scope, allKeys, options, returned)) {
-    const change = event.type === "synced" ? event : await decodeChange("follow", scope, codec, event);
-    if (signal?.aborted || returned.aborted || scope.closing.aborted) return;
-    if (!(change instanceof InvalidValueError)) yield change;
-    else if (onInvalid) onInvalid(change);
-    else throw change;
-  }
-}
-
-/** Decodes the value of a change. Returns the error instead of throwing it if the value is invalid. */
-export async function decodeChange<T>(
-  operation: string,
-  scope: Scope,
-  codec: Decoder<T>,
-  { type, kv }: Pick<KeyChange, "type" | "kv">,
-): Promise<ValueChange<T> | InvalidValueError> {
-  const key = kv.keyString();
-  const revision = kv.revision;
-  if (type === "delete") return { type, key, revision };
-  try {
-    const { value } = await decodeEntry(scope, codec, operation, kv);
-    return { type, key, value, revision };
-  } catch (error) {
-    if (error instanceof InvalidValueError) return error;
-    throw error;
+    if (event.type === "synced") {
+      yield event;
+      continue;
+    }
+    const { type, key, kv, revision } = event;
+    const entry = type === "put" ? await decodeEntry(scope, codec, "follow", kv, onInvalid) : undefined;
+    if (isEnded()) return;
+    if (entry !== undefined) {
+      delivered.add(kv.message.key);
+      yield { type: "put", ...entry };
+    } else if (delivered.delete(kv.message.key)) yield { type: "delete", key, revision };
   }
 }

@@ -7,10 +7,10 @@ import { createDeferred } from "../../lib/async/deferred.ts";
 import { type ByteString, EMPTY, toBytes, toUtf8 } from "../../lib/bytes.ts";
 import { TIMER_MS_MAX } from "../../lib/clock.ts";
 import { grpcCode } from "../../lib/errors.ts";
-import { Emitter } from "../emitter.ts";
+import { callSafely, Emitter } from "../emitter.ts";
 import { closedText, MetaStoreError } from "../errors.ts";
-import type { Decoder } from "../keys/codec.ts";
-import { InvalidValueError } from "../keys/errors.ts";
+import { type Decoder, decodeEntry, type InvalidValueOptions } from "../keys/codec.ts";
+import type { InvalidValueError } from "../keys/errors.ts";
 import { freezeDeeply } from "../keys/plain.ts";
 import { type Bytes, type KeyTarget, rangeOf, toByteString, toInterval, toPrefixBytes } from "../kv/key.ts";
 import { type CallOptions, callOptionKinds, type RetryOptions } from "../options.ts";
@@ -18,11 +18,11 @@ import type { Scope } from "../scope.ts";
 import { abortWith, onAbort } from "../transport/abort.ts";
 import { checkArgument, checkOptions, kinds, type OptionKinds } from "../validate.ts";
 import { Feed, type FeedBatch, type FeedChange } from "./feed.ts";
-import { decodeChange, type ValueChange } from "./follow.ts";
+import type { ValueChange } from "./follow.ts";
 import { Freshness } from "./freshness.ts";
 
-/** Options of {@link Namespace.mirror}. */
-export interface MirrorOptions extends RetryOptions {
+/** Options of {@link Namespace.mirror} and {@link View.mirror}. */
+export interface MirrorOptions extends RetryOptions, InvalidValueOptions {
   /**
    * Maximum size of the mirrored data, in bytes: the keys, the values as they are stored, and 200 bytes per
    * key. A key with an invalid value counts too, without that value. A mirror that would exceed it fails
@@ -38,13 +38,6 @@ export interface MirrorOptions extends RetryOptions {
    * @defaultValue `1000`
    */
   readonly probeIntervalMs?: number | undefined;
-  /**
-   * Receives the error for each value that cannot be decoded, during the initial load and afterwards. That value
-   * is skipped.
-   *
-   * @defaultValue The initial load rejects with the error, and a running mirror emits `invalid`
-   */
-  readonly onInvalid?: ((error: InvalidValueError) => void) | undefined;
   /**
    * Maximum duration of the initial load, in milliseconds. The error has the last failure, if any, as its `cause`.
    *
@@ -76,8 +69,8 @@ export interface MirrorEvents<T> {
    */
   change: [change: ValueChange<T>];
   /**
-   * A value could not be decoded, and its key keeps the last valid value. If there is no listener and no
-   * `onInvalid` option, the error becomes a process warning.
+   * A value could not be decoded, and its key keeps the last valid value. If there is no listener, the error becomes
+   * a process warning. A mirror with the option `onInvalid` does not emit this event.
    */
   invalid: [error: InvalidValueError];
   /**
@@ -112,11 +105,11 @@ export class Mirror<T> extends Emitter<MirrorEvents<T>> implements Iterable<[str
   readonly #target: KeyTarget;
   /** The key of a mirror of one key, and undefined in a mirror of a prefix. */
   readonly #onlyKey: ByteString | undefined;
-  /** The number of bytes that the mirror removes from the start of each key. */
-  readonly #prefixLength: number;
+  /** The bytes that the mirror removes from the start of each key. */
+  readonly #prefix: ByteString;
   readonly #codec: Decoder<T>;
   readonly #maxBytes: number;
-  readonly #hasInvalidHandler: boolean;
+  readonly #onInvalid: InvalidValueOptions["onInvalid"];
   readonly #freshness: Freshness;
   readonly #ended = new AbortController();
   readonly #loaded = createDeferred<void>();
@@ -145,11 +138,10 @@ export class Mirror<T> extends Emitter<MirrorEvents<T>> implements Iterable<[str
     const range = rangeOf(target);
     const { key: firstKey } = toInterval(target);
     this.#onlyKey = range === undefined ? firstKey : undefined;
-    this.#prefixLength = range === undefined ? 0 : toPrefixBytes("mirror", range).length;
+    this.#prefix = range === undefined ? EMPTY : toPrefixBytes("mirror", range);
     this.#codec = codec;
     this.#maxBytes = options.maxBytes ?? 64 * 1024 * 1024;
-    this.#hasInvalidHandler = options.onInvalid !== undefined;
-    if (options.onInvalid) this.on("invalid", options.onInvalid);
+    this.#onInvalid = options.onInvalid;
     // Reading one key is cheap, whereas the server counts all keys of a range. The user may read the first key.
     const read = async (signal: AbortSignal): Promise<number> =>
       (await scope.kv.range(toBytes(firstKey), { countOnly: true, signal })).header.revision;
@@ -333,6 +325,12 @@ export class Mirror<T> extends Emitter<MirrorEvents<T>> implements Iterable<[str
   /** Returns the name under which `key` is held. A mirror of one key rejects others, because it can never have them. */
   #nameOf(method: string, key: Bytes): ByteString {
     const name = toByteString(key);
+    if (!this.#entries.has(name))
+      this.#scope.parts.warnings.checkRelativeKey(
+        `mirror.${method}`,
+        this.#prefix || this.#scope.viewPrefix,
+        name,
+      );
     if (this.#onlyKey === undefined || name === this.#onlyKey) return name;
     const [own, given] = [this.#onlyKey, name].map((each) => JSON.stringify(toUtf8(each)));
     throw new TypeError(
@@ -353,32 +351,44 @@ export class Mirror<T> extends Emitter<MirrorEvents<T>> implements Iterable<[str
     }
   }
 
-  async #stage(raw: FeedChange): Promise<void> {
-    const key = raw.kv.message.key.slice(this.#prefixLength) as ByteString;
+  async #stage({ type, kv }: FeedChange): Promise<void> {
+    const key = kv.message.key.slice(this.#prefix.length) as ByteString;
     // Imports from other stores create such a key for each folder, with an empty value.
     if (key === EMPTY) return;
-    const change = await decodeChange("mirror", this.#scope, this.#codec, raw);
+    const entry =
+      type === "put"
+        ? await decodeEntry(this.#scope, this.#codec, "mirror", kv, this.#reportInvalid)
+        : undefined;
     if (this.signal.aborted) return;
-    const { value } = raw.kv.message;
     if (this.#invalidKeys.delete(key)) this.#invalidBytes -= key.length + entryOverheadBytes;
-    if (change instanceof InvalidValueError) {
+    const isInvalid = type === "put" && entry === undefined;
+    if (isInvalid) {
       this.#invalidKeys.add(key);
       this.#invalidBytes += key.length + entryOverheadBytes;
-      this.#reportInvalid(change);
-      return this.#checkSize(this.#stagedBytes);
     }
-    if (change.type === "put") freezeDeeply(change.value);
-    const bytes = change.type === "put" ? key.length + value.length + entryOverheadBytes : 0;
-    this.#stagedBytes += bytes - (this.#staged.get(key)?.bytes ?? 0);
-    this.#staged.set(key, { change: { ...change, key: toUtf8(key) }, bytes });
+    if (entry !== undefined) {
+      freezeDeeply(entry.value);
+      const bytes = key.length + kv.message.value.length + entryOverheadBytes;
+      this.#setStaged(key, { type: "put", ...entry, key: toUtf8(key) }, bytes);
+    } else if (!isInvalid || this.#onInvalid !== undefined) {
+      this.#setStaged(key, { type: "delete", key: toUtf8(key), revision: kv.revision }, 0);
+    }
     this.#checkSize(this.#stagedBytes);
   }
 
-  #reportInvalid(error: InvalidValueError): void {
-    if (!this.#isLoaded && !this.#hasInvalidHandler) throw error;
-    if (this.listenerCount("invalid") > 0) this.emitSafely("invalid", error);
-    else process.emitWarning(error);
+  #setStaged(key: ByteString, change: ValueChange<T>, bytes: number): void {
+    this.#stagedBytes += bytes - (this.#staged.get(key)?.bytes ?? 0);
+    this.#staged.set(key, { change, bytes });
   }
+
+  readonly #reportInvalid = (error: InvalidValueError): void => {
+    if (this.signal.aborted) return;
+    const onInvalid = this.#onInvalid;
+    if (onInvalid !== undefined) callSafely(() => onInvalid(error));
+    else if (!this.#isLoaded) throw error;
+    else if (this.listenerCount("invalid") > 0) this.emitSafely("invalid", error);
+    else process.emitWarning(error);
+  };
 
   /**
    * Applies the buffered changes to the mirror's data in one synchronous step, and then emits them as events.

@@ -215,9 +215,10 @@ async function* listRevision(
   try {
     const pairs = pairKeys(scope, operation, target, { ...options, from: revision - 1, to: revision });
     for await (const { before: previous, after } of pairs) {
+      const key = (after ?? previous)!.keyString();
       if (after === undefined)
-        yield { type: "delete", kv: tombstone(previous!.message.key, revision), previous, revision };
-      else if (after.revision === revision) yield { type: "put", kv: after, previous, revision };
+        yield { type: "delete", key, kv: tombstone(previous!.message.key, revision), previous, revision };
+      else if (after.revision === revision) yield { type: "put", key, kv: after, previous, revision };
     }
   } catch (error) {
     throw asCompactedError(error, revision);

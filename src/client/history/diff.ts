@@ -38,8 +38,8 @@ export interface Difference {
    * key exists only at `to`, `"removed"` if it exists only at `from`, and otherwise `"changed"`.
    */
   readonly type: "added" | "changed" | "removed";
-  /** The key as bytes. */
-  readonly key: Buffer;
+  /** The key, decoded as UTF-8. Use `before` or `after` for binary keys. */
+  readonly key: string;
   /**
    * The key-value pair at the revision or time that `diff()` compares from, or undefined if the key was
    * added.
@@ -81,10 +81,10 @@ async function* differences(
   options: DiffOptions,
 ): AsyncGenerator<Difference, void, undefined> {
   for await (const { before, after } of pairKeys(scope, "diff", target, options)) {
-    if (!after) yield { type: "removed", key: before!.key, before, after };
-    else if (!before) yield { type: "added", key: after.key, before, after };
+    if (!after) yield { type: "removed", key: before!.keyString(), before, after };
+    else if (!before) yield { type: "added", key: after.keyString(), before, after };
     else if (before.message.value !== after.message.value || before.lease !== after.lease)
-      yield { type: "changed", key: after.key, before, after };
+      yield { type: "changed", key: after.keyString(), before, after };
   }
 }
 

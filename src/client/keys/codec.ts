@@ -4,7 +4,14 @@ import { parseJson } from "../../lib/json.ts";
 import type { Bytes } from "../kv/key.ts";
 import type { KeyValue } from "../kv/key-value.ts";
 import type { Scope } from "../scope.ts";
-import { checkArgument, checkOptions, describeValue, type Kind, kinds } from "../validate.ts";
+import {
+  checkArgument,
+  checkOptions,
+  describeValue,
+  type Kind,
+  kinds,
+  type OptionKinds,
+} from "../validate.ts";
 import { InvalidValueError } from "./errors.ts";
 import { findMismatch, isPlain, isRecord, nameOf } from "./plain.ts";
 
@@ -92,6 +99,21 @@ export interface Entry<T> {
   /** The revision of the key's latest change. Pass it as `ifRevision` to write only if the key is unchanged. */
   readonly revision: number;
 }
+
+/** The option of every method that reads the values of a view or a mirror. */
+export interface InvalidValueOptions {
+  /**
+   * Receives the error for each stored value that the codec rejects. The key then counts as missing, so all readers
+   * see the same keys, whenever they started: `get()` returns undefined, `list()` skips the key, and `follow()` and a
+   * mirror report it as deleted.
+   *
+   * @defaultValue The read fails with the error. A mirror that has already loaded keeps the last valid value instead,
+   *   and emits `invalid`
+   */
+  readonly onInvalid?: ((error: InvalidValueError) => void) | undefined;
+}
+
+export const invalidValueOptionKinds: OptionKinds<InvalidValueOptions> = { onInvalid: kinds.callback };
 
 const utf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
@@ -280,19 +302,24 @@ export function checkCodec(call: string, codec: unknown): void {
 }
 
 /**
- * Converts a stored key-value pair to an entry whose value is decoded with `codec`.
+ * Decodes a stored key-value pair with `codec`. If the codec rejects the value, passes the error to `onInvalid` and
+ * returns undefined.
  *
- * @throws InvalidValueError if the codec rejects the value.
+ * @throws InvalidValueError if the codec rejects the value and there is no `onInvalid`.
  */
 export async function decodeEntry<T>(
   scope: Scope,
   codec: Decoder<T>,
   operation: string,
   kv: KeyValue,
-): Promise<Entry<T>> {
+  onInvalid: InvalidValueOptions["onInvalid"],
+): Promise<Entry<T> | undefined> {
   try {
     return { key: kv.keyString(), value: await codec.decode(kv.value), revision: kv.revision };
-  } catch (error) {
-    throw new InvalidValueError(operation, scope.fullKey(kv.key), kv.revision, error);
+  } catch (cause) {
+    const error = new InvalidValueError(operation, scope.fullKey(kv.key), kv.revision, cause);
+    if (onInvalid === undefined) throw error;
+    onInvalid(error);
+    return undefined;
   }
 }

@@ -6,7 +6,7 @@ import { type CallOptions, callOptionKinds, sharedDeadline } from "../options.ts
 import type { Scope } from "../scope.ts";
 import { checkOptions, describeValue, kinds, type OptionKinds } from "../validate.ts";
 import { checkAt, revisionAt } from "./commit-times.ts";
-import { type Page, Pager } from "./pager.ts";
+import { defaultPageSize, type Page, Pager } from "./pager.ts";
 
 /**
  * Options of {@link Namespace.list}. `timeoutMs` applies to each request. A page that times out is requested again
@@ -35,6 +35,12 @@ export interface ListOptions extends CallOptions {
    */
   readonly keysOnly?: boolean;
   /**
+   * Reads only this many keys from the start of the range.
+   *
+   * @defaultValue No limit
+   */
+  readonly limit?: number | undefined;
+  /**
    * Maximum number of keys in a page. The client requests fewer keys if the values that it has read so far
    * suggest that a page would exceed 4 MiB, or take more than a quarter of the timeout.
    *
@@ -43,8 +49,33 @@ export interface ListOptions extends CallOptions {
   readonly pageSize?: number | undefined;
 }
 
+/**
+ * Items that are read on demand. Iterate over them with `for await`, or collect them with `toArray()`.
+ *
+ * @typeParam T - The type of the items.
+ */
+export interface AsyncList<T> extends AsyncIterable<T> {
+  /**
+   * Reads all items into memory.
+   *
+   * @returns The items, in order.
+   */
+  toArray(): Promise<T[]>;
+}
+
+export function toAsyncList<T>(iterate: () => AsyncGenerator<T, void>): AsyncList<T> {
+  return {
+    [Symbol.asyncIterator]: iterate,
+    async toArray() {
+      const items: T[] = [];
+      for await (const item of iterate()) items.push(item);
+      return items;
+    },
+  };
+}
+
 /** The keys of a range at one revision. Each iteration reads the range again, one page at a time. */
-export interface Listing extends AsyncIterable<KeyValue> {
+export interface Listing extends AsyncList<KeyValue> {
   /**
    * Iterates over the pages instead of the keys.
    *
@@ -58,6 +89,7 @@ export const listOptionKinds: OptionKinds<ListOptions> = {
   revision: kinds.whole,
   at: kinds.date,
   keysOnly: kinds.flag,
+  limit: kinds.count,
   pageSize: kinds.count,
 };
 
@@ -80,12 +112,10 @@ export function listKeys(scope: Scope, target: KeyRange | string, options: ListO
   checkOptions("list", options, listOptionKinds);
   checkAt("list", options);
   const pages = () => readPages(scope, "list", range, options);
-  return {
-    pages,
-    async *[Symbol.asyncIterator]() {
-      for await (const page of pages()) yield* page.kvs;
-    },
-  };
+  const pairs = toAsyncList(async function* () {
+    for await (const page of pages()) yield* page.kvs;
+  });
+  return { ...pairs, pages };
 }
 
 /**
@@ -97,14 +127,26 @@ export async function* readPages(
   scope: Scope,
   operation: string,
   target: KeyTarget,
-  { revision = 0, at, ...options }: ListOptions,
+  { revision = 0, at, limit = Number.POSITIVE_INFINITY, ...options }: ListOptions,
 ): AsyncGenerator<Page, void> {
   scope = scope.inOneTimeline();
   if (at !== undefined) {
     const callOptions = sharedDeadline(options, scope.parts);
     revision = await scope.run(operation, target, () => revisionAt(scope, operation, at, callOptions()));
   }
-  yield* new Pager(scope, options).pages(target, revision, (request) =>
+  const pager = new Pager(scope, {
+    ...options,
+    pageSize: Math.min(options.pageSize ?? defaultPageSize, limit),
+  });
+  let remaining = limit;
+  for await (const page of pager.pages(target, revision, (request) =>
     scope.run(operation, target, request),
-  );
+  )) {
+    if (page.kvs.length >= remaining) {
+      yield { ...page, kvs: page.kvs.slice(0, remaining) };
+      return;
+    }
+    remaining -= page.kvs.length;
+    yield page;
+  }
 }

@@ -27,7 +27,7 @@ export interface Page {
   readonly kvs: readonly KeyValue[];
   /** The revision at which `list()` reads all pages of the range. */
   readonly revision: number;
-  /** The number of keys in all pages together. */
+  /** The number of keys in the whole range, regardless of `limit`. */
   readonly count: number;
   /** The ID of the cluster that the page was read from. */
   readonly clusterId: bigint;

@@ -1,6 +1,6 @@
 /** Reads a single key for the high-level API. */
 
-import { type Bytes, checkKey, KeyRange } from "../kv/key.ts";
+import { type Bytes, KeyRange } from "../kv/key.ts";
 import { type KeyValue, toKeyValue } from "../kv/key-value.ts";
 import { type RangeOptions, toRangeRequest } from "../kv/requests.ts";
 import { type CallOptions, callOptionKinds, sharedDeadline } from "../options.ts";
@@ -21,7 +21,7 @@ export interface GetOptions extends CallOptions, Pick<RangeOptions, "revision" |
   readonly at?: Date;
 }
 
-const getOptionKinds: OptionKinds<GetOptions> = {
+export const getOptionKinds: OptionKinds<GetOptions> = {
   ...callOptionKinds,
   revision: kinds.whole,
   at: kinds.date,
@@ -32,7 +32,7 @@ const getOptionKinds: OptionKinds<GetOptions> = {
 export async function readKey(scope: Scope, key: Bytes, options: GetOptions): Promise<KeyValue | undefined> {
   if (key instanceof KeyRange)
     throw new TypeError("get: expected one key, not a range; use list() for a range");
-  checkKey("get", key);
+  scope.checkKey("get", key);
   checkOptions("get", options, getOptionKinds);
   checkAt("get", options);
   if (options.at === undefined && !options.revision) {

@@ -5,19 +5,26 @@ import { TIMER_MS_MAX } from "../../lib/clock.ts";
 import { grpcCode } from "../../lib/errors.ts";
 import { MetaStoreError } from "../errors.ts";
 import { followValues, type Synced, type ValueChange, type ViewFollowOptions } from "../follow/follow.ts";
-import { allKeys, type Bytes, checkKey, toByteString } from "../kv/key.ts";
+import { Mirror, type MirrorOptions } from "../follow/mirror.ts";
+import { allKeys, type Bytes, toByteString } from "../kv/key.ts";
 import { op } from "../kv/txn.ts";
 import { type CallOptions, sharedDeadline, type WriteCallOptions, writeCallOptionKinds } from "../options.ts";
 import type { Scope } from "../scope.ts";
 import { abortWith, onAbort, pause } from "../transport/abort.ts";
 import { conflictBackoffMs } from "../transport/backoff.ts";
 import { checkArgument, checkOptions, kinds } from "../validate.ts";
-import { type Codec, decodeEntry, type Entry } from "./codec.ts";
+import {
+  type Codec,
+  decodeEntry,
+  type Entry,
+  type InvalidValueOptions,
+  invalidValueOptionKinds,
+} from "./codec.ts";
 import { checkAt } from "./commit-times.ts";
 import { encodeInput, encodeUpdate } from "./conversion.ts";
 import { ConflictError } from "./errors.ts";
-import { type ListOptions, listOptionKinds, readPages } from "./list.ts";
-import { type GetOptions, readKey } from "./read.ts";
+import { type AsyncList, type ListOptions, listOptionKinds, readPages, toAsyncList } from "./list.ts";
+import { type GetOptions, getOptionKinds, readKey } from "./read.ts";
 import {
   type ConditionOptions,
   type CreateOptions,
@@ -45,12 +52,19 @@ export interface UpdateOptions<Input> extends WriteCallOptions {
   readonly initial?: Input;
 }
 
+/** Options of {@link View.get}. */
+export interface ViewGetOptions extends GetOptions, InvalidValueOptions {}
+
+/** Options of {@link View.list}. A key that is passed to `onInvalid` counts towards `limit`. */
+export interface ViewListOptions extends Omit<ListOptions, "keysOnly">, InvalidValueOptions {}
+
 /**
  * The keys under one prefix, with values of one type. Create it with {@link Namespace.view}.
  *
  * Keys are given and returned without the prefix. Every method that reads or writes a value fails with an
- * {@link InvalidValueError} if the codec rejects the value. The methods otherwise fail like the methods of
- * {@link Namespace} with the same names.
+ * {@link InvalidValueError} if the codec rejects the value, unless a read is given
+ * {@link InvalidValueOptions.onInvalid | onInvalid}. The methods otherwise fail like the methods of {@link Namespace} with
+ * the same names.
  *
  * To use a view in a transaction, pass it to {@link Transaction.view}.
  *
@@ -77,12 +91,14 @@ export class View<T, Input = T> {
    * Reads and decodes one key.
    *
    * @param key - The key, without the view's prefix.
-   * @param options - The revision and consistency of the read, timeout and cancellation.
+   * @param options - The revision and consistency of the read, the handling of an invalid value, timeout and cancellation.
    * @returns The value and its revision, or undefined if the key does not exist.
    */
-  async get(key: Bytes, options: GetOptions = {}): Promise<Entry<T> | undefined> {
-    const kv = await readKey(this.#scope, key, options);
-    return kv && decodeEntry(this.#scope, this.#codec, "get", kv);
+  async get(key: Bytes, options: ViewGetOptions = {}): Promise<Entry<T> | undefined> {
+    checkOptions("get", options, { ...getOptionKinds, ...invalidValueOptionKinds });
+    const { onInvalid, ...getOptions } = options;
+    const kv = await readKey(this.#scope, key, getOptions);
+    return kv && decodeEntry(this.#scope, this.#codec, "get", kv, onInvalid);
   }
 
   /**
@@ -148,7 +164,7 @@ export class View<T, Input = T> {
     change: (stored: Input, decoded: T) => Input | Promise<Input>,
     options: UpdateOptions<Input> = {},
   ): Promise<Entry<T>> {
-    checkKey("update", key);
+    this.#scope.checkKey("update", key);
     checkArgument("update", "the second argument", change, kinds.callback);
     checkOptions("update", options, { ...writeCallOptionKinds, initial: kinds.any });
     const scope = this.#scope;
@@ -190,28 +206,31 @@ export class View<T, Input = T> {
    * @throws {@link ConflictError} if the key does not have the revision `ifRevision`.
    */
   async delete(key: Bytes, options: ConditionOptions = {}): Promise<Deleted> {
-    checkKey("delete", key);
+    this.#scope.checkKey("delete", key);
     return this.#scope.run("delete", key, () => deleteKeys(this.#scope, key, options));
   }
 
   /**
    * Reads and decodes all keys of the view at one revision, in pages.
    *
-   * @param options - The revision, the page size, the timeout of each page, and cancellation.
+   * @param options - The revision, the number of keys, the handling of invalid values, the page size, the timeout of
+   *   each page, and cancellation.
    * @returns The entries, in ascending key order.
    */
-  list(options: Omit<ListOptions, "keysOnly"> = {}): AsyncIterable<Entry<T>> {
+  list(options: ViewListOptions = {}): AsyncList<Entry<T>> {
     const { keysOnly: _, ...optionKinds } = listOptionKinds;
-    checkOptions("list", options, optionKinds);
+    checkOptions("list", options, { ...optionKinds, ...invalidValueOptionKinds });
     checkAt("list", options);
-    const scope = this.#scope;
-    const codec = this.#codec;
-    return {
-      async *[Symbol.asyncIterator]() {
-        for await (const { kvs } of readPages(scope, "list", allKeys, options))
-          for (const kv of kvs) yield await decodeEntry(scope, codec, "list", kv);
-      },
-    };
+    const { onInvalid, ...listOptions } = options;
+    const { scope, codec } = this.parts;
+    return toAsyncList(async function* () {
+      for await (const { kvs } of readPages(scope, "list", allKeys, listOptions)) {
+        for (const kv of kvs) {
+          const entry = await decodeEntry(scope, codec, "list", kv, onInvalid);
+          if (entry !== undefined) yield entry;
+        }
+      }
+    });
   }
 
   /**
@@ -226,13 +245,33 @@ export class View<T, Input = T> {
     return followValues(this.#scope, this.#codec, options);
   }
 
+  /**
+   * Loads the keys of the view into a local copy, which then follows their changes. It works like {@link Namespace.mirror}
+   * with the prefix and the codec of the view.
+   *
+   * @param options - The size limit, the handling of invalid values, timeout and cancellation.
+   * @returns The mirror, once it is loaded. Close it when it is no longer needed.
+   * @throws {@link InvalidValueError} if the codec rejects a value and `onInvalid` is not set.
+   *
+   * @example
+   * ```ts
+   * const banners = client.view("banners/", text);
+   * await banners.put("home", "sale");
+   * await using current = await banners.mirror();
+   * console.log(current.get("home")); // => sale
+   * ```
+   */
+  mirror(options: MirrorOptions = {}): Promise<Mirror<T>> {
+    return Mirror.open(this.#scope, allKeys, this.#codec, options);
+  }
+
   async #write(
     operation: "put" | "create",
     key: Bytes,
     value: Input,
     options: WriteOptions,
   ): Promise<Written> {
-    checkKey(operation, key);
+    this.#scope.checkKey(operation, key);
     const scope = this.#scope;
     return scope.run(operation, key, async () => {
       checkWriteOptions(operation, options);

@@ -4,12 +4,15 @@
  */
 
 import { type Event, eventType } from "../../codec/index.ts";
+import { toUtf8 } from "../../lib/bytes.ts";
 import { KeyValue, toKeyValue } from "../kv/key-value.ts";
 
 /** A change to one key. */
 export interface WatchEvent {
   /** `"put"` if the key was created or updated, and `"delete"` if it was deleted or its lease ended. */
   readonly type: "put" | "delete";
+  /** The key, decoded as UTF-8. Use `kv.key` for binary keys. */
+  readonly key: string;
   /** The key and its new value. In a delete event, only the key and `revision` are meaningful. */
   readonly kv: KeyValue;
   /**
@@ -24,6 +27,7 @@ export interface WatchEvent {
 export function toWatchEvent(event: Event): WatchEvent {
   return {
     type: event.type === eventType.delete ? "delete" : "put",
+    key: toUtf8(event.kv.key),
     kv: new KeyValue(event.kv),
     previous: toKeyValue(event.prevKv),
     revision: event.kv.modRevision,

@@ -19,6 +19,9 @@ const BATCH_BYTES = 4 * 1024 * 1024;
 /** The revision and stamp of a key's last change between two states. */
 export type LastChange = JsonStamp & { readonly revision: number };
 
+/** A difference whose key is bytes, because the commands also print binary keys. */
+export type KeyDifference = Omit<Difference, "key"> & { readonly key: Buffer };
+
 export interface Comparison {
   readonly range: KeyRange;
   readonly before: PastKeys;
@@ -26,7 +29,7 @@ export interface Comparison {
 }
 
 /** Yields the keys whose value, lease or existence differs, in ascending order. */
-export async function* differencesOf({ before, after }: Comparison): AsyncGenerator<Difference, void> {
+export async function* differencesOf({ before, after }: Comparison): AsyncGenerator<KeyDifference, void> {
   async function* keysOf({ pages }: PastKeys): AsyncGenerator<KeyValue, undefined> {
     for await (const page of pages) yield* page;
   }
@@ -53,12 +56,12 @@ export async function* withLastChanges(
   source: ChangeSource,
   comparison: Comparison,
   spillFile: () => SpillFile,
-): AsyncGenerator<readonly [Difference, LastChange | undefined], void> {
+): AsyncGenerator<readonly [KeyDifference, LastChange | undefined], void> {
   const isForward = comparison.before.revision < comparison.after.revision;
   const newer = isForward ? comparison.after : comparison.before;
-  const newerOf = ({ before, after }: Difference) => (isForward ? after : before);
+  const newerOf = ({ before, after }: KeyDifference) => (isForward ? after : before);
   let lastDeletionOf: ((key: ByteString) => LastChange | undefined) | undefined;
-  const complete = async (batch: readonly Difference[]) => {
+  const complete = async (batch: readonly KeyDifference[]) => {
     const existing = batch.flatMap((difference) => newerOf(difference) ?? []);
     const stamps = (await newer.stampsOf(existing)).values();
     if (existing.length < batch.length)
@@ -72,7 +75,7 @@ export async function* withLastChanges(
       ] as const;
     });
   };
-  let [batch, bytes]: [Difference[], number] = [[], 0];
+  let [batch, bytes]: [KeyDifference[], number] = [[], 0];
   for await (const difference of differencesOf(comparison)) {
     bytes += (difference.before?.message.value.length ?? 0) + (difference.after?.message.value.length ?? 0);
     if (batch.push(difference) < BATCH_KEYS && bytes < BATCH_BYTES) continue;
@@ -122,7 +125,10 @@ export function toKeyValue(key: ByteString, version: Version | undefined): KeyVa
  * Returns the JSON output that describes how a key differs between two revisions. `before` or `after` is null
  * if the key does not exist at that revision.
  */
-export function differenceRecord({ type, key, before, after }: Difference, isKeysOnly = false): JsonRecord {
+export function differenceRecord(
+  { type, key, before, after }: KeyDifference,
+  isKeysOnly = false,
+): JsonRecord {
   const side = (kv: KeyValue | undefined) => (kv ? toPutRecord(kv) : null);
   return {
     type,
@@ -133,7 +139,7 @@ export function differenceRecord({ type, key, before, after }: Difference, isKey
 
 /** Returns the unified diff of the values from revision `from` to `to`, and a line about a changed lease. */
 export function diffText(
-  { key, before, after }: Omit<Difference, "type">,
+  { key, before, after }: Omit<KeyDifference, "type">,
   { from, to, isColored }: { readonly from: number; readonly to: number; readonly isColored: boolean },
 ): string {
   const labels = { beforeLabel: `revision ${from}`, afterLabel: `revision ${to}` };

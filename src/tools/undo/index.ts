@@ -5,6 +5,7 @@ export {
   differenceRecord,
   differencesOf,
   diffText,
+  type KeyDifference,
   type LastChange,
   withLastChanges,
 } from "./differences.ts";

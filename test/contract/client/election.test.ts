@@ -2,7 +2,6 @@
 
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
-import { once } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Leadership, LockLostError, LockTimeoutError, prefix } from "../../../src/client/index.ts";
 import { findProgram } from "../../support/harness/index.ts";

@@ -6,6 +6,7 @@ import {
   allKeys,
   compare,
   ExistsError,
+  type InvalidValueOptions,
   json,
   KeyRange,
   NotFoundError,
@@ -13,6 +14,7 @@ import {
   text,
 } from "../../../src/client/index.ts";
 import { TestClock } from "../../support/harness/test-clock.ts";
+import { warningsOf } from "../../support/harness/warnings.ts";
 import { readAll } from "./follow-fixture.ts";
 import { forEachServer } from "./servers.ts";
 
@@ -194,5 +196,73 @@ forEachServer("Typed views", (server) => {
         .update("a", (count) => count),
       NotFoundError,
     );
+  });
+
+  it("every reader fails on an invalid value, or treats its key as missing if it has onInvalid", async () => {
+    const client = server.connect();
+    const view = client.view("n/", json(Number));
+    await client.txn({ then: [op.put("n/a", "1"), op.put("n/b", "{"), op.put("n/c", "3")] });
+    const keysOf = (entries: readonly ({ key: string } | undefined)[]) =>
+      entries.flatMap((entry) => entry?.key ?? []);
+    const readers: ((options: InvalidValueOptions) => Promise<string[]>)[] = [
+      async (options) => keysOf(await Promise.all([..."abc"].map((key) => view.get(key, options)))),
+      async (options) => keysOf(await view.list(options).toArray()),
+      async (options) => [...(await view.mirror(options)).keys()],
+      async (options) => keysOf(await client.atomic((tx) => tx.view(view).list(options))),
+      async (options) =>
+        keysOf(
+          await client.atomic((tx) => Promise.all([..."abc"].map((key) => tx.view(view).get(key, options)))),
+        ),
+      async (options) => {
+        const keys: string[] = [];
+        for await (const change of view.follow(options)) {
+          if (change.type === "synced") break;
+          keys.push(change.key);
+        }
+        return keys;
+      },
+    ];
+    const key = `${server.namespace}n/b`;
+    for (const read of readers) {
+      await assert.rejects(read({}), { name: "InvalidValueError", key });
+      const reported: unknown[] = [];
+      assert.deepEqual(await read({ onInvalid: (error) => reported.push(error.key) }), ["a", "c"]);
+      assert.deepEqual(reported, [key]);
+    }
+  });
+
+  it("running readers with onInvalid drop a key that becomes invalid, so they agree with new ones", async () => {
+    const client = server.connect();
+    const view = client.view("n/", json(Number));
+    const options = { onInvalid: () => undefined };
+    await view.put("a", 1);
+    const running = await view.mirror(options);
+    const changes = view.follow(options);
+    const nextType = async () => (await changes.next()).value?.type;
+    assert.deepEqual([await nextType(), await nextType()], ["put", "synced"]);
+    await running.waitFor((await client.put("n/a", "{")).revision);
+    assert.deepEqual([[...running], [...(await view.mirror(options))]], [[], []]);
+    await client.delete("n/a");
+    await view.put("a", 2);
+    assert.deepEqual([await nextType(), await nextType()], ["delete", "put"]);
+  });
+
+  it("list() stops after its limit, also across pages", async () => {
+    const client = server.connect();
+    await client.txn({ then: [..."abcde"].map((key) => op.put(`n/${key}`, key)) });
+    const kvs = await client.list("n/", { limit: 3, pageSize: 2 }).toArray();
+    const entries = await client.view("n/", text).list({ limit: 9 }).toArray();
+    assert.deepEqual([kvs.join(""), entries.length], ["abc", 5]);
+  });
+
+  it("a view and a mirror warn once if a key repeats their prefix", async () => {
+    const view = server.connect().view("ff/", text);
+    const warnings = await warningsOf(() => Promise.all([view.put("ff/a", ""), view.get("ff/b")]));
+    assert.deepEqual(warnings, [
+      'METASTORE_REPEATED_PREFIX put: "ff/a" means the key "ff/ff/a", because the prefix is added to it; pass the key without the prefix',
+    ]);
+    const mirror = await server.connect().mirror("ff/");
+    assert.deepEqual(await warningsOf(() => [mirror.get("a"), mirror.get("ff/a")]), []);
+    assert.equal((await warningsOf(() => mirror.get("ff/b"))).length, 1);
   });
 });

@@ -121,9 +121,13 @@ async function checkHistory(
 
 async function checkDiff(client: MetaStoreClient, model: Model, from: number, to: number): Promise<void> {
   const actual = [];
-  for await (const { type, key, before, after } of client.diff(prefix("p/"), { from, to })) {
+  for await (const { type, before, after } of client.diff(prefix("p/"), { from, to })) {
     assert.equal(type, before && after ? "changed" : before ? "removed" : "added");
-    actual.push({ key: key.toString("latin1"), before: toValue(before), after: toValue(after) });
+    actual.push({
+      key: (before ?? after)!.message.key as string,
+      before: toValue(before),
+      after: toValue(after),
+    });
   }
   assert.deepEqual(actual, model.differences(from, to));
 }

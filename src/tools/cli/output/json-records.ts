@@ -26,7 +26,7 @@ export function toPutRecord(
   };
 }
 
-export function toEventRecord(event: WatchEvent): JsonRecord {
+export function toEventRecord(event: Omit<WatchEvent, "key">): JsonRecord {
   const previous = event.previous === undefined ? {} : toJsonField("prevValue", event.previous.value);
   if (event.type === "put") return { ...toPutRecord(event.kv), ...previous };
   return {

@@ -29,7 +29,7 @@ function asynchronousMembers(): string[] {
     `^ {2}(async |readonly \\w+: ${asyncType})|^( {2}\\S.*| {2})\\): ${asyncType}`,
     "m",
   );
-  const types = [...source.matchAll(/^export (?:class|interface) (\w+).*?^}$/gms)];
+  const types = [...source.matchAll(/^export (?:class|interface) (\w+)(?![^\n]*\{\}$).*?^}$/gms)];
   // Every public member has a doc comment, so the comments separate the members.
   return types.flatMap(([body, type]) =>
     [...body.matchAll(/^ {2}\/\*\*(.*?)\*\/\n(.*?[;{])$/gms)].flatMap(([, comment, head]) => {

@@ -71,6 +71,7 @@ const namespace: Record<string, Run | Scenario> = {
   "Namespace.delete": ({ client, signal, revision }) =>
     client.delete("a/1", { ifRevision: revision, signal }),
   "Namespace.list": ({ client, signal }) => take(client.list(keys, { pageSize: 1, signal })),
+  "AsyncList.toArray": ({ client, signal }) => client.list(keys, { pageSize: 1, signal }).toArray(),
   "Listing.pages": ({ client, signal }) => take(client.list(keys, { pageSize: 1, signal }).pages()),
   "Namespace.revisionAt": ({ client, signal }) => client.revisionAt(new Date("2999-01-01"), { signal }),
   "Namespace.commitTimes": ({ client, signal, revision }) => client.commitTimes([revision], { signal }),
@@ -135,6 +136,7 @@ const following: Record<string, Run | Scenario> = {
   },
   "View.follow": (c) => takeUntilSynced(c, viewOf(c).follow({ signal: c.signal })),
   "Namespace.mirror": async ({ client, signal }) => (await client.mirror("a/", json(), { signal })).close(),
+  "View.mirror": async (c) => (await viewOf(c).mirror({ signal: c.signal })).close(),
   "Mirror.waitFor": withMirror(async (mirror, { rival, signal }) => {
     await mirror.waitFor((await rival.put("b", "")).revision, { signal });
   }),
