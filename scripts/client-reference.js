@@ -1,6 +1,5 @@
 // A TypeDoc plugin that splits the client's API reference into one page per task. A page gets the declarations of its
 // source files, and the methods of `Namespace` that start the task.
-import { readFileSync } from "node:fs";
 import { relative } from "node:path";
 import { Comment, Converter, DeclarationReflection, ReflectionKind } from "typedoc";
 import { ModuleRouter } from "typedoc-plugin-markdown";
@@ -76,11 +75,6 @@ const pages = [
   },
 ];
 
-/** The names that the package exports. The reference also describes the other types that their signatures use. */
-const exported = new Set(
-  /^export \{(.*)\}/ms.exec(readFileSync("src/index.ts", "utf8"))[1].match(/\w+(?=,)/g),
-);
-
 class TaskRouter extends ModuleRouter {
   getIdealBaseName(reflection) {
     return super.getIdealBaseName(reflection).toLowerCase();
@@ -135,7 +129,6 @@ export function load(app) {
           `${declaration.name} of src/${file} has no page. Add one in scripts/client-reference.js.`,
         );
       else move(declaration, modules[index]);
-      if (!exported.has(declaration.name)) appendParagraph(declaration, "Not exported.");
     }
   });
 

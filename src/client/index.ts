@@ -4,13 +4,11 @@
  *
  * Whatever is marked as experimental may change in any minor release.
  *
- * Some of the documented types are not exported. Derive them from a signature, for example with `Parameters` or `ReturnType`.
- *
  * @packageDocumentation
  */
 
-// This is the entry point of the module for the rest of src/, and of the API reference. src/index.ts selects the names
-// that the package exports.
+// This is the entry point of the module for the rest of src/, and of the API reference. The package exports every type
+// in it, so that an application can name whatever a signature uses. src/index.ts selects the values.
 
 export { type ErrorName, UsageError } from "../lib/errors.ts";
 export type { TimelineRecord } from "../lib/timeline.ts";

@@ -5,7 +5,8 @@ import { join } from "node:path";
 import { promisify } from "node:util";
 import { repositoryRoot } from "../support/harness/index.ts";
 
-const EXPORTS_MAX = 100;
+/** Declarations from which a public type is derived, but which no parameter, result or property has as its type. */
+const buildingBlocks = ["Emitter", "ErrorKind", "ErrorRow", "GrpcCode"];
 
 describe("The API report", () => {
   const report = readFileSync(join(repositoryRoot, "api/client.api.md"), "utf8");
@@ -19,13 +20,8 @@ describe("The API report", () => {
     );
   });
 
-  it(`has at most ${EXPORTS_MAX} exports in the main entry point`, () => {
-    // An overloaded function has several declarations.
-    const names = new Set(
-      report.match(/(?<=^export (abstract )?(class|const|function|interface|type) )\w+/gm),
-    );
-    assert.ok(names.has("connect"));
-    assert.ok(names.size <= EXPORTS_MAX, `src/index.ts has ${names.size} exports`);
+  it("exports every type that a signature uses", () => {
+    assert.deepEqual(report.match(/(?<=^(abstract )?(class|interface|type) )\w+/gm), buildingBlocks);
   });
 
   it("mentions neither byte strings nor protobuf messages", () => {

@@ -151,7 +151,7 @@ export function parseBytes(bytes: Buffer): unknown {
 
 /**
  * Creates a codec for JSON values that a schema validates. The store holds the schema's input, as it is given to
- * `put()`. Reads return the schema's output, with its defaults and conversions. The support for those is experimental.
+ * `put()`. Reads return the schema's output, with its defaults and conversions. The support for conversions is experimental.
  *
  * A write is rejected if it has a field that the schema drops, or if two reads of it would differ.
  *
