@@ -275,14 +275,14 @@ export function connect(options: ConnectOptions | string | readonly string[] = {
  */
 export function withEnvironment(options: ConnectOptions, given: Environment): ConnectOptions {
   if (options.endpoints !== undefined) return options;
-  const endpoints = environmentSetting(given, "ENDPOINTS");
-  const environment = endpoints === undefined ? given : variablesFor(endpoints, given);
+  const endpoints = environmentSetting(given, "ENDPOINTS") ?? "127.0.0.1:2379";
+  const environment = variablesFor(endpoints, given);
   const tls = options.tls ?? tlsFrom(environment);
   const user = options.user ?? userFrom(environment);
   const timeoutMs = options.timeoutMs ?? timeoutFrom(environment);
   return {
     ...options,
-    endpoints: endpoints ?? "127.0.0.1:2379",
+    endpoints,
     ...(tls && { tls }),
     ...(user && { user }),
     ...(timeoutMs && { timeoutMs }),

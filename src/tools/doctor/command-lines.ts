@@ -28,7 +28,7 @@ export async function commandLines(
   flags: ConnectionFlagValues,
   variables: Environment,
 ): Promise<CommandLines> {
-  const { tls, user, readOnly } = await resolveCluster(flags, variables);
+  const { name, tls, user, readOnly } = await resolveCluster(flags, variables);
   const caPath = tls?.ca;
   const given = { ...flags, "force-write": readOnly };
   /** Returns the flags for other endpoints, to which the credentials of a context or of variables may not apply. */
@@ -37,7 +37,8 @@ export async function commandLines(
     cert: tls?.cert,
     key: tls?.key,
     // --user would hide a password in a USER variable.
-    user: flags.user ?? (hasUserVariableFor(endpoints, variables) ? undefined : user?.name),
+    user:
+      flags.user ?? (name === undefined && hasUserVariableFor(endpoints, variables) ? undefined : user?.name),
     "insecure-skip-tls-verify": flags["insecure-skip-tls-verify"] ?? (tls?.insecureSkipVerify || undefined),
   });
   const local = (words: readonly string[]): string =>

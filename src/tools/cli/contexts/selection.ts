@@ -129,7 +129,7 @@ async function selectSources(flags: ClusterFlags, variables: Environment): Promi
     );
   const addresses = flags.endpoints?.join(",") ?? (typeof flags.context === "string" ? undefined : listed);
   if (addresses !== undefined) {
-    const environment = variablesFor(addresses, variables);
+    const environment = await variablesForAddresses(addresses, flags.config, variables);
     if (named === undefined) return { environment, context: {} };
     return {
       environment,
@@ -153,6 +153,31 @@ async function selectSources(flags: ClusterFlags, variables: Environment): Promi
       (isDefault && each.startsWith("METASTORE_")) || (isPasswordAlone && each === "METASTORE_PASSWORD"),
   );
   return { environment, context: contextOf(file, name), name };
+}
+
+/**
+ * Removes the variables of other clusters than `addresses`. If no variable names a cluster, the credentials in the
+ * METASTORE_ variables belong to the current context, because a command without flags sends them there.
+ */
+async function variablesForAddresses(
+  addresses: string,
+  configFlag: string | undefined,
+  variables: Environment,
+): Promise<Environment> {
+  const isClusterNamed = environmentSetting(variables, "ENDPOINTS") || variables["METASTORE_CONTEXT"];
+  const hasCredentials = ["USER", "PASSWORD", "CERT"].some((name) => variables[`METASTORE_${name}`]);
+  if (isClusterNamed || !hasCredentials) return variablesFor(addresses, variables);
+  const { current, contexts } = await loadContexts(configFlag, variables);
+  const context = current === undefined ? undefined : contexts.get(current);
+  if (context?.endpoints === undefined) return variablesFor(addresses, variables);
+  const withScheme = (each: string) => (context.tls && !each.includes("://") ? `https://${each}` : each);
+  const { METASTORE_ENDPOINTS: _, ...kept } = variablesFor(addresses, {
+    ...variables,
+    METASTORE_ENDPOINTS: context.endpoints.map(withScheme).join(","),
+  });
+  // The context cannot use a password without a user, so that password is meant for --user.
+  const isPasswordAlone = context.user === undefined && !variables["METASTORE_USER"];
+  return isPasswordAlone ? { ...kept, METASTORE_PASSWORD: variables["METASTORE_PASSWORD"] } : kept;
 }
 
 /** Returns whether a variable supplies the user of a command that has these `--endpoints`. */

@@ -48,7 +48,7 @@ function expectedSource(flags: ClusterFlags, variables: Variables, current: stri
   const name = flags.context ?? METASTORE_CONTEXT ?? current;
   if (address === undefined && name !== undefined)
     return METASTORE_USER && !listed && name === (METASTORE_CONTEXT ?? current) ? "METASTORE" : name;
-  const owner = METASTORE_ENDPOINTS ?? METASTORE_CONTEXT ?? ETCDCTL_ENDPOINTS;
+  const owner = METASTORE_ENDPOINTS ?? METASTORE_CONTEXT ?? ETCDCTL_ENDPOINTS ?? (current && `${current}:1`);
   if (METASTORE_USER && (owner ?? address) === address) return "METASTORE";
   return ETCDCTL_USER && (ETCDCTL_ENDPOINTS ?? address) === address ? "ETCDCTL" : undefined;
 }
@@ -134,6 +134,22 @@ describe("The resolution of a cluster's settings", () => {
   it("keeps etcdctl's credentials from the servers of METASTORE_ENDPOINTS in the client library too", () => {
     const variables = { METASTORE_ENDPOINTS: "m:1", ETCDCTL_ENDPOINTS: "e:1", ETCDCTL_USER: "u:p" };
     assert.deepEqual(withEnvironment({}, variables), { endpoints: "m:1" });
+  });
+
+  it("keeps the credentials of METASTORE_CONTEXT from the default address of the client library", () => {
+    const variables = { METASTORE_CONTEXT: "production", METASTORE_USER: "u:p" };
+    assert.deepEqual(withEnvironment({}, variables), { endpoints: "127.0.0.1:2379" });
+  });
+
+  it("sends the credentials of the current context's variables to its own addresses only", async () => {
+    const variables = { ...configOf("a"), METASTORE_USER: "u:p" };
+    const userAt = async (address: string) =>
+      (await resolveCluster({ endpoints: [address] }, variables)).user?.name;
+    assert.deepEqual(await Promise.all(["https://a:1", "http://a:1", "https://b:1"].map(userAt)), [
+      "u",
+      undefined,
+      undefined,
+    ]);
   });
 
   it("names the user in doctor's command for a member only if the variables do not apply to its address", async () => {
