@@ -9,6 +9,7 @@ import {
   ExplainedError,
   exitCode,
   keyArgument,
+  noteFlag,
   quotedKey,
 } from "../tools/cli/index.ts";
 import { PlanCommand, planFlags, planHelp } from "../tools/plan/index.ts";
@@ -42,7 +43,17 @@ ${leaseHelp} ${planHelp}`;
         "Start of the keys. Can be repeated. Default: all keys. Without --rev and --since, a first argument such as 4711 or 4711..4720 stands for --rev.",
     }),
   };
-  static override flags = { ...selectionFlags, ...planFlags };
+  static override flags = {
+    ...selectionFlags,
+    ...planFlags,
+    // Here --note selects changes, as it does in `log`.
+    message: {
+      ...noteFlag,
+      aliases: [],
+      description:
+        "Note for the writes of this revert. It selects nothing; to revert the changes that have a note, use --note.",
+    },
+  };
 
   protected override readonly isSpillFileEncrypted = true;
 

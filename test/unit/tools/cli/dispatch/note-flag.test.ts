@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { type Interfaces, Parser } from "@oclif/core";
 import { commands } from "../../../../../src/program.ts";
 import { noteFlag } from "../../../../../src/tools/cli/flags.ts";
 
@@ -19,9 +20,18 @@ describe("The flag -m", () => {
     const lacking: string[] = [];
     for (const [name, load] of Object.entries(commands)) {
       if (nonWriting.has(name) || nonWriting.has(name.split(" ")[0]!)) continue;
-      const { flags } = (await load()).default as { flags?: Record<string, unknown> };
-      if (flags?.["message"] !== noteFlag) lacking.push(name);
+      const { flags } = (await load()).default as { flags?: Record<string, { parse?: unknown }> };
+      if (flags?.["message"]?.parse !== noteFlag.parse) lacking.push(name);
     }
     assert.deepEqual(lacking, []);
+  });
+
+  it("is also named --note, except in revert, where that flag selects changes", async () => {
+    const parse = async (name: string) => {
+      const { flags } = (await commands[name]!()).default as { flags?: Interfaces.FlagInput };
+      return (await Parser.parse(["--note", "OPS-7"], { flags: flags! })).flags;
+    };
+    const [put, revert] = [await parse("put"), await parse("revert")];
+    assert.deepEqual([put["message"], revert["message"], revert["note"]], ["OPS-7", undefined, "OPS-7"]);
   });
 });
