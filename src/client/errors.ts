@@ -450,3 +450,8 @@ function isRetryable(grpc: number, message: string): boolean {
   if (errorNameOf(message) === "tooManyRequests") return true;
   return grpc === grpcCode.unavailable || grpc === grpcCode.deadlineExceeded || grpc === grpcCode.aborted;
 }
+
+/** Returns true if the time ran out before the server answered. That does not show whether the server is running. */
+export function hasTimedOut({ code, reason }: MetaStoreError): boolean {
+  return code === "DEADLINE_EXCEEDED" || reason === "connectTimeout";
+}

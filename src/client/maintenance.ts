@@ -11,11 +11,19 @@ import {
 import { errorTable, grpcCode } from "../lib/errors.ts";
 import { limits } from "../lib/limits.ts";
 import type { TimelineRecord } from "../lib/timeline.ts";
-import { MetaStoreError } from "./errors.ts";
+import type { Timer } from "./clock.ts";
+import { hasTimedOut, MetaStoreError } from "./errors.ts";
 import { type Header, jsonable, toHeader } from "./kv/key-value.ts";
 import { toRangeRequest } from "./kv/requests.ts";
-import { type CallOptions, callOptionKinds, type ResolvedOptions, timeoutMsOf } from "./options.ts";
+import {
+  type CallOptions,
+  callOptionKinds,
+  type ResolvedOptions,
+  sharedDeadline,
+  timeoutMsOf,
+} from "./options.ts";
 import { Download, type DownloadOptions, SnapshotDownload } from "./snapshot-download.ts";
+import { abortWith } from "./transport/abort.ts";
 import type { Authenticator } from "./transport/authenticator.ts";
 import type { Connection } from "./transport/connection.ts";
 import type { EndpointPool } from "./transport/endpoint-pool.ts";
@@ -140,6 +148,9 @@ const memberCallOptionKinds: OptionKinds<MemberCallOptions> = {
   endpointIndex: kinds.whole,
 };
 
+/** Time for which `endpointStatusUntil` waits for the remaining endpoints, in milliseconds. */
+const stragglerWaitMs = 1_000;
+
 /** The key that etcd's own health checks read. It need not exist. */
 const healthKey = "health";
 
@@ -220,12 +231,46 @@ export class MaintenanceClient {
    *   reported in the result's `error` and does not reject the promise.
    */
   endpointStatus(options: CallOptions = {}): Promise<EndpointStatus[]> {
-    return this.#atEach(options, async (at, endpoint, endpointIndex) => {
-      const result = await settled(this.#status(at));
-      return result instanceof MetaStoreError
-        ? { endpoint, endpointIndex, status: undefined, error: result }
-        : { endpoint, endpointIndex, status: result, error: undefined };
-    });
+    return this.#atEach(options, (at, endpoint, endpointIndex) =>
+      this.#statusOf(at, endpoint, endpointIndex),
+    );
+  }
+
+  /**
+   * @internal Works like `endpointStatus()`, but a silent endpoint does not use up the timeout if others suffice. Once
+   *   `isEnough` accepts the results so far, the rest get a short time to respond, and are left out otherwise.
+   */
+  async endpointStatusUntil(
+    isEnough: (results: readonly EndpointStatus[]) => boolean,
+    options: CallOptions = {},
+  ): Promise<EndpointStatus[]> {
+    const results: EndpointStatus[] = [];
+    const ended = new AbortController();
+    abortWith(ended, options.signal);
+    let timer: Timer | undefined;
+    try {
+      await this.#atEach({ ...options, signal: ended.signal }, async (at, endpoint, endpointIndex) => {
+        const result = await this.#statusOf(at, endpoint, endpointIndex);
+        if (timer !== undefined && ended.signal.aborted) return;
+        results.push(result);
+        if (isEnough(results)) timer ??= this.#resolved.clock.after(stragglerWaitMs, () => ended.abort());
+      });
+    } finally {
+      timer?.cancel();
+      ended.abort();
+    }
+    return results.sort((left, right) => left.endpointIndex - right.endpointIndex);
+  }
+
+  async #statusOf(
+    at: CallOptions & CallTarget,
+    endpoint: string,
+    endpointIndex: number,
+  ): Promise<EndpointStatus> {
+    const result = await settled(this.#status(at));
+    return result instanceof MetaStoreError
+      ? { endpoint, endpointIndex, status: undefined, error: result }
+      : { endpoint, endpointIndex, status: result, error: undefined };
   }
 
   /**
@@ -248,13 +293,18 @@ export class MaintenanceClient {
   }
 
   async #healthOf(at: CallOptions & CallTarget, endpoint: string): Promise<EndpointHealth> {
-    // This call opens the connection, so that `tookMs` measures only the read. If it fails, the read reports
+    const remaining = sharedDeadline(at, this.#resolved);
+    const call = () => ({ ...at, ...remaining() });
+    // This call opens the connection, so that `tookMs` measures only the read. If it fails in time, the read reports
     // the cause.
-    const status = await settled(this.#caller.callWithRetries(methods.status, {}, at));
+    const status = await settled(this.#caller.callWithRetries(methods.status, {}, call()));
     const startedMs = this.#resolved.clock.nowMs();
-    const read = await settled(
-      this.#caller.callWithRetries(methods.range, toRangeRequest(healthKey, { limit: 1 }), at),
-    );
+    const read =
+      status instanceof MetaStoreError && hasTimedOut(status)
+        ? status
+        : await settled(
+            this.#caller.callWithRetries(methods.range, toRangeRequest(healthKey, { limit: 1 }), call()),
+          );
     const tookMs = this.#resolved.clock.nowMs() - startedMs;
     const [header] = [status, read].flatMap((each) => (each instanceof MetaStoreError ? [] : each.header));
     const result = { endpoint, header: header && toHeader(header), tookMs };
@@ -270,7 +320,7 @@ export class MaintenanceClient {
     if (read instanceof MetaStoreError && read.code !== "PERMISSION_DENIED") {
       return { ...result, isHealthy: false, error: read, alarms: [] };
     }
-    const alarms = await settled(this.#alarms(at));
+    const alarms = await settled(this.#alarms(call()));
     return alarms instanceof MetaStoreError
       ? { ...result, isHealthy: false, error: alarms, alarms: [] }
       : { ...result, isHealthy: alarms.length === 0, error: undefined, alarms };
@@ -295,10 +345,10 @@ export class MaintenanceClient {
     // Copy the connections first, because `setEndpoints()` may replace them while the status calls are in
     // flight.
     const connections = this.#pool.endpoints.map((_, index) => this.#pool.at(index));
-    const endpointStatus = await this.endpointStatus(options);
-    const found = endpointStatus.find(
-      ({ status }) => status !== undefined && status.leader === status.header?.memberId,
-    );
+    const isLeader = ({ status }: EndpointStatus) =>
+      status !== undefined && status.leader === status.header?.memberId;
+    const endpointStatus = await this.endpointStatusUntil((results) => results.some(isLeader), options);
+    const found = endpointStatus.find(isLeader);
     if (found !== undefined) return { ...options, connection: connections[found.endpointIndex]! };
     throw (
       endpointStatus.find(({ error }) => error !== undefined)?.error ??

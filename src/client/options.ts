@@ -6,6 +6,8 @@ import type { MetaStoreError } from "./errors.ts";
 import { type Bytes, checkBytes } from "./kv/key.ts";
 import { checkArgument, checkOptions, checkText, kinds, type OptionKinds } from "./validate.ts";
 
+export type HostLookup = (name: string) => Promise<readonly { readonly address: string }[]>;
+
 /** TLS settings of a client. Certificates and keys are the contents of PEM files, as strings or bytes. */
 export interface TlsOptions {
   /**
@@ -162,6 +164,8 @@ export interface ConnectOptions {
    * an operation is waiting, use its {@link RetryOptions.onRetry | onRetry} instead.
    */
   readonly onEvent?: ((event: ConnectionEvent) => void) | undefined;
+  /** @internal Replaces `dns.lookup`. */
+  readonly lookUpHost?: HostLookup | undefined;
 }
 
 /** The timeout and cancellation options that most calls accept. */
@@ -221,6 +225,7 @@ const connectOptionKinds: OptionKinds<ConnectOptions> = {
   combineGets: kinds.flag,
   note: kinds.note,
   onEvent: kinds.callback,
+  lookUpHost: kinds.callback,
 };
 const tlsOptionKinds: OptionKinds<TlsOptions> = {
   ca: kinds.bytes,
@@ -242,6 +247,7 @@ export interface ResolvedOptions {
   readonly combineGets?: boolean | undefined;
   readonly note?: string | undefined;
   readonly onEvent: ((event: ConnectionEvent) => void) | undefined;
+  readonly lookUpHost?: HostLookup | undefined;
 }
 
 /**
@@ -271,6 +277,7 @@ export function resolveOptions(options: ConnectOptions, clock: ClientClock): Res
     combineGets: options.combineGets,
     note: options.note,
     onEvent: options.onEvent,
+    lookUpHost: options.lookUpHost,
   };
 }
 

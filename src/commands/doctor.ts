@@ -35,7 +35,7 @@ If the context or --archive names an archive, it checks that the archive is read
 
 Without a quorum, it compares the members that respond with the archive, --data-dir and --snapshot, names the newest data, and prints the commands that recover from it.
 
-It changes nothing, and --timeout limits the examination of the running members. To compare the hashes, each member reads all of its data, which needs a longer --timeout for a large database. Suggested commands repeat your connection flags, but never a password.
+It changes nothing, and --timeout limits the examination of the running members. If you set it, it also limits the check of the archive. To compare the hashes, each member reads all of its data, which needs a longer --timeout for a large database. Suggested commands repeat your connection flags, but never a password.
 
 Exits with code 4 if the cluster is unreachable or has no quorum, with code 9 if there is another critical finding or a warning or if the quorum could not be checked, and with code 5 if the credentials are rejected. Notices and other checks that could not run do not affect the exit code.`;
   static override examples = [
@@ -65,9 +65,19 @@ Exits with code 4 if the cluster is unreachable or has no quorum, with code 9 if
     const { flags } = await this.parse(Doctor);
     const out = this.outputFor(flags);
     const { archive: location } = await resolveCluster(flags, process.env);
-    const archive = location && new (await import("../tools/archive/index.ts")).ArchiveCheck(location);
-    const sources = await this.#readSources(flags, out, location, archive);
+    const { directories, snapshots } = await this.#readLocalSources(flags, out, location !== undefined);
     const connected = await this.connect(flags);
+    // Listing a large archive can take longer than the default timeout, so only a chosen one limits it.
+    const archiveTimeoutMs = connected.isTimeoutSet ? connected.timeoutMs : undefined;
+    const archive =
+      location && new (await import("../tools/archive/index.ts")).ArchiveCheck(location, archiveTimeoutMs);
+    const sources = archiveSources(location, archive, flags.archive === undefined).then((archives) => [
+      ...directories,
+      ...archives,
+      ...snapshots,
+    ]);
+    // `diagnose` awaits the sources once it has examined the members.
+    sources.catch(() => undefined);
     const report = await diagnose(connected, await commandLines(flags, process.env), sources, archive);
     if (this.isOver) return;
     const columns = out.isTerminal ? Math.min(process.stdout.columns || columnsMax, columnsMax) : undefined;
@@ -77,33 +87,21 @@ Exits with code 4 if the cluster is unreachable or has no quorum, with code 9 if
     if (code !== exitCode.ok) throw new ExitWith(code);
   }
 
-  /**
-   * Throws if a source that a flag names cannot be read, because a comparison without it could name older data as the newest. The
-   * archive's own check reports a default archive that cannot be read.
-   */
-  async #readSources(
-    flags: Record<"data-dir" | "identity", string[] | undefined> &
-      Record<"archive" | "snapshot", string | undefined>,
+  /** Throws if a source cannot be read, because a comparison without it could name older data as the newest. */
+  async #readLocalSources(
+    flags: Record<"data-dir" | "identity", string[] | undefined> & { snapshot: string | undefined },
     out: Output,
-    archive: ArchiveLocation | undefined,
-    archiveCheck: ArchiveCheck | undefined,
-  ): Promise<Source[]> {
+    hasArchive: boolean,
+  ): Promise<Record<"directories" | "snapshots", Source[]>> {
     const { snapshot, identity } = flags;
-    const sources: Source[] = [];
+    const [directories, snapshots]: [Source[], Source[]] = [[], []];
     for (const location of flags["data-dir"] ?? []) {
       const server = await import("../server/index.ts");
       restartWithHeap(this.config, server.largerHeapBytes());
       const member = await server.describeStoppedMember(new NodeFs(), location);
       // A restored member that has not started has a new log, whose positions say nothing about the old timeline.
       const position = member.timelineId === "" && { term: 0, index: 0 };
-      sources.push({ ...member, ...position, kind: "directory", location });
-    }
-    if (archive !== undefined) {
-      const isDefault = flags.archive === undefined;
-      const source = await archiveSource(archive, archiveCheck!).catch((error: unknown) => {
-        if (!isDefault) throw error;
-      });
-      if (source !== undefined) sources.push({ ...source, isDefault });
+      directories.push({ ...member, ...position, kind: "directory", location });
     }
     if (snapshot !== undefined) {
       const server = await import("../server/index.ts");
@@ -112,17 +110,41 @@ Exits with code 4 if the cluster is unreachable or has no quorum, with code 9 if
         backup: await openBackup(server.BackupFile, snapshot, { identity: keyFiles, out }),
       });
       // If there is an archive, --identity may be meant only for that, so a backup that needs no key is accepted.
-      const { backup, keyFiles } = await open(archive ? undefined : identity).catch((error: unknown) => {
-        if (archive && identity && error instanceof UsageError) return open(identity);
+      const { backup, keyFiles } = await open(hasArchive ? undefined : identity).catch((error: unknown) => {
+        if (hasArchive && identity && error instanceof UsageError) return open(identity);
         throw error;
       });
       const { timelines, revision, note, term, index, members } = await server
         .inspectBackup(backup)
         .finally(() => backup.close());
       const end = { timelines, revision, timeMs: note?.takenAtMs, term, index };
-      sources.push({ ...end, kind: "snapshot", location: snapshot, members, keyFiles });
+      snapshots.push({ ...end, kind: "snapshot", location: snapshot, members, keyFiles });
     }
-    return sources;
+    return { directories, snapshots };
+  }
+}
+
+/**
+ * Returns the archive as a source, if there is one. If a default archive cannot be read, its own check reports that.
+ * One that `--archive` names is required, like the other sources.
+ */
+async function archiveSources(
+  location: ArchiveLocation | undefined,
+  check: ArchiveCheck | undefined,
+  isDefault: boolean,
+): Promise<Source[]> {
+  if (location === undefined || check === undefined) return [];
+  try {
+    return [{ ...(await archiveSource(location, check)), isDefault }];
+  } catch (error) {
+    if (isDefault) return [];
+    if (!check.hasTimedOut) throw error;
+    throw new CommandError(
+      "DEADLINE_EXCEEDED",
+      exitCode.unavailable,
+      `${location.url} was not read in time`,
+      "increase --timeout",
+    );
   }
 }
 

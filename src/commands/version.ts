@@ -3,8 +3,8 @@
 import { type Connected, ConnectedCommand } from "../tools/cli/index.ts";
 import { MetricsRequester } from "../tools/monitor/index.ts";
 
-/** Maximum wait for the server, so that `version` stays fast if no server is running. */
-const serverTimeoutMsMax = 1_000;
+/** The wait for the server without `--timeout`. It is short, so that `version` stays fast if no server is running. */
+const defaultTimeoutMs = 1_000;
 
 export default class Version extends ConnectedCommand {
   static override summary = "Print the client and server versions.";
@@ -19,9 +19,12 @@ export default class Version extends ConnectedCommand {
     const { flags } = await this.parse(Version);
     const out = this.outputFor(flags);
     const connected = await this.connect(flags);
-    const timeoutMs = Math.min(connected.timeoutMs, serverTimeoutMsMax);
+    const timeoutMs = connected.isTimeoutSet ? connected.timeoutMs : defaultTimeoutMs;
     const client = this.config.version;
-    const results = await connected.client.maintenance.endpointStatus({ timeoutMs });
+    const results = await connected.client.maintenance.endpointStatusUntil(
+      (each) => each.some(({ status }) => status),
+      { timeoutMs },
+    );
     const { endpoint, endpointIndex, status, error } = results.find((each) => each.status) ?? results[0]!;
     const release = status && (await releaseAt(endpointIndex, connected, timeoutMs));
     if (this.isOver) return;

@@ -8,6 +8,7 @@ import { promises as dns } from "node:dns";
 import { isIP, type NetConnectOpts } from "node:net";
 import { experimental } from "@grpc/grpc-js";
 import type { ClientClock, Timer } from "../clock.ts";
+import type { HostLookup } from "../options.ts";
 import type { Endpoint } from "./endpoint.ts";
 
 /** Minimum time between two lookups of a host name, in milliseconds. */
@@ -53,17 +54,23 @@ export class AddressList {
   /** Number of repeated attempts at a silent address since the last established connection. It sets the backoff. */
   silenceCount = 0;
   readonly #clock: ClientClock;
+  readonly #lookUpHost: HostLookup;
   /** The known addresses, starting with the one that was used longest ago. */
   #hosts: string[] = [];
   #lookup: Promise<void> | undefined;
   #nextLookupMs = Number.NEGATIVE_INFINITY;
   #lookupErrorCode: string | undefined;
 
-  constructor({ target }: Endpoint, clock: ClientClock) {
+  constructor(
+    { target }: Endpoint,
+    clock: ClientClock,
+    lookUpHost: HostLookup = (name) => dns.lookup(name, { all: true }),
+  ) {
     const host = experimental.splitHostPort(target.replace(/^dns:/, ""))?.host;
     const isName = target.startsWith("dns:") && host !== undefined && isIP(host) === 0;
     this.target = isName ? target.replace("dns", unresolvedScheme) : target;
     this.#clock = clock;
+    this.#lookUpHost = lookUpHost;
   }
 
   /**
@@ -81,6 +88,11 @@ export class AddressList {
     this.markUsed(host);
     tried.add(host);
     return { ...address, host };
+  }
+
+  /** True while the first lookup of the host name has not finished. */
+  get isResolving(): boolean {
+    return this.#lookup !== undefined && this.#hosts.length === 0;
   }
 
   hasOtherThan(tried: ReadonlySet<string>): boolean {
@@ -109,7 +121,7 @@ export class AddressList {
   /** Updates the addresses. If the lookup fails, the previous addresses stay in use. */
   async #lookUp(name: string): Promise<void> {
     try {
-      const found = new Set((await dns.lookup(name, { all: true })).map(({ address }) => address));
+      const found = new Set((await this.#lookUpHost(name)).map(({ address }) => address));
       const known = this.#hosts.filter((host) => found.delete(host));
       this.#hosts = [...found, ...known];
     } catch (error) {

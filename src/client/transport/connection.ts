@@ -112,6 +112,8 @@ function withoutStackTraces<T>(start: () => T): T {
   }
 }
 
+const stillResolvingText = ", because the lookup of the host name has not finished";
+
 const identity = (bytes: Buffer): Buffer => bytes;
 const noBytes = Buffer.alloc(0);
 
@@ -239,7 +241,8 @@ export class Connection {
       // a write to another member, and would never learn the outcome.
       if (!changed && this.#clock.nowMs() >= deadlineMs) {
         this.#report("unreachable");
-        const text = `no connection within ${Math.ceil(timeoutMs)} ms`;
+        const cause = this.destination.addresses.isResolving ? stillResolvingText : "";
+        const text = `no connection within ${Math.ceil(timeoutMs)} ms${cause}`;
         throw new CallFailure(grpcCode.unavailable, text, false);
       }
     }

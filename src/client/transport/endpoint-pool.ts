@@ -258,7 +258,7 @@ export class EndpointPool {
     const destination = {
       endpoint,
       credentials: new ObservedCredentials(isSecure ? this.#secure! : credentials.createInsecure()),
-      addresses: new AddressList(endpoint, options.clock),
+      addresses: new AddressList(endpoint, options.clock, options.lookUpHost),
       replacedMs: Number.NEGATIVE_INFINITY,
       replacementCount: 0,
       hasConnected: false,

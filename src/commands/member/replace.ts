@@ -2,7 +2,13 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 import { Flags } from "@oclif/core";
-import type { Member, MemberList, MetaStoreClient, MetaStoreError } from "../../client/index.ts";
+import type {
+  EndpointStatus,
+  Member,
+  MemberList,
+  MetaStoreClient,
+  MetaStoreError,
+} from "../../client/index.ts";
 import { UsageError } from "../../lib/errors.ts";
 import { assertUnusedName, memberLabel } from "../../tools/cli/cluster/members.ts";
 import { CommandError, exitCode } from "../../tools/cli/errors/exit-codes.ts";
@@ -110,8 +116,10 @@ Start the new member with an empty data directory while this command is waiting.
     { members }: Pick<MemberList, "members">,
     successor: Parameters<typeof assertReplaceable>[2],
   ): Promise<MetaStoreClient> {
-    const running = await findRunningMembers(connected, members);
-    assertReplaceable(members, old, successor, ({ id }) => running.has(id));
+    const { running, timedOut } = await contactMembers(connected, members, old);
+    assertReplaceable(members, old, successor, ({ id }) =>
+      running.has(id) ? "running" : timedOut.has(id) ? "timedOut" : "down",
+    );
     running.delete(old.id);
     const { library, options } = connected;
     this.#remaining = library.connect({ ...options, endpoints: [...running.values()] });
@@ -125,25 +133,33 @@ Start the new member with an empty data directory while this command is waiting.
   }
 }
 
+/** What a request for a member's status has shown. After a timeout, it is unknown whether the member is running. */
+type Contact = "running" | "timedOut" | "down";
+
 /**
- * Returns the endpoint of each member that responds, by member id. Both the given endpoints and the
- * advertised client URLs are tried, because the latter may be unreachable from this host.
+ * Returns the endpoint of each member that responds, by member id, and the ids of the members whose advertised address
+ * has timed out. The given endpoints are tried too, because the advertised ones may be unreachable from this host.
  */
-async function findRunningMembers(
+async function contactMembers(
   { client, library, options }: Connected,
   members: readonly Member[],
-): Promise<Map<bigint, string>> {
+  old: Member,
+): Promise<{ running: Map<bigint, string>; timedOut: Set<bigint> }> {
   const advertised = members.flatMap(({ clientUrls }) => clientUrls.slice(0, 1));
   const all = library.connect({ ...options, endpoints: [...client.endpoints, ...advertised] });
-  try {
-    const running = new Map<bigint, string>();
-    for (const { endpoint, status } of await all.maintenance.endpointStatus()) {
-      if (status?.header !== undefined) running.set(status.header.memberId, endpoint);
-    }
-    return running;
-  } finally {
-    all.destroy();
+  // The old member's host is often gone, and waiting for it would use up the whole timeout.
+  const haveOthersResponded = (results: readonly EndpointStatus[]): boolean =>
+    members.every(({ id }) => id === old.id || results.some(({ status }) => status?.header?.memberId === id));
+  const results = await all.maintenance.endpointStatusUntil(haveOthersResponded).finally(() => all.destroy());
+  const running = new Map<bigint, string>();
+  const silentEndpoints = new Set<string>();
+  for (const { endpoint, status, error } of results) {
+    if (status?.header !== undefined) running.set(status.header.memberId, endpoint);
+    else if (error !== undefined && library.hasTimedOut(error)) silentEndpoints.add(endpoint);
   }
+  const isSilent = ({ clientUrls: [url] }: Member): boolean =>
+    url !== undefined && silentEndpoints.has(library.parseEndpoints(url)[0]!.name);
+  return { running, timedOut: new Set(members.filter(isSilent).map(({ id }) => id)) };
 }
 
 /**
@@ -228,8 +244,7 @@ interface Successor {
 /**
  * Checks that a member can be replaced now. The old member is removed before the new one is added, so the
  * remaining members must form a quorum.
- * @param isRunning - Returns whether a member responds to requests.
- * @throws CommandError if the cluster has no quorum or would lose it.
+ * @throws CommandError if the cluster has no quorum or would lose it, or if that could not be checked in time.
  * @throws UsageError if another member is a learner or uses the new name or one of the new peer URLs, or if the
  *   replacement appears to have been done already.
  */
@@ -237,7 +252,7 @@ export function assertReplaceable(
   members: readonly Member[],
   old: Member,
   { name, peerUrls }: Successor,
-  isRunning: (member: Member) => boolean,
+  contactWith: (member: Member) => Contact,
 ): void {
   const others = members.filter(({ id }) => id !== old.id);
   const owner = others.find((member) => member.peerUrls.some((url) => peerUrls.includes(url)));
@@ -255,7 +270,7 @@ export function assertReplaceable(
       `run "metastore member promote ${learner.id.toString(16)}" or "metastore member remove ${learner.id.toString(16)}", then retry`,
     );
   }
-  if (haveSameUrls(old, peerUrls) && isRunning(old)) assertNotAlreadyReplaced(old, name);
+  if (haveSameUrls(old, peerUrls) && contactWith(old) === "running") assertNotAlreadyReplaced(old, name);
   const voters = members.filter(({ isLearner }) => !isLearner);
   const left = others.filter(({ isLearner }) => !isLearner);
   if (left.length === 0) {
@@ -266,8 +281,8 @@ export function assertReplaceable(
       `run "metastore member add NAME --peer-urls URL --learner", start and promote the new member, then run "metastore member remove ${old.id.toString(16)}"`,
     );
   }
-  assertQuorum(voters, isRunning, "now");
-  assertQuorum(left, isRunning, `without ${memberLabel(old)}`);
+  assertQuorum(voters, contactWith, "now");
+  assertQuorum(left, contactWith, `without ${memberLabel(old)}`);
 }
 
 /**
@@ -290,11 +305,24 @@ function assertNotAlreadyReplaced(old: Member, name: string): void {
   );
 }
 
-function assertQuorum(voters: readonly Member[], isRunning: (member: Member) => boolean, when: string): void {
+function assertQuorum(
+  voters: readonly Member[],
+  contactWith: (member: Member) => Contact,
+  when: string,
+): void {
   const needed = Math.floor(voters.length / 2) + 1;
-  const missing = voters.filter((member) => !isRunning(member));
+  const missing = voters.filter((member) => contactWith(member) !== "running");
   const running = voters.length - missing.length;
   if (running >= needed) return;
+  const timedOut = missing.filter((member) => contactWith(member) === "timedOut");
+  if (running + timedOut.length >= needed) {
+    throw new CommandError(
+      "DEADLINE_EXCEEDED",
+      exitCode.unavailable,
+      `the check for a quorum ${when} ran out of time: ${timedOut.map(memberLabel).join(", ")} did not respond within --timeout; nothing was changed`,
+      'increase --timeout, or add addresses at which this host reaches those members to --endpoints; "metastore doctor" shows whether the cluster has a quorum',
+    );
+  }
   const names = missing.map(memberLabel).join(", ");
   throw new CommandError(
     "FAILED_PRECONDITION",

@@ -3,7 +3,7 @@
 import { StorageFailure, UsageError } from "../../lib/errors.ts";
 import { describeTimeline, type TimelineRecord } from "../../lib/timeline.ts";
 import type { ArchiveLocation } from "../cli/contexts/selection.ts";
-import type { CommandLines, Finding } from "../doctor/index.ts";
+import type { CommandLines, Finding, Outcome } from "../doctor/index.ts";
 import { type Catalog, newestPoint, readCatalog } from "./catalog.ts";
 import { pointText } from "./choose-chain.ts";
 import { openObject } from "./format.ts";
@@ -19,21 +19,30 @@ export class ArchiveCheck {
   readonly catalog: Promise<Catalog>;
   readonly #location: ArchiveLocation;
   readonly #store: Promise<ObjectStore>;
+  readonly #signal: AbortSignal | undefined;
 
-  constructor(location: ArchiveLocation) {
+  /** @param timeoutMs - Limits the whole check. Without it, the check waits for as long as the store makes progress. */
+  constructor(location: ArchiveLocation, timeoutMs?: number) {
+    const signal = timeoutMs === undefined ? undefined : AbortSignal.timeout(Math.ceil(timeoutMs));
+    this.#signal = signal;
     this.#location = location;
     this.#store = openStore(location.url, { access: "read", retryDelaysMs: RETRY_DELAYS_MS });
-    this.catalog = this.#store.then((store) => readCatalog(store));
+    this.catalog = this.#store.then((store) => readCatalog(store, { signal }));
     // `findings` reports the failure.
     this.catalog.catch(() => undefined);
   }
 
+  get hasTimedOut(): boolean {
+    return this.#signal?.aborted === true;
+  }
+
   /** @param timeline - The cluster's timeline, if a member has reported it. */
-  async findings(timeline: TimelineRecord | undefined, commands: CommandLines): Promise<Finding[]> {
+  async findings(timeline: TimelineRecord | undefined, commands: CommandLines): Promise<Outcome[]> {
     try {
       const catalog = await this.catalog;
       return [...listingFindings(catalog, timeline, commands), ...(await this.#keyFindings(catalog))];
     } catch (error) {
+      if (this.hasTimedOut) return [{ notChecked: "the archive was not read in time; raise --timeout" }];
       if (error instanceof StorageFailure) return [findingOf("archive-damaged", "is damaged", error)];
       if (!(error instanceof ObjectStoreError || error instanceof UsageError)) throw error;
       return [findingOf("archive-unreadable", "cannot be read from this host", error)];
@@ -53,7 +62,7 @@ export class ArchiveCheck {
     const store = await this.#store;
     try {
       const identities = await identitiesOf(this.#location);
-      await openObject({ url: store.url, key }, store.get(key), identities);
+      await openObject({ url: store.url, key }, store.get(key, this.#signal), identities);
       return [];
     } catch (error) {
       if (!(error instanceof UsageError)) throw error;

@@ -36,6 +36,8 @@ export interface Connected {
   readonly client: MetaStoreClient;
   readonly library: ClientLibrary;
   readonly timeoutMs: number;
+  /** False if `timeoutMs` is only the default, so that a command may choose a more suitable one. */
+  readonly isTimeoutSet: boolean;
   /** The options that the client was created with, for commands that create more clients. */
   readonly options: CliConnectOptions;
 }
@@ -249,7 +251,13 @@ export abstract class ConnectedCommand extends BaseCommand {
     const options = { ...extra, ...(await connectOptionsOf(cluster, flags, readInput)) };
     const library = securedLibrary(await import("../../client/index.ts"), options);
     const client = library.connect(options);
-    this.#connected = { client, library, timeoutMs: options.timeoutMs, options };
+    this.#connected = {
+      client,
+      library,
+      timeoutMs: options.timeoutMs,
+      isTimeoutSet: cluster.timeout !== undefined,
+      options,
+    };
     return this.#connected;
   }
 

@@ -10,6 +10,7 @@ import { noteBytesMax, noteProblemOf } from "../../lib/api/stamp.ts";
 import { TIMER_MS_MAX } from "../../lib/clock.ts";
 import { withoutClusterVariables } from "../../lib/cluster-variables.ts";
 import { UsageError } from "../../lib/errors.ts";
+import { lookUpHost } from "../../lib/host-lookup.ts";
 import { type Environment, parseDuration } from "../../lib/settings.ts";
 import { isContextName } from "./contexts/context.ts";
 import {
@@ -70,7 +71,7 @@ export const connectionFlags = {
   }),
   timeout: Flags.string({
     description:
-      "Request timeout, such as 500ms, 5s or 1m. Default: 5s. Env: METASTORE_TIMEOUT, ETCDCTL_COMMAND_TIMEOUT.",
+      "Time to wait for the cluster, including name resolution and connecting, such as 500ms, 5s or 1m. Default: 5s. Env: METASTORE_TIMEOUT, ETCDCTL_COMMAND_TIMEOUT.",
     helpValue: "<duration>",
     helpGroup,
     aliases: ["command-timeout"],
@@ -178,7 +179,9 @@ export async function connectOptionsOf(
   return {
     endpoints,
     timeoutMs,
-    connectTimeoutMs: Math.min(timeoutMs, 2_000),
+    // A tunnel can take seconds to open. If one endpoint is silent, the client soon tries the others in parallel.
+    connectTimeoutMs: timeoutMs,
+    lookUpHost,
     // A user or script is waiting, so fail quickly if no server responds.
     maxRetryRounds: 1,
     ...(tls === undefined ? {} : { tls }),

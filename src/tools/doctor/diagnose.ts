@@ -61,14 +61,14 @@ const pollsMax = 4;
 /**
  * Examines the cluster within the client's timeout, without changing anything.
  * @param sources - The data directories, the archive and the snapshot to compare with the members if there is no quorum.
- * @param archive - The check of the cluster's archive. The timeout does not limit it.
+ * @param archive - The check of the cluster's archive, which has its own timeout.
  * @throws MetaStoreError if no member reports its status and one of them rejects the credentials.
  */
 export async function diagnose(
   connected: Connected,
   commands: CommandLines,
-  sources: readonly Source[] = [],
-  archive?: { findings(timeline: TimelineRecord | undefined, commands: CommandLines): Promise<Finding[]> },
+  sources: Promise<readonly Source[]> = Promise.resolve([]),
+  archive?: { findings(timeline: TimelineRecord | undefined, commands: CommandLines): Promise<Outcome[]> },
 ): Promise<Report> {
   const { client, library, options, timeoutMs } = connected;
   const deadline = new Deadline(timeoutMs * 0.95);
@@ -76,7 +76,7 @@ export async function diagnose(
   const tools = { commands, deadline, endpoints, tls: options.tls, http: new MetricsRequester(options.tls) };
   const observer = new ClusterObserver({
     library,
-    connect: { ...options, connectTimeoutMs: timeoutMs },
+    connect: options,
     timeoutMs,
     sampleWaitMs: timeoutMs * pollShare,
   });
@@ -91,7 +91,7 @@ export async function diagnose(
     if (live.length === 0) {
       const outcomes = await diagnoseUnreachable(connected, tools);
       return reportOf(
-        { ...outcomes, ...(await checkArchive()), recovery: newestData(sources, commands) },
+        { ...outcomes, ...(await checkArchive()), recovery: newestData(await sources, commands) },
         "no member reported its status",
       );
     }
@@ -102,7 +102,7 @@ export async function diagnose(
     );
     const [outcomes, recovery] = await Promise.all([
       Promise.all(results),
-      checkRecovery(examination, sources),
+      sources.then((each) => checkRecovery(examination, each)),
     ]);
     return reportOf({ identity, ...Object.fromEntries(outcomes), ...(await checkArchive()), recovery }, "");
   } finally {

@@ -2,6 +2,6 @@
 
 export { type CommandLines, commandLines } from "./command-lines.ts";
 export { diagnose } from "./diagnose.ts";
-export type { Finding } from "./finding.ts";
+export type { Finding, Outcome } from "./finding.ts";
 export type { Source } from "./recovery.ts";
 export { exitCodeOf, type Report, reportRecord, reportText } from "./report.ts";

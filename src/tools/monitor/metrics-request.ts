@@ -6,6 +6,7 @@
 import { Agent as HttpAgent, get as httpGet, type IncomingMessage } from "node:http";
 import { Agent as HttpsAgent, get as httpsGet } from "node:https";
 import type { Endpoint, TlsOptions } from "../../client/index.ts";
+import { socketLookup } from "../../lib/host-lookup.ts";
 import { parseMetrics } from "../../lib/metrics/metrics-parser.ts";
 import { trustAnchorOptions } from "../../lib/trust-anchors.ts";
 import type { MemberMetrics } from "./cluster-sample.ts";
@@ -71,8 +72,8 @@ export class MetricsRequester {
         response.on("error", () => resolve(undefined));
       };
       const request = url.startsWith("https:")
-        ? httpsGet(url, { agent: this.#https, signal }, onResponse)
-        : httpGet(url, { agent: this.#http, signal }, onResponse);
+        ? httpsGet(url, { agent: this.#https, signal, lookup: socketLookup }, onResponse)
+        : httpGet(url, { agent: this.#http, signal, lookup: socketLookup }, onResponse);
       request.on("error", () => resolve(undefined));
     });
   }

@@ -24,7 +24,7 @@ export async function doctor(flags: ConnectionFlagValues): Promise<DoctorResult>
   const options = await toConnectOptions(flags, {}, () => assert.fail("the test reads no password file"));
   const client = library.connect(options);
   try {
-    const connected = { client, library, options, timeoutMs: options.timeoutMs };
+    const connected = { isTimeoutSet: false, client, library, options, timeoutMs: options.timeoutMs };
     const report = await diagnose(connected, await commandLines(flags, {}));
     return { ...JSON.parse(JSON.stringify(reportRecord(report))), exitCode: exitCodeOf(report) };
   } finally {

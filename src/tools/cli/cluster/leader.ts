@@ -20,7 +20,7 @@ export interface FoundLeader {
  * @throws MetaStoreError if no endpoint responds or the member list cannot be read.
  */
 export async function findLeader({ client }: Connected): Promise<FoundLeader> {
-  const statuses = await client.maintenance.endpointStatus();
+  const statuses = await client.maintenance.endpointStatusUntil((results) => results.some(knowsLeader));
   const newest = statuses.filter(knowsLeader).sort((a, b) => b.status.raftTerm - a.status.raftTerm)[0];
   if (newest === undefined) {
     const failure = statuses.find(({ status }) => status === undefined)?.error;

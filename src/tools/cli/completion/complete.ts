@@ -60,8 +60,7 @@ async function lookUp(
   const { keyCandidates } = await import("./live-keys.ts");
   over.throwIfAborted();
   // Leave time to try every endpoint.
-  const connectTimeoutMs = timeoutMs / String(options.endpoints).split(",").length;
-  const client = connect({ ...options, readOnly: true, connectTimeoutMs, timeoutMs });
+  const client = connect({ ...options, readOnly: true, connectTimeoutMs: timeoutMs, timeoutMs });
   over.addEventListener("abort", () => client.destroy());
   return keyCandidates(client, typed);
 }

@@ -56,6 +56,8 @@ export async function diagnoseConnection(
   if (error.code !== "UNAVAILABLE" || error.etcdCode !== undefined) return undefined;
   // Do not let a diagnosis replace the more important warning that the request may have been applied.
   if (error.outcome === "unknown") return undefined;
+  // The command's time is used up, and a probe would only wait for the same silent address or name server.
+  if (error.reason === "connectTimeout" || error.reason === "lookupFailed") return undefined;
   const endpoint = endpointOf(error.endpoint, options, library);
   const { name } = endpoint;
   const address = addressOf(endpoint);

@@ -8,6 +8,7 @@ import { get as getSecurely } from "node:https";
 import { connect as connectTcp, isIP } from "node:net";
 import { connect as connectTls, type PeerCertificate } from "node:tls";
 import type { TlsOptions } from "../../../client/index.ts";
+import { socketLookup } from "../../../lib/host-lookup.ts";
 import { trustAnchorOptions } from "../../../lib/trust-anchors.ts";
 
 export type Address = { readonly host: string; readonly port: number } | { readonly path: string };
@@ -53,7 +54,7 @@ const settingsFrame = 4;
 export function probeProtocol(address: Address): Promise<ProbedProtocol> {
   return new Promise((resolve) => {
     let isConnected = false;
-    const socket = connectTcp(address, () => {
+    const socket = connectTcp({ ...address, lookup: socketLookup }, () => {
       isConnected = true;
       socket.write(http2Preface);
     });
@@ -87,6 +88,7 @@ export function probeTls(
   return new Promise((resolve) => {
     let handshake: Handshake | undefined;
     const socket = connectTls({
+      lookup: socketLookup,
       ...address,
       ...trustAnchorOptions(ca),
       cert,

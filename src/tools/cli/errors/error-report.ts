@@ -224,10 +224,8 @@ function codeReport(error: MetaStoreError, at: string): CallText {
     return {
       exitCode: exitCode.unavailable,
       message: error.outcome === "unknown" ? `lost the connection to ${at}` : `cannot reach ${at}`,
-      why: connectionCauses[error.reason] ?? error.message,
-      hint: isFirstUse
-        ? `${unreachableHint}. If you have no server yet, "metastore serve" starts one`
-        : unreachableHint,
+      why: causeOfFailedConnection(error),
+      hint: `${unreachableHint}${isFirstUse ? firstUseHint : ""}${error.reason === "connectTimeout" ? slowLinkHint : ""}`,
     };
   }
   if (error.code === "UNAVAILABLE" || error.code === "DEADLINE_EXCEEDED") {
@@ -251,6 +249,9 @@ export const defaultEndpoint = "127.0.0.1:2379";
 const unreachableHint =
   'check that the server is running and that --endpoints names it, or run "metastore doctor"';
 
+const firstUseHint = '. If you have no server yet, "metastore serve" starts one';
+const slowLinkHint = ". On a slow link, increase --timeout";
+
 /** The hint for a cluster that may have lost its quorum. */
 export const quorumHint =
   'run "metastore doctor" to find out whether a majority of the members is running, and what to do if not';
@@ -263,12 +264,16 @@ function isLeaderless({ etcdCode }: MetaStoreError): boolean {
   return etcdCode === "noLeader" || etcdCode === "timeoutConnectionLost";
 }
 
+function causeOfFailedConnection({ reason, message }: MetaStoreError): string {
+  if (reason !== "connectTimeout") return (reason && connectionCauses[reason]) ?? message;
+  return message.includes("host name") ? "the lookup of the host name timed out" : "the connection timed out";
+}
+
 const connectionCauses: Partial<Readonly<Record<FailureReason, string>>> = {
   connectionRefused: "connection refused: nothing is listening at that address",
   unknownHost: "the host name does not resolve",
   lookupFailed: "temporary failure in name resolution",
   connectionClosed: "the server closed the connection",
-  connectTimeout: "the connection timed out",
   noRoute: "no route to the host",
 };
 

@@ -14,7 +14,9 @@ function members(count: number, learner?: bigint): Member[] {
 
 function replace(all: readonly Member[], running: readonly bigint[], url = "http://h:9", name = "new"): void {
   const next = { name, peerUrls: [url] };
-  assertReplaceable(all, all[1] ?? (all[0] as Member), next, ({ id }) => running.includes(id));
+  assertReplaceable(all, all[1] ?? (all[0] as Member), next, ({ id }) =>
+    running.includes(id) ? "running" : "down",
+  );
 }
 
 describe('The safety check of "metastore member replace"', () => {
@@ -34,6 +36,20 @@ describe('The safety check of "metastore member replace"', () => {
       message: /^no quorum now: 2 of 2 .* 1 is reachable/,
     });
     assert.throws(() => replace(members(1), [1n]), { message: /the only voting member/, hint: /member add/ });
+  });
+
+  it("says that the check ran out of time, and suggests no recovery, if the missing members may only be slow", () => {
+    const all = members(3);
+    const next = { name: "new", peerUrls: ["http://h:9"] };
+    const contacts = ["running", "down", "timedOut"] as const;
+    assert.throws(
+      () => assertReplaceable(all, all[1]!, next, ({ id }) => contacts[Number(id) - 1]!),
+      ({ message, hint }: Error & { hint: string }) => {
+        assert.match(message, /^the check for a quorum now ran out of time: m3 \(3\) did not respond/);
+        assert.doesNotMatch(hint, /force-new-cluster/);
+        return true;
+      },
+    );
   });
 
   it("rejects the replacement if the command is repeated after the new member has started", () => {
