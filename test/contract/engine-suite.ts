@@ -309,7 +309,7 @@ export function engineSuite(name: string, createEngine: CreateEngine, numRuns = 
       assert.equal(view.latest(bytes("a"))?.modRevision, 2);
     });
 
-    it("throws AssertionError if a key is used without being loaded into memory first, on engines that require this (guarantee E5)", async () => {
+    it("throws MissedPrefetchError if a key is used without being loaded into memory first, on engines that require this (guarantee E5)", async () => {
       const subject = await create();
       const { engine } = subject;
       await subject.append(["a", "b"].map((key, sub) => put(key, 2, sub)));
@@ -325,8 +325,8 @@ export function engineSuite(name: string, createEngine: CreateEngine, numRuns = 
       const view = await loader.view([keyPrefetch(bytes("a"))]);
       await loader.load([keyPrefetch(bytes("a"))]);
       for (const read of [...reads(view), ...reads(engine)])
-        assert.throws(read, { name: "AssertionError" }, String(read));
-      assert.throws(() => engine.append([put("b", 3, 0)]), { name: "AssertionError" });
+        assert.throws(read, { name: "MissedPrefetchError" }, String(read));
+      assert.throws(() => engine.append([put("b", 3, 0)]), { name: "MissedPrefetchError" });
       engine.append([put("a", 4, 0)]);
     });
 

@@ -73,14 +73,21 @@ export function guardConnection(connection: Destroyable, log: Logger): Connectio
 
 /**
  * Returns true if a handler's error is a bug. The other errors are outcomes that the client is told about: a
- * rejected request, a failed system call, or a member that is stopping.
+ * rejected request, a failed system call, or a member that is stopping. A missed prefetch counts as an outcome too,
+ * because it has changed nothing, so the other requests of the connection can continue.
  */
 export function isException(error: unknown): boolean {
   return !(error instanceof Error && outcomeNames.has(error.name)) && !isSystemError(error);
 }
 
 /** The error classes of outcomes. They are compared by name, because a test runner may load them twice. */
-const outcomeNames = new Set(["RequestError", "StatusError", "DecodeError", "StorageFailure"]);
+const outcomeNames = new Set([
+  "RequestError",
+  "StatusError",
+  "DecodeError",
+  "StorageFailure",
+  "MissedPrefetchError",
+]);
 
 /** Returns true for a code such as ENOSPC. The codes of Node's own errors, such as ERR_OUT_OF_RANGE, do not match. */
 function isSystemError(error: unknown): boolean {

@@ -3,7 +3,6 @@
  * RocksDB reads are asynchronous, so the data for a request is loaded in advance.
  */
 
-import { assert } from "../../../lib/assert.ts";
 import { type ByteString, compare, EMPTY } from "../../../lib/bytes.ts";
 import { RequestError } from "../../../lib/errors.ts";
 import { SortedMap } from "../../util/sorted-map.ts";
@@ -32,8 +31,8 @@ interface Change {
 
 /**
  * Data that was prefetched from disk so that requests can read it synchronously. Range reads and key counts
- * also reflect the writes made after the prefetch. Reading anything that was not prefetched is a programming
- * error.
+ * also reflect the writes made after the prefetch. Reading anything that was not prefetched throws a
+ * `MissedPrefetchError`.
  */
 export class LoadedReads implements EngineView {
   readonly keysPerSlice = keysPerSliceMax;
@@ -150,7 +149,7 @@ export class LoadedReads implements EngineView {
   newest(key: ByteString, revision: number): VersionedRecord | undefined {
     const record = this.#newest.get(key);
     if (revision >= this.revision || (record !== undefined && record.modRevision <= revision)) {
-      assert(
+      assertPrefetched(
         record !== undefined || this.#newest.has(key),
         "a request read a key that had not been prefetched from disk",
       );
@@ -158,7 +157,7 @@ export class LoadedReads implements EngineView {
     }
     const name = keyName(key, revision);
     const historical = this.#historical.get(name);
-    assert(
+    assertPrefetched(
       historical !== undefined || this.#historical.has(name),
       "a key was read at a revision that had not been prefetched from disk",
     );
@@ -174,7 +173,10 @@ export class LoadedReads implements EngineView {
     const withValues = this.#ranges.get(name);
     const read = hasUpTo(withValues, limit) ? withValues : (this.#keyRanges.get(name) ?? withValues);
     if (read === tooLarge) throw new RequestError("responseTooLarge");
-    assert(hasUpTo(read, limit), "a range read needs more keys than were prefetched from disk for it");
+    assertPrefetched(
+      hasUpTo(read, limit),
+      "a range read needs more keys than were prefetched from disk for it",
+    );
     const isComplete = read.records.length === read.count;
     if (revision <= this.revision || this.#changes === undefined || this.#changes.size === 0) {
       // Return a copy, because the caller may sort it in place.
@@ -185,7 +187,10 @@ export class LoadedReads implements EngineView {
 
   *select(interval: KeyInterval, revision: number, selection: RangeSelection): Steps<SelectedRead> {
     const name = this.#selectionName(interval, revision, selection);
-    assert(this.#selections.has(name), "a filtered or sorted range had not been prefetched from disk");
+    assertPrefetched(
+      this.#selections.has(name),
+      "a filtered or sorted range had not been prefetched from disk",
+    );
     const read = this.#selections.get(name);
     if (read === undefined) throw new RequestError("responseTooLarge");
     // Return a copy, because the caller may sort it in place.
@@ -213,14 +218,17 @@ export class LoadedReads implements EngineView {
    */
   page(interval: KeyInterval): KeyPage {
     const page = this.#pages.get(rangeName(interval, undefined));
-    assert(page !== undefined, "a request read a batch of keys that had not been prefetched from disk");
+    assertPrefetched(
+      page !== undefined,
+      "a request read a batch of keys that had not been prefetched from disk",
+    );
     return page;
   }
 
   count(interval: KeyInterval, revision: number): number {
     if (interval.end === EMPTY) return this.at(interval.start, revision) === undefined ? 0 : 1;
     const count = this.#counts.get(rangeName(interval, this.#isCurrent(revision) ? undefined : revision));
-    assert(
+    assertPrefetched(
       count !== undefined,
       "the number of keys in a range was needed, but had not been prefetched from disk",
     );
@@ -268,7 +276,7 @@ export class LoadedReads implements EngineView {
         if (!change.newest.tombstone) records.push(change.newest);
       }
     }
-    assert(
+    assertPrefetched(
       isComplete || isFull(),
       "a range read would return too few keys: it ran out of keys prefetched from disk, because too many of them have since been deleted",
     );
@@ -296,6 +304,18 @@ export class LoadedReads implements EngineView {
       if (newest !== undefined) visit(cursor.key, newest, wasAlive);
     }
   }
+}
+
+/**
+ * A read of data that the prefetch did not load. It is a bug in the planning of that prefetch, and says nothing about the
+ * stored state. A read therefore fails on its own. In the applier it is fatal, like every error that members need not share.
+ */
+export class MissedPrefetchError extends Error {
+  override readonly name = "MissedPrefetchError";
+}
+
+export function assertPrefetched(condition: boolean, message: string): asserts condition {
+  if (!condition) throw new MissedPrefetchError(message);
 }
 
 /** Tracks how many more bytes a read may load into memory. */

@@ -34,7 +34,7 @@ import { HistoryCursor } from "./history-cursor.ts";
 import { KeyCounts } from "./key-counts.ts";
 import { DiskLayer } from "./layer.ts";
 import type { DiskLayout, RecordPosition, StoreTotals } from "./layout.ts";
-import { alive, LoadedReads, ReadBudget } from "./loaded-reads.ts";
+import { alive, assertPrefetched, LoadedReads, ReadBudget } from "./loaded-reads.ts";
 import { RecordCache } from "./record-cache.ts";
 import { rootFormat } from "./root.ts";
 import { isBefore, type ReadPoint } from "./scan.ts";
@@ -300,7 +300,7 @@ export class RecordStore {
 
   #newestNow(key: ByteString): VersionedRecord | undefined {
     const loaded = this.loadedReads();
-    assert(loaded.has(key), "a key must be prefetched from disk before it is read");
+    assertPrefetched(loaded.has(key), "a key must be prefetched from disk before it is read");
     for (let i = this.#layers.length - 1; i >= 0; i--) {
       const found = (this.#layers[i] as DiskLayer).newest(key, Number.MAX_SAFE_INTEGER);
       if (found !== undefined) return alive(found.record);

@@ -76,6 +76,7 @@ export function toErrorReport(error: unknown): ErrorReport {
       return { ...plainReport(exit, "OBJECT_STORE", error.message), hint: hintOf(error) };
     }
     case "AssertionError":
+    case "MissedPrefetchError":
       return {
         ...plainReport(exitCode.assertion, "INTERNAL", error.message),
         why: "this is a bug in MetaStore",
