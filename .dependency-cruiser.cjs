@@ -248,7 +248,7 @@ module.exports = {
       from: {
         path: "^src/(lib|tls|codec|server)/",
         pathNot: [
-          `^src/lib/(docs-pointer|fs/(fs|${fsInternals}))\\.ts$`,
+          `^src/lib/(docs-pointer|source-positions|fs/(fs|${fsInternals}))\\.ts$`,
           "^src/server/(logging/log-file|util/(import-optional|install-command|socket-path))\\.ts$",
         ],
       },

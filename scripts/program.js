@@ -63,7 +63,7 @@ export async function buildProgram(root) {
     // text.
     banner: {
       js: `//${"0".repeat(16)}
-(function (exports, require, module, __filename, __dirname, importModule) {
+(function (exports, require, module, __filename, __dirname, doLoad) {
 const moduleUrl = require("node:url").pathToFileURL(__filename).href;`,
     },
     footer: { js: "})" },
@@ -101,10 +101,10 @@ const moduleUrl = require("node:url").pathToFileURL(__filename).href;`,
 /**
  * Prepares the bundle for V8's code cache (bin/code-cache.js). The first line gets a content hash, which
  * identifies the build. Code that is loaded from the cache cannot use `import()`, so those calls are
- * redirected to a function that the loader passes in.
+ * redirected to a function that the loader passes in. Its name is as long as `import`, so the source map stays valid.
  */
 function prepareForCodeCache(program) {
-  const text = readFileSync(program, "latin1").replaceAll("await import(", "await importModule(");
+  const text = readFileSync(program, "latin1").replaceAll("await import(", "await doLoad(");
   const content = createHash("sha256").update(text).digest("hex").slice(0, 16);
   writeFileSync(program, text.replace("0".repeat(16), content), "latin1");
 }

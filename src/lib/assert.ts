@@ -24,3 +24,18 @@ export function assert(condition: boolean, message: string | (() => string)): as
 export function unreachable(value: never): never {
   throw new AssertionError(`unreachable: ${String(value)}`);
 }
+
+/** The errors that JavaScript throws for a mistake in a program, and our own errors for a violated invariant. */
+const bugNames = new Set([
+  "TypeError",
+  "ReferenceError",
+  "RangeError",
+  "SyntaxError",
+  "AssertionError",
+  "MissedPrefetchError",
+]);
+
+/** Returns true for an error that no input and no failure of the environment should cause. */
+export function isBug(error: unknown): boolean {
+  return error instanceof Error && bugNames.has(error.name);
+}

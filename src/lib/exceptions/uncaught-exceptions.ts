@@ -14,6 +14,7 @@ import {
   setCurrentBoundary,
 } from "../../lib/exceptions/connection-boundary.ts";
 import { subjectsOf } from "../../lib/node-internals.ts";
+import { withSourcePositions } from "../source-positions.ts";
 
 /**
  * Passes uncaught exceptions and unhandled rejections to the boundary of their connection. Resolves with the
@@ -36,7 +37,9 @@ export function containUncaughtExceptions(): Promise<Error> {
         if (boundary === undefined) throw error;
         boundary.fail(error);
       } catch (fatal) {
-        process.stderr.write(`${(fatal instanceof Error && fatal.stack) || fatal}\n`);
+        process.stderr.write(
+          `${withSourcePositions(String((fatal instanceof Error && fatal.stack) || fatal))}\n`,
+        );
         resolve(fatal instanceof Error ? fatal : new Error(String(fatal)));
       }
     };

@@ -1,9 +1,11 @@
 /** Implements the server log on top of pino, in etcd's JSON or console format. */
 
 import pino from "pino";
+import { isBug } from "../../lib/assert.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { RequestError, UsageError } from "../../lib/errors.ts";
 import type { LogFields, Logger } from "../../lib/logger.ts";
+import { withSourcePositions } from "../../lib/source-positions.ts";
 import { LogTime } from "./timestamp.ts";
 
 /** Where log lines are written: a pino stream in production, or an in-memory collector in tests. */
@@ -174,7 +176,9 @@ function stackOf(error: Error): string {
     causes.push(current.stack ?? current.message);
     current = current.cause;
   }
-  return causes.join("\ncaused by: ");
+  const stack = causes.join("\ncaused by: ");
+  // Translating reads a source map of several megabytes, which a lost connection or a full disk does not justify.
+  return isBug(error) ? withSourcePositions(stack) : stack;
 }
 
 /**

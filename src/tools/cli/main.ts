@@ -6,7 +6,13 @@ import type { BaseCommand } from "./base-command.ts";
 import { type CommandTable, findCommand, hasHelpFlag } from "./dispatch/command-table.ts";
 import { PackageConfig, type PackageOptions } from "./dispatch/package-config.ts";
 import { handleTopLevelArgs } from "./dispatch/top-level-args.ts";
-import { formatErrorReport, toErrorJson, toErrorReport } from "./errors/error-report.ts";
+import {
+  bugReport,
+  type ErrorReport,
+  formatErrorReport,
+  toErrorJson,
+  toErrorReport,
+} from "./errors/error-report.ts";
 import { ExitWith, exitCode, exitSignals, outputError } from "./errors/exit-codes.ts";
 import { connectionFlags, formatOf, outputFlags } from "./flags.ts";
 import { LargerHeapNeeded, runInWorker } from "./heap-limit.ts";
@@ -30,11 +36,26 @@ export async function main(
   // A failed write must not crash the process. Errors on stdout are handled by the running command; errors on
   // stderr cannot be reported.
   for (const stream of [process.stdout, process.stderr]) stream.on("error", () => undefined);
-  const code = await runLine(argv, options, commands);
+  const code = await Promise.race([runLine(argv, options, commands), uncaughtException(argv)]);
   if (options.isWorker) return code;
   const [signal] = exitSignals.find((each) => each[1] === code) ?? [];
   if (signal !== undefined && signal !== "SIGINT") process.once("exit", () => exitWithSignal(signal));
   return code;
+}
+
+/**
+ * Reports the first exception that no code has caught, such as one from a timer, and resolves with the exit code. Node's
+ * own report would quote a line of the bundle and name no source file.
+ */
+function uncaughtException(argv: readonly string[]): Promise<number> {
+  return new Promise((resolve) => {
+    process.on("uncaughtException", (error) => {
+      // `serve` adds a listener, which decides whether the exception ends the member or only one connection.
+      if (process.listenerCount("uncaughtException") > 1) return;
+      const code = print(bugReport(error), argv);
+      void flushed(process.stderr).then(() => resolve(code));
+    });
+  });
 }
 
 /**
@@ -114,6 +135,11 @@ function report(error: unknown, argv: readonly string[], command?: BaseCommand):
   if (helpExit !== undefined) return helpExit;
   const plain = toErrorReport(error);
   const errorReport = { ...plain, hint: plain.hint && (command?.hintFor(plain.hint, error) ?? plain.hint) };
+  return print(errorReport, argv);
+}
+
+/** Writes a report to stderr in the format that the arguments select, and returns its exit code. */
+function print(errorReport: ErrorReport, argv: readonly string[]): number {
   const format = formatOf(argv, process.stdout.isTTY === true, process.env);
   const isJson = format === "json" || format === "jsonl";
   process.stderr.write(isJson ? `${toErrorJson(errorReport)}\n` : formatErrorReport(errorReport));

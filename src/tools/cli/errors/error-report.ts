@@ -4,7 +4,9 @@
  */
 
 import type { CompactedError, FailureReason, MetaStoreError } from "../../../client/index.ts";
+import { isBug } from "../../../lib/assert.ts";
 import { type ErrorName, errorTable } from "../../../lib/errors.ts";
+import { withSourcePositions } from "../../../lib/source-positions.ts";
 import { escapeControls, escapeJsonControls } from "../output/escape.ts";
 import { withProgramName } from "../program-name.ts";
 import { CommandError, type ExitCode, exitCode } from "./exit-codes.ts";
@@ -54,6 +56,7 @@ export function toErrorReport(error: unknown): ErrorReport {
     return { ...plainReport(error.exitCode, error.code, error.message), hint: error.hint };
   }
   if (isCallError(error)) return callReport(error);
+  if (isBug(error)) return bugReport(error);
   switch (error.name) {
     case "ExplainedError": {
       const { cause, explanation } = error as ExplainedError;
@@ -75,18 +78,21 @@ export function toErrorReport(error: unknown): ErrorReport {
       const exit = storeExitCodes[(error as Error & { reason: string }).reason] ?? exitCode.storageFailure;
       return { ...plainReport(exit, "OBJECT_STORE", error.message), hint: hintOf(error) };
     }
-    case "AssertionError":
-    case "MissedPrefetchError":
-      return {
-        ...plainReport(exitCode.assertion, "INTERNAL", error.message),
-        why: "this is a bug in MetaStore",
-        hint: `report it with this stack trace\n${error.stack ?? ""}`,
-      };
     default:
       return isOclifError(error)
         ? parseReport(error)
         : { ...plainReport(exitCode.runtime, "ERROR", error.message), why: causeOf(error) };
   }
+}
+
+/** Returns the report for an error that the user cannot have caused. It asks for a bug report, and has the stack trace. */
+export function bugReport(error: unknown): ErrorReport {
+  const { message, stack } = error instanceof Error ? error : new Error(String(error));
+  return {
+    ...plainReport(exitCode.assertion, "INTERNAL", message),
+    why: "this is a bug in MetaStore",
+    hint: `report it with this stack trace\n${withSourcePositions(stack ?? "")}`,
+  };
 }
 
 /**
