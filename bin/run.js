@@ -11,8 +11,9 @@ const { loadProgram } = require("./code-cache.js");
 
 const root = join(__dirname, "..");
 const path = join(root, "dist", "program.cjs");
-// Only a clone has no build. `npx metastore` works there as `npm start` does.
-if (!existsSync(path)) {
+// Only a clone has the build scripts. There, `npx metastore` first builds a missing or stale program, as `npm start` does.
+const stampModule = join(root, "scripts", "build-stamp.cjs");
+if (existsSync(stampModule) && !require(stampModule).isBuildCurrent(root)) {
   const prepare = join(root, "scripts", "prepare.js");
   const { status } = require("node:child_process").spawnSync(process.execPath, [prepare], {
     stdio: ["ignore", 2, 2],

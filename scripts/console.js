@@ -4,6 +4,7 @@ import { mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { basename, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { brotliCompressSync, gzipSync } from "node:zlib";
+import { withBuildLock } from "./build-lock.js";
 import { build } from "./bundling.js";
 
 const source = fileURLToPath(new URL("../src/console", import.meta.url));
@@ -45,5 +46,7 @@ export async function buildConsole(dist) {
   write("index.html", page);
 }
 
-if (process.argv[1] === fileURLToPath(import.meta.url))
-  await buildConsole(fileURLToPath(new URL("../dist", import.meta.url)));
+if (process.argv[1] === fileURLToPath(import.meta.url)) {
+  const root = fileURLToPath(new URL("..", import.meta.url));
+  await withBuildLock(root, () => buildConsole(join(root, "dist")));
+}

@@ -7,7 +7,8 @@ import { execFileSync } from "node:child_process";
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { isBuildCurrent } from "./build-stamp.js";
+import { withBuildLock } from "./build-lock.js";
+import { isBuildCurrent } from "./build-stamp.cjs";
 
 const root = fileURLToPath(new URL("..", import.meta.url));
 const readJson = (...path) => JSON.parse(readFileSync(join(root, ...path), "utf8"));
@@ -35,8 +36,12 @@ function run(description, program, args) {
   }
 }
 
-if (!areDependenciesInstalled()) {
-  // Without --ignore-scripts, npm would run this script again.
-  run("Installing dependencies", "npm", ["ci", "--include=dev", "--ignore-scripts"]);
+if (!areDependenciesInstalled() || !isBuildCurrent(root)) {
+  // While another process installs, the packages can seem complete before they are.
+  await withBuildLock(root, () => {
+    // Without --ignore-scripts, npm would run this script again.
+    if (!areDependenciesInstalled())
+      run("Installing dependencies", "npm", ["ci", "--include=dev", "--ignore-scripts"]);
+  });
 }
-if (!isBuildCurrent(root)) run("Building MetaStore", process.execPath, ["scripts/build.js"]);
+if (!isBuildCurrent(root)) run("Building MetaStore", process.execPath, ["scripts/build.js", "--if-stale"]);

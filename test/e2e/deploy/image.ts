@@ -12,7 +12,7 @@ import {
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { hashSources } from "../../../scripts/build-stamp.js";
+import { hashSources } from "../../../scripts/build-stamp.cjs";
 import { findProgram, repositoryRoot } from "../../support/harness/index.ts";
 import { missingPrograms, run } from "./tools.ts";
 

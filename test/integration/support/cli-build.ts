@@ -4,7 +4,7 @@ import { cpSync, mkdtempSync, rmSync, symlinkSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
-import { isBuildCurrent } from "../../../scripts/build-stamp.js";
+import { isBuildCurrent } from "../../../scripts/build-stamp.cjs";
 
 const repository = fileURLToPath(new URL("../../..", import.meta.url));
 const codeCache = join(repository, "dist", "cache");

@@ -1,21 +1,15 @@
 /** Builds MetaStore, and checks that a build exists before a test or benchmark starts the program. */
 
 import { execFileSync } from "node:child_process";
-import { cpSync, existsSync, readdirSync, statSync, symlinkSync } from "node:fs";
+import { cpSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
-import { buildInputs } from "../../../scripts/build-stamp.js";
+import { buildInputs, isBuildCurrent } from "../../../scripts/build-stamp.cjs";
 import { repositoryRoot } from "./programs.ts";
 
-/**
- * Throws if MetaStore has not been built. Warns if src/ is newer than the build, because the run would then
- * test outdated code.
- */
+/** Throws unless the build is current. Otherwise the first member of a test would spend its startup time on building. */
 export function checkBuild(): void {
-  const built = join(repositoryRoot, "dist", "program.cjs");
-  if (!existsSync(built)) throw new Error("MetaStore has not been built; run npm run build");
-  if (newestMs(join(repositoryRoot, "src")) > statSync(built).mtimeMs) {
-    console.log("warning: dist/ is older than src/; run npm run build to test the current source");
-  }
+  if (!isBuildCurrent(repositoryRoot))
+    throw new Error("the build is missing or out of date; run npm run build");
 }
 
 /** Copies the files needed to build and run MetaStore into `folder`, and links node_modules there. */
@@ -29,15 +23,4 @@ export function copySources(folder: string): void {
 /** Runs `npm run build` in a folder that holds a copy of this project. */
 export function build(folder: string): void {
   execFileSync("npm", ["run", "build"], { cwd: folder, stdio: ["ignore", "ignore", "inherit"] });
-}
-
-/** Returns the latest modification time of any file under the folder, in milliseconds since the epoch. */
-function newestMs(folder: string): number {
-  return Math.max(
-    0,
-    ...readdirSync(folder, { withFileTypes: true }).map((entry) => {
-      const path = join(folder, entry.name);
-      return entry.isDirectory() ? newestMs(path) : statSync(path).mtimeMs;
-    }),
-  );
 }

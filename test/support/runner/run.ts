@@ -11,7 +11,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { constants, tmpdir } from "node:os";
 import { delimiter, join } from "node:path";
 import { parseArgs } from "node:util";
-import { isBuildCurrent } from "../../../scripts/build-stamp.js";
+import { isBuildCurrent } from "../../../scripts/build-stamp.cjs";
 import { buildEtcd } from "../../compatibility/etcd-suites/programs.ts";
 import { missingCgroupSupport } from "../../e2e/memory/cgroup.ts";
 import { findProgram, repositoryRoot } from "../harness/programs.ts";
