@@ -161,6 +161,11 @@ export class MetaStoreError extends Error {
     this.retryable = this.outcome === "not-applied" && isRetryable(fields.grpc, fields.message);
   }
 
+  /** @internal True if the time ran out before the server answered. That does not show whether the server is running. */
+  get hasTimedOut(): boolean {
+    return this.code === "DEADLINE_EXCEEDED" || this.reason === "connectTimeout";
+  }
+
   /** @internal Returns a copy of this error in which some fields are replaced. */
   with(changes: Partial<MetaStoreErrorFields>): MetaStoreError {
     return createError({ ...this.#fields, ...changes });
@@ -449,9 +454,4 @@ export function isRejection({ code }: MetaStoreError): boolean {
 function isRetryable(grpc: number, message: string): boolean {
   if (errorNameOf(message) === "tooManyRequests") return true;
   return grpc === grpcCode.unavailable || grpc === grpcCode.deadlineExceeded || grpc === grpcCode.aborted;
-}
-
-/** Returns true if the time ran out before the server answered. That does not show whether the server is running. */
-export function hasTimedOut({ code, reason }: MetaStoreError): boolean {
-  return code === "DEADLINE_EXCEEDED" || reason === "connectTimeout";
 }

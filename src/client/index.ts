@@ -40,11 +40,9 @@ export type {
   TransactionView,
 } from "./concurrency/transaction.ts";
 export type { CallMessage, RetryMessage } from "./diagnostics.ts";
-/** @internal */
 export {
   CompactedError,
   type FailureReason,
-  hasTimedOut,
   MetaStoreError,
   type MetaStoreErrorFields,
   NotFoundError,

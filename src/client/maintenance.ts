@@ -12,7 +12,7 @@ import { errorTable, grpcCode } from "../lib/errors.ts";
 import { limits } from "../lib/limits.ts";
 import type { TimelineRecord } from "../lib/timeline.ts";
 import type { Timer } from "./clock.ts";
-import { hasTimedOut, MetaStoreError } from "./errors.ts";
+import { MetaStoreError } from "./errors.ts";
 import { type Header, jsonable, toHeader } from "./kv/key-value.ts";
 import { toRangeRequest } from "./kv/requests.ts";
 import {
@@ -300,7 +300,7 @@ export class MaintenanceClient {
     const status = await settled(this.#caller.callWithRetries(methods.status, {}, call()));
     const startedMs = this.#resolved.clock.nowMs();
     const read =
-      status instanceof MetaStoreError && hasTimedOut(status)
+      status instanceof MetaStoreError && status.hasTimedOut
         ? status
         : await settled(
             this.#caller.callWithRetries(methods.range, toRangeRequest(healthKey, { limit: 1 }), call()),

@@ -6,6 +6,7 @@ import type { MetaStoreError } from "./errors.ts";
 import { type Bytes, checkBytes } from "./kv/key.ts";
 import { checkArgument, checkOptions, checkText, kinds, type OptionKinds } from "./validate.ts";
 
+/** @internal */
 export type HostLookup = (name: string) => Promise<readonly { readonly address: string }[]>;
 
 /** TLS settings of a client. Certificates and keys are the contents of PEM files, as strings or bytes. */
@@ -247,6 +248,7 @@ export interface ResolvedOptions {
   readonly combineGets?: boolean | undefined;
   readonly note?: string | undefined;
   readonly onEvent: ((event: ConnectionEvent) => void) | undefined;
+  /** @internal */
   readonly lookUpHost?: HostLookup | undefined;
 }
 

@@ -155,7 +155,7 @@ async function contactMembers(
   const silentEndpoints = new Set<string>();
   for (const { endpoint, status, error } of results) {
     if (status?.header !== undefined) running.set(status.header.memberId, endpoint);
-    else if (error !== undefined && library.hasTimedOut(error)) silentEndpoints.add(endpoint);
+    else if (error?.hasTimedOut) silentEndpoints.add(endpoint);
   }
   const isSilent = ({ clientUrls: [url] }: Member): boolean =>
     url !== undefined && silentEndpoints.has(library.parseEndpoints(url)[0]!.name);
