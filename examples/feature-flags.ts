@@ -12,10 +12,9 @@ function parseFlag(value: unknown): { percent: number } {
 
 await using client = connect();
 await client.ready();
-await using flags = await client.mirror("flags/", json(parseFlag), {
-  // A flag with an invalid value keeps its last valid value.
-  onInvalid: (error) => console.log(`ignored: ${error.message}`),
-});
+await using flags = await client.mirror("flags/", json(parseFlag));
+// A flag that gets an invalid value keeps its last valid value.
+flags.on("invalid", (error) => console.log(`ignored: ${error.message}`));
 
 /** Returns true for the flag's percentage of users. A user keeps the feature when the percentage grows. */
 function isEnabled(flag: string, user: string): boolean {

@@ -50,7 +50,7 @@ const contextFlags = {
   }),
   "read-only": Flags.boolean({ description: "Reject every change unless the command has --force-write." }),
   timeout: Flags.string({
-    description: "Request timeout, such as 500ms, 5s or 1m.",
+    description: "Default for --timeout, such as 500ms, 5s or 1m.",
     helpValue: "<duration>",
   }),
   color: Flags.option({ options: contextColors, description: "Color of the context in `context list`." })(),

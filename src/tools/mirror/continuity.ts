@@ -76,7 +76,7 @@ export class Continuity {
    * is there, and false if a compaction makes that impossible to check. Throws if the history contradicts it.
    */
   async #findInHistory(change: KeyValue): Promise<boolean> {
-    const { key, revision: revision, version } = change;
+    const { key, revision, version } = change;
     const read = async (revision: number) => (await this.#clusters.source.kv.range(key, { revision })).kvs[0];
     let kv: KeyValue | undefined;
     try {

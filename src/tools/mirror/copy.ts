@@ -74,7 +74,7 @@ export async function assertSameSource(
   newest: KeyValue,
   { counts }: Plan,
 ): Promise<void> {
-  const { key, revision: revision } = newest;
+  const { key, revision } = newest;
   const [stamp] = await mirror.clusters.destination.stamps([{ key, revision }]);
   const copied = /\(timeline (\w{16})\)$/.exec(stamp?.note ?? "")?.[1];
   const current = mirror.continuity.sourceTimelineId;

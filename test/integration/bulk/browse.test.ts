@@ -24,7 +24,8 @@ describe("The CLI commands for browsing and editing keys", function () {
     cluster = await startCluster({ members: 1, flags: { "max-request-bytes": 20_000 } });
     client = cluster.connect({ timeoutMs: 30_000 });
     connected = { client, library, isTimeoutSet: false, timeoutMs: 30_000, options: {} };
-    for (const key of ["t/", "t/a", "t/a/b/c", "t/a/d", "t/z/y", "t0"]) await client.put(key, "12345");
+    for (const key of ["t/", "t/a", "t/a/b/c", "t/a/d", "t/z/y", "t0"])
+      await client.put(Buffer.from(key), "12345");
   });
   after(async () => {
     await cluster.close();

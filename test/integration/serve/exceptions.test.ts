@@ -41,7 +41,7 @@ describe("metastore serve with planted bugs", function () {
       );
     }
     server.process.kill("SIGUSR2");
-    assert.deepEqual(await once(server.process, "close"), [1, null]);
+    assert.deepEqual(await once(server.process, "close"), [70, null]);
     assert.equal(takeConnectionExceptions().length, places.length);
   });
 });

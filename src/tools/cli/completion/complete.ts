@@ -59,7 +59,6 @@ async function lookUp(
   const { connect } = await import("../../../client/index.ts");
   const { keyCandidates } = await import("./live-keys.ts");
   over.throwIfAborted();
-  // Leave time to try every endpoint.
   const client = connect({ ...options, readOnly: true, connectTimeoutMs: timeoutMs, timeoutMs });
   over.addEventListener("abort", () => client.destroy());
   return keyCandidates(client, typed);
