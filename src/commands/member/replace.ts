@@ -116,9 +116,9 @@ Start the new member with an empty data directory while this command is waiting.
     { members }: Pick<MemberList, "members">,
     successor: Parameters<typeof assertReplaceable>[2],
   ): Promise<MetaStoreClient> {
-    const { running, timedOut } = await contactMembers(connected, members, old);
+    const { running, unknown } = await contactMembers(connected, members, old);
     assertReplaceable(members, old, successor, ({ id }) =>
-      running.has(id) ? "running" : timedOut.has(id) ? "timedOut" : "down",
+      running.has(id) ? "running" : unknown.has(id) ? "unknown" : "down",
     );
     running.delete(old.id);
     const { library, options } = connected;
@@ -133,18 +133,18 @@ Start the new member with an empty data directory while this command is waiting.
   }
 }
 
-/** What a request for a member's status has shown. After a timeout, it is unknown whether the member is running. */
-type Contact = "running" | "timedOut" | "down";
+/** What a request for a member's status has shown. Only a refused connection shows that the member is not running. */
+type Contact = "running" | "unknown" | "down";
 
 /**
  * Returns the endpoint of each member that responds, by member id, and the ids of the members whose advertised address
- * has timed out. The given endpoints are tried too, because the advertised ones may be unreachable from this host.
+ * has neither responded nor refused the connection. The given endpoints are tried too, because the advertised ones may be unreachable from this host.
  */
 async function contactMembers(
   { client, library, options }: Connected,
   members: readonly Member[],
   old: Member,
-): Promise<{ running: Map<bigint, string>; timedOut: Set<bigint> }> {
+): Promise<{ running: Map<bigint, string>; unknown: Set<bigint> }> {
   const advertised = members.flatMap(({ clientUrls }) => clientUrls.slice(0, 1));
   const all = library.connect({ ...options, endpoints: [...client.endpoints, ...advertised] });
   // The old member's host is often gone, and waiting for it would use up the whole timeout.
@@ -155,11 +155,11 @@ async function contactMembers(
   const silentEndpoints = new Set<string>();
   for (const { endpoint, status, error } of results) {
     if (status?.header !== undefined) running.set(status.header.memberId, endpoint);
-    else if (error?.hasTimedOut) silentEndpoints.add(endpoint);
+    else if (error?.reason !== "connectionRefused") silentEndpoints.add(endpoint);
   }
   const isSilent = ({ clientUrls: [url] }: Member): boolean =>
     url !== undefined && silentEndpoints.has(library.parseEndpoints(url)[0]!.name);
-  return { running, timedOut: new Set(members.filter(isSilent).map(({ id }) => id)) };
+  return { running, unknown: new Set(members.filter(isSilent).map(({ id }) => id)) };
 }
 
 /**
@@ -314,12 +314,12 @@ function assertQuorum(
   const missing = voters.filter((member) => contactWith(member) !== "running");
   const running = voters.length - missing.length;
   if (running >= needed) return;
-  const timedOut = missing.filter((member) => contactWith(member) === "timedOut");
-  if (running + timedOut.length >= needed) {
+  const silent = missing.filter((member) => contactWith(member) === "unknown");
+  if (running + silent.length >= needed) {
     throw new CommandError(
       "DEADLINE_EXCEEDED",
       exitCode.unavailable,
-      `the check for a quorum ${when} ran out of time: ${timedOut.map(memberLabel).join(", ")} did not respond within --timeout; nothing was changed`,
+      `the check for a quorum ${when} ran out of time: ${silent.map(memberLabel).join(", ")} did not respond within --timeout, or cannot be reached from this host; nothing was changed`,
       'increase --timeout, or add addresses at which this host reaches those members to --endpoints; "metastore doctor" shows whether the cluster has a quorum',
     );
   }

@@ -41,7 +41,7 @@ describe('The safety check of "metastore member replace"', () => {
   it("says that the check ran out of time, and suggests no recovery, if the missing members may only be slow", () => {
     const all = members(3);
     const next = { name: "new", peerUrls: ["http://h:9"] };
-    const contacts = ["running", "down", "timedOut"] as const;
+    const contacts = ["running", "down", "unknown"] as const;
     assert.throws(
       () => assertReplaceable(all, all[1]!, next, ({ id }) => contacts[Number(id) - 1]!),
       ({ message, hint }: Error & { hint: string }) => {
