@@ -129,7 +129,7 @@ async function selectSources(flags: ClusterFlags, variables: Environment): Promi
     );
   const addresses = flags.endpoints?.join(",") ?? (typeof flags.context === "string" ? undefined : listed);
   if (addresses !== undefined) {
-    const environment = await variablesForAddresses(addresses, flags.config, variables);
+    const environment = await variablesForAddresses(addresses, flags, variables);
     if (named === undefined) return { environment, context: {} };
     return {
       environment,
@@ -161,19 +161,21 @@ async function selectSources(flags: ClusterFlags, variables: Environment): Promi
  */
 async function variablesForAddresses(
   addresses: string,
-  configFlag: string | undefined,
+  flags: ClusterFlags,
   variables: Environment,
 ): Promise<Environment> {
   const isClusterNamed = environmentSetting(variables, "ENDPOINTS") || variables["METASTORE_CONTEXT"];
   const hasCredentials = ["USER", "PASSWORD", "CERT"].some((name) => variables[`METASTORE_${name}`]);
   if (isClusterNamed || !hasCredentials) return variablesFor(addresses, variables);
-  const { current, contexts } = await loadContexts(configFlag, variables);
+  const { current, contexts } = await loadContexts(flags.config, variables);
   const context = current === undefined ? undefined : contexts.get(current);
   if (context?.endpoints === undefined) return variablesFor(addresses, variables);
-  const withScheme = (each: string) => (context.tls && !each.includes("://") ? `https://${each}` : each);
-  const { METASTORE_ENDPOINTS: _, ...kept } = variablesFor(addresses, {
+  const withSchemes = (list: readonly string[], isTls: boolean): string =>
+    list.map((each) => (isTls && !each.includes("://") ? `https://${each.trim()}` : each)).join(",");
+  const hasTlsFlag = flags.cacert !== undefined || flags.cert !== undefined;
+  const { METASTORE_ENDPOINTS: _, ...kept } = variablesFor(withSchemes(addresses.split(","), hasTlsFlag), {
     ...variables,
-    METASTORE_ENDPOINTS: context.endpoints.map(withScheme).join(","),
+    METASTORE_ENDPOINTS: withSchemes(context.endpoints, context.tls !== undefined),
   });
   // The context cannot use a password without a user, so that password is meant for --user.
   const isPasswordAlone = context.user === undefined && !variables["METASTORE_USER"];

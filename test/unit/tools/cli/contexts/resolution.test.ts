@@ -152,6 +152,12 @@ describe("The resolution of a cluster's settings", () => {
     ]);
   });
 
+  it("sends them to an address without a scheme if a flag turns TLS on", async () => {
+    const variables = { ...configOf("a"), METASTORE_USER: "u:p" };
+    const { user } = await resolveCluster({ endpoints: ["a:1"], cacert: "ca.pem" }, variables);
+    assert.equal(user?.name, "u");
+  });
+
   it("names the user in doctor's command for a member only if the variables do not apply to its address", async () => {
     const { connected } = await commandLines({}, { METASTORE_ENDPOINTS: "m:1,n:1", METASTORE_USER: "u:p" });
     assert.match(connected(["defrag"], { endpoints: ["n:1"] }), / defrag --endpoints n:1$/);
