@@ -16,13 +16,19 @@ const buildInputs = [
 
 const stampPath = (root) => join(root, "dist", "sources.sha256");
 
+/** Leaves out hidden files, such as the dangling links with which editors mark unsaved buffers. */
+const sourceNamesIn = (folder) =>
+  readdirSync(folder)
+    .filter((name) => !name.startsWith("."))
+    .sort();
+
 /** Returns the SHA-256 of the names and contents of all build inputs under `root`, in hexadecimal. */
 function hashSources(root) {
   const hash = createHash("sha256");
   const add = (path) => {
     const fullPath = join(root, path);
     if (statSync(fullPath).isFile()) hash.update(`${path}\0`).update(readFileSync(fullPath));
-    else for (const name of readdirSync(fullPath).sort()) add(`${path}/${name}`);
+    else for (const name of sourceNamesIn(fullPath)) add(`${path}/${name}`);
   };
   for (const path of buildInputs) add(path);
   return hash.digest("hex");
@@ -51,7 +57,7 @@ function isBuildCurrent(root) {
 function hasChangedSince(path, timeMs) {
   const stats = statSync(path);
   if (stats.ctimeMs >= timeMs) return true;
-  return stats.isDirectory() && readdirSync(path).some((name) => hasChangedSince(`${path}/${name}`, timeMs));
+  return stats.isDirectory() && sourceNamesIn(path).some((name) => hasChangedSince(`${path}/${name}`, timeMs));
 }
 
 module.exports = { buildInputs, hashSources, isBuildCurrent, writeBuildStamp };
