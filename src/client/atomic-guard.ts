@@ -65,7 +65,8 @@ export class AtomicGuard {
 }
 
 function adviceFor(operation: string, isOfView: boolean): string {
-  const wayOut = "wrap the call in tx.outside(() => ...) if it is meant to be independent";
+  const wayOut =
+    "wrap the call, and any loop over its result, in tx.outside(() => ...) if it is meant to be independent";
   const method = operation.replace(/^(lock|leadership)\./, "");
   if (method === "atomic") return `pass tx to the inner function, or ${wayOut}`;
   const owner = isOfView ? "tx.view(view)" : "tx";
