@@ -1,6 +1,7 @@
 import { assert } from "../../../../src/lib/assert.ts";
 import { type ByteString, EMPTY } from "../../../../src/lib/bytes.ts";
 import { createPrng, type Prng } from "../../../../src/lib/prng.ts";
+import { assertPrefetched } from "../../../../src/server/storage/disk/loaded-reads.ts";
 import {
   type Engine,
   type EngineLoader,
@@ -77,19 +78,19 @@ export class LoadingEngine implements Engine {
 
   append(records: readonly VersionedRecord[]): void {
     for (const { key, modRevision } of records) {
-      assert(this.#scope.hasKeyNow(key), `E5: ${key} is appended but was not loaded`);
+      assertPrefetched(this.#scope.hasKeyNow(key), `E5: ${key} is appended but was not loaded`);
       this.#newestRevision = Math.max(this.#newestRevision, modRevision);
     }
     this.#memory.append(records);
   }
 
   latest(key: ByteString): VersionedRecord | undefined {
-    assert(this.#scope.hasKeyNow(key), `E5: ${key} is read but was not loaded`);
+    assertPrefetched(this.#scope.hasKeyNow(key), `E5: ${key} is read but was not loaded`);
     return this.#memory.latest(key);
   }
 
   at(key: ByteString, revision: number): VersionedRecord | undefined {
-    assert(
+    assertPrefetched(
       this.#scope.hasKey(key, revision),
       `E5: ${key} is read at revision ${revision} but was not loaded`,
     );
@@ -97,7 +98,7 @@ export class LoadingEngine implements Engine {
   }
 
   newest(key: ByteString, revision: number): VersionedRecord | undefined {
-    assert(
+    assertPrefetched(
       this.#scope.hasKey(key, revision),
       `E5: ${key} is read at revision ${revision} but was not loaded`,
     );
@@ -105,12 +106,15 @@ export class LoadingEngine implements Engine {
   }
 
   range(interval: KeyInterval, revision: number, limit: number): RangeRead {
-    assert(this.#scope.hasRange(interval, revision, limit), `E5: ${nameOf(interval)} was not loaded`);
+    assertPrefetched(
+      this.#scope.hasRange(interval, revision, limit),
+      `E5: ${nameOf(interval)} was not loaded`,
+    );
     return this.#memory.range(interval, revision, limit);
   }
 
   select(interval: KeyInterval, revision: number, selection: RangeSelection): Steps<SelectedRead> {
-    assert(
+    assertPrefetched(
       this.#scope.hasRange(interval, revision, selection.limit, selection.name),
       `E5: a selection of ${nameOf(interval)} was not loaded`,
     );
@@ -118,12 +122,15 @@ export class LoadingEngine implements Engine {
   }
 
   page(interval: KeyInterval, limit: number): KeyPage {
-    assert(this.#scope.hasPage(interval, limit), `E5: a page of ${nameOf(interval)} was not loaded`);
+    assertPrefetched(
+      this.#scope.hasPage(interval, limit),
+      `E5: a page of ${nameOf(interval)} was not loaded`,
+    );
     return this.#memory.page(interval, limit);
   }
 
   count(interval: KeyInterval, revision: number): number {
-    assert(this.#scope.hasCount(interval, revision), `E5: ${nameOf(interval)} was not loaded`);
+    assertPrefetched(this.#scope.hasCount(interval, revision), `E5: ${nameOf(interval)} was not loaded`);
     return this.#memory.count(interval, revision);
   }
 
@@ -411,7 +418,7 @@ class FrozenView implements EngineView {
   #find<T>(results: ReadonlyMap<string, T>, revision: number, what: string): T {
     const name = results.has(`${revision} ${what}`) ? `${revision} ${what}` : `undefined ${what}`;
     const isNow = name.startsWith("u");
-    assert(
+    assertPrefetched(
       results.has(name) && (!isNow || revision >= this.#newestRevision),
       `E5: ${what} at revision ${revision} is not part of the view`,
     );
