@@ -70,7 +70,8 @@ for (const [kind, create] of Object.entries(kinds)) {
       const tokens = create(clock);
       const token = await tokens.issue(caller);
       for (let at = 0; at < token.length; at += 7) {
-        const changed = token[at] === "A" ? "B" : "A";
+        // "A" and "g" differ in their first bit. The last bits of a signature's last character are padding.
+        const changed = token[at] === "A" ? "g" : "A";
         assert.equal(
           await tokens.verify(token.slice(0, at) + changed + token.slice(at + 1)),
           undefined,
