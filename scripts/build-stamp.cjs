@@ -57,7 +57,9 @@ function isBuildCurrent(root) {
 function hasChangedSince(path, timeMs) {
   const stats = statSync(path);
   if (stats.ctimeMs >= timeMs) return true;
-  return stats.isDirectory() && sourceNamesIn(path).some((name) => hasChangedSince(`${path}/${name}`, timeMs));
+  return (
+    stats.isDirectory() && sourceNamesIn(path).some((name) => hasChangedSince(`${path}/${name}`, timeMs))
+  );
 }
 
 module.exports = { buildInputs, hashSources, isBuildCurrent, writeBuildStamp };
