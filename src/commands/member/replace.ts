@@ -133,12 +133,12 @@ Start the new member with an empty data directory while this command is waiting.
   }
 }
 
-/** What a request for a member's status has shown. Only a refused connection shows that the member is not running. */
+/** What a request for a member's status has shown. A timeout or a failed lookup leaves it unknown whether the member is running. */
 type Contact = "running" | "unknown" | "down";
 
 /**
- * Returns the endpoint of each member that responds, by member id, and the ids of the members whose advertised address
- * has neither responded nor refused the connection. The given endpoints are tried too, because the advertised ones may be unreachable from this host.
+ * Returns the endpoint of each member that responds, by member id, and the ids of the members whose state is
+ * unknown. The given endpoints are tried too, because the advertised ones may be unreachable from this host.
  */
 async function contactMembers(
   { client, library, options }: Connected,
@@ -153,9 +153,13 @@ async function contactMembers(
   const results = await all.maintenance.endpointStatusUntil(haveOthersResponded).finally(() => all.destroy());
   const running = new Map<bigint, string>();
   const silentEndpoints = new Set<string>();
+  // A proxy in front of a stopped member accepts the connection and drops it. A failed TLS handshake looks the same, so that
+  // counts only if no member has a leader.
+  const hasLeader = results.some(({ status }) => status !== undefined && status.leader !== 0n);
+  const downReasons = ["connectionRefused", ...(hasLeader ? [] : ["connectionFailed", "connectionClosed"])];
   for (const { endpoint, status, error } of results) {
     if (status?.header !== undefined) running.set(status.header.memberId, endpoint);
-    else if (error?.reason !== "connectionRefused") silentEndpoints.add(endpoint);
+    else if (!downReasons.includes(error?.reason ?? "")) silentEndpoints.add(endpoint);
   }
   const isSilent = ({ clientUrls: [url] }: Member): boolean =>
     url !== undefined && silentEndpoints.has(library.parseEndpoints(url)[0]!.name);
