@@ -12,6 +12,7 @@ const layers = [
   ["lease", "^src/server/lease/"],
   ["watch", "^src/server/watch/"],
   ["state", "^src/server/state/"],
+  ["change-log", "^src/server/change-log/"],
   ["backup-format", "^src/server/backup-format/"],
   ["config", "^src/server/config/"],
   ["node", "^src/server/node/"],
@@ -36,13 +37,13 @@ const layerRules = layers.map(([name, path], position) => ({
 }));
 
 const modules = [
-  ...["tls", "codec", "client", "testing"],
+  ...["tls", "codec", "client", "testing", "lib/change-log"],
   ...["archive", "archive/store", "doctor", "mirror", "monitor", "plan", "playground", "transfer", "tui", "undo"].map(
     (name) => `tools/${name}`,
   ),
   ...[
     ...["raft", "storage", "storage/disk", "storage/snapshot", "storage/wal", "auth", "mvcc", "lease", "watch"],
-    ...["state", "backup-format", "node", "peer", "api", "config", "failpoints", "logging", "metrics"],
+    ...["state", "change-log", "backup-format", "node", "peer", "api", "config", "failpoints", "logging", "metrics"],
     ...["secrets", "tracing", "bootstrap", "backup", "runtime"],
   ].map((name) => `server/${name}`),
 ];
@@ -238,7 +239,7 @@ module.exports = {
       name: "deterministic-core",
       comment: "The deterministic core may import neither Node modules nor npm packages.",
       severity: "error",
-      from: { path: "^src/server/(raft|mvcc|lease|auth|watch|state)/" },
+      from: { path: "^src/server/(raft|mvcc|lease|auth|watch|state|change-log)/" },
       to: { dependencyTypes: ["core", "npm"] },
     },
     {

@@ -1,0 +1,176 @@
+/**
+ * The files of a change log. The directory is the only record of which files exist, so there is no manifest that could
+ * disagree with it. A file appears by a rename after it has been synced.
+ */
+
+import { join } from "node:path";
+import { errorCode } from "../errors.ts";
+import { createDirectoryDurably, writeFully } from "../fs/file-operations.ts";
+import type { Logger } from "../logger.ts";
+import type { ChangeDisk } from "./disk.ts";
+import { type ChangeFile, DamagedFileError, FILE_SUFFIX, fileNameOf } from "./file-format.ts";
+import { ChangeFileReader } from "./file-reader.ts";
+
+const TEMPORARY_SUFFIX = ".tmp";
+
+/** A file that is being written, and that is not part of the log yet. */
+export interface TemporaryFile {
+  readonly sizeBytes: number;
+  append(buffers: readonly Uint8Array[]): Promise<void>;
+}
+
+/** Methods reject with the error of the disk, unless they say otherwise. */
+export class ChangeDirectory {
+  readonly path: string;
+  readonly disk: ChangeDisk;
+  /** The highest revision of the file that was last found to be damaged or missing, or 0. */
+  lostRevision = 0;
+  readonly #log: Logger;
+  #files: readonly ChangeFile[] = [];
+  /** The names of the temporary files that are in use. */
+  readonly #temporaryNames = new Set<string>();
+  #temporaryCount = 0;
+
+  constructor(path: string, disk: ChangeDisk, log: Logger) {
+    this.path = path;
+    this.disk = disk;
+    this.#log = log;
+  }
+
+  /** The files in the order of their last revisions. Their spans can overlap. The list is replaced whenever it changes. */
+  get files(): readonly ChangeFile[] {
+    return this.#files;
+  }
+
+  get sizeBytes(): number {
+    return this.#files.reduce((sum, file) => sum + file.sizeBytes, 0);
+  }
+
+  /** Brings the list of files up to date with the disk, and removes what a crash has left. */
+  async scan(): Promise<void> {
+    // A file that is added during the scan is not in this list, and therefore cannot look deleted.
+    const listed = this.#files;
+    const names = new Set(await this.disk.run((fs) => fs.readDirectory(this.path)).catch(emptyIfMissing));
+    for (const file of listed) if (!names.delete(fileNameOf(file))) this.#dropMissing(file);
+    for (const name of names) {
+      if (name.endsWith(FILE_SUFFIX)) await this.#adopt(name);
+      else if (name.endsWith(TEMPORARY_SUFFIX) && !this.#temporaryNames.has(name)) await this.#unlink(name);
+    }
+  }
+
+  /**
+   * Adds a file with the bytes that `write` appends. If anything fails, the log stays as it was.
+   *
+   * @param isVerified - Whether to read the whole file back first, because its bytes come from elsewhere.
+   */
+  async add(write: (target: TemporaryFile) => Promise<void>, isVerified = false): Promise<ChangeFile> {
+    const name = `${++this.#temporaryCount}${TEMPORARY_SUFFIX}`;
+    const path = join(this.path, name);
+    this.#temporaryNames.add(name);
+    try {
+      await this.#writeTemporary(path, write);
+      const reader = await ChangeFileReader.open(this.disk, path);
+      await (isVerified ? reader.verify() : Promise.resolve()).finally(() => reader.close());
+      await this.disk.run((fs) => fs.rename(path, join(this.path, fileNameOf(reader.file))));
+      this.#insert(reader.file);
+      await this.disk.run((fs) => fs.syncDirectory(this.path));
+      return reader.file;
+    } catch (error) {
+      this.disk.cleanUp((fs) => fs.removeTree(path));
+      throw error;
+    } finally {
+      this.#temporaryNames.delete(name);
+    }
+  }
+
+  /** Deletes files durably. If that fails, the next scan finds them again. */
+  async remove(files: readonly ChangeFile[]): Promise<void> {
+    const listed = files.filter((file) => this.#files.includes(file));
+    if (listed.length === 0) return;
+    this.#files = this.#files.filter((file) => !listed.includes(file));
+    for (const file of listed) await this.#unlink(fileNameOf(file));
+    await this.disk.run((fs) => fs.syncDirectory(this.path));
+  }
+
+  /**
+   * Calls `use` with a reader of `file`. If the file turns out to be damaged or missing, it leaves the list before this rejects.
+   * A caller that still finds the file in the list has therefore met a failure that may pass.
+   */
+  async read<T>(file: ChangeFile, use: (reader: ChangeFileReader) => Promise<T>): Promise<T> {
+    let reader: ChangeFileReader | undefined;
+    try {
+      reader = await ChangeFileReader.open(this.disk, join(this.path, fileNameOf(file)), file);
+      return await use(reader);
+    } catch (error) {
+      if (reader === undefined && errorCode(error) === "ENOENT") this.#dropMissing(file);
+      if (reader?.isDamaged && this.#files.includes(file)) {
+        this.#reportDamage(fileNameOf(file), error);
+        this.lostRevision = file.to;
+        await this.remove([file]).catch(() => undefined);
+      }
+      throw error;
+    } finally {
+      reader?.close();
+    }
+  }
+
+  async #writeTemporary(path: string, write: (target: TemporaryFile) => Promise<void>): Promise<void> {
+    const { disk } = this;
+    if (this.#files.length === 0) await disk.run((fs) => createDirectoryDurably(fs, this.path));
+    const handle = await disk.run((fs) => fs.open(path, { access: "create" }));
+    const target = {
+      sizeBytes: 0,
+      async append(buffers: readonly Uint8Array[]): Promise<void> {
+        await disk.run(() => writeFully(handle, buffers, target.sizeBytes));
+        for (const { length } of buffers) target.sizeBytes += length;
+      },
+    };
+    try {
+      await write(target);
+      await disk.run(() => handle.sync());
+    } finally {
+      disk.cleanUp(() => handle.close());
+    }
+  }
+
+  async #adopt(name: string): Promise<void> {
+    if (this.#files.some((file) => fileNameOf(file) === name)) return;
+    try {
+      const reader = await ChangeFileReader.open(this.disk, join(this.path, name));
+      reader.close();
+      if (fileNameOf(reader.file) !== name) throw new DamagedFileError("it has the name of another file");
+      this.#insert(reader.file);
+    } catch (error) {
+      // One unreadable file must not hide the others. It is a gap until a later scan can read it.
+      if (!(error instanceof DamagedFileError)) return;
+      this.#reportDamage(name, error);
+      await this.#unlink(name);
+    }
+  }
+
+  #insert(added: ChangeFile): void {
+    const others = this.#files.filter(({ from, to }) => from !== added.from || to !== added.to);
+    this.#files = [...others, added].sort((left, right) => left.to - right.to || right.from - left.from);
+  }
+
+  #dropMissing(file: ChangeFile): void {
+    if (!this.#files.includes(file)) return;
+    this.#log.warn("a file of the change log has disappeared", { path: join(this.path, fileNameOf(file)) });
+    this.#files = this.#files.filter((other) => other !== file);
+    this.lostRevision = file.to;
+  }
+
+  #reportDamage(name: string, error: unknown): void {
+    const fields = { path: join(this.path, name), reason: (error as Error).message };
+    this.#log.warn("deleting a corrupt file of the change log", fields);
+  }
+
+  #unlink(name: string): Promise<void> {
+    return this.disk.run((fs) => fs.removeTree(join(this.path, name)));
+  }
+}
+
+function emptyIfMissing(error: unknown): string[] {
+  if (errorCode(error) === "ENOENT") return [];
+  throw error;
+}

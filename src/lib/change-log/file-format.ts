@@ -1,0 +1,102 @@
+/**
+ * The layout of a change file, which holds every change of a span of revisions and is never modified.
+ *
+ *     block, block, ..., times, index, summary, trailer
+ *
+ * Each part before the summary is compressed with Brotli, and the part that refers to it has its checksum. The summary is the
+ * file's header. It comes last because the file is written in one pass. The trailer has the length and the checksum of the summary.
+ */
+
+import { brotliCompressSync, brotliDecompressSync, constants } from "node:zlib";
+import type { ByteString } from "../bytes.ts";
+import { crc32 } from "../hash/crc32.ts";
+import type { Span } from "./types.ts";
+
+/** The last bytes of a file. The digit is the version of the format. */
+const MAGIC = "MSCHANG1";
+export const TRAILER_BYTES = 8 + MAGIC.length;
+export const FILE_SUFFIX = ".changes";
+/** Length to which the keys in the index are cut, in bytes. */
+export const INDEX_KEY_BYTES_MAX = 256;
+
+/** The place of a compressed part in its file, and the CRC-32 of its compressed bytes. */
+export type Extent = readonly [offset: number, length: number, checksum: number];
+
+/** One entry of the index. It bounds the keys and positions of a block's changes, so a reader need not rely on their order. */
+export interface BlockEntry {
+  readonly extent: Extent;
+  readonly keyMin: ByteString;
+  readonly keyMax: ByteString;
+  readonly revisionMin: number;
+  readonly revisionMax: number;
+  readonly subMin: number;
+  readonly subMax: number;
+}
+
+/** What the writer of a file states about it. */
+export interface FileOrigin {
+  readonly timelineId: string;
+  /** The prefixes whose changes the file leaves out. */
+  readonly excluded: readonly ByteString[];
+  /** The time by the writer's clock. It is the age of a file whose changes have no times. */
+  readonly writtenAtMs: number;
+}
+
+/** The JSON document that describes a file. */
+export interface FileSummary extends Span, FileOrigin {
+  /** The lowest and the highest of the file's commit times, or 0 if it has none. */
+  readonly timeMsMin: number;
+  readonly timeMsMax: number;
+  readonly changeCount: number;
+  /** Size of the blocks before compression. */
+  readonly rawBytes: number;
+  /** A JSON list of `TimeRow`, in which each row is the difference to the row before. */
+  readonly times: Extent;
+  /** A JSON list of `BlockEntry`. */
+  readonly index: Extent;
+}
+
+/** A file that exists. */
+export interface ChangeFile extends FileSummary {
+  readonly sizeBytes: number;
+}
+
+/** The bytes of a file are not those that were written. */
+export class DamagedFileError extends Error {
+  override readonly name = "DamagedFileError";
+}
+
+/** Returns the name of a file. Names sort by revision. */
+export function fileNameOf({ from, to }: Span): string {
+  return `${String(from).padStart(16, "0")}-${String(to).padStart(16, "0")}${FILE_SUFFIX}`;
+}
+
+/** Compression is synchronous, so that the simulator can run it. A block takes less than a millisecond unless it has a large value. */
+export function compress(bytes: Buffer): Buffer {
+  const params = { [constants.BROTLI_PARAM_QUALITY]: 1, [constants.BROTLI_PARAM_SIZE_HINT]: bytes.length };
+  return brotliCompressSync(bytes, { params, chunkSize: bytes.length + 1_024 });
+}
+
+export function decompress(bytes: Buffer): Buffer {
+  return brotliDecompressSync(bytes, { chunkSize: 128 * 1024 });
+}
+
+/** Returns the last bytes of a file. */
+export function encodeSummary(summary: FileSummary): Buffer {
+  const json = Buffer.from(JSON.stringify(summary));
+  const trailer = Buffer.alloc(TRAILER_BYTES);
+  trailer.writeUInt32LE(json.length, 0);
+  trailer.writeUInt32LE(crc32(json), 4);
+  trailer.write(MAGIC, 8, "latin1");
+  return Buffer.concat([json, trailer]);
+}
+
+/** Returns the place of the summary. @throws DamagedFileError if `trailer` is not the end of a change file. */
+export function decodeTrailer(trailer: Buffer, fileBytes: number): Extent {
+  if (trailer.toString("latin1", 8) !== MAGIC)
+    throw new DamagedFileError("it is cut short, or has an unknown format");
+  const length = trailer.readUInt32LE(0);
+  const offset = fileBytes - TRAILER_BYTES - length;
+  if (offset < 0) throw new DamagedFileError("its summary is longer than the file");
+  return [offset, length, trailer.readUInt32LE(4)];
+}

@@ -1,0 +1,113 @@
+/** Reads a change file, and verifies the checksum of every part that it reads. */
+
+import type { FsFile } from "../fs/fs.ts";
+import { crc32 } from "../hash/crc32.ts";
+import { type BlockSelection, decodeBlock } from "./block.ts";
+import type { ChangeDisk } from "./disk.ts";
+import {
+  type BlockEntry,
+  type ChangeFile,
+  DamagedFileError,
+  decodeTrailer,
+  decompress,
+  type Extent,
+  type FileSummary,
+  INDEX_KEY_BYTES_MAX,
+  TRAILER_BYTES,
+} from "./file-format.ts";
+import { isBelowEnd } from "./intervals.ts";
+import type { Change, Interval, TimeRow } from "./types.ts";
+
+/** Every method rejects with DamagedFileError if the file's bytes are wrong, and otherwise with the error of the disk. */
+export class ChangeFileReader {
+  readonly file: ChangeFile;
+  /** True once a read has found wrong bytes. */
+  isDamaged = false;
+  readonly #disk: ChangeDisk;
+  readonly #handle: FsFile;
+
+  private constructor(disk: ChangeDisk, handle: FsFile, file: ChangeFile) {
+    this.file = file;
+    this.#disk = disk;
+    this.#handle = handle;
+  }
+
+  /** @param known - The file's summary, if the caller has read it before. */
+  static async open(disk: ChangeDisk, path: string, known?: ChangeFile): Promise<ChangeFileReader> {
+    const handle = await disk.run((fs) => fs.open(path, { access: "read" }));
+    try {
+      return new ChangeFileReader(disk, handle, known ?? (await readSummary(disk, handle)));
+    } catch (error) {
+      disk.cleanUp(() => handle.close());
+      throw error;
+    }
+  }
+
+  async index(): Promise<BlockEntry[]> {
+    return JSON.parse((await this.#readPart(this.file.index)).toString());
+  }
+
+  async times(): Promise<TimeRow[]> {
+    const steps: TimeRow[] = JSON.parse((await this.#readPart(this.file.times)).toString());
+    let [revision, timeMs] = [0, 0];
+    return steps.map((step) => {
+      revision += step[0];
+      timeMs += step[1];
+      return [revision, timeMs];
+    });
+  }
+
+  async block({ extent }: BlockEntry, selection: BlockSelection): Promise<Change[]> {
+    return decodeBlock(await this.#readPart(extent), selection);
+  }
+
+  /** Verifies every checksum, including that of the summary on disk. */
+  async verify(): Promise<void> {
+    await readSummary(this.#disk, this.#handle).catch(this.#noteDamage);
+    for (const extent of [this.file.times, ...(await this.index()).map((entry) => entry.extent)])
+      await readChecked(this.#disk, this.#handle, extent).catch(this.#noteDamage);
+  }
+
+  /** Returns bytes of the file without verifying them, for a copy. The result is shorter at the end of the file. */
+  readRaw(offset: number, length: number): Promise<Buffer> {
+    return readAt(this.#disk, this.#handle, offset, length);
+  }
+
+  close(): void {
+    this.#disk.cleanUp(() => this.#handle.close());
+  }
+
+  async #readPart(extent: Extent): Promise<Buffer> {
+    return decompress(await readChecked(this.#disk, this.#handle, extent).catch(this.#noteDamage));
+  }
+
+  readonly #noteDamage = (error: unknown): never => {
+    this.isDamaged ||= error instanceof DamagedFileError;
+    throw error;
+  };
+}
+
+/** Returns false if a block has no key of an interval. */
+export function mayHaveKeysIn({ keyMin, keyMax }: BlockEntry, interval: Interval): boolean {
+  return isBelowEnd(keyMin, interval) && interval.key.slice(0, INDEX_KEY_BYTES_MAX) <= keyMax;
+}
+
+async function readSummary(disk: ChangeDisk, handle: FsFile): Promise<ChangeFile> {
+  const sizeBytes = await disk.run(() => handle.size());
+  const trailer = await readAt(disk, handle, Math.max(0, sizeBytes - TRAILER_BYTES), TRAILER_BYTES);
+  const json = await readChecked(disk, handle, decodeTrailer(trailer, sizeBytes));
+  return { ...(JSON.parse(json.toString()) as FileSummary), sizeBytes };
+}
+
+async function readChecked(disk: ChangeDisk, handle: FsFile, extent: Extent): Promise<Buffer> {
+  const [offset, length, checksum] = extent;
+  const bytes = await readAt(disk, handle, offset, length);
+  // No part is empty. A length and a checksum that were both overwritten with zeros would match.
+  if (length > 0 && bytes.length === length && crc32(bytes) === checksum) return bytes;
+  throw new DamagedFileError(`the ${length} bytes at offset ${offset} do not match their checksum`);
+}
+
+async function readAt(disk: ChangeDisk, handle: FsFile, offset: number, length: number): Promise<Buffer> {
+  const bytes = Buffer.allocUnsafeSlow(length);
+  return bytes.subarray(0, await disk.run(() => handle.read(bytes, offset)));
+}

@@ -1,0 +1,13 @@
+/** The files of a change log: their format, reading, writing, merging and retention. It depends on neither the server nor the CLI. See DESIGN.md. */
+
+export { fileCovering, gapAround, gapsIn, redundantFiles } from "./coverage.ts";
+export { ChangeDirectory } from "./directory.ts";
+export { ChangeDisk } from "./disk.ts";
+export { type ChangeFile, type FileOrigin, fileNameOf } from "./file-format.ts";
+export { type ChangeFileReader, mayHaveKeysIn } from "./file-reader.ts";
+export { ChangeFileWriter } from "./file-writer.ts";
+export { contains, isSingleKey, isUnderPrefix, overlapsPrefix } from "./intervals.ts";
+export { chooseMerge, mergeFiles } from "./merge.ts";
+export { ChangePage, type ChangeQuery, type Position } from "./page.ts";
+export { type ChangeLogSettings, filesOverLimit, isExpired, sizeLimitOf } from "./retention.ts";
+export type { Change, ChangeRecord, Gap, Interval, Span, TimeRow } from "./types.ts";

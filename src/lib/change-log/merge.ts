@@ -1,0 +1,162 @@
+/**
+ * Merges small files, because a query reads an index and a block of every file in its period. A cluster that compacts every
+ * five minutes would otherwise have 8,640 files after 30 days.
+ */
+
+import type { ChangeDirectory } from "./directory.ts";
+import type { ChangeFile } from "./file-format.ts";
+import type { ChangeFileReader } from "./file-reader.ts";
+import { ChangeFileWriter } from "./file-writer.ts";
+import type { Change, TimeRow } from "./types.ts";
+
+/** Limits on a merged file. A page of a query without a prefix has to decode a whole file. */
+const MERGED_CHANGES_MAX = 48_000;
+const MERGED_RAW_BYTES_MAX = 32 * 1024 * 1024;
+/** Number of files that a merge waits for, unless the result could not take another one. */
+const INPUTS = 8;
+const INPUTS_MIN = 4;
+
+const everything = { hasKey: () => true, keysOnly: false };
+
+/**
+ * Returns consecutive files that are worth merging, or undefined if there are none.
+ *
+ * @param periodMsMax - The longest period that the result may cover. A file expires as a whole.
+ */
+export function chooseMerge(files: readonly ChangeFile[], periodMsMax: number): ChangeFile[] | undefined {
+  for (let start = 0; start < files.length; start++) {
+    const inputs: ChangeFile[] = [];
+    for (const file of files.slice(start, start + INPUTS)) {
+      if (!fitsInOneFile([...inputs, file], periodMsMax)) break;
+      inputs.push(file);
+    }
+    const canGrow = inputs.length < INPUTS && start + inputs.length === files.length;
+    if (inputs.length < INPUTS_MIN || canGrow) continue;
+    // Every merge at least doubles the file that a change is in, so a change is copied only a few times.
+    const weights = inputs.map(({ changeCount }) => changeCount + 1);
+    if (2 * Math.max(...weights) <= sumOf(weights)) return inputs;
+  }
+  return undefined;
+}
+
+function fitsInOneFile(files: readonly ChangeFile[], periodMsMax: number): boolean {
+  const continues = (file: ChangeFile, before: ChangeFile | undefined): boolean =>
+    before === undefined ||
+    (file.from <= before.to + 1 &&
+      file.timelineId === before.timelineId &&
+      JSON.stringify(file.excluded) === JSON.stringify(before.excluded));
+  const endsMs = files.map(endTimeMsOf);
+  return (
+    files.every((file, index) => continues(file, files[index - 1])) &&
+    sumOf(files.map(({ changeCount }) => changeCount)) <= MERGED_CHANGES_MAX &&
+    sumOf(files.map(({ rawBytes }) => rawBytes)) <= MERGED_RAW_BYTES_MAX &&
+    Math.max(...endsMs) - Math.min(...endsMs) <= periodMsMax
+  );
+}
+
+/** Returns the time from which the age of a file counts. */
+export function endTimeMsOf({ timeMsMax, writtenAtMs }: ChangeFile): number {
+  return timeMsMax || writtenAtMs;
+}
+
+/**
+ * Replaces consecutive files by one that has their changes from revision `from` on. With one input, this cuts off its start.
+ *
+ * @param pause - Called after each block.
+ */
+export async function mergeFiles(
+  directory: ChangeDirectory,
+  inputs: readonly ChangeFile[],
+  from: number,
+  pause: () => Promise<void>,
+): Promise<void> {
+  const last = inputs.at(-1);
+  if (last === undefined) return;
+  await withReaders(directory, inputs, [], (readers) =>
+    directory.add(async (target) => {
+      const writer = new ChangeFileWriter(target);
+      const cursors: Cursor[] = [];
+      let times: TimeRow[] = [];
+      for (const [index, reader] of readers.entries()) {
+        // Where two inputs overlap, the changes come from the older one.
+        const firstRevision = Math.max(from, (inputs[index - 1]?.to ?? 0) + 1);
+        cursors.push(new Cursor(changesOf(reader, firstRevision)));
+        const rows = await reader.times();
+        const earlier = index === 0 ? rows.findLast(([revision]) => revision < from) : undefined;
+        times = times.concat(earlier ? [earlier] : [], rows.filter(([revision]) => revision >= firstRevision));
+      }
+      await writeInKeyOrder(cursors, writer, pause);
+      await writer.finish({ from, to: last.to }, last, times);
+    }),
+  );
+  await directory.remove(inputs);
+}
+
+/** Opens the rest of `files`, and calls `use` with the readers of all of them. */
+function withReaders<T>(
+  directory: ChangeDirectory,
+  files: readonly ChangeFile[],
+  readers: readonly ChangeFileReader[],
+  use: (readers: readonly ChangeFileReader[]) => Promise<T>,
+): Promise<T> {
+  const file = files[readers.length];
+  if (file === undefined) return use(readers);
+  return directory.read(file, (reader) => withReaders(directory, files, [...readers, reader], use));
+}
+
+/** Among equal keys, the changes of the earlier cursor come first, which keeps them in the order of their revisions. */
+async function writeInKeyOrder(
+  cursors: readonly Cursor[],
+  writer: ChangeFileWriter,
+  pause: () => Promise<void>,
+): Promise<void> {
+  for (const cursor of cursors) await cursor.refill();
+  for (;;) {
+    let lowest: { cursor: Cursor; change: Change } | undefined;
+    for (const cursor of cursors) {
+      const change = cursor.current;
+      if (change !== undefined && (lowest === undefined || change.record.key < lowest.change.record.key))
+        lowest = { cursor, change };
+    }
+    if (lowest === undefined) return;
+    if (writer.add(lowest.change)) await writer.endBlock().then(pause);
+    if (!lowest.cursor.advance()) await lowest.cursor.refill();
+  }
+}
+
+/** Yields the changes of each block that has any from revision `from` on. */
+async function* changesOf(reader: ChangeFileReader, from: number): AsyncGenerator<readonly Change[], void> {
+  for (const entry of await reader.index()) {
+    if (entry.revisionMax < from) continue;
+    yield (await reader.block(entry, everything)).filter(({ record }) => record.modRevision >= from);
+  }
+}
+
+/** A position in a file. It needs an `await` only at the end of a block. */
+class Cursor {
+  readonly #blocks: AsyncGenerator<readonly Change[], void>;
+  #block: readonly Change[] = [];
+  #index = 0;
+
+  constructor(blocks: AsyncGenerator<readonly Change[], void>) {
+    this.#blocks = blocks;
+  }
+
+  get current(): Change | undefined {
+    return this.#block[this.#index];
+  }
+
+  /** Returns false if the caller must await `refill` before it reads `current`. */
+  advance(): boolean {
+    return ++this.#index < this.#block.length;
+  }
+
+  async refill(): Promise<void> {
+    this.#block = (await this.#blocks.next()).value ?? [];
+    this.#index = 0;
+  }
+}
+
+function sumOf(numbers: readonly number[]): number {
+  return numbers.reduce((sum, number) => sum + number, 0);
+}
