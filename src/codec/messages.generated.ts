@@ -1130,6 +1130,417 @@ export function readTimelinesResponse(reader: Reader): TimelinesResponse {
 export const encodeTimelinesResponse = /* @__PURE__ */ encoder(writeTimelinesResponse);
 export const decodeTimelinesResponse = /* @__PURE__ */ decoder(readTimelinesResponse);
 
+/** A change must pass every filter that is set. Times are in milliseconds since the Unix epoch. */
+export interface ChangesRequest {
+  /** From 1 to 1,000 ranges. */
+  readonly ranges: readonly KeyInterval[];
+  /** The first and the last revision, inclusive. 0 means no bound. The last revision must exist. */
+  readonly fromRevision: number;
+  readonly toRevision: number;
+  /** The earliest and the latest commit time, inclusive. A change whose time is unknown passes. */
+  readonly sinceMs: number;
+  readonly untilMs: number;
+  /** At most 1,000 authors, of which "server" is the cluster itself. A change whose author is unknown passes. */
+  readonly authors: readonly string[];
+  /** Whole words that the note must contain. */
+  readonly note: string;
+  /** 1: only puts. 2: only deletions. */
+  readonly type: number;
+  readonly keysOnly: boolean;
+  /** Whether to return the version that each change replaced. */
+  readonly prevKv: boolean;
+  /** By default, the newest revision comes first. The changes of one revision are always in the order in which they were made. */
+  readonly oldestFirst: boolean;
+  /** The number of changes after which the page ends with the current revision. 0 leaves that to the size of the page. */
+  readonly limit: number;
+  /** The field next of the preceding page. Not set for the first page. */
+  readonly start: ChangePosition | undefined;
+}
+
+export function writeChangesRequest(writer: Writer, message: ChangesRequest): void {
+  writer.message(106, message.start, writeChangePosition);
+  writer.int64(96, message.limit);
+  writer.bool(88, message.oldestFirst);
+  writer.bool(80, message.prevKv);
+  writer.bool(72, message.keysOnly);
+  writer.int64(64, message.type);
+  writer.text(58, message.note);
+  writer.texts(50, message.authors);
+  writer.int64(40, message.untilMs);
+  writer.int64(32, message.sinceMs);
+  writer.int64(24, message.toRevision);
+  writer.int64(16, message.fromRevision);
+  writer.messages(10, message.ranges, writeKeyInterval);
+}
+
+export function readChangesRequest(reader: Reader): ChangesRequest {
+  const ranges: KeyInterval[] = [];
+  let fromRevision = 0;
+  let toRevision = 0;
+  let sinceMs = 0;
+  let untilMs = 0;
+  const authors: string[] = [];
+  let note = "";
+  let type = 0;
+  let keysOnly = false;
+  let prevKv = false;
+  let oldestFirst = false;
+  let limit = 0;
+  let start: ChangePosition | undefined;
+  while (reader.hasMore) {
+    const tag = reader.tag();
+    if (tag === 10) ranges.push(reader.message(readKeyInterval));
+    else if (tag === 16) fromRevision = reader.clampedInt64();
+    else if (tag === 24) toRevision = reader.clampedInt64();
+    else if (tag === 32) sinceMs = reader.int64();
+    else if (tag === 40) untilMs = reader.int64();
+    else if (tag === 50) authors.push(reader.text());
+    else if (tag === 58) note = reader.text();
+    else if (tag === 64) type = reader.uint64();
+    else if (tag === 72) keysOnly = reader.bool();
+    else if (tag === 80) prevKv = reader.bool();
+    else if (tag === 88) oldestFirst = reader.bool();
+    else if (tag === 96) limit = reader.clampedInt64();
+    else if (tag === 106) start = reader.message(readChangePosition);
+    else reader.skip(tag);
+  }
+  return {
+    ranges,
+    fromRevision,
+    toRevision,
+    sinceMs,
+    untilMs,
+    authors,
+    note,
+    type,
+    keysOnly,
+    prevKv,
+    oldestFirst,
+    limit,
+    start,
+  };
+}
+
+export const encodeChangesRequest = /* @__PURE__ */ encoder(writeChangesRequest);
+export const decodeChangesRequest = /* @__PURE__ */ decoder(readChangesRequest);
+
+/** A range of keys, as in RangeRequest. */
+export interface KeyInterval {
+  readonly key: ByteString;
+  readonly rangeEnd: ByteString;
+}
+
+export function writeKeyInterval(writer: Writer, message: KeyInterval): void {
+  writer.bytes(18, message.rangeEnd);
+  writer.bytes(10, message.key);
+}
+
+export function readKeyInterval(reader: Reader): KeyInterval {
+  let key = EMPTY;
+  let rangeEnd = EMPTY;
+  while (reader.hasMore) {
+    const tag = reader.tag();
+    if (tag === 10) key = reader.bytes();
+    else if (tag === 18) rangeEnd = reader.bytes();
+    else reader.skip(tag);
+  }
+  return { key, rangeEnd };
+}
+
+export const encodeKeyInterval = /* @__PURE__ */ encoder(writeKeyInterval);
+export const decodeKeyInterval = /* @__PURE__ */ decoder(readKeyInterval);
+
+export interface ChangePosition {
+  readonly revision: number;
+  readonly sub: number;
+}
+
+export function writeChangePosition(writer: Writer, message: ChangePosition): void {
+  writer.int64(16, message.sub);
+  writer.int64(8, message.revision);
+}
+
+export function readChangePosition(reader: Reader): ChangePosition {
+  let revision = 0;
+  let sub = 0;
+  while (reader.hasMore) {
+    const tag = reader.tag();
+    if (tag === 8) revision = reader.int64();
+    else if (tag === 16) sub = reader.int64();
+    else reader.skip(tag);
+  }
+  return { revision, sub };
+}
+
+export const encodeChangePosition = /* @__PURE__ */ encoder(writeChangePosition);
+export const decodeChangePosition = /* @__PURE__ */ decoder(readChangePosition);
+
+/** One request searches for about a second, so a page can be empty without being the last. */
+export interface ChangesResponse {
+  readonly header: ResponseHeader | undefined;
+  readonly changes: readonly RecordChange[];
+  /** Set if revisions that follow the changes of this page cannot be read. */
+  readonly gap: ChangeGap | undefined;
+  /** The prefixes within the ranges that the change log has left out in the revisions of this page. */
+  readonly excluded: readonly ByteString[];
+  /** Not set on the last page. */
+  readonly next: ChangePosition | undefined;
+}
+
+export function writeChangesResponse(writer: Writer, message: ChangesResponse): void {
+  writer.message(42, message.next, writeChangePosition);
+  writer.bytesList(34, message.excluded);
+  writer.message(26, message.gap, writeChangeGap);
+  writer.messages(18, message.changes, writeRecordChange);
+  writer.message(10, message.header, writeResponseHeader);
+}
+
+export function readChangesResponse(reader: Reader): ChangesResponse {
+  let header: ResponseHeader | undefined;
+  const changes: RecordChange[] = [];
+  let gap: ChangeGap | undefined;
+  const excluded: ByteString[] = [];
+  let next: ChangePosition | undefined;
+  while (reader.hasMore) {
+    const tag = reader.tag();
+    if (tag === 10) header = reader.message(readResponseHeader);
+    else if (tag === 18) changes.push(reader.message(readRecordChange));
+    else if (tag === 26) gap = reader.message(readChangeGap);
+    else if (tag === 34) excluded.push(reader.bytes());
+    else if (tag === 42) next = reader.message(readChangePosition);
+    else reader.skip(tag);
+  }
+  return { header, changes, gap, excluded, next };
+}
+
+export const encodeChangesResponse = /* @__PURE__ */ encoder(writeChangesResponse);
+export const decodeChangesResponse = /* @__PURE__ */ decoder(readChangesResponse);
+
+export interface RecordChange {
+  readonly record: KeyRecord;
+  /** Not set if the change created the key. */
+  readonly previous: KeyRecord | undefined;
+}
+
+export function writeRecordChange(writer: Writer, message: RecordChange): void {
+  writer.message(18, message.previous, writeKeyRecord);
+  writer.message(10, message.record, writeKeyRecord);
+}
+
+export function readRecordChange(reader: Reader): RecordChange {
+  let record: KeyRecord | undefined;
+  let previous: KeyRecord | undefined;
+  while (reader.hasMore) {
+    const tag = reader.tag();
+    if (tag === 10) record = reader.message(readKeyRecord);
+    else if (tag === 18) previous = reader.message(readKeyRecord);
+    else reader.skip(tag);
+  }
+  return {
+    record: record ?? {
+      key: EMPTY,
+      modRevision: 0,
+      sub: 0,
+      createRevision: 0,
+      version: 0,
+      value: EMPTY,
+      lease: 0n,
+      tombstone: false,
+      stamp: undefined,
+    },
+    previous,
+  };
+}
+
+export const encodeRecordChange = /* @__PURE__ */ encoder(writeRecordChange);
+export const decodeRecordChange = /* @__PURE__ */ decoder(readRecordChange);
+
+/** Revisions whose changes a member lacks. The missing changes were made between the two times, of which 0 is unknown. */
+export interface ChangeGap {
+  readonly from: number;
+  readonly to: number;
+  readonly fromTimeMs: number;
+  readonly toTimeMs: number;
+  /** True if the member has nothing older either. */
+  readonly isStart: boolean;
+}
+
+export function writeChangeGap(writer: Writer, message: ChangeGap): void {
+  writer.bool(40, message.isStart);
+  writer.int64(32, message.toTimeMs);
+  writer.int64(24, message.fromTimeMs);
+  writer.int64(16, message.to);
+  writer.int64(8, message.from);
+}
+
+export function readChangeGap(reader: Reader): ChangeGap {
+  let from = 0;
+  let to = 0;
+  let fromTimeMs = 0;
+  let toTimeMs = 0;
+  let isStart = false;
+  while (reader.hasMore) {
+    const tag = reader.tag();
+    if (tag === 8) from = reader.int64();
+    else if (tag === 16) to = reader.int64();
+    else if (tag === 24) fromTimeMs = reader.int64();
+    else if (tag === 32) toTimeMs = reader.int64();
+    else if (tag === 40) isStart = reader.bool();
+    else reader.skip(tag);
+  }
+  return { from, to, fromTimeMs, toTimeMs, isStart };
+}
+
+export const encodeChangeGap = /* @__PURE__ */ encoder(writeChangeGap);
+export const decodeChangeGap = /* @__PURE__ */ decoder(readChangeGap);
+
+export interface PastRangeRequest {
+  readonly key: ByteString;
+  readonly rangeEnd: ByteString;
+  /** 0 selects the current revision. */
+  readonly revision: number;
+  /** The most keys to return. A page with large values has fewer. 0 leaves the number to the member. */
+  readonly limit: number;
+  readonly keysOnly: boolean;
+  /** Whether to count the keys at a compacted revision, for which the member reads every later change of the range. */
+  readonly isCounted: boolean;
+}
+
+export function writePastRangeRequest(writer: Writer, message: PastRangeRequest): void {
+  writer.bool(48, message.isCounted);
+  writer.bool(40, message.keysOnly);
+  writer.int64(32, message.limit);
+  writer.int64(24, message.revision);
+  writer.bytes(18, message.rangeEnd);
+  writer.bytes(10, message.key);
+}
+
+export function readPastRangeRequest(reader: Reader): PastRangeRequest {
+  let key = EMPTY;
+  let rangeEnd = EMPTY;
+  let revision = 0;
+  let limit = 0;
+  let keysOnly = false;
+  let isCounted = false;
+  while (reader.hasMore) {
+    const tag = reader.tag();
+    if (tag === 10) key = reader.bytes();
+    else if (tag === 18) rangeEnd = reader.bytes();
+    else if (tag === 24) revision = reader.clampedInt64();
+    else if (tag === 32) limit = reader.clampedInt64();
+    else if (tag === 40) keysOnly = reader.bool();
+    else if (tag === 48) isCounted = reader.bool();
+    else reader.skip(tag);
+  }
+  return { key, rangeEnd, revision, limit, keysOnly, isCounted };
+}
+
+export const encodePastRangeRequest = /* @__PURE__ */ encoder(writePastRangeRequest);
+export const decodePastRangeRequest = /* @__PURE__ */ decoder(readPastRangeRequest);
+
+export interface PastRangeResponse {
+  readonly header: ResponseHeader | undefined;
+  /** In ascending order of key. */
+  readonly records: readonly KeyRecord[];
+  /** True if more keys may follow. */
+  readonly more: boolean;
+  /** The number of keys in the range, or -1 if they were not counted. */
+  readonly count: number;
+  /** Set instead of the fields above if later changes are missing. The oldest revision that can be read is its last one. */
+  readonly gap: ChangeGap | undefined;
+  /** The prefix that the change log has left out, if that is the reason for the gap. */
+  readonly excluded: ByteString;
+}
+
+export function writePastRangeResponse(writer: Writer, message: PastRangeResponse): void {
+  writer.bytes(50, message.excluded);
+  writer.message(42, message.gap, writeChangeGap);
+  writer.int64(32, message.count);
+  writer.bool(24, message.more);
+  writer.messages(18, message.records, writeKeyRecord);
+  writer.message(10, message.header, writeResponseHeader);
+}
+
+export function readPastRangeResponse(reader: Reader): PastRangeResponse {
+  let header: ResponseHeader | undefined;
+  const records: KeyRecord[] = [];
+  let more = false;
+  let count = 0;
+  let gap: ChangeGap | undefined;
+  let excluded = EMPTY;
+  while (reader.hasMore) {
+    const tag = reader.tag();
+    if (tag === 10) header = reader.message(readResponseHeader);
+    else if (tag === 18) records.push(reader.message(readKeyRecord));
+    else if (tag === 24) more = reader.bool();
+    else if (tag === 32) count = reader.int64();
+    else if (tag === 42) gap = reader.message(readChangeGap);
+    else if (tag === 50) excluded = reader.bytes();
+    else reader.skip(tag);
+  }
+  return { header, records, more, count, gap, excluded };
+}
+
+export const encodePastRangeResponse = /* @__PURE__ */ encoder(writePastRangeResponse);
+export const decodePastRangeResponse = /* @__PURE__ */ decoder(readPastRangeResponse);
+
+export interface AuthChangesResponse {
+  readonly header: ResponseHeader | undefined;
+  /** The current users and roles with their changes, and without the key that signs tokens. */
+  readonly records: AuthRecords;
+}
+
+export function writeAuthChangesResponse(writer: Writer, message: AuthChangesResponse): void {
+  writer.message(18, message.records, writeAuthRecords);
+  writer.message(10, message.header, writeResponseHeader);
+}
+
+export function readAuthChangesResponse(reader: Reader): AuthChangesResponse {
+  let header: ResponseHeader | undefined;
+  let records: AuthRecords | undefined;
+  while (reader.hasMore) {
+    const tag = reader.tag();
+    if (tag === 10) header = reader.message(readResponseHeader);
+    else if (tag === 18) records = reader.message(readAuthRecords);
+    else reader.skip(tag);
+  }
+  return {
+    header,
+    records: records ?? {
+      isEnabled: false,
+      revision: 0,
+      tokenKey: EMPTY,
+      users: [],
+      roles: [],
+      history: undefined,
+    },
+  };
+}
+
+export const encodeAuthChangesResponse = /* @__PURE__ */ encoder(writeAuthChangesResponse);
+export const decodeAuthChangesResponse = /* @__PURE__ */ decoder(readAuthChangesResponse);
+
+export interface ForgetRequest {
+  readonly revision: number;
+}
+
+export function writeForgetRequest(writer: Writer, message: ForgetRequest): void {
+  writer.int64(8, message.revision);
+}
+
+export function readForgetRequest(reader: Reader): ForgetRequest {
+  let revision = 0;
+  while (reader.hasMore) {
+    const tag = reader.tag();
+    if (tag === 8) revision = reader.int64();
+    else throw new UnknownFieldError("a request to forget", tag >>> 3);
+  }
+  return { revision };
+}
+
+export const encodeForgetRequest = /* @__PURE__ */ encoder(writeForgetRequest);
+export const decodeForgetRequest = /* @__PURE__ */ decoder(readForgetRequest);
+
 export interface StampsRequest {
   /** At most 1,000 versions. */
   readonly versions: readonly KeyVersion[];
@@ -1182,18 +1593,9 @@ export interface StampsResponse {
   readonly header: ResponseHeader | undefined;
   /** One stamp for each requested version. It is empty if the version does not exist or has no stamp. */
   readonly stamps: readonly Stamp[];
-  /**
-   * For each requested version, the revision of the key's latest put or deletion at or before it. It is 0 if the
-   * member has none. Unlike a range read, this finds a deletion.
-   */
-  readonly changeRevisions: readonly number[];
-  /** The oldest revision that can be read. */
-  readonly oldestRevision: number;
 }
 
 export function writeStampsResponse(writer: Writer, message: StampsResponse): void {
-  writer.int64(32, message.oldestRevision);
-  writer.packedInt64(26, message.changeRevisions);
   writer.messages(18, message.stamps, writeStamp);
   writer.message(10, message.header, writeResponseHeader);
 }
@@ -1201,18 +1603,13 @@ export function writeStampsResponse(writer: Writer, message: StampsResponse): vo
 export function readStampsResponse(reader: Reader): StampsResponse {
   let header: ResponseHeader | undefined;
   const stamps: Stamp[] = [];
-  const changeRevisions: number[] = [];
-  let oldestRevision = 0;
   while (reader.hasMore) {
     const tag = reader.tag();
     if (tag === 10) header = reader.message(readResponseHeader);
     else if (tag === 18) stamps.push(reader.message(readStamp));
-    else if (tag === 26) reader.packed(changeRevisions, (reader) => reader.int64());
-    else if (tag === 24) changeRevisions.push(reader.int64());
-    else if (tag === 32) oldestRevision = reader.int64();
     else reader.skip(tag);
   }
-  return { header, stamps, changeRevisions, oldestRevision };
+  return { header, stamps };
 }
 
 export const encodeStampsResponse = /* @__PURE__ */ encoder(writeStampsResponse);
@@ -1293,14 +1690,17 @@ export interface CommitTimesResponse {
   readonly timesMs: readonly number[];
   /** The latest revision committed at or before the requested time, or 0 if that time is before earliest_time_ms. */
   readonly revision: number;
-  /** The oldest readable revision, and its commit time. */
+  /** The oldest revision that etcd's API can read, and its commit time. */
   readonly oldestRevision: number;
   readonly oldestTimeMs: number;
-  /** The earliest time for which the revision is known. */
+  /** The earliest time for which the revision is known, also from the change log. */
   readonly earliestTimeMs: number;
+  /** The oldest revision that PastRange can read. */
+  readonly earliestRevision: number;
 }
 
 export function writeCommitTimesResponse(writer: Writer, message: CommitTimesResponse): void {
+  writer.int64(56, message.earliestRevision);
   writer.int64(48, message.earliestTimeMs);
   writer.int64(40, message.oldestTimeMs);
   writer.int64(32, message.oldestRevision);
@@ -1316,6 +1716,7 @@ export function readCommitTimesResponse(reader: Reader): CommitTimesResponse {
   let oldestRevision = 0;
   let oldestTimeMs = 0;
   let earliestTimeMs = 0;
+  let earliestRevision = 0;
   while (reader.hasMore) {
     const tag = reader.tag();
     if (tag === 10) header = reader.message(readResponseHeader);
@@ -1325,9 +1726,10 @@ export function readCommitTimesResponse(reader: Reader): CommitTimesResponse {
     else if (tag === 32) oldestRevision = reader.int64();
     else if (tag === 40) oldestTimeMs = reader.int64();
     else if (tag === 48) earliestTimeMs = reader.int64();
+    else if (tag === 56) earliestRevision = reader.int64();
     else reader.skip(tag);
   }
-  return { header, timesMs, revision, oldestRevision, oldestTimeMs, earliestTimeMs };
+  return { header, timesMs, revision, oldestRevision, oldestTimeMs, earliestTimeMs, earliestRevision };
 }
 
 export const encodeCommitTimesResponse = /* @__PURE__ */ encoder(writeCommitTimesResponse);
@@ -1374,7 +1776,8 @@ export type Command =
       /** The transaction is rejected if the branches that it takes put a key under one of these prefixes. */
       readonly fullPrefixes: readonly ByteString[];
     }
-  | { readonly kind: "beginTimeline"; readonly record: TimelineRecord };
+  | { readonly kind: "beginTimeline"; readonly record: TimelineRecord }
+  | { readonly kind: "forget"; readonly request: ForgetRequest };
 
 /**
  * The data of one log entry. A reader rejects unknown fields, here and in the embedded messages other than the
@@ -1432,6 +1835,8 @@ export function writeProposedCommand(writer: Writer, message: ProposedCommand): 
   else if (message.command.kind === "restrictedTxn") writer.message(170, message.command, writeRestrictedTxn);
   else if (message.command.kind === "beginTimeline")
     writer.message(178, message.command.record, writeTimelineRecord);
+  else if (message.command.kind === "forget")
+    writer.message(194, message.command.request, writeForgetRequest);
   writer.int64(24, message.id.sequence);
   writer.int64(16, message.id.incarnationId);
   writer.bigUint64(8, message.id.proposer);
@@ -1467,6 +1872,7 @@ export function readProposedCommand(reader: Reader): ProposedCommand {
     else if (tag === 162) command = { kind: "quotaRemove", request: reader.message(readQuotaRemoveRequest) };
     else if (tag === 170) command = { kind: "restrictedTxn", ...reader.message(readRestrictedTxn) };
     else if (tag === 178) command = { kind: "beginTimeline", record: reader.message(readTimelineRecord) };
+    else if (tag === 194) command = { kind: "forget", request: reader.message(readForgetRequest) };
     else if (tag === 130) caller = reader.message(readCaller);
     else if (tag === 146) origin = reader.message(readOrigin);
     else if (tag === 184) writtenBytesMax = reader.bigUint64();
@@ -1515,6 +1921,7 @@ export const proposedCommandTags = {
   quotaRemove: 162,
   restrictedTxn: 170,
   beginTimeline: 178,
+  forget: 194,
   caller: 130,
   origin: 146,
   writtenBytesMax: 184,
@@ -1972,9 +2379,15 @@ export interface StateMeta {
   readonly quotas?: QuotaRules | undefined;
   /** Total size of the records that commands have written, as the quota counts it. A compaction does not lower it. */
   readonly writtenBytes?: bigint;
+  /** The revision after which every change still has its previous version. Not set if that is compact_revision. */
+  readonly intactRevision?: number;
+  /** The revision up to which no change log may keep changes. Not set if nothing was forgotten. */
+  readonly forgottenRevision?: number;
 }
 
 export function writeStateMeta(writer: Writer, message: StateMeta): void {
+  writer.int64(136, message.forgottenRevision ?? 0);
+  writer.int64(128, message.intactRevision ?? 0);
   writer.bigUint64(120, message.writtenBytes ?? 0n);
   writer.message(114, message.quotas, writeQuotaRules);
   writer.bytes(106, message.commitTimes ?? EMPTY);
@@ -2008,6 +2421,8 @@ export function readStateMeta(reader: Reader): StateMeta {
   let commitTimes = EMPTY;
   let quotas: QuotaRules | undefined;
   let writtenBytes = 0n;
+  let intactRevision = 0;
+  let forgottenRevision = 0;
   while (reader.hasMore) {
     const tag = reader.tag();
     if (tag === 8) currentRevision = reader.int64();
@@ -2027,263 +2442,1097 @@ export function readStateMeta(reader: Reader): StateMeta {
     else if (tag === 106) commitTimes = reader.bytes();
     else if (tag === 114) quotas = reader.message(readQuotaRules);
     else if (tag === 120) writtenBytes = reader.bigUint64();
+    else if (tag === 128) intactRevision = reader.int64();
+    else if (tag === 136) forgottenRevision = reader.int64();
     else reader.skip(tag);
   }
   return timeline === undefined
     ? commitTimes === EMPTY
       ? quotas === undefined
         ? writtenBytes === 0n
-          ? {
-              currentRevision,
-              compactRevision,
-              finishedCompactRevision,
-              leaseTimeMs,
-              alarms,
-              members,
-              removed,
-              clusterVersion,
-              appliedSequences,
-              pendingVoters,
-              auth,
-            }
-          : {
-              currentRevision,
-              compactRevision,
-              finishedCompactRevision,
-              leaseTimeMs,
-              alarms,
-              members,
-              removed,
-              clusterVersion,
-              appliedSequences,
-              pendingVoters,
-              auth,
-              writtenBytes,
-            }
+          ? intactRevision === 0
+            ? forgottenRevision === 0
+              ? {
+                  currentRevision,
+                  compactRevision,
+                  finishedCompactRevision,
+                  leaseTimeMs,
+                  alarms,
+                  members,
+                  removed,
+                  clusterVersion,
+                  appliedSequences,
+                  pendingVoters,
+                  auth,
+                }
+              : {
+                  currentRevision,
+                  compactRevision,
+                  finishedCompactRevision,
+                  leaseTimeMs,
+                  alarms,
+                  members,
+                  removed,
+                  clusterVersion,
+                  appliedSequences,
+                  pendingVoters,
+                  auth,
+                  forgottenRevision,
+                }
+            : forgottenRevision === 0
+              ? {
+                  currentRevision,
+                  compactRevision,
+                  finishedCompactRevision,
+                  leaseTimeMs,
+                  alarms,
+                  members,
+                  removed,
+                  clusterVersion,
+                  appliedSequences,
+                  pendingVoters,
+                  auth,
+                  intactRevision,
+                }
+              : {
+                  currentRevision,
+                  compactRevision,
+                  finishedCompactRevision,
+                  leaseTimeMs,
+                  alarms,
+                  members,
+                  removed,
+                  clusterVersion,
+                  appliedSequences,
+                  pendingVoters,
+                  auth,
+                  intactRevision,
+                  forgottenRevision,
+                }
+          : intactRevision === 0
+            ? forgottenRevision === 0
+              ? {
+                  currentRevision,
+                  compactRevision,
+                  finishedCompactRevision,
+                  leaseTimeMs,
+                  alarms,
+                  members,
+                  removed,
+                  clusterVersion,
+                  appliedSequences,
+                  pendingVoters,
+                  auth,
+                  writtenBytes,
+                }
+              : {
+                  currentRevision,
+                  compactRevision,
+                  finishedCompactRevision,
+                  leaseTimeMs,
+                  alarms,
+                  members,
+                  removed,
+                  clusterVersion,
+                  appliedSequences,
+                  pendingVoters,
+                  auth,
+                  writtenBytes,
+                  forgottenRevision,
+                }
+            : forgottenRevision === 0
+              ? {
+                  currentRevision,
+                  compactRevision,
+                  finishedCompactRevision,
+                  leaseTimeMs,
+                  alarms,
+                  members,
+                  removed,
+                  clusterVersion,
+                  appliedSequences,
+                  pendingVoters,
+                  auth,
+                  writtenBytes,
+                  intactRevision,
+                }
+              : {
+                  currentRevision,
+                  compactRevision,
+                  finishedCompactRevision,
+                  leaseTimeMs,
+                  alarms,
+                  members,
+                  removed,
+                  clusterVersion,
+                  appliedSequences,
+                  pendingVoters,
+                  auth,
+                  writtenBytes,
+                  intactRevision,
+                  forgottenRevision,
+                }
         : writtenBytes === 0n
-          ? {
-              currentRevision,
-              compactRevision,
-              finishedCompactRevision,
-              leaseTimeMs,
-              alarms,
-              members,
-              removed,
-              clusterVersion,
-              appliedSequences,
-              pendingVoters,
-              auth,
-              quotas,
-            }
-          : {
-              currentRevision,
-              compactRevision,
-              finishedCompactRevision,
-              leaseTimeMs,
-              alarms,
-              members,
-              removed,
-              clusterVersion,
-              appliedSequences,
-              pendingVoters,
-              auth,
-              quotas,
-              writtenBytes,
-            }
+          ? intactRevision === 0
+            ? forgottenRevision === 0
+              ? {
+                  currentRevision,
+                  compactRevision,
+                  finishedCompactRevision,
+                  leaseTimeMs,
+                  alarms,
+                  members,
+                  removed,
+                  clusterVersion,
+                  appliedSequences,
+                  pendingVoters,
+                  auth,
+                  quotas,
+                }
+              : {
+                  currentRevision,
+                  compactRevision,
+                  finishedCompactRevision,
+                  leaseTimeMs,
+                  alarms,
+                  members,
+                  removed,
+                  clusterVersion,
+                  appliedSequences,
+                  pendingVoters,
+                  auth,
+                  quotas,
+                  forgottenRevision,
+                }
+            : forgottenRevision === 0
+              ? {
+                  currentRevision,
+                  compactRevision,
+                  finishedCompactRevision,
+                  leaseTimeMs,
+                  alarms,
+                  members,
+                  removed,
+                  clusterVersion,
+                  appliedSequences,
+                  pendingVoters,
+                  auth,
+                  quotas,
+                  intactRevision,
+                }
+              : {
+                  currentRevision,
+                  compactRevision,
+                  finishedCompactRevision,
+                  leaseTimeMs,
+                  alarms,
+                  members,
+                  removed,
+                  clusterVersion,
+                  appliedSequences,
+                  pendingVoters,
+                  auth,
+                  quotas,
+                  intactRevision,
+                  forgottenRevision,
+                }
+          : intactRevision === 0
+            ? forgottenRevision === 0
+              ? {
+                  currentRevision,
+                  compactRevision,
+                  finishedCompactRevision,
+                  leaseTimeMs,
+                  alarms,
+                  members,
+                  removed,
+                  clusterVersion,
+                  appliedSequences,
+                  pendingVoters,
+                  auth,
+                  quotas,
+                  writtenBytes,
+                }
+              : {
+                  currentRevision,
+                  compactRevision,
+                  finishedCompactRevision,
+                  leaseTimeMs,
+                  alarms,
+                  members,
+                  removed,
+                  clusterVersion,
+                  appliedSequences,
+                  pendingVoters,
+                  auth,
+                  quotas,
+                  writtenBytes,
+                  forgottenRevision,
+                }
+            : forgottenRevision === 0
+              ? {
+                  currentRevision,
+                  compactRevision,
+                  finishedCompactRevision,
+                  leaseTimeMs,
+                  alarms,
+                  members,
+                  removed,
+                  clusterVersion,
+                  appliedSequences,
+                  pendingVoters,
+                  auth,
+                  quotas,
+                  writtenBytes,
+                  intactRevision,
+                }
+              : {
+                  currentRevision,
+                  compactRevision,
+                  finishedCompactRevision,
+                  leaseTimeMs,
+                  alarms,
+                  members,
+                  removed,
+                  clusterVersion,
+                  appliedSequences,
+                  pendingVoters,
+                  auth,
+                  quotas,
+                  writtenBytes,
+                  intactRevision,
+                  forgottenRevision,
+                }
       : quotas === undefined
         ? writtenBytes === 0n
-          ? {
-              currentRevision,
-              compactRevision,
-              finishedCompactRevision,
-              leaseTimeMs,
-              alarms,
-              members,
-              removed,
-              clusterVersion,
-              appliedSequences,
-              pendingVoters,
-              auth,
-              commitTimes,
-            }
-          : {
-              currentRevision,
-              compactRevision,
-              finishedCompactRevision,
-              leaseTimeMs,
-              alarms,
-              members,
-              removed,
-              clusterVersion,
-              appliedSequences,
-              pendingVoters,
-              auth,
-              commitTimes,
-              writtenBytes,
-            }
+          ? intactRevision === 0
+            ? forgottenRevision === 0
+              ? {
+                  currentRevision,
+                  compactRevision,
+                  finishedCompactRevision,
+                  leaseTimeMs,
+                  alarms,
+                  members,
+                  removed,
+                  clusterVersion,
+                  appliedSequences,
+                  pendingVoters,
+                  auth,
+                  commitTimes,
+                }
+              : {
+                  currentRevision,
+                  compactRevision,
+                  finishedCompactRevision,
+                  leaseTimeMs,
+                  alarms,
+                  members,
+                  removed,
+                  clusterVersion,
+                  appliedSequences,
+                  pendingVoters,
+                  auth,
+                  commitTimes,
+                  forgottenRevision,
+                }
+            : forgottenRevision === 0
+              ? {
+                  currentRevision,
+                  compactRevision,
+                  finishedCompactRevision,
+                  leaseTimeMs,
+                  alarms,
+                  members,
+                  removed,
+                  clusterVersion,
+                  appliedSequences,
+                  pendingVoters,
+                  auth,
+                  commitTimes,
+                  intactRevision,
+                }
+              : {
+                  currentRevision,
+                  compactRevision,
+                  finishedCompactRevision,
+                  leaseTimeMs,
+                  alarms,
+                  members,
+                  removed,
+                  clusterVersion,
+                  appliedSequences,
+                  pendingVoters,
+                  auth,
+                  commitTimes,
+                  intactRevision,
+                  forgottenRevision,
+                }
+          : intactRevision === 0
+            ? forgottenRevision === 0
+              ? {
+                  currentRevision,
+                  compactRevision,
+                  finishedCompactRevision,
+                  leaseTimeMs,
+                  alarms,
+                  members,
+                  removed,
+                  clusterVersion,
+                  appliedSequences,
+                  pendingVoters,
+                  auth,
+                  commitTimes,
+                  writtenBytes,
+                }
+              : {
+                  currentRevision,
+                  compactRevision,
+                  finishedCompactRevision,
+                  leaseTimeMs,
+                  alarms,
+                  members,
+                  removed,
+                  clusterVersion,
+                  appliedSequences,
+                  pendingVoters,
+                  auth,
+                  commitTimes,
+                  writtenBytes,
+                  forgottenRevision,
+                }
+            : forgottenRevision === 0
+              ? {
+                  currentRevision,
+                  compactRevision,
+                  finishedCompactRevision,
+                  leaseTimeMs,
+                  alarms,
+                  members,
+                  removed,
+                  clusterVersion,
+                  appliedSequences,
+                  pendingVoters,
+                  auth,
+                  commitTimes,
+                  writtenBytes,
+                  intactRevision,
+                }
+              : {
+                  currentRevision,
+                  compactRevision,
+                  finishedCompactRevision,
+                  leaseTimeMs,
+                  alarms,
+                  members,
+                  removed,
+                  clusterVersion,
+                  appliedSequences,
+                  pendingVoters,
+                  auth,
+                  commitTimes,
+                  writtenBytes,
+                  intactRevision,
+                  forgottenRevision,
+                }
         : writtenBytes === 0n
-          ? {
-              currentRevision,
-              compactRevision,
-              finishedCompactRevision,
-              leaseTimeMs,
-              alarms,
-              members,
-              removed,
-              clusterVersion,
-              appliedSequences,
-              pendingVoters,
-              auth,
-              commitTimes,
-              quotas,
-            }
-          : {
-              currentRevision,
-              compactRevision,
-              finishedCompactRevision,
-              leaseTimeMs,
-              alarms,
-              members,
-              removed,
-              clusterVersion,
-              appliedSequences,
-              pendingVoters,
-              auth,
-              commitTimes,
-              quotas,
-              writtenBytes,
-            }
+          ? intactRevision === 0
+            ? forgottenRevision === 0
+              ? {
+                  currentRevision,
+                  compactRevision,
+                  finishedCompactRevision,
+                  leaseTimeMs,
+                  alarms,
+                  members,
+                  removed,
+                  clusterVersion,
+                  appliedSequences,
+                  pendingVoters,
+                  auth,
+                  commitTimes,
+                  quotas,
+                }
+              : {
+                  currentRevision,
+                  compactRevision,
+                  finishedCompactRevision,
+                  leaseTimeMs,
+                  alarms,
+                  members,
+                  removed,
+                  clusterVersion,
+                  appliedSequences,
+                  pendingVoters,
+                  auth,
+                  commitTimes,
+                  quotas,
+                  forgottenRevision,
+                }
+            : forgottenRevision === 0
+              ? {
+                  currentRevision,
+                  compactRevision,
+                  finishedCompactRevision,
+                  leaseTimeMs,
+                  alarms,
+                  members,
+                  removed,
+                  clusterVersion,
+                  appliedSequences,
+                  pendingVoters,
+                  auth,
+                  commitTimes,
+                  quotas,
+                  intactRevision,
+                }
+              : {
+                  currentRevision,
+                  compactRevision,
+                  finishedCompactRevision,
+                  leaseTimeMs,
+                  alarms,
+                  members,
+                  removed,
+                  clusterVersion,
+                  appliedSequences,
+                  pendingVoters,
+                  auth,
+                  commitTimes,
+                  quotas,
+                  intactRevision,
+                  forgottenRevision,
+                }
+          : intactRevision === 0
+            ? forgottenRevision === 0
+              ? {
+                  currentRevision,
+                  compactRevision,
+                  finishedCompactRevision,
+                  leaseTimeMs,
+                  alarms,
+                  members,
+                  removed,
+                  clusterVersion,
+                  appliedSequences,
+                  pendingVoters,
+                  auth,
+                  commitTimes,
+                  quotas,
+                  writtenBytes,
+                }
+              : {
+                  currentRevision,
+                  compactRevision,
+                  finishedCompactRevision,
+                  leaseTimeMs,
+                  alarms,
+                  members,
+                  removed,
+                  clusterVersion,
+                  appliedSequences,
+                  pendingVoters,
+                  auth,
+                  commitTimes,
+                  quotas,
+                  writtenBytes,
+                  forgottenRevision,
+                }
+            : forgottenRevision === 0
+              ? {
+                  currentRevision,
+                  compactRevision,
+                  finishedCompactRevision,
+                  leaseTimeMs,
+                  alarms,
+                  members,
+                  removed,
+                  clusterVersion,
+                  appliedSequences,
+                  pendingVoters,
+                  auth,
+                  commitTimes,
+                  quotas,
+                  writtenBytes,
+                  intactRevision,
+                }
+              : {
+                  currentRevision,
+                  compactRevision,
+                  finishedCompactRevision,
+                  leaseTimeMs,
+                  alarms,
+                  members,
+                  removed,
+                  clusterVersion,
+                  appliedSequences,
+                  pendingVoters,
+                  auth,
+                  commitTimes,
+                  quotas,
+                  writtenBytes,
+                  intactRevision,
+                  forgottenRevision,
+                }
     : commitTimes === EMPTY
       ? quotas === undefined
         ? writtenBytes === 0n
-          ? {
-              currentRevision,
-              compactRevision,
-              finishedCompactRevision,
-              leaseTimeMs,
-              alarms,
-              members,
-              removed,
-              clusterVersion,
-              appliedSequences,
-              pendingVoters,
-              auth,
-              timeline,
-            }
-          : {
-              currentRevision,
-              compactRevision,
-              finishedCompactRevision,
-              leaseTimeMs,
-              alarms,
-              members,
-              removed,
-              clusterVersion,
-              appliedSequences,
-              pendingVoters,
-              auth,
-              timeline,
-              writtenBytes,
-            }
+          ? intactRevision === 0
+            ? forgottenRevision === 0
+              ? {
+                  currentRevision,
+                  compactRevision,
+                  finishedCompactRevision,
+                  leaseTimeMs,
+                  alarms,
+                  members,
+                  removed,
+                  clusterVersion,
+                  appliedSequences,
+                  pendingVoters,
+                  auth,
+                  timeline,
+                }
+              : {
+                  currentRevision,
+                  compactRevision,
+                  finishedCompactRevision,
+                  leaseTimeMs,
+                  alarms,
+                  members,
+                  removed,
+                  clusterVersion,
+                  appliedSequences,
+                  pendingVoters,
+                  auth,
+                  timeline,
+                  forgottenRevision,
+                }
+            : forgottenRevision === 0
+              ? {
+                  currentRevision,
+                  compactRevision,
+                  finishedCompactRevision,
+                  leaseTimeMs,
+                  alarms,
+                  members,
+                  removed,
+                  clusterVersion,
+                  appliedSequences,
+                  pendingVoters,
+                  auth,
+                  timeline,
+                  intactRevision,
+                }
+              : {
+                  currentRevision,
+                  compactRevision,
+                  finishedCompactRevision,
+                  leaseTimeMs,
+                  alarms,
+                  members,
+                  removed,
+                  clusterVersion,
+                  appliedSequences,
+                  pendingVoters,
+                  auth,
+                  timeline,
+                  intactRevision,
+                  forgottenRevision,
+                }
+          : intactRevision === 0
+            ? forgottenRevision === 0
+              ? {
+                  currentRevision,
+                  compactRevision,
+                  finishedCompactRevision,
+                  leaseTimeMs,
+                  alarms,
+                  members,
+                  removed,
+                  clusterVersion,
+                  appliedSequences,
+                  pendingVoters,
+                  auth,
+                  timeline,
+                  writtenBytes,
+                }
+              : {
+                  currentRevision,
+                  compactRevision,
+                  finishedCompactRevision,
+                  leaseTimeMs,
+                  alarms,
+                  members,
+                  removed,
+                  clusterVersion,
+                  appliedSequences,
+                  pendingVoters,
+                  auth,
+                  timeline,
+                  writtenBytes,
+                  forgottenRevision,
+                }
+            : forgottenRevision === 0
+              ? {
+                  currentRevision,
+                  compactRevision,
+                  finishedCompactRevision,
+                  leaseTimeMs,
+                  alarms,
+                  members,
+                  removed,
+                  clusterVersion,
+                  appliedSequences,
+                  pendingVoters,
+                  auth,
+                  timeline,
+                  writtenBytes,
+                  intactRevision,
+                }
+              : {
+                  currentRevision,
+                  compactRevision,
+                  finishedCompactRevision,
+                  leaseTimeMs,
+                  alarms,
+                  members,
+                  removed,
+                  clusterVersion,
+                  appliedSequences,
+                  pendingVoters,
+                  auth,
+                  timeline,
+                  writtenBytes,
+                  intactRevision,
+                  forgottenRevision,
+                }
         : writtenBytes === 0n
-          ? {
-              currentRevision,
-              compactRevision,
-              finishedCompactRevision,
-              leaseTimeMs,
-              alarms,
-              members,
-              removed,
-              clusterVersion,
-              appliedSequences,
-              pendingVoters,
-              auth,
-              timeline,
-              quotas,
-            }
-          : {
-              currentRevision,
-              compactRevision,
-              finishedCompactRevision,
-              leaseTimeMs,
-              alarms,
-              members,
-              removed,
-              clusterVersion,
-              appliedSequences,
-              pendingVoters,
-              auth,
-              timeline,
-              quotas,
-              writtenBytes,
-            }
+          ? intactRevision === 0
+            ? forgottenRevision === 0
+              ? {
+                  currentRevision,
+                  compactRevision,
+                  finishedCompactRevision,
+                  leaseTimeMs,
+                  alarms,
+                  members,
+                  removed,
+                  clusterVersion,
+                  appliedSequences,
+                  pendingVoters,
+                  auth,
+                  timeline,
+                  quotas,
+                }
+              : {
+                  currentRevision,
+                  compactRevision,
+                  finishedCompactRevision,
+                  leaseTimeMs,
+                  alarms,
+                  members,
+                  removed,
+                  clusterVersion,
+                  appliedSequences,
+                  pendingVoters,
+                  auth,
+                  timeline,
+                  quotas,
+                  forgottenRevision,
+                }
+            : forgottenRevision === 0
+              ? {
+                  currentRevision,
+                  compactRevision,
+                  finishedCompactRevision,
+                  leaseTimeMs,
+                  alarms,
+                  members,
+                  removed,
+                  clusterVersion,
+                  appliedSequences,
+                  pendingVoters,
+                  auth,
+                  timeline,
+                  quotas,
+                  intactRevision,
+                }
+              : {
+                  currentRevision,
+                  compactRevision,
+                  finishedCompactRevision,
+                  leaseTimeMs,
+                  alarms,
+                  members,
+                  removed,
+                  clusterVersion,
+                  appliedSequences,
+                  pendingVoters,
+                  auth,
+                  timeline,
+                  quotas,
+                  intactRevision,
+                  forgottenRevision,
+                }
+          : intactRevision === 0
+            ? forgottenRevision === 0
+              ? {
+                  currentRevision,
+                  compactRevision,
+                  finishedCompactRevision,
+                  leaseTimeMs,
+                  alarms,
+                  members,
+                  removed,
+                  clusterVersion,
+                  appliedSequences,
+                  pendingVoters,
+                  auth,
+                  timeline,
+                  quotas,
+                  writtenBytes,
+                }
+              : {
+                  currentRevision,
+                  compactRevision,
+                  finishedCompactRevision,
+                  leaseTimeMs,
+                  alarms,
+                  members,
+                  removed,
+                  clusterVersion,
+                  appliedSequences,
+                  pendingVoters,
+                  auth,
+                  timeline,
+                  quotas,
+                  writtenBytes,
+                  forgottenRevision,
+                }
+            : forgottenRevision === 0
+              ? {
+                  currentRevision,
+                  compactRevision,
+                  finishedCompactRevision,
+                  leaseTimeMs,
+                  alarms,
+                  members,
+                  removed,
+                  clusterVersion,
+                  appliedSequences,
+                  pendingVoters,
+                  auth,
+                  timeline,
+                  quotas,
+                  writtenBytes,
+                  intactRevision,
+                }
+              : {
+                  currentRevision,
+                  compactRevision,
+                  finishedCompactRevision,
+                  leaseTimeMs,
+                  alarms,
+                  members,
+                  removed,
+                  clusterVersion,
+                  appliedSequences,
+                  pendingVoters,
+                  auth,
+                  timeline,
+                  quotas,
+                  writtenBytes,
+                  intactRevision,
+                  forgottenRevision,
+                }
       : quotas === undefined
         ? writtenBytes === 0n
-          ? {
-              currentRevision,
-              compactRevision,
-              finishedCompactRevision,
-              leaseTimeMs,
-              alarms,
-              members,
-              removed,
-              clusterVersion,
-              appliedSequences,
-              pendingVoters,
-              auth,
-              timeline,
-              commitTimes,
-            }
-          : {
-              currentRevision,
-              compactRevision,
-              finishedCompactRevision,
-              leaseTimeMs,
-              alarms,
-              members,
-              removed,
-              clusterVersion,
-              appliedSequences,
-              pendingVoters,
-              auth,
-              timeline,
-              commitTimes,
-              writtenBytes,
-            }
+          ? intactRevision === 0
+            ? forgottenRevision === 0
+              ? {
+                  currentRevision,
+                  compactRevision,
+                  finishedCompactRevision,
+                  leaseTimeMs,
+                  alarms,
+                  members,
+                  removed,
+                  clusterVersion,
+                  appliedSequences,
+                  pendingVoters,
+                  auth,
+                  timeline,
+                  commitTimes,
+                }
+              : {
+                  currentRevision,
+                  compactRevision,
+                  finishedCompactRevision,
+                  leaseTimeMs,
+                  alarms,
+                  members,
+                  removed,
+                  clusterVersion,
+                  appliedSequences,
+                  pendingVoters,
+                  auth,
+                  timeline,
+                  commitTimes,
+                  forgottenRevision,
+                }
+            : forgottenRevision === 0
+              ? {
+                  currentRevision,
+                  compactRevision,
+                  finishedCompactRevision,
+                  leaseTimeMs,
+                  alarms,
+                  members,
+                  removed,
+                  clusterVersion,
+                  appliedSequences,
+                  pendingVoters,
+                  auth,
+                  timeline,
+                  commitTimes,
+                  intactRevision,
+                }
+              : {
+                  currentRevision,
+                  compactRevision,
+                  finishedCompactRevision,
+                  leaseTimeMs,
+                  alarms,
+                  members,
+                  removed,
+                  clusterVersion,
+                  appliedSequences,
+                  pendingVoters,
+                  auth,
+                  timeline,
+                  commitTimes,
+                  intactRevision,
+                  forgottenRevision,
+                }
+          : intactRevision === 0
+            ? forgottenRevision === 0
+              ? {
+                  currentRevision,
+                  compactRevision,
+                  finishedCompactRevision,
+                  leaseTimeMs,
+                  alarms,
+                  members,
+                  removed,
+                  clusterVersion,
+                  appliedSequences,
+                  pendingVoters,
+                  auth,
+                  timeline,
+                  commitTimes,
+                  writtenBytes,
+                }
+              : {
+                  currentRevision,
+                  compactRevision,
+                  finishedCompactRevision,
+                  leaseTimeMs,
+                  alarms,
+                  members,
+                  removed,
+                  clusterVersion,
+                  appliedSequences,
+                  pendingVoters,
+                  auth,
+                  timeline,
+                  commitTimes,
+                  writtenBytes,
+                  forgottenRevision,
+                }
+            : forgottenRevision === 0
+              ? {
+                  currentRevision,
+                  compactRevision,
+                  finishedCompactRevision,
+                  leaseTimeMs,
+                  alarms,
+                  members,
+                  removed,
+                  clusterVersion,
+                  appliedSequences,
+                  pendingVoters,
+                  auth,
+                  timeline,
+                  commitTimes,
+                  writtenBytes,
+                  intactRevision,
+                }
+              : {
+                  currentRevision,
+                  compactRevision,
+                  finishedCompactRevision,
+                  leaseTimeMs,
+                  alarms,
+                  members,
+                  removed,
+                  clusterVersion,
+                  appliedSequences,
+                  pendingVoters,
+                  auth,
+                  timeline,
+                  commitTimes,
+                  writtenBytes,
+                  intactRevision,
+                  forgottenRevision,
+                }
         : writtenBytes === 0n
-          ? {
-              currentRevision,
-              compactRevision,
-              finishedCompactRevision,
-              leaseTimeMs,
-              alarms,
-              members,
-              removed,
-              clusterVersion,
-              appliedSequences,
-              pendingVoters,
-              auth,
-              timeline,
-              commitTimes,
-              quotas,
-            }
-          : {
-              currentRevision,
-              compactRevision,
-              finishedCompactRevision,
-              leaseTimeMs,
-              alarms,
-              members,
-              removed,
-              clusterVersion,
-              appliedSequences,
-              pendingVoters,
-              auth,
-              timeline,
-              commitTimes,
-              quotas,
-              writtenBytes,
-            };
+          ? intactRevision === 0
+            ? forgottenRevision === 0
+              ? {
+                  currentRevision,
+                  compactRevision,
+                  finishedCompactRevision,
+                  leaseTimeMs,
+                  alarms,
+                  members,
+                  removed,
+                  clusterVersion,
+                  appliedSequences,
+                  pendingVoters,
+                  auth,
+                  timeline,
+                  commitTimes,
+                  quotas,
+                }
+              : {
+                  currentRevision,
+                  compactRevision,
+                  finishedCompactRevision,
+                  leaseTimeMs,
+                  alarms,
+                  members,
+                  removed,
+                  clusterVersion,
+                  appliedSequences,
+                  pendingVoters,
+                  auth,
+                  timeline,
+                  commitTimes,
+                  quotas,
+                  forgottenRevision,
+                }
+            : forgottenRevision === 0
+              ? {
+                  currentRevision,
+                  compactRevision,
+                  finishedCompactRevision,
+                  leaseTimeMs,
+                  alarms,
+                  members,
+                  removed,
+                  clusterVersion,
+                  appliedSequences,
+                  pendingVoters,
+                  auth,
+                  timeline,
+                  commitTimes,
+                  quotas,
+                  intactRevision,
+                }
+              : {
+                  currentRevision,
+                  compactRevision,
+                  finishedCompactRevision,
+                  leaseTimeMs,
+                  alarms,
+                  members,
+                  removed,
+                  clusterVersion,
+                  appliedSequences,
+                  pendingVoters,
+                  auth,
+                  timeline,
+                  commitTimes,
+                  quotas,
+                  intactRevision,
+                  forgottenRevision,
+                }
+          : intactRevision === 0
+            ? forgottenRevision === 0
+              ? {
+                  currentRevision,
+                  compactRevision,
+                  finishedCompactRevision,
+                  leaseTimeMs,
+                  alarms,
+                  members,
+                  removed,
+                  clusterVersion,
+                  appliedSequences,
+                  pendingVoters,
+                  auth,
+                  timeline,
+                  commitTimes,
+                  quotas,
+                  writtenBytes,
+                }
+              : {
+                  currentRevision,
+                  compactRevision,
+                  finishedCompactRevision,
+                  leaseTimeMs,
+                  alarms,
+                  members,
+                  removed,
+                  clusterVersion,
+                  appliedSequences,
+                  pendingVoters,
+                  auth,
+                  timeline,
+                  commitTimes,
+                  quotas,
+                  writtenBytes,
+                  forgottenRevision,
+                }
+            : forgottenRevision === 0
+              ? {
+                  currentRevision,
+                  compactRevision,
+                  finishedCompactRevision,
+                  leaseTimeMs,
+                  alarms,
+                  members,
+                  removed,
+                  clusterVersion,
+                  appliedSequences,
+                  pendingVoters,
+                  auth,
+                  timeline,
+                  commitTimes,
+                  quotas,
+                  writtenBytes,
+                  intactRevision,
+                }
+              : {
+                  currentRevision,
+                  compactRevision,
+                  finishedCompactRevision,
+                  leaseTimeMs,
+                  alarms,
+                  members,
+                  removed,
+                  clusterVersion,
+                  appliedSequences,
+                  pendingVoters,
+                  auth,
+                  timeline,
+                  commitTimes,
+                  quotas,
+                  writtenBytes,
+                  intactRevision,
+                  forgottenRevision,
+                };
 }
 
 export const encodeStateMeta = /* @__PURE__ */ encoder(writeStateMeta);
@@ -2544,9 +3793,12 @@ export interface AuthRecords {
   readonly tokenKey: ByteString;
   readonly users: readonly AuthUser[];
   readonly roles: readonly AuthRole[];
+  /** Not set if users and roles have not changed since a backup was restored. */
+  readonly history?: AuthHistory | undefined;
 }
 
 export function writeAuthRecords(writer: Writer, message: AuthRecords): void {
+  writer.message(50, message.history, writeAuthHistory);
   writer.messages(42, message.roles, writeAuthRole);
   writer.messages(34, message.users, writeAuthUser);
   writer.bytes(26, message.tokenKey);
@@ -2560,6 +3812,7 @@ export function readAuthRecords(reader: Reader): AuthRecords {
   let tokenKey = EMPTY;
   const users: AuthUser[] = [];
   const roles: AuthRole[] = [];
+  let history: AuthHistory | undefined;
   while (reader.hasMore) {
     const tag = reader.tag();
     if (tag === 8) isEnabled = reader.bool();
@@ -2567,13 +3820,92 @@ export function readAuthRecords(reader: Reader): AuthRecords {
     else if (tag === 26) tokenKey = reader.bytes();
     else if (tag === 34) users.push(reader.message(readAuthUser));
     else if (tag === 42) roles.push(reader.message(readAuthRole));
+    else if (tag === 50) history = reader.message(readAuthHistory);
     else reader.skip(tag);
   }
-  return { isEnabled, revision, tokenKey, users, roles };
+  return history === undefined
+    ? { isEnabled, revision, tokenKey, users, roles }
+    : { isEnabled, revision, tokenKey, users, roles, history };
 }
 
 export const encodeAuthRecords = /* @__PURE__ */ encoder(writeAuthRecords);
 export const decodeAuthRecords = /* @__PURE__ */ decoder(readAuthRecords);
+
+/** The most recent changes to users and roles. */
+export interface AuthHistory {
+  /** Oldest first. */
+  readonly changes: readonly AuthEntryChange[];
+  /** The time up to which changes may be missing, or 0 if none is. */
+  readonly startTimeMs: number;
+}
+
+export function writeAuthHistory(writer: Writer, message: AuthHistory): void {
+  writer.int64(16, message.startTimeMs);
+  writer.messages(10, message.changes, writeAuthEntryChange);
+}
+
+export function readAuthHistory(reader: Reader): AuthHistory {
+  const changes: AuthEntryChange[] = [];
+  let startTimeMs = 0;
+  while (reader.hasMore) {
+    const tag = reader.tag();
+    if (tag === 10) changes.push(reader.message(readAuthEntryChange));
+    else if (tag === 16) startTimeMs = reader.int64();
+    else reader.skip(tag);
+  }
+  return { changes, startTimeMs };
+}
+
+export const encodeAuthHistory = /* @__PURE__ */ encoder(writeAuthHistory);
+export const decodeAuthHistory = /* @__PURE__ */ decoder(readAuthHistory);
+
+/** A change to one user or one role. The state before a creation and after a removal is not set. */
+export interface AuthEntryChange {
+  readonly stamp: StoredStamp | undefined;
+  /** The store's revision at the time of the change. */
+  readonly revision: number;
+  readonly userBefore: AuthUser | undefined;
+  readonly userAfter: AuthUser | undefined;
+  readonly roleBefore: AuthRole | undefined;
+  readonly roleAfter: AuthRole | undefined;
+  /** The users that lost the role when it was removed. */
+  readonly holders: readonly string[];
+}
+
+export function writeAuthEntryChange(writer: Writer, message: AuthEntryChange): void {
+  writer.texts(58, message.holders);
+  writer.message(50, message.roleAfter, writeAuthRole);
+  writer.message(42, message.roleBefore, writeAuthRole);
+  writer.message(34, message.userAfter, writeAuthUser);
+  writer.message(26, message.userBefore, writeAuthUser);
+  writer.int64(16, message.revision);
+  writer.message(10, message.stamp, writeStoredStamp);
+}
+
+export function readAuthEntryChange(reader: Reader): AuthEntryChange {
+  let stamp: StoredStamp | undefined;
+  let revision = 0;
+  let userBefore: AuthUser | undefined;
+  let userAfter: AuthUser | undefined;
+  let roleBefore: AuthRole | undefined;
+  let roleAfter: AuthRole | undefined;
+  const holders: string[] = [];
+  while (reader.hasMore) {
+    const tag = reader.tag();
+    if (tag === 10) stamp = reader.message(readStoredStamp);
+    else if (tag === 16) revision = reader.int64();
+    else if (tag === 26) userBefore = reader.message(readAuthUser);
+    else if (tag === 34) userAfter = reader.message(readAuthUser);
+    else if (tag === 42) roleBefore = reader.message(readAuthRole);
+    else if (tag === 50) roleAfter = reader.message(readAuthRole);
+    else if (tag === 58) holders.push(reader.text());
+    else reader.skip(tag);
+  }
+  return { stamp, revision, userBefore, userAfter, roleBefore, roleAfter, holders };
+}
+
+export const encodeAuthEntryChange = /* @__PURE__ */ encoder(writeAuthEntryChange);
+export const decodeAuthEntryChange = /* @__PURE__ */ decoder(readAuthEntryChange);
 
 export interface AuthUser {
   readonly name: string;
@@ -4935,6 +6267,30 @@ export const unaryMethods = {
     isRead: false,
     encode: encodeUnlockRequest,
     decode: decodeUnlockResponse,
+  },
+  changes: {
+    path: "/metastorepb.History/Changes",
+    isRead: true,
+    encode: encodeChangesRequest,
+    decode: decodeChangesResponse,
+  },
+  pastRange: {
+    path: "/metastorepb.History/PastRange",
+    isRead: true,
+    encode: encodePastRangeRequest,
+    decode: decodePastRangeResponse,
+  },
+  authChanges: {
+    path: "/metastorepb.History/AuthChanges",
+    isRead: true,
+    encode: encodeEmptyMessage,
+    decode: decodeAuthChangesResponse,
+  },
+  forget: {
+    path: "/metastorepb.History/Forget",
+    isRead: false,
+    encode: encodeForgetRequest,
+    decode: decodeHeaderOnlyResponse,
   },
   commitTimes: {
     path: "/metastorepb.History/CommitTimes",

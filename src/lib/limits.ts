@@ -103,6 +103,11 @@ export const limits = {
    * password hash is replaced by a longer one.
    */
   authRecordBytesMax: 16_777_216,
+  /**
+   * Size of the changes to users and roles that the cluster remembers, in bytes. Each change counts with the user or role before
+   * and after it. All members must use the same limit.
+   */
+  authHistoryBytesMax: 2_097_152,
   /** Maximum size of one line of the audit log, in bytes. */
   auditLineBytesMax: 16_384,
   /**
@@ -345,10 +350,6 @@ export const limits = {
   httpPageBytesMax: 1_048_576,
   /** Maximum number of revisions in one page of `GET /v1/changes`. */
   httpChangesPageMax: 100,
-  /** Maximum number of revisions that one request to `GET /v1/changes` searches. */
-  httpChangesSearchRevisionsMax: 100_000,
-  /** Time after which `GET /v1/changes` returns what it has found, in milliseconds. It completes one revision. */
-  httpChangesSearchMsMax: 1_000,
   /** Maximum number of keys that a list in the REST API shows of one revision or one lease. */
   httpSampleKeysMax: 5,
   /** Maximum total size of the keys that a list in the REST API shows of one revision or one lease, in bytes. */
@@ -397,6 +398,12 @@ export const limits = {
    * limit, and the disk engine stores the size in one byte.
    */
   authorBytesMax: 255,
+  /** Size at which a page of changes or of past keys ends, in bytes. A change counts as 400 bytes plus its texts. */
+  changePageBytesMax: 4_194_304,
+  /** Time after which a query for changes returns what it has found, in milliseconds. The next page continues the search. */
+  changeSearchMsMax: 1_000,
+  /** Maximum number of ranges, and of authors, in one query for changes. */
+  changeFiltersMax: 1_000,
   /** Maximum number of versions whose stamps one request may ask for. The client splits longer lists. */
   stampsPerRequestMax: 1_000,
 } as const;

@@ -66,15 +66,28 @@ export interface HistoryChange extends JsonValue, JsonStamp {
   readonly lease?: string;
 }
 
+/** What a page of changes could not list. */
+export interface Omissions {
+  /** The revision before which the changes are no longer kept. Only the last page has it. */
+  readonly compactRevision?: number;
+  /** Revisions within the page that the member's change log lacks, with the times around them. */
+  readonly gaps?: readonly {
+    readonly from: number;
+    readonly to: number;
+    readonly fromTime?: string | undefined;
+    readonly toTime?: string | undefined;
+  }[];
+  /** Prefixes whose compacted changes are not kept. */
+  readonly excluded?: readonly JsonKey[];
+}
+
 /** One page of the changes to a key, newest first. */
-export interface History extends JsonKey {
+export interface History extends JsonKey, Omissions {
   /** The revision at which the history was read. */
   readonly revision: number;
   readonly changes: readonly HistoryChange[];
   /** The `before` option that requests the next page. Absent on the last page. */
   readonly next?: number;
-  /** The revision of the last compaction, if older changes to the key may have been removed by it. */
-  readonly compactRevision?: number;
 }
 
 /** What a change did to a key. */
@@ -91,14 +104,12 @@ export interface RevisionSummary extends JsonStamp, Readonly<Record<ChangeKind, 
 }
 
 /** One page of the revisions that changed keys under a prefix, newest first. It can be empty without being last. */
-export interface ChangeList {
+export interface ChangeList extends Omissions {
   /** The revision at which the history was read. */
   readonly revision: number;
   readonly revisions: readonly RevisionSummary[];
   /** The `before` option that requests the next page. Absent on the last page. */
   readonly next?: number;
-  /** The revision of the last compaction. Only the last page has it. */
-  readonly compactRevision?: number;
 }
 
 /** A change to a key, with the key's state before it and now. */

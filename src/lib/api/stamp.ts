@@ -42,3 +42,9 @@ export function noteProblemOf(note: string): string | undefined {
   if (sizeBytes <= noteBytesMax) return undefined;
   return `the note has ${sizeBytes} bytes in UTF-8, but the limit is ${noteBytesMax}; shorten it`;
 }
+
+/** Returns a pattern that finds `text` in a note as whole words, so that OPS-11 does not select OPS-112. */
+export function notePattern(text: string): RegExp {
+  const literal = text.replace(/[\\^$.*+?()[\]{}|/]/g, "\\$&");
+  return new RegExp(`(?<![\\p{L}\\p{N}])${literal}(?![\\p{L}\\p{N}])`, "u");
+}

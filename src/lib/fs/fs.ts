@@ -41,6 +41,8 @@ export interface Fs {
   restrictMode(path: string): Promise<void>;
   /** Returns the bytes available to this user on the file system that contains `path`. */
   freeBytes(path: string): Promise<number>;
+  /** Returns the size of the file system that contains `path`, in bytes. */
+  totalBytes(path: string): Promise<number>;
   /**
    * Makes creations, renames and removals in the directory durable. Does nothing on Windows, where Node cannot sync a
    * directory.
@@ -226,6 +228,11 @@ export class NodeFs implements Fs {
   async freeBytes(path: string): Promise<number> {
     const { bavail, bsize } = await nodeFs.promises.statfs(path);
     return bavail * bsize;
+  }
+
+  async totalBytes(path: string): Promise<number> {
+    const { blocks, bsize } = await nodeFs.promises.statfs(path);
+    return blocks * bsize;
   }
 
   async syncDirectory(path: string): Promise<void> {
