@@ -4,6 +4,7 @@
  */
 
 import {
+  type AuthEntryChange,
   type AuthRecords,
   decodeAuthRecords,
   encodeAuthRecords,
@@ -14,6 +15,7 @@ import { unreachable } from "../../lib/assert.ts";
 import { type ByteString, compare, EMPTY, fromBytes, OPEN_END, toBytes } from "../../lib/bytes.ts";
 import { RequestError } from "../../lib/errors.ts";
 import { limits } from "../../lib/limits.ts";
+import { AuthHistoryList } from "./auth-history.ts";
 import { type KeyRange, KeyRanges } from "./key-ranges.ts";
 import { type AuthChange, type Caller, ROOT, type Role, type User } from "./types.ts";
 
@@ -40,6 +42,7 @@ interface Grants {
 export class AuthStore {
   readonly #users = new Map<string, User>();
   readonly #roles = new Map<string, Role>();
+  readonly #history = new AuthHistoryList();
   #isEnabled = false;
   #revision = FIRST_REVISION;
   #tokenKey = EMPTY;
@@ -187,9 +190,19 @@ export class AuthStore {
 
   // ---- Changes applied from the Raft log.
 
-  /** Applies a change. If the change is invalid, throws RequestError and leaves the store unchanged. */
-  apply(change: AuthChange): void {
+  /**
+   * Applies a change. If the change is invalid, throws RequestError and leaves the store unchanged.
+   *
+   * @param origin - The stamp of the change and the store's revision. If they are given, the change enters the history.
+   */
+  apply(change: AuthChange, origin?: Pick<AuthEntryChange, "stamp" | "revision">): void {
     const { kind, name, role } = change;
+    const isOfUser = kind.startsWith("user");
+    const isOfRole = kind.startsWith("role");
+    const userBefore = isOfUser ? this.#users.get(name) : undefined;
+    const roleBefore = isOfRole ? this.#roles.get(role) : undefined;
+    const holders =
+      kind === "roleDelete" ? this.userNames().filter((each) => this.#userNamed(each).roles.includes(role)) : [];
     switch (kind) {
       case "enable":
         this.#enable(change.tokenKey);
@@ -243,6 +256,18 @@ export class AuthStore {
         unreachable(kind);
     }
     this.#revision++;
+    if (origin !== undefined && (isOfUser || isOfRole)) {
+      const userAfter = isOfUser ? this.#users.get(name) : undefined;
+      const roleAfter = isOfRole ? this.#roles.get(role) : undefined;
+      this.#history.add({ ...origin, userBefore, userAfter, roleBefore, roleAfter, holders });
+    }
+    this.#changed();
+  }
+
+  /** Drops the history up to a revision of the store. `timeMs` is a further time up to which changes are known to be missing, or 0. */
+  forgetHistory(revision: number, timeMs: number): void {
+    if (this.#revision === FIRST_REVISION) return;
+    this.#history.forget(revision, timeMs);
     this.#changed();
   }
 
@@ -368,7 +393,7 @@ export class AuthStore {
    */
   encoded(): ByteString {
     this.#encoded ??=
-      this.#revision === FIRST_REVISION ? EMPTY : fromBytes(encodeAuthRecords(this.#records()));
+      this.#revision === FIRST_REVISION ? EMPTY : fromBytes(encodeAuthRecords(this.records()));
     return this.#encoded;
   }
 
@@ -382,13 +407,16 @@ export class AuthStore {
     return this.encoded();
   }
 
-  #records(): AuthRecords {
+  /** Returns the whole auth state, including the password hashes and the key that signs tokens. */
+  records(): AuthRecords {
+    const history = this.#history.stored;
     return {
       isEnabled: this.#isEnabled,
       revision: this.#revision,
       tokenKey: this.#tokenKey,
       users: this.userNames().map((name) => this.#userNamed(name)),
       roles: this.roleNames().map((name) => this.#roleNamed(name)),
+      ...(history && { history }),
     };
   }
 
@@ -402,6 +430,7 @@ export class AuthStore {
     this.#roles.clear();
     for (const user of records?.users ?? []) this.#users.set(user.name, user);
     for (const role of records?.roles ?? []) this.#roles.set(role.name, role);
+    this.#history.restore(records?.history);
     this.#isEnabled = records?.isEnabled ?? false;
     this.#revision = records?.revision ?? FIRST_REVISION;
     this.#tokenKey = records?.tokenKey ?? EMPTY;

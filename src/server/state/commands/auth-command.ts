@@ -24,7 +24,8 @@ export const auth: CommandSpec<"auth", HeaderOnlyResponse> = {
   isRejectedIfCorrupt: false,
   needsSpace: () => false,
   apply: ({ change }, state) => {
-    state.authorizer.users.apply(change);
+    const { stamp, currentRevision: revision } = state.store;
+    state.authorizer.users.apply(change, { stamp, revision });
     return headerOnly(state);
   },
   describe: ({ change }) => describeAuthChange(change),
