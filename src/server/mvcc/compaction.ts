@@ -67,6 +67,8 @@ export interface CompactorOptions {
    * correct for concurrent writes when it counts the versions that it removed.
    */
   readonly recordsWritten: () => number;
+  /** Returns a promise that must resolve before a compaction at `revision` removes anything, or undefined. */
+  readonly beforeRemoval?: (revision: number) => Promise<void> | undefined;
   /** Yields to the event loop. */
   readonly yieldControl: () => Promise<void>;
   /**
@@ -99,6 +101,7 @@ export class Compactor {
   readonly #recordsRemoved: Series;
   readonly #finishedAtSeconds: Series;
   #scheduledRevision: number;
+  #startedRevision: number;
   #finishedRevision: number;
   /**
    * False after a restart or a snapshot restore, either of which may have interrupted a compaction. The next
@@ -126,6 +129,7 @@ export class Compactor {
   constructor(options: CompactorOptions, finishedRevision: number) {
     this.#options = options;
     this.#scheduledRevision = finishedRevision;
+    this.#startedRevision = finishedRevision;
     this.#finishedRevision = finishedRevision;
     const { metrics = noMetrics } = options;
     this.#pauseMs = metrics.histogram(
@@ -151,6 +155,11 @@ export class Compactor {
   /** The revision of the last completed compaction. */
   get finishedRevision(): number {
     return this.#finishedRevision;
+  }
+
+  /** The revision of the last compaction that may have removed records. Every later change still has its previous version. */
+  get startedRevision(): number {
+    return this.#startedRevision;
   }
 
   /** Schedules a compaction at `revision`, which must be higher than all revisions scheduled before. */
@@ -220,9 +229,11 @@ export class Compactor {
    * an unfinished compaction, call schedule() after installing it.
    *
    * @param finishedRevision - The revision of the last compaction that was completed in the snapshot.
+   * @param startedRevision - The revision of the last compaction that had begun to remove records.
    */
-  reset(finishedRevision: number): void {
+  reset(finishedRevision: number, startedRevision = finishedRevision): void {
     this.#epoch++;
+    this.#startedRevision = startedRevision;
     this.#hashes = [];
     this.#finishedRevision = finishedRevision;
     this.#scheduledRevision = finishedRevision;
@@ -261,8 +272,10 @@ export class Compactor {
     // Yield first, so that the response to the Compact request does not wait for the first batch.
     await yieldControl();
     const revision = this.#scheduledRevision;
+    await this.#options.beforeRemoval?.(revision);
     await this.#waitForPins(revision);
     if (epoch !== this.#epoch) return;
+    this.#startedRevision = revision;
 
     const startMs = clock.nowMs();
     const compactRevision = this.#finishedRevision;

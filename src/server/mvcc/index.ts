@@ -1,5 +1,6 @@
 /** The multi-version key-value store: revisions, transactions, compaction and hashes. */
 
+export type { ChangeReader } from "./change-reader.ts";
 export type { CompactionHash, CompactionObserver } from "./compaction.ts";
 export {
   hasOnlyCurrentKeys,

@@ -9,6 +9,7 @@ import type { MaybeAsyncIterable, MaybePromise } from "../util/maybe-promise.ts"
 import type { Compactor } from "./compaction.ts";
 import { cursorFrom, PageReader, pagesKept, pagesOf, type RecordPage } from "./range/pagination.ts";
 import type { RevisionWindow } from "./revision.ts";
+import type { ChangeSaver } from "./types.ts";
 
 /**
  * The revision numbers that a snapshot of the key-value store contains besides the keys and values, such as
@@ -22,6 +23,8 @@ export interface StoreState {
    * is lower than `compactRevision` if the snapshot may still contain versions that a later compaction must remove.
    */
   readonly finishedCompactRevision: number;
+  /** The revision after which every change still has its previous version. If undefined, that is `compactRevision`. */
+  readonly intactRevision?: number | undefined;
 }
 
 /**
@@ -69,6 +72,7 @@ export function openStoreSnapshot(
   afterRevision: number,
   check: () => void,
   yieldControl: () => Promise<void>,
+  changeSaver: ChangeSaver | undefined,
 ): StoreSnapshot {
   const from = afterRevision + 1;
   const state = { currentRevision, compactRevision };
@@ -83,11 +87,16 @@ export function openStoreSnapshot(
     "cannot take a snapshot during a compaction: the storage engine does not implement kept(), which lists the key versions that survive the compaction",
   );
   if (kept !== undefined) {
-    const pages = pagesKept(kept, check, yieldControl);
+    const keptPages = pagesKept(kept, check, yieldControl);
+    async function* pages(): AsyncGenerator<RecordPage> {
+      // Once the snapshot is durable, a restart can no longer find the changes that it omits.
+      await changeSaver?.save(compactRevision);
+      yield* keptPages;
+    }
     return {
       ...state,
       finishedCompactRevision: compactRevision,
-      pages,
+      pages: pages(),
       close: compactor.pin(compactRevision),
     };
   }

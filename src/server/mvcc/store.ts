@@ -40,6 +40,7 @@ import {
   type CompactorOptions,
   stoppedClock,
 } from "./compaction.ts";
+import { ChangeReader } from "./change-reader.ts";
 import { LeaseAttachments } from "./lease-attachments.ts";
 import { OperationCounts } from "./operation-counts.ts";
 import { readSetOfRange, readSetOfTxn } from "./prefetch.ts";
@@ -61,7 +62,7 @@ import { assertNoPutUnder, assertRunnable, chooseTxn, runReadTxn, runTxn, TxnTim
 import { isAffordable, VisitedBytes } from "./txn/txn-budget.ts";
 import { TxnPrefetcher } from "./txn/txn-prefetch.ts";
 import { assertPuttable, copiedBytesOf, type WriteSteps, WriteTransaction } from "./txn/write-transaction.ts";
-import type { CommitListener, ContentHash, KvReader, KvWriter, LastChange, LeaseDirectory } from "./types.ts";
+import type { ChangeSaver, CommitListener, ContentHash, KvReader, KvWriter, LastChange, LeaseDirectory } from "./types.ts";
 import { type WatchSource, watchSourceOf } from "./watch-events.ts";
 
 const DELETES_PER_SLICE_MAX = 1_000;
@@ -112,6 +113,8 @@ export class Store implements KvReader, KvWriter {
   readonly written = new WriteTotals();
   /** The stamp of the next write. The state machine sets it before each command. */
   stamp: RecordStamp | undefined = undefined;
+  /** Saves the changes that compactions remove. A store without one discards them. */
+  changeSaver: ChangeSaver | undefined = undefined;
   readonly #engine: Engine;
   readonly #leases: LeaseDirectory;
   readonly #yieldControl: () => Promise<void>;
@@ -154,6 +157,7 @@ export class Store implements KvReader, KvWriter {
       {
         engine,
         recordsWritten,
+        beforeRemoval: (revision) => this.changeSaver?.save(revision),
         yieldControl,
         pause,
         batchRecordsMax,
@@ -308,6 +312,8 @@ export class Store implements KvReader, KvWriter {
     if (revision > this.#currentRevision) throw new RequestError("futureRevision");
     this.#compactRevision = revision;
     if (revision > this.#droppedRevision) this.#compactor.schedule(revision);
+    // Saving starts now, even if an earlier compaction is still waiting. The compactor handles a rejection.
+    this.changeSaver?.save(revision).catch(() => undefined);
   }
 
   /**
@@ -331,6 +337,25 @@ export class Store implements KvReader, KvWriter {
     return this.#compactor.pin(this.#compactRevision);
   }
 
+  /** The revision after which every change can still be read together with the version that it replaced. */
+  get intactRevision(): number {
+    return Math.max(FIRST_REVISION, this.#compactor.startedRevision);
+  }
+
+  /** Opens a reader of the changes after `revision`, which must not be below `intactRevision`. Close it to let compactions proceed. */
+  openChanges(revision: number): ChangeReader {
+    assert(revision >= this.intactRevision, "cannot read changes whose previous versions may have been removed");
+    return new ChangeReader(this.#engine, this.#compactor.pin(revision), this.#epochCheck());
+  }
+
+  /** Returns a function that throws once a snapshot has replaced the contents that the store has now. */
+  #epochCheck(): () => void {
+    const epoch = this.#epoch;
+    return () => {
+      if (epoch !== this.#epoch) throw new RequestError("leaderChanged");
+    };
+  }
+
   /**
    * Resolves when all scheduled compactions have finished removing their records, or when a restored snapshot
    * cancels them.
@@ -348,17 +373,14 @@ export class Store implements KvReader, KvWriter {
    * these records until the snapshot is closed.
    */
   openSnapshot(afterRevision = 0): StoreSnapshot {
-    const epoch = this.#epoch;
-    const check = (): void => {
-      if (epoch !== this.#epoch) throw new RequestError("leaderChanged");
-    };
     return openStoreSnapshot(
       this.#engine,
       this.#compactor,
       this.#window(),
       afterRevision,
-      check,
+      this.#epochCheck(),
       this.#yieldControl,
+      this.changeSaver,
     );
   }
 
@@ -394,7 +416,7 @@ export class Store implements KvReader, KvWriter {
       finish: () => {
         this.#epoch++;
         this.#remainingCounts = new RemainingCounts();
-        this.#compactor.reset(state.finishedCompactRevision);
+        this.#compactor.reset(state.finishedCompactRevision, state.intactRevision ?? state.compactRevision);
         replacement.commit();
         this.#currentRevision = state.currentRevision;
         this.#compactRevision = state.compactRevision;
@@ -408,7 +430,7 @@ export class Store implements KvReader, KvWriter {
   /** Frees the records that are in memory. Reads, including open ones, then fail until a restore has finished. */
   release(): void {
     this.#epoch++;
-    this.#compactor.reset(this.finishedCompactRevision);
+    this.#compactor.reset(this.finishedCompactRevision, this.#currentRevision);
     this.#engine.release?.();
   }
 
@@ -417,7 +439,7 @@ export class Store implements KvReader, KvWriter {
    * this before any other method.
    */
   recover(state: StoreState): void {
-    this.#compactor.reset(state.finishedCompactRevision);
+    this.#compactor.reset(state.finishedCompactRevision, state.intactRevision ?? state.compactRevision);
     this.#currentRevision = state.currentRevision;
     this.#compactRevision = state.compactRevision;
     if (state.compactRevision > state.finishedCompactRevision)

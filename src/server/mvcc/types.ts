@@ -40,6 +40,15 @@ export interface LeaseDirectory {
  */
 export type CommitListener = (revision: number, records: readonly VersionedRecord[] | undefined) => void;
 
+/** Keeps the changes that compactions remove from the store. The change log implements it. */
+export interface ChangeSaver {
+  /**
+   * Resolves once the changes up to `revision` are saved, or saving them has been given up. That takes a bounded time. It rejects
+   * with the RequestError `stopped` if the member stops first, and the changes must then stay in the store.
+   */
+  save(revision: number): Promise<void>;
+}
+
 /** The most recent change to a key. */
 export interface LastChange {
   readonly revision: number;

@@ -17,7 +17,7 @@ export const commitTimeRowBytes = 16;
  */
 const BLOCK_ROWS = 256;
 /** The largest step back that is ordinary. Two leaders can each be two seconds from the median of the clocks. */
-const STEP_MS_MAX = 5_000;
+export const CLOCK_STEP_MS_MAX = 5_000;
 /** The error of a clock beyond which its jumps can be distinguished from periods without writes. */
 const GROSS_ERROR_MS = 86_400_000;
 /** Maximum number of revisions that the error for an ambiguous time lists. */
@@ -113,10 +113,7 @@ export class CommitTimes {
       ...new Set(counts.map((count) => (count < this.size ? this.#revisions[count]! - 1 : currentRevision))),
     ];
     if (revisions.length === 1) return revisions[0];
-    throw new StatusError(
-      grpcCode.failedPrecondition,
-      `the time ${new Date(timeMs).toISOString()} is ambiguous, because the cluster's clock was set back: it may mean revision ${revisions.slice(0, CANDIDATES_MAX).join(" or ")}, or one in between; specify a revision instead`,
-    );
+    throw ambiguousTimeError(timeMs, revisions);
   }
 
   /** Records `timeMs` as the commit time of the revisions that follow the store's current revision. */
@@ -236,9 +233,17 @@ function nextBlock(position: number): number {
   return position - (position % BLOCK_ROWS) + BLOCK_ROWS;
 }
 
+/** Returns the error for a time that may mean any of several revisions. */
+export function ambiguousTimeError(timeMs: number, revisions: readonly number[]): StatusError {
+  return new StatusError(
+    grpcCode.failedPrecondition,
+    `the time ${new Date(timeMs).toISOString()} is ambiguous, because the cluster's clock was set back: it may mean revision ${revisions.slice(0, CANDIDATES_MAX).join(" or ")}, or one in between; specify a revision instead`,
+  );
+}
+
 /** Returns `timeMs`, or `previousMs` if that is only a little later. */
 function ignoreSmallStep(previousMs: number, timeMs: number): number {
-  return timeMs < previousMs - STEP_MS_MAX ? timeMs : Math.max(previousMs, timeMs);
+  return timeMs < previousMs - CLOCK_STEP_MS_MAX ? timeMs : Math.max(previousMs, timeMs);
 }
 
 /**
@@ -258,7 +263,7 @@ function findCandidates(reportedMs: readonly number[], timeMs: number): number[]
       passes.push({ count, gapMs: rowMs - previousMs, countBeforeStep });
     highestMs = Math.max(highestMs, rowMs);
     errorMs = Math.max(errorMs, highestMs - rowMs);
-    if (rowMs >= highestMs - STEP_MS_MAX) countBeforeStep = count + 1;
+    if (rowMs >= highestMs - CLOCK_STEP_MS_MAX) countBeforeStep = count + 1;
     previousMs = rowMs;
   }
   if (previousMs <= timeMs)
@@ -273,7 +278,7 @@ function findCandidates(reportedMs: readonly number[], timeMs: number): number[]
   if (count === 0) return [0];
   // The rows just before the pass may be from a clock that was behind, and those after it from one that was ahead.
   const corrected = reportedMs.findIndex(
-    (each, row) => row > count && each < reportedMs[count]! - STEP_MS_MAX,
+    (each, row) => row > count && each < reportedMs[count]! - CLOCK_STEP_MS_MAX,
   );
   return [...new Set([pass.countBeforeStep, count, Math.max(count, corrected)])];
 }

@@ -159,6 +159,7 @@ export class StateMachine {
   readonly #dedup = new CommandDedup();
   readonly #stamper = new Stamper();
   #clusterVersion = clusterVersionBaseline;
+  #forgottenRevision = 0;
   /** The index and term of the log entry being applied, or of the last applied entry if there is none. */
   #lastEntry = beforeLog;
   #previousEntry = beforeLog;
@@ -269,6 +270,11 @@ export class StateMachine {
    */
   get clusterVersion(): number {
     return this.#clusterVersion;
+  }
+
+  /** The revision up to which no member may keep or return changes, or 0. It is never above the compact revision. */
+  get forgottenRevision(): number {
+    return this.#forgottenRevision;
   }
 
   /** Total size of the stored keys and values, including old versions, in bytes. */
@@ -400,6 +406,23 @@ export class StateMachine {
     }
   }
 
+  /** Compacts the key history at `revision`, and drops the commit times that precede it. Throws as `Store.compact` does. */
+  compact(revision: number): void {
+    this.store.compact(revision);
+    this.commitTimes.compact();
+  }
+
+  /**
+   * Forgets the changes up to a compacted revision, including those to users and roles. Each member then deletes them from its
+   * change log.
+   *
+   * @param timeMs - A further time up to which changes to users and roles are known to be missing.
+   */
+  forget(revision: number, timeMs = 0): void {
+    this.#forgottenRevision = Math.max(this.#forgottenRevision, revision);
+    this.authorizer.users.forgetHistory(revision, timeMs);
+  }
+
   /** Applies a `clusterVersion` command. Throws UsageError if this build does not support the version. */
   raiseClusterVersion(version: number): void {
     assertClusterVersionKnown(version);
@@ -413,7 +436,9 @@ export class StateMachine {
 
   /** Returns the metadata for a snapshot: all state except the leases, the commit times and the key-value records. */
   meta(): StateMeta {
-    const { currentRevision, compactRevision, finishedCompactRevision, written } = this.store;
+    const { currentRevision, compactRevision, finishedCompactRevision, intactRevision, written } = this.store;
+    // A snapshot of the memory engine omits what the latest compaction removes, even before that compaction has started.
+    const hasUnsavedChanges = !this.store.isInMemory && intactRevision < compactRevision;
     return {
       currentRevision,
       compactRevision,
@@ -427,6 +452,8 @@ export class StateMachine {
       auth: this.authorizer.users.encoded(),
       ...(this.quotas.stored && { quotas: this.quotas.stored }),
       ...(written.bytes > 0n && { writtenBytes: written.bytes }),
+      ...(hasUnsavedChanges && { intactRevision }),
+      ...(this.#forgottenRevision > 0 && { forgottenRevision: this.#forgottenRevision }),
     };
   }
 
@@ -446,6 +473,7 @@ export class StateMachine {
     this.alarms.restore(meta.alarms);
     this.membership.restore(meta);
     this.#clusterVersion = meta.clusterVersion;
+    this.#forgottenRevision = meta.forgottenRevision ?? 0;
     this.#dedup.restore(meta.appliedSequences);
     this.timelines.restore(meta.timeline);
     this.authorizer.users.restore(meta.auth);
@@ -544,6 +572,7 @@ export class StateMachine {
         this.alarms.restore(meta.alarms);
         this.membership.restore(meta);
         this.#clusterVersion = meta.clusterVersion;
+        this.#forgottenRevision = meta.forgottenRevision ?? 0;
         this.#dedup.restore(meta.appliedSequences);
         this.timelines.restore(meta.timeline);
         this.authorizer.users.restore(meta.auth);

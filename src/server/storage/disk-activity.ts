@@ -53,6 +53,7 @@ export class DiskActivity {
       removeTree: (path) => this.track("remove", path, fs.removeTree(path)),
       restrictMode: (path) => this.track("chmod", path, fs.restrictMode(path)),
       freeBytes: (path) => this.track("statfs", path, fs.freeBytes(path)),
+      totalBytes: (path) => this.track("statfs", path, fs.totalBytes(path)),
       syncDirectory: (path) => this.track("sync", path, fs.syncDirectory(path)),
       lock: async (path) => this.#watchLock(await this.track("lock", path, fs.lock(path)), path),
       assertUnlocked: (path) => this.track("lock check", path, fs.assertUnlocked(path)),

@@ -347,8 +347,10 @@ export interface Engine extends EngineView {
    * Returns a cursor over the records with fromRevision <= modRevision <= toRevision. The cursor may or may
    * not return records that a concurrent compaction removes. After reaching the end, it continues with
    * records appended later. It ends when the engine's contents are replaced.
+   *
+   * @param fromSub - The sub-revision at which to start within `fromRevision`. Default: 0.
    */
-  records(fromRevision: number, toRevision: number): RecordCursor;
+  records(fromRevision: number, toRevision: number, fromSub?: number): RecordCursor;
   /**
    * Returns a cursor over the key versions from `fromRevision` to `toRevision`, leaving out those that a
    * compaction at `revision` removes. The cursor can be used while that compaction runs. Only the memory

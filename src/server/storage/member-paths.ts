@@ -18,6 +18,8 @@ export interface MemberPaths {
   readonly snapshots: string;
   /** The RocksDB directory. It exists only with the disk engine. */
   readonly database: string;
+  /** The folder of the change log. It exists once a compaction has saved changes. */
+  readonly changeLog: string;
   /** Path of a marker file that exists while this member considers its storage quota exceeded. */
   readonly quotaMarker: string;
   /**
@@ -38,6 +40,7 @@ export function pathsIn(member: string): MemberPaths {
     walLocation: join(member, "wal-location"),
     snapshots: join(member, "snap"),
     database: join(member, "db"),
+    changeLog: join(member, "changes"),
     quotaMarker: join(member, "quota-full"),
     dataLossMarker: join(member, "past-forgotten"),
     recoveryMarker: join(member, "recovered"),

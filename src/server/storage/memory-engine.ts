@@ -205,9 +205,9 @@ export class MemoryEngine implements Engine {
     return countIn(this.#live, interval) + (isHistorical ? countIn(this.#dead, interval) : 0);
   }
 
-  records(fromRevision: number, toRevision: number): RecordCursor {
+  records(fromRevision: number, toRevision: number, fromSub = 0): RecordCursor {
     this.#assertLoaded();
-    return this.#log.cursor(fromRevision, toRevision);
+    return this.#log.cursor(fromRevision, toRevision, fromSub);
   }
 
   kept(fromRevision: number, toRevision: number, revision: number): KeptCursor {

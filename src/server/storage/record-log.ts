@@ -95,9 +95,9 @@ export class RecordLog {
    * changes never make the cursor repeat a version or skip one that still exists. The cursor ends if the
    * whole history is replaced.
    */
-  cursor(fromRevision: number, toRevision: number): RecordCursor {
+  cursor(fromRevision: number, toRevision: number, fromSub = 0): RecordCursor {
     const replacements = this.#replacements;
-    let after: VersionedRecord | undefined;
+    let after = { modRevision: fromRevision, sub: fromSub - 1 };
     return {
       next: (countMax) => {
         const records: VersionedRecord[] = [];
@@ -120,12 +120,13 @@ export class RecordLog {
   visit(
     fromRevision: number,
     toRevision: number,
-    after: VersionedRecord | undefined,
+    after: Pick<VersionedRecord, "modRevision" | "sub"> | undefined,
     recordsMax: number,
     visit: (record: VersionedRecord, history: KeyHistory) => void,
   ): VersionedRecord | undefined {
     let [chunkIndex, index] =
       after === undefined ? this.#locate(fromRevision, 0) : this.#locate(after.modRevision, after.sub + 1);
+    let last: VersionedRecord | undefined;
     for (let visited = 0; visited < recordsMax; index++) {
       const chunk = this.#chunks[chunkIndex];
       if (chunk === undefined) return undefined;
@@ -138,10 +139,10 @@ export class RecordLog {
       const record = chunk.records[index];
       if (record === undefined) continue;
       visit(record, chunk.histories[index] as KeyHistory);
-      after = record;
+      last = record;
       visited++;
     }
-    return after;
+    return last;
   }
 
   /** Stores a reference from one version of a key to the list of all versions of that key. */

@@ -261,6 +261,10 @@ export class SimFs implements Fs {
       : this.capacityBytes - this.usedBytes;
   }
 
+  async totalBytes(): Promise<number> {
+    return this.capacityBytes;
+  }
+
   /** Returns how many of `growthBytes` additional bytes do not fit on the disk. */
   missingBytes(growthBytes: number): number {
     if (growthBytes <= 0 || this.capacityBytes === Number.POSITIVE_INFINITY) return 0;

@@ -246,6 +246,10 @@ class NoSyncFs implements Fs {
     return this.#inner.restrictMode(path);
   }
 
+  totalBytes(path: string): Promise<number> {
+    return this.#inner.totalBytes(path);
+  }
+
   freeBytes(path: string): Promise<number> {
     return this.#inner.freeBytes(path);
   }

@@ -2,7 +2,7 @@
 
 import { type AlarmMember, alarmAction, encodeAlarmRequest, toJson } from "../../../codec/index.ts";
 import { limits } from "../../../lib/limits.ts";
-import { isTimelineId } from "../../../lib/timeline.ts";
+import { isTimelineId, timelineReason } from "../../../lib/timeline.ts";
 import { clusterVersionKnown } from "../../storage/cluster-version.ts";
 import type { CommandSpec } from "./command-spec.ts";
 
@@ -105,10 +105,16 @@ export const beginTimeline: CommandSpec<"beginTimeline", undefined> = {
   isWithinKeyLimit: () => true,
   isRejectedIfCorrupt: false,
   needsSpace: () => false,
-  apply: ({ record }, { timelines, store, commitTimes }) => {
-    if (!timelines.begin(record) || record.firstRevision <= store.currentRevision) return undefined;
-    store.bumpRevision(record.firstRevision - store.currentRevision);
-    return void commitTimes.compact();
+  apply: ({ record }, state) => {
+    const { timelines, store, commitTimes } = state;
+    if (!timelines.begin(record)) return undefined;
+    if (record.firstRevision > store.currentRevision) {
+      store.bumpRevision(record.firstRevision - store.currentRevision);
+      commitTimes.compact();
+    }
+    // A restore starts an empty change log, because a backup or a replay need not contain every old version.
+    if (record.reason === timelineReason.restore) state.forget(store.compactRevision, record.timeMs);
+    return undefined;
   },
   describe: ({ record }) => ({ ...record }),
 };

@@ -31,7 +31,7 @@ export function specOf<K extends CommandKind>(
   return commandTable[command.kind];
 }
 
-/** Returns whether a command needs a stamp. That of a change to users and roles is not stored, but a replay of the archive reads it. */
+/** Returns whether a command needs a stamp, because it changes keys, users or roles. */
 export function needsStamp({ kind }: Command): boolean {
   return commandTable[kind].mayCreateRevision || kind === "auth";
 }

@@ -7,6 +7,7 @@ import {
   encodeDeleteRangeRequest,
   encodePutRequest,
   encodeTxnRequest,
+  type HeaderOnlyResponse,
   type PutResponse,
   type TxnResponse,
   toJson,
@@ -109,9 +110,32 @@ export const compaction: CommandSpec<"compaction", CompactionResponse> = {
   isRejectedIfCorrupt: true,
   needsSpace: () => false,
   apply: ({ request }, state) => {
-    state.store.compact(request.revision);
-    state.commitTimes.compact();
+    state.compact(request.revision);
     return headerOnly(state);
   },
   describe: ({ request }) => toJson("etcdserverpb.CompactionRequest", encodeCompactionRequest(request)),
+};
+
+/** A compaction whose changes no member keeps. It also applies to a revision that has been compacted before. */
+export const forget: CommandSpec<"forget", HeaderOnlyResponse> = {
+  isWellFormed: () => true,
+  validateForwarded: () => undefined,
+  authorize: (_command, authorizer, caller) => authorizer.assertRoot(caller),
+  hasId: true,
+  needsCommitTime: false,
+  mayCreateRevision: false,
+  keyOperations: () => [],
+  isCachedByProposer: false,
+  forNextLeader: () => undefined,
+  readSet: () => [],
+  isAppliedAlone: () => false,
+  isWithinKeyLimit: () => true,
+  isRejectedIfCorrupt: true,
+  needsSpace: () => false,
+  apply: ({ request: { revision } }, state) => {
+    if (revision > state.store.compactRevision) state.compact(revision);
+    state.forget(revision);
+    return headerOnly(state);
+  },
+  describe: ({ request }) => ({ ...request }),
 };

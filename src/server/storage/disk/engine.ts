@@ -249,8 +249,8 @@ export class DiskEngine implements Engine {
     return end === EMPTY ? 1 : this.#store.counts.count(start, end).count;
   }
 
-  records(fromRevision: number, toRevision: number): RecordCursor {
-    return this.#store.records(fromRevision, toRevision);
+  records(fromRevision: number, toRevision: number, fromSub = 0): RecordCursor {
+    return this.#store.records(fromRevision, toRevision, fromSub);
   }
 
   async compactStep(revision: number, recordsMax: number): Promise<boolean> {

@@ -69,10 +69,10 @@ export class HistoryCursor implements RecordCursor {
     | undefined;
   #reading: Promise<unknown> = Promise.resolve();
 
-  constructor(history: History, fromRevision: number, toRevision: number) {
+  constructor(history: History, fromRevision: number, toRevision: number, fromSub = 0) {
     this.#history = history;
     this.#toRevision = toRevision;
-    this.#after = { modRevision: fromRevision, sub: -1 };
+    this.#after = { modRevision: fromRevision, sub: fromSub - 1 };
   }
 
   next(countMax: number): MaybePromise<readonly VersionedRecord[]> {

@@ -421,7 +421,7 @@ export class RecordStore {
 
   // ---- History.
 
-  records(fromRevision: number, toRevision: number): RecordCursor {
+  records(fromRevision: number, toRevision: number, fromSub = 0): RecordCursor {
     const { database, layout } = this.#options;
     const history = {
       database,
@@ -433,7 +433,7 @@ export class RecordStore {
       end: () => (this.#isClosed ? "closed" : this.#isRetired ? "replaced" : undefined),
       whileReading: <T>(work: () => Promise<T>) => this.#whileReading(Number.POSITIVE_INFINITY, work),
     } as const;
-    return new HistoryCursor(history, fromRevision, toRevision);
+    return new HistoryCursor(history, fromRevision, toRevision, fromSub);
   }
 
   // ---- Writes.

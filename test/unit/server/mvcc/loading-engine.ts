@@ -138,8 +138,8 @@ export class LoadingEngine implements Engine {
     return this.#memory.countVisitedKeys(interval, isHistorical);
   }
 
-  records(fromRevision: number, toRevision: number): RecordCursor {
-    const cursor = this.#memory.records(fromRevision, toRevision);
+  records(fromRevision: number, toRevision: number, fromSub = 0): RecordCursor {
+    const cursor = this.#memory.records(fromRevision, toRevision, fromSub);
     const read = (countMax: number): readonly VersionedRecord[] => {
       const pageSize = this.#prng.below(4) === 0 ? 1 + this.#prng.below(countMax) : countMax;
       const page = cursor.next(pageSize);

@@ -1,0 +1,70 @@
+/** Reads changes with the versions that they replaced, for the change log and its queries. */
+
+import type { ByteString } from "../../lib/bytes.ts";
+import type { Change } from "../../lib/change-log/index.ts";
+import type { Engine, VersionedRecord } from "../storage/index.ts";
+import { prefetchAtRevision } from "./prefetch.ts";
+import { PageReader, type RecordPage, viewOf } from "./range/pagination.ts";
+
+const PAGE_RECORDS = 1_024;
+
+/**
+ * Unlike other reads, this one is not limited by the compact revision, because it reads what a compaction is about to remove.
+ * Its methods throw the RequestError `leaderChanged` once a snapshot has replaced the store.
+ */
+export class ChangeReader {
+  /** Lets compactions proceed. */
+  readonly close: () => void;
+  readonly #engine: Engine;
+  readonly #assertCurrent: () => void;
+
+  constructor(engine: Engine, unpin: () => void, assertCurrent: () => void) {
+    this.close = unpin;
+    this.#engine = engine;
+    this.#assertCurrent = assertCurrent;
+  }
+
+  /** Yields the records of the revisions `from` to `to` in pages, oldest first. The first revision starts at `fromSub`. */
+  async *records(from: number, to: number, fromSub = 0): AsyncGenerator<RecordPage, void> {
+    const reader = new PageReader(this.#engine.records(from, to, fromSub));
+    try {
+      for (;;) {
+        const page = await reader.next(PAGE_RECORDS);
+        this.#assertCurrent();
+        if (page.length === 0) return;
+        yield page;
+      }
+    } finally {
+      reader.close();
+    }
+  }
+
+  /** Returns the last put or deletion of a key at or before `revision`. */
+  async lastRecord(key: ByteString, revision: number): Promise<VersionedRecord | undefined> {
+    const view = (await this.#engine.loader?.view([prefetchAtRevision(key, revision)])) ?? this.#engine;
+    this.#assertCurrent();
+    return view.newest(key, revision);
+  }
+
+  /** Yields the records in their order, each with its previous version. The batches are limited by memory. */
+  async *withPrevious(records: RecordPage): AsyncGenerator<Change[], void> {
+    const { loader } = this.#engine;
+    for (let start = 0; start < records.length; ) {
+      const page = records.slice(start, start + PAGE_RECORDS);
+      const loaded = loader && (await viewOf(loader, page, previousRevisionOf));
+      this.#assertCurrent();
+      const view = loaded?.view ?? this.#engine;
+      const count = loaded?.count ?? page.length;
+      yield page.slice(0, count).map((record) => {
+        const revision = previousRevisionOf(record);
+        return { record, previous: revision === undefined ? undefined : view.at(record.key, revision) };
+      });
+      start += count;
+    }
+  }
+}
+
+/** Returns the revision at which to read the version that a record replaced, or undefined if the record created its key. */
+function previousRevisionOf({ createRevision, modRevision }: VersionedRecord): number | undefined {
+  return createRevision === modRevision ? undefined : modRevision - 1;
+}
