@@ -6,6 +6,7 @@ import {
   type QuotaListResponse,
 } from "../../../codec/index.ts";
 import { prefixEnd } from "../../../lib/bytes.ts";
+import { hasRetention } from "../../config/index.ts";
 import { assertValidQuota, type CommandOf } from "../../state/index.ts";
 import type { Handlers } from "../dispatch/rpc-table.ts";
 import type { Operations } from "../operations.ts";
@@ -48,6 +49,6 @@ export async function listQuotas(
         authorizer.mayRead({ key: prefix, rangeEnd: prefixEnd(prefix) }, caller),
       ),
   );
-  const isCompactionAutomatic = node.settings.autoCompaction.kind !== "off";
+  const isCompactionAutomatic = hasRetention(node.settings.autoCompaction);
   return { header: headerAt(node.kv.currentRevision, node), quotas, isCompactionAutomatic };
 }

@@ -7,6 +7,7 @@ import type { Timer } from "../../../lib/clock.ts";
 import { RequestError } from "../../../lib/errors.ts";
 import type { Logger } from "../../../lib/logger.ts";
 import { memberItself } from "../../auth/index.ts";
+import { FIRST_REVISION } from "../../mvcc/index.ts";
 import type { MemberNode } from "../node.ts";
 
 const HOUR_MS = 3_600_000;
@@ -24,7 +25,20 @@ const EARLY_QUOTA_RATIO = 0.5;
  * a fifth of the retention, whichever is larger.
  */
 const REVISIONS_BEYOND_MIN = 10_000;
-const REVISION_POLL_MS = 1_000;
+const POLL_MS = 1_000;
+/** Share of the space that the current keys leave in the quota, from which old versions are compacted if no retention is set. */
+const HISTORY_SHARE_MAX = 0.6;
+/** Share of the quota that such a compaction must be able to free. Otherwise a nearly full store would compact after each write. */
+const FREED_SHARE_MIN = 0.01;
+
+/** Returns whether old versions take so much of the quota that the leader compacts them, although no retention is set. */
+export function isHistoryNearQuota({ settings, kv, usedBytes, quotaBytes }: MemberNode): boolean {
+  if (settings.autoCompaction.kind !== "quota" || kv.compactRevision === kv.currentRevision) return false;
+  const { sizeBytes, sizeInUseBytes } = kv.stats();
+  const historyBytes = sizeBytes - sizeInUseBytes;
+  const spaceBytes = quotaBytes - (usedBytes - historyBytes);
+  return historyBytes >= Math.max(HISTORY_SHARE_MAX * spaceBytes, FREED_SHARE_MIN * quotaBytes);
+}
 
 /**
  * Compacts the key history automatically. Only the leader proposes compactions.
@@ -35,6 +49,8 @@ const REVISION_POLL_MS = 1_000;
  * - In revision mode it keeps the newest `retentionRevisions`. Like etcd, it compacts every five minutes. It
  *   compacts earlier only if half of the storage quota is used, because a busy store can fill the rest in
  *   that time.
+ * - Without a retention, it compacts the older half of the revisions when old versions near the storage quota. Undo
+ *   loses nothing by that, because the change log keeps them.
  */
 export class AutoCompactor {
   readonly #node: MemberNode;
@@ -47,6 +63,7 @@ export class AutoCompactor {
   #samples: number[] = [];
   #lastCompactMs: number;
   #lastRevision = 0;
+  #isCompactingNearQuota = false;
 
   constructor(node: MemberNode, log: Logger) {
     this.#node = node;
@@ -57,10 +74,13 @@ export class AutoCompactor {
   start(): void {
     const policy = this.#node.settings.autoCompaction;
     if (policy.kind === "off") return;
+    if (policy.kind === "quota") {
+      this.#node.autoCompactor = this;
+      this.#timer = this.#node.clock.every(POLL_MS, () => this.compactNearQuota());
+      return;
+    }
     if (policy.kind === "revision") {
-      this.#timer = this.#node.clock.every(REVISION_POLL_MS, () =>
-        this.#compactIfDue(policy.retentionRevisions),
-      );
+      this.#timer = this.#node.clock.every(POLL_MS, () => this.#compactIfDue(policy.retentionRevisions));
       return;
     }
     const everyMs = Math.min(policy.retentionMs, HOUR_MS) / COMPACTIONS_PER_RETENTION;
@@ -71,6 +91,38 @@ export class AutoCompactor {
 
   stop(): void {
     this.#timer?.cancel();
+    this.#node.autoCompactor = undefined;
+  }
+
+  /** Starts a compaction if this member leads and `isHistoryNearQuota`. Call this whenever the store has grown. */
+  compactNearQuota(): void {
+    const node = this.#node;
+    const { kv, usedBytes, quotaBytes } = node;
+    if (this.#isCompactingNearQuota || node.leaderId !== node.memberId || !isHistoryNearQuota(node)) return;
+    // The size says nothing until an earlier compaction has freed its space.
+    if (kv.finishedCompactRevision < kv.compactRevision) return;
+    const revision = Math.ceil((Math.max(kv.compactRevision, FIRST_REVISION) + kv.currentRevision) / 2);
+    this.#log.info("compacting the older history, because it is filling the storage quota", {
+      revision,
+      usedBytes,
+      quotaBytes,
+      isKeptInChangeLog: node.changeLog.isEnabled,
+    });
+    this.#isCompactingNearQuota = true;
+    const request = { revision, physical: false };
+    node.proposer.propose({ kind: "compaction", request }, memberItself).then(
+      async () => {
+        await kv.compactionFinished();
+        this.#isCompactingNearQuota = false;
+        node.autoCompactor?.compactNearQuota();
+      },
+      (error: Error) => {
+        this.#log.warn("failed to compact the older history; will retry", { revision, error: error.message });
+        node.clock.after(POLL_MS, () => {
+          this.#isCompactingNearQuota = false;
+        });
+      },
+    );
   }
 
   /**

@@ -11,6 +11,7 @@ import type { Series } from "../../../lib/metrics/metrics.ts";
 import type { StateMachine } from "../../state/index.ts";
 import type { MemberNode } from "../node.ts";
 import type { ClientCall } from "../types.ts";
+import { isHistoryNearQuota } from "./auto-compactor.ts";
 
 /** Used share of the storage quota from which a compaction, and the work that delays it, run without pauses. */
 const URGENT_SHARE = 0.8;
@@ -185,7 +186,7 @@ export class WriteThrottle {
    */
   #reservedBytes(costBytes: number): number | undefined {
     const { state, quotaBytes, clock } = this.#node;
-    if (!isCompactionPending(state)) return undefined;
+    if (!isCompactionPending(state) && !isHistoryNearQuota(this.#node)) return undefined;
     const freeBytes = this.#freeBytes;
     if (freeBytes - costBytes >= (1 - THROTTLED_SHARE) * quotaBytes) {
       this.#backlog = undefined;
