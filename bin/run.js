@@ -38,6 +38,8 @@ const format = process.env.ETCD_LOG_FORMAT ? [] : ["--log-format=json"];
 const words = isEtcd && !isProxy ? ["serve", ...format, ...given] : given;
 // Scripts find etcd's process by its name or by the start of its command line (pgrep, pidof, ps).
 if (isEtcd) {
+  // The member then keeps etcd's defaults where MetaStore's own differ, such as for the change log.
+  process.env.METASTORE_AS_ETCD = "1";
   process.title = ["etcd", ...given].join(" ");
   try {
     // On Linux, the title also replaces the process name, which must not include the arguments.

@@ -6,10 +6,12 @@
 import assert from "node:assert/strict";
 import { alarmAction } from "../../src/codec/index.ts";
 import { SystemClock, yieldToEventLoop } from "../../src/lib/clock.ts";
+import type { Fs } from "../../src/lib/fs/fs.ts";
 import { silentLogger } from "../../src/lib/logger.ts";
 import { type Metrics, noMetrics } from "../../src/lib/metrics/metrics.ts";
 import { createPrng } from "../../src/lib/prng.ts";
 import { createStatusReport } from "../../src/server/api/index.ts";
+import { ChangeLog } from "../../src/server/change-log/index.ts";
 import { defaultConfig } from "../../src/server/config/index.ts";
 import { Lessor } from "../../src/server/lease/index.ts";
 import { Store } from "../../src/server/mvcc/index.ts";
@@ -24,6 +26,7 @@ import {
 import { DiskActivity, type Engine, MemoryEngine } from "../../src/server/storage/index.ts";
 import { WatchHub, watchCatchUpLimits } from "../../src/server/watch/index.ts";
 import { SimClock } from "../simulation/environment/clock.ts";
+import { SimFs } from "../simulation/environment/disk.ts";
 
 /** The node, with write access to its store and with records of what it was asked to do. */
 export type TestNode = {
@@ -38,6 +41,8 @@ export interface TestNodeOptions {
   readonly memberId?: bigint | undefined;
   readonly engine?: Engine;
   readonly metrics?: Metrics;
+  /** Turns the change log on, with its files on this file system. */
+  readonly changeLogFs?: Fs | undefined;
 }
 
 /** Resolves with a node that leads a cluster of one. */
@@ -90,6 +95,16 @@ export async function startTestNode(options: TestNodeOptions = {}): Promise<Test
       },
       snapshots: { write: noSnapshots, open: noSnapshots, removeBefore: noSnapshots },
       diskActivity: new DiskActivity(),
+      changeLog: new ChangeLog(state, {
+        settings: {
+          ...defaultConfig().changeLog,
+          ...(options.changeLogFs === undefined && { retentionMs: 0 }),
+        },
+        paths: { member: "/", changeLog: "/changes" },
+        fs: options.changeLogFs ?? new SimFs({ seed: 1 }),
+        clock,
+        log: silentLogger,
+      }),
     },
     {
       recovered: { hardState: { term: 0, vote: 0n, commit: 0 }, entries: [], snapshot: undefined },

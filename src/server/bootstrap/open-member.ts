@@ -132,6 +132,7 @@ export async function openMember(
       openState: (path, _engine, activity) => createMemberState({ ...stateOptions, path, activity, metrics }),
       segmentBytes: embedding?.segmentBytes ?? SEGMENT_BYTES,
       capacity: config.memory,
+      changeLog: config.changeLog,
       metrics,
     });
   const bootstrapCheck = new BootstrapCheck(config.peers, (urls) => queryMembers(urls, FETCH_TIMEOUT_MS));

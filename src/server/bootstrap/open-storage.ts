@@ -5,11 +5,13 @@
 
 import { join } from "node:path";
 import { assert } from "../../lib/assert.ts";
+import type { ChangeLogSettings } from "../../lib/change-log/index.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { errorCode, isResourceShortage, StorageFailure, UsageError } from "../../lib/errors.ts";
 import type { Fs } from "../../lib/fs/fs.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { Metrics } from "../../lib/metrics/metrics.ts";
+import { ChangeLog } from "../change-log/index.ts";
 import {
   assertLoadable,
   type DurableState,
@@ -73,6 +75,7 @@ export interface MemberStorage extends Omit<MemberState, "close"> {
   readonly snapshots: FileSnapshotStore;
   readonly paths: MemberPaths;
   readonly diskActivity: DiskActivity;
+  readonly changeLog: ChangeLog;
   /**
    * True if the data directory had no snapshot and had never seen an election when it was opened. Such a
    * directory can be deleted without losing data.
@@ -133,6 +136,8 @@ export interface MemberStorageOptions {
   readonly segmentBytes: number;
   /** Limits the size of a snapshot that is loaded into the memory engine. Unlimited if omitted. */
   readonly capacity?: StoreCapacity;
+  /** If omitted, compactions save no changes. */
+  readonly changeLog?: ChangeLogSettings;
   readonly metrics?: Metrics;
   readonly onFailure: (failure: StorageFailure) => void;
 }
@@ -172,11 +177,15 @@ export async function openMemberStorage(given: MemberStorageOptions): Promise<Me
     const { paths } = directory;
     const snapshots = new FileSnapshotStore({ fs, directory: paths.snapshots, ...identity });
     const inspect = () => inspectWal(walOptions(directory, options, paths.wal, identity, walDir));
-    const openState = async (found: InspectedWal): Promise<MemberState> => {
+    const openState = async (found: InspectedWal): Promise<MemberState & { changeLog: ChangeLog }> => {
       const member = await options.openState(paths.database, engine, diskActivity);
       resources.add(() => member.close(isStateKept));
+      // The change log is not watched, because a member can work without it.
+      const settings = options.changeLog ?? { retentionMs: 0, sizeBytesMax: undefined, excluded: [] };
+      const changeLog = new ChangeLog(member.state, { settings, paths, fs: given.fs, clock, log });
+      resources.add(() => changeLog.close());
       await recover(member.state, member.durable, snapshots, found, options);
-      return member;
+      return { ...member, changeLog };
     };
 
     // Read and check everything. None of this changes the directory.
@@ -203,7 +212,7 @@ export async function openMemberStorage(given: MemberStorageOptions): Promise<Me
     // Capture only `wal`. A closure over `opened` would keep all recovered entries in memory.
     const { wal } = opened;
     resources.add(() => wal.close());
-    const { state, durable } = inMemory ?? (await openState(found));
+    const { state, durable, changeLog } = inMemory ?? (await openState(found));
     await walDir?.beginWriting();
     await removeObsoleteSnapshots(snapshots, opened, log);
     const check = clock.every(LOCK_CHECK_MS, () => void wal.checkHeld());
@@ -214,6 +223,7 @@ export async function openMemberStorage(given: MemberStorageOptions): Promise<Me
       snapshots,
       paths,
       diskActivity,
+      changeLog,
       state,
       durable,
       close,

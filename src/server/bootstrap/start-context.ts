@@ -70,7 +70,7 @@ export async function createStartContext(
   const metrics = new ServerMetrics(clock, embedding !== undefined);
   metrics.gaugeFrom(
     "metastore_auto_compaction_enabled",
-    "1 if --auto-compaction-retention is set on this member, otherwise 0.",
+    "1 if this member compacts the history when it leads, on a schedule or near the storage quota, otherwise 0.",
     () => Number(config.autoCompaction.kind !== "off"),
   );
   const tracing = config.tracing && (await openTracing(config.tracing, clock, log.forModule("tracing")));

@@ -3,6 +3,7 @@
  * file.
  */
 
+import type { ChangeLogSettings } from "../../lib/change-log/index.ts";
 import { UsageError } from "../../lib/errors.ts";
 import { limits } from "../../lib/limits.ts";
 import type { OriginPolicy } from "../../lib/origin-check.ts";
@@ -17,6 +18,7 @@ import {
   type AutoCompaction,
   autoCompactionOf,
   type CorruptionChecks,
+  changeLogOf,
   corruptionChecksOf,
   dataDirOf,
   type StorageLimits,
@@ -36,6 +38,7 @@ export interface Config extends Settings, Topology, StorageLimits {
   /** Settings for discovery through DNS. Undefined without --discovery-srv. */
   readonly srvDiscovery: SrvDiscovery | undefined;
   readonly autoCompaction: AutoCompaction;
+  readonly changeLog: ChangeLogSettings;
   readonly corruptionChecks: CorruptionChecks;
   /** Maximum size of a gRPC request message: --max-request-bytes plus an allowance for overhead. */
   readonly messageBytesMax: number;
@@ -105,6 +108,9 @@ export function loadConfig(input: ConfigInput): Config {
   const values = new FlagValues(input);
   // deploy/docker/entrypoint.sh sets this variable.
   const topology = topologyOf(values, input.env["METASTORE_IN_CONTAINER"] === "1");
+  // bin/run.js sets this variable if the program runs under the name etcd.
+  const isEtcd = input.env["METASTORE_AS_ETCD"] === "1";
+  const changeLog = changeLogOf(values, isEtcd);
   const settings = values.settings();
   assertConsistent(settings, topology);
   const dataDir = dataDirOf(values, topology.name);
@@ -115,7 +121,8 @@ export function loadConfig(input: ConfigInput): Config {
     discovery: discoveryOf(values),
     srvDiscovery: srvDiscoveryOf(values),
     ...storageLimitsOf(values, input.memory ?? availableMemory()),
-    autoCompaction: autoCompactionOf(values),
+    autoCompaction: autoCompactionOf(values, isEtcd),
+    changeLog,
     corruptionChecks: corruptionChecksOf(values),
     messageBytesMax: settings.requestSizeBytesMax + limits.grpcOverheadBytes,
     keepalive: keepaliveOf(values),
@@ -135,7 +142,12 @@ export function loadConfig(input: ConfigInput): Config {
     failpoints: failpointsOf(input.env),
     tracing: tracingOf(values),
     log: logOf(values, input.isTerminal === true),
-    settings: { ...values.toLogFields(), "data-dir": dataDir, ...topologyLogFields(topology) },
+    settings: {
+      ...values.toLogFields(),
+      "data-dir": dataDir,
+      ...(changeLog.retentionMs === 0 && { "change-log-retention": "0" }),
+      ...topologyLogFields(topology),
+    },
     // A flag that is read twice warns twice.
     warnings: [...new Set(values.warnings)],
   };

@@ -32,6 +32,6 @@ export {
   initialMembersOf,
   withResolvedHosts,
 } from "./sections/members.ts";
-export { dataDirOf, type StorageLimits, storageLimitsOf } from "./sections/storage.ts";
+export { dataDirOf, hasRetention, type StorageLimits, storageLimitsOf } from "./sections/storage.ts";
 export type { PairFiles, TlsConfig, TlsFiles } from "./sections/tls.ts";
 export { clientUrlsOf } from "./sections/topology.ts";

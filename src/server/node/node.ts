@@ -11,6 +11,7 @@ import { limits } from "../../lib/limits.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { type Metrics, noMetrics, type Series } from "../../lib/metrics/metrics.ts";
 import type { Prng } from "../../lib/prng.ts";
+import { type ChangeLog, Upkeep } from "../change-log/index.ts";
 import type { Store } from "../mvcc/index.ts";
 import { type Entry, MemoryLog, type RawNode } from "../raft/index.ts";
 import type { Authorizer, CommitTimeReader, StateMachine } from "../state/index.ts";
@@ -29,6 +30,7 @@ import { LeaderTransfer } from "./leader/leader-transfer.ts";
 import { LeaseManager } from "./leader/lease-manager.ts";
 import { NoQuorumWarning } from "./leader/no-quorum-warning.ts";
 import { PeerRpc } from "./leader/peer-rpc.ts";
+import type { AutoCompactor } from "./maintenance/auto-compactor.ts";
 import { Defragmenter } from "./maintenance/defragmenter.ts";
 import type { QuotaMonitor } from "./maintenance/quota-monitor.ts";
 import { WriteThrottle } from "./maintenance/write-throttle.ts";
@@ -93,6 +95,7 @@ export class MemberNode {
   readonly committedLog: NodeStorage["committedLog"];
   readonly snapshots: SnapshotStore;
   readonly diskActivity: DiskActivity;
+  readonly changeLog: ChangeLog;
 
   /** The durable part of the Raft log that is kept in memory. */
   readonly stableLog: MemoryLog;
@@ -120,10 +123,12 @@ export class MemberNode {
   readonly writeThrottle: WriteThrottle;
   readonly diskProgress: DiskProgress;
   readonly diskFailover: DiskFailover;
+  readonly changeLogUpkeep: Upkeep;
   readonly #autoPromotion: LearnerAutoPromotion;
   readonly #noQuorumWarning: NoQuorumWarning;
   /** Set once the member's background tasks have started. */
   quotaMonitor: QuotaMonitor | undefined;
+  autoCompactor: AutoCompactor | undefined;
 
   /** Number of requests that were rejected because they did not fit in the storage quota. */
   quotaRejections = 0;
@@ -167,6 +172,7 @@ export class MemberNode {
     this.committedLog = storage.committedLog;
     this.snapshots = storage.snapshots;
     this.diskActivity = storage.diskActivity;
+    this.changeLog = storage.changeLog;
     this.#isRestored = snapshot !== undefined;
     this.#recoveredCommitIndex = hardState.commit;
     this.#bootstrap = this.#isRestored || entries.length > 0 ? undefined : start.bootstrap;
@@ -202,6 +208,7 @@ export class MemberNode {
     this.leaderTransfer = new LeaderTransfer(this);
     this.forwarding = new LeaderForwarding(this);
     this.peerRpc = new PeerRpc(this);
+    this.changeLogUpkeep = new Upkeep(this.changeLog, this.peerRpc, this.metrics);
     this.commitTimeProposer = new CommitTimeProposer(this);
     this.fastElection = new FastElection(this);
     this.versionUpgrade = new ClusterVersionUpgrade(this);
@@ -351,6 +358,7 @@ export class MemberNode {
       this.clock.every(PENDING_SCAN_MS, () => this.#scanPendingProposals()),
     ];
     await catchUp(this);
+    if (!this.isEnded) this.changeLogUpkeep.start();
   }
 
   /** Whether this member leads, or has heard from its leader within the election timeout. */
@@ -392,6 +400,7 @@ export class MemberNode {
     if (this.#isStopped) return;
     this.#isStopped = true;
     for (const timer of this.#timers) timer.cancel();
+    this.changeLogUpkeep.stop();
     this.fastElection.stop();
     this.leases.stop();
     this.archiveFeed.stop();
@@ -504,7 +513,9 @@ export class MemberNode {
       this.snapshotter.onEntriesApplied(entries);
       this.archiveFeed.onEntriesApplied(entries);
       this.commitTimeProposer.afterApply();
-      if (this.state.sizeBytes > bytesBefore) this.quotaMonitor?.onGrown();
+      if (this.state.sizeBytes <= bytesBefore) return;
+      this.autoCompactor?.compactNearQuota();
+      this.quotaMonitor?.onGrown();
     });
   }
 

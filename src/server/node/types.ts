@@ -7,6 +7,7 @@ import type { Clock } from "../../lib/clock.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { Metrics } from "../../lib/metrics/metrics.ts";
 import type { Prng } from "../../lib/prng.ts";
+import type { ChangeLog } from "../change-log/index.ts";
 import type { Config } from "../config/index.ts";
 import type { ConfChange, Entry, HardState, SnapshotMetadata } from "../raft/index.ts";
 import type { ApplyResults, StateMachine } from "../state/index.ts";
@@ -67,6 +68,7 @@ export interface NodeStorage {
   readonly snapshots: SnapshotStore;
   /** The operations in flight on the WAL, the snapshot files and the database. */
   readonly diskActivity: DiskActivity;
+  readonly changeLog: ChangeLog;
 }
 
 /** The Raft state on disk at startup. The node must not keep it, because it holds megabytes of entries. */

@@ -3,7 +3,7 @@
  * DESIGN.md.
  */
 
-export { formatDuration, parseDuration } from "../../lib/settings.ts";
+export { formatDuration, parseDuration, parseSize } from "../../lib/settings.ts";
 export { countText, formatSize, hexId } from "../../lib/text/format.ts";
 export { BaseCommand, type Connected, ConnectedCommand } from "./base-command.ts";
 export { makeCertificates, parseOwner } from "./certs/certificate-directory.ts";
@@ -40,7 +40,6 @@ export { tooLargeHint } from "./errors/request-errors.ts";
 export { noteFlag, toConnectOptionsFor } from "./flags.ts";
 export { readFileOnce, restartWithHeap } from "./heap-limit.ts";
 export {
-  parseSize,
   parseWholeNumber,
   type TargetFlags,
   targetFlags,

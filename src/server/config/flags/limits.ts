@@ -2,6 +2,7 @@
 
 import { UsageError } from "../../../lib/errors.ts";
 import { limits } from "../../../lib/limits.ts";
+import { parseDuration, parseSize } from "../../../lib/settings.ts";
 import { parseBoolean } from "../parse/values.ts";
 import { type GivenValue, ruleInput, setting } from "./flag-spec.ts";
 import {
@@ -73,10 +74,29 @@ export const limitFlags = {
   }),
   autoCompactionRetention: ruleInput("auto-compaction-retention", "etcd", "STORAGE", {
     parser: asText,
-    default: "0",
     help:
-      "Amount of key history to retain: hours or a duration such as 30m in periodic mode, or a number of " +
-      "revisions in revision mode. 0 disables automatic compaction.",
+      "Amount of key history to retain in the store: hours or a duration such as 30m in periodic mode, or a number of " +
+      "revisions in revision mode. If it is not set, the older history is compacted when it nears the storage quota. " +
+      "0 disables automatic compaction, and is the default under the name etcd.",
+  }),
+  changeLogRetentionMs: ruleInput("change-log-retention", "metastore", "STORAGE", {
+    parser: converted(asText, parseRetention),
+    default: "30d",
+    help:
+      "How long the change log keeps the changes that compactions remove, so that they can be listed and undone. Use a " +
+      "duration such as 12h or 90d. 0 turns the log off and deletes its files, and is the default under the name etcd.",
+  }),
+  changeLogBytesMax: ruleInput("change-log-max-size", "metastore", "STORAGE", {
+    parser: converted(asText, (text, { source }) => (text === "" ? undefined : parseSize(text, source))),
+    help:
+      "Size at which the change log deletes its oldest files, such as 500MB or 20GiB. Defaults to 4GiB or a tenth of the " +
+      "file system, whichever is less. The log also shrinks when the disk runs low.",
+  }),
+  changeLogExclude: ruleInput("change-log-exclude", "metastore", "STORAGE", {
+    parser: asList,
+    help:
+      "Comma-separated prefixes whose changes the change log does not keep, such as /registry/leases/. They can be " +
+      "undone only until the next compaction. Use the same value on all members.",
   }),
   compactionBatchRecordsMax: setting("compaction-batch-limit", "etcd", "STORAGE", {
     parser: converted(asClampedInteger({ isSigned: true }), (records) => records || undefined),
@@ -149,6 +169,16 @@ export const limitFlags = {
       "selects 10m.",
   }),
 };
+
+/** Rejects a number without a unit, which means hours in --auto-compaction-retention and seconds in the commands. */
+function parseRetention(text: string, { source }: GivenValue): number {
+  if (text === "0") return 0;
+  if (/^(\d+(\.\d+)?[smhd])+$/.test(text)) return parseDuration(text);
+  throw new UsageError(
+    `${source}: ${JSON.stringify(text)} is not a valid duration`,
+    "Use a number with a unit, for example 12h or 90d, or 0 to turn the change log off.",
+  );
+}
 
 function assertCheckInterval(intervalMs: number): number {
   if (intervalMs > 0) return intervalMs;

@@ -1,5 +1,7 @@
 /** The rules for the data directory, the quota, the cache, automatic compaction and corruption checks. */
 
+import { fromUtf8 } from "../../../lib/bytes.ts";
+import type { ChangeLogSettings } from "../../../lib/change-log/index.ts";
 import { UsageError } from "../../../lib/errors.ts";
 import { limits } from "../../../lib/limits.ts";
 import type { EngineKind } from "../../storage/index.ts";
@@ -32,6 +34,8 @@ export interface StorageLimits {
 /** How much history automatic compaction retains. */
 export type AutoCompaction =
   | { readonly kind: "off" }
+  /** No retention is set, so the history is compacted only when it nears the storage quota. */
+  | { readonly kind: "quota" }
   | { readonly kind: "periodic"; readonly retentionMs: number }
   | { readonly kind: "revision"; readonly retentionRevisions: number };
 
@@ -113,11 +117,13 @@ function cacheSizeOf(values: FlagValues, memory: MemoryBudget): number {
  * Parses --auto-compaction-retention. In "periodic" mode it is a number of hours or a duration, and in
  * "revision" mode a number of revisions. 0 disables automatic compaction.
  *
+ * @param isEtcd - Whether the member runs under the name etcd, where an unset retention also disables it.
  * @throws UsageError for an invalid value. This includes negative numbers, which once made etcd compact in a
  *   loop.
  */
-export function autoCompactionOf(values: FlagValues): AutoCompaction {
+export function autoCompactionOf(values: FlagValues, isEtcd: boolean): AutoCompaction {
   const mode = values.get(flags.autoCompactionMode);
+  if (!values.isSet(flags.autoCompactionRetention)) return { kind: isEtcd ? "off" : "quota" };
   const retention = values.raw(flags.autoCompactionRetention);
   const count = /^\+?\d{1,19}$/.test(retention.text) ? Number(retention.text) : undefined;
   if (mode === "periodic") {
@@ -135,6 +141,21 @@ export function autoCompactionOf(values: FlagValues): AutoCompaction {
     );
   }
   return { kind: "revision", retentionRevisions };
+}
+
+/** Returns whether the history is compacted on a schedule, which a retention sets. */
+export function hasRetention({ kind }: AutoCompaction): boolean {
+  return kind === "periodic" || kind === "revision";
+}
+
+/** @param isEtcd - Whether the member runs under the name etcd, where a compaction erases data unless a flag says otherwise. */
+export function changeLogOf(values: FlagValues, isEtcd: boolean): ChangeLogSettings {
+  const isOff = isEtcd && !values.isSet(flags.changeLogRetentionMs);
+  return {
+    retentionMs: isOff ? 0 : values.get(flags.changeLogRetentionMs),
+    sizeBytesMax: values.get(flags.changeLogBytesMax),
+    excluded: values.get(flags.changeLogExclude).map(fromUtf8).sort(),
+  };
 }
 
 export function corruptionChecksOf(values: FlagValues): CorruptionChecks {

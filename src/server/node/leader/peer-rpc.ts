@@ -1,6 +1,6 @@
 /**
  * Request-response calls between members, outside the Raft protocol. Followers use them to forward
- * leader-only operations, the corruption check fetches hashes, and members read each other's clocks, disk
+ * leader-only operations, the corruption check fetches hashes, the change log fetches files, and members read each other's clocks, disk
  * speeds and status reports. This file has both the client and the server side; `PeerNetwork.callPeer` is the transport.
  */
 
@@ -23,6 +23,7 @@ import {
   type Member,
 } from "../../../codec/index.ts";
 import { DecodeError } from "../../../lib/errors.ts";
+import { changeLogMethods } from "../../change-log/index.ts";
 import type { ContentHash } from "../../mvcc/index.ts";
 import { type ConfChange, decodeConfChange, encodeConfChange } from "../../raft/index.ts";
 import { decodeForwardedChange } from "../../state/index.ts";
@@ -60,38 +61,38 @@ export class PeerRpc {
   }
 
   async leaseRenew(leader: bigint, id: bigint): Promise<number> {
-    const bytes = await this.#call(leader, methods.leaseRenew, encodeLeaseKeepAliveRequest({ id }));
+    const bytes = await this.call(leader, methods.leaseRenew, encodeLeaseKeepAliveRequest({ id }));
     return decodeLeaseKeepAliveResponse(bytes).ttl;
   }
 
   async leaseTimeToLive(leader: bigint, id: bigint, keys: boolean): Promise<LeaseTimeToLiveResponse> {
     const request = encodeLeaseTimeToLiveRequest({ id, keys });
-    return decodeLeaseTimeToLiveResponse(await this.#call(leader, methods.leaseTimeToLive, request));
+    return decodeLeaseTimeToLiveResponse(await this.call(leader, methods.leaseTimeToLive, request));
   }
 
   async memberPromote(leader: bigint, id: bigint): Promise<Member[]> {
     const request = encodeLeaseKeepAliveRequest({ id: BigInt.asIntN(64, id) });
-    return [...decodeMemberListResponse(await this.#call(leader, methods.memberPromote, request)).members];
+    return [...decodeMemberListResponse(await this.call(leader, methods.memberPromote, request)).members];
   }
 
   async memberChange(leader: bigint, change: ConfChange): Promise<Member[]> {
-    const bytes = await this.#call(leader, methods.memberChange, encodeConfChange(change));
+    const bytes = await this.call(leader, methods.memberChange, encodeConfChange(change));
     return [...decodeMemberListResponse(bytes).members];
   }
 
   async leaderResign(leader: bigint): Promise<void> {
-    await this.#call(leader, methods.leaderResign, new Uint8Array(0));
+    await this.call(leader, methods.leaderResign, new Uint8Array(0));
   }
 
   /** Fetches another member's HashKV result, computed after it has applied everything that is committed now. */
   async hashOf(member: bigint, revision: number, timeoutMs: number): Promise<ContentHash> {
     const request = encodeHashKvRequest({ revision });
-    return decodeHashKvResponse(await this.#call(member, methods.hashKv, request, timeoutMs));
+    return decodeHashKvResponse(await this.call(member, methods.hashKv, request, timeoutMs));
   }
 
   /** Fetches another member's wall-clock time, in milliseconds since the Unix epoch. */
   async wallMsOf(member: bigint, timeoutMs: number): Promise<number> {
-    const bytes = await this.#call(member, methods.wallClock, new Uint8Array(0), timeoutMs);
+    const bytes = await this.call(member, methods.wallClock, new Uint8Array(0), timeoutMs);
     const wallMs = new Date(Number.parseFloat(Buffer.from(bytes).toString("latin1"))).getTime();
     if (Number.isNaN(wallMs))
       throw new DecodeError("a peer was asked for its current time and responded with an invalid timestamp");
@@ -102,16 +103,22 @@ export class PeerRpc {
   statusReportOf(member: bigint, timeoutMs: number): Promise<Uint8Array> {
     return member === this.#node.memberId
       ? this.#node.createStatusReport()
-      : this.#call(member, methods.statusReport, new Uint8Array(0), timeoutMs);
+      : this.call(member, methods.statusReport, new Uint8Array(0), timeoutMs);
   }
 
   /** Asks another member whether its disk is fast enough. */
   async isDiskFast(member: bigint, { role, latencyMsMax }: DiskCheck, timeoutMs: number): Promise<boolean> {
     const request = Buffer.from(String(latencyMsMax), "latin1");
-    return (await this.#call(member, methods[role], request, timeoutMs))[0] === 1;
+    return (await this.call(member, methods[role], request, timeoutMs))[0] === 1;
   }
 
-  #call(
+  /** Returns the IDs of the other members. */
+  ids(): bigint[] {
+    const { state, memberId } = this.#node;
+    return state.membership.list().flatMap(({ id }) => (id === memberId ? [] : id));
+  }
+
+  call(
     peer: bigint,
     method: string,
     body: Uint8Array,
@@ -169,6 +176,9 @@ export class PeerRpc {
         if (Number.isNaN(latencyMsMax)) throw new DecodeError(`the peer call ${method} has no valid latency`);
         return Uint8Array.of((await node.diskFailover.isDiskFast({ role, latencyMsMax })) ? 1 : 0);
       }
+      case changeLogMethods.list:
+      case changeLogMethods.read:
+        return await node.changeLogUpkeep.gapFiller.handleCall(method, body);
       default:
         throw new DecodeError(`unknown peer RPC method: ${method}`);
     }

@@ -60,21 +60,6 @@ export function parseWholeNumber(text: string, name: string): number {
   return value;
 }
 
-/**
- * Parses a size such as "4096", "500MB" or "1.5GiB", and returns bytes.
- * @throws UsageError if the text is not a size.
- */
-export function parseSize(text: string, name: string): number {
-  const [, number, unit, binary] = /^(\d+(?:\.\d+(?=\s?[kmgt]))?)\s?(?:([kmgt])(i)?)?b?$/i.exec(text) ?? [];
-  const exponent = unit === undefined ? 0 : "kmgt".indexOf(unit.toLowerCase()) + 1;
-  const bytes = Math.round(Number(number) * (binary === undefined ? 1_000 : 1_024) ** exponent);
-  if (Number.isSafeInteger(bytes)) return bytes;
-  throw new UsageError(
-    `${name} is not a size: ${JSON.stringify(text)}`,
-    "use a size such as 4096, 500MB or 2GiB",
-  );
-}
-
 /** Defines a flag whose value is a non-negative integer, such as a revision or a count. */
 export function wholeNumberFlag(description: string, helpValue: string, aliases: string[] = []) {
   return Flags.custom<number>({

@@ -1,0 +1,293 @@
+/** Decides which revisions a member reads from its store and which from its files, and moves them from the one to the other. */
+
+import {
+  ChangeDirectory,
+  ChangeDisk,
+  type ChangeFile,
+  type ChangeLogSettings,
+  fileCovering,
+  filesOverLimit,
+  type Gap,
+  gapAround,
+  gapsIn,
+  type Span,
+  sizeLimitOf,
+} from "../../lib/change-log/index.ts";
+import { type Clock, yieldToEventLoop } from "../../lib/clock.ts";
+import { RequestError } from "../../lib/errors.ts";
+import type { Fs } from "../../lib/fs/fs.ts";
+import type { Logger } from "../../lib/logger.ts";
+import { type ChangeSaver, FIRST_REVISION } from "../mvcc/index.ts";
+import { ambiguousTimeError, CLOCK_STEP_MS_MAX, type StateMachine } from "../state/index.ts";
+import type { MemberPaths } from "../storage/index.ts";
+import { saveFile } from "./save-file.ts";
+
+/** A compaction waits this long for the log's disk, and longer by the time that its changes need at `DISK_BYTES_PER_MS_MIN`. */
+const DISK_WAIT_MS = 10_000;
+const DISK_BYTES_PER_MS_MIN = 5_000;
+
+export interface ChangeLogOptions {
+  readonly settings: ChangeLogSettings;
+  readonly paths: Pick<MemberPaths, "member" | "changeLog">;
+  readonly fs: Fs;
+  readonly clock: Clock;
+  readonly log: Logger;
+}
+
+/**
+ * The revisions of a member fall into three parts, oldest first:
+ *
+ * 1. Up to `firstRevision - 1`, they are forgotten.
+ * 2. Up to `savedRevision`, they are in the files, or in a gap.
+ * 3. The rest is in the store. A compaction removes none of it before it has been saved.
+ */
+export class ChangeLog implements ChangeSaver {
+  readonly state: StateMachine;
+  readonly options: ChangeLogOptions;
+  readonly directory: ChangeDirectory;
+  /** How large the files may be, as of the last look at the disk. */
+  sizeLimitBytes = 0;
+  /** True if the oldest file was deleted for lack of space, and not because of its age. */
+  isCutShort = false;
+  #savedRevision: number;
+  /** The store's epoch to which `#savedRevision` belongs. */
+  #epoch: number;
+  #saving: Promise<void> = Promise.resolve();
+  #opening: Promise<void> | undefined;
+  #isClosed = false;
+
+  /** Attaches the log to the store. The disk is not used until a compaction or a query needs it. */
+  constructor(state: StateMachine, options: ChangeLogOptions) {
+    this.state = state;
+    this.options = options;
+    this.directory = new ChangeDirectory(
+      options.paths.changeLog,
+      new ChangeDisk(options.fs, options.clock),
+      options.log,
+    );
+    this.#epoch = state.store.epoch;
+    this.#savedRevision = state.store.intactRevision;
+    if (this.isEnabled) state.store.changeSaver = this;
+  }
+
+  get isEnabled(): boolean {
+    return this.options.settings.retentionMs > 0;
+  }
+
+  /** The oldest revision whose changes may be kept. Revision 1 is the empty store, which has none. */
+  get firstRevision(): number {
+    return Math.max(FIRST_REVISION, this.state.forgottenRevision) + 1;
+  }
+
+  /** The revision after which the changes are read from the store. */
+  get savedRevision(): number {
+    const { store } = this.state;
+    if (!this.isEnabled) return Math.max(FIRST_REVISION, store.compactRevision);
+    if (this.#epoch !== store.epoch) {
+      // A snapshot has replaced the store. The revisions that this member has skipped must come from its peers.
+      this.#epoch = store.epoch;
+      this.#savedRevision = store.intactRevision;
+    }
+    return Math.max(this.#savedRevision, this.firstRevision - 1);
+  }
+
+  /** The revisions that the files should cover. */
+  get span(): Span {
+    return { from: this.firstRevision, to: this.savedRevision };
+  }
+
+  /** The files whose changes are part of the cluster's past. */
+  get files(): readonly ChangeFile[] {
+    return this.directory.files.filter((file) => this.isOfThisPast(file));
+  }
+
+  /** The revisions that are missing from the files, newest first. Forgotten revisions do not count. */
+  get gaps(): Gap[] {
+    return gapsIn(this.files, this.span, this.#savedTimeMs);
+  }
+
+  /** The oldest revision from which on no change is missing, and its commit time or 0. */
+  get reach(): { readonly revision: number; readonly timeMs: number } {
+    const revision = this.gaps[0]?.to ?? this.firstRevision - 1;
+    const file = fileCovering(this.files, revision + 1);
+    return { revision, timeMs: file?.timeMsMin || (this.state.commitTimes.earliestTimeMs ?? 0) };
+  }
+
+  /** Returns the gap around a revision that is forgotten, or that no file covers. */
+  gapAround(revision: number): Gap {
+    const { files, span } = this;
+    if (revision < span.from && fileCovering(files, span.from) !== undefined) {
+      const toTimeMs = fileCovering(files, span.from)?.timeMsMin ?? 0;
+      return { from: FIRST_REVISION + 1, to: span.from - 1, fromTimeMs: 0, toTimeMs, isStart: true };
+    }
+    const gap = gapAround(files, Math.max(revision, span.from), span, this.#savedTimeMs);
+    return gap.isStart ? { ...gap, from: FIRST_REVISION + 1 } : gap;
+  }
+
+  /** A file of an ancestor timeline counts up to the fork. */
+  isOfThisPast({ timelineId, to }: ChangeFile): boolean {
+    const { records } = this.state.timelines;
+    if (timelineId === records[0]?.id) return true;
+    return records.some(({ parentId, forkRevision }) => parentId === timelineId && to <= forkRevision);
+  }
+
+  /** Reads the list of files, unless that has happened. If the disk fails, the list is empty until a later scan. */
+  open(): Promise<void> {
+    this.#opening ??= this.isEnabled ? this.directory.scan().catch(() => undefined) : Promise.resolve();
+    return this.#opening;
+  }
+
+  save(revision: number): Promise<void> {
+    if (revision <= this.savedRevision) return Promise.resolve();
+    // One run covers all compactions that were requested before it starts.
+    this.#saving = this.#saving.catch(() => undefined).then(() => this.#saveCompacted());
+    return this.#saving;
+  }
+
+  /** Resolves once the files cover the revisions that are compacted now, as far as they ever will by this member's own work. */
+  async waitUntilSaved(): Promise<void> {
+    await Promise.all([this.open(), this.save(this.state.store.compactRevision)]);
+  }
+
+  /** Deletes the oldest files that exceed the size limit, which falls if the disk runs low. */
+  async enforceSizeLimit(): Promise<void> {
+    const { directory } = this;
+    const { settings, paths, log } = this.options;
+    const totalBytes = await directory.disk.run((fs) => fs.totalBytes(paths.member));
+    const freeBytes = await directory.disk.run((fs) => fs.freeBytes(paths.member));
+    // The next snapshot, or the next rewrite of RocksDB's files, needs as much space as the store has.
+    const space = {
+      totalBytes,
+      freeBytes,
+      logBytes: directory.sizeBytes,
+      neededBytes: this.state.contentBytes,
+    };
+    this.sizeLimitBytes = sizeLimitOf(settings, space);
+    const oldest = filesOverLimit(directory.files, this.sizeLimitBytes);
+    if (oldest.length === 0) return;
+    if (!this.isCutShort) {
+      log.warn(
+        "the change log has reached its size limit, so undo reaches back less far than --change-log-retention",
+        { sizeLimitBytes: this.sizeLimitBytes, freeBytes },
+      );
+    }
+    this.isCutShort = true;
+    await directory.remove(oldest);
+  }
+
+  /** Returns the commit times of compacted revisions, with 0 for one that is unknown. */
+  async timesOf(revisions: readonly number[]): Promise<number[]> {
+    await this.waitUntilSaved();
+    const { files, firstRevision } = this;
+    const timesMs = revisions.map(() => 0);
+    for (const file of files) {
+      const isInFile = (revision: number) =>
+        revision >= Math.max(file.from, firstRevision) && revision <= file.to;
+      if (!revisions.some(isInFile)) continue;
+      const rows = await this.directory.read(file, (reader) => reader.times()).catch(() => []);
+      const ordered = [...revisions.entries()].filter(([, revision]) => isInFile(revision));
+      let row = -1;
+      for (const [index, revision] of ordered.sort(([, left], [, right]) => left - right)) {
+        while ((rows[row + 1]?.[0] ?? Number.POSITIVE_INFINITY) <= revision) row++;
+        timesMs[index] = rows[row]?.[1] ?? 0;
+      }
+    }
+    return timesMs;
+  }
+
+  /**
+   * Returns the latest revision that was committed at or before a time that precedes the store's own commit times. Returns
+   * undefined if that time is in a gap or before the log.
+   *
+   * @throws StatusError if the time is ambiguous, because a clock was set back.
+   */
+  async revisionAt(timeMs: number): Promise<number | undefined> {
+    await this.waitUntilSaved();
+    const files = this.files.filter(({ timeMsMin }) => timeMsMin > 0);
+    const file = files.findLast(({ timeMsMin }) => timeMsMin <= timeMs);
+    if (file === undefined) return undefined;
+    const rows = await this.directory.read(file, (reader) => reader.times()).catch(() => undefined);
+    if (rows === undefined) return undefined;
+    const last = rows.findLastIndex(([, rowMs]) => rowMs <= timeMs);
+    const revision = (rows[last + 1]?.[0] ?? file.to + 1) - 1;
+    const isLater = (otherMs: number): boolean => otherMs > timeMs + CLOCK_STEP_MS_MAX;
+    const earlier =
+      files.find(({ to, timeMsMax }) => to < file.from && isLater(timeMsMax))?.from ??
+      rows.slice(0, last).find(([, rowMs]) => isLater(rowMs))?.[0];
+    if (earlier !== undefined) throw ambiguousTimeError(timeMs, [earlier - 1, revision]);
+    // The time may belong to a later revision whose time is lost.
+    const isBeforeGap = revision < this.savedRevision && fileCovering(this.files, revision + 1) === undefined;
+    return isBeforeGap || revision < this.firstRevision - 1 ? undefined : revision;
+  }
+
+  /** Yields to the event loop between the time slices of background work. Rejects once the log is closed. */
+  readonly pause = async (): Promise<void> => {
+    await yieldToEventLoop(this.options.clock);
+    if (this.#isClosed) throw new RequestError("stopped");
+  };
+
+  /** Abandons the work in progress. The store keeps what has not been saved, and the next start saves it. */
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    await this.directory.disk.close();
+  }
+
+  /** The commit time of `savedRevision` if the store still knows it, and otherwise a later time. */
+  get #savedTimeMs(): number {
+    return this.state.commitTimes.earliestTimeMs ?? 0;
+  }
+
+  async #saveCompacted(): Promise<void> {
+    const { store } = this.state;
+    // The command that has compacted the store may go on to forget the same revisions, or to begin a timeline.
+    await this.pause();
+    const { epoch, compactRevision } = store;
+    const from = this.savedRevision + 1;
+    if (from > compactRevision) return;
+    try {
+      await this.open();
+      await this.#saveThrough(compactRevision, epoch);
+    } catch (error) {
+      if (this.#isClosed) throw new RequestError("stopped");
+      if (epoch !== store.epoch) return;
+      const fields = { from: this.savedRevision + 1, to: compactRevision, reason: (error as Error).message };
+      this.options.log.warn("could not save compacted changes, so the change log has a gap", fields);
+      this.directory.lostRevision = compactRevision;
+    }
+    if (epoch === store.epoch) this.#savedRevision = compactRevision;
+  }
+
+  async #saveThrough(revision: number, epoch: number): Promise<void> {
+    const { directory, state } = this;
+    const { settings, clock } = this.options;
+    const startBusyMs = directory.disk.busyMs;
+    let savedBytes = 0;
+    const pause = async (fileBytes: number): Promise<void> => {
+      const allowedMs = DISK_WAIT_MS + (savedBytes + fileBytes) / DISK_BYTES_PER_MS_MIN;
+      if (directory.disk.busyMs - startBusyMs > allowedMs) throw new Error("the disk is too slow");
+      await this.pause();
+    };
+    while (this.savedRevision < revision && epoch === state.store.epoch) {
+      const from = this.savedRevision + 1;
+      // After a restart, the member repeats compactions whose changes it has saved before.
+      let file = fileCovering(this.files, from);
+      if (file === undefined) {
+        await this.enforceSizeLimit();
+        if (this.sizeLimitBytes === 0) throw new Error("the disk has too little free space");
+        if (epoch !== state.store.epoch) return;
+        file = await saveFile(state.store, directory, {
+          span: { from, to: revision },
+          origin: {
+            timelineId: state.timelines.id,
+            excluded: settings.excluded,
+            writtenAtMs: clock.wallMs(),
+          },
+          earlierTimeMs: fileCovering(this.files, from - 1)?.timeMsMax ?? 0,
+          pause,
+        });
+        savedBytes += file.rawBytes;
+      }
+      if (epoch === state.store.epoch) this.#savedRevision = Math.min(file.to, revision);
+    }
+  }
+}

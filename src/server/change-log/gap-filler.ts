@@ -1,0 +1,147 @@
+/**
+ * Copies the files that a member lacks from its peers, and serves the peers' requests. The changes of a timeline are the same on
+ * every member, so any file that covers a missing revision will do. Members may have cut their files differently.
+ */
+
+import { type ChangeFile, type Gap, isExpired, type Span } from "../../lib/change-log/index.ts";
+import { DecodeError } from "../../lib/errors.ts";
+import type { ChangeLog } from "./change-log.ts";
+
+/** Size of one part of a file. It shares a connection with Raft's messages, which wait behind it. */
+const PART_BYTES = 256 * 1024;
+/** Maximum size of a list of files, in bytes. A peer call can return 1 MiB. */
+const LIST_BYTES_MAX = 512 * 1024;
+/** The first and the longest interval between attempts at the same gaps. The gap before the oldest file is usually permanent. */
+const RETRY_MS = { min: 1_000, max: 60_000 };
+
+export const changeLogMethods = { list: "change-files", read: "change-file-part" } as const;
+
+export interface Peers {
+  /** Returns the IDs of the other members. */
+  ids(): readonly bigint[];
+  call(peer: bigint, method: string, body: Uint8Array): Promise<Uint8Array>;
+}
+
+export class GapFiller {
+  readonly #changeLog: ChangeLog;
+  readonly #peers: Peers;
+  /** The gaps that remained after the last attempt. */
+  #remaining = "";
+  #retryMs = RETRY_MS.min;
+  #retryAtMs = 0;
+
+  constructor(changeLog: ChangeLog, peers: Peers) {
+    this.#changeLog = changeLog;
+    this.#peers = peers;
+  }
+
+  /** True if gaps remain that are worth another attempt by now. */
+  get isDue(): boolean {
+    return this.#remaining !== "" && this.#changeLog.options.clock.nowMs() >= this.#retryAtMs;
+  }
+
+  /** Fetches what the peers have of the gaps, the newest first. A peer that fails is skipped. */
+  async fill(): Promise<void> {
+    const changeLog = this.#changeLog;
+    const { clock, log } = changeLog.options;
+    const isNew = describe(changeLog.gaps) !== this.#remaining;
+    if (!isNew && !this.isDue) return;
+    for (const peer of this.#peers.ids()) {
+      for (const gap of changeLog.gaps) {
+        await this.#fillFrom(peer, gap).catch((error: Error) =>
+          log.debug("could not fetch changes from a peer", {
+            peer: peer.toString(16),
+            reason: error.message,
+          }),
+        );
+      }
+    }
+    const remaining = describe(changeLog.gaps);
+    this.#retryMs = remaining === this.#remaining ? Math.min(2 * this.#retryMs, RETRY_MS.max) : RETRY_MS.min;
+    this.#retryAtMs = clock.nowMs() + this.#retryMs;
+    this.#remaining = remaining;
+  }
+
+  /** Serves a peer's call of one of `changeLogMethods`. The response is empty if this member cannot supply a part. */
+  async handleCall(method: string, body: Uint8Array): Promise<Uint8Array> {
+    const changeLog = this.#changeLog;
+    const [from, to, offset] = decodeNumbers(body);
+    await changeLog.open();
+    const files = changeLog.files.filter((file) => file.from >= changeLog.firstRevision);
+    if (method === changeLogMethods.list)
+      return encodeList(files.filter((file) => file.to >= from && file.from <= to));
+    const file = files.find((each) => each.from === from && each.to === to);
+    const read = file && changeLog.directory.read(file, (reader) => reader.readRaw(offset, PART_BYTES));
+    return (await read?.catch(() => undefined)) ?? new Uint8Array(0);
+  }
+
+  async #fillFrom(peer: bigint, gap: Span): Promise<void> {
+    const changeLog = this.#changeLog;
+    const list = await this.#peers.call(peer, changeLogMethods.list, encodeNumbers(gap.from, gap.to, 0));
+    let fetchedCount = 0;
+    for (const file of JSON.parse(Buffer.from(list).toString()) as ChangeFile[]) {
+      if (!this.#isWanted(file)) continue;
+      await this.#download(peer, file);
+      fetchedCount++;
+    }
+    if (fetchedCount > 0)
+      changeLog.options.log.info("fetched missing changes from a peer", {
+        peer: peer.toString(16),
+        files: fetchedCount,
+      });
+  }
+
+  #isWanted(file: ChangeFile): boolean {
+    const changeLog = this.#changeLog;
+    const { span, gaps, files, sizeLimitBytes, options } = changeLog;
+    // A file that reaches beyond this member's own revisions could outlive them in a forced recovery.
+    if (file.from < span.from || file.to > span.to || !changeLog.isOfThisPast(file)) return false;
+    if (!gaps.some(({ from, to }) => file.to >= from && file.from <= to)) return false;
+    // The next round would delete a file that has expired, or for which the newer files leave no space.
+    const newerBytes = files.reduce((sum, { to, sizeBytes }) => sum + (to > file.to ? sizeBytes : 0), 0);
+    return (
+      newerBytes + file.sizeBytes <= sizeLimitBytes &&
+      !isExpired(file, options.settings, options.clock.wallMs())
+    );
+  }
+
+  async #download(peer: bigint, file: ChangeFile): Promise<void> {
+    const changeLog = this.#changeLog;
+    await changeLog.directory.add(async (target) => {
+      while (target.sizeBytes < file.sizeBytes) {
+        const request = encodeNumbers(file.from, file.to, target.sizeBytes);
+        const part = await this.#peers.call(peer, changeLogMethods.read, request);
+        if (part.length === 0) throw new Error("the peer no longer has the file");
+        if (file.from < changeLog.firstRevision) throw new Error("the changes have been forgotten");
+        await target.append([part]);
+      }
+    }, true);
+    await changeLog.enforceSizeLimit();
+  }
+}
+
+function describe(gaps: readonly Gap[]): string {
+  return gaps.map(({ from, to }) => `${from}-${to}`).join();
+}
+
+/** Returns a JSON list of the newest files that fit in a response, newest first. */
+function encodeList(files: readonly ChangeFile[]): Buffer {
+  let sizeBytes = 0;
+  const newest = files.toReversed().filter((file) => {
+    sizeBytes += Buffer.byteLength(JSON.stringify(file));
+    return sizeBytes <= LIST_BYTES_MAX;
+  });
+  return Buffer.from(JSON.stringify(newest));
+}
+
+/** Encodes a request, which has the first and the last revision, and an offset in the file. */
+function encodeNumbers(from: number, to: number, offset: number): Buffer {
+  return Buffer.from(`${from} ${to} ${offset}`, "latin1");
+}
+
+function decodeNumbers(body: Uint8Array): [from: number, to: number, offset: number] {
+  const match = /^(\d{1,16}) (\d{1,16}) (\d{1,15})$/.exec(Buffer.from(body).toString("latin1"));
+  if (match === null)
+    throw new DecodeError("a peer has sent an invalid request for a file of the change log");
+  return [Number(match[1]), Number(match[2]), Number(match[3])];
+}

@@ -1,0 +1,13 @@
+/** A member's change log, which keeps on disk what compactions remove from the store, and the queries over both. See DESIGN.md. */
+
+export { ChangeLog, type ChangeLogOptions } from "./change-log.ts";
+export { type ChangeResult, queryChanges } from "./change-query.ts";
+export { changeLogMethods } from "./gap-filler.ts";
+export {
+  MissingChangesError,
+  type PastRange,
+  type PastRangeQuery,
+  readPastRange,
+  recordsOf,
+} from "./past-range.ts";
+export { Upkeep } from "./upkeep.ts";

@@ -1,0 +1,256 @@
+/**
+ * Reads keys as they were at a compacted revision. That state is the store's oldest one with the changes in between taken back:
+ * a key that has such changes gets the version that the first of them replaced.
+ */
+
+import {
+  createRangeRequest,
+  type KeyValue,
+  type RangeRequest,
+  type RangeResponse,
+} from "../../codec/index.ts";
+import { type ByteString, compare, EMPTY, keyAfter } from "../../lib/bytes.ts";
+import {
+  type Change,
+  type ChangeFile,
+  type ChangeRecord,
+  contains,
+  fileCovering,
+  type Gap,
+  type Interval,
+  isSingleKey,
+  mayHaveKeysIn,
+  overlapsPrefix,
+} from "../../lib/change-log/index.ts";
+import { limits } from "../../lib/limits.ts";
+import type { ChangeLog } from "./change-log.ts";
+
+/** Maximum number of keys in a result, and in each step towards it. */
+const KEYS_MAX = 10_000;
+
+export interface PastRangeQuery extends Interval {
+  /** A revision below the compact revision. */
+  readonly revision: number;
+  /** Maximum number of keys. 0 selects the largest possible. */
+  readonly limit: number;
+  readonly keysOnly: boolean;
+  readonly isCounted: boolean;
+}
+
+export interface PastRange {
+  /** The first keys of the range. The list is empty only if the range had none. */
+  readonly records: readonly ChangeRecord[];
+  /** True if more keys may follow. */
+  readonly more: boolean;
+  /** The number of keys in the range, or -1 if the query did not ask for it. */
+  readonly count: number;
+}
+
+/** The state cannot be read, because later changes are missing. */
+export class MissingChangesError extends Error {
+  override readonly name = "MissingChangesError";
+  /** The newest of the missing revisions. Its last revision can be read. */
+  readonly gap: Gap;
+  /** The prefix that the change log has left out in those revisions, or empty if they are missing altogether. */
+  readonly excluded: ByteString;
+
+  constructor(gap: Gap, excluded = EMPTY) {
+    super(`the changes of the revisions ${gap.from} to ${gap.to} are missing`);
+    this.gap = gap;
+    this.excluded = excluded;
+  }
+}
+
+export interface PastRangeContext {
+  readonly changeLog: ChangeLog;
+  /** Reads the first keys of a range from the store, at its compact revision at that moment. It may return fewer than the limit. */
+  readonly readOldest: (request: RangeRequest) => Promise<{ response: RangeResponse; revision: number }>;
+  /** Called between time slices. It rejects to end the read. */
+  readonly pause: () => Promise<void>;
+}
+
+/** @throws MissingChangesError */
+export async function readPastRange(context: PastRangeContext, query: PastRangeQuery): Promise<PastRange> {
+  const limit = Math.min(query.limit || KEYS_MAX, KEYS_MAX);
+  const count = query.isCounted ? await countKeys(context, query) : -1;
+  // A step can yield no key at all, if every key that it covers was created later.
+  for (let start: ByteString | undefined = query.key; ; ) {
+    const step: Step = await readStep(
+      context,
+      { ...query, key: start },
+      start === query.key ? limit : KEYS_MAX,
+    );
+    const { records } = step;
+    start = step.nextKey;
+    if (start !== undefined && records.length === 0) continue;
+    const more =
+      count >= 0 ? count > Math.min(records.length, limit) : start !== undefined || records.length > limit;
+    return { records: records.slice(0, limit), more, count };
+  }
+}
+
+/** The store responds to a range with its own records, which still have their stamps. */
+export function recordsOf({ kvs }: RangeResponse): readonly ChangeRecord[] {
+  return kvs as (KeyValue & ChangeRecord)[];
+}
+
+interface Step {
+  readonly records: ChangeRecord[];
+  /** The key at which the rest of the range starts, or undefined at its end. */
+  readonly nextKey: ByteString | undefined;
+}
+
+/** Returns the past state of the range's first keys. */
+async function readStep(context: PastRangeContext, query: PastRangeQuery, limit: number): Promise<Step> {
+  const { key, rangeEnd, keysOnly } = query;
+  const { response, revision } = await context.readOldest(createRangeRequest({ key, rangeEnd, limit }));
+  const lastKey = response.more ? response.kvs.at(-1)?.key : undefined;
+  const firstChanges = new FirstChanges(query, lastKey && keyAfter(lastKey));
+  await visitChanges(context, query, revision, firstChanges);
+  const past = firstChanges.settle();
+  const unchanged = recordsOf(response).filter(
+    (record) => contains(firstChanges.interval, record.key) && !past.has(record.key),
+  );
+  const records = [...unchanged, ...[...past.values()].flatMap(({ previous }) => previous ?? [])]
+    .sort((left, right) => compare(left.key, right.key))
+    .map((record) => (keysOnly ? { ...record, value: EMPTY } : record));
+  return { records, nextKey: firstChanges.nextKey };
+}
+
+async function countKeys(context: PastRangeContext, query: PastRangeQuery): Promise<number> {
+  const { key, rangeEnd } = query;
+  const { response, revision } = await context.readOldest(
+    createRangeRequest({ key, rangeEnd, countOnly: true }),
+  );
+  let { count } = response;
+  let countBeforeFile = count;
+  await visitChanges(context, { ...query, keysOnly: true }, revision, {
+    interval: query,
+    isComplete: false,
+    add({ record }) {
+      if (record.tombstone) count++;
+      else if (record.version === 1) count--;
+    },
+    endFile(isRead) {
+      if (!isRead) count = countBeforeFile;
+      countBeforeFile = count;
+    },
+  });
+  return count;
+}
+
+interface ChangeVisitor {
+  /** The keys of interest. The interval may shrink during the visit. */
+  readonly interval: Interval;
+  /** True once later changes cannot affect the result. */
+  readonly isComplete: boolean;
+  add(change: Change): void;
+  /** If `isRead` is false, the changes of the file so far may be visited again. */
+  endFile?(isRead: boolean): void;
+}
+
+/** Visits the changes after the query's revision and up to `lastRevision`, file by file, the oldest file first. */
+async function visitChanges(
+  { changeLog, pause }: PastRangeContext,
+  query: PastRangeQuery,
+  lastRevision: number,
+  visitor: ChangeVisitor,
+): Promise<void> {
+  await changeLog.waitUntilSaved();
+  const selection = {
+    hasKey: (key: ByteString) => contains(visitor.interval, key),
+    keysOnly: query.keysOnly,
+  };
+  for (let from = query.revision + 1; from <= lastRevision && !visitor.isComplete; ) {
+    const file = readableFile(changeLog, query, from);
+    const to = Math.min(file.to, lastRevision);
+    try {
+      await changeLog.directory.read(file, async (reader) => {
+        for (const entry of await reader.index()) {
+          if (entry.revisionMax < from || entry.revisionMin > to || !mayHaveKeysIn(entry, visitor.interval))
+            continue;
+          for (const change of await reader.block(entry, selection))
+            if (change.record.modRevision >= from && change.record.modRevision <= to) visitor.add(change);
+          await pause();
+        }
+      });
+      visitor.endFile?.(true);
+      from = to + 1;
+    } catch {
+      await pause();
+      visitor.endFile?.(false);
+      // A file that has left the list was merged or is damaged, and the next lookup shows which.
+      if (changeLog.directory.files.includes(file)) throw new MissingChangesError(gapOf(file));
+    }
+  }
+}
+
+/** Returns the file that has all changes of a revision to the query's keys. @throws MissingChangesError if there is none. */
+function readableFile(changeLog: ChangeLog, query: PastRangeQuery, revision: number): ChangeFile {
+  const { files, firstRevision, gaps } = changeLog;
+  const file = revision < firstRevision ? undefined : fileCovering(files, revision);
+  if (file === undefined) throw new MissingChangesError(gaps[0] ?? changeLog.gapAround(revision));
+  const prefix = file.excluded.find((each) => overlapsPrefix(query, each));
+  if (prefix === undefined) return file;
+  throw new MissingChangesError(
+    gapOf(files.findLast(({ excluded }) => excluded.includes(prefix)) ?? file),
+    prefix,
+  );
+}
+
+function gapOf({ from, to, timeMsMin, timeMsMax }: ChangeFile): Gap {
+  return { from, to, fromTimeMs: timeMsMin, toTimeMs: timeMsMax, isStart: false };
+}
+
+/** Keeps the first change of each key. If they need too much memory, it gives up the highest keys. */
+class FirstChanges implements ChangeVisitor {
+  interval: Interval;
+  /** The key at which `interval` ends if that is before the end of the range. */
+  nextKey: ByteString | undefined;
+  isComplete = false;
+  readonly #isSingleKey: boolean;
+  #changes = new Map<ByteString, Change>();
+  #sizeBytes = 0;
+
+  constructor(range: Interval, nextKey: ByteString | undefined) {
+    this.interval = { key: range.key, rangeEnd: nextKey ?? range.rangeEnd };
+    this.nextKey = nextKey;
+    this.#isSingleKey = isSingleKey(range);
+  }
+
+  add(change: Change): void {
+    const { key, modRevision, sub } = change.record;
+    const known = this.#changes.get(key)?.record;
+    if (known !== undefined && (known.modRevision - modRevision || known.sub - sub) <= 0) return;
+    if (!contains(this.interval, key)) return;
+    // Only the previous version is needed.
+    this.#changes.set(key, { record: { ...change.record, value: EMPTY }, previous: change.previous });
+    this.#sizeBytes += sizeOf(change);
+    if (this.#changes.size > 2 * KEYS_MAX || this.#sizeBytes > 2 * limits.changePageBytesMax) this.settle();
+  }
+
+  endFile(isRead: boolean): void {
+    this.isComplete = isRead && this.#isSingleKey && this.#changes.size > 0;
+  }
+
+  /** Shrinks the interval to the keys that fit in a page, and returns their changes. */
+  settle(): ReadonlyMap<ByteString, Change> {
+    const kept = new Map<ByteString, Change>();
+    this.#sizeBytes = 0;
+    for (const [key, change] of [...this.#changes].sort(([left], [right]) => compare(left, right))) {
+      if (kept.size === KEYS_MAX || this.#sizeBytes >= limits.changePageBytesMax) {
+        this.interval = { key: this.interval.key, rangeEnd: key };
+        this.nextKey = key;
+        break;
+      }
+      kept.set(key, change);
+      this.#sizeBytes += sizeOf(change);
+    }
+    this.#changes = kept;
+    return kept;
+  }
+}
+
+function sizeOf({ record, previous }: Change): number {
+  return record.key.length + (previous?.value.length ?? 0);
+}

@@ -1,0 +1,124 @@
+/**
+ * Copies changes from the store to one file of the change log.
+ *
+ * The store yields records by revision, and a file has them by key. The records are therefore sorted in memory, and a file ends
+ * when that memory is used up. A large compaction produces several files.
+ */
+
+import type { ByteString } from "../../lib/bytes.ts";
+import {
+  type ChangeDirectory,
+  type ChangeFile,
+  ChangeFileWriter,
+  type FileOrigin,
+  type Span,
+  type TimeRow,
+} from "../../lib/change-log/index.ts";
+import type { ChangeReader, Store } from "../mvcc/index.ts";
+import type { VersionedRecord } from "../storage/index.ts";
+
+/** Number of records from which a file ends with the current revision. Sorting them is one step of a few milliseconds. */
+const FILE_RECORDS = 16_000;
+/** The same limit in bytes. It is lower if the records are copies from disk, and not the store's own objects. */
+const FILE_BYTES = { inMemory: 32 * 1024 * 1024, onDisk: 8 * 1024 * 1024 };
+/** Multiple of those limits at which the records are written although their revision continues. */
+const RUN_FACTOR = 1.25;
+
+export interface SaveOptions {
+  /** The revisions to save. The file starts with the first, and may end before the last. */
+  readonly span: Span;
+  readonly origin: FileOrigin;
+  /** The commit time of the revision before the span, or 0. */
+  readonly earlierTimeMs: number;
+  /** Called between time slices, with the uncompressed size of the file so far. It rejects to abandon the file. */
+  readonly pause: (fileBytes: number) => Promise<void>;
+}
+
+export async function saveFile(
+  store: Store,
+  directory: ChangeDirectory,
+  options: SaveOptions,
+): Promise<ChangeFile> {
+  const { span, origin, earlierTimeMs } = options;
+  const reader = store.openChanges(span.from - 1);
+  try {
+    return await directory.add(async (target) => {
+      const writer = new ChangeFileWriter(target);
+      const pause = () => options.pause(writer.rawBytes);
+      const run = new Run(store.isInMemory ? FILE_BYTES.inMemory : FILE_BYTES.onDisk);
+      const times: TimeRow[] = earlierTimeMs === 0 ? [] : [[span.from - 1, earlierTimeMs]];
+      let lastRevision = 0;
+      let isFull = false;
+      let to = span.to;
+      reading: for await (const page of reader.records(span.from, span.to)) {
+        for (const record of page) {
+          const { key, modRevision, stamp } = record;
+          if (isFull && modRevision !== lastRevision) {
+            to = lastRevision;
+            break reading;
+          }
+          lastRevision = modRevision;
+          if (stamp?.timeMs && stamp.timeMs !== times.at(-1)?.[1]) times.push([modRevision, stamp.timeMs]);
+          if (!origin.excluded.some((prefix) => key.startsWith(prefix))) run.add(record);
+          isFull ||= run.usedShare >= 1 || times.length >= FILE_RECORDS;
+          if (run.usedShare >= RUN_FACTOR) await run.writeTo(writer, reader, pause);
+        }
+        await pause();
+      }
+      await run.writeTo(writer, reader, pause);
+      await writer.finish({ from: span.from, to }, origin, times);
+    });
+  } finally {
+    reader.close();
+  }
+}
+
+/** Consecutive records of the store that are sorted together. */
+class Run {
+  readonly #sizeBytesMax: number;
+  readonly #recordsByKey = new Map<ByteString, VersionedRecord[]>();
+  #count = 0;
+  #sizeBytes = 0;
+
+  constructor(sizeBytesMax: number) {
+    this.#sizeBytesMax = sizeBytesMax;
+  }
+
+  get usedShare(): number {
+    return Math.max(this.#count / FILE_RECORDS, this.#sizeBytes / this.#sizeBytesMax);
+  }
+
+  add(record: VersionedRecord): void {
+    const records = this.#recordsByKey.get(record.key);
+    if (records === undefined) this.#recordsByKey.set(record.key, [record]);
+    else records.push(record);
+    this.#count++;
+    this.#sizeBytes += record.key.length + record.value.length;
+  }
+
+  /** Writes the records by key, and empties the run. Only the first record of a key needs a lookup of its previous version. */
+  async writeTo(writer: ChangeFileWriter, reader: ChangeReader, pause: () => Promise<void>): Promise<void> {
+    // Byte strings have their byte order in the default sort, which is faster than one with a comparison function.
+    const groups = [...this.#recordsByKey.keys()].sort().map((key) => this.#recordsByKey.get(key) ?? []);
+    this.#recordsByKey.clear();
+    this.#count = 0;
+    this.#sizeBytes = 0;
+    await pause();
+    const remainingGroups = groups.values();
+    for await (const firstChanges of reader.withPrevious(groups.flatMap((records) => records[0] ?? []))) {
+      for (const first of firstChanges) {
+        let { record: last, previous } = first;
+        for (const record of remainingGroups.next().value ?? []) {
+          // If a transaction changes a key twice, both changes replace the version from before that transaction.
+          if (record.modRevision > last.modRevision) previous = last.tombstone ? undefined : last;
+          last = record;
+          const isCreation = record.createRevision === record.modRevision;
+          if (writer.add({ record, previous: isCreation ? undefined : previous }))
+            await writer.endBlock().then(pause);
+        }
+      }
+      await pause();
+    }
+    await writer.endBlock();
+  }
+}

@@ -1,0 +1,204 @@
+/**
+ * The background work on a member's change log. It deletes what is forgotten, expired or too much, fills gaps from the peers,
+ * merges small files, and looks for damage. A failure only postpones the work to the next round.
+ */
+
+import { pauseAfterWork } from "../../lib/async/throttle.ts";
+import {
+  type ChangeFile,
+  chooseMerge,
+  isExpired,
+  mergeFiles,
+  redundantFiles,
+} from "../../lib/change-log/index.ts";
+import type { Timer } from "../../lib/clock.ts";
+import type { Metrics } from "../../lib/metrics/metrics.ts";
+import type { ChangeLog } from "./change-log.ts";
+import { GapFiller, type Peers } from "./gap-filler.ts";
+
+/** Interval between checks whether there is something to do. They need no I/O. */
+const CHECK_MS = 1_000;
+/** Interval between the rounds that look at the disk although nothing has happened. */
+const ROUND_MS = 10_000;
+/** Each file is read back this often, so that damage is repaired while the peers still have a copy. */
+const VERIFY_MS = 86_400_000;
+/** Ratio of the pauses in a merge to its work. */
+const MERGE_PAUSE_FACTOR = 4;
+/** The share of the retention by which a merge may delay the expiry of a change. */
+const MERGED_PERIOD_SHARE = 1 / 30;
+
+export class Upkeep {
+  readonly gapFiller: GapFiller;
+  readonly #changeLog: ChangeLog;
+  readonly #verifiedAtMs = new WeakMap<ChangeFile, number>();
+  #timer: Timer | undefined;
+  #isRunning = false;
+  #lastRoundMs = Number.NEGATIVE_INFINITY;
+  /** The state of the log at the start of the last round. */
+  #lastSeen: { files: readonly ChangeFile[]; from: number; to: number } | undefined;
+  #lastFailure = "";
+  #forgetting: Promise<void> = Promise.resolve();
+
+  constructor(changeLog: ChangeLog, peers: Peers, metrics: Metrics) {
+    this.#changeLog = changeLog;
+    this.gapFiller = new GapFiller(changeLog, peers);
+    declareMetrics(changeLog, metrics);
+  }
+
+  /** Call this once the member has caught up. Before that, it does not know its timeline or what is forgotten. */
+  start(): void {
+    const { isEnabled, directory, options } = this.#changeLog;
+    // Files from a time when the log was on would otherwise outlive their retention, and could not be forgotten.
+    if (!isEnabled) directory.disk.cleanUp((fs) => fs.removeTree(directory.path));
+    else this.#timer = options.clock.every(CHECK_MS, () => this.#check());
+  }
+
+  stop(): void {
+    this.#timer?.cancel();
+    this.#timer = undefined;
+  }
+
+  /** Removes the forgotten changes from the files. Rejects if the disk fails, and a later round then tries again. */
+  eraseForgotten(): Promise<void> {
+    this.#forgetting = this.#forgetting.catch(() => undefined).then(() => this.#eraseForgotten());
+    return this.#forgetting;
+  }
+
+  #check(): void {
+    const { directory, span, options } = this.#changeLog;
+    const last = this.#lastSeen;
+    // A long merge or download must not delay this.
+    if (last !== undefined && last.from !== span.from) this.eraseForgotten().catch(() => undefined);
+    const isUnchanged = last?.files === directory.files && last.from === span.from && last.to === span.to;
+    const isDue = options.clock.nowMs() - this.#lastRoundMs >= ROUND_MS;
+    if (this.#isRunning || (isUnchanged && !isDue && !this.gapFiller.isDue)) return;
+    this.#lastSeen = { files: directory.files, ...span };
+    this.#isRunning = true;
+    void this.#runRound(isDue)
+      .catch((error: Error) => this.#report(error))
+      .finally(() => {
+        this.#isRunning = false;
+      });
+  }
+
+  async #runRound(isDue: boolean): Promise<void> {
+    const changeLog = this.#changeLog;
+    const { directory, options } = changeLog;
+    await changeLog.open();
+    if (isDue) {
+      this.#lastRoundMs = options.clock.nowMs();
+      await directory.scan();
+    }
+    await this.eraseForgotten();
+    await this.#removeUnwanted();
+    await this.gapFiller.fill();
+    await this.#mergeSmallFiles();
+    if (isDue) await this.#verifyOneFile();
+  }
+
+  async #eraseForgotten(): Promise<void> {
+    const changeLog = this.#changeLog;
+    const { directory } = changeLog;
+    await changeLog.open();
+    for (;;) {
+      const { firstRevision } = changeLog;
+      await directory.remove(directory.files.filter(({ to }) => to < firstRevision));
+      const file = directory.files.find(({ from }) => from < firstRevision);
+      if (file === undefined) return;
+      // Forgetting matters more than the later changes in the file, which the peers may have.
+      await mergeFiles(directory, [file], firstRevision, changeLog.pause).catch(async () => {
+        await changeLog.pause();
+        await directory.remove([file]);
+      });
+    }
+  }
+
+  async #removeUnwanted(): Promise<void> {
+    const changeLog = this.#changeLog;
+    const { directory, options } = changeLog;
+    await directory.remove(directory.files.filter((file) => !changeLog.isOfThisPast(file)));
+    await directory.remove(redundantFiles(directory.files));
+    const expired = directory.files.filter((file) =>
+      isExpired(file, options.settings, options.clock.wallMs()),
+    );
+    if (expired.length > 0) changeLog.isCutShort = false;
+    await directory.remove(expired);
+    await changeLog.enforceSizeLimit();
+  }
+
+  /** Makes a limited number of merges, so that the other work of a round is not delayed for long. */
+  async #mergeSmallFiles(): Promise<void> {
+    const changeLog = this.#changeLog;
+    const { clock, settings } = changeLog.options;
+    const endMs = clock.nowMs() + ROUND_MS;
+    while (clock.nowMs() < endMs && this.#timer !== undefined) {
+      const inputs = chooseMerge(changeLog.files, MERGED_PERIOD_SHARE * settings.retentionMs);
+      const from = inputs?.[0]?.from;
+      if (inputs === undefined || from === undefined) return;
+      let resumedMs = clock.nowMs();
+      await mergeFiles(changeLog.directory, inputs, from, async () => {
+        await pauseAfterWork({ clock, isUrgent: () => false }, resumedMs, MERGE_PAUSE_FACTOR, CHECK_MS);
+        await changeLog.pause();
+        if (from < changeLog.firstRevision)
+          throw new Error("the changes that were being merged have been forgotten");
+        resumedMs = clock.nowMs();
+      });
+    }
+  }
+
+  async #verifyOneFile(): Promise<void> {
+    const { directory, options } = this.#changeLog;
+    const nowMs = options.clock.nowMs();
+    const file = directory.files.find(
+      (each) => nowMs - (this.#verifiedAtMs.get(each) ?? -VERIFY_MS) >= VERIFY_MS,
+    );
+    if (file === undefined) return;
+    this.#verifiedAtMs.set(file, nowMs);
+    await directory.read(file, (reader) => reader.verify());
+  }
+
+  #report({ message: reason }: Error): void {
+    if (this.#timer === undefined || reason === this.#lastFailure) return;
+    this.#lastFailure = reason;
+    this.#changeLog.options.log.warn("could not maintain the change log; will retry", { reason });
+  }
+}
+
+function declareMetrics(changeLog: ChangeLog, metrics: Metrics): void {
+  const { directory } = changeLog;
+  metrics.gaugeFrom(
+    "metastore_change_log_retention_seconds",
+    "How long this member keeps compacted changes (--change-log-retention), in seconds. 0 if the change log is off.",
+    () => changeLog.options.settings.retentionMs / 1_000,
+  );
+  metrics.gaugeFrom(
+    "metastore_change_log_bytes",
+    "Size of the change log's files, in bytes.",
+    () => directory.sizeBytes,
+  );
+  metrics.gaugeFrom(
+    "metastore_change_log_limit_bytes",
+    "Size at which the change log deletes its oldest files, in bytes. It falls when the disk runs low.",
+    () => changeLog.sizeLimitBytes,
+  );
+  metrics.gaugeFrom(
+    "metastore_change_log_cut_short",
+    "1 if the change log has deleted changes for lack of space before their retention ended, otherwise 0.",
+    () => Number(changeLog.isCutShort),
+  );
+  metrics.gaugeFrom(
+    "metastore_change_log_gaps",
+    "Number of spans of revisions that the change log has lost, and that no peer has supplied yet.",
+    () => changeLog.gaps.filter(({ isStart, to }) => !isStart || to === directory.lostRevision).length,
+  );
+  metrics.gaugeFrom(
+    "metastore_undo_oldest_revision",
+    "The oldest revision after which this member can list and undo every change.",
+    () => changeLog.reach.revision,
+  );
+  metrics.gaugeFrom(
+    "metastore_undo_oldest_timestamp_seconds",
+    "Unix time from which on this member can list and undo every change, in seconds, or 0 if nothing has been written.",
+    () => Math.floor(changeLog.reach.timeMs / 1_000),
+  );
+}
