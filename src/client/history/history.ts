@@ -148,8 +148,7 @@ class HistoryReader {
       const { parts, prefix } = this.#scope;
       const versions = [prefix.addTo({ key: toByteString(this.#key), revision })];
       const response = await parts.innerCaller.callWithRetries(methods.stamps, { versions }, this.#options);
-      this.#oldestRevision = Math.max(this.#oldestRevision, response.oldestRevision);
-      return response.changeRevisions[0];
+      return response.stamps.length;
     });
   }
 

@@ -112,6 +112,10 @@ const services = {
     Resign: unary("user", codec.decodeResignRequest),
   },
   "metastorepb.History": {
+    Changes: unary("user", codec.decodeChangesRequest),
+    PastRange: unary("user", codec.decodePastRangeRequest),
+    AuthChanges: unary("root", noFields),
+    Forget: unary("root", codec.decodeForgetRequest),
     CommitTimes: unary("user", codec.decodeCommitTimesRequest),
     Stamps: unary("user", codec.decodeStampsRequest),
   },

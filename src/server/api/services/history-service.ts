@@ -1,22 +1,30 @@
-/** The server side of the `metastorepb.History` service, which reports commit times and stamps. */
+/** The server side of the `metastorepb.History` service, which reports past changes and states, with their times and authors. */
 
 import {
+  type ChangesRequest,
   type CommitTimesRequest,
+  encodeAuthChangesResponse,
+  encodeChangesResponse,
   encodeCommitTimesResponse,
+  encodeHeaderOnlyResponse,
+  encodePastRangeResponse,
   encodeStampsResponse,
+  type ForgetRequest,
   type KeyVersion,
+  type PastRangeRequest,
   type Stamp,
   type StampsRequest,
 } from "../../../codec/index.ts";
 import { EMPTY, toUtf8 } from "../../../lib/bytes.ts";
 import { grpcCode, RequestError, StatusError } from "../../../lib/errors.ts";
 import { limits } from "../../../lib/limits.ts";
-import type { KvReader } from "../../mvcc/index.ts";
+import { MissingChangesError } from "../../change-log/index.ts";
 import { FIRST_REVISION } from "../../mvcc/index.ts";
 import type { VersionedRecord } from "../../storage/index.ts";
 import type { Handlers } from "../dispatch/rpc-table.ts";
-import { headerAt } from "../response-header.ts";
+import { completeHeader, headerAt } from "../response-header.ts";
 import type { CallContext } from "../transport/transport.ts";
+import { type HistoryCall, readChanges, readRangeAt, revisionAt, withHistory } from "./history-reads.ts";
 import { withDiskReadBudget } from "./kv/disk-reads.ts";
 import { waitForResponseTurn } from "./shared/response-turn.ts";
 import type { ServiceContext } from "./shared/service-context.ts";
@@ -26,38 +34,165 @@ const VERSION_BYTES = 2_048;
 /** Number of versions up to which a Stamps response is small, and need not wait for its turn. */
 const FEW_VERSIONS = 32;
 
+/** No revision has this many changes. */
+const SUB_END = 2 ** 31;
+
 const noStamp: Stamp = { authorKind: 0, author: "", timeMs: 0, note: "" };
+
+/** The values of `ChangesRequest.type`. */
+const changeTypes = [undefined, "put", "delete"] as const;
 
 /** Creates the handlers of the History service. */
 export function createHistoryService(context: ServiceContext): Handlers<"metastorepb.History"> {
-  const { node } = context;
-  const commitTimes = async ({ revisions, timeMs }: CommitTimesRequest): Promise<Buffer> => {
-    if (revisions.length > limits.commitTimesPerRequestMax) {
-      throw new StatusError(
-        grpcCode.invalidArgument,
-        `the request asks for the commit times of ${revisions.length} revisions, but the limit is ${limits.commitTimesPerRequestMax}`,
-      );
-    }
-    await node.reads.waitForReadIndex();
-    const { kv, commitTimes: table } = node;
-    const oldestRevision = Math.max(FIRST_REVISION, kv.compactRevision);
-    return encodeCommitTimesResponse({
-      header: headerAt(kv.currentRevision, node),
-      timesMs: revisions.map((revision) => table.timeOf(revision) ?? 0),
-      revision: timeMs === 0 ? 0 : (table.revisionAt(timeMs, node.commitTimeProposer.clusterTimeMs()) ?? 0),
-      oldestRevision,
-      oldestTimeMs: table.timeOf(oldestRevision) ?? 0,
-      earliestTimeMs: table.earliestTimeMs ?? 0,
-    });
-  };
   return {
-    CommitTimes: commitTimes,
+    Changes: (request, call) => respondToChanges(context, request, call),
+    PastRange: (request, call) => respondToPastRange(context, request, call),
+    AuthChanges: (_request, call) => respondToAuthChanges(context, call),
+    Forget: (request, call) => respondToForget(context, request, call),
+    CommitTimes: (request) => respondToCommitTimes(context, request),
     Stamps: (request, call) => respondToStamps(context, request, call),
   };
 }
 
+async function respondToChanges(
+  context: ServiceContext,
+  request: ChangesRequest,
+  call: CallContext,
+): Promise<Buffer> {
+  assertValidChanges(request);
+  const { node } = context;
+  const history = { ...context, call };
+  const { revision, ...page } = await withHistory(history, request.ranges, async () => {
+    const revision = node.kv.currentRevision;
+    const result = await readChanges(history, {
+      ...request,
+      from: request.fromRevision,
+      to: request.toRevision || revision,
+      isOldestFirst: request.oldestFirst,
+      only: changeTypes[request.type],
+      hasPrevious: request.prevKv,
+      limit: request.limit || Number.POSITIVE_INFINITY,
+      sizeBytesMax: limits.changePageBytesMax,
+    });
+    return { ...result, revision };
+  });
+  return encodeChangesResponse({ header: headerAt(revision, node), ...page });
+}
+
+function assertValidChanges(request: ChangesRequest): void {
+  const { ranges, authors, note, type, start } = request;
+  const reject = (problem: string): never => {
+    throw new StatusError(grpcCode.invalidArgument, `invalid request for changes: ${problem}`);
+  };
+  if (ranges.length === 0 || ranges.length > limits.changeFiltersMax)
+    reject(`it has ${ranges.length} ranges, but needs from 1 to ${limits.changeFiltersMax}`);
+  if (authors.length > limits.changeFiltersMax)
+    reject(`it has ${authors.length} authors, but the limit is ${limits.changeFiltersMax}`);
+  if (note.length > limits.noteBytesMax) reject(`a note has at most ${limits.noteBytesMax} bytes`);
+  if (type >= changeTypes.length) reject(`${type} is not a type of change`);
+  const numbers = [
+    request.fromRevision,
+    request.toRevision,
+    request.limit,
+    start?.revision ?? 0,
+    start?.sub ?? 0,
+  ];
+  if (numbers.some((number) => number < 0)) reject("a revision, limit or position is negative");
+  if ((start?.sub ?? 0) >= SUB_END) reject("its start is not the end of a page");
+}
+
+async function respondToPastRange(
+  context: ServiceContext,
+  request: PastRangeRequest,
+  call: CallContext,
+): Promise<Buffer> {
+  const { node } = context;
+  const history = { ...context, call };
+  if (request.revision < 0 || request.limit < 0)
+    throw new StatusError(grpcCode.invalidArgument, "the revision and the limit must not be negative");
+  const response = await withHistory(history, [request], async () => {
+    const { currentRevision } = node.kv;
+    const empty = { header: headerAt(currentRevision, node), gap: undefined, excluded: EMPTY };
+    try {
+      return {
+        ...empty,
+        ...(await readRangeAt(history, { ...request, revision: request.revision || currentRevision })),
+      };
+    } catch (error) {
+      if (!(error instanceof MissingChangesError)) throw error;
+      return { ...empty, records: [], more: false, count: -1, gap: error.gap, excluded: error.excluded };
+    }
+  });
+  return encodePastRangeResponse(response);
+}
+
+async function respondToAuthChanges(
+  { node, operations, memory }: ServiceContext,
+  call: CallContext,
+): Promise<Buffer> {
+  await node.reads.waitForReadIndex();
+  await waitForResponseTurn({ call, memory });
+  return await operations.asRoot(call, () =>
+    encodeAuthChangesResponse({
+      header: headerAt(node.kv.currentRevision, node),
+      records: { ...node.authorizer.users.records(), tokenKey: EMPTY },
+    }),
+  );
+}
+
+async function respondToForget(
+  { node, operations, log }: ServiceContext,
+  request: ForgetRequest,
+  call: CallContext,
+): Promise<Buffer> {
+  if (request.revision < FIRST_REVISION)
+    throw new StatusError(
+      grpcCode.invalidArgument,
+      `the revision to forget must be at least ${FIRST_REVISION}`,
+    );
+  const response = await operations.propose<"forget">({ kind: "forget", request }, call);
+  // The command has taken effect, so a failure of this member's disk must not be reported as a failure of the call.
+  await node.changeLogUpkeep
+    .eraseForgotten()
+    .catch(({ message: reason }: Error) =>
+      log.warn("could not yet erase the forgotten changes from the change log; will retry", { reason }),
+    );
+  return encodeHeaderOnlyResponse(completeHeader(response, node));
+}
+
+async function respondToCommitTimes(
+  { node, operations }: ServiceContext,
+  { revisions, timeMs }: CommitTimesRequest,
+): Promise<Buffer> {
+  if (revisions.length > limits.commitTimesPerRequestMax) {
+    throw new StatusError(
+      grpcCode.invalidArgument,
+      `the request asks for the commit times of ${revisions.length} revisions, but the limit is ${limits.commitTimesPerRequestMax}`,
+    );
+  }
+  await node.reads.waitForReadIndex();
+  const { kv, commitTimes: table, changeLog } = node;
+  const oldestRevision = Math.max(FIRST_REVISION, kv.compactRevision);
+  const known = {
+    header: headerAt(kv.currentRevision, node),
+    timesMs: revisions.map((revision) => table.timeOf(revision) ?? 0),
+    oldestRevision,
+    oldestTimeMs: table.timeOf(oldestRevision) ?? 0,
+  };
+  const revision = timeMs === 0 ? 0 : ((await revisionAt(operations, timeMs)) ?? 0);
+  const loggedMs = revisions.some((each) => each < oldestRevision) ? await changeLog.timesOf(revisions) : [];
+  const { reach } = changeLog;
+  return encodeCommitTimesResponse({
+    ...known,
+    timesMs: known.timesMs.map((knownMs, index) => knownMs || (loggedMs[index] ?? 0)),
+    revision,
+    earliestTimeMs: reach.timeMs,
+    earliestRevision: reach.revision,
+  });
+}
+
 async function respondToStamps(
-  { node, credentials, memory, config }: ServiceContext,
+  { node, operations, credentials, memory, config }: ServiceContext,
   { versions }: StampsRequest,
   call: CallContext,
 ): Promise<Buffer> {
@@ -82,30 +217,35 @@ async function respondToStamps(
     () => undefined,
   );
   const stamps: Stamp[] = [];
-  const changeRevisions: number[] = [];
   for (const version of versions) {
     if (call.isCancelled) throw new StatusError(grpcCode.canceled, "context canceled");
     // The disk engine loads the value with the stamp, so it looks up one version at a time.
-    const read = () => latestChangeOf(kv, version);
+    const read = () => recordOf({ operations, memory, config, call }, version);
     const record = await (kv.isInMemory
       ? read()
       : withDiskReadBudget(memory.diskReads.lists, call, config.requestSizeBytesMax, read));
     stamps.push(record?.modRevision === version.revision ? stampOf(record) : noStamp);
-    changeRevisions.push(record?.modRevision ?? 0);
   }
-  const header = headerAt(kv.currentRevision, node);
-  const oldestRevision = Math.max(FIRST_REVISION, kv.compactRevision);
-  return encodeStampsResponse({ header, stamps, changeRevisions, oldestRevision });
+  return encodeStampsResponse({ header: headerAt(kv.currentRevision, node), stamps });
 }
 
-async function latestChangeOf(
-  kv: KvReader,
+/** Returns the key's record of that revision if there is one, and otherwise any other record or undefined. */
+async function recordOf(
+  history: HistoryCall,
   { key, revision }: KeyVersion,
 ): Promise<VersionedRecord | undefined> {
+  const { kv } = history.operations.node;
   if (revision < FIRST_REVISION || revision > kv.currentRevision) return undefined;
   // A version from before the compact revision is kept if it was still the key's newest at that revision.
   const record = await kv.changeAt(key, Math.max(revision, kv.compactRevision));
-  return record !== undefined && record.modRevision <= revision ? record : undefined;
+  if (record?.modRevision === revision || revision > kv.compactRevision) return record;
+  const query = { ranges: [{ key, rangeEnd: EMPTY }], from: revision, to: revision, keysOnly: true };
+  const { changes } = await readChanges(history, {
+    ...query,
+    limit: 1,
+    sizeBytesMax: limits.changePageBytesMax,
+  });
+  return changes.at(-1)?.record;
 }
 
 function stampOf({ stamp }: VersionedRecord): Stamp {

@@ -2,18 +2,20 @@
 
 import { z } from "zod";
 import type { ChangeList, KeyChange, RevisionChanges } from "../../../../../lib/api/rest-types.ts";
-import { EMPTY } from "../../../../../lib/bytes.ts";
+import { type ByteString, EMPTY } from "../../../../../lib/bytes.ts";
+import type { Change, ChangeRecord } from "../../../../../lib/change-log/index.ts";
+import { RequestError } from "../../../../../lib/errors.ts";
 import { limits } from "../../../../../lib/limits.ts";
-import { assertReadable, FIRST_REVISION } from "../../../../mvcc/index.ts";
-import type { VersionedRecord } from "../../../../storage/index.ts";
+import { withHistory } from "../../../services/history-reads.ts";
 import { changeSchema, jsonChange } from "../history-routes.ts";
-import { defineRoute, type Route } from "../route.ts";
+import { prefixRange } from "../keys/read.ts";
+import { defineRoute, type RestRequest, type Route } from "../route.ts";
 import { bytesOption, jsonKey, jsonStampOf, keyFields, revisionSchema, stampFields } from "../schemas.ts";
-import { scanHistory } from "./history-scan.ts";
+import { ChangePages, omissionFields } from "./change-pages.ts";
 import { summarizeRevisions } from "./revision-summaries.ts";
 
-/** Number of changes whose other versions are looked up in one event-loop iteration. */
-const CHANGES_PER_SLICE = 100;
+/** Number of changes that are read at a time for the summaries. */
+const SUMMARIZED_CHANGES = 1_000;
 
 const summarySchema = z
   .object({
@@ -33,10 +35,7 @@ const changeListSchema = z
     revision: z.int().describe("The revision at which the history was read."),
     revisions: z.array(summarySchema).describe("The revisions, newest first."),
     next: z.int().optional().describe("The `before` option of the next page. Absent on the last page."),
-    compactRevision: z
-      .int()
-      .optional()
-      .describe("Present on the last page if the store is compacted. Earlier revisions are missing."),
+    ...omissionFields,
   })
   .meta({ id: "ChangeList", description: "One page of the revisions that changed keys under a prefix." });
 
@@ -69,7 +68,7 @@ const listChanges = defineRoute({
   tag: "History",
   summary: "List the recent changes under a prefix",
   description:
-    "Returns a summary of each revision that created, updated or deleted keys under a prefix, newest first. One request searches a limited part of the history, so a page can be short or empty. Use `next` to detect the last page.",
+    "Returns a summary of each revision that created, updated or deleted keys under a prefix, newest first, from the store and the change log. One request searches for about a second, so a page can be short or empty. Use `next` to detect the last page.",
   rpc: "/etcdserverpb.KV/Range",
   policy: { access: "user", servedBy: "voters" },
   query: z.object({
@@ -84,17 +83,26 @@ const listChanges = defineRoute({
   responses: { 200: { description: "One page of revisions.", schema: changeListSchema } },
   async handle(request) {
     const { operations, query, clock } = request;
-    const json = await scanHistory(request, query.prefix ?? EMPTY, async (scan): Promise<ChangeList> => {
-      const { revision, compactRevision } = scan;
-      const { summaries, next } = await summarizeRevisions(scan, query, clock);
+    const ranges = [prefixRange(query.prefix ?? EMPTY)];
+    const json = await withHistory(request, ranges, async (): Promise<ChangeList> => {
+      const revision = operations.node.kv.currentRevision;
+      const to = Math.min(revision, (query.before ?? Number.POSITIVE_INFINITY) - 1);
+      // The summary of a revision with a deletion also counts its other changes.
+      const pages = new ChangePages(request, {
+        ranges,
+        from: 1,
+        to,
+        keysOnly: true,
+        limit: SUMMARIZED_CHANGES,
+      });
+      const { summaries, next } = await summarizeRevisions(pages, query, clock);
       const revisions = summaries.map((summary) => ({
         revision: summary.revision,
         ...jsonStampOf({ stamp: summary.stamp, modRevision: summary.revision }, operations.node),
         ...summary.counts,
         keys: summary.keys.map(({ key, kind }) => ({ ...jsonKey(key), kind })),
       }));
-      if (next !== undefined) return { revision, revisions, next };
-      return { revision, revisions, ...(compactRevision > FIRST_REVISION && { compactRevision }) };
+      return { revision, revisions, ...(next !== undefined && { next }), ...pages.omissions(next) };
     });
     return { status: 200, json };
   },
@@ -123,42 +131,74 @@ const getRevision = defineRoute({
     offset: z.int().min(0).default(0).describe("Number of changes under the prefix to skip."),
   }),
   responses: { 200: { description: "One page of changes.", schema: revisionChangesSchema } },
-  errors: { 400: "The revision is in the future, or the revision before it is compacted." },
+  errors: { 400: "The revision is in the future, or its changes or later ones are no longer kept." },
   async handle(request) {
     const { node } = request.operations;
-    const { kv } = node;
     const { revision } = request.params;
-    const { prefix = EMPTY, limit, offset } = request.query;
-    const json = await scanHistory(request, prefix, async (scan): Promise<RevisionChanges> => {
-      assertReadable(revision, kv);
-      assertReadable(revision - 1, kv);
+    const ranges = [prefixRange(request.query.prefix ?? EMPTY)];
+    const json = await withHistory(request, ranges, async (): Promise<RevisionChanges> => {
+      const query = { ranges, from: revision, to: revision, hasPrevious: true, limit: 1 };
+      const { found, hasMore } = await pageOf(new ChangePages(request, query), request.query);
+      const laterRecords = await laterRecordsOf(request, found, revision);
+      const toJson = (record: ChangeRecord) => jsonChange(record, jsonStampOf(record, node), false);
       const changes: KeyChange[] = [];
-      let [position, bytes] = [0, 0];
-      const toJson = (record: VersionedRecord) => {
-        bytes += record.key.length + record.value.length;
-        return jsonChange(record, jsonStampOf(record, node), false);
-      };
-      for await (const batch of scan.batches(revision, revision)) {
-        for (const record of batch) {
-          if (position++ < offset) continue;
-          if (changes.length === limit || bytes >= limits.httpPageBytesMax)
-            return { changes, next: offset + changes.length };
-          // The second lookup throws if the store was compacted beyond the revision, which could hide a deletion.
-          const latest = await kv.changeAt(record.key, kv.currentRevision);
-          const previous = await kv.changeAt(record.key, revision - 1);
-          changes.push({
-            ...jsonKey(record.key),
-            change: toJson(record),
-            ...(previous?.tombstone === false && { previous: toJson(previous) }),
-            ...(latest !== undefined && latest.modRevision > revision && { latest: toJson(latest) }),
-          });
-          if (changes.length % CHANGES_PER_SLICE === 0) await scan.pause();
-        }
+      let sizeBytes = 0;
+      for (const { record, previous } of found) {
+        if (sizeBytes >= limits.httpPageBytesMax) break;
+        const latest = await laterRecords(record.key);
+        sizeBytes += sizeOf(record) + sizeOf(previous) + sizeOf(latest);
+        changes.push({
+          ...jsonKey(record.key),
+          change: toJson(record),
+          ...(previous && { previous: toJson(previous) }),
+          ...(latest && { latest: toJson(latest) }),
+        });
       }
-      return { changes };
+      const isLast = !hasMore && changes.length === found.length;
+      return isLast ? { changes } : { changes, next: request.query.offset + changes.length };
     });
     return { status: 200, json };
   },
 });
+
+/** Returns the changes from `offset` on that fit in a page. @throws RequestError if the change log lacks any of them. */
+async function pageOf(pages: ChangePages, { offset, limit }: { offset: number; limit: number }) {
+  const found: Change[] = [];
+  let [position, sizeBytes] = [0, 0];
+  for await (const { changes, gap, excluded } of pages) {
+    if (gap !== undefined || excluded.length > 0) throw new RequestError("compacted");
+    for (const change of changes) {
+      if (position++ < offset) continue;
+      if (found.length === limit || sizeBytes >= limits.httpPageBytesMax) return { found, hasMore: true };
+      found.push(change);
+      sizeBytes += sizeOf(change.record) + sizeOf(change.previous);
+    }
+  }
+  return { found, hasMore: false };
+}
+
+/**
+ * Returns a function that gives the newest record of a changed key, if that is after `revision`. The store has the record of a
+ * key that exists. A deletion may have been compacted, so the deletions are searched.
+ */
+async function laterRecordsOf(request: RestRequest, changes: readonly Change[], revision: number) {
+  const { kv } = request.operations.node;
+  const deletions = new Map<ByteString, ChangeRecord>();
+  const ranges = changes.map(({ record }) => ({ key: record.key, rangeEnd: EMPTY }));
+  const to = ranges.length > 0 ? kv.compactRevision : 0;
+  const query = { ranges, from: revision + 1, to, only: "delete", limit: SUMMARIZED_CHANGES } as const;
+  for await (const page of new ChangePages(request, query)) {
+    if (page.gap !== undefined) throw new RequestError("compacted");
+    for (const { record } of page.changes) if (!deletions.has(record.key)) deletions.set(record.key, record);
+  }
+  return async (key: ByteString): Promise<ChangeRecord | undefined> => {
+    const newest = (await kv.changeAt(key, kv.currentRevision)) ?? deletions.get(key);
+    return newest !== undefined && newest.modRevision > revision ? newest : undefined;
+  };
+}
+
+function sizeOf(record: ChangeRecord | undefined): number {
+  return record === undefined ? 0 : record.key.length + record.value.length;
+}
 
 export const changeRoutes: readonly Route[] = [listChanges, getRevision];

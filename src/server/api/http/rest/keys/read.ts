@@ -1,11 +1,19 @@
 /** Reads a key, or one page of the keys under a prefix, for `GET /v1/keys`. */
 
-import { createRangeRequest, type KeyValue, type RangeRequest } from "../../../../../codec/index.ts";
+import {
+  createRangeRequest,
+  type KeyValue,
+  type RangeRequest,
+  type RangeResponse,
+} from "../../../../../codec/index.ts";
 import type { KeyList } from "../../../../../lib/api/rest-types.ts";
 import { type ByteString, EMPTY, keyAfter, OPEN_END, prefixEnd } from "../../../../../lib/bytes.ts";
-import { StatusError } from "../../../../../lib/errors.ts";
+import { RequestError, StatusError } from "../../../../../lib/errors.ts";
 import { limits } from "../../../../../lib/limits.ts";
-import type { MemberNode } from "../../../../node/index.ts";
+import { MissingChangesError } from "../../../../change-log/index.ts";
+import type { Operations } from "../../../operations.ts";
+import { headerAt } from "../../../response-header.ts";
+import { readRangeAt, revisionAt, withHistory } from "../../../services/history-reads.ts";
 import { readChunk } from "../../../services/kv/range-stream.ts";
 import { waitForResponseTurn } from "../../../services/shared/response-turn.ts";
 import { LARGE_BYTES } from "../../io/chunked-json.ts";
@@ -53,7 +61,7 @@ export async function readKey(request: RestRequest<ReadOptions>) {
   const { operations, call, key, query } = request;
   const range = rangeRequest({ key, rangeEnd: EMPTY }, query);
   return await operations.range(range, call, async () => {
-    const selected = selectedRevision(operations.node, query);
+    const selected = await selectedRevision(operations, query);
     const { header, kvs } = await readBatch(request, { ...range, revision: selected, limit: 1 }, true);
     // A value from disk must not wait, because no budget would count it. The reads from disk are limited instead.
     if (operations.node.kv.isInMemory && (kvs[0]?.value.length ?? 0) >= LARGE_BYTES)
@@ -75,8 +83,8 @@ export async function listKeys(request: RestRequest<ListOptions>): Promise<KeyLi
     return at < 0 ? undefined : (key.slice(0, at + delimiter.length) as ByteString);
   };
   const range = { ...rangeRequest(whole, query), limit, keysOnly: query.keysOnly };
-  const read = (): Promise<KeyList> => {
-    const first = { ...range, revision: selectedRevision(operations.node, query) };
+  const read = async (): Promise<KeyList> => {
+    const first = { ...range, revision: await selectedRevision(operations, query) };
     if (query.after === undefined || query.after < whole.key) return readPage(request, first, groupOf);
     const group = groupOf(query.after);
     const key = group === undefined ? keyAfter(query.after) : prefixEnd(group);
@@ -123,8 +131,8 @@ async function readPage(
       kvs.push(jsonKeyValue(kv, query.keysOnly));
       bytes += kv.value.length;
     } else {
-      const counted = { ...range, ...prefixRange(group), revision, countOnly: true };
-      keyCount = (await operations.node.kv.range(counted)).count;
+      const counted = { ...range, ...prefixRange(group), revision, countOnly: true, limit: 1 };
+      keyCount = (await readBatch(request, counted, true)).count;
       prefixes.push({ ...jsonKey(group), count: keyCount });
     }
     last = group ?? kv.key;
@@ -139,6 +147,25 @@ async function readPage(
 
 /** Reads the first keys of a range. It reads fewer than the limit if their values would need too much memory. */
 async function readBatch(
+  request: RestRequest,
+  range: RangeRequest,
+  isCounted: boolean,
+): Promise<RangeResponse> {
+  try {
+    return await readFromStore(request, range, isCounted);
+  } catch (error) {
+    if (!(error instanceof RequestError && error.code === "compacted")) throw error;
+    // The count of a single key is evident, and would need all of its later changes.
+    const query = { ...range, isCounted: isCounted && range.rangeEnd !== EMPTY };
+    const past = await withHistory(request, [range], () => readRangeAt(request, query)).catch((failure) => {
+      throw failure instanceof MissingChangesError ? error : failure;
+    });
+    const header = headerAt(request.operations.node.kv.currentRevision, request.operations.node);
+    return { header, kvs: [...past.records], more: past.more, count: past.count };
+  }
+}
+
+async function readFromStore(
   { operations, config, memory, call }: RestRequest,
   range: RangeRequest,
   isCounted: boolean,
@@ -171,18 +198,18 @@ function rangeRequest(range: Pick<RangeRequest, "key" | "rangeEnd">, options: Re
 }
 
 /** Returns the revision that `revision` or `at` selects, or 0 for the current one. */
-function selectedRevision(node: MemberNode, { revision = 0, at }: ReadOptions): number {
+async function selectedRevision(operations: Operations, { revision = 0, at }: ReadOptions): Promise<number> {
   if (at === undefined) return revision;
   try {
-    const found = node.commitTimes.revisionAt(Date.parse(at), node.commitTimeProposer.clusterTimeMs());
+    const found = await revisionAt(operations, Date.parse(at));
     if (found !== undefined) return found;
   } catch (error) {
     if (!(error instanceof StatusError)) throw error;
     throw new ProblemError(400, "ambiguous-time", error.message, "replace ?at= with ?revision=");
   }
-  const { earliestTimeMs } = node.commitTimes;
+  const earliestTimeMs = operations.node.changeLog.reach.timeMs;
   const hint =
-    earliestTimeMs === undefined
+    earliestTimeMs === 0
       ? "the cluster has not recorded the time of any revision yet; use ?revision="
       : `the earliest available time is ${new Date(earliestTimeMs).toISOString()}`;
   throw new ProblemError(400, "revision-compacted", `the history does not reach back to ${at}`, hint);

@@ -1,0 +1,84 @@
+/** Reads the pages of the query for changes, for the routes under `/v1/changes` and `/v1/history`. */
+
+import { z } from "zod";
+import type { Omissions } from "../../../../../lib/api/rest-types.ts";
+import type { ByteString } from "../../../../../lib/bytes.ts";
+import type { ChangeQuery, Gap } from "../../../../../lib/change-log/index.ts";
+import { limits } from "../../../../../lib/limits.ts";
+import type { ChangeResult } from "../../../../change-log/index.ts";
+import { readChanges } from "../../../services/history-reads.ts";
+import type { RestRequest } from "../route.ts";
+import { jsonKey, keyFields } from "../schemas.ts";
+
+/** The fields that say which changes a page could not list. */
+export const omissionFields = {
+  compactRevision: z
+    .int()
+    .optional()
+    .describe("Present on the last page if the changes before this revision are no longer kept."),
+  gaps: z
+    .array(
+      z.object({
+        from: z.int().describe("The first missing revision."),
+        to: z.int().describe("The last missing revision."),
+        fromTime: z.iso.datetime().optional().describe("A time that the missing changes follow."),
+        toTime: z.iso.datetime().optional().describe("A time that the missing changes precede."),
+      }),
+    )
+    .optional()
+    .describe("Revisions within this page that the member's change log lacks. Another member may have them."),
+  excluded: z
+    .array(z.object(keyFields))
+    .optional()
+    .describe(
+      "Prefixes whose compacted changes are not kept (--change-log-exclude), and may be missing from this page.",
+    ),
+};
+
+/** Reads the pages of one query, and collects what they say is missing. Use it inside `withHistory`. */
+export class ChangePages {
+  readonly gaps: Gap[] = [];
+  readonly excluded = new Set<ByteString>();
+  readonly #request: RestRequest;
+  readonly #query: Omit<ChangeQuery, "sizeBytesMax">;
+
+  constructor(request: RestRequest, query: Omit<ChangeQuery, "sizeBytesMax">) {
+    this.#request = request;
+    this.#query = query;
+  }
+
+  async *[Symbol.asyncIterator](): AsyncGenerator<ChangeResult, void> {
+    for (let start: ChangeQuery["start"]; ; ) {
+      const page = await readChanges(this.#request, {
+        ...this.#query,
+        start,
+        sizeBytesMax: limits.changePageBytesMax,
+      });
+      if (page.gap !== undefined) this.gaps.push(page.gap);
+      for (const prefix of page.excluded) this.excluded.add(prefix);
+      yield page;
+      start = page.next;
+      if (start === undefined) return;
+    }
+  }
+
+  /** Returns the `omissionFields` of a response that lists the changes down to the revision `next`, or to the end. */
+  omissions(next: number | undefined): Omissions {
+    const passed = this.gaps.filter(({ to }) => to >= (next ?? 0));
+    const start = passed.find(({ isStart }) => isStart);
+    const timeOf = (timeMs: number) => (timeMs === 0 ? undefined : new Date(timeMs).toISOString());
+    const gaps = passed
+      .filter((gap) => gap !== start)
+      .map(({ from, to, fromTimeMs, toTimeMs }) => ({
+        from,
+        to,
+        fromTime: timeOf(fromTimeMs),
+        toTime: timeOf(toTimeMs),
+      }));
+    return {
+      ...(start && { compactRevision: start.to + 1 }),
+      ...(gaps.length > 0 && { gaps }),
+      ...(this.excluded.size > 0 && { excluded: [...this.excluded].map(jsonKey) }),
+    };
+  }
+}

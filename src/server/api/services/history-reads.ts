@@ -1,0 +1,141 @@
+/** Authorizes and runs the reads of past changes and states, for the History service and the REST API. */
+
+import { createRangeRequest, type RangeRequest } from "../../../codec/index.ts";
+import { EMPTY } from "../../../lib/bytes.ts";
+import type { ChangeQuery, Interval } from "../../../lib/change-log/index.ts";
+import { grpcCode, RequestError, StatusError } from "../../../lib/errors.ts";
+import { limits } from "../../../lib/limits.ts";
+import {
+  type ChangeResult,
+  type PastRange,
+  type PastRangeQuery,
+  queryChanges,
+  readPastRange,
+  recordsOf,
+} from "../../change-log/index.ts";
+import type { CallContext } from "../transport/transport.ts";
+import { withDiskReadBudget } from "./kv/disk-reads.ts";
+import { readChunk } from "./kv/range-stream.ts";
+import { waitForResponseTurn } from "./shared/response-turn.ts";
+import type { ServiceContext } from "./shared/service-context.ts";
+
+/** Factor by which a read from disk asks for fewer keys after their values were too large. */
+const LIMIT_DIVISOR = 8;
+const KEYS_MAX = 10_000;
+
+export type HistoryCall = Pick<ServiceContext, "operations" | "memory" | "config"> & {
+  readonly call: CallContext;
+};
+
+/**
+ * Calls `read` after a read barrier, if the caller may read all of the ranges. It reserves memory for a page, so that only a few
+ * such reads run at a time.
+ */
+export async function withHistory<T>(
+  request: HistoryCall,
+  ranges: readonly Interval[],
+  read: () => Promise<T>,
+): Promise<T> {
+  const { operations, call, memory, config } = request;
+  const { node, credentials } = operations;
+  if (ranges.some(({ key }) => key === EMPTY)) throw new RequestError("emptyKey");
+  const ifPermitted = <Result>(work: () => Result | Promise<Result>) =>
+    credentials.authorize(
+      call,
+      (caller) => {
+        for (const range of ranges) node.authorizer.assertRead(range, caller);
+      },
+      work,
+    );
+  await node.reads.waitForReadIndex();
+  return await ifPermitted(async () => {
+    await waitForResponseTurn(request);
+    // A page grows to twice its limit before it is cut, and the changes that it is chosen from take as much again.
+    const reservedBytes = 4 * (limits.changePageBytesMax + config.requestSizeBytesMax);
+    const result = await withDiskReadBudget(memory.diskReads.scans, call, reservedBytes, read);
+    // The user may have lost the permission meanwhile.
+    return await ifPermitted(() => result);
+  });
+}
+
+/**
+ * Returns one page of changes. Call this inside {@link withHistory}.
+ * @throws RequestError if the query's last revision is in the future.
+ */
+export function readChanges(request: HistoryCall, query: ChangeQuery): Promise<ChangeResult> {
+  const { changeLog, kv } = request.operations.node;
+  if (query.to > kv.currentRevision) throw new RequestError("futureRevision");
+  return queryChanges(changeLog, query, () => pause(request));
+}
+
+/**
+ * Returns the first keys of a range at any revision, with their stamps. Revision 0 is the current one. Call this inside
+ * {@link withHistory}.
+ *
+ * @throws MissingChangesError if the revision is compacted, and the change log does not reach back to it.
+ */
+export async function readRangeAt(request: HistoryCall, query: PastRangeQuery): Promise<PastRange> {
+  const { changeLog, kv } = request.operations.node;
+  const { key, rangeEnd, revision, keysOnly } = query;
+  if (revision === 0 || revision >= kv.compactRevision) {
+    // A read of only the keys would drop their stamps.
+    const range = createRangeRequest({ key, rangeEnd, revision, limit: query.limit || KEYS_MAX });
+    const response = await readFromStore(request, range).catch((error: RequestError) => {
+      if (error.code !== "compacted") throw error;
+    });
+    if (response !== undefined) {
+      const kvs = recordsOf(response);
+      const records = keysOnly ? kvs.map((record) => ({ ...record, value: EMPTY })) : kvs;
+      return { records, more: response.more, count: response.count };
+    }
+  }
+  const readOldest = async (range: RangeRequest) => {
+    for (;;) {
+      const { compactRevision } = kv;
+      try {
+        const response = await readFromStore(request, { ...range, revision: compactRevision });
+        return { response, revision: compactRevision };
+      } catch (error) {
+        // The read may have waited for memory, and another compaction has then overtaken it.
+        if (kv.compactRevision === compactRevision) throw error;
+      }
+    }
+  };
+  return await readPastRange({ changeLog, readOldest, pause: () => pause(request) }, query);
+}
+
+/** Reads the first keys of a range, as many as fit in a page. */
+async function readFromStore({ operations, call, config, memory }: HistoryCall, range: RangeRequest) {
+  const context = { node: operations.node, config, memory };
+  for (let limit = Math.min(range.limit, KEYS_MAX); ; limit = Math.ceil(limit / LIMIT_DIVISOR)) {
+    const response = await readChunk({ ...range, limit }, true, call, context);
+    if (response === undefined) continue;
+    let sizeBytes = 0;
+    const kvs = response.kvs.filter(({ key, value }) => {
+      const fits = sizeBytes < limits.changePageBytesMax;
+      sizeBytes += key.length + value.length;
+      return fits;
+    });
+    return { ...response, kvs, more: response.more || kvs.length < response.kvs.length };
+  }
+}
+
+/** Ends a time slice. Concurrent reads take turns, so that only one runs in each event-loop iteration. */
+async function pause({ memory, call }: HistoryCall): Promise<void> {
+  await memory.responseTurns.next(call);
+  if (call.isCancelled) throw new StatusError(grpcCode.canceled, "the client closed the connection");
+}
+
+/**
+ * Returns the latest revision that was committed at or before a time, or undefined if the history does not reach back to it.
+ * @throws StatusError if the time is ambiguous.
+ */
+export async function revisionAt(
+  { node }: HistoryCall["operations"],
+  timeMs: number,
+): Promise<number | undefined> {
+  return (
+    node.commitTimes.revisionAt(timeMs, node.commitTimeProposer.clusterTimeMs()) ??
+    (await node.changeLog.revisionAt(timeMs))
+  );
+}
