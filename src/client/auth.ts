@@ -1,6 +1,11 @@
 /** The client for etcd's Auth service. */
 
-import { type HeaderOnlyResponse, permissionType, toGrantedPermission } from "../codec/index.ts";
+import {
+  type AuthRecords,
+  type HeaderOnlyResponse,
+  permissionType,
+  toGrantedPermission,
+} from "../codec/index.ts";
 import { checkDeliberate, type KeyTarget, toInterval } from "./kv/key.ts";
 import { type Header, toHeader } from "./kv/key-value.ts";
 import { type CallOptions, callOptionKinds } from "./options.ts";
@@ -70,6 +75,11 @@ export class AuthClient {
   async status(options: CallOptions = {}): Promise<AuthStatus> {
     const { enabled, authRevision } = await this.#call(methods.authStatus, {}, options);
     return { isEnabled: enabled, revision: authRevision };
+  }
+
+  /** @internal Returns the users and roles with their recent changes. It requires the root role. */
+  async records(): Promise<AuthRecords> {
+    return (await this.#call(methods.authChanges, {}, {})).records;
   }
 
   /**

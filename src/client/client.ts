@@ -90,12 +90,10 @@ export class MetaStoreClient extends Namespace {
     const inFlight = new InFlightCalls();
     const caller = new UnaryCaller(pool, authenticator, resolved, inFlight, false);
     const innerCaller = new UnaryCaller(pool, authenticator, resolved, inFlight, true);
-    const openStream = (path: string, header?: string) => (handlers: StreamHandlers) =>
-      new ResumingStream(path, pool, authenticator, resolved, { ...handlers, header });
-    const createWatchStream = (header?: string) =>
-      new WatchStream(clock, openStream(watchPath, header), (key, signal) =>
-        scope.kv.revisionAt(key, signal),
-      );
+    const openStream = (path: string) => (handlers: StreamHandlers) =>
+      new ResumingStream(path, pool, authenticator, resolved, handlers);
+    const createWatchStream = () =>
+      new WatchStream(clock, openStream(watchPath), (key, signal) => scope.kv.revisionAt(key, signal));
     const watchStream = createWatchStream();
     const keepAliveStream = new KeepAliveStream(clock, openStream(keepAlivePath));
     const innerLeases = new LeaseClient(innerCaller, keepAliveStream, pool, resolved);

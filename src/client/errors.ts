@@ -455,3 +455,8 @@ function isRetryable(grpc: number, message: string): boolean {
   if (errorNameOf(message) === "tooManyRequests") return true;
   return grpc === grpcCode.unavailable || grpc === grpcCode.deadlineExceeded || grpc === grpcCode.aborted;
 }
+
+/** Returns true if the server lacks the method that was called, as etcd lacks those of MetaStore. */
+export function isUnimplemented(error: unknown): error is MetaStoreError {
+  return error instanceof MetaStoreError && error.code === "UNIMPLEMENTED";
+}

@@ -62,7 +62,7 @@ export type {
 export type { Mirror, MirrorEvents, MirrorOptions } from "./follow/mirror.ts";
 export type { ChangesOptions } from "./history/changes.ts";
 export type { Difference, DiffOptions } from "./history/diff.ts";
-export type { HistoryChange, HistoryCompacted, HistoryOptions } from "./history/history.ts";
+export type { HistoryChange, HistoryCompacted, HistoryGap, HistoryOptions } from "./history/history.ts";
 export type { Stamp } from "./history/stamps.ts";
 export {
   type Codec,

@@ -10,18 +10,22 @@ import { Session, type SessionOptions } from "./concurrency/session.ts";
 import type { Transaction } from "./concurrency/transaction.ts";
 import { type FollowOptions, followKeys, type KeyChange, type Synced } from "./follow/follow.ts";
 import { Mirror, type MirrorOptions } from "./follow/mirror.ts";
+import { readChangePages } from "./history/change-pages.ts";
+import type { ChangePage, ChangeQuery } from "./history/change-query.ts";
 import { type ChangesOptions, changesOf } from "./history/changes.ts";
 import { type Difference, type DiffOptions, diffKeys } from "./history/diff.ts";
 import {
   type HistoryChange,
   type HistoryCompacted,
+  type HistoryGap,
   type HistoryOptions,
   keyHistory,
 } from "./history/history.ts";
 import { readStamps, type Stamp } from "./history/stamps.ts";
 import { type Codec, checkCodec, type Decoder, text } from "./keys/codec.ts";
 import { commitTimes, type OldestRevision, oldest, revisionAt } from "./keys/commit-times.ts";
-import { type Listing, type ListOptions, listKeys } from "./keys/list.ts";
+import { type Listing, type ListOptions, listKeys, readPages } from "./keys/list.ts";
+import type { Page } from "./keys/pager.ts";
 import { type GetOptions, readKey } from "./keys/read.ts";
 import { View } from "./keys/view.ts";
 import {
@@ -251,8 +255,9 @@ export class Namespace {
    *
    * @param key - The key.
    * @param options - The revision to start from, the timeout of each request, and cancellation.
-   * @returns The changes. If the store has been compacted, the last item has the type `"compacted"`.
-   * @throws {@link CompactedError} from the iterator if `revision` is compacted.
+   * @returns The changes, including the compacted ones that MetaStore's change log has. If older changes may be
+   *   missing, the last item has the type `"compacted"`. An item of the type `"gap"` marks missing ones in between.
+   * @throws {@link CompactedError} from the iterator if the history does not reach back to `revision`.
    *
    * @example Find the last value of a deleted key
    * ```ts
@@ -267,7 +272,10 @@ export class Namespace {
    *
    * @experimental
    */
-  history(key: Bytes, options: HistoryOptions = {}): AsyncIterable<HistoryChange | HistoryCompacted> {
+  history(
+    key: Bytes,
+    options: HistoryOptions = {},
+  ): AsyncIterable<HistoryChange | HistoryGap | HistoryCompacted> {
     return keyHistory(this.#scope, key, options);
   }
 
@@ -277,8 +285,8 @@ export class Namespace {
    *
    * @param versions - Any number of versions. Each is the put or the deletion of `key` at exactly `revision`.
    * @param options - The timeout of each request, and cancellation. A long list takes several requests.
-   * @returns The stamp of each version. It is undefined if the version does not exist, is compacted, or was written
-   *   before the cluster began to record stamps. With etcd, all stamps are undefined.
+   * @returns The stamp of each version. It is undefined if the version does not exist, is older than the change log, or was
+   *   written before the cluster began to record stamps. With etcd, all stamps are undefined.
    * @throws {@link MetaStoreError} with `etcdCode` `"permissionDenied"` unless the user may read every key.
    *
    * @example
@@ -304,8 +312,8 @@ export class Namespace {
    * @param target - One key, a prefix such as `"config/"`, or a range.
    * @param options - The two states, the timeout of each page, and cancellation.
    * @returns The differences, in ascending key order.
-   * @throws {@link CompactedError} from the iterator if a state is compacted before
-   *   its last page has been read.
+   * @throws {@link CompactedError} from the iterator if a state is compacted and the change log does not reach
+   *   back to it. etcd has no change log.
    *
    * @example
    * ```ts
@@ -329,9 +337,9 @@ export class Namespace {
    * @param target - One key, a prefix such as `"config/"`, or a range.
    * @param options - The revisions, whether to include previous values, timeout and cancellation.
    * @returns The events of the revisions `from` to `to`, inclusive.
-   * @throws {@link CompactedError} from the iterator if a revision is compacted before it has been read. With
-   *   `previous`, this also applies to an update or a deletion at the compaction revision, whose previous value
-   *   is gone. `compactRevision` is then the revision after it.
+   * @throws {@link CompactedError} from the iterator if a revision is compacted and not in the change log.
+   *   `compactRevision` is the next revision that can be read. etcd has no change log, and with `previous` it also
+   *   cannot read an update or a deletion at its compaction revision.
    *
    * @example
    * ```ts
@@ -346,6 +354,19 @@ export class Namespace {
    */
   changes(target: KeyTarget, options: ChangesOptions): AsyncIterable<WatchEvent> {
     return changesOf(this.#scope, target, options);
+  }
+
+  /** @internal Runs the query behind the commands that list and undo changes. */
+  changePages(query: ChangeQuery): AsyncIterable<ChangePage> {
+    return readChangePages(this.#scope, "changes", query, {});
+  }
+
+  /** @internal Lists a range at a revision that may be compacted. The count of the pages is then -1. */
+  pastPages(
+    range: KeyRange,
+    options: { readonly revision: number; readonly keysOnly: boolean },
+  ): AsyncGenerator<Page, void> {
+    return readPages(this.#scope, "list", range, { ...options, changeLog: "uncounted" });
   }
 
   /**

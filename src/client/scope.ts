@@ -40,7 +40,7 @@ export interface ClientParts {
   /** Sends the gets of the high-level API. It bypasses the pin of `inOneTimeline()`, so pinned reads use `kv`. */
   readonly getCombiner: GetCombiner;
   readonly watchStream: WatchStream;
-  readonly createWatchStream: (header?: string) => WatchStream;
+  readonly createWatchStream: () => WatchStream;
   readonly revisionReader: RevisionReader;
   readonly inFlight: InFlightCalls;
   readonly warnings: Warnings;
@@ -109,10 +109,10 @@ export class Scope {
 
   /**
    * Returns a copy of this object whose watches use a separate gRPC stream. Closing the client does not end those
-   * watches, so the caller must cancel them. The stream sends `header` as a metadata field.
+   * watches, so the caller must cancel them.
    */
-  withOwnWatchStream(header?: string): Scope {
-    return this.#withParts({ watchStream: this.parts.createWatchStream(header) });
+  withOwnWatchStream(): Scope {
+    return this.#withParts({ watchStream: this.parts.createWatchStream() });
   }
 
   /** Returns a copy of this object that makes its KV calls through `kv`. */

@@ -80,7 +80,7 @@ async function* differences(
   target: KeyTarget,
   options: DiffOptions,
 ): AsyncGenerator<Difference, void, undefined> {
-  for await (const { before, after } of pairKeys(scope, "diff", target, options)) {
+  for await (const { before, after } of pairKeys(scope, target, options)) {
     if (!after) yield { type: "removed", key: before!.keyString(), before, after };
     else if (!before) yield { type: "added", key: after.keyString(), before, after };
     else if (before.message.value !== after.message.value || before.lease !== after.lease)
@@ -89,9 +89,8 @@ async function* differences(
 }
 
 /** Yields the two states of each key that exists at one or both of two revisions or times, in key order. */
-export async function* pairKeys(
+async function* pairKeys(
   scope: Scope,
-  operation: string,
   target: KeyTarget,
   { from, to = 0, onProgress, ...options }: DiffOptions,
 ): AsyncGenerator<Pick<Difference, "before" | "after">, void, undefined> {
@@ -99,8 +98,12 @@ export async function* pairKeys(
     const revision =
       typeof point === "number"
         ? point
-        : await scope.run(operation, target, () => revisionAt(scope, operation, point, options));
-    for await (const { kvs } of readPages(scope, operation, target, { ...options, revision })) {
+        : await scope.run("diff", target, () => revisionAt(scope, "diff", point, options));
+    for await (const { kvs } of readPages(scope, "diff", target, {
+      ...options,
+      revision,
+      changeLog: "uncounted",
+    })) {
       onProgress?.(kvs.length);
       yield* kvs;
     }

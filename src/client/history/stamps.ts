@@ -3,7 +3,7 @@
 import type { KeyVersion, Stamp as StampMessage } from "../../codec/index.ts";
 import { authorKinds } from "../../lib/api/stamp.ts";
 import { limits } from "../../lib/limits.ts";
-import { MetaStoreError } from "../errors.ts";
+import { isUnimplemented } from "../errors.ts";
 import { allKeys, type Bytes, checkKey, toByteString } from "../kv/key.ts";
 import { type CallOptions, callOptionKinds } from "../options.ts";
 import type { Scope } from "../scope.ts";
@@ -59,7 +59,7 @@ export async function readStamps(
         for (const stamp of response.stamps) stamps.push(toStamp(stamp));
       }
     } catch (error) {
-      if (!(error instanceof MetaStoreError) || error.code !== "UNIMPLEMENTED") throw error;
+      if (!isUnimplemented(error)) throw error;
     }
     return prefixed.map((_, index) => stamps[index]);
   });
@@ -82,7 +82,7 @@ function* batchesOf(versions: readonly KeyVersion[]): Generator<KeyVersion[]> {
   if (batch.length > 0) yield batch;
 }
 
-function toStamp({ author, authorKind, timeMs, note }: StampMessage): Stamp | undefined {
+export function toStamp({ author, authorKind, timeMs, note }: StampMessage): Stamp | undefined {
   const kind = authorKinds[authorKind - 1];
   return kind && { author, authorKind: kind, time: timeMs === 0 ? undefined : new Date(timeMs), note };
 }

@@ -2,7 +2,7 @@
 
 import type { CommitTimesRequest, CommitTimesResponse } from "../../codec/index.ts";
 import { limits } from "../../lib/limits.ts";
-import { CompactedError, MetaStoreError } from "../errors.ts";
+import { CompactedError, isUnimplemented, MetaStoreError } from "../errors.ts";
 import { allKeys } from "../kv/key.ts";
 import { type CallOptions, callOptionKinds, sharedDeadline } from "../options.ts";
 import type { Scope } from "../scope.ts";
@@ -32,8 +32,13 @@ export async function revisionAt(
   const available = oldestTime
     ? `the earliest available time is ${oldestTime.toISOString()}`
     : "the server has not recorded the time of any revision yet";
-  const message = `the history does not reach back to ${time.toISOString()}: ${available}, and the oldest available revision is ${response.oldestRevision}`;
-  throw new CompactedError(response.oldestRevision, "", { message, operation, isForTime: true, oldestTime });
+  const message = `the history does not reach back to ${time.toISOString()}: ${available}, and the oldest available revision is ${response.earliestRevision}`;
+  throw new CompactedError(response.earliestRevision, "", {
+    message,
+    operation,
+    isForTime: true,
+    oldestTime,
+  });
 }
 
 /** Throws a TypeError if the options of a read select both a time and a revision. */
@@ -108,10 +113,6 @@ async function call(
       message: `the server at ${error.endpoint} does not record commit times, because it is etcd; use a revision instead of a time`,
     });
   }
-}
-
-function isUnimplemented(error: unknown): error is MetaStoreError {
-  return error instanceof MetaStoreError && error.code === "UNIMPLEMENTED";
 }
 
 function toDate(timeMs: number): Date | undefined {

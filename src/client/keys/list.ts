@@ -6,7 +6,7 @@ import { type CallOptions, callOptionKinds, sharedDeadline } from "../options.ts
 import type { Scope } from "../scope.ts";
 import { checkOptions, describeValue, kinds, type OptionKinds } from "../validate.ts";
 import { checkAt, revisionAt } from "./commit-times.ts";
-import { defaultPageSize, type Page, Pager } from "./pager.ts";
+import { defaultPageSize, type Page, Pager, type PagerOptions } from "./pager.ts";
 
 /**
  * Options of {@link Namespace.list}. `timeoutMs` applies to each request. A page that times out is requested again
@@ -20,8 +20,8 @@ export interface ListOptions extends CallOptions {
    */
   readonly revision?: number;
   /**
-   * Reads the keys as they were at this time (see {@link Namespace.revisionAt}). It cannot be combined with
-   * `revision`, and etcd does not support it.
+   * Reads the keys as they were at this time (see {@link Namespace.revisionAt}), also after a compaction. It cannot
+   * be combined with `revision`, and etcd does not support it.
    *
    * @defaultValue The present
    *
@@ -127,7 +127,12 @@ export async function* readPages(
   scope: Scope,
   operation: string,
   target: KeyTarget,
-  { revision = 0, at, limit = Number.POSITIVE_INFINITY, ...options }: ListOptions,
+  {
+    revision = 0,
+    at,
+    limit = Number.POSITIVE_INFINITY,
+    ...options
+  }: ListOptions & Pick<PagerOptions, "changeLog">,
 ): AsyncGenerator<Page, void> {
   scope = scope.inOneTimeline();
   if (at !== undefined) {
@@ -135,6 +140,7 @@ export async function* readPages(
     revision = await scope.run(operation, target, () => revisionAt(scope, operation, at, callOptions()));
   }
   const pager = new Pager(scope, {
+    changeLog: at && "counted",
     ...options,
     pageSize: Math.min(options.pageSize ?? defaultPageSize, limit),
   });

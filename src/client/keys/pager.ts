@@ -7,6 +7,7 @@ import type { KeyValue } from "../kv/key-value.ts";
 import type { RangeResult } from "../kv/results.ts";
 import type { CallOptions } from "../options.ts";
 import type { Scope } from "../scope.ts";
+import { readRangeAt } from "./past-range.ts";
 
 /** Maximum number of keys in a page, unless the caller chooses another. */
 export const defaultPageSize = 1_000;
@@ -38,6 +39,8 @@ export interface Page {
 export interface PagerOptions extends CallOptions {
   readonly keysOnly?: boolean;
   readonly pageSize?: number | undefined;
+  /** Reads a compacted revision through the change log. With "uncounted", which is faster, `Page.count` may be -1. */
+  readonly changeLog?: "counted" | "uncounted" | undefined;
   /** The limit to which the timeout doubles while a page of one key times out, in milliseconds. By default it stays. */
   readonly timeoutMsMax?: number;
   /** Receives the error of each page that is requested again after a timeout. */
@@ -74,7 +77,7 @@ export class Pager {
     signal = this.#options.signal,
   ): AsyncGenerator<Page, void> {
     const { clock, kv } = this.#scope;
-    const { keysOnly = false } = this.#options;
+    const { keysOnly = false, changeLog } = this.#options;
     let { key, rangeEnd } = toInterval(target);
     let limit = this.#firstLimit;
     let count: number | undefined;
@@ -84,7 +87,11 @@ export class Pager {
       const startedAtMs = clock.nowMs();
       let result: RangeResult;
       try {
-        result = await run(() => kv.range(range, options));
+        result = await run(() =>
+          changeLog === undefined
+            ? kv.range(range, options)
+            : readRangeAt(this.#scope, range, options, changeLog === "counted" && count === undefined),
+        );
       } catch (error) {
         limit = this.#limitAfter(error, rangeEnd === EMPTY ? 1 : limit);
         continue;

@@ -7,6 +7,7 @@ import { type CallOptions, callOptionKinds, sharedDeadline } from "../options.ts
 import type { Scope } from "../scope.ts";
 import { checkOptions, kinds, type OptionKinds } from "../validate.ts";
 import { checkAt, revisionAt } from "./commit-times.ts";
+import { readRangeAt } from "./past-range.ts";
 
 /** Options of {@link Namespace.get}. */
 export interface GetOptions extends CallOptions, Pick<RangeOptions, "revision" | "serializable"> {
@@ -47,7 +48,7 @@ export async function readKey(scope: Scope, key: Bytes, options: GetOptions): Pr
     const callOptions = sharedDeadline(options, scope.parts);
     const revision = await revisionAt(scope, "get", at, callOptions());
     // A serializable read could reach a member that does not have the revision yet.
-    return scope.kv.range(key, { ...callOptions(), revision });
+    return readRangeAt(scope, key, { ...callOptions(), revision });
   };
   return (await scope.run("get", key, read)).kvs[0];
 }

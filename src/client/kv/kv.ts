@@ -155,7 +155,7 @@ export class KvClient {
 
   /**
    * Discards the history before a revision. Current values are kept, but earlier revisions can no longer be
-   * read or watched.
+   * watched or read with `revision`. MetaStore keeps their changes in its change log, unless `forget` is set.
    *
    * @param revision - The oldest revision that stays readable.
    * @param options - Whether to wait until the history has been removed, timeout and cancellation.
@@ -166,7 +166,9 @@ export class KvClient {
    */
   async compact(revision: number, options: CompactOptions = {}): Promise<Header> {
     checkArgument("compact", "the revision", revision, kinds.whole);
-    checkOptions("compact", options, { ...callOptionKinds, physical: kinds.flag });
+    checkOptions("compact", options, { ...callOptionKinds, physical: kinds.flag, forget: kinds.flag });
+    if (options.forget)
+      return toHeader((await this.#caller.callWithRetries(methods.forget, { revision }, options)).header);
     const request = { revision, physical: options.physical ?? false };
     const response = await this.#caller.callWithRetries(methods.compact, request, options);
     return toHeader(response.header);

@@ -105,6 +105,15 @@ export interface CompactOptions extends CallOptions {
    * @defaultValue `false`
    */
   readonly physical?: boolean;
+  /**
+   * Also erases the changes up to the revision from the change log of every member, so that they can no longer be read or
+   * undone. The revision may be compacted already. It requires the root role, and etcd does not support it.
+   *
+   * @defaultValue `false`
+   *
+   * @experimental
+   */
+  readonly forget?: boolean;
 }
 
 /** What a put needs of a {@link Lease}. */

@@ -32,8 +32,6 @@ export interface StreamHandlers {
    * say that the requests may have been applied.
    */
   readonly isWriting?: boolean;
-  /** The name of an additional metadata field, which is sent with the value "true". */
-  readonly header?: string | undefined;
   /**
    * Called each time the stream has connected or reconnected. The server remembers nothing from earlier
    * connections, so the handler must send its requests again.
@@ -194,9 +192,7 @@ export class ResumingStream {
       const tokenTimeoutMs = Math.min(timeoutMs / this.#pool.size, tokenTimeoutMsMax);
       const metadata = await this.#authenticator.metadata(connection, tokenTimeoutMs, signal);
       if (signal.aborted) return;
-      const sent = withLeaderRequired(metadata).clone();
-      if (this.#handlers.header !== undefined) sent.set(this.#handlers.header, "true");
-      const call = connection.duplex(this.#path, sent, {
+      const call = connection.duplex(this.#path, withLeaderRequired(metadata), {
         onMessage: (message, timelineId) => this.#receive(call, message, timelineId),
         onEnd: (failure) => {
           if (call === this.#interim) this.#interim = undefined;

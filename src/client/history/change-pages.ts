@@ -1,0 +1,79 @@
+/** Runs a query for past changes. MetaStore searches its store and its change log, and etcd is read with a watch. */
+
+import type { ChangePosition, ChangesRequest } from "../../codec/index.ts";
+import type { ByteString } from "../../lib/bytes.ts";
+import { inContext, isUnimplemented } from "../errors.ts";
+import { toInterval } from "../kv/key.ts";
+import type { CallOptions } from "../options.ts";
+import type { Scope } from "../scope.ts";
+import { methods } from "../transport/methods.ts";
+import type { ChangePage, ChangeQuery } from "./change-query.ts";
+import { watchPages } from "./watch-pages.ts";
+
+/** Factor by which the pages grow once a caller has read the changes that it expected to need. */
+const PAGE_GROWTH = 8;
+const PAGE_CHANGES_MAX = 100_000;
+
+/** Yields the pages of a query, with any server. The next page is requested only when the caller asks for it. */
+export async function* readChangePages(
+  scope: Scope,
+  operation: string,
+  query: ChangeQuery,
+  options: CallOptions,
+): AsyncGenerator<ChangePage, void> {
+  const pinned = scope.inOneTimeline();
+  try {
+    yield* requestPages(pinned, operation, query, options);
+  } catch (error) {
+    if (!isUnimplemented(error)) throw error;
+    try {
+      yield* watchPages(pinned, query, options);
+    } catch (failure) {
+      throw inContext(failure, operation, () => scope.fullKey(query.targets[0]!));
+    }
+  }
+}
+
+/** Yields the pages of a query. @throws MetaStoreError with the code UNIMPLEMENTED if the server is etcd. */
+export async function* requestPages(
+  scope: Scope,
+  operation: string,
+  query: ChangeQuery,
+  options: CallOptions,
+): AsyncGenerator<ChangePage, void> {
+  if (query.from > query.to) return;
+  const { prefix, parts } = scope;
+  let limit = query.expectedCount ?? 0;
+  let start: ChangePosition | undefined;
+  do {
+    const request = { ...toRequest(scope, query), limit, start };
+    const { changes, gap, excluded, next } = await scope.run(operation, query.targets[0]!, () =>
+      parts.innerCaller.callWithRetries(methods.changes, request, options),
+    );
+    for (const { record, previous } of changes) prefix.removeFrom({ kv: record, prevKv: previous });
+    yield {
+      changes,
+      endsWithinRevision: next !== undefined && next.sub > 0,
+      gap,
+      excluded: excluded.map((each) => each.slice(prefix.bytes.length) as ByteString),
+    };
+    start = next;
+    limit = Math.min(limit * PAGE_GROWTH, PAGE_CHANGES_MAX);
+  } while (start !== undefined);
+}
+
+function toRequest({ prefix }: Scope, query: ChangeQuery): Omit<ChangesRequest, "limit" | "start"> {
+  return {
+    ranges: query.targets.map((target) => prefix.addTo(toInterval(target))),
+    fromRevision: query.from,
+    toRevision: query.to,
+    sinceMs: query.sinceMs ?? 0,
+    untilMs: query.untilMs ?? 0,
+    authors: query.authors ?? [],
+    note: query.note ?? "",
+    type: [undefined, "put", "delete"].indexOf(query.only),
+    keysOnly: query.keysOnly ?? false,
+    prevKv: query.hasPrevious ?? false,
+    oldestFirst: query.isOldestFirst ?? false,
+  };
+}

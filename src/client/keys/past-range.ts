@@ -1,0 +1,58 @@
+/** Reads keys at a revision that may be compacted. MetaStore then takes the later changes back with its change log. */
+
+import { EMPTY, toUtf8 } from "../../lib/bytes.ts";
+import { CompactedError, isUnimplemented, MetaStoreError } from "../errors.ts";
+import { type KeyTarget, toInterval } from "../kv/key.ts";
+import { KeyValue, toHeader } from "../kv/key-value.ts";
+import type { RangeResult } from "../kv/results.ts";
+import type { CallOptions } from "../options.ts";
+import type { Scope } from "../scope.ts";
+import { methods } from "../transport/methods.ts";
+
+export interface PastRangeOptions extends CallOptions {
+  readonly revision: number;
+  readonly limit?: number;
+  readonly keysOnly?: boolean;
+}
+
+/**
+ * Reads the first keys of a range from the store or, if the revision is compacted, with {@link readPastRange}.
+ * @throws CompactedError if the change log does not reach back to the revision, or the server is etcd.
+ */
+export async function readRangeAt(
+  scope: Scope,
+  target: KeyTarget,
+  options: PastRangeOptions,
+  isCounted = false,
+): Promise<RangeResult> {
+  try {
+    return await scope.kv.range(target, options);
+  } catch (error) {
+    const isCompacted = error instanceof MetaStoreError && error.etcdCode === "compacted";
+    if (!isCompacted || (error as CompactedError).isNewTimeline || options.revision === 0) throw error;
+    return await readPastRange(scope, target, options, isCounted).catch((failure: unknown) => {
+      throw isUnimplemented(failure) ? error : failure;
+    });
+  }
+}
+
+/**
+ * Reads the first keys of a range. The message of each pair is a record with its stamp.
+ * @param isCounted - Counting needs all later changes of the range. Without it, the count may be -1.
+ */
+export async function readPastRange(
+  { parts, prefix }: Scope,
+  target: KeyTarget,
+  { revision, limit = 0, keysOnly = false, ...options }: PastRangeOptions,
+  isCounted = false,
+): Promise<RangeResult> {
+  const request = prefix.addTo({ ...toInterval(target), revision, limit, keysOnly, isCounted });
+  const response = await parts.innerCaller.callWithRetries(methods.pastRange, request, options);
+  const { header, records, more, count, gap, excluded } = response;
+  if (gap !== undefined) {
+    const message = `revision ${revision} has been compacted, and the change log leaves out the prefix ${JSON.stringify(toUtf8(excluded))}`;
+    throw new CompactedError(gap.to, "", excluded === EMPTY ? {} : { message });
+  }
+  prefix.removeFrom({ kvs: records });
+  return { header: toHeader(header), kvs: records.map((record) => new KeyValue(record)), more, count };
+}
