@@ -10,4 +10,4 @@ export { contains, isSingleKey, isUnderPrefix, overlapsPrefix } from "./interval
 export { chooseMerge, mergeFiles } from "./merge.ts";
 export { ChangePage, type ChangeQuery, type Position } from "./page.ts";
 export { type ChangeLogSettings, filesOverLimit, isExpired, sizeLimitOf } from "./retention.ts";
-export type { Change, ChangeRecord, Gap, Interval, Span, TimeRow } from "./types.ts";
+export type { Change, ChangeRecord, ChangeStamp, Gap, Interval, Span, TimeRow } from "./types.ts";

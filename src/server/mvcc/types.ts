@@ -160,8 +160,6 @@ export interface WatchSink {
    * their number.
    */
   readonly isInternal?: boolean;
-  /** True if a progress request also gets a response for watchers that are still reading the history. */
-  readonly wantsCatchUpProgress?: boolean;
 }
 
 /** One watch response, as it is passed to the code that sends it to the client. */

@@ -70,8 +70,6 @@ export interface CatchUpTargets {
  * up.
  */
 export class CatchUp {
-  /** Number of time slices that have run. It does not grow while a read from disk is pending. */
-  sliceCount = 0;
   readonly #source: WatchSource;
   readonly #clock: Clock;
   readonly #prng: Prng;
@@ -181,7 +179,6 @@ export class CatchUp {
   }
 
   #runSlice(): void {
-    this.sliceCount++;
     const startMs = this.#clock.nowMs();
     const isTimeUp = () => this.#clock.nowMs() - startMs >= this.#limits.timeSliceMs;
     do {

@@ -125,9 +125,6 @@ export class WatchHub {
       get hasPendingLargeCommit() {
         return hub.#large.isInProgress;
       },
-      get catchUpSliceCount() {
-        return hub.#catchUp.sliceCount;
-      },
       enter: (watcher) => this.#enter(watcher),
       leave: (watcher) => this.#leave(watcher),
       delivered: (eventCount) => {

@@ -39,8 +39,6 @@ export interface StreamHost {
    * iterations. During that time, even a watcher that is not lagging may lack some recent events.
    */
   readonly hasPendingLargeCommit: boolean;
-  /** A number that grows for as long as the reading of the history for lagging watchers advances. */
-  readonly catchUpSliceCount: number;
   /** Starts delivering events to a watcher, beginning at its `nextRevision`. */
   enter(watcher: Watcher): void;
   /** Stops delivering events to a watcher, whatever its state. */
@@ -85,13 +83,10 @@ export class HubStream implements WatchStream, WatcherStream {
    * Streams with few watchers do not keep this count.
    */
   #progressRequests = 0;
-  /** The host's `catchUpSliceCount` when this stream last reported the positions of its unsynced watchers. */
-  #reportedSliceCount: number;
 
   constructor(host: StreamHost, sink: WatchSink) {
     this.#host = host;
     this.#sink = sink;
-    this.#reportedSliceCount = host.catchUpSliceCount;
   }
 
   get isFull(): boolean {
@@ -160,13 +155,12 @@ export class HubStream implements WatchStream, WatcherStream {
 
   /**
    * Handles a client's request for a watch progress notification. The request is ignored if the stream has no
-   * watchers, has too many unsent responses, or has a lagging watcher and no `wantsCatchUpProgress`.
+   * watchers, has too many unsent responses, or has a lagging watcher.
    */
   requestProgress(): void {
     // On a stream with many watchers, requests that arrive together are combined to save time.
     if (this.#isFull || this.#watchers.size === 0) return;
     if (this.#watchers.size <= FEW_WATCHERS) {
-      if (this.#sink.wantsCatchUpProgress) this.#sendCatchUpProgress();
       this.#sendRequestedProgress(1);
       return;
     }
@@ -280,17 +274,6 @@ export class HubStream implements WatchStream, WatcherStream {
     if (this.#watchers.size === 0) return;
     for (const watcher of this.#watchers.values()) if (!this.#hasProgress(watcher)) return;
     for (let i = 0; i < times && !this.#isFull; i++) this.#sendProgress(NO_WATCH_ID);
-  }
-
-  /**
-   * Sends the position of each unsynced watcher, if more of the history has been read since the last call. The position
-   * can stay the same, for example within a large revision.
-   */
-  #sendCatchUpProgress(): void {
-    if (this.#reportedSliceCount === this.#host.catchUpSliceCount) return;
-    this.#reportedSliceCount = this.#host.catchUpSliceCount;
-    for (const { id, state, nextRevision } of this.#watchers.values())
-      if (state === "unsynced" && !this.#isFull) this.#sendProgress(id, nextRevision - 1);
   }
 
   #sendProgress(watchId: WatchId, revision = this.#host.notifiedRevision): void {

@@ -10,7 +10,6 @@ import {
   describeEvents,
   ManualClock,
   RecordingSink,
-  SlowDiskSource,
   WatchFixture,
 } from "./watch-fixture.ts";
 
@@ -300,7 +299,6 @@ describe("Progress notifications on a watch stream", () => {
         checks++;
         return false;
       },
-      catchUpSliceCount: 0,
       enter: () => {},
       leave: () => {},
       delivered: () => {},
@@ -397,33 +395,5 @@ describe("Progress notifications on a watch stream", () => {
     fixture.clock.advance(1_100);
     assert.equal(sink.take().length, 1);
     assert.equal(fixture.hub.slowWatcherCount, 1);
-  });
-});
-
-describe("A progress request while a watcher reads the history", () => {
-  async function progressOf(wantsCatchUpProgress: boolean): Promise<number[][]> {
-    const fixture = new WatchFixture({ scanRecordsMax: 2, pageRecordsMax: 2 }, new SlowDiskSource());
-    fixture.put("b", "c", "d", "e");
-    for (let i = 0; i < 10; i++) fixture.put("b");
-    const sink = Object.assign(new RecordingSink(), { wantsCatchUpProgress });
-    const stream = fixture.hub.openStream(sink);
-    stream.create(createRequest({ key: bytes("a"), startRevision: 2 }));
-    sink.take();
-    const revisions: number[][] = [];
-    for (const isPageRead of [false, false, true, true, true, false]) {
-      if (isPageRead) await fixture.source.deliver();
-      fixture.clock.advance(100);
-      stream.requestProgress();
-      revisions.push(sink.take().map(({ revision }) => revision));
-    }
-    return revisions;
-  }
-
-  it("gets the watcher's position only if the search has advanced, also within a revision", async () => {
-    assert.deepEqual(await progressOf(true), [[1], [], [1], [1], [2], []]);
-  });
-
-  it("is ignored, as in etcd, unless the stream has asked for such progress", async () => {
-    assert.deepEqual((await progressOf(false)).flat(), []);
   });
 });

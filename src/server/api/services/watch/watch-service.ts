@@ -4,7 +4,6 @@
  */
 
 import type { WatchCreateRequest, WatchRequest } from "../../../../codec/index.ts";
-import { catchUpProgressHeader } from "../../../../lib/api/key-history.ts";
 import { type ByteString, EMPTY } from "../../../../lib/bytes.ts";
 import { codeNameOf, type ErrorName, grpcCode, RequestError, StatusError } from "../../../../lib/errors.ts";
 import type { Caller } from "../../../auth/index.ts";
@@ -60,7 +59,6 @@ export class WatchCall implements WatchSink, PermittedCall {
   // Undelivered events stay in the store's history. If they are compacted before delivery resumes, the
   // watcher is cancelled.
 
-  readonly wantsCatchUpProgress: boolean;
   readonly #stream: WatchClient;
   readonly #output: WatchResponses;
   readonly #operations: Operations;
@@ -94,7 +92,6 @@ export class WatchCall implements WatchSink, PermittedCall {
     createOutput: (onWritable: () => void) => WatchResponses,
     operations: Operations,
   ) {
-    this.wantsCatchUpProgress = stream.context.metadata.has(catchUpProgressHeader);
     this.#permissions = operations.watchPermissions;
     this.#stream = stream;
     this.#output = createOutput(() => this.#onWritable());
