@@ -14,7 +14,6 @@ import {
 } from "../tools/cli/index.ts";
 import { ListPrinter } from "../tools/cli/output/list-printer.ts";
 import { authorText, noteText, timeText } from "../tools/cli/output/stamp-text.ts";
-import { archiveFlags } from "../tools/undo/flags.ts";
 import { PastReader } from "../tools/undo/index.ts";
 
 const headers = ["KEY", "REV", "TIME", "AUTHOR", "NOTE"];
@@ -35,7 +34,6 @@ In a pipe, prints one KEY<TAB>REVISION<TAB>TIME<TAB>AUTHOR<TAB>NOTE line per key
   static override flags = {
     prefix: impliedPrefixFlag,
     ...pointFlags("Show the keys as they were"),
-    ...archiveFlags,
   };
 
   protected override exitsOnBrokenPipe = true;
@@ -45,10 +43,9 @@ In a pipe, prints one KEY<TAB>REVISION<TAB>TIME<TAB>AUTHOR<TAB>NOTE line per key
     const { args, flags } = await this.parse(Blame);
     const out = this.outputFor(flags);
     const connected = await this.connect(flags, { maxResponseBytes: limits.bulkResponseBytesMax });
-    const needsCluster = !flags.rev && !flags.at;
-    const pastReader = await PastReader.of(connected, flags, { out, needsCluster, isSilent: true });
+    const pastReader = new PastReader(connected.client, out, { isSilent: true });
     const range = connected.library.prefix(args.prefix ?? "");
-    const { revision, pages, stampsOf } = await pastReader.readKeys(range, flags, { keysOnly: true });
+    const { revision, pages } = await pastReader.readKeys(range, flags, { keysOnly: true });
     const printer = new ListPrinter(out, "keys");
     const isTable = out.format === "table";
     // The rows are printed page by page, so a column can only become wider.
@@ -63,7 +60,7 @@ In a pipe, prints one KEY<TAB>REVISION<TAB>TIME<TAB>AUTHOR<TAB>NOTE line per key
     let count = 0;
     for await (const kvs of pages) {
       const versions = kvs.map(({ key, revision }) => ({ key, revision }));
-      const stamps = await stampsOf(kvs);
+      const stamps = await pastReader.stampsOf(kvs);
       const rows = versions.map(({ key, revision }, index) => {
         const stamp = stamps[index]!;
         const time = isTable ? timeText(stamp) : (stamp.time ?? "");

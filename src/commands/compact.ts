@@ -1,18 +1,20 @@
 /** Implements `metastore compact`, which discards the key history before a revision. */
 
 import { Args, Flags } from "@oclif/core";
-import { compactionWarning } from "../lib/api/key-history.ts";
 import { ConnectedCommand, parseWholeNumber } from "../tools/cli/index.ts";
 import { confirm, optionalYesFlag, shouldAsk } from "../tools/cli/terminal/confirm.ts";
 
 export default class Compact extends ConnectedCommand {
   static override summary = "Discard the key history before a revision.";
   static override description =
-    `Afterwards, reads and watches at older revisions fail with exit code 8. Current values are not affected. ${compactionWarning}. It cannot be reversed, so the command asks first on a terminal.`;
+    `Frees the space that old versions take in the store. Current values are not affected. Afterwards, watches and etcd clients' reads at older revisions fail, so the command asks first on a terminal.
+
+MetaStore moves the old versions to its change log, where log, history and revert still find them. To erase them, for example after a secret has leaked, add --forget. A compaction of etcd, or of a cluster without a change log, always erases them.`;
   static override hiddenAliases = ["compaction"];
   static override examples = [
     "<%= config.bin %> <%= command.id %> 1200",
     "<%= config.bin %> <%= command.id %> now --physical",
+    "<%= config.bin %> <%= command.id %> now --forget",
   ];
   static override args = {
     revision: Args.string({
@@ -24,6 +26,11 @@ export default class Compact extends ConnectedCommand {
   static override flags = {
     physical: Flags.boolean({
       description: "Wait until the contacted member has removed the old revisions from its storage.",
+    }),
+    forget: Flags.boolean({
+      description:
+        "Also erase the changes up to REVISION from the change log of every member. They can then no longer be listed or undone, for any prefix.",
+      exclusive: ["physical"],
     }),
     yes: optionalYesFlag,
   };
@@ -37,11 +44,19 @@ export default class Compact extends ConnectedCommand {
     // The header of any read contains the current revision.
     const revision = given ?? (await client.kv.range("now", { countOnly: true })).header.revision;
     if (shouldAsk(connected, flags.yes)) {
-      const details = [`${compactionWarning}. Later changes can still be undone.`];
-      await confirm({ action: `discard the history before revision ${revision}`, details, yes: false });
+      const [action, detail] = flags.forget
+        ? [
+            `erase the history before revision ${revision}`,
+            "The erased changes can no longer be undone, for any prefix.",
+          ]
+        : [
+            `discard the history before revision ${revision}`,
+            "Undo can then reach those changes only through a change log.",
+          ];
+      await confirm({ action, details: [detail], yes: false });
     }
-    const header = await client.kv.compact(revision, { physical: flags.physical });
+    const header = await client.kv.compact(revision, { physical: flags.physical, forget: flags.forget });
     if (out.isJson) await out.json({ revision: header.revision, compacted: revision });
-    else await out.line(`compacted revision ${revision}`);
+    else await out.line(`${flags.forget ? "compacted and forgot up to" : "compacted"} revision ${revision}`);
   }
 }

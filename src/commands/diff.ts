@@ -15,7 +15,6 @@ import { parseRevisionRange } from "../tools/cli/input/points.ts";
 import { ListPrinter } from "../tools/cli/output/list-printer.ts";
 import { byText, revisionText } from "../tools/cli/output/stamp-text.ts";
 import { SpillFile } from "../tools/plan/index.ts";
-import { archiveFlags } from "../tools/undo/flags.ts";
 import {
   differenceRecord,
   differencesOf,
@@ -29,7 +28,7 @@ import {
 export default class Diff extends ConnectedCommand {
   static override summary = "Show how the keys under a prefix have changed.";
   static override description =
-    `Compares two states and prints a unified diff of each key whose value or lease differs, after a line with the author of its last change. Changes between the two states that cancel out are not shown. Exits with code 0 whether or not there are differences, and with code 8 if a state has been compacted and is not in the archive.`;
+    `Compares two states and prints a unified diff of each key whose value or lease differs, after a line with the author of its last change. Changes between the two states that cancel out are not shown. Exits with code 0 whether or not there are differences, and with code 8 if a state is older than the change log.`;
   static override examples = [
     "<%= config.bin %> <%= command.id %> config/ --since 1h",
     "<%= config.bin %> <%= command.id %> config/ --rev 100..200",
@@ -45,7 +44,6 @@ export default class Diff extends ConnectedCommand {
     }),
     since: timeFlag({ description: `Compare with the state at this time. ${timeHelp}`, aliases: ["at"] }),
     keys: Flags.boolean({ description: "Print only ADDED, CHANGED or REMOVED and the key." }),
-    ...archiveFlags,
   };
 
   protected override exitsOnBrokenPipe = true;
@@ -63,7 +61,7 @@ export default class Diff extends ConnectedCommand {
       );
     const connected = await this.connect(flags, { maxResponseBytes: limits.bulkResponseBytesMax });
     const range = connected.library.prefix(args.prefix ?? "");
-    const pastReader = await PastReader.of(connected, flags, { out });
+    const pastReader = new PastReader(connected.client, out);
     const before = await pastReader.readKeys(range, {
       rev: revisions?.from,
       at: flags.since,
@@ -87,12 +85,10 @@ export default class Diff extends ConnectedCommand {
       await out.bytes(heading + diffText(each, { from, to, isColored: out.isColored }));
     };
     const comparison = { range, before, after };
-    const spillFile = () => (this.#spillFile ??= new SpillFile({ isEncrypted: true }));
+    const spillFile = () => (this.#spillFile ??= new SpillFile());
     try {
       // Scripts split the lines of --keys, so those have no author.
-      const hasAuthors =
-        (!flags.keys || out.format !== "simple") &&
-        (after.origin === undefined || (await pastReader.cluster.stamps.isSupported()));
+      const hasAuthors = (!flags.keys || out.format !== "simple") && (await pastReader.stamps.isSupported());
       if (hasAuthors)
         for await (const [each, last] of withLastChanges(pastReader, comparison, spillFile))
           await print(each, last);

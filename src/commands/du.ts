@@ -231,7 +231,9 @@ async function historyUsage(
   to: number,
   onChange: () => void,
 ): Promise<{ readonly from: number; readonly tally: HistoryTally }> {
-  for (let from = 1; ; ) {
+  // The change log has older changes, but they take no space in the store. With etcd, a user may be unable to look this up.
+  const oldest = await client.oldest().catch(() => undefined);
+  for (let from = Math.min(oldest?.revision ?? 1, to); ; ) {
     const tally = new HistoryTally(levels);
     try {
       for await (const { kv } of client.changes(library.prefix(toBytes(levels.prefix)), { from, to })) {
@@ -241,7 +243,7 @@ async function historyUsage(
       return { from, tally };
     } catch (error) {
       const { name, compactRevision } = error as CompactedError;
-      if (name !== "CompactedError" || compactRevision <= from || compactRevision > to) throw error;
+      if (name !== "CompactedError" || compactRevision <= from || compactRevision > to + 1) throw error;
       from = compactRevision;
     }
   }

@@ -8,6 +8,7 @@ import { UsageError } from "../lib/errors.ts";
 import { NodeFs } from "../lib/fs/fs.ts";
 import { limits } from "../lib/limits.ts";
 import { secretBytes } from "../lib/secure-random.ts";
+import type { TimelineRecord } from "../lib/timeline.ts";
 import { resolveCluster } from "../tools/cli/contexts/selection.ts";
 import type { ConnectionFlagValues, OutputFlagValues } from "../tools/cli/flags.ts";
 import {
@@ -37,8 +38,7 @@ import {
   textFormats,
   writeDirectory,
 } from "../tools/transfer/index.ts";
-import { archiveFlags } from "../tools/undo/flags.ts";
-import { PastReader } from "../tools/undo/index.ts";
+import { isCompacted, PastReader } from "../tools/undo/index.ts";
 
 export default class Export extends ConnectedCommand {
   static override summary = "Write the keys under a prefix, at one revision, in a form that import reads.";
@@ -47,7 +47,7 @@ export default class Export extends ConnectedCommand {
 
 All formats but json record the cluster, its timeline and the revision, so that an import into the same cluster skips the keys that have changed since. Only jsonl records leases, so the other formats leave out the keys that have one.
 
-With --rev or --at, a state that the cluster has compacted is read from the archive, and is imported like a backup. With --snapshot, the keys come from a backup of MetaStore or etcd, and no server is contacted. The whole backup is verified before anything is written, and the selected keys are sorted in TMPDIR. Importing the result creates the missing keys, and skips those that differ unless you add --force or the format is json.
+With --rev or --at, a compacted state is read from the change log. A still older one is read from the archive of the context, and is imported like a backup. With --archive, no server is contacted. With --snapshot, the keys come from a backup of MetaStore or etcd, and no server is contacted. The whole backup is verified before anything is written, and the selected keys are sorted in TMPDIR. Importing the result creates the missing keys, and skips those that differ unless you add --force or the format is json.
 
 If there is no key to export, nothing is written and the exit code is 3. If the export fails, stdout is empty or ends with a syntax error, --file is left unchanged, and --dir is unchanged or contains a file named %incomplete. Import also detects an export that was cut off. An export has no history, leases or users; for a backup, use snapshot save.`;
   static override examples = [
@@ -56,6 +56,7 @@ If there is no key to export, nothing is written and the exit code is 3. If the 
     "<%= config.bin %> <%= command.id %> config/app/ --format env",
     "<%= config.bin %> <%= command.id %> config/ --dir config",
     "<%= config.bin %> <%= command.id %> config/ --at 20m --file before.jsonl",
+    "<%= config.bin %> <%= command.id %> config/ --at 60d --archive s3://bucket/prod --identity key.txt",
     "<%= config.bin %> <%= command.id %> --snapshot backup.snap config/ | <%= config.bin %> import -",
   ];
   static override args = { prefix: prefixArg };
@@ -83,7 +84,18 @@ If there is no key to export, nothing is written and the exit code is 3. If the 
       helpValue: "<file>",
       exclusive: ["archive"],
     }),
-    ...archiveFlags,
+    archive: Flags.string({
+      description:
+        "Read from this archive instead of a server: a directory or s3://BUCKET/PATH. An archive in METASTORE_ARCHIVE is read only for a state that the server no longer has.",
+      helpValue: "<url>",
+    }),
+    identity: Flags.string({
+      description:
+        "Decrypt with the secret key in this file. Can be repeated. Env: METASTORE_IDENTITY, for an archive.",
+      helpValue: "<file>",
+      multiple: true,
+      multipleNonGreedy: true,
+    }),
     "skip-hash-check": Flags.boolean({
       description:
         "Accept a backup with a missing or wrong SHA-256 checksum, such as member/snap/db from a stopped etcd.",
@@ -104,9 +116,14 @@ If there is no key to export, nothing is written and the exit code is 3. If the 
     const format = formatFor(flags, file);
     const traits = flags.dir === undefined ? await loadFormat(format) : directoryTraits;
     const { snapshot } = flags;
-    if (snapshot === undefined && flags.identity !== undefined && !flags.rev && flags.at === undefined)
+    if (
+      (snapshot ?? flags.archive) === undefined &&
+      flags.identity !== undefined &&
+      !flags.rev &&
+      flags.at === undefined
+    )
       throw new UsageError(
-        "--identity requires --snapshot, --rev or --at",
+        "--identity requires --snapshot, --archive, --rev or --at",
         "specify the backup or the past state to read",
       );
     const pages =
@@ -145,17 +162,24 @@ If there is no key to export, nothing is written and the exit code is 3. If the 
     out.remark(`exported ${countText(count, "key")} · rev ${point.revision}`);
   }
 
-  async #readServer(flags: SourceFlags, prefix: Buffer, out: Output): Promise<AsyncIterable<Page>> {
+  async #readServer(flags: SourceFlags, prefix: Buffer, out: Output): Promise<AsyncIterable<Page> | Page[]> {
+    const { archive: location, namespace = "" } = await resolveCluster(flags, process.env);
+    const readArchive = async (timelines?: readonly TimelineRecord[]): Promise<Page[]> => {
+      const { readArchivedKeys } = await import("../tools/undo/archived-keys.ts");
+      const options = { location: location!, namespace, prefix, point: flags, timelines, out };
+      const { revision, kvs } = await readArchivedKeys(options);
+      return [{ clusterId: BACKUP_ID, revision, count: kvs.length, kvs }];
+    };
+    if (flags.archive !== undefined) return await readArchive();
     const connected = await this.connect(flags, { maxResponseBytes: limits.bulkResponseBytesMax });
-    const needsCluster = !flags.rev && flags.at === undefined;
-    const pastReader = await PastReader.of(connected, flags, { out, needsCluster, isSilent: true });
-    const { revision, count, origin, pages } = await pastReader.readKeys(
-      connected.library.prefix(prefix),
-      flags,
-    );
-    const point = origin
-      ? namespacedPoint({ ...origin, revision }, namespaceOf(connected))
-      : { clusterId: BACKUP_ID, revision };
+    const { client, library } = connected;
+    const pastReader = new PastReader(client, out, { isSilent: true });
+    const keys = await pastReader.readKeys(library.prefix(prefix), flags).catch((error) => {
+      if (location === undefined || !isCompacted(error)) throw error;
+    });
+    if (keys === undefined) return await readArchive(await client.maintenance.timelines());
+    const { revision, count, origin, pages } = keys;
+    const point = namespacedPoint({ ...origin, revision }, namespaceOf(connected));
     async function* exported(): AsyncGenerator<Page> {
       for await (const kvs of pages) yield { ...point, count, kvs };
     }

@@ -1,7 +1,7 @@
 /** Implements `metastore get`, which reads a key or a range of keys. */
 
 import { Flags } from "@oclif/core";
-import type { KeyRange, KeyValue, RangeOptions, RangeResult } from "../client/index.ts";
+import type { KeyRange, KeyValue, MetaStoreError, RangeOptions, RangeResult } from "../client/index.ts";
 import { UsageError } from "../lib/errors.ts";
 import {
   ConnectedCommand,
@@ -23,7 +23,6 @@ import {
   toText,
   wholeNumberFlag,
 } from "../tools/cli/index.ts";
-import { archiveFlags } from "../tools/undo/flags.ts";
 import type { PastKeys } from "../tools/undo/index.ts";
 
 const sortFields = {
@@ -42,7 +41,7 @@ export default class Get extends ConnectedCommand {
   static override description =
     `For a single key, prints the value. In a pipe, the default output is exactly the stored bytes. On a terminal, control characters are escaped unless --raw is set. For a range, prints a table on a terminal and otherwise one KEY<TAB>VALUE line per key. The key is printed as by ls. In the value, tabs, newlines, backslashes and control characters are escaped as in C.
 
-With --rev or --at, a state that the cluster has compacted is read from the archive. Exits with code 3 if a single key does not exist. An empty range is not an error.`;
+With --rev or --at, a compacted state is read from the change log. Exits with code 3 if a single key does not exist. An empty range is not an error.`;
   static override examples = [
     "<%= config.bin %> <%= command.id %> config/color",
     "<%= config.bin %> <%= command.id %> config/ --prefix",
@@ -65,7 +64,6 @@ With --rev or --at, a state that the cluster has compacted is read from the arch
       hidden: true,
     }),
     ...pointFlags("Read the keys as they were"),
-    ...archiveFlags,
     limit: wholeNumberFlag("Maximum number of keys to return. Default: 0 (no limit).", "<keys>"),
     keys: Flags.boolean({
       description: "Print only the keys, without values.",
@@ -117,16 +115,15 @@ With --rev or --at, a state that the cluster has compacted is read from the arch
     };
     const read = async (): Promise<Result> =>
       client.kv.range(target, { ...options, revision: (await resolveRevision(client, flags)) ?? 0 });
-    const readPast = async (): Promise<Result> => {
-      const { PastReader, rangeOfKey } = await import("../tools/undo/index.ts");
-      const pastReader = await PastReader.of(connected, flags, { out });
+    const readPast = async (error: MetaStoreError): Promise<Result> => {
+      const { isCompacted, PastReader, rangeOfKey } = await import("../tools/undo/index.ts");
+      if (!isCompacted(error)) throw error;
       const range = isRange ? (target as KeyRange) : rangeOfKey(args.key);
-      return (
-        (await pastReader.unlessCompacted(read)) ??
-        toResult(await (await pastReader.archive()).readKeys(range, flags), options)
-      );
+      const keysOnly = (flags.keys || flags.count) && sort?.by !== "value";
+      const pastReader = new PastReader(client, out, { isSilent: true });
+      return toResult(await pastReader.readKeys(range, flags, { keysOnly }), options);
     };
-    const result = await (flags.rev || flags.at ? readPast() : read());
+    const result = await (flags.rev || flags.at ? read().catch(readPast) : read());
     if (flags.count) {
       await (out.isJson
         ? out.json({ revision: result.header.revision, count: result.count })
@@ -145,11 +142,8 @@ With --rev or --at, a state that the cluster has compacted is read from the arch
   }
 }
 
-/** Sorts and limits keys from the archive as a server does. */
-async function toResult(
-  { revision, count, pages }: PastKeys,
-  { sort, limit }: RangeOptions,
-): Promise<Result> {
+/** Sorts and limits keys from the change log as a server does. */
+async function toResult({ revision, pages }: PastKeys, { sort, limit }: RangeOptions): Promise<Result> {
   const kvs: KeyValue[] = [];
   for await (const page of pages) kvs.push(...page);
   const field = sortFields[sort?.by ?? "key"];
@@ -159,7 +153,7 @@ async function toResult(
       sign * (Number(left[field] > right[field]) - Number(left[field] < right[field])),
   );
   const shown = limit ? kvs.slice(0, limit) : kvs;
-  return { header: { revision }, count, kvs: shown, more: shown.length < count };
+  return { header: { revision }, count: kvs.length, kvs: shown, more: shown.length < kvs.length };
 }
 
 function toSort(text: string): NonNullable<RangeOptions["sort"]> {

@@ -1,5 +1,8 @@
 /** Implements `metastore history`, which lists the changes of one key. */
 
+import type { HistoryChange, HistoryCompacted, HistoryGap } from "../client/index.ts";
+import { toJsonStamp } from "../lib/api/stamp.ts";
+import type { Gap } from "../lib/change-log/index.ts";
 import { UsageError } from "../lib/errors.ts";
 import {
   ConnectedCommand,
@@ -13,15 +16,14 @@ import {
 } from "../tools/cli/index.ts";
 import { ListPrinter } from "../tools/cli/output/list-printer.ts";
 import { authorText, noteText, timeText } from "../tools/cli/output/stamp-text.ts";
-import { archiveFlags } from "../tools/undo/flags.ts";
-import { type Gap, type KeyChange, keyHistory, PastReader } from "../tools/undo/index.ts";
+import { gapError, PastReader } from "../tools/undo/index.ts";
 
 export default class History extends ConnectedCommand {
   static override summary = "List the changes of a key, newest first.";
   static override description =
     `Includes deletions and the values from before a deletion, also if the key does not exist now. In a pipe, prints one REVISION<TAB>TIME<TAB>PUT|DELETE<TAB>VALUE<TAB>AUTHOR<TAB>NOTE line per change. A missing time, author or note is "-", as it always is with etcd. For the keys under a prefix, use log.
 
-What the cluster has compacted is read from the archive of the context, or from --archive. If still older changes may be missing, a message on stderr says from which revision on the history is complete. With -o json, that revision is in the field compactRevision. Exits with code 3 if no change is found, and with code 8 if the archive has a gap.`;
+Compacted changes are read from the change log. If still older changes may be missing, a message on stderr says from which revision on the history is complete. With -o json, that revision is in the field compactRevision. Exits with code 3 if no change is found, and with code 8 if the change log has a gap.`;
   static override examples = [
     "<%= config.bin %> <%= command.id %> config/color",
     "<%= config.bin %> <%= command.id %> config/color --limit 5 -o jsonl",
@@ -29,7 +31,6 @@ What the cluster has compacted is read from the archive of the context, or from 
   static override args = { key: keyArg };
   static override flags = {
     limit: wholeNumberFlag("Maximum number of changes to list. Default: 0 (no limit).", "<changes>"),
-    ...archiveFlags,
   };
 
   protected override exitsOnBrokenPipe = true;
@@ -41,18 +42,21 @@ What the cluster has compacted is read from the archive of the context, or from 
     if (args.key.length === 0)
       throw new UsageError("the key is empty", "specify the key whose changes to list");
     const connected = await this.connect(flags);
-    const pastReader = await PastReader.of(connected, flags, { out });
     const printer = new ListPrinter(out, "changes");
     let count = 0;
     const gaps: Gap[] = [];
     let more = false;
-    for await (const item of keyHistory(pastReader, args.key, (gap) => gaps.push(gap))) {
+    for await (const item of connected.client.history(args.key)) {
+      if (item.type === "compacted" || item.type === "gap") {
+        gaps.push(toGap(item));
+        continue;
+      }
       more = count > 0 && count === flags.limit;
       if (more) break;
       if (count === 0 && out.format === "table")
         await out.line(toRow(["REV", "TIME", "AUTHOR", "CHANGE", "VALUE", "NOTE"]));
       await printer.add(
-        { ...toEventRecord({ ...item, previous: undefined }), ...item.stamp },
+        { ...toEventRecord({ ...item, previous: undefined }), ...toJsonStamp(item.stamp) },
         changeLine(out, item),
       );
       count += 1;
@@ -60,7 +64,8 @@ What the cluster has compacted is read from the archive of the context, or from 
     const start = gaps.find(({ isStart }) => isStart);
     const compactRevision = start === undefined ? null : start.to + 1;
     const hasGap = gaps.some((gap) => gap !== start);
-    if (start !== undefined && out.format !== "json") pastReader.reportStart(start);
+    if (start !== undefined && out.format !== "json")
+      new PastReader(connected.client, out).reportStart(start);
     if (count === 0 && !hasGap) {
       const reason =
         compactRevision === null
@@ -71,11 +76,19 @@ What the cluster has compacted is read from the archive of the context, or from 
     }
     await printer.end({ more, compactRevision });
     if (more) out.remark("older changes exist; raise --limit to see them");
-    if (hasGap) throw pastReader.gapError(gaps);
+    if (hasGap) throw gapError(gaps);
   }
 }
 
-function changeLine(out: Output, { type, revision, kv, stamp }: KeyChange): string {
+function toGap(item: HistoryCompacted | HistoryGap): Gap {
+  if (item.type === "compacted")
+    return { from: 1, to: item.revision - 1, fromTimeMs: 0, toTimeMs: 0, isStart: true };
+  const { from, to, fromTime, toTime } = item;
+  return { from, to, fromTimeMs: fromTime?.getTime() ?? 0, toTimeMs: toTime?.getTime() ?? 0, isStart: false };
+}
+
+function changeLine(out: Output, { type, revision, kv, stamp: recorded }: HistoryChange): string {
+  const stamp = toJsonStamp(recorded);
   const change = [type.toUpperCase(), toLine(kv.value)];
   if (out.format === "table")
     return toRow([String(revision), timeText(stamp), authorText(stamp), ...change, noteText(stamp)]);

@@ -13,7 +13,15 @@ import {
   withProgramName,
 } from "../tools/cli/index.ts";
 import { prefixesArg, selectionFlags } from "../tools/undo/flags.ts";
-import { keySetOf, LogPrinter, LogReader, PastReader, Selection, totalOf } from "../tools/undo/index.ts";
+import {
+  gapError,
+  keySetOf,
+  LogPrinter,
+  LogReader,
+  PastReader,
+  Selection,
+  totalOf,
+} from "../tools/undo/index.ts";
 
 /** Number of past revisions that are listed on a terminal or with --follow, if no flag says how far back to go. */
 const defaultLimit = 20;
@@ -23,7 +31,7 @@ export default class Log extends ConnectedCommand {
   static override description =
     `Shows each revision with its time, author and note, and the selected keys that it created, changed or deleted. A revision that changed many keys is summarized. To undo the listed changes, run revert with the same arguments.
 
-What the cluster has compacted is read from the archive of the context, or from --archive. The archive is read even if the cluster is down. A message on stderr says where the history starts. The exit code is 8 if the archive has a gap, or if nothing was found because the selected changes are compacted.
+Compacted changes are read from the change log, which by default reaches back 30 days. A message on stderr says where the history starts. The exit code is 8 if the change log has a gap, or if nothing was found because the selected changes are too old.
 
 In a pipe, prints one REVISION<TAB>TIME<TAB>AUTHOR<TAB>NOTE<TAB>CHANGES line per revision, or per key with --keys. With --auth, there is no REVISION. A missing field is "-". etcd records no times, authors or notes, so select its revisions with --rev or --limit.
 
@@ -32,7 +40,7 @@ In JSON, the field omitted counts the keys that a record leaves out. With --keys
     "<%= config.bin %> <%= command.id %> config/ --since 2d --by deploy",
     "<%= config.bin %> <%= command.id %> config/ --deleted --by alice",
     "<%= config.bin %> <%= command.id %> config/ --rev 4711 --patch",
-    "<%= config.bin %> <%= command.id %> --match '*/db/password' --archive s3://bucket/prod --identity key.txt",
+    "<%= config.bin %> <%= command.id %> --match '*/db/password'",
     "<%= config.bin %> <%= command.id %> --auth --since 2d",
     "<%= config.bin %> <%= command.id %> --follow -o jsonl",
   ];
@@ -68,9 +76,9 @@ In JSON, the field omitted counts the keys that a record leaves out. With --keys
     if (follow) assertFollowable(selection);
     const connected = await this.connect(flags, { maxResponseBytes: limits.bulkResponseBytesMax });
     await this.exitWhenPipeCloses();
-    const pastReader = await PastReader.of(connected, flags, { out, needsCluster: follow });
     if (flags.auth)
-      return (await import("../tools/undo/auth.ts")).logAuth(pastReader, selection, out, flags.limit);
+      return (await import("../tools/undo/auth.ts")).logAuth(connected.client, selection, out, flags.limit);
+    const pastReader = new PastReader(connected.client, out);
     const period = await pastReader.periodOf(selection, { mayStartLater: follow });
     const detail = flags.patch ? "patch" : flags.keys ? "keys" : "summary";
     const reader = new LogReader(pastReader, { selection, period, detail });
@@ -80,8 +88,6 @@ In JSON, the field omitted counts the keys that a record leaves out. With --keys
       ...prefixes.filter(({ length }) => length > 0).map(keyText),
       ...repeat("--match", flags.match?.map(keyText)),
       ...repeat("--exclude", flags.exclude?.map(keyText)),
-      ...repeat("--archive", flags.archive === undefined ? [] : [flags.archive]),
-      ...repeat("--identity", flags.identity),
     ].map(shellWord);
     const suggest = (command: string, ...more: string[]): string =>
       withProgramName(this.hintFor(["metastore", command, ...words, ...more].join(" ")));
@@ -110,7 +116,7 @@ In JSON, the field omitted counts the keys that a record leaves out. With --keys
     let stoppedAt: number | undefined;
     let isSummarized = false;
     try {
-      for await (const entry of reader.newestFirst()) {
+      for await (const entry of reader.newestFirst(limit)) {
         pastReader.progress.clear();
         await printer.print(entry);
         isSummarized ||= detail === "summary" && totalOf(entry) > entry.changes.length;
@@ -165,6 +171,6 @@ function reportOmissions(
 ): void {
   if (unstampedCount > 0)
     out.notice(`Left out ${countText(unstampedCount, "change")} without a recorded author or time.`);
-  if (gaps.some(({ isStart }) => !isStart || isStartNeeded)) throw pastReader.gapError(gaps);
+  if (gaps.some(({ isStart }) => !isStart || isStartNeeded)) throw gapError(gaps);
   if (gaps.length > 0 && out.format !== "json") pastReader.reportStart(gaps[0]!);
 }

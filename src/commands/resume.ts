@@ -33,28 +33,14 @@ Plans are saved in $XDG_STATE_HOME/metastore/plans, by default under ~/.local/st
       description:
         "Also write the keys whose outcome or deletion a compaction has made unknown, and resume a plan that seems to be in use.",
     }),
-    identity: Flags.string({
-      helpValue: "<file>",
-      description:
-        "File with the secret key of the archive from which the plan was made. Default: the file that was used then.",
-    }),
   };
-
-  protected override readonly isSpillFileEncrypted = true;
 
   protected override async execute(): Promise<void> {
     const { args, flags } = await this.parse(Resume);
     const out = this.outputFor(flags);
     if (args.file === undefined) return printPlans(out);
     const connected = await this.connect(flags);
-    const { header, journal, ownerPid, open } = await PlanFile.load(
-      args.file,
-      this.spillFile,
-      async (file) => {
-        const { identitiesOf } = await import("../tools/archive/store/index.ts");
-        return identitiesOf({ identity: [flags.identity ?? file] });
-      },
-    );
+    const { header, journal, ownerPid, open } = await PlanFile.load(args.file, this.spillFile);
     if (ownerPid !== undefined && !flags.force) {
       throw new CommandError(
         "CONDITION_FAILED",

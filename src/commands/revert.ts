@@ -22,7 +22,7 @@ const AUTH_NOTE = "revert";
 export default class Revert extends PlanCommand {
   static override summary = "Undo the changes that log lists, and keep all others.";
   static override description =
-    `Takes the same prefixes and flags as log, and gives each key the state that it had before the selected changes. A key that has another value by now keeps it, and is reported as a conflict. What the cluster has compacted is read from the archive.
+    `Takes the same prefixes and flags as log, and gives each key the state that it had before the selected changes. A key that has another value by now keeps it, and is reported as a conflict. It reaches back as far as the change log, by default 30 days.
 
 The command shows its plan with the authors, and asks first. It asks again if there are several authors. It writes new revisions, so it can be undone too.
 
@@ -55,8 +55,6 @@ ${leaseHelp} ${planHelp}`;
     },
   };
 
-  protected override readonly isSpillFileEncrypted = true;
-
   protected override async execute(): Promise<void> {
     const { args, flags } = await this.parse(Revert);
     const out = this.outputFor(flags);
@@ -75,15 +73,15 @@ ${leaseHelp} ${planHelp}`;
       maxResponseBytes: limits.bulkResponseBytesMax,
       note: AUTH_NOTE,
     });
-    const pastReader = await PastReader.of(connected, flags, { out, needsCluster: true });
     if (flags.auth)
       return (await import("../tools/undo/auth.ts")).revertAuth(
-        pastReader,
+        connected.client,
         selection,
         out,
         flags,
         flags.message ?? AUTH_NOTE,
       );
+    const pastReader = new PastReader(connected.client, out);
     const planned = await planRevert(pastReader, selection, this.spillFile)
       .finally(() => pastReader.progress.clear())
       .catch((error: MetaStoreError) => {
@@ -113,7 +111,6 @@ ${leaseHelp} ${planHelp}`;
       note: flags.message ?? `revert ${from === to ? from : `${from}..${to}`}`,
       fields: { fromRevision: from, toRevision: to },
       authors,
-      secret: pastReader.planSecret,
       conflicts: {
         cause: "changed again later",
         hint: 'these keys keep their later values, which is usually right; check them with "metastore history KEY"',

@@ -12,13 +12,13 @@ import {
   quotedKey,
 } from "../tools/cli/index.ts";
 import { PlanCommand, planFlags, planHelp } from "../tools/plan/index.ts";
-import { archiveFlags, leaseHelp } from "../tools/undo/flags.ts";
+import { leaseHelp } from "../tools/undo/flags.ts";
 import { PastReader, planRollback, rangeOfKey } from "../tools/undo/index.ts";
 
 export default class Rollback extends PlanCommand {
   static override summary = "Restore a key or a prefix to an earlier state.";
   static override description =
-    `Restores the old values and deletes the keys that did not exist then. This undoes all later changes; to undo only some, use revert. A state that the cluster has compacted is read from the archive. The command shows its plan with the authors of the values that it replaces, and asks first. It writes new revisions, so it can be undone too.
+    `Restores the old values and deletes the keys that did not exist then. This undoes all later changes; to undo only some, use revert. It reaches back as far as the change log, by default 30 days. The command shows its plan with the authors of the values that it replaces, and asks first. It writes new revisions, so it can be undone too.
 
 ${leaseHelp} ${planHelp}`;
   static override examples = [
@@ -32,12 +32,10 @@ ${leaseHelp} ${planHelp}`;
   static override flags = {
     prefix: prefixFlag({ description: "Restore all keys with this prefix." }),
     ...pointFlags("Restore the keys as they were", { rev: ["to-rev"], at: ["to-time"] }),
-    ...archiveFlags,
     ...planFlags,
   };
 
   protected override readsPastRevisions = true;
-  protected override readonly isSpillFileEncrypted = true;
 
   protected override async execute(): Promise<void> {
     const parsed = await this.parse(Rollback);
@@ -57,7 +55,7 @@ ${leaseHelp} ${planHelp}`;
     }
     const connected = await this.connect(flags, { maxResponseBytes: limits.bulkResponseBytesMax });
     const range = args.key ? rangeOfKey(args.key) : connected.library.prefix(flags.prefix!);
-    const pastReader = await PastReader.of(connected, flags, { out, needsCluster: true });
+    const pastReader = new PastReader(connected.client, out);
     const { plan, authors, to } = await planRollback(pastReader, range, flags, this.spillFile).finally(() =>
       pastReader.progress.clear(),
     );
@@ -80,7 +78,6 @@ ${leaseHelp} ${planHelp}`;
       note,
       fields: { toRevision: to },
       authors,
-      secret: pastReader.planSecret,
     });
   }
 }

@@ -16,7 +16,7 @@ export {
   sizeBytesOf,
 } from "./plan.ts";
 export { namespaceOf, PlanCommand, planFlags, planHelp } from "./plan-command.ts";
-export { listPlans, PlanFile, type PlanSecret } from "./plan-file.ts";
+export { listPlans, PlanFile } from "./plan-file.ts";
 export { baseOf, findDeletions, readBase, readKeys } from "./reads.ts";
 export { countsText, keysWith, printPlan, questionFor, stoppedError } from "./report.ts";
 export { type Extent, merged, SortedList, SpilledList, SpillFile } from "./spill-file.ts";

@@ -15,7 +15,7 @@ import { withProgress } from "../cli/terminal/progress.ts";
 import { HeldSignals } from "./held-signals.ts";
 import { Journal } from "./journal.ts";
 import type { Plan } from "./plan.ts";
-import { PlanFile, type PlanSecret } from "./plan-file.ts";
+import { PlanFile } from "./plan-file.ts";
 import { countsText, keysWith, printPlan, printReport, questionFor, stoppedError } from "./report.ts";
 import { SpillFile } from "./spill-file.ts";
 import { type WriterOptions, writePlan } from "./writer.ts";
@@ -44,8 +44,6 @@ export interface PlanRun {
   readonly authors?: ReadonlyMap<string, number>;
   /** True if the question on the terminal has listed every key of the plan. */
   readonly isPlanShown?: boolean;
-  /** Encrypts the saved plan. */
-  readonly secret?: PlanSecret | undefined;
   /** The end of the sentence "skipped 3 keys that ...", and the hint of that error. */
   readonly conflicts?: { readonly cause: string; readonly hint: string };
 }
@@ -65,12 +63,9 @@ export abstract class PlanCommand extends ConnectedCommand {
   /** What the command has written, once the writing has ended. */
   #summary: string | undefined;
 
-  /** Set by the commands whose plan can have values from an encrypted archive. */
-  protected readonly isSpillFileEncrypted: boolean = false;
-
   /** The temporary file for the input and the plan. */
   protected get spillFile(): SpillFile {
-    this.#spillFile ??= new SpillFile({ isEncrypted: this.isSpillFileEncrypted });
+    this.#spillFile ??= new SpillFile();
     return this.#spillFile;
   }
 
@@ -124,7 +119,7 @@ export abstract class PlanCommand extends ConnectedCommand {
       });
       run = { ...run, isPlanShown: out.isTerminal && details.length >= plan.length };
     }
-    const file = PlanFile.create(journal, { command, note, namespace: namespaceOf(connected) }, run.secret);
+    const file = PlanFile.create(journal, { command, note, namespace: namespaceOf(connected) });
     if (atomicity !== "" && !out.isJson) {
       const notice = `This ${command} is not atomic. If it is interrupted, finish it with: ${resumeText(file)}`;
       out.notice(withProgramName(this.hintFor(notice)));

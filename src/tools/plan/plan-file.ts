@@ -1,10 +1,9 @@
 /**
  * Keeps a confirmed plan on disk until it is complete, so that `resume` can finish it even after SIGKILL. The file
  * has one JSON document per line: the header, the steps, and then the entries of the journal. It contains values,
- * so only its owner can read it. If they are from an encrypted archive, the steps are encrypted too.
+ * so only its owner can read it.
  */
 
-import { createHmac } from "node:crypto";
 import {
   closeSync,
   createReadStream,
@@ -20,7 +19,6 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { UsageError } from "../../lib/errors.ts";
-import { type FileCipher, newFileCipher } from "../../lib/fs/file-cipher.ts";
 import { secretBytes } from "../../lib/secure-random.ts";
 import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
 import { stateDirectory } from "../cli/state-directory.ts";
@@ -43,26 +41,11 @@ export interface PlanPurpose {
   readonly namespace: string;
 }
 
-/** The secret key of an archive, from which the key of a plan is derived. */
-export interface PlanSecret {
-  readonly secret: string;
-  /** The file that has the secret. */
-  readonly file: string;
-}
-
-/** How the steps of a plan are encrypted. `check` shows whether a secret is the right one. */
-interface Encryption {
-  readonly file: string;
-  readonly salt: string;
-  readonly check: string;
-}
-
 interface Header extends PlanPurpose, PlanBase {
   readonly format: typeof FORMAT;
   readonly time: string;
   readonly length: number;
   readonly unchanged: number;
-  readonly encryption: Encryption | undefined;
 }
 
 /** Names the process that writes the plan. The ID is 0 once that process has stopped. */
@@ -84,7 +67,7 @@ export class PlanFile {
   }
 
   /** Saves a plan in the user's state directory or, if that is not writable, in the temporary directory. */
-  static create(journal: Journal, purpose: PlanPurpose, secret?: PlanSecret): PlanFile {
+  static create(journal: Journal, purpose: PlanPurpose): PlanFile {
     const name = `metastore-${purpose.command}-${secretBytes(6).toString("hex")}.plan`;
     let failure: unknown;
     for (const directory of planDirectories()) {
@@ -93,7 +76,7 @@ export class PlanFile {
         mkdirSync(directory, { recursive: true, mode: 0o700 });
         const path = join(directory, name);
         file = new PlanFile(path, openSync(path, "ax", 0o600), true);
-        file.#save(journal.plan, purpose, secret);
+        file.#save(journal.plan, purpose);
         return file.#follow(journal);
       } catch (error) {
         failure ??= error;
@@ -105,27 +88,16 @@ export class PlanFile {
 
   /**
    * Reads a saved plan and its journal.
-   * @param secretsIn - Returns the candidates for the secret of an encrypted plan, given the file that had it.
    * @throws UsageError if the file is missing, incomplete, not a plan, or owned by another user.
    */
-  static async load(
-    path: string,
-    spillFile: SpillFile,
-    secretsIn = async (_file: string): Promise<string[]> => [],
-  ) {
+  static async load(path: string, spillFile: SpillFile) {
     const lines = linesOf(path);
     const header = await headerOf(path, lines);
     const { clusterId, timelineId, revision } = header;
     const plan = new Plan(spillFile, { clusterId, timelineId, revision });
     plan.counts.unchanged = header.unchanged;
-    const { encryption } = header;
-    const cipher = encryption && cipherFor(encryption, await secretsIn(encryption.file), path);
-    let position = 0;
     while (plan.length < header.length) {
-      const line = (await lines.next()).value ?? "";
-      const bytes = cipher?.(Buffer.from(line, "base64"), position);
-      position += bytes?.length ?? 0;
-      const step = parse(bytes ?? line);
+      const step = parse((await lines.next()).value);
       if (step === undefined) {
         const hint = "nothing was written from it; delete the file, and run the command again";
         throw new UsageError(`the plan ${path} is incomplete`, hint);
@@ -161,16 +133,9 @@ export class PlanFile {
     rmSync(this.path, { force: true });
   }
 
-  #save(plan: Plan, purpose: PlanPurpose, secret: PlanSecret | undefined): void {
+  #save(plan: Plan, purpose: PlanPurpose): void {
     const { length, base, counts } = plan;
     const time = new Date().toISOString();
-    const salt = secretBytes(16).toString("hex");
-    const encryption = secret && {
-      file: secret.file,
-      salt,
-      check: derive(secret.secret, salt, "check").toString("hex"),
-    };
-    const cipher = encryption && cipherFor(encryption, [secret.secret], this.path);
     const header: Header = {
       format: FORMAT,
       ...purpose,
@@ -178,21 +143,16 @@ export class PlanFile {
       time,
       length,
       unchanged: counts.unchanged,
-      encryption,
     };
-    let position = 0;
     let chunk = JSON.stringify(header);
     for (const { index: _, ...step } of plan) {
-      const line = JSON.stringify(step);
-      const bytes = cipher?.(Buffer.from(line), position);
-      position += bytes?.length ?? 0;
-      chunk += `\n${bytes?.toString("base64") ?? line}`;
+      chunk += `\n${JSON.stringify(step)}`;
       if (chunk.length < CHUNK_LENGTH) continue;
       writeFileSync(this.#descriptor, chunk);
       chunk = "";
     }
     writeFileSync(this.#descriptor, chunk);
-    // After a compaction, the file is the only copy of the values to restore.
+    // With etcd, the file is the only copy of the values to restore after a compaction.
     fsyncSync(this.#descriptor);
   }
 
@@ -225,19 +185,6 @@ export async function listPlans(): Promise<(Header & { readonly path: string })[
     }
   }
   return plans.sort((left, right) => left.time.localeCompare(right.time));
-}
-
-function derive(secret: string, salt: string, purpose: "key" | "check"): Buffer {
-  return createHmac("sha256", secret).update(`${FORMAT} ${purpose} ${salt}`).digest();
-}
-
-function cipherFor({ salt, check }: Encryption, secrets: readonly string[], path: string): FileCipher {
-  const secret = secrets.find((each) => derive(each, salt, "check").toString("hex") === check);
-  if (secret !== undefined) return newFileCipher(derive(secret, salt, "key"));
-  throw new UsageError(
-    `the plan ${path} is encrypted with another key`,
-    "add --identity with the file that the original command used for the archive",
-  );
 }
 
 function planDirectories(): string[] {

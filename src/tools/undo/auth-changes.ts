@@ -1,14 +1,16 @@
-/** Reads the changes to users and roles from the archive. The cluster keeps none, because they create no revision. */
+/** Reads the changes to users and roles. They create no revision, so the cluster keeps them in a list of their own. */
 
-import type { GrantedPermission, MetaStoreClient } from "../../client/index.ts";
-import { toGrantedPermission } from "../../codec/index.ts";
+import type { GrantedPermission, MetaStoreClient, MetaStoreError } from "../../client/index.ts";
+import {
+  type AuthEntryChange,
+  type AuthRole,
+  type AuthUser,
+  toGrantedPermission,
+} from "../../codec/index.ts";
 import type { JsonStamp } from "../../lib/api/stamp.ts";
-import type { ReplayedState } from "../../server/index.ts";
-import { isRestorable } from "../archive/index.ts";
+import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
 import { permissionText } from "../cli/output/permission-text.ts";
-import { stampOf } from "./archive-source.ts";
-import { SKEW_MS_MAX } from "./lineage.ts";
-import type { PastReader } from "./past-reader.ts";
+import { stampOf } from "./change.ts";
 
 /** A user or a role. Its name has the form `user/NAME` or `role/NAME`. */
 export interface Entry {
@@ -28,108 +30,54 @@ export interface Difference {
   readonly holders: readonly string[];
 }
 
-/** A time for which the archive lacks changes. */
-export interface AuthGap {
-  readonly fromMs: number;
-  readonly toMs: number;
-}
-
 export interface AuthChange extends Difference {
   readonly stamp: JsonStamp;
-  /** Set if the change is known only from the states around a gap. Its stamp then has only the time at which the gap starts. */
-  readonly gap?: AuthGap;
 }
-
-/** The users and roles at one auth revision. */
-interface AuthState {
-  readonly entries: Entries;
-  readonly revision: number;
-  readonly timeMs: number;
-}
-
-/** Thrown to end a replay whose remaining entries are of no interest. */
-const endOfReplay = new Error("the replay has reached its last change to users and roles");
 
 /**
- * Returns the changes and the gaps of the chains that cover a period, oldest first, and the state after them.
+ * Returns the changes that the cluster has kept, oldest first, and the state after them. Changes may be missing up to `startMs`,
+ * which is 0 if none is.
  *
- * Chains are read newest first, each up to the auth revision at which the next one starts, and up to the fork of its timeline. That leaves
- * out the overlap of two chains, and what a restore has discarded.
+ * @throws CommandError if the server is etcd.
  */
-export async function readAuthChanges(
-  pastReader: PastReader,
-  sinceMs = 0,
-  untilMs = Number.POSITIVE_INFINITY,
-) {
-  const archive = await pastReader.archive();
-  const status = await pastReader.ifAvailable(() => pastReader.client.auth.status());
-  const nowMs = Date.now();
-  await archive.awaitArchiver(({ timeMs }) => timeMs < Math.min(nowMs, untilMs));
-  const chains = archive.lineage.flatMap(({ chains, to }) =>
-    chains
-      .filter(isRestorable)
-      .flatMap((chain) => (chain.restorable.start.revision <= to ? { chain, to } : []))
-      .reverse(),
-  );
-  const firstLater = chains.findLastIndex(
-    ({ chain }) => chain.restorable.start.timeMs > untilMs + SKEW_MS_MAX,
-  );
-  let changes: AuthChange[] = [];
-  const gaps: AuthGap[] = [];
-  let first: AuthState | undefined;
-  let last: AuthState | undefined;
-  for (const [index, { chain, to }] of chains.entries()) {
-    if (index < firstLater) continue;
-    const authRevisionMax = first?.revision ?? status?.revision ?? Number.POSITIVE_INFINITY;
-    const found: AuthChange[] = [];
-    let base: AuthState | undefined;
-    let end!: AuthState;
-    const onApplied = async ({ authorizer: { users }, store }: ReplayedState["state"]): Promise<void> => {
-      if (base === undefined) {
-        base = end = {
-          entries: entriesOf(users),
-          revision: users.revision,
-          timeMs: chain.restorable.start.timeMs,
-        };
-        users.onChange = () => {
-          if (users.revision > authRevisionMax || store.currentRevision > to) return;
-          const entries = entriesOf(users);
-          for (const each of differencesOf(end.entries, entries))
-            found.push({ ...each, stamp: stampOf(store.stamp) });
-          end = { ...end, entries, revision: users.revision };
-        };
-      }
-      if (users.revision >= authRevisionMax || store.currentRevision > to || index === firstLater)
-        throw endOfReplay;
-    };
-    await archive
-      .replay(chain, { kind: "latest" }, async () => undefined, onApplied)
-      .catch((error) => {
-        if (error !== endOfReplay) throw error;
-      });
-    if (end.revision > authRevisionMax) continue;
-    const isBehind = status !== undefined && end.revision < status.revision && index !== firstLater;
-    const next =
-      first ??
-      (isBehind
-        ? { ...status, entries: await currentEntries(pastReader.client, end.entries), timeMs: nowMs }
-        : end);
-    const missed = differencesOf(end.entries, next.entries);
-    if (missed.length > 0 || end.revision < next.revision) {
-      const gap = { fromMs: Math.min(chain.restorable.end.timeMs, next.timeMs), toMs: next.timeMs };
-      for (const each of missed)
-        found.push({ ...each, stamp: { time: new Date(gap.fromMs).toISOString() }, gap });
-      if (gap.toMs >= sinceMs && gap.fromMs <= untilMs) gaps.unshift(gap);
-    }
-    changes = found.concat(changes);
-    last ??= next;
-    first = base;
-    if (base!.timeMs < sinceMs - SKEW_MS_MAX) break;
-  }
-  if (first === undefined) gaps.push({ fromMs: sinceMs, toMs: nowMs });
-  const startMs =
-    first !== undefined && first.entries.size > 0 && first.timeMs > sinceMs ? first.timeMs : undefined;
-  return { changes, gaps, startMs, current: last?.entries ?? new Map<string, Entry>(), status };
+export async function readAuthChanges({ auth }: MetaStoreClient) {
+  const { isEnabled, revision, users, roles, history } = await auth
+    .records()
+    .catch((error: MetaStoreError) => {
+      if (error.code !== "UNIMPLEMENTED") throw error;
+      throw new CommandError(
+        "UNIMPLEMENTED",
+        exitCode.runtime,
+        "cannot use --auth: the server does not record changes to users and roles, because it is etcd",
+        'list the current ones with "metastore user list" and "metastore role list"',
+      );
+    });
+  const current: Entries = new Map([
+    ...roles.map((role) => [`role/${role.name}`, roleEntry(role)] as const),
+    ...users.map((user) => [`user/${user.name}`, userEntry(user)] as const),
+  ]);
+  const changes = (history?.changes ?? [])
+    .map(toAuthChange)
+    .filter(({ before, after }) => !isSame(before, after));
+  return { changes, startMs: history?.startTimeMs ?? 0, current, status: { isEnabled, revision } };
+}
+
+function toAuthChange({
+  stamp,
+  userBefore,
+  userAfter,
+  roleBefore,
+  roleAfter,
+  holders,
+}: AuthEntryChange): AuthChange {
+  const user = userBefore ?? userAfter;
+  return {
+    name: user ? `user/${user.name}` : `role/${(roleBefore ?? roleAfter)!.name}`,
+    before: userBefore ? userEntry(userBefore) : roleBefore && roleEntry(roleBefore),
+    after: userAfter ? userEntry(userAfter) : roleAfter && roleEntry(roleAfter),
+    holders: holders.map((holder) => `user/${holder}`),
+    stamp: stampOf(stamp),
+  };
 }
 
 /** Returns the differences between two states, with the roles first. */
@@ -174,48 +122,15 @@ export function withGrants(
   return user && { ...user, grants };
 }
 
-function userEntry(passwordHash: string | undefined, roles: readonly string[]): Entry {
-  return { passwordHash, grants: new Map(roles.map((role) => [`role/${role}`, undefined])) };
-}
-
-function roleEntry(permissions: readonly GrantedPermission[]): Entry {
+function userEntry({ hasNoPassword, passwordHash, roles }: AuthUser): Entry {
   return {
-    passwordHash: undefined,
-    grants: new Map(permissions.map((each) => [permissionText(each), each])),
+    // An empty hash matches no password, but UserAdd would read it as an empty password.
+    passwordHash: hasNoPassword ? undefined : passwordHash || "*",
+    grants: new Map(roles.map((role) => [`role/${role}`, undefined])),
   };
 }
 
-/** The store replaces a record when it changes, so each record is converted once. */
-const converted = new WeakMap<object, Entry>();
-
-function entriesOf(users: ReplayedState["state"]["authorizer"]["users"]): Entries {
-  const entries = new Map<string, Entry>();
-  const add = (name: string, record: object, convert: () => Entry): void => {
-    if (!converted.has(record)) converted.set(record, convert());
-    entries.set(name, converted.get(record)!);
-  };
-  for (const role of users.roleNames().map((name) => users.role(name)!))
-    add(`role/${role.name}`, role, () => roleEntry(role.permissions.map(toGrantedPermission)));
-  // An empty hash matches no password, but UserAdd would read it as an empty password.
-  for (const user of users.userNames().map((name) => users.user(name)!))
-    add(`user/${user.name}`, user, () =>
-      userEntry(user.hasNoPassword ? undefined : user.passwordHash || "*", user.roles),
-    );
-  return entries;
-}
-
-/** Reads the cluster's users and roles. The API reveals neither hashes nor the stored permissions of root, so `archived` supplies them. */
-async function currentEntries({ auth }: MetaStoreClient, archived: Entries): Promise<Entries> {
-  const entries = new Map<string, Entry>();
-  for (const role of await auth.roleList())
-    entries.set(
-      `role/${role}`,
-      role === "root" ? (archived.get("role/root") ?? roleEntry([])) : roleEntry(await auth.roleGet(role)),
-    );
-  for (const user of await auth.userList())
-    entries.set(
-      `user/${user}`,
-      userEntry(archived.get(`user/${user}`)?.passwordHash, await auth.userGet(user)),
-    );
-  return entries;
+function roleEntry({ permissions }: AuthRole): Entry {
+  const grants = permissions.map(toGrantedPermission).map((each) => [permissionText(each), each] as const);
+  return { passwordHash: undefined, grants: new Map(grants) };
 }

@@ -1,6 +1,11 @@
 /** Implements `log --auth` and `revert --auth`, which list and undo the changes to users and roles. See DESIGN.md. */
 
-import { type AuthClient, type GrantedPermission, KeyRange } from "../../client/index.ts";
+import {
+  type AuthClient,
+  type GrantedPermission,
+  KeyRange,
+  type MetaStoreClient,
+} from "../../client/index.ts";
 import { fromBytes, fromUtf8 } from "../../lib/bytes.ts";
 import { UsageError } from "../../lib/errors.ts";
 import { countText } from "../../lib/text/format.ts";
@@ -12,7 +17,6 @@ import { authorText, noteText } from "../cli/output/stamp-text.ts";
 import { confirm } from "../cli/terminal/confirm.ts";
 import {
   type AuthChange,
-  type AuthGap,
   type Difference,
   differencesOf,
   type Entries,
@@ -23,7 +27,6 @@ import {
   readAuthChanges,
   withGrants,
 } from "./auth-changes.ts";
-import type { PastReader } from "./past-reader.ts";
 import type { Selection } from "./selection.ts";
 
 /** The last selected changes of an entry, each of which continues from the result of the one before. */
@@ -39,27 +42,22 @@ interface Run {
 
 const NAMES_HINT = 'names have the form user/NAME or role/NAME; "metastore log --auth" lists the changes';
 
-/** Prints the selected changes, newest first. @throws CommandError (exit code 8) if the archive has a gap. */
+/** Prints the selected changes, newest first. */
 export async function logAuth(
-  pastReader: PastReader,
+  client: MetaStoreClient,
   selection: Selection,
   out: Output,
   limit = 0,
 ): Promise<void> {
-  const { changes, gaps, startMs } = await readAuthChanges(
-    pastReader,
-    selection.since?.getTime(),
-    selection.at?.getTime(),
-  );
+  const { changes, startMs } = await readAuthChanges(client);
   const selected = changes.filter((change) => isSelected(selection, change)).reverse();
   const list = new ListPrinter(out, "changes");
   for (const { stamp, ...change } of selected.slice(0, limit || undefined)) {
     const fields = [stamp.time ?? "-", authorText(stamp), noteText(stamp) || "-", differenceText(change)];
     await list.add({ ...stamp, ...differenceRecord(change) }, fields.join("\t"));
   }
-  await list.end({ more: limit > 0 && selected.length > limit, gaps: gaps.map(gapRecord) });
-  reportStart(out, startMs);
-  if (gaps.length > 0) throw gapError(gaps);
+  await list.end({ more: limit > 0 && selected.length > limit });
+  reportStart(out, selection, startMs);
   out.remark(
     selected.length === 0
       ? "no changes found"
@@ -73,26 +71,16 @@ export async function logAuth(
  * @throws CommandError (exit code 6) after the writes if an entry has a conflict.
  */
 export async function revertAuth(
-  pastReader: PastReader,
+  client: MetaStoreClient,
   selection: Selection,
   out: Output,
   flags: { readonly "dry-run": boolean; readonly yes: boolean },
   note: string,
 ): Promise<void> {
-  const { auth } = pastReader.client;
-  const { changes, gaps, startMs, current, status } = await readAuthChanges(
-    pastReader,
-    selection.since?.getTime(),
-  );
-  reportStart(out, startMs);
+  const { auth } = client;
+  const { changes, startMs, current, status } = await readAuthChanges(client);
+  reportStart(out, selection, startMs);
   const runs = lastRuns(changes, selection, note);
-  const relevant = gaps.filter(({ fromMs }) => fromMs <= (selection.at?.getTime() ?? fromMs));
-  const isUndecided = ({ name, gap, ...change }: AuthChange): boolean =>
-    relevant.includes(gap!) &&
-    selection.keys.has(fromUtf8(name)) &&
-    !isSelected(selection, { ...change, name, gap: gap!, after: undefined });
-  if (relevant.length > 0 && (runs.size === 0 || changes.some(isUndecided))) throw gapError(relevant);
-  if (relevant.length > 0) out.notice(`The plan may be incomplete, because ${gapError(relevant).message}.`);
   if (runs.size === 0)
     throw new CommandError(
       "NOT_FOUND",
@@ -102,7 +90,7 @@ export async function revertAuth(
     );
 
   const { target, conflicts } = planAuth(runs, current);
-  if (status!.isEnabled && !target.get("user/root")?.grants.has("role/root")) {
+  if (status.isEnabled && !target.get("user/root")?.grants.has("role/root")) {
     throw new UsageError(
       "the selected changes include the setup of the user root, which authentication needs",
       `select fewer changes with --since, --by, --deleted or a name; ${NAMES_HINT}`,
@@ -125,7 +113,7 @@ export async function revertAuth(
       action: `undo the changes of ${authors.length} different authors`,
       yes: flags.yes || authors.length < 2,
     });
-    if ((await auth.status()).revision !== status!.revision)
+    if ((await auth.status()).revision !== status.revision)
       throw conflictError(
         "another client has changed users or roles meanwhile; nothing was written",
         "run the command again",
@@ -163,14 +151,9 @@ export async function revertAuth(
     );
 }
 
-/** Returns whether a change is selected. One from a gap must be selected at both ends of that gap. */
-function isSelected(selection: Selection, { name, after, stamp, gap }: AuthChange): boolean {
+function isSelected(selection: Selection, change: AuthChange): boolean {
   const period = { sinceMs: selection.since?.getTime(), untilMs: selection.at?.getTime() };
-  const stamps = gap ? [stamp, { time: gapRecord(gap).to }] : [stamp];
-  return (
-    selection.keys.has(fromUtf8(name)) &&
-    stamps.every((each) => selection.includes({ after, stamp: each }, period))
-  );
+  return selection.keys.has(fromUtf8(change.name)) && selection.includes(change, period);
 }
 
 function lastRuns(changes: readonly AuthChange[], selection: Selection, note: string): Map<string, Run> {
@@ -314,24 +297,10 @@ function differenceText(difference: Difference): string {
   return `${type} ${escaped(name)}${parts.length > 0 ? ` (${parts.join(", ")})` : ""}`;
 }
 
-function reportStart(out: Output, startMs: number | undefined): void {
-  if (startMs !== undefined)
-    out.notice(
-      `The archive has no changes to users and roles from before ${new Date(startMs).toISOString()}.`,
-    );
-}
-
-function gapRecord({ fromMs, toMs }: AuthGap) {
-  return { from: new Date(fromMs).toISOString(), to: new Date(toMs).toISOString() };
-}
-
-function gapError(gaps: readonly AuthGap[]): CommandError {
-  const spans = gaps.map(gapRecord);
-  return new CommandError(
-    "OUT_OF_RANGE",
-    exitCode.compacted,
-    `the archive lacks the changes to users and roles ${spans.map(({ from, to }) => `from ${from} to ${to}`).join(" and ")}, so only their result is known, without authors and new passwords`,
-    `check that the archiver is running and that its user still has the role root; to select that result, use --since ${spans[0]!.from} without --by, --note and --at`,
+function reportStart(out: Output, { since }: Selection, startMs: number): void {
+  if (startMs <= (since?.getTime() ?? 0)) return;
+  out.notice(
+    `The changes to users and roles from before ${new Date(startMs).toISOString()} are no longer kept.`,
   );
 }
 

@@ -9,7 +9,8 @@ import { escapeControls, keyText, toJsonField } from "../cli/output/escape.ts";
 import { type JsonRecord, toPutRecord } from "../cli/output/json-records.ts";
 import { unifiedDiff } from "../cli/terminal/unified-diff.ts";
 import { SortedList, type SpillFile } from "../plan/index.ts";
-import type { Change, ChangeSource, Gap, PastKeys, Version } from "./change-source.ts";
+import type { PastKeys, Version } from "./change.ts";
+import type { PastReader } from "./past-reader.ts";
 import { keysIn } from "./selection.ts";
 
 /** Maximum number and size of the differences that wait for their stamps. */
@@ -53,19 +54,18 @@ export async function* differencesOf({ before, after }: Comparison): AsyncGenera
 
 /** Yields each difference with its last change. That is undefined if a deletion is in a gap of the history. */
 export async function* withLastChanges(
-  source: ChangeSource,
+  pastReader: PastReader,
   comparison: Comparison,
   spillFile: () => SpillFile,
 ): AsyncGenerator<readonly [KeyDifference, LastChange | undefined], void> {
   const isForward = comparison.before.revision < comparison.after.revision;
-  const newer = isForward ? comparison.after : comparison.before;
   const newerOf = ({ before, after }: KeyDifference) => (isForward ? after : before);
   let lastDeletionOf: ((key: ByteString) => LastChange | undefined) | undefined;
   const complete = async (batch: readonly KeyDifference[]) => {
     const existing = batch.flatMap((difference) => newerOf(difference) ?? []);
-    const stamps = (await newer.stampsOf(existing)).values();
+    const stamps = (await pastReader.stampsOf(existing)).values();
     if (existing.length < batch.length)
-      lastDeletionOf ??= await findDeletions(source, comparison, spillFile());
+      lastDeletionOf ??= await findDeletions(pastReader, comparison, spillFile());
     return batch.map((difference) => {
       const kv = newerOf(difference);
       const { key } = (difference.before ?? difference.after)!.message;
@@ -87,7 +87,7 @@ export async function* withLastChanges(
 
 /** Returns a function that gives the last deletion of a key between two states. It must be called with ascending keys. */
 async function findDeletions(
-  source: ChangeSource,
+  pastReader: PastReader,
   { range, before, after }: Comparison,
   spillFile: SpillFile,
 ) {
@@ -96,23 +96,18 @@ async function findDeletions(
     Math.min(before.revision, after.revision) + 1,
     Math.max(before.revision, after.revision),
   ];
-  // A deletion before a gap need not be the last one.
-  let gapEnd = 0;
-  const onGap = (gap: Gap): void => {
-    gapEnd = Math.max(gapEnd, gap.to);
-  };
-  const add = (changes: readonly Change[]): void => {
+  const query = { keys: keysIn(range), from, to, only: "delete", keysOnly: true } as const;
+  for await (const { changes, gap } of pastReader.readChanges(query)) {
     for (const { key, revision, stamp } of changes) deletions.push({ key, last: { revision, ...stamp } });
-  };
-  const query = { keys: keysIn(range), from, to, isDeletionRequired: true, onGap };
-  for await (const _ of source.readChanges(query, () => ({ add }))) if (gapEnd > 0) break;
+    // A deletion before a gap need not be the last one.
+    if (gap !== undefined) break;
+  }
   const iterator = deletions[Symbol.iterator]();
   let next = iterator.next();
   return (key: ByteString): LastChange | undefined => {
     let last: LastChange | undefined;
     for (; !next.done && next.value.key <= key; next = iterator.next())
-      if (next.value.key === key && next.value.last.revision > (last?.revision ?? gapEnd))
-        last = next.value.last;
+      if (next.value.key === key) last ??= next.value.last;
     return last;
   };
 }

@@ -1,24 +1,8 @@
-/** The flags that `log` and `revert` share, and those that name an archive. */
+/** The flags that `log` and `revert` share. */
 
 import { Flags } from "@oclif/core";
 import { impliedPrefixFlag, keyArgument, keyFlag } from "../cli/input/keys.ts";
 import { timeFlag, timeHelp } from "../cli/input/points.ts";
-
-/** The flags of every command that reads from the archive what the cluster has compacted. */
-export const archiveFlags = {
-  archive: Flags.string({
-    description:
-      "Read what the cluster has compacted from this archive: a directory or s3://BUCKET/PATH. Env: METASTORE_ARCHIVE.",
-    helpValue: "<url>",
-  }),
-  identity: Flags.string({
-    description:
-      "Decrypt with the secret key in this file. Can be repeated. Env: METASTORE_IDENTITY, for an archive.",
-    helpValue: "<file>",
-    multiple: true,
-    multipleNonGreedy: true,
-  }),
-};
 
 const repeated = { multiple: true, multipleNonGreedy: true } as const;
 
@@ -62,11 +46,10 @@ export const selectionFlags = {
   }),
   auth: Flags.boolean({
     description:
-      "Select changes to users and roles instead of keys. Their names are user/NAME and role/NAME. Needs the archive.",
+      "Select changes to users and roles instead of keys. Their names are user/NAME and role/NAME. Needs the root role.",
     exclusive: ["rev", "follow"],
   }),
   deleted: Flags.boolean({ description: "Select only deletions." }),
-  ...archiveFlags,
 };
 
 /** The sentences of the help that describe how `revert` and `rollback` treat leases. */

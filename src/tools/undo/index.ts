@@ -1,6 +1,6 @@
-/** Finds past changes and states in the cluster and in its archive, and plans how to undo them. See DESIGN.md. */
+/** Finds past changes and states, and plans how to undo them. See DESIGN.md. */
 
-export type { Gap, PastKeys } from "./change-source.ts";
+export type { PastKeys } from "./change.ts";
 export {
   differenceRecord,
   differencesOf,
@@ -9,10 +9,9 @@ export {
   type LastChange,
   withLastChanges,
 } from "./differences.ts";
-export { type KeyChange, keyHistory } from "./key-history.ts";
 export { LogPrinter, totalOf } from "./log-printer.ts";
 export { LogReader } from "./log-reader.ts";
-export { PastReader } from "./past-reader.ts";
+export { gapError, isCompacted, PastReader } from "./past-reader.ts";
 export { planRevert } from "./revert.ts";
 export { planRollback } from "./rollback.ts";
 export { keySetOf, rangeOfKey, Selection } from "./selection.ts";

@@ -1,11 +1,14 @@
-/** Groups the selected changes into the revisions that `log` lists. What does not fit in memory waits in an encrypted temporary file. */
+/** Groups the selected changes into the revisions that `log` lists. The changes of a large revision wait in a temporary file. */
 
-import type { MetaStoreError } from "../../client/index.ts";
+import { setTimeout as sleep } from "node:timers/promises";
+import type { CompactedError, KeyRange, MetaStoreError } from "../../client/index.ts";
 import type { JsonStamp } from "../../lib/api/stamp.ts";
 import type { ByteString } from "../../lib/bytes.ts";
+import type { Gap, Span } from "../../lib/change-log/index.ts";
+import { currentRevision } from "../cli/input/points.ts";
 import { type Extent, SpillFile } from "../plan/index.ts";
-import type { Change, ChangeList, Gap } from "./change-source.ts";
-import type { PastReader } from "./past-reader.ts";
+import type { Change } from "./change.ts";
+import { gapError, isCompacted, type PastReader } from "./past-reader.ts";
 import type { Period, Selection } from "./selection.ts";
 
 export const changeTypes = ["created", "changed", "deleted"] as const;
@@ -34,12 +37,12 @@ export const SUMMARY_KEYS_MAX = 5;
 /** Approximate memory that a change uses besides its key and values, in bytes. */
 const CHANGE_BYTES = 500;
 
-export const logLimits = {
-  /** Size of the changes of one revision that are printed together. */
-  groupBytes: 1024 * 1024,
-  /** Size of the revisions that a list holds in memory. */
-  listBytes: 8 * 1024 * 1024,
-};
+/** Size of the changes of one revision that are printed together. */
+const GROUP_BYTES = 1024 * 1024;
+/** Number of changes in the first page, which is small so that it appears quickly. */
+const FIRST_PAGE_CHANGES = 100;
+/** Time between attempts to read new revisions from an unavailable cluster. */
+const RETRY_DELAY_MS = 1_000;
 
 export interface LogQuery {
   readonly selection: Selection;
@@ -47,59 +50,47 @@ export interface LogQuery {
   readonly detail: Detail;
 }
 
+export interface FollowListener {
+  /** Called after the past revisions. */
+  onLive(): void;
+  /** Called when the cluster becomes unavailable. The reading continues where it left off. */
+  onInterrupted(error: MetaStoreError): void;
+}
+
 export class LogReader {
   /** The gaps that the reader has passed, newest first. */
   readonly gaps: Gap[] = [];
   readonly #pastReader: PastReader;
   readonly #query: LogQuery;
-  readonly #limits: typeof logLimits;
+  readonly #groupBytesMax: number;
+  /** The size of the `changes` of the entry that is being read. */
+  #groupBytes = 0;
   /** Created on demand, so that a short log needs no writable directory. */
   #spillFile: SpillFile | undefined;
 
-  constructor(pastReader: PastReader, query: LogQuery, limits = logLimits) {
+  constructor(pastReader: PastReader, query: LogQuery, groupBytesMax = GROUP_BYTES) {
     this.#pastReader = pastReader;
     this.#query = query;
-    this.#limits = limits;
+    this.#groupBytesMax = groupBytesMax;
   }
 
-  async *newestFirst(): AsyncGenerator<LogEntry, void> {
-    const { keys, isDeletionRequired } = this.#query.selection;
-    const onGap = (gap: Gap): void => void this.gaps.push(gap);
-    const query = { ...this.#query.period, keys, isDeletionRequired, isPreviousOptional: true, onGap };
-    for await (const list of this.#pastReader.readChanges(query, () => this.#newList()))
-      yield* list.reversed();
+  /** @param limit - The number of revisions that the caller needs, or 0 for all. */
+  newestFirst(limit = 0): AsyncGenerator<LogEntry, void> {
+    return this.#read(this.#query.period, { expectedCount: limit || FIRST_PAGE_CHANGES });
   }
 
-  /** Yields the last `limit` revisions, or all if it is 0, oldest first. Then it calls `onLive`, and yields each new revision. */
-  async *follow(
-    limit: number,
-    listener: { onLive(): void; onInterrupted(error: MetaStoreError): void },
-  ): AsyncGenerator<LogEntry, void> {
-    const { selection, period } = this.#query;
-    const past = this.#newList();
-    let count = 0;
-    for await (const entry of this.newestFirst()) {
-      past.push(
-        entry,
-        entry.changes.reduce((sum, change) => sum + bytesOf(change), 0),
-      );
-      if (++count === limit) break;
-    }
-    yield* past.reversed();
+  /** Yields the last `limit` revisions, or all if it is 0, oldest first. Then it yields each new revision. */
+  async *follow(limit: number, listener: FollowListener): AsyncGenerator<LogEntry, void> {
+    const { period } = this.#query;
+    const from = limit === 0 ? period.from : await this.#startOfLast(limit);
+    yield* this.#read({ from, to: period.to }, { isOldestFirst: true });
     listener.onLive();
-    const from = Math.max(period.from, period.to + 1);
-    const lists = this.#pastReader.cluster.follow(
-      selection.keys,
-      from,
-      () => this.#newList(),
-      listener.onInterrupted,
-    );
-    for await (const list of lists) yield* [...list.reversed()].reverse();
+    yield* this.#followFrom(Math.max(period.from, period.to + 1), listener);
   }
 
   /** Yields the changes of a revision that are printed, in groups of bounded size. */
   *groupsOf({ spilled, changes }: LogEntry): Generator<readonly ListedChange[]> {
-    for (const extent of spilled) yield this.#load(extent);
+    for (const extent of spilled) yield JSON.parse(this.#spillFile!.read(extent).toString());
     yield changes;
   }
 
@@ -107,71 +98,108 @@ export class LogReader {
     this.#spillFile?.close();
   }
 
-  #newList(): EntryList {
+  /** Returns the revision from which on there are at most `limit` selected revisions. */
+  async #startOfLast(limit: number): Promise<number> {
+    let { from } = this.#query.period;
+    let count = 0;
+    for await (const { revision } of this.newestFirst(limit)) {
+      if (++count < limit) continue;
+      from = revision;
+      break;
+    }
+    // The same revisions are read again.
+    this.gaps.length = 0;
+    this.#query.selection.unstampedCount = 0;
+    return from;
+  }
+
+  async *#followFrom(from: number, { onInterrupted }: FollowListener): AsyncGenerator<LogEntry, void> {
+    const range = this.#query.selection.keys.ranges[0]!;
+    let next = from;
+    let isConnected = true;
+    const onState = (error?: MetaStoreError): void => {
+      if (error !== undefined && isConnected) onInterrupted(error);
+      isConnected = error === undefined;
+    };
+    this.gaps.length = 0;
+    for (;;) {
+      try {
+        for await (const to of this.#newRevisions(range, next, onState)) {
+          for await (const entry of this.#read({ from: next, to }, { isOldestFirst: true })) {
+            if (this.gaps.length > 0) break;
+            next = entry.revision + 1;
+            yield entry;
+          }
+          if (this.gaps.length > 0) throw gapError(this.gaps);
+          next = to + 1;
+        }
+      } catch (error) {
+        const { code } = error as MetaStoreError;
+        if (code !== "UNAVAILABLE" && code !== "DEADLINE_EXCEEDED") throw error;
+        onState(error as MetaStoreError);
+        await sleep(RETRY_DELAY_MS);
+      }
+    }
+  }
+
+  /** Yields revisions up to which a range has new changes. A watch only gives that signal, because its events have no stamps. */
+  async *#newRevisions(
+    range: KeyRange,
+    from: number,
+    onState: (error?: MetaStoreError) => void,
+  ): AsyncGenerator<number, void> {
+    const { client } = this.#pastReader;
+    try {
+      const watcher = client.watch(range, { startRevision: from });
+      watcher.on("created", () => onState()).on("disconnected", onState);
+      for await (const events of watcher.batches()) yield events.at(-1)!.revision;
+    } catch (error) {
+      // The server cancels a watch at a revision that is compacted or too large for it, but the query can read both.
+      if ((error as MetaStoreError).code !== "CANCELLED" && !isCompacted(error as CompactedError))
+        throw error;
+      const current = await currentRevision(client, range);
+      if (current < from) throw error;
+      yield current;
+    }
+  }
+
+  async *#read(
+    { from, to }: Span,
+    order: { isOldestFirst?: boolean; expectedCount?: number },
+  ): AsyncGenerator<LogEntry, void> {
     const { selection, period, detail } = this.#query;
-    return new EntryList({
-      ...this.#limits,
-      detail,
-      includes: (change) => selection.includes(change, period),
-      save: (items) => {
-        this.#spillFile ??= new SpillFile({ isEncrypted: true });
-        return this.#spillFile.append(Buffer.from(JSON.stringify(items)));
-      },
-      load: (extent) => this.#load(extent),
-    });
-  }
-
-  #load<T>(extent: Extent): T[] {
-    return JSON.parse(this.#spillFile!.read(extent).toString());
-  }
-}
-
-interface ListOptions extends Readonly<typeof logLimits> {
-  readonly detail: Detail;
-  includes(change: Change): boolean;
-  save(items: readonly unknown[]): Extent;
-  load(extent: Extent): LogEntry[];
-}
-
-/** A list of revisions that is read from its end. */
-class EntryList implements ChangeList {
-  readonly #options: ListOptions;
-  readonly #blocks: Extent[] = [];
-  #entries: LogEntry[] = [];
-  #bytes = 0;
-  /** The size of the last entry's `changes`. */
-  #groupBytes = 0;
-
-  constructor(options: ListOptions) {
-    this.#options = options;
-  }
-
-  add(changes: readonly Change[]): void {
-    for (const change of changes) if (this.#options.includes(change)) this.#add(change);
-  }
-
-  push(entry: LogEntry, bytes: number): void {
-    if (this.#bytes >= this.#options.listBytes) {
-      this.#blocks.push(this.#options.save(this.#entries));
-      [this.#entries, this.#bytes] = [[], 0];
+    const values = {
+      keysOnly: detail !== "patch",
+      hasPrevious: detail === "patch",
+      isPreviousOptional: true,
+    };
+    const query = { ...period, ...selection.filters, ...values, ...order, keys: selection.keys, from, to };
+    let entry: LogEntry | undefined;
+    for await (const { changes, endsWithinRevision, gap } of this.#pastReader.readChanges(query)) {
+      for (const change of changes) {
+        if (!selection.includes(change, period)) continue;
+        if (entry?.revision !== change.revision) {
+          if (entry !== undefined) yield entry;
+          entry = this.#newEntry(change);
+        }
+        this.#add(entry, change);
+      }
+      if (entry !== undefined && !endsWithinRevision) {
+        yield entry;
+        entry = undefined;
+      }
+      if (gap !== undefined) this.gaps.splice(order.isOldestFirst ? 0 : this.gaps.length, 0, gap);
     }
-    this.#entries.push(entry);
-    this.#bytes += bytes;
   }
 
-  *reversed(): Generator<LogEntry> {
-    yield* this.#entries.toReversed();
-    for (const block of this.#blocks.toReversed()) yield* this.#options.load(block).reverse();
+  #newEntry({ key, revision, stamp }: Change): LogEntry {
+    this.#groupBytes = 0;
+    const counts = { created: 0, changed: 0, deleted: 0 };
+    return { revision, stamp, counts, shared: key, changes: [], spilled: [] };
   }
 
-  #add({ key, revision, before, after, stamp }: Change): void {
-    const { detail, groupBytes, save } = this.#options;
-    if (this.#entries.at(-1)?.revision !== revision) {
-      const counts = { created: 0, changed: 0, deleted: 0 };
-      this.push({ revision, stamp, counts, shared: key, changes: [], spilled: [] }, 0);
-      this.#groupBytes = 0;
-    }
-    const entry = this.#entries.at(-1)!;
+  #add(entry: LogEntry, { key, before, after }: Change): void {
+    const { detail } = this.#query;
     const type = after === undefined ? "deleted" : after.version === 1 ? "created" : "changed";
     entry.counts[type]++;
     if (!key.startsWith(entry.shared)) {
@@ -180,18 +208,13 @@ class EntryList implements ChangeList {
       entry.shared = entry.shared.slice(0, length) as ByteString;
     }
     if (detail === "summary" && entry.changes.length === SUMMARY_KEYS_MAX) return;
-    if (detail !== "summary" && this.#groupBytes >= groupBytes) {
-      entry.spilled.push(save(entry.changes));
-      this.#bytes -= this.#groupBytes;
-      [entry.changes, this.#groupBytes] = [[], 0];
+    if (detail !== "summary" && this.#groupBytes >= this.#groupBytesMax) {
+      this.#spillFile ??= new SpillFile();
+      entry.spilled.push(this.#spillFile.append(Buffer.from(JSON.stringify(entry.changes))));
+      entry.changes = [];
+      this.#groupBytes = 0;
     }
-    const listed: ListedChange = detail === "patch" ? { type, key, before, after } : { type, key };
-    entry.changes.push(listed);
-    this.#groupBytes += bytesOf(listed);
-    this.#bytes += bytesOf(listed);
+    entry.changes.push(detail === "patch" ? { type, key, before, after } : { type, key });
+    this.#groupBytes += CHANGE_BYTES + key.length + (before?.value.length ?? 0) + (after?.value.length ?? 0);
   }
-}
-
-function bytesOf({ key, before, after }: ListedChange): number {
-  return CHANGE_BYTES + key.length + (before?.value.length ?? 0) + (after?.value.length ?? 0);
 }

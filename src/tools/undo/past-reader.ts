@@ -1,217 +1,206 @@
-/** Joins the two sources of the past: it reads from the cluster, and from the archive what the cluster has compacted. */
+/** Reads past changes and states for the commands, and says what is missing from them. */
 
-import { resolve } from "node:path";
-import type { CompactedError, KeyRange, MetaStoreClient, MetaStoreError } from "../../client/index.ts";
+import type {
+  CompactedError,
+  KeyRange,
+  KeyValue,
+  MetaStoreClient,
+  MetaStoreError,
+  Namespace,
+} from "../../client/index.ts";
+import type { JsonStamp } from "../../lib/api/stamp.ts";
+import { type ByteString, toBytes } from "../../lib/bytes.ts";
+import type { ChangeRecord, Gap } from "../../lib/change-log/index.ts";
 import { UsageError } from "../../lib/errors.ts";
-import { type ArchiveFlagValues, type ArchiveLocation, resolveCluster } from "../cli/contexts/selection.ts";
 import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
 import { ExplainedError } from "../cli/errors/explained-error.ts";
-import type { Connected } from "../cli/index.ts";
-import { currentRevision, explainCompacted } from "../cli/input/points.ts";
+import { currentRevision, explainCompacted, resolveRevision, revisionSince } from "../cli/input/points.ts";
+import { quotedKey } from "../cli/output/escape.ts";
 import type { Output } from "../cli/output/output.ts";
 import { ProgressLine } from "../cli/terminal/progress.ts";
-import type { PlanSecret } from "../plan/index.ts";
-import { namespaceOf } from "../plan/index.ts";
-import type { ArchiveSource } from "./archive-source.ts";
-import type { ChangeList, ChangeQuery, ChangeSource, Gap, PastKeys, Point, Span } from "./change-source.ts";
-import { ClusterSource, isUnavailable } from "./cluster-source.ts";
+import { type Change, type KeySet, type PastKeys, type Point, stampOf, toVersion } from "./change.ts";
 import type { Period, Selection } from "./selection.ts";
+import { StampReader } from "./stamp-reader.ts";
 
-const ARCHIVE_HINT =
-  'to read older changes from an archive, add --archive URL --identity FILE, or save them with "metastore context add"';
+const OLDER_HINT = 'for an older state, use "metastore export" with --archive or --snapshot';
 
-export interface PastReaderOptions {
-  readonly client: MetaStoreClient;
-  readonly out: Output;
-  readonly archive?: ArchiveLocation | undefined;
-  /** The namespace of `client`. */
-  readonly namespace?: string;
-  /** If true, an unavailable cluster is an error even though there is an archive. */
-  readonly needsCluster?: boolean | undefined;
-  /** If true, the caller shows its own progress for what is read from the cluster. */
-  readonly isSilent?: boolean;
+export type ChangeQuery = Omit<Parameters<Namespace["changePages"]>[0], "targets"> & {
+  readonly keys: KeySet;
+};
+
+export interface ChangePage {
+  readonly changes: readonly Change[];
+  /** True if the next page may continue the last revision of this one. */
+  readonly endsWithinRevision: boolean;
+  /** Revisions that follow the changes of this page, and that cannot be read. */
+  readonly gap: Gap | undefined;
 }
 
-export class PastReader implements ChangeSource {
+export class PastReader {
   readonly client: MetaStoreClient;
-  readonly cluster: ClusterSource;
-  /** Counts what is read from the cluster. Clear it before printing. */
+  readonly stamps: StampReader;
+  /** Counts the keys and changes that are read. Clear it before printing. */
   readonly progress: ProgressLine;
-  readonly #options: PastReaderOptions;
-  #archive: ArchiveSource | undefined;
-  /** False once the cluster has turned out to be unavailable. */
-  #hasCluster = true;
+  readonly #out: Output;
+  readonly #isSilent: boolean;
+  readonly #reportedPrefixes = new Set<ByteString>();
 
-  constructor(options: PastReaderOptions) {
-    this.client = options.client;
-    this.progress = new ProgressLine(options.out, "reading");
-    this.cluster = new ClusterSource(
-      options.client,
-      options.isSilent ? undefined : (count) => this.progress.advance(count),
-    );
-    this.#options = options;
-  }
-
-  /** Returns the reader of a command. The archive of its flags or its context is opened only if it is needed. */
-  static async of(
-    connected: Connected,
-    flags: ArchiveFlagValues,
-    options: Pick<PastReaderOptions, "out" | "needsCluster" | "isSilent">,
-  ): Promise<PastReader> {
-    const { archive } = await resolveCluster(flags, process.env);
-    return new PastReader({
-      ...options,
-      client: connected.client,
-      archive,
-      namespace: namespaceOf(connected),
-    });
-  }
-
-  get hasArchive(): boolean {
-    return this.#options.archive !== undefined;
-  }
-
-  /** The secret with which to save a plan, if anything has been decrypted. */
-  get planSecret(): PlanSecret | undefined {
-    const [secret] = this.#archive?.identities ?? [];
-    return secret === undefined ? undefined : { secret, file: resolve(this.#options.archive!.identity[0]!) };
-  }
-
-  /** @throws UsageError if neither the flags nor the context name an archive. */
-  async archive(): Promise<ArchiveSource> {
-    const { archive: location, namespace = "", out } = this.#options;
-    if (location === undefined) throw new UsageError("no archive is given", ARCHIVE_HINT);
-    if (this.#archive === undefined) {
-      const { ArchiveSource } = await import("./archive-source.ts");
-      const timelines = await this.ifAvailable(() => this.client.maintenance.timelines());
-      this.#archive = await ArchiveSource.open({ location, namespace, timelines, out });
-      const { end } = this.#archive;
-      if (!this.#hasCluster && end !== undefined)
-        out.notice(
-          `The archive ends with revision ${end.revision} at ${new Date(end.timeMs).toISOString()}.`,
-        );
-    }
-    return this.#archive;
-  }
-
-  /** Runs a request. Returns undefined if the cluster is unavailable, and the command can do with the archive alone. */
-  async ifAvailable<T>(request: () => Promise<T>): Promise<T | undefined> {
-    if (!this.#hasCluster) return undefined;
-    return request().catch((error: MetaStoreError) => {
-      if (!isUnavailable(error) || !this.hasArchive || this.#options.needsCluster) throw error;
-      this.#options.out.notice(
-        `Reading only the archive, because the cluster is unavailable: ${error.message}`,
-      );
-      this.#hasCluster = false;
-      return undefined;
-    });
+  /** @param options - With `isSilent`, the caller shows its own progress. */
+  constructor(client: MetaStoreClient, out: Output, { isSilent = false } = {}) {
+    this.client = client;
+    this.stamps = new StampReader(client);
+    this.progress = new ProgressLine(out, "reading");
+    this.#out = out;
+    this.#isSilent = isSilent;
   }
 
   /**
    * Returns the revisions in which a selection can have changes.
    * @throws CommandError if the server is etcd, and the selection needs stamps.
-   * @throws UsageError if the first revision does not exist yet, or a time is ambiguous.
+   * @throws UsageError if the first revision does not exist yet.
    */
   async periodOf(selection: Selection, { mayStartLater = false } = {}): Promise<Period> {
     const { since, at, revisions, stampFlag } = selection;
-    const current = await this.ifAvailable(() => currentRevision(this.client, selection.keys.ranges[0]!));
-    if (current !== undefined && stampFlag !== undefined && !(await this.cluster.stamps.isSupported())) {
+    const latest = await currentRevision(this.client, selection.keys.ranges[0]!);
+    if (stampFlag !== undefined && !(await this.stamps.isSupported())) {
       throw new CommandError(
         "UNIMPLEMENTED",
         exitCode.runtime,
         `cannot use --${stampFlag}: the server does not record times and authors, because it is etcd`,
-        `select revisions with --rev A..B instead; the current revision is ${current}`,
+        `select revisions with --rev A..B instead; the current revision is ${latest}`,
       );
     }
-    const latest = current ?? (await this.archive()).end!.revision;
-    if (revisions !== undefined && revisions.from > latest && !mayStartLater) {
+    if (revisions !== undefined && revisions.from > latest && !mayStartLater)
       throw new UsageError(
-        `revision ${revisions.from} ${current === undefined ? "is after the end of the archive" : "does not exist yet"}`,
+        `revision ${revisions.from} does not exist yet`,
         `specify revision ${latest} or an earlier one`,
       );
-    }
-    const first = since && (await this.#spanAround(since.getTime() - 1, latest));
-    const last = at && (await this.#spanAround(at.getTime(), latest));
+    const before = since && (await this.#revisionAt(since.getTime() - 1));
+    const last = at && (await this.#revisionAt(at.getTime()));
     return {
-      from: first?.from ?? revisions?.from ?? 1,
-      to: Math.min(last?.to ?? revisions?.to ?? latest, latest),
+      from: before === undefined ? (revisions?.from ?? 1) : before + 1,
+      to: Math.min(last ?? revisions?.to ?? latest, latest),
       latest,
-      // If the cluster has converted a time, its span is empty. Otherwise the stamps decide.
-      sinceMs: first && first.from <= first.to ? since.getTime() : undefined,
-      untilMs: last && last.from <= last.to ? at.getTime() : undefined,
+      sinceMs: before === undefined ? since?.getTime() : undefined,
+      untilMs: last === undefined ? at?.getTime() : undefined,
     };
   }
 
-  /** Returns the revisions of which it is unknown whether they were committed by `timeMs`. All earlier ones were. */
-  async #spanAround(timeMs: number, latest: number): Promise<Span> {
-    const revision = await this.ifAvailable(() =>
-      this.client.revisionAt(new Date(Math.max(timeMs, 1))),
-    ).catch((error: CompactedError) => {
+  /** Returns undefined if the time is before the history, or in a gap. */
+  #revisionAt(timeMs: number): Promise<number | undefined> {
+    return this.client.revisionAt(new Date(Math.max(timeMs, 1))).catch((error: CompactedError) => {
       if (!error.isForTime) throw error;
-      return error;
+      return undefined;
     });
-    if (typeof revision === "number") return { from: revision + 1, to: revision };
-    const isNeeded = this.hasArchive && revision?.compactRevision !== 1;
-    const { from, to } = isNeeded ? (await this.archive()).spanAround(timeMs) : { from: 1, to: latest };
-    return { from, to: Math.max(from, Math.min(to, latest)) };
   }
 
-  async *readChanges<List extends ChangeList>(
-    query: ChangeQuery,
-    newList: () => List,
-  ): AsyncGenerator<List, void> {
-    if (!this.hasArchive) return yield* this.cluster.readChanges(query, newList);
-    let rest: Span | undefined = this.#hasCluster ? undefined : query;
-    const onGap = (gap: Gap): void => {
-      rest = gap;
+  /** Yields the changes of a query, newest first unless it says otherwise. */
+  async *readChanges({ keys, ...query }: ChangeQuery): AsyncGenerator<ChangePage, void> {
+    for await (const page of this.client.changePages({ ...query, targets: keys.ranges })) {
+      this.#advance(page.changes.length);
+      for (const prefix of page.excluded) this.#reportExcluded(prefix);
+      const changes = page.changes
+        .filter(({ record }) => keys.has(record.key))
+        .map(({ record, previous }) => ({
+          key: record.key,
+          revision: record.modRevision,
+          before: toVersion(previous),
+          after: record.tombstone ? undefined : toVersion(record),
+          stamp: stampOf(record.stamp),
+        }));
+      yield { ...page, changes };
+    }
+  }
+
+  /** @throws ExplainedError (exit code 8) if the history does not reach back to the point. */
+  async readKeys(range: KeyRange, point: Point, { keysOnly = false } = {}): Promise<PastKeys> {
+    const { client } = this;
+    const start = async () => {
+      const wanted =
+        point.at && point.mayPrecedeCluster
+          ? await revisionSince(client, range, point.at)
+          : await resolveRevision(client, point);
+      const rest = client.pastPages(range, { revision: wanted ?? 0, keysOnly });
+      // The first page shows whether the revision can be read.
+      return { first: (await rest.next()).value!, rest };
     };
-    if (this.#hasCluster)
-      yield* this.cluster.readChanges({ ...query, isPreviousOptional: false, onGap }, newList);
-    if (rest === undefined) return;
-    this.progress.clear();
-    yield* (await this.archive()).readChanges({ ...query, from: rest.from, to: rest.to }, newList);
+    const { first, rest } = await start().catch((error) => this.#explain(error));
+    const advance = (count: number): void => this.#advance(count);
+    async function* pages(): AsyncGenerator<readonly KeyValue[]> {
+      yield first.kvs;
+      for await (const { kvs } of rest) {
+        advance(kvs.length);
+        yield kvs;
+      }
+    }
+    const { revision, count, clusterId, timelineId } = first;
+    return {
+      revision,
+      count: count < 0 ? undefined : count,
+      origin: { clusterId, timelineId },
+      pages: pages(),
+    };
   }
 
-  /** With `keysOnly`, the values may be missing. */
-  async readKeys(range: KeyRange, point: Point, options?: { keysOnly: boolean }): Promise<PastKeys> {
-    return (
-      (await this.unlessCompacted(() => this.cluster.readKeys(range, point, options))) ??
-      (await this.archive()).readKeys(range, point)
-    );
-  }
-
-  /** Runs a read of a past state. Returns undefined if the archive has to be read instead. */
-  unlessCompacted<T>(read: () => Promise<T>): Promise<T | undefined> {
-    return this.ifAvailable(read).catch(async (caught: MetaStoreError | ExplainedError) => {
-      const error = caught instanceof ExplainedError ? caught.cause : caught;
-      if (error.etcdCode !== "compacted" || (error as CompactedError).isNewTimeline) throw caught;
-      if (this.hasArchive) return undefined;
-      const explained: unknown = await explainCompacted(this.client, error).catch((each) => each);
-      const explanation = explained instanceof ExplainedError ? explained.explanation : {};
-      const hint = [explanation.hint, ARCHIVE_HINT].filter(Boolean).join("; ");
-      throw new ExplainedError(error, { ...explanation, hint });
-    });
+  /** Returns the stamps of keys from {@link readKeys}. Those from the change log already have them. */
+  async stampsOf(kvs: readonly KeyValue[]): Promise<JsonStamp[]> {
+    const recorded = kvs.map(({ message }) => (message as ChangeRecord).stamp);
+    const unknown = kvs.filter((_, index) => recorded[index] === undefined);
+    const lookedUp = (
+      await this.stamps.read(unknown.map(({ key, revision }) => ({ key, revision })))
+    ).values();
+    return recorded.map((stamp) => (stamp ? stampOf(stamp) : lookedUp.next().value!));
   }
 
   /** Says where the readable history starts. */
-  reportStart({ to }: Gap): void {
-    const { out } = this.#options;
-    if (this.hasArchive) out.notice(`The archive has no changes from before revision ${to + 1}.`);
-    else out.notice(`The history before revision ${to + 1} has been compacted; ${ARCHIVE_HINT}.`);
+  reportStart(start: Gap): void {
+    this.#out.notice(`The history ${gapText(start)} is no longer kept; ${OLDER_HINT}.`);
   }
 
-  /** Returns the error for gaps that make a result incomplete. */
-  gapError(gaps: readonly Gap[]): CommandError {
-    const spans = gaps.map(({ from, to, isStart }) =>
-      isStart ? `before revision ${to + 1}` : `of the revisions ${from} to ${to}`,
-    );
-    return new CommandError(
-      "OUT_OF_RANGE",
-      exitCode.compacted,
-      `the changes ${spans.join(" and ")} have been compacted${this.hasArchive ? ", and the archive lacks them" : ""}`,
-      this.hasArchive
-        ? `select the later changes with --rev ${gaps[0]!.to + 1}..${gaps[0]!.isStart ? "" : `, or earlier ones with --rev A..${gaps[0]!.from - 1}`}`
-        : `${ARCHIVE_HINT}; to select only the later ones, use --rev ${gaps[0]!.to + 1}..`,
+  async #explain(caught: MetaStoreError | ExplainedError): Promise<never> {
+    if (!isCompacted(caught)) throw caught;
+    const error = caught instanceof ExplainedError ? caught.cause : caught;
+    const explained: unknown = await explainCompacted(this.client, error).catch((each) => each);
+    const explanation = explained instanceof ExplainedError ? explained.explanation : {};
+    const hint = [explanation.hint, OLDER_HINT].filter(Boolean).join("; ");
+    throw new ExplainedError(error, { ...explanation, hint });
+  }
+
+  #advance(count: number): void {
+    if (!this.#isSilent) this.progress.advance(count);
+  }
+
+  #reportExcluded(prefix: ByteString): void {
+    if (this.#reportedPrefixes.has(prefix)) return;
+    this.#reportedPrefixes.add(prefix);
+    this.progress.clear();
+    this.#out.notice(
+      `The compacted changes under ${quotedKey(toBytes(prefix))} are left out, because of the server's --change-log-exclude.`,
     );
   }
+}
+
+/** Returns true if a read has failed because the history does not reach back far enough. */
+export function isCompacted(caught: MetaStoreError | ExplainedError): boolean {
+  const error = caught instanceof ExplainedError ? caught.cause : caught;
+  return error.etcdCode === "compacted" && !(error as CompactedError).isNewTimeline;
+}
+
+/** Returns the error for gaps that make a result incomplete. They must be ordered newest first. */
+export function gapError(gaps: readonly Gap[]): CommandError {
+  const { from, to, isStart } = gaps[0]!;
+  return new CommandError(
+    "OUT_OF_RANGE",
+    exitCode.compacted,
+    `the changes ${gaps.map(gapText).join(" and ")} have been compacted, and are not in a change log`,
+    isStart
+      ? `to select only the later ones, use --rev ${to + 1}..; ${OLDER_HINT}`
+      : `another member may have them, or this one may still fetch them; select the later changes with --rev ${to + 1}.., or earlier ones with --rev A..${from - 1}`,
+  );
+}
+
+function gapText({ from, to, fromTimeMs, toTimeMs, isStart }: Gap): string {
+  const [first, last] = [fromTimeMs, toTimeMs].map((timeMs) => timeMs > 0 && new Date(timeMs).toISOString());
+  if (isStart) return `before revision ${to + 1}${last ? ` (${last})` : ""}`;
+  return `of the revisions ${from} to ${to}${first && last ? ` (${first} to ${last})` : ""}`;
 }

@@ -1,17 +1,10 @@
 /** Makes the plan of `revert`, which undoes the selected changes and keeps all others. */
 
 import type { ByteString } from "../../lib/bytes.ts";
-import {
-  inBatches,
-  merged,
-  readBase,
-  readKeys,
-  SortedList,
-  SpilledList,
-  type SpillFile,
-} from "../plan/index.ts";
-import { type Change, type Gap, NO_LEASE, type Span, toVersion, type Version } from "./change-source.ts";
-import type { PastReader } from "./past-reader.ts";
+import type { Gap, Span } from "../../lib/change-log/index.ts";
+import { inBatches, readBase, readKeys, SortedList, SpilledList, type SpillFile } from "../plan/index.ts";
+import { type Change, NO_LEASE, toVersion, type Version } from "./change.ts";
+import { gapError, type PastReader } from "./past-reader.ts";
 import type { Selection } from "./selection.ts";
 import { authorsOf, planUndo, type Undo, type UndoPlan } from "./undo-plan.ts";
 
@@ -19,6 +12,12 @@ import { authorsOf, planUndo, type Undo, type UndoPlan } from "./undo-plan.ts";
 interface Event extends Pick<Change, "key" | "before" | "after"> {
   readonly kind: "selected" | "deletion" | "expiry";
   readonly authors: readonly string[];
+}
+
+/** An event with a key that sorts by the event's key, and then by its revision. */
+interface SortedEvent {
+  readonly key: ByteString;
+  readonly event: Event;
 }
 
 /** The last selected changes of a key, each of which continues from the result of the one before. */
@@ -44,72 +43,53 @@ export async function planRevert(
   const { keys } = selection;
   const period = await pastReader.periodOf(selection);
   const base = { ...(await readBase(client, keys.ranges[0]!)), revision: period.latest };
-  let [from, to] = [Number.POSITIVE_INFINITY, 0];
-  let mayBeMissing = false;
-  const newList = (isSelected: (change: Change) => boolean) => () => {
-    const events = new SortedList<Event>(spillFile);
-    const add = (changes: readonly Change[]): void => {
-      for (const change of changes) {
-        const { key, before, after, revision, stamp } = change;
-        const bytes = (before?.value.length ?? 0) + (after?.value.length ?? 0);
-        if (isSelected(change)) {
-          events.push({ key, before, after, kind: "selected", authors: authorsOf(stamp) }, bytes);
-          [from, to] = [Math.min(from, revision), Math.max(to, revision)];
-          mayBeMissing ||= after?.lease !== NO_LEASE;
-        } else if (after === undefined) {
-          const kind = stamp.authorKind === "server" ? "expiry" : "deletion";
-          events.push({ key, before, after, kind, authors: [] }, bytes);
-        }
-      }
-    };
-    return { events, add };
+  const events = new SortedList<SortedEvent>(spillFile);
+  const add = ({ key, revision, before, after, stamp }: Change, kind: Event["kind"]): void => {
+    const event = { key, before, after, kind, authors: kind === "selected" ? authorsOf(stamp) : [] };
+    events.push(
+      { key: sortKeyOf(key, revision), event },
+      (before?.value.length ?? 0) + (after?.value.length ?? 0),
+    );
   };
 
+  let [from, to] = [Number.POSITIVE_INFINITY, 0];
+  let mayBeMissing = false;
   const gaps: Gap[] = [];
-  const parts: SortedList<Event>[] = [];
-  const query = { ...period, keys, onGap: (gap: Gap) => void gaps.push(gap) };
-  for await (const { events } of pastReader.readChanges(
-    query,
-    newList((change) => selection.includes(change, period)),
-  ))
-    parts.unshift(events.closed());
-  // A time may reach back further than the archive, but what the cluster has just compacted may be part of the mistake.
-  const isStartOpen =
-    selection.revisions === undefined && (pastReader.hasArchive || !selection.hasStart) && to > 0;
-  if (gaps.some(({ isStart }) => !(isStart && isStartOpen))) throw pastReader.gapError(gaps);
+  const selected = { ...period, ...selection.filters, keys, hasPrevious: true };
+  for await (const { changes, gap } of pastReader.readChanges(selected)) {
+    for (const change of changes.filter((each) => selection.includes(each, period))) {
+      add(change, "selected");
+      [from, to] = [Math.min(from, change.revision), Math.max(to, change.revision)];
+      mayBeMissing ||= change.after?.lease !== NO_LEASE;
+    }
+    if (gap !== undefined) gaps.push(gap);
+  }
+  // A selection without a start means the changes that are still kept.
+  const isStartOpen = !selection.hasStart && to > 0;
+  if (gaps.some(({ isStart }) => !(isStart && isStartOpen))) throw gapError(gaps);
   if (gaps.length > 0) pastReader.reportStart(gaps[0]!);
   if (to === 0) return undefined;
 
   const states = new SpilledList<Pick<Undo, "current">>(spillFile);
   await inBatches(
-    lastRuns(merged(parts)),
+    lastRuns(events),
     ({ key, wanted, result }) => key.length + Math.max(wanted?.value.length ?? 0, result?.value.length ?? 0),
     async (batch) => {
       for (const kv of await readKeys(client, batch)) states.push({ current: toVersion(kv?.message) });
     },
   );
-  // The deletions are read after the states, because a missing key may have been deleted while the archive was read.
+  // The deletions are read after the states, because a missing key may have been deleted in the meantime.
   if (mayBeMissing) {
-    const count = parts.length;
     const { revision } = await readBase(client, keys.ranges[0]!);
-    // After a gap, the keys are still in the state that the user saw, which permits the write.
-    const later = {
-      keys,
-      from: period.to + 1,
-      to: revision,
-      isDeletionRequired: true,
-      onGap: () => undefined,
-    };
-    for await (const { events } of pastReader.readChanges(
-      later,
-      newList(() => false),
-    ))
-      parts.splice(count, 0, events.closed());
+    const deletions = { keys, from, to: revision, only: "delete", hasPrevious: true } as const;
+    // A gap after the period is harmless: the keys are still in the state that the user saw, which permits the write.
+    for await (const { changes } of pastReader.readChanges(deletions))
+      for (const change of changes) add(change, change.stamp.authorKind === "server" ? "expiry" : "deletion");
   }
 
   let unchanged = 0;
   function* undos(): Generator<Undo> {
-    const runs = lastRuns(merged(parts));
+    const runs = lastRuns(events);
     for (const { current } of states) {
       const { key, wanted, result, isSuperseded, authors }: Run = runs.next().value;
       if (isSame(wanted, result)) unchanged++;
@@ -121,10 +101,20 @@ export async function planRevert(
   return { ...planned, from, to };
 }
 
-/** Yields the last run of each key. The events must be sorted by key, and then by revision. */
-function* lastRuns(events: Iterable<Event>): Generator<Run> {
+/** Escapes the zero bytes of a key, so that two of them can separate it from the revision. */
+function sortKeyOf(key: ByteString, revision: number): ByteString {
+  return `${key.replaceAll("\0", "\0\x01")}\0\0${String(revision).padStart(16, "0")}` as ByteString;
+}
+
+/** Yields the last run of each key. */
+function* lastRuns(events: Iterable<SortedEvent>): Generator<Run> {
   let run: Run | undefined;
-  for (const { key, before, after, kind, authors } of events) {
+  let lastSortKey: ByteString | undefined;
+  for (const { key: sortKey, event } of events) {
+    // A selected deletion is read again with the other deletions.
+    if (sortKey === lastSortKey) continue;
+    lastSortKey = sortKey;
+    const { key, before, after, kind, authors } = event;
     if (run !== undefined && run.key !== key) {
       yield run;
       run = undefined;

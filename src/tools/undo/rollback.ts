@@ -1,10 +1,10 @@
 /** Makes the plan of `rollback`, which restores a past state and so undoes every later change. */
 
-import type { KeyRange } from "../../client/index.ts";
+import type { KeyRange, KeyValue } from "../../client/index.ts";
 import { UsageError } from "../../lib/errors.ts";
 import type { SpillFile } from "../plan/index.ts";
 import { readBase } from "../plan/index.ts";
-import { type Point, toVersion } from "./change-source.ts";
+import { type Point, toVersion } from "./change.ts";
 import { withLastChanges } from "./differences.ts";
 import type { PastReader } from "./past-reader.ts";
 import { authorsOf, planUndo, type Undo, type UndoPlan } from "./undo-plan.ts";
@@ -27,10 +27,16 @@ export async function planRollback(
       `specify revision ${start.revision} or an earlier one`,
     );
   }
-  // Reading the archive can take longer than the cluster keeps a revision, so the current state is read afterwards.
-  const after = await pastReader.readKeys(range, point);
-  const before = await pastReader.cluster.readKeys(range, {});
-  let unchanged = after.count;
+  const past = await pastReader.readKeys(range, point);
+  const before = await pastReader.readKeys(range, {});
+  let unchanged = 0;
+  async function* countedPages(): AsyncGenerator<readonly KeyValue[]> {
+    for await (const page of past.pages) {
+      unchanged += page.length;
+      yield page;
+    }
+  }
+  const after = { ...past, pages: countedPages() };
   async function* undos(): AsyncGenerator<Undo> {
     for await (const [difference, last] of withLastChanges(
       pastReader,

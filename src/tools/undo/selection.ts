@@ -1,10 +1,12 @@
 /** Decides which changes the flags of `log` and `revert` select. Both use this class, so they cannot disagree. */
 
 import { between, type KeyRange, prefix } from "../../client/index.ts";
+import { notePattern } from "../../lib/api/stamp.ts";
 import { type ByteString, fromBytes, keyAfter, toBytes } from "../../lib/bytes.ts";
+import type { Span } from "../../lib/change-log/index.ts";
 import { UsageError } from "../../lib/errors.ts";
 import { parseRevisionRange } from "../cli/input/points.ts";
-import type { Change, KeySet, Span } from "./change-source.ts";
+import type { Change, KeySet } from "./change.ts";
 
 /** The values of `selectionFlags`. */
 export interface SelectionFlagValues {
@@ -35,10 +37,14 @@ export class Selection {
   readonly revisions: { readonly from: number; readonly to: number | undefined } | undefined;
   /** The first given flag that needs the stamps of changes. */
   readonly stampFlag: string | undefined;
-  readonly isDeletionRequired: boolean;
+  /** The filters that a server can apply. {@link includes} still has the last word. */
+  readonly filters: {
+    readonly authors: readonly string[] | undefined;
+    readonly note: string | undefined;
+    readonly only: "delete" | undefined;
+  };
   /** The number of changes that were left out because they lack the author or the time to compare. */
   unstampedCount = 0;
-  readonly #authors: readonly string[] | undefined;
   readonly #note: RegExp | undefined;
 
   /** @throws UsageError if `--rev` is invalid, or `--note` is empty. */
@@ -48,9 +54,10 @@ export class Selection {
     this.at = flags.at;
     this.revisions = flags.rev === undefined ? undefined : parseRevisions(flags.rev);
     this.stampFlag = (["since", "at", "by", "note"] as const).find((name) => flags[name] !== undefined);
-    this.isDeletionRequired = flags.deleted === true;
-    this.#authors = flags.by;
-    this.#note = flags.note === undefined ? undefined : wordsPattern(flags.note);
+    this.filters = { authors: flags.by, note: flags.note, only: flags.deleted ? "delete" : undefined };
+    if (flags.note === "")
+      throw new UsageError("--note is empty", "specify words of the note, such as a ticket number");
+    this.#note = flags.note === undefined ? undefined : notePattern(flags.note);
   }
 
   /** True unless the selection reaches back to the start of the history. */
@@ -63,14 +70,15 @@ export class Selection {
     { after, stamp }: Pick<Change, "stamp"> & { readonly after: unknown },
     period: Pick<Period, "sinceMs" | "untilMs">,
   ): boolean {
-    if (this.isDeletionRequired && after !== undefined) return false;
+    const { authors, only } = this.filters;
+    if (only === "delete" && after !== undefined) return false;
     const { sinceMs, untilMs } = period;
     const isTimed = sinceMs !== undefined || untilMs !== undefined;
-    if ((isTimed && stamp.time === undefined) || (this.#authors && stamp.authorKind === undefined)) {
+    if ((isTimed && stamp.time === undefined) || (authors && stamp.authorKind === undefined)) {
       this.unstampedCount++;
       return false;
     }
-    if (this.#authors?.includes(stamp.author ?? stamp.authorKind!) === false) return false;
+    if (authors?.includes(stamp.author ?? stamp.authorKind!) === false) return false;
     if (this.#note?.test(stamp.note ?? "") === false) return false;
     const timeMs = isTimed ? Date.parse(stamp.time!) : 0;
     return timeMs >= (sinceMs ?? timeMs) && timeMs <= (untilMs ?? timeMs);
@@ -123,14 +131,6 @@ function matches(key: string, parts: readonly string[]): boolean {
     at += parts[index]!.length;
   }
   return key.length - parts.at(-1)!.length >= at && key.endsWith(parts.at(-1)!);
-}
-
-/** Matches `text` as whole words, so that OPS-11 does not select OPS-112. */
-function wordsPattern(text: string): RegExp {
-  if (text === "")
-    throw new UsageError("--note is empty", "specify words of the note, such as a ticket number");
-  const literal = text.replace(/[\\^$.*+?()[\]{}|/]/g, "\\$&");
-  return new RegExp(`(?<![\\p{L}\\p{N}])${literal}(?![\\p{L}\\p{N}])`, "u");
 }
 
 function parseRevisions(text: string): { from: number; to: number | undefined } {

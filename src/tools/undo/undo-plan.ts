@@ -6,7 +6,7 @@ import type { ByteString } from "../../lib/bytes.ts";
 import { parseLeaseId } from "../cli/input/lease-id.ts";
 import { authorText } from "../cli/output/stamp-text.ts";
 import { isWrite, Plan, type PlanBase, SortedList, type SpillFile } from "../plan/index.ts";
-import { NO_LEASE, type Version } from "./change-source.ts";
+import { NO_LEASE, type Version } from "./change.ts";
 import { toKeyValue } from "./differences.ts";
 
 /** A key that is to get an earlier state. */

@@ -6,8 +6,8 @@
 import { type ArchivedEntry, type Checkpoint, UnknownFieldError } from "../../../codec/index.ts";
 import { SystemClock } from "../../../lib/clock.ts";
 import { StorageFailure, UsageError } from "../../../lib/errors.ts";
-import { type Entry, entryType } from "../../raft/index.ts";
-import { hasCommandKind, type StateMachine } from "../../state/index.ts";
+import type { Entry } from "../../raft/index.ts";
+import type { StateMachine } from "../../state/index.ts";
 import { readSnapshot } from "../../storage/index.ts";
 import { encodeStateBackup } from "../offline-backup.ts";
 import { type ScratchOptions, ScratchState } from "./scratch-state.ts";
@@ -77,8 +77,6 @@ export interface ReplayOptions extends ScratchOptions {
   readonly target: ReplayTarget;
   /** Called after each batch of entries. */
   readonly onProgress?: (point: ReplayPoint) => void;
-  /** Awaited after the base and after each batch. The changes of a batch and their previous values are not compacted before that. */
-  readonly onApplied?: ((state: StateMachine) => Promise<void>) | undefined;
 }
 
 /**
@@ -159,7 +157,6 @@ class Replay {
     const isEarlier =
       target.kind === "time" ? target.timeMs < source.baseTimeMs : this.#revision > this.#revisionMax;
     if (isEarlier && target.kind !== "latest") throw this.#outOfRange("starts");
-    await this.#options.onApplied?.(this.#scratch.state);
     if (this.#revision >= this.#revisionMax) return this.#point;
     const records = source.records[Symbol.asyncIterator]();
     try {
@@ -199,13 +196,7 @@ class Replay {
     for (let at = 0; at < selected.length && this.#revision < this.#revisionMax; ) {
       // Within one timeline an entry creates at most one revision, so a batch cannot pass the target.
       const batch = selected.slice(at, at + Math.min(BATCH_ENTRIES_MAX, this.#revisionMax - this.#revision));
-      const { onApplied } = this.#options;
-      const compactionAt = onApplied
-        ? batch.findIndex((entry, index) => index > 0 && isCompaction(entry))
-        : -1;
-      if (compactionAt > 0) batch.length = compactionAt;
       await this.#scratch.apply(batch as readonly Entry[]);
-      await onApplied?.(this.#scratch.state);
       at += batch.length;
       this.#timeMs = batch.at(-1)!.timeMs;
       this.#options.onProgress?.(this.#point);
@@ -271,10 +262,6 @@ class Replay {
       `Restore an earlier point, or use another chain.`,
     );
   }
-}
-
-function isCompaction({ type, data }: ArchivedEntry): boolean {
-  return type === entryType.normal && hasCommandKind(data, "compaction");
 }
 
 function timeText(timeMs: number): string {

@@ -1,7 +1,13 @@
 /** Parses the revisions and times that select a past state, and explains why such a state cannot be read. */
 
 import { Flags } from "@oclif/core";
-import type { CompactedError, KeyTarget, MetaStoreError, Namespace } from "../../../client/index.ts";
+import type {
+  CompactedError,
+  KeyTarget,
+  MetaStoreError,
+  Namespace,
+  OldestRevision,
+} from "../../../client/index.ts";
 import { UsageError } from "../../../lib/errors.ts";
 import { parseDuration } from "../../../lib/settings.ts";
 import { ExplainedError } from "../errors/explained-error.ts";
@@ -155,11 +161,18 @@ export async function explainCompacted(store: Namespace, error: MetaStoreError):
     });
   }
   // With etcd, a user who may read only some keys cannot look up the oldest revision.
-  const oldest = await store.oldest().catch(() => undefined);
+  const oldest = await oldestOf(store, compactRevision).catch(() => undefined);
   if (oldest === undefined) throw error;
   const time = oldest.time ? `, committed at ${oldest.time.toISOString()}` : "";
   throw new ExplainedError(error, {
     why: `the oldest available revision is ${oldest.revision}${time}`,
     hint: `specify revision ${oldest.revision} or a later one`,
   });
+}
+
+/** @param named - The oldest revision according to an error, or 0. After a read from the change log, it is older than the store's. */
+async function oldestOf(store: Namespace, named: number): Promise<OldestRevision> {
+  if (!named) return await store.oldest();
+  const [time] = await store.commitTimes([named]).catch(() => []);
+  return { revision: named, time };
 }

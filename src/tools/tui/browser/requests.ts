@@ -82,7 +82,7 @@ export async function readVersion(
   let change: HistoryChange | undefined;
   try {
     for await (const item of client.history(toBytes(key), { revision: readRevision })) {
-      if (item.type === "compacted") {
+      if (item.type === "compacted" || item.type === "gap") {
         if (change === undefined) return "compacted";
         break;
       }

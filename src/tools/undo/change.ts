@@ -1,0 +1,68 @@
+/** The changes and versions that the commands list and undo. */
+
+import type { KeyRange, KeyValue } from "../../client/index.ts";
+import { authorKinds, type JsonStamp, toJsonStamp } from "../../lib/api/stamp.ts";
+import { type ByteString, toUtf8 } from "../../lib/bytes.ts";
+import type { ChangeStamp } from "../../lib/change-log/index.ts";
+import { hexId } from "../../lib/text/format.ts";
+
+/** A state of an existing key. It is plain JSON, so that lists of changes can be kept on disk. */
+export interface Version {
+  readonly value: ByteString;
+  /** The ID of the lease in hexadecimal, or {@link NO_LEASE}. */
+  readonly lease: string;
+  readonly createRevision: number;
+  readonly modRevision: number;
+  readonly version: number;
+}
+
+export const NO_LEASE = "0";
+
+/** A put or a deletion of one key. */
+export interface Change {
+  readonly key: ByteString;
+  readonly revision: number;
+  /** Undefined for a creation, for etcd's compaction revision, and if the query did not ask for it. */
+  readonly before: Version | undefined;
+  readonly after: Version | undefined;
+  readonly stamp: JsonStamp;
+}
+
+/** Some keys. */
+export interface KeySet {
+  /** Ranges that contain the keys, and do not overlap. A user needs permission to read only these. */
+  readonly ranges: readonly KeyRange[];
+  has(key: ByteString): boolean;
+}
+
+/** A past state. With neither field, it is the latest state. */
+export interface Point {
+  readonly rev?: number | undefined;
+  readonly at?: Date | undefined;
+  /** If true, a time before the cluster was created selects the empty store. */
+  readonly mayPrecedeCluster?: boolean;
+}
+
+/** The keys of a range at one revision. */
+export interface PastKeys {
+  readonly revision: number;
+  /** The cluster that the keys are read from. */
+  readonly origin: { readonly clusterId: bigint; readonly timelineId: string | undefined };
+  /** The number of keys, if it is known before they have been read. */
+  readonly count: number | undefined;
+  /** The keys in ascending order. They can be read only once. */
+  readonly pages: AsyncIterable<readonly KeyValue[]>;
+}
+
+export function toVersion(kv: KeyValue["message"] | undefined): Version | undefined {
+  if (kv === undefined) return undefined;
+  const { value, lease, createRevision, modRevision, version } = kv;
+  return { value, lease: lease === 0n ? NO_LEASE : hexId(lease), createRevision, modRevision, version };
+}
+
+export function stampOf(stamp: ChangeStamp | undefined): JsonStamp {
+  if (stamp === undefined) return {};
+  const { author, authorKind, timeMs, note } = stamp;
+  const fields = { author: toUtf8(author), authorKind: authorKinds[authorKind - 1]!, note: toUtf8(note) };
+  return toJsonStamp({ ...fields, time: timeMs === 0 ? undefined : new Date(timeMs) });
+}
