@@ -42,7 +42,8 @@ export function chooseMerge(files: readonly ChangeFile[], periodMsMax: number): 
 function fitsInOneFile(files: readonly ChangeFile[], periodMsMax: number): boolean {
   const continues = (file: ChangeFile, before: ChangeFile | undefined): boolean =>
     before === undefined ||
-    (file.from <= before.to + 1 &&
+    (file.from > before.from &&
+      file.from <= before.to + 1 &&
       file.timelineId === before.timelineId &&
       JSON.stringify(file.excluded) === JSON.stringify(before.excluded));
   const endsMs = files.map(endTimeMsOf);
@@ -83,7 +84,10 @@ export async function mergeFiles(
         cursors.push(new Cursor(changesOf(reader, firstRevision)));
         const rows = await reader.times();
         const earlier = index === 0 ? rows.findLast(([revision]) => revision < from) : undefined;
-        times = times.concat(earlier ? [earlier] : [], rows.filter(([revision]) => revision >= firstRevision));
+        times = times.concat(
+          earlier ? [earlier] : [],
+          rows.filter(([revision]) => revision >= firstRevision),
+        );
       }
       await writeInKeyOrder(cursors, writer, pause);
       await writer.finish({ from, to: last.to }, last, times);
