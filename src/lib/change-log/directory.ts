@@ -116,7 +116,9 @@ export class ChangeDirectory {
 
   async #writeTemporary(path: string, write: (target: TemporaryFile) => Promise<void>): Promise<void> {
     const { disk } = this;
-    if (this.#files.length === 0) await disk.run((fs) => createDirectoryDurably(fs, this.path));
+    // The directory may have been deleted since the last scan.
+    if (this.#files.length === 0 || (await disk.run((fs) => fs.stat(this.path))) === undefined)
+      await disk.run((fs) => createDirectoryDurably(fs, this.path));
     const handle = await disk.run((fs) => fs.open(path, { access: "create" }));
     const target = {
       sizeBytes: 0,
