@@ -4,6 +4,7 @@
  */
 
 import { join } from "node:path";
+import { createDeferred } from "../async/deferred.ts";
 import { errorCode } from "../errors.ts";
 import { createDirectoryDurably, writeFully } from "../fs/file-operations.ts";
 import type { Logger } from "../logger.ts";
@@ -27,8 +28,8 @@ export class ChangeDirectory {
   lostRevision = 0;
   readonly #log: Logger;
   #files: readonly ChangeFile[] = [];
-  /** The names of the temporary files that are in use. */
-  readonly #temporaryNames = new Set<string>();
+  /** The names of the temporary files that are in use, each with a promise that resolves when its use ends. */
+  readonly #temporaryNames = new Map<string, Promise<void>>();
   #temporaryCount = 0;
 
   constructor(path: string, disk: ChangeDisk, log: Logger) {
@@ -66,7 +67,8 @@ export class ChangeDirectory {
   async add(write: (target: TemporaryFile) => Promise<void>, isVerified = false): Promise<ChangeFile> {
     const name = `${++this.#temporaryCount}${TEMPORARY_SUFFIX}`;
     const path = join(this.path, name);
-    this.#temporaryNames.add(name);
+    const ended = createDeferred<void>();
+    this.#temporaryNames.set(name, ended.promise);
     try {
       await this.#writeTemporary(path, write);
       const reader = await ChangeFileReader.open(this.disk, path);
@@ -80,7 +82,15 @@ export class ChangeDirectory {
       throw error;
     } finally {
       this.#temporaryNames.delete(name);
+      ended.resolve();
     }
+  }
+
+  /** Resolves once each file that is being written now has either been added or been deleted. */
+  async waitForPendingFiles(): Promise<void> {
+    await Promise.all(this.#temporaryNames.values());
+    // The deletion of an abandoned file is only queued.
+    await this.disk.run(async () => undefined);
   }
 
   /** Deletes files durably. If that fails, the next scan finds them again. */

@@ -274,7 +274,8 @@ export class ChangeLog implements ChangeSaver {
       if (file === undefined) {
         await this.enforceSizeLimit();
         if (this.sizeLimitBytes === 0) throw new Error("the disk has too little free space");
-        if (epoch !== state.store.epoch) return;
+        // Meanwhile, a snapshot may have replaced the store, or the first of the revisions may have been forgotten.
+        if (epoch !== state.store.epoch || from !== this.savedRevision + 1) continue;
         file = await saveFile(state.store, directory, {
           span: { from, to: revision },
           origin: {

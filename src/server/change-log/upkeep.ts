@@ -59,7 +59,14 @@ export class Upkeep {
   }
 
   /** Removes the forgotten changes from the files. Rejects if the disk fails, and a later round then tries again. */
-  eraseForgotten(): Promise<void> {
+  async eraseForgotten(): Promise<void> {
+    // A save, a merge or a download that began earlier may still add a file with such changes.
+    const pending = this.#changeLog.directory.waitForPendingFiles();
+    await Promise.all([this.#eraseFromListedFiles(), pending]);
+    await this.#eraseFromListedFiles();
+  }
+
+  #eraseFromListedFiles(): Promise<void> {
     this.#forgetting = this.#forgetting.catch(() => undefined).then(() => this.#eraseForgotten());
     return this.#forgetting;
   }
@@ -89,7 +96,7 @@ export class Upkeep {
       this.#lastRoundMs = options.clock.nowMs();
       await directory.scan();
     }
-    await this.eraseForgotten();
+    await this.#eraseFromListedFiles();
     await this.#removeUnwanted();
     await this.gapFiller.fill();
     await this.#mergeSmallFiles();
