@@ -83,8 +83,9 @@ class Search {
   /** Searches `revision` and some that follow it, and returns them. Returns undefined if the files have changed meanwhile. */
   async #searchFrom(revision: number): Promise<Span | undefined> {
     const changeLog = this.#changeLog;
+    if (revision <= changeLog.savedRevision) await changeLog.open();
+    // A snapshot can lower the saved revision while the log is being opened.
     if (revision > changeLog.savedRevision) return await this.#searchStore(revision);
-    await changeLog.open();
     const file = revision < changeLog.firstRevision ? undefined : fileCovering(changeLog.files, revision);
     if (file === undefined) return this.#passGap(revision, changeLog.gapAround(revision));
     return await this.#searchFile(revision, file);
