@@ -4,8 +4,10 @@
  */
 
 import { fromUtf8 } from "../../../src/lib/bytes.ts";
+import type { ChangeLogSettings } from "../../../src/lib/change-log/index.ts";
 import type { Clock } from "../../../src/lib/clock.ts";
 import { RequestError } from "../../../src/lib/errors.ts";
+import type { Fs } from "../../../src/lib/fs/fs.ts";
 import { silentLogger } from "../../../src/lib/logger.ts";
 import { createPrng } from "../../../src/lib/prng.ts";
 import { type MemberStorage, openMemberStorage } from "../../../src/server/bootstrap/open-storage.ts";
@@ -31,6 +33,9 @@ const MESSAGE_MS = 1;
 export interface StartChanges {
   readonly node?: NodeChanges;
   readonly log?: (log: MemberWal) => MemberWal;
+  readonly fs?: (fs: Fs) => Fs;
+  /** Turns the change log on. */
+  readonly changeLog?: ChangeLogSettings;
 }
 
 /** A member of a scripted cluster. Its disk persists across restarts. */
@@ -220,7 +225,7 @@ export class ScriptedCluster {
     member.isServing = false;
     member.failures = [];
     const clock = this.#clockOf(member, run);
-    const storage = await this.#openStorage(member, clock);
+    const storage = await this.#openStorage(member, clock, changes);
     const node = this.#createNode(member, clock, storage, changes);
     member.began({ node, storage });
     const started = member;
@@ -233,11 +238,16 @@ export class ScriptedCluster {
     return member;
   }
 
-  #openStorage(member: ScriptedMember, clock: Clock): Promise<MemberStorage> {
+  #openStorage(
+    member: ScriptedMember,
+    clock: Clock,
+    { fs, changeLog }: StartChanges,
+  ): Promise<MemberStorage> {
     const { id, database } = member;
     const onFailure = (failure: Error): void => member.node.fail(failure);
     return openMemberStorage({
-      fs: member.fs,
+      fs: fs?.(member.fs) ?? member.fs,
+      ...(changeLog && { changeLog }),
       path: "/data",
       identify: async () => ({ clusterId: CLUSTER_ID, memberId: id }),
       engine: database === undefined ? "memory" : "rocksdb",
