@@ -1,0 +1,98 @@
+/** A key-value store that forgets nothing. It is the reference for the change log, and shares no code with it. */
+
+import { type ByteString, EMPTY, OPEN_END } from "../../../../src/lib/bytes.ts";
+import type { Change, ChangeQuery, ChangeRecord, Interval } from "../../../../src/lib/change-log/index.ts";
+
+export type Write =
+  | { readonly kind: "put"; readonly key: ByteString; readonly value: ByteString; readonly lease: bigint }
+  | ({ readonly kind: "delete" } & Interval);
+
+export class ChangeModel {
+  /** Every change, oldest first. */
+  readonly changes: Change[] = [];
+  readonly #current = new Map<ByteString, ChangeRecord>();
+
+  /** Applies the writes of one transaction, which have the revision `modRevision` if they change anything. */
+  apply(writes: readonly Write[], modRevision: number, stamp: ChangeRecord["stamp"]): void {
+    let sub = 0;
+    for (const write of writes) {
+      const keys = write.kind === "put" ? [write.key] : [...this.#current.keys()].filter(isIn(write)).sort();
+      for (const key of keys) {
+        const previous = this.#current.get(key);
+        const tombstone = write.kind === "delete";
+        const record = {
+          key,
+          modRevision,
+          sub: sub++,
+          createRevision: tombstone ? 0 : (previous?.createRevision ?? modRevision),
+          version: tombstone ? 0 : (previous?.version ?? 0) + 1,
+          value: tombstone ? EMPTY : write.value,
+          lease: tombstone ? 0n : write.lease,
+          tombstone,
+          stamp,
+        };
+        this.changes.push({ record, previous });
+        if (tombstone) this.#current.delete(key);
+        else this.#current.set(key, record);
+      }
+    }
+  }
+
+  /** Returns all pages of a query's result. The notes must be single words. */
+  select(query: ChangeQuery): Change[] {
+    const { from, to, ranges, only, authors, note, sinceMs, untilMs } = query;
+    const shown = (record: ChangeRecord) => (query.keysOnly ? { ...record, value: EMPTY } : record);
+    const direction = query.isOldestFirst ? 1 : -1;
+    return this.changes
+      .filter(
+        ({ record: { key, modRevision, tombstone, stamp } }) =>
+          modRevision >= from &&
+          modRevision <= to &&
+          ranges.some((range) => isIn(range)(key)) &&
+          (only === undefined || tombstone === (only === "delete")) &&
+          (authors === undefined || authors.includes(stamp!.author)) &&
+          (note === undefined || note === stamp!.note) &&
+          (sinceMs === undefined || stamp!.timeMs >= sinceMs) &&
+          (untilMs === undefined || stamp!.timeMs <= untilMs),
+      )
+      .sort((left, right) => direction * (left.record.modRevision - right.record.modRevision))
+      .map(({ record, previous }) => ({
+        record: shown(record),
+        previous: query.hasPrevious && previous ? shown(previous) : undefined,
+      }));
+  }
+
+  /** Returns the keys of a range as they were at a revision, in key order. */
+  rangeAt(range: Interval, revision: number): ChangeRecord[] {
+    const last = new Map<ByteString, ChangeRecord>();
+    for (const { record } of this.changes) if (record.modRevision <= revision) last.set(record.key, record);
+    return [...last.values()]
+      .filter(({ key, tombstone }) => !tombstone && isIn(range)(key))
+      .sort((left, right) => (left.key < right.key ? -1 : 1));
+  }
+}
+
+function isIn({ key: start, rangeEnd }: Interval): (key: ByteString) => boolean {
+  return (key) =>
+    rangeEnd === EMPTY ? key === start : key >= start && (rangeEnd === OPEN_END || key < rangeEnd);
+}
+
+/** Returns one line with every field of a record, so that records from different sources can be compared. */
+export function describeRecord(record: ChangeRecord): string {
+  const { key, modRevision, sub, createRevision, version, value, lease, tombstone, stamp } = record;
+  const origin = stamp && [stamp.authorKind, stamp.author, stamp.timeMs, stamp.note];
+  return [
+    `${modRevision}.${sub}`,
+    tombstone ? "delete" : "put",
+    key,
+    value,
+    createRevision,
+    version,
+    lease,
+    origin,
+  ].join(" ");
+}
+
+export function describeChange({ record, previous }: Change): string {
+  return `${describeRecord(record)} after ${previous && describeRecord(previous)}`;
+}

@@ -1,0 +1,112 @@
+import assert from "node:assert/strict";
+import { silentLogger } from "../../../../src/lib/logger.ts";
+import { createPrng } from "../../../../src/lib/prng.ts";
+import { forceNewCluster } from "../../../../src/server/bootstrap/force-new-cluster.ts";
+import { openMemberStorage } from "../../../../src/server/bootstrap/open-storage.ts";
+import { defaultConfig } from "../../../../src/server/config/index.ts";
+import {
+  type ScriptedCluster,
+  type ScriptedMember,
+  urlOf,
+} from "../../../simulation/members/scripted-cluster.ts";
+import { memberStateOver } from "../../../simulation/members/state-member.ts";
+import { ChangeLogFixture, engines, SEED } from "./change-log-fixture.ts";
+
+/** With these settings, a new member starts from a snapshot, and so can get the older changes only from its peers' files. */
+const settings = { snapshotCount: 10, snapshotLogBytesMin: 1, snapshotCatchUpEntries: 2 };
+
+/** Runs the steps of --force-new-cluster on the disk of a member that is down. */
+async function force({ clock }: ScriptedCluster, { fs, database }: ScriptedMember): Promise<void> {
+  const log = silentLogger;
+  const storage = await openMemberStorage({
+    fs,
+    path: "/data",
+    engine: database === undefined ? "memory" : "rocksdb",
+    identify: assert.fail,
+    openState: () => memberStateOver(database, clock, assert.fail),
+    clock,
+    log,
+    segmentBytes: 16_384,
+    changeLog: defaultConfig().changeLog,
+    onFailure: assert.fail,
+  });
+  await forceNewCluster({ storage, failure: new Promise(() => {}), clock, prng: createPrng(1), log });
+  await storage.close();
+}
+
+async function addMember(fixture: ChangeLogFixture, id: bigint): Promise<ScriptedMember> {
+  const { cluster } = fixture;
+  await cluster.settle(cluster.leader.node.members.add([urlOf(id)], false));
+  return await fixture.startMember(id);
+}
+
+describe(`The change log of a cluster whose members change (METASTORE_SEED=${SEED})`, () => {
+  it("reaches back to the first write on each new member after all three members were replaced", async () => {
+    const fixture = await ChangeLogFixture.start({ members: 3, engine: "mixed", settings });
+    const { cluster } = fixture;
+    await fixture.addFiles(3);
+    for (const id of [1n, 2n, 3n]) {
+      const other = fixture.running.find((member) => member.id !== id)!;
+      await cluster.settle(other.node.members.remove(id));
+      cluster.kill(id, "clean");
+      await fixture.waitForLeader();
+      await fixture.addFiles(2, 4);
+      const added = await addMember(fixture, id + 3n);
+      await fixture.addFiles(2, 4);
+      await fixture.waitForNoGaps(added);
+    }
+    assert.deepEqual(
+      fixture.running.map(({ id }) => id),
+      [4n, 5n, 6n],
+    );
+    for (const member of fixture.running) {
+      await fixture.assertComplete(member);
+      await fixture.assertPastRange(member, { revision: 5 });
+    }
+    fixture.assertNoFailures();
+  });
+
+  for (const engine of engines) {
+    it(`keeps the changes up to the fork of a forced recovery, and passes them to a new member (${engine})`, async () => {
+      const fixture = await ChangeLogFixture.start({ members: 3, engine, settings });
+      const { cluster } = fixture;
+      const survivor = cluster.followers[0]!;
+      await fixture.addFiles(2);
+      await fixture.writeRandomly(5);
+      await cluster.pass(200);
+      for (const { id } of cluster.members) cluster.kill(id, "clean");
+      await cluster.settle(force(cluster, survivor));
+      await fixture.restart(survivor.id, "clean");
+      await fixture.addFiles(2);
+      assert.ok(fixture.revision > 1_000_000, "the revision has jumped");
+
+      const added = await addMember(fixture, 4n);
+      await fixture.waitForNoGaps(added);
+      for (const member of [survivor, added]) {
+        await fixture.assertComplete(member);
+        await fixture.assertPastRange(member, { revision: 5 });
+      }
+      fixture.assertNoFailures();
+    });
+  }
+
+  it("keeps a file through a forced recovery if the member had not yet recorded its last revisions as committed", async () => {
+    const fixture = await ChangeLogFixture.start({ members: 3 });
+    const { cluster } = fixture;
+    const survivor = cluster.followers[0]!;
+    await fixture.writeRandomly(3);
+    const { leader } = cluster;
+    // The write and its compaction reach the survivor before the write is committed.
+    const compaction = { revision: fixture.revision + 1, physical: false };
+    const written = fixture.put("a/1", "last");
+    const compacted = leader.node.proposer.propose({ kind: "compaction", request: compaction });
+    await written;
+    await cluster.settle(compacted);
+    await fixture.waitForCompaction();
+    for (const { id } of cluster.members) cluster.kill(id, "dropped");
+    await cluster.settle(force(cluster, survivor));
+    await fixture.restart(survivor.id, "clean");
+    await cluster.pass(3_000);
+    await fixture.assertComplete(survivor);
+  });
+});

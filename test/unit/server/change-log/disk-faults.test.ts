@@ -1,0 +1,265 @@
+import assert from "node:assert/strict";
+import { join } from "node:path";
+import { createDeferred } from "../../../../src/lib/async/deferred.ts";
+import { fileNameOf } from "../../../../src/lib/change-log/index.ts";
+import type { Fs } from "../../../../src/lib/fs/fs.ts";
+import { MissingChangesError } from "../../../../src/server/change-log/index.ts";
+import { type SimFs, SimFsError } from "../../../simulation/environment/disk.ts";
+import { ChangeLogFixture, DIRECTORY, engines, SEED } from "./change-log-fixture.ts";
+
+/** Injects faults into the operations on the change log's files, and leaves the member's other files alone. */
+class LogFaults {
+  /** Called before each operation, which waits for the result. */
+  before: (operation: string) => Promise<void> | void = () => {};
+
+  readonly wrap = (fs: Fs): Fs =>
+    interceptMethods(fs, async (name, [path], call) => {
+      if (!String(path).startsWith(DIRECTORY)) return await call();
+      await this.before(name);
+      const result = await call();
+      return name === "open" ? this.#wrapFile(result as object) : result;
+    });
+
+  #wrapFile(file: object): object {
+    return interceptMethods(file, async (name, [, , done], call) => {
+      try {
+        await this.before(name);
+      } catch (error) {
+        if (name !== "write") throw error;
+        return (done as (error: unknown) => void)(error);
+      }
+      return await call();
+    });
+  }
+
+  fail(code: string, failing: string): void {
+    this.before = (operation) => {
+      if (operation === failing) throw new SimFsError(code, operation, DIRECTORY);
+    };
+  }
+
+  heal(): void {
+    this.before = () => {};
+  }
+}
+
+function interceptMethods<T extends object>(
+  target: T,
+  intercept: (name: string, args: unknown[], call: () => unknown) => Promise<unknown>,
+): T {
+  return new Proxy(target, {
+    get(_, name) {
+      const value = Reflect.get(target, name);
+      if (typeof value !== "function") return value;
+      return (...args: unknown[]) => intercept(String(name), args, () => value.apply(target, args));
+    },
+  });
+}
+
+const spansOf = (spans: readonly { from: number; to: number }[]) => spans.map(({ from, to }) => [from, to]);
+
+function flipByte(fs: SimFs, path: string, offset: number): void {
+  const bytes = fs.contentOf(path);
+  bytes[(offset + bytes.length) % bytes.length]! ^= 0x10;
+  fs.place(path, bytes);
+}
+
+const damages: Record<string, (fs: SimFs, path: string) => Promise<void> | void> = {
+  "has a wrong byte in a block": (fs, path) => flipByte(fs, path, 10),
+  "is cut short": (fs, path) => fs.place(path, fs.contentOf(path).subarray(0, 100)),
+  "is filled with zeros": (fs, path) => fs.place(path, fs.contentOf(path).fill(0)),
+  "is deleted": (fs, path) => fs.unlink(path),
+};
+
+describe(`The change log on a faulty disk (METASTORE_SEED=${SEED})`, () => {
+  for (const engine of engines) {
+    it(`loses no change if the power fails at any operation of a save (${engine})`, async () => {
+      const faults = new LogFaults();
+      const fixture = await ChangeLogFixture.start({ engine, fs: faults.wrap });
+      const { cluster } = fixture;
+      const member = cluster.leader;
+      for (let failAt = 1, hasFailed = true; hasFailed; failAt++) {
+        await fixture.writeRandomly(2);
+        await fixture.put("a/1", `${failAt}`);
+        let count = 0;
+        hasFailed = false;
+        faults.before = () => {
+          hasFailed ||= ++count === failAt;
+          return hasFailed ? new Promise(() => {}) : undefined;
+        };
+        await fixture.compact();
+        await cluster.until(() => hasFailed || member.node.kv.finishedCompactRevision === fixture.revision);
+        faults.heal();
+        await fixture.restart(member.id, failAt % 2 === 0 ? "torn" : "dropped");
+        await fixture.waitForCompaction();
+        await fixture.assertComplete(member);
+      }
+      fixture.assertNoFailures();
+    });
+  }
+
+  it("loses no change and leaves no temporary file if the power fails at any operation of a merge", async () => {
+    const faults = new LogFaults();
+    const fixture = await ChangeLogFixture.start({
+      fs: faults.wrap,
+      settings: { snapshotCount: 1, snapshotLogBytesMin: 1 },
+    });
+    const { cluster } = fixture;
+    const member = cluster.leader;
+    member.node.changeLogUpkeep.stop();
+    await fixture.addFiles(8, 2);
+    const unmerged = member.fs.copy(member.diskOptions());
+    const isMerged = () => member.node.changeLog.files.length === 1;
+    for (let failAt = 1, hasFailed = true; hasFailed; failAt++) {
+      member.fs = unmerged.copy(member.diskOptions());
+      await fixture.restart(member.id, "clean");
+      let count = 0;
+      hasFailed = false;
+      faults.before = (operation) => {
+        hasFailed ||=
+          ["write", "sync", "rename", "syncDirectory", "removeTree"].includes(operation) &&
+          ++count === failAt;
+        return hasFailed ? new Promise(() => {}) : undefined;
+      };
+      await cluster.until(() => hasFailed || isMerged());
+      faults.heal();
+      await fixture.restart(member.id, "torn");
+      await fixture.assertComplete(member);
+      await cluster.until(isMerged);
+      assert.deepEqual(await member.fs.readDirectory(DIRECTORY), member.node.changeLog.files.map(fileNameOf));
+    }
+  });
+
+  it("completes a compaction and names the gap if the disk is full, and saves the next compaction", async () => {
+    const faults = new LogFaults();
+    const fixture = await ChangeLogFixture.start({ fs: faults.wrap });
+    const member = fixture.cluster.leader;
+    await fixture.addFiles(1);
+    const from = fixture.revision + 1;
+    faults.fail("ENOSPC", "write");
+    await fixture.addFiles(1);
+    const to = fixture.revision;
+    faults.heal();
+    await fixture.addFiles(1);
+
+    for (const isOldestFirst of [false, true])
+      assert.deepEqual(spansOf(await fixture.checkedGaps(member, { isOldestFirst })), [[from, to]]);
+    await assert.rejects(fixture.assertPastRange(member, { revision: to - 1 }), MissingChangesError);
+    await assert.rejects(fixture.assertPastRange(member, { revision: 2 }), MissingChangesError);
+    await fixture.assertPastRange(member, { revision: to });
+    assert.equal(member.node.changeLog.reach.revision, to);
+    assert.equal((await member.fs.readDirectory(DIRECTORY)).length, 2);
+    fixture.assertNoFailures();
+  });
+
+  it("names a gap in a query by time only if the gap can have changes of that period", async () => {
+    const faults = new LogFaults();
+    const fixture = await ChangeLogFixture.start({ fs: faults.wrap });
+    const { cluster, model } = fixture;
+    const timesMs: number[] = [];
+    for (const isLost of [false, false, true, false, false]) {
+      if (isLost) faults.fail("EIO", "sync");
+      await cluster.pass(2_000);
+      await fixture.addFiles(1, 2);
+      timesMs.push(model.changes.at(-1)!.record.stamp!.timeMs);
+      faults.heal();
+    }
+    const gapCounts: number[] = [];
+    for (const timeMs of timesMs)
+      gapCounts.push(
+        (await fixture.checkedGaps(cluster.leader, { sinceMs: timeMs, untilMs: timeMs })).length,
+      );
+    assert.deepEqual([gapCounts[0], gapCounts[2], gapCounts[4]], [0, 1, 0]);
+    assert.equal(await cluster.settle(cluster.leader.node.changeLog.revisionAt(timesMs[2]!)), undefined);
+  });
+
+  it("deletes its files when the disk runs low", async () => {
+    const fixture = await ChangeLogFixture.start();
+    const member = fixture.cluster.leader;
+    await fixture.addFiles(2);
+    member.fs.capacityBytes = member.fs.usedBytes + 100;
+    await fixture.cluster.until(() => member.fs.bytesIn(DIRECTORY) === 0);
+    assert.deepEqual(spansOf(await fixture.checkedGaps(member)), [[2, fixture.revision]]);
+    fixture.assertNoFailures();
+  });
+
+  it("accepts writes, completes compactions and names gaps while the disk hangs, and recovers afterwards", async () => {
+    const faults = new LogFaults();
+    const fixture = await ChangeLogFixture.start({ fs: faults.wrap });
+    const member = fixture.cluster.leader;
+    await fixture.addFiles(1);
+    const from = fixture.revision + 1;
+    const hang = createDeferred<void>();
+    faults.before = () => hang.promise;
+    await fixture.addFiles(2);
+    const to = fixture.revision;
+    await fixture.writeRandomly(3);
+    assert.deepEqual(spansOf(await fixture.checkedGaps(member)), [
+      [from, to],
+      [2, from - 1],
+    ]);
+    await assert.rejects(fixture.assertPastRange(member, { revision: 2 }), MissingChangesError);
+
+    hang.resolve();
+    await fixture.addFiles(1);
+    assert.deepEqual(spansOf(await fixture.checkedGaps(member)), [[from, to]]);
+    fixture.assertNoFailures();
+  });
+
+  it("keeps a file that cannot be read at the moment, and names it as a gap meanwhile", async () => {
+    const faults = new LogFaults();
+    const fixture = await ChangeLogFixture.start({ fs: faults.wrap });
+    const member = fixture.cluster.leader;
+    await fixture.addFiles(1);
+    faults.fail("EIO", "read");
+    assert.deepEqual(spansOf(await fixture.checkedGaps(member)), [[2, fixture.revision]]);
+    await assert.rejects(fixture.assertPastRange(member, { revision: 2 }), MissingChangesError);
+    faults.heal();
+    await fixture.assertComplete(member);
+  });
+
+  it("saves the next compaction after its directory was deleted", async () => {
+    const fixture = await ChangeLogFixture.start();
+    const member = fixture.cluster.leader;
+    await fixture.addFiles(1);
+    const lostRevision = fixture.revision;
+    member.node.changeLogUpkeep.stop();
+    await member.fs.removeTree(DIRECTORY);
+    await fixture.addFiles(1);
+    assert.deepEqual(spansOf(await fixture.checkedGaps(member)), [[2, lostRevision]]);
+  });
+
+  for (const [condition, damage] of Object.entries(damages)) {
+    it(`names a gap if a file ${condition}, and then repairs the file from a peer`, async () => {
+      const fixture = await ChangeLogFixture.start({ members: 3 });
+      const { cluster } = fixture;
+      const member = cluster.followers[0]!;
+      await fixture.addFiles(3, 3);
+      const file = member.node.changeLog.files[1]!;
+      cluster.isCut = (from) => from === member.id;
+      await damage(member.fs, join(DIRECTORY, fileNameOf(file)));
+      await assert.rejects(fixture.assertPastRange(member, { revision: 2 }), MissingChangesError);
+      assert.deepEqual(spansOf(await fixture.checkedGaps(member)), spansOf([file]));
+
+      cluster.isCut = () => false;
+      await fixture.waitForNoGaps(member);
+      await fixture.assertComplete(member);
+      fixture.assertNoFailures();
+    });
+  }
+
+  it("repairs a corrupt file without a query, although one peer's copy is corrupt too", async () => {
+    const fixture = await ChangeLogFixture.start({ members: 3 });
+    const { cluster } = fixture;
+    await fixture.addFiles(1);
+    const [member, peer] = [cluster.member(1n), cluster.member(2n)];
+    const path = join(DIRECTORY, fileNameOf(member.node.changeLog.files[0]!));
+    const intact = cluster.member(3n).fs.contentOf(path);
+    peer.node.changeLogUpkeep.stop();
+    for (const { fs } of [member, peer]) flipByte(fs, path, 10);
+    await fixture.restart(member.id, "clean");
+    await cluster.until(() => member.node.changeLog.directory.lostRevision > 0);
+    await fixture.waitForNoGaps(member);
+    assert.deepEqual(member.fs.contentOf(path), intact);
+  });
+});

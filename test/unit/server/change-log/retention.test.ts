@@ -1,0 +1,88 @@
+import assert from "node:assert/strict";
+import { join } from "node:path";
+import { fromUtf8 } from "../../../../src/lib/bytes.ts";
+import { MissingChangesError } from "../../../../src/server/change-log/index.ts";
+import { defaultConfig } from "../../../../src/server/config/index.ts";
+import { readChangeFile } from "../../lib/change-log/change-files.ts";
+import { ChangeLogFixture, DIRECTORY, SEED, under } from "./change-log-fixture.ts";
+
+const DAY_MS = 86_400_000;
+
+describe(`The limits of the change log (METASTORE_SEED=${SEED})`, () => {
+  it("deletes a file after 30 days, and does not fetch it from a peer that still has it", async () => {
+    const fixture = await ChangeLogFixture.start({ members: 3 });
+    const { cluster } = fixture;
+    const member = cluster.followers[0]!;
+    const { changeLog } = member.node;
+    await fixture.addFiles(1);
+    const expiredRevision = fixture.revision;
+    await cluster.pass(30_000);
+    await fixture.addFiles(1);
+    await fixture.assertComplete(member);
+
+    member.clockSkewMs = 30 * DAY_MS - 25_000;
+    await cluster.until(() => changeLog.files.length === 1);
+    await cluster.pass(3_000);
+    const gaps = await fixture.checkedGaps(member);
+    assert.deepEqual(
+      gaps.map(({ to, isStart }) => [to, isStart]),
+      [[expiredRevision, true]],
+    );
+    assert.equal((await member.fs.readDirectory(DIRECTORY)).length, 1);
+    assert.equal(changeLog.isCutShort, false);
+  });
+
+  it("deletes the oldest files at its size limit, and reports that it is cut short", async () => {
+    const sizeBytesMax = 3_000;
+    const fixture = await ChangeLogFixture.start({ changeLog: { sizeBytesMax } });
+    const member = fixture.cluster.leader;
+    const { changeLog } = member.node;
+    await fixture.addFiles(7);
+    await fixture.cluster.until(() => member.fs.bytesIn(DIRECTORY) <= sizeBytesMax);
+    const gaps = await fixture.checkedGaps(member);
+    assert.deepEqual(
+      gaps.map(({ to, isStart }) => [to, isStart]),
+      [[changeLog.reach.revision, true]],
+    );
+    assert.ok(changeLog.reach.revision < fixture.revision);
+    assert.equal(changeLog.isCutShort, true);
+  });
+
+  it("stores no change under an excluded prefix, and says so to the queries that overlap the prefix", async () => {
+    const prefix = fromUtf8("a/");
+    const fixture = await ChangeLogFixture.start({ changeLog: { excluded: [prefix] } });
+    const member = fixture.cluster.leader;
+    await fixture.addFiles(1, 30);
+    const [name] = await member.fs.readDirectory(DIRECTORY);
+    const stored = await readChangeFile(member.fs, join(DIRECTORY, name!));
+    assert.ok(stored.length > 0 && stored.every(({ record }) => !record.key.startsWith(prefix)));
+
+    assert.deepEqual((await fixture.query(member)).excluded, [prefix]);
+    await assert.rejects(
+      fixture.assertPastRange(member, { revision: 10 }),
+      (error) => error instanceof MissingChangesError && error.excluded === prefix,
+    );
+    const ranges = [under("b/"), under("c/")];
+    assert.deepEqual((await fixture.query(member, { ranges })).excluded, []);
+    assert.deepEqual(await fixture.checkedGaps(member, { ranges }), []);
+    await fixture.assertPastRange(member, { ...under("b/"), revision: 10 });
+  });
+
+  it("deletes its files and lists only the store's changes once it is turned off", async () => {
+    const fixture = await ChangeLogFixture.start();
+    const { cluster } = fixture;
+    const member = cluster.leader;
+    await fixture.addFiles(1);
+    const compactRevision = fixture.revision;
+    await fixture.writeRandomly(5);
+    cluster.kill(member.id, "clean");
+    await cluster.start(member.id, { changeLog: { ...defaultConfig().changeLog, retentionMs: 0 } });
+    await cluster.until(() => member.isServing);
+    const gaps = await fixture.checkedGaps(member);
+    assert.deepEqual(
+      gaps.map(({ to, isStart }) => [to, isStart]),
+      [[compactRevision, true]],
+    );
+    assert.equal(await member.fs.stat(DIRECTORY), undefined);
+  });
+});

@@ -1,0 +1,96 @@
+/** Tests the change log of a whole server, with real files and the History service. */
+
+import assert from "node:assert/strict";
+import { randomBytes } from "node:crypto";
+import { existsSync, readdirSync } from "node:fs";
+import { join } from "node:path";
+import { decodePastRangeResponse } from "../../../../src/codec/index.ts";
+import { NodeFs } from "../../../../src/lib/fs/fs.ts";
+import { restoreSnapshot } from "../../../../src/server/backup/index.ts";
+import type { RunningServer } from "../../../../src/server/server.ts";
+import { RawClient } from "../../../support/harness/raw-client.ts";
+import { Message } from "../../../support/harness/wire.ts";
+import { backupOf, fileOf } from "../backup/backup-fixture.ts";
+import { ServerFixture } from "../server-fixture.ts";
+import { engines } from "./change-log-fixture.ts";
+
+const QUOTA_BYTES = 16 * 1_048_576;
+
+describe("A server with the default change log", () => {
+  let fixture: ServerFixture;
+  let client: RawClient;
+
+  beforeEach(() => {
+    fixture = new ServerFixture();
+  });
+
+  afterEach(async () => {
+    client.close();
+    await fixture.end();
+  });
+
+  async function start(flags: Parameters<ServerFixture["start"]>[0] = {}): Promise<RunningServer> {
+    const server = await fixture.start(flags);
+    client = new RawClient(server.addresses.client[0]!.replace("http://", ""));
+    return server;
+  }
+
+  async function readAt(key: string, revision: number) {
+    const request = new Message().bytes(1, key).integer(3, revision);
+    return decodePastRangeResponse(await client.call("/metastorepb.History/PastRange", request, 60_000));
+  }
+
+  for (const storage of engines) {
+    it(`accepts overwrites of ten times its quota, and can still read the first value (${storage})`, async function () {
+      this.timeout(180_000);
+      const { node } = await start({ storage, "quota-backend-bytes": String(QUOTA_BYTES) });
+      const firstRevision = await client.put("key/0", "first");
+      const value = randomBytes(32_768);
+      const keys = Array.from({ length: 100 }, (_, index) => `key/${index}`);
+      for (let writtenBytes = 0; writtenBytes < 10 * QUOTA_BYTES; writtenBytes += keys.length * value.length)
+        await Promise.all(keys.map((key) => client.put(key, value)));
+
+      assert.deepEqual(node.state.alarms.list(), []);
+      assert.ok(node.kv.compactRevision > firstRevision);
+      assert.deepEqual(
+        (await readAt("key/0", firstRevision)).records.map((record) => record.value),
+        ["first"],
+      );
+      assert.ok(
+        fixture.logged().includes("compacting the older history, because it is filling the storage quota"),
+      );
+    });
+  }
+
+  it("has erased its files when it responds to Forget", async () => {
+    const { node } = await start();
+    const leaked = await client.put("password", "hunter2");
+    const rotated = await client.put("password", "rotated");
+    await client.compact(rotated);
+    assert.equal((await readAt("password", leaked)).records[0]?.value, "hunter2");
+    await client.call("/metastorepb.History/Forget", new Message().integer(1, rotated));
+    assert.deepEqual(readdirSync(node.changeLog.directory.path), []);
+    const { records, gap } = await readAt("password", leaked);
+    assert.deepEqual([records, gap?.to], [[], rotated]);
+  });
+
+  it("starts an empty change log after a restore, and then keeps new changes", async () => {
+    const original = await start();
+    const old = await client.put("key", "old");
+    await client.compact(await client.put("key", "backed up"));
+    const backup = fileOf(await backupOf(original.node.state));
+    client.close();
+
+    const dataDir = join(fixture.folder, "restored");
+    const input = { flags: {}, env: {}, readFile: () => "" };
+    await restoreSnapshot({ fs: new NodeFs(), dataDir, input, backup, skipsHashCheck: false });
+    const { node } = await start({ "data-dir": dataDir });
+    const restored = node.kv.currentRevision;
+    assert.equal((await readAt("key", old)).gap?.isStart, true);
+    assert.deepEqual(node.changeLog.gaps, []);
+    assert.equal(existsSync(node.changeLog.directory.path), false);
+
+    await client.compact(await client.put("key", "new"));
+    assert.equal((await readAt("key", restored)).records[0]?.value, "backed up");
+  });
+});
