@@ -39,6 +39,7 @@ const encodings: Record<CommandKind, string> = {
   restrictedTxn: "080110021803aa01110a0c120a12080a016b12017620011201708201050a01751004",
   beginTimeline:
     "080110021803b201210a10303132333435363738396162636465661209626f6f747374726170180520078201050a01751004",
+  forget: "080110021803c2010208018201050a01751004",
 };
 
 function rejectionOf(run: () => unknown): string | undefined {
@@ -134,7 +135,10 @@ describe("The table of commands", () => {
 
   for (const [alarm, expected] of [
     ["noSpace", ["put", "txn", "leaseGrant", "restrictedTxn"]],
-    ["corrupt", ["put", "deleteRange", "txn", "compaction", "leaseGrant", "leaseRevoke", "restrictedTxn"]],
+    [
+      "corrupt",
+      ["put", "deleteRange", "txn", "compaction", "leaseGrant", "leaseRevoke", "restrictedTxn", "forget"],
+    ],
   ] as const) {
     it(`rejects exactly ${expected.join(", ")} while the ${alarm} alarm is active`, () => {
       const rejected = samples.filter((command) => {

@@ -64,6 +64,8 @@ const chunks = record<StateChunk>({
         { noNullPrototype: true },
       ),
       writtenBytes: uint64.filter((value) => value > 0n),
+      intactRevision: fc.integer({ min: 1 }),
+      forgottenRevision: fc.integer({ min: 1 }),
       auth: bytes,
       appliedSequences: fc.array(
         record({
@@ -166,6 +168,8 @@ function toWire({ meta, leases, records }: StateChunk): object {
             },
             auth: toBytes(meta.auth),
             written_bytes: String(meta.writtenBytes),
+            intact_revision: String(meta.intactRevision),
+            forgotten_revision: String(meta.forgottenRevision),
             pending_voters: meta.pendingVoters.map(String),
           },
     leases: leases.map((lease) => ({

@@ -37,6 +37,7 @@ describe("The gRPC service that maps revisions to commit times (History)", () =>
       oldest_revision: "1",
       oldest_time_ms: "0",
       earliest_time_ms: "5000",
+      earliest_revision: "1",
     });
   });
 
