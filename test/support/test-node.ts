@@ -70,6 +70,8 @@ export async function startTestNode(options: TestNodeOptions = {}): Promise<Test
       name: "test",
       requestSizeBytesMax: 64 * 1_048_576,
       quotaBytes: Number.MAX_SAFE_INTEGER,
+      // This node runs no automatic compaction, so a write near the quota must not wait for one.
+      autoCompaction: { kind: "off" },
       snapshotCount: Number.POSITIVE_INFINITY,
       snapshotLogBytesMin: Number.POSITIVE_INFINITY,
     },
