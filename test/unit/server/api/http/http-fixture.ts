@@ -4,6 +4,7 @@ import { type IncomingHttpHeaders, type RequestOptions, request } from "node:htt
 import { connect } from "node:net";
 import { basename } from "node:path/posix";
 import { SystemClock } from "../../../../../src/lib/clock.ts";
+import type { Fs } from "../../../../../src/lib/fs/fs.ts";
 import type { LogFields, Logger } from "../../../../../src/lib/logger.ts";
 import { createHttpApp } from "../../../../../src/server/api/http/app.ts";
 import { type HttpAppOptions, HttpServer } from "../../../../../src/server/api/http/index.ts";
@@ -34,6 +35,8 @@ export interface LogLine {
 
 export interface FixtureOptions {
   readonly engine?: Engine;
+  /** Turns the change log on, with its files on this file system. */
+  readonly changeLogFs?: Fs | undefined;
   readonly surface?: HttpAppOptions["surface"];
   readonly hasConsole?: boolean;
   readonly corsOrigins?: readonly string[];
@@ -118,7 +121,10 @@ export class HttpFixture {
 
   static async start(options?: FixtureOptions): Promise<HttpFixture> {
     const fixture = new HttpFixture(
-      await startTestNode(options?.engine && { engine: options.engine }),
+      await startTestNode({
+        ...(options?.engine && { engine: options.engine }),
+        changeLogFs: options?.changeLogFs,
+      }),
       options,
     );
     fixture.port = await fixture.server.listen();

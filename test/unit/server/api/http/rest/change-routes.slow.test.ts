@@ -4,6 +4,7 @@ import { EMPTY, fromUtf8, prefixEnd } from "../../../../../../src/lib/bytes.ts";
 import { limits } from "../../../../../../src/lib/limits.ts";
 import { Operations } from "../../../../../../src/server/api/index.ts";
 import { MemoryEngine } from "../../../../../../src/server/storage/index.ts";
+import { SimFs } from "../../../../../simulation/environment/disk.ts";
 import { LoadingEngine } from "../../../mvcc/loading-engine.ts";
 import { FakeContext, tableOptions } from "../../fake-call.ts";
 import { putRequest } from "../../requests.ts";
@@ -14,8 +15,8 @@ describe("The routes under /v1/changes", () => {
   let operations: Operations;
   afterEach(() => fixture.stop());
 
-  async function start(engine: MemoryEngine | LoadingEngine): Promise<void> {
-    fixture = await HttpFixture.start({ engine });
+  async function start(engine: MemoryEngine | LoadingEngine, changeLogFs?: SimFs): Promise<void> {
+    fixture = await HttpFixture.start({ engine, changeLogFs });
     // A search ends after a second, which a busy machine must not be able to cause.
     fixture.clock.nowMs = () => 0;
     operations = new Operations(fixture.node, tableOptions);
@@ -106,23 +107,34 @@ describe("The routes under /v1/changes", () => {
           for (let next = pages[0]!.next; next !== undefined; next = pages.at(-1)!.next)
             pages.push(await list(`prefix=a/&limit=${limit}&before=${next}`));
           const listed = pages.flatMap(({ revisions }) => revisions.map(({ revision }) => revision));
-          assert.deepEqual(listed, [30, 27, 24, 21, 18, 15, 12, 9], `limit ${limit}`);
+          assert.deepEqual(listed, [30, 27, 24, 21, 18, 15, 12], `limit ${limit}`);
           assert.deepEqual(
             pages.flatMap(({ compactRevision }) => compactRevision ?? []),
-            [9],
+            [10],
           );
         }
         if (engine instanceof LoadingEngine) assert.equal(engine.openCursors, 0);
       });
 
-      it("list a deletion at the compact revision, but reject a request for its values", async () => {
+      it("omit a deletion at the compact revision without a change log, and reject a request for its values", async () => {
         await put("a");
         await remove("a");
         fixture.node.kv.compact(3);
         await fixture.node.kv.compactionFinished();
-        assert.deepEqual(await numbers("filter=deletions"), [3]);
+        assert.deepEqual(await list("filter=deletions"), { revision: 3, revisions: [], compactRevision: 4 });
         assert.equal((await get<Problem>("/3")).code, "revision-compacted");
         assert.equal((await get<Problem>("/4")).code, "future-revision");
+      });
+
+      it("list a compacted deletion with its values from the change log", async () => {
+        await fixture.stop();
+        await start(new Engine(), new SimFs({ seed: 1 }));
+        await put("a", "old");
+        await remove("a");
+        fixture.node.kv.compact(3);
+        await fixture.node.kv.compactionFinished();
+        assert.deepEqual(await numbers("filter=deletions"), [3]);
+        assert.equal((await get<RevisionChanges>("/3")).changes[0]!.previous?.value, "old");
       });
 
       it("return the replaced value, and the newest change even if the key was created and deleted again", async () => {
@@ -166,9 +178,10 @@ describe("The routes under /v1/changes", () => {
         slices = count;
       });
       const [summary] = (await list("limit=1")).revisions;
+      // Five slices read the revision, and six more read the page that shows whether older revisions exist.
       assert.deepEqual(
         [summary!.deleted, summary!.keys.length, slices],
-        [5_000, limits.httpSampleKeysMax, 5],
+        [5_000, limits.httpSampleKeysMax, 11],
       );
     });
 
@@ -181,26 +194,30 @@ describe("The routes under /v1/changes", () => {
       assert.equal((await get<RevisionChanges>("/5")).next, 2);
     });
 
-    it("search a limited number of revisions, and continue on the next page", async () => {
-      await put("rare");
-      putMany(limits.httpChangesSearchRevisionsMax, () => "busy");
-      const { revisions, next } = await list("prefix=rare");
-      assert.deepEqual([revisions, next], [[], 3]);
-      assert.deepEqual(await numbers(`prefix=rare&before=${next}`), [2]);
-    });
-
     it("complete one revision and then stop if the time is up", async () => {
       putMany(10, () => "a");
       let nowMs = 0;
       fixture.clock.nowMs = () => nowMs;
+      fixture.node.clock.nowMs = () => nowMs;
       onSlice(() => {
-        nowMs += limits.httpChangesSearchMsMax;
+        nowMs += limits.changeSearchMsMax;
       });
       const { revisions, next } = await list("");
       assert.deepEqual([revisions.length, next], [1, 11]);
+      assert.deepEqual(await numbers(`before=${next}`), [10]);
+    });
+
+    it("report a compaction during the search if there is no change log, and then let the compaction run", async () => {
+      putMany(10, () => "a");
+      onSlice((count) => count === 1 && fixture.node.kv.compact(11));
+      const { revisions, compactRevision } = await list("");
+      assert.deepEqual([revisions.length, compactRevision], [1, 12]);
+      await fixture.node.kv.compactionFinished();
     });
 
     it("return the whole page if the store is compacted during the search, and then let the compaction run", async () => {
+      await fixture.stop();
+      await start(new MemoryEngine(), new SimFs({ seed: 1 }));
       putMany(10, () => "a");
       onSlice((count) => count === 1 && fixture.node.kv.compact(11));
       assert.equal((await numbers("")).length, 10);
