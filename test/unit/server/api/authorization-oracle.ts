@@ -191,6 +191,16 @@ export const casesOf: Readonly<Record<string, (cluster: ClusterState) => Case[]>
     ...rootOnly({ action: "ACTIVATE", memberID: 5, alarm: "NOSPACE" }, /member not found/),
   ],
   "Maintenance/Status": () => [{ request: {} }],
+  "History/Changes": ({ revision }) =>
+    [...spans.map((span) => [span]), [["a/key"], ["c/key"]] as Span[]].map((reads) => ({
+      request: { ranges: reads.map((span) => spanOf(...span)), to_revision: revision, prev_kv: true },
+      reads,
+      returnsData: true,
+    })),
+  "History/PastRange": ({ revision }) =>
+    spans.map((span) => ({ request: { ...spanOf(...span), revision }, reads: [span], returnsData: true })),
+  "History/AuthChanges": () => rootOnly(),
+  "History/Forget": ({ revision }) => rootOnly({ revision }),
   "History/CommitTimes": () => [{ request: { revisions: [1] } }],
   "Timeline/Timelines": () => [{ request: {} }],
   "History/Stamps": ({ revision }) =>

@@ -112,7 +112,9 @@ async function restoreMembers(): Promise<void> {
 
 const changesNothing = (rpc: string): boolean =>
   methodOf(rpc).responseStream ||
-  /\/Range$|Get$|List$|Status$|Authenticate$|Check$|TimeToLive$|Leases$|\/Leader$/.test(rpc);
+  /\/Range$|PastRange$|Changes$|Get$|List$|Status$|Authenticate$|Check$|TimeToLive$|Leases$|\/Leader$/.test(
+    rpc,
+  );
 
 /** Undoes the effects of an authorized call. */
 async function restoreAfter(rpc: string): Promise<void> {
