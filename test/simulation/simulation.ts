@@ -73,6 +73,7 @@ export interface SimulationOutcome {
 const RECOVER_MS = 20_000;
 const CONVERGE_MS = 10_000;
 const CHANGES_MS = 3_000;
+const CHANGE_QUERY_MS = 2_000;
 const LIVENESS_CHECKS_MS = 60_000;
 /**
  * Allowed delay from a lease's expiry to the deletion of its key. It covers the expiry scan, the revocation,
@@ -193,6 +194,7 @@ export class Simulation {
     const nemesis = new Nemesis(this, new Random(seed, "nemesis"));
     nemesis.start();
     this.#compareHashesPeriodically();
+    this.#queryChangesPeriodically(new Random(seed, "change queries"));
     if (this.settings.faults.includes("forced recovery"))
       await new ForcedRecovery(this, nemesis, new Random(seed, "forced recovery")).run(safetyMs);
     await this.runUntil(safetyMs);
@@ -308,6 +310,27 @@ export class Simulation {
         this.#track(work.catch(ignoreInterruption));
       }
       this.#compareHashesPeriodically();
+    });
+  }
+
+  /** Periodically checks the changes that one of the members returns from its store and its change log. */
+  #queryChangesPeriodically(random: Random): void {
+    this.time.after(CHANGE_QUERY_MS, "change query", () => {
+      if (this.#isClosing) return;
+      const members = this.cluster
+        .members()
+        .filter(
+          ({ client, process, state }) => client !== undefined && !process.isPaused && !state?.isReleased,
+        );
+      if (members.length > 0) {
+        const work = random.pick(members).checkChanges(random);
+        const counted = work.then(({ compactedChanges, gaps }) => {
+          this.counts.add("compacted changes checked", compactedChanges);
+          this.counts.add("gaps named by queries", gaps);
+        });
+        this.#track(counted.catch(ignoreInterruption));
+      }
+      this.#queryChangesPeriodically(random);
     });
   }
 
@@ -613,8 +636,8 @@ export class Simulation {
 }
 
 /**
- * Ignores the expected failures of a hash computation (compaction, shutdown or a disk failure), and rethrows
- * all others.
+ * Ignores the expected failures of a hash computation or a query (compaction, shutdown or a disk failure), and
+ * rethrows all others.
  */
 function ignoreInterruption(error: unknown): void {
   const code = error instanceof RequestError ? error.code : undefined;

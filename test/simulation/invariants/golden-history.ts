@@ -1,4 +1,5 @@
 import { fromUtf8, toUtf8 } from "../../../src/lib/bytes.ts";
+import type { ChangeRecord } from "../../../src/lib/change-log/index.ts";
 import type { VersionedRecord } from "../../../src/server/storage/index.ts";
 import type { EventSeen, KeyValueSeen, RevisionEvents } from "../../support/checkers/index.ts";
 import { leaseText } from "../workload/requests.ts";
@@ -88,6 +89,11 @@ export class GoldenHistory {
     this.log.push({ revision, events });
   }
 
+  /** Returns the changes of a revision as text, which is empty for a revision that a forced recovery has skipped. */
+  textAt(revision: number): string {
+    return this.#records.get(revision) ?? "";
+  }
+
   /** Returns the key-value pairs at a revision, sorted by key. */
   contentAt(revision: number): KeyValueSeen[] {
     const content = new Map<string, KeyValueSeen>();
@@ -130,7 +136,7 @@ export class GoldenHistory {
   }
 }
 
-function recordText({
+export function recordText({
   key,
   value,
   createRevision,
@@ -138,7 +144,7 @@ function recordText({
   lease,
   tombstone,
   stamp,
-}: VersionedRecord): string {
+}: ChangeRecord): string {
   const by = stamp ? ` by ${stamp.authorKind} ${stamp.author} at ${stamp.timeMs} for ${stamp.note}` : "";
   return `${tombstone ? "delete" : "put"} ${key}=${value} ${createRevision} ${version} ${leaseText(lease)}${by}`;
 }

@@ -49,6 +49,7 @@ import type { SimDiskDatabase } from "../environment/disk-database.ts";
 import type { SimNetwork } from "../environment/network.ts";
 import type { SimProcess } from "../environment/process.ts";
 import { CLUSTER_ID, type FoundingMembers, idAt } from "../flags.ts";
+import { type CheckedChanges, checkChangeQuery } from "../invariants/change-queries.ts";
 import { EventLoopMeter } from "../invariants/event-loop-meter.ts";
 import { GoldenHistory } from "../invariants/golden-history.ts";
 import { RaftInvariants, type Voters } from "../invariants/raft-invariants.ts";
@@ -226,6 +227,7 @@ export class FullMember {
       clock,
       log,
       segmentBytes: settings.segmentBytes,
+      changeLog: defaultConfig().changeLog,
       onFailure,
     });
     const { opened, identity } = storage;
@@ -450,6 +452,11 @@ export class FullMember {
       violationRecorder.guard(() => violationRecorder.fail("a change of any size fits in memory", detail));
     }
     return page;
+  }
+
+  /** Checks one query for changes against the history of the member's timeline. The member must be serving. */
+  checkChanges(random: Random): Promise<CheckedChanges> {
+    return checkChangeQuery(this.id, this.#running!.storage.changeLog, this.#observers, random);
   }
 
   /** Reports the member's current state to the invariant checks. Call this after every simulation event. */
