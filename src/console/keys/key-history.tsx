@@ -43,10 +43,10 @@ async function readChange(key: Bytes, revision: number): Promise<Change> {
 
 /**
  * Reads a key before and after a change in its history. A change older than `compactRevision` is read at
- * `compactRevision`, the oldest revision that is still readable.
+ * `compactRevision - 1`, the oldest revision that is still readable.
  */
 function readListedChange(key: Bytes, revision: number, compactRevision = 0): Promise<Change> {
-  return readChange(key, Math.max(revision, compactRevision));
+  return readChange(key, Math.max(revision, compactRevision - 1));
 }
 
 export function KeyHistory(props: KeyHistoryProps) {
@@ -81,7 +81,7 @@ function Changes(props: KeyHistoryProps) {
       <EmptyState title="No history" icon="clock">
         {compactRevision === undefined
           ? "This key has never been written."
-          : `This key has not been written since the compaction at revision ${compactRevision}, which removed older changes.`}
+          : `This key has not been written since the compaction at revision ${compactRevision - 1}, which removed older changes.`}
       </EmptyState>
     );
   }
