@@ -22,7 +22,7 @@ describe("loadConfig", () => {
     assert.deepEqual(config.peers.self, { name: "default", peerUrls: ["http://localhost:2380"] });
   });
 
-  it("uses etcd's defaults for timeouts, request limits, compaction and logging", () => {
+  it("uses etcd's defaults for timeouts, request limits and logging", () => {
     const config = load();
     assert.equal(config.snapshotCount, 10_000);
     assert.equal(config.slowApplyMs, 100);
@@ -32,11 +32,21 @@ describe("loadConfig", () => {
     assert.equal(config.txnOpsMax, 128);
     assert.equal(config.requestSizeBytesMax, 1.5 * 1024 ** 2);
     assert.deepEqual(config.keepalive, { minTimeMs: 5_000, intervalMs: 7_200_000, timeoutMs: 20_000 });
-    assert.deepEqual(config.autoCompaction, { kind: "off" });
     assert.equal(config.watchProgressIntervalMs, 600_000);
     assert.equal(config.isMetricsExtensive, false);
     assert.equal(config.tls, undefined);
     assert.deepEqual(config.log, { level: "info", format: "json", isFormatSet: false, outputs: ["stderr"] });
+  });
+
+  it("keeps a change log and compacts near the quota by default, except under the name etcd", () => {
+    const policies = (env = {}, flags = {}) => {
+      const { autoCompaction, changeLog } = load({ env, flags });
+      return [autoCompaction.kind, changeLog.retentionMs];
+    };
+    const asEtcd = { METASTORE_AS_ETCD: "1" };
+    assert.deepEqual(policies(), ["quota", 30 * 86_400_000]);
+    assert.deepEqual(policies(asEtcd), ["off", 0]);
+    assert.deepEqual(policies(asEtcd, { "change-log-retention": "1h" }), ["off", 3_600_000]);
   });
 
   it("limits the number of streams per connection by default", () => {
