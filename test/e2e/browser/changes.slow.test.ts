@@ -16,7 +16,8 @@ describe("The web console's changes view", function () {
   let bob: MetaStoreClient;
   let page: Page;
   before(async () => {
-    cluster = await startCluster({ members: 1, flags: { "bcrypt-cost": 4 } });
+    // The change log is off, so that a compaction makes old versions unreadable.
+    cluster = await startCluster({ members: 1, flags: { "bcrypt-cost": 4, "change-log-retention": 0 } });
     const { auth } = cluster.connect();
     for (const name of ["root", "shop"]) await auth.roleAdd(name);
     await auth.roleGrantPermission("shop", "readWrite", prefix("shop/"));
@@ -201,7 +202,7 @@ describe("The web console's changes view", function () {
     await startRevert(small);
     await assertCommand("needs an archive", `${small} ${quoted}`);
     await button("Refresh").click();
-    await page.getByText(`Changes before revision ${small} were compacted`).waitFor();
+    await page.getByText(`Changes before revision ${small + 1} were compacted`).waitFor();
   });
 
   it("gives the command if the transaction exceeds the member's limit", async () => {

@@ -14,7 +14,8 @@ describe("The web console's keys view", function () {
   let client: MetaStoreClient;
   let page: Page;
   before(async () => {
-    cluster = await startCluster({ members: 1 });
+    // The change log is off, so that a compaction makes old versions unreadable.
+    cluster = await startCluster({ members: 1, flags: { "change-log-retention": 0 } });
     client = cluster.connect();
   });
   after(() => cluster?.close());

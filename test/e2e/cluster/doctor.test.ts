@@ -143,7 +143,10 @@ describe("The diagnostic command 'metastore doctor' on a real cluster", function
       });
 
       it("reports the NOSPACE alarm when given one endpoint, and suggests commands that clear the alarm", async () => {
-        const { client, last } = await start({ kind, flags: ["--quota-backend-bytes=4000000"] });
+        const { client, last } = await start({
+          kind,
+          flags: ["--quota-backend-bytes=4000000", "--auto-compaction-retention=0"],
+        });
         const flags = { endpoints: [last.endpoint], timeout: "10s" };
         const fill = async (): Promise<never> => {
           for (;;) await client.kv.put("key", Buffer.alloc(100_000));

@@ -58,7 +58,7 @@ describe("The diagnostic command 'metastore doctor'", function () {
 
   it("reports a nearly full quota and the NOSPACE alarm, and suggests commands that fix both", async () => {
     const { cluster, flags } = await start({
-      flags: { "quota-backend-bytes": 1_000_000, "quota-auto-clear": false },
+      flags: { "quota-backend-bytes": 1_000_000, "quota-auto-clear": false, "auto-compaction-retention": 0 },
     });
     const { kv } = cluster.connect();
     const overwrite = async (times: number): Promise<void> => {

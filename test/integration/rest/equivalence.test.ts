@@ -70,7 +70,9 @@ for (const [subject, members, storage] of isFull ? setups : setups.slice(0, 1)) 
     it(`gives the same results, state and key histories as gRPC for random operations (seed ${seed})`, async () => {
       // The server loads its REST code with `import`. A static import would load the error classes a second time.
       const { startCluster } = await import("../../../src/testing/index.ts");
-      clusters = await Promise.all([startCluster({ members, flags: { storage } }), startCluster()]);
+      // With a change log, REST can read a compacted revision, which gRPC's Range rejects.
+      const flags = { storage, "change-log-retention": 0 };
+      clusters = await Promise.all([startCluster({ members, flags }), startCluster()]);
       const [restCluster, grpcCluster] = clusters as [TestCluster, TestCluster];
       const leader = await restCluster.leader();
       const { endpoint } = restCluster.members.find((member) => member !== leader) ?? leader;

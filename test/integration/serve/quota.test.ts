@@ -18,7 +18,12 @@ describe("server with a full storage quota", function () {
 
   before(async () => {
     const peers = "--listen-peer-urls=http://127.0.0.1:0";
-    const flags = [peers, "--quota-backend-bytes=300000", "--quota-auto-clear=false"];
+    const flags = [
+      peers,
+      "--quota-backend-bytes=300000",
+      "--quota-auto-clear=false",
+      "--auto-compaction-retention=0",
+    ];
     server = await startTestServer({ flags });
     client = connect({ endpoints: server.endpoint });
   });
