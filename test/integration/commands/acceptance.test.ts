@@ -229,7 +229,7 @@ describe("CLI commands against a single server", function () {
       ["help nosuch", 'unknown command "nosuch"', "metastore --help"],
       ["stop", 'unknown command "stop"', "stop a server gracefully with Ctrl-C, .*"],
       ["undo", 'unknown command "undo"', "metastore revert REV; .*"],
-      ["archive log", 'unknown command "archive log"', "metastore log PREFIX --archive .*"],
+      ["archive log", 'unknown command "archive log"', "metastore log PREFIX, which needs no archive"],
       ["get a --jq .b", "unknown flag --jq", "pipe the output into jq, .*"],
       ["get a --prefx", "unknown flag --prefx", "--prefix"],
       ["put -dash val", "unknown flag -dash", 'if a key or value starts with a dash, put "--" before it; .*'],

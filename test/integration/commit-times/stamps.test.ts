@@ -22,8 +22,7 @@ for (const storage of ["memory", "rocksdb"]) {
     const stampOf = async (key: string, revision: number, reader = client) =>
       (await reader.stamps([{ key, revision }]))[0];
     const lastStampOf = async (key: string, reader = client) => {
-      for await (const change of reader.history(key))
-        if (change.type !== "compacted") return brief(change.stamp);
+      for await (const change of reader.history(key)) if ("stamp" in change) return brief(change.stamp);
       return "no change";
     };
     const http = (method: string, path: string, headers: Record<string, string> = {}, body?: unknown) =>

@@ -1,8 +1,6 @@
-/** Runs the commands that read the past against a member that has compacted it, with an encrypted archive of several chains. */
+/** Runs `export` against a member that has forgotten its past, with an encrypted archive of several chains. */
 
 import assert from "node:assert/strict";
-import { readdirSync, rmSync } from "node:fs";
-import { cp } from "node:fs/promises";
 import { join } from "node:path";
 import { connect, type MetaStoreClient } from "../../../src/client/index.ts";
 import { newestPoint, readCatalog } from "../../../src/tools/archive/index.ts";
@@ -18,7 +16,7 @@ import {
   temporaryFolder,
 } from "../support/cli-process.ts";
 
-describe("The commands that read the past, with an archive", function () {
+describe("export with an archive", function () {
   this.timeout(120_000);
   let folder: string;
   let recipient: string;
@@ -35,7 +33,7 @@ describe("The commands that read the past, with an archive", function () {
   });
   const catalog = async () => readCatalog(await openStore(path("archive"), { access: "write" }));
   const currentRevision = async () => (await client.kv.range("a")).header.revision;
-  const compact = async () => client.kv.compact(await currentRevision(), { physical: true });
+  const forget = async () => client.kv.compact(await currentRevision(), { forget: true });
 
   async function run(lines: readonly string[], expectedCode = 0, env: Record<string, string> = {}) {
     const { exitCode, stdout, stderr } = await metastore(["batch"], {
@@ -43,15 +41,7 @@ describe("The commands that read the past, with an archive", function () {
       env: { ...environment(), ...env },
     });
     assert.equal(exitCode, expectedCode, stderr);
-    return {
-      lines: stdout
-        .toString()
-        .replace(/\t\S+Z\t/g, "\t")
-        .replaceAll("127.0.0.1\t", "")
-        .trimEnd()
-        .split("\n"),
-      stderr,
-    };
+    return { stdout: stdout.toString(), stderr };
   }
 
   async function awaitArchived(): Promise<void> {
@@ -85,14 +75,14 @@ describe("The commands that read the past, with an archive", function () {
     await run([`snapshot save ${path("old.snap")}`]);
     await restartArchiver();
     await client.put("c/b", "old");
-    await compact();
+    await forget();
     await restartArchiver();
     await client.put("c/a", "bad", { note: "deploy" }); // Revision 4.
     await client.delete("c/b", { note: "deploy" });
-    await compact();
+    await forget();
     await restartArchiver();
     await client.put("c/c", "hotfix"); // Revision 6.
-    await compact();
+    await forget();
     await client.put("other", "");
     await awaitArchived();
   });
@@ -102,71 +92,28 @@ describe("The commands that read the past, with an archive", function () {
     cleanUp();
   });
 
-  const all = [
-    "6\t-\tcreated c/c",
-    "5\tdeploy\tdeleted c/b",
-    "4\tdeploy\tchanged c/a",
-    "3\t-\tcreated c/b",
-    "2\t-\tcreated c/a",
-  ];
+  const exported = async (flags: string, env: Record<string, string> = {}) =>
+    JSON.parse((await run([`export c/ --format json ${flags}`], 0, env)).stdout);
 
-  it("read the changes and the states that the cluster has compacted", async () => {
-    const { lines } = await run([
-      "log c/ --since 1d",
-      "history c/b",
-      "get c/ --prefix --rev 3 --sort key:desc --limit 1",
-      "diff c/ --rev 3 --keys",
-      "blame c/ --rev 4",
-    ]);
-    assert.deepEqual(lines, [
-      ...all,
-      ...["5\tDELETE\t\tdeploy", "3\tPUT\told\t-"],
-      "c/b\told",
-      ...["CHANGED\tc/a", "REMOVED\tc/b", "ADDED\tc/c"],
-      ...["c/a\t4\tdeploy", "c/b\t3\t-"],
-    ]);
+  it("reads a forgotten state from the configured archive", async () => {
+    assert.deepEqual(await exported("--rev 3"), { "c/a": "old", "c/b": "old" });
+    assert.deepEqual(await exported("--rev 5"), { "c/a": "bad" });
   });
 
-  it("say how to name an archive if there is none", async () => {
+  it("is named by the other commands, which do not read the archive", async () => {
     for (const command of ["revert c/ --since 1d --yes", "get c/a --rev 2"])
-      assert.match(
-        (await run([command], 8, { METASTORE_ARCHIVE: "" })).stderr,
-        /add --archive URL --identity FILE/,
-      );
+      assert.match((await run([command], 8)).stderr, /"metastore export" with --archive/);
   });
 
-  it("read only the chains that cover the selection, and report a missing chain as a gap", async () => {
-    // The running archiver renames and deletes files during the copy.
-    const copy = () =>
-      cp(path("archive"), path("damaged"), { recursive: true }).then(
-        () => true,
-        (error) => (error.code === "ENOENT" ? false : Promise.reject(error)),
-      );
-    await until(copy, "the archive is copied", 60_000);
-    rmSync(join(path("damaged"), readdirSync(path("damaged")).sort()[1]!), { recursive: true });
-    const env = { METASTORE_ARCHIVE: path("damaged") };
-    assert.deepEqual((await run(["log c/ --rev 6.."], 0, env)).lines, all.slice(0, 1));
-    const { lines, stderr } = await run(["log c/ --since 1d"], 8, env);
-    assert.deepEqual(lines, [all[0], ...all.slice(3)]);
-    assert.match(stderr, /changes of the revisions 4 to 5 .* the archive lacks them/);
-    await run(["revert c/ --since 1d --yes"], 8, env);
-    assert.equal(await currentRevision(), 7);
-  });
-
-  it("reject the archive of another cluster", async () => {
+  it("rejects the configured archive of another cluster", async () => {
     const other = await startTestServer();
-    const { stderr } = await run(
-      ["put a 1", "put a 2", "compact now", "rollback c/ --prefix --rev 2 --yes"],
-      2,
-      {
-        METASTORE_ENDPOINTS: other.endpoint,
-      },
-    );
-    assert.match(stderr, /is the archive of another cluster/);
+    const lines = ["put a 1", "put a 2", "compact now --forget", "export c/ --rev 2"];
+    const { stderr } = await run(lines, 2, { METASTORE_ENDPOINTS: other.endpoint });
+    assert.match(stderr, /contains no archive of this cluster/);
     await other.stop();
   });
 
-  it("let doctor compare an older, plain backup with the configured archive, which has the only key", async () => {
+  it("lets doctor compare an older, plain backup with the configured archive, which has the only key", async () => {
     const args = ["doctor", "--snapshot", path("old.snap"), "--identity", path("key.txt"), "--timeout=2s"];
     await server.stop();
     const { exitCode, stdout, stderr } = await metastore(args, { env: environment() });
@@ -177,32 +124,25 @@ describe("The commands that read the past, with an archive", function () {
     );
   });
 
-  it("read without a cluster, and after a restore undo a mistake from before it", async () => {
+  it("reads without a cluster, and with import undoes a mistake from before a restore", async () => {
     await server.stop();
-    const offline = await run([
-      "log c/ --since 1d",
+    await run([
+      `export c/ --rev 3 --archive ${path("archive")} --file ${path("before.jsonl")}`,
       `archive restore ${path("archive")} --identity ${path("key.txt")} --rev 5 --data-dir ${path("data")}`,
     ]);
-    assert.deepEqual(offline.lines.slice(0, all.length), all);
-    assert.match(offline.stderr, /Reading only the archive/);
     server = await startTestServer({ port: server.port, dataDir: folder });
-    const { lines, stderr } = await run([
-      "log c/ --since 1d",
-      "revert c/ --note deploy --yes",
-      "get c/ --prefix",
-    ]);
-    assert.deepEqual(lines.slice(0, 4), all.slice(1));
-    assert.deepEqual(lines.slice(-2), ["c/a\told", "c/b\told"]);
-    assert.match(stderr, /A recovery has discarded the revisions 6 to 7/);
-    assert.match((await run(["log c/ --rev 6..7"])).stderr, /A recovery has discarded/);
+    await run([`import ${path("before.jsonl")} --force --yes`]);
+    assert.deepEqual(await exported(""), { "c/a": "old", "c/b": "old" });
+    // The restore has discarded this state.
+    assert.deepEqual(await exported("--rev 6"), { "c/a": "bad", "c/c": "hotfix" });
   });
 
-  it("do not take a revision from the cluster that a new one has replaced", async () => {
+  it("does not take a revision from the cluster that a new one has replaced", async () => {
     await archiver?.kill();
     await server.stop();
     server = await startTestServer();
-    await run(["put c/a new", "put c/a newer", "compact now"]);
+    await run(["put c/a new", "put c/a newer", "compact now --forget"]);
     await restartArchiver();
-    assert.match((await run(["get c/a --rev 2"], 8)).stderr, /cannot read revision 2/);
+    assert.match((await run(["export c/ --rev 2"], 8)).stderr, /cannot read revision 2/);
   });
 });

@@ -1,18 +1,15 @@
-/** Runs `log --auth` and `revert --auth` against a real member and its archiver. The tests build on each other. */
+/** Runs `log --auth` and `revert --auth` against a real member. The tests build on each other. */
 
 import assert from "node:assert/strict";
-import { readdirSync, writeFileSync } from "node:fs";
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { connect, type MetaStoreClient, prefix } from "../../../src/client/index.ts";
-import { until } from "../../support/harness/polling.ts";
-import type { Program } from "../../support/harness/program.ts";
 import { skipIf } from "../../support/harness/skip.ts";
 import { PseudoTerminal } from "../../unit/tools/tui/pty.ts";
 import { buildCli } from "../support/cli-build.ts";
 import {
   cleanUp,
   metastore,
-  startCli,
   startTestServer,
   type TestServer,
   temporaryFolder,
@@ -22,8 +19,6 @@ describe("log --auth and revert --auth", function () {
   this.timeout(120_000);
   const clients: MetaStoreClient[] = [];
   let server: TestServer;
-  let archiver: Program;
-  let archive: string;
   let env: Record<string, string>;
   let root: MetaStoreClient["auth"];
   let bob: MetaStoreClient["auth"];
@@ -48,38 +43,23 @@ describe("log --auth and revert --auth", function () {
   const startServer = (options: { port?: number; dataDir?: string } = {}) =>
     startTestServer({ ...options, flags: ["--listen-peer-urls=http://127.0.0.1:0", "--bcrypt-cost=4"] });
 
-  /** Starts an archiver with an empty spool, and waits for its new chain. */
-  async function startArchiver(): Promise<void> {
-    const count = () =>
-      readdirSync(archive, { recursive: true }).filter((name) => /\/manifest-/.test(String(name))).length;
-    const before = count();
-    const flags = ["--plaintext", "--interval=1s", "--user=archiver:pw", `--spool=${temporaryFolder()}`];
-    archiver = await startCli(["archive", "run", archive, ...flags], {
-      METASTORE_ENDPOINTS: server.endpoint,
-    });
-    await until(() => count() > before);
-  }
-
   before(async () => {
     server = await startServer();
-    archive = temporaryFolder();
     const config = join(temporaryFolder(), "config.yaml");
     const context = {
       endpoints: [server.endpoint],
       namespace: "team/",
       timeout: "1m",
-      archive: { url: archive },
     };
     writeFileSync(config, JSON.stringify({ current: "prod", contexts: { prod: context } }), { mode: 0o600 });
     env = { METASTORE_CONFIG: config, METASTORE_USER: "root:pw" };
-    await startArchiver();
     root = clientOf("root").auth;
-    for (const name of ["root", "bob", "archiver", "alice"]) await root.userAdd(name, "pw");
+    for (const name of ["root", "bob", "alice"]) await root.userAdd(name, "pw");
     await root.userAdd("robot", undefined);
     await root.roleAdd("app");
     await root.roleGrantPermission("app", "readWrite", prefix("app/"));
     await root.roleGrantPermission("app", "read", "flag");
-    for (const name of ["root", "bob", "archiver"]) await root.userGrantRole(name, "root");
+    for (const name of ["root", "bob"]) await root.userGrantRole(name, "root");
     for (const name of ["alice", "robot"]) await root.userGrantRole(name, "app");
     await root.enable();
     bob = clientOf("bob").auth;
@@ -90,9 +70,7 @@ describe("log --auth and revert --auth", function () {
     cleanUp();
   });
 
-  it("lists each change once with its author, also from before authentication and from overlapping chains", async () => {
-    const overlapping = archiver;
-    await startArchiver();
+  it("lists each change once with its author, also from before authentication", async () => {
     await run("role remove app --user bob:pw -m OPS-1");
     await root.userChangePassword("alice", "new");
     assert.deepEqual(await log("role/ user/alice"), [
@@ -104,7 +82,6 @@ describe("log --auth and revert --auth", function () {
       "127.0.0.1 - created role/app",
       "127.0.0.1 - created user/alice (password set)",
     ]);
-    await overlapping.kill("SIGKILL");
   });
 
   it("finishes a partly restored role, and returns it to a user that has changed since", async () => {
@@ -185,32 +162,20 @@ describe("log --auth and revert --auth", function () {
     assert.deepEqual(await root.roleList(), ["app"]);
   });
 
-  it("leaves out a removal that a restore has discarded", async () => {
+  it("starts anew after a restore, and says so", async () => {
     const [dataDir, backup] = [temporaryFolder(), join(temporaryFolder(), "backup.db")];
     await run(`snapshot save ${backup}`);
     await bob.userDelete("dave");
     assert.deepEqual(await log("--deleted user/dave"), ["bob - deleted user/dave (-role/root)"]);
-    await archiver.kill("SIGKILL");
     await server.stop();
     await run(`snapshot restore ${backup} --data-dir ${join(dataDir, "data")}`);
     server = await startServer({ port: server.port, dataDir });
-    await startArchiver();
     await clientOf("root").auth.userDelete("carol");
-    assert.deepEqual(await log("--deleted user/dave user/carol"), [
-      "root - deleted user/carol",
-      "bob - deleted user/carol",
-    ]);
+    assert.deepEqual(await log("--deleted user/dave user/carol"), ["root - deleted user/carol"]);
+    assert.match((await run("log --auth")).stderr, /from before \d{4}-\S+ are no longer kept/);
   });
 
-  it("reports a gap if the archiver's own user is removed, and restores that user", async () => {
-    await clientOf("bob").auth.userDelete("archiver");
-    assert.match((await run("revert --auth --by bob user/archiver --yes", 8)).stderr, /without --by/);
-    await run("revert --auth --since 1h --deleted user/archiver --yes");
-    assert.deepEqual(await clientOf("archiver").auth.userGet("archiver"), ["root"]);
-  });
-
-  it("says how to name an archive if there is none", async () => {
-    const { exitCode, stderr } = await metastore(["log", "--auth", "--endpoints", server.endpoint]);
-    assert.deepEqual([exitCode, /--archive URL/.test(stderr)], [2, true]);
+  it("needs the root role", async () => {
+    await run("log --auth --user alice:new", 5);
   });
 });

@@ -121,8 +121,18 @@ for (const kind of ["metastore", "etcd"] as const) {
       );
     });
 
-    it("reading a compacted revision exits with 8 and names the oldest available one, and 'history' warns of missing changes", async () => {
-      await client.kv.compact(4);
+    if (hasTimes) {
+      it("get, diff and export read a compacted revision from the change log", async () => {
+        await client.kv.compact(4);
+        const { stdout } = await run(
+          "metastore get /cfg/ --prefix --rev 3; metastore diff --rev 2..3 --keys; metastore export --rev 2 --format json | tr -d ' \n'",
+        );
+        assert.equal(stdout, '/cfg/a\t2\nCHANGED\t/cfg/a\n{"/cfg/a":"1"}');
+      });
+    }
+
+    it("reading a revision that is gone exits with 8 and names the oldest available one, and 'history' warns of missing changes", async () => {
+      await client.kv.compact(4, { forget: hasTimes });
       const oldest = new RegExp(
         `oldest available revision is 4${hasTimes ? ", committed at \\d{4}-" : "\n"}`,
       );
@@ -136,7 +146,7 @@ for (const kind of ["metastore", "etcd"] as const) {
         assert.match((await run(`metastore ${command}`, 8)).stderr, oldest);
       assert.match(
         (await run("metastore history /cfg/a")).stderr,
-        /history before revision 4 has been compacted/,
+        new RegExp(`history before revision ${hasTimes ? 5 : 4} is no longer kept`),
       );
     });
   });

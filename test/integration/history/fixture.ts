@@ -6,16 +6,16 @@ import { Output } from "../../../src/tools/cli/output/output.ts";
 import { Journal } from "../../../src/tools/plan/journal.ts";
 import type { Plan } from "../../../src/tools/plan/plan.ts";
 import { type WriterOptions, writePlan } from "../../../src/tools/plan/writer.ts";
-import { PastReader, type PastReaderOptions } from "../../../src/tools/undo/past-reader.ts";
+import { PastReader } from "../../../src/tools/undo/past-reader.ts";
 
 /** Returns the reader of a cluster, which prints nothing. */
-export function pastReaderOf(client: MetaStoreClient, options: Partial<PastReaderOptions> = {}): PastReader {
+export function pastReaderOf(client: MetaStoreClient): PastReader {
   const out = new Output(
     { format: "simple", isColored: false, isQuiet: true },
     new PassThrough(),
     new PassThrough(),
   );
-  return new PastReader({ client, out, ...options });
+  return new PastReader(client, out);
 }
 
 /** Writes the open steps of a plan, and returns {@link outcomesOf} its journal. */

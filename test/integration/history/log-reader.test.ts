@@ -6,7 +6,7 @@ import { limits } from "../../../src/lib/limits.ts";
 import { watchCatchUpLimits } from "../../../src/server/watch/catch-up.ts";
 import { startCluster, type TestCluster } from "../../../src/testing/index.ts";
 import { keySetOf, Selection } from "../../../src/tools/undo/index.ts";
-import { type Detail, type LogEntry, LogReader, logLimits } from "../../../src/tools/undo/log-reader.ts";
+import { type Detail, type LogEntry, LogReader } from "../../../src/tools/undo/log-reader.ts";
 import { pastReaderOf } from "./fixture.ts";
 
 const lineOf = ({ revision, counts }: LogEntry): string =>
@@ -22,13 +22,13 @@ describe("LogReader", function () {
   const put = async (key: string, value = ""): Promise<number> => (await store.put(key, value)).revision;
 
   async function open(
-    options: { rev?: string; prefixes?: string[]; detail?: Detail; listBytes?: number } = {},
+    options: { rev?: string; prefixes?: string[]; detail?: Detail } = {},
   ): Promise<LogReader> {
-    const { prefixes = [], detail = "summary", listBytes = logLimits.listBytes } = options;
+    const { prefixes = [], detail = "summary" } = options;
     const pastReader = pastReaderOf(store);
     const selection = new Selection(keySetOf(prefixes.map((each) => Buffer.from(each))), options);
     const period = await pastReader.periodOf(selection);
-    readers.push(new LogReader(pastReader, { selection, period, detail }, { ...logLimits, listBytes }));
+    readers.push(new LogReader(pastReader, { selection, period, detail }));
     return readers.at(-1)!;
   }
 
@@ -51,9 +51,9 @@ describe("LogReader", function () {
   });
   after(() => cluster?.close());
 
-  it("lists each revision of several prefixes once, newest first, even if they do not fit in memory", async () => {
+  it("lists each revision of several prefixes once, newest first, across several pages", async () => {
     const expected: string[] = [];
-    for (let index = 0; index < 20; index++) {
+    for (let index = 0; index < 50; index++) {
       const { header } = await store.txn({
         then: [op.put(`b/${index}`, ""), op.put(`a/${index}`, ""), op.put("c", "")],
       });
@@ -62,7 +62,7 @@ describe("LogReader", function () {
         `${header.revision} +2 ~0 -0`,
       );
     }
-    assert.deepEqual(await list(await open({ prefixes: ["a/", "b/"], listBytes: 3_000 })), expected);
+    assert.deepEqual(await list(await open({ prefixes: ["a/", "b/"] })), expected);
   });
 
   it("lists and follows a revision that is too large for a watch", async () => {
@@ -89,18 +89,12 @@ describe("LogReader", function () {
     assert.deepEqual([entry.changes.length, groups], [1, [["a 600000", "b 600000"], ["c 600000"]]]);
   });
 
-  it("ends at a compaction that happens between two parts, and lists the compaction revision", async () => {
-    await put("k");
-    const [compacted, next] = [await put("k"), await put("k")];
-    await Promise.all(Array.from({ length: 300 }, () => root.put("unrelated", "")));
-    const last = await put("k");
+  it("continues in the change log if a compaction happens between two pages", async () => {
+    const written = await Promise.all(Array.from({ length: 300 }, () => put("k")));
     const reader = await open();
     const revisions: number[] = [];
     for await (const { revision } of reader.newestFirst())
-      if (revisions.push(revision) === 1) await root.kv.compact(compacted, { physical: true });
-    assert.deepEqual(
-      [revisions, reader.gaps],
-      [[last, next, compacted], [{ from: 1, to: compacted - 1, isStart: true }]],
-    );
+      if (revisions.push(revision) === 1) await root.kv.compact(revision, { physical: true });
+    assert.deepEqual([revisions, reader.gaps], [written.sort((left, right) => right - left), []]);
   });
 });

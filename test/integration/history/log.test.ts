@@ -58,25 +58,14 @@ forEachServer("log and blame", (server) => {
     assert.equal((await run([`log P/ --rev ${first + 1} --keys`])).lines.length, 100);
   });
 
-  it("log ends with the compaction revision, and says that the rest is compacted", async () => {
+  /** Creates and deletes a key, compacts the store, and returns the revision of the deletion. */
+  async function deleteAndCompact(): Promise<number> {
     const store = server.connect();
     await store.put("k", "1");
     const { revision } = await store.delete("k");
     await server.connectAsRoot().kv.compact(revision, { physical: true });
-    const { lines, stderr } = await run([`log P/ --patch ${hasStamps ? "--since 1h --by app" : ""}`]);
-    assert.deepEqual(lines, [
-      `${revision}\t${stamp("app", "-")}\tdeleted P/k`,
-      "deleted P/k, whose previous value has been compacted",
-    ]);
-    assert.match(
-      stderr,
-      new RegExp(`^The history before revision ${revision} has been compacted; .*--archive URL`),
-    );
-    assert.match(
-      (await run([`log P/ --rev ${revision - 1}`], "", 8)).stderr,
-      /have been compacted.*--archive URL/s,
-    );
-  });
+    return revision;
+  }
 
   it("log --follow prints the last revisions oldest first, and then new ones", async () => {
     const store = server.connect();
@@ -100,12 +89,40 @@ forEachServer("log and blame", (server) => {
   });
 
   if (!hasStamps) {
+    it("log ends with the compaction revision, and says that the rest is gone", async () => {
+      const revision = await deleteAndCompact();
+      const { lines, stderr } = await run(["log P/ --patch"]);
+      assert.deepEqual(lines, [
+        `${revision}\t-\t-\t-\tdeleted P/k`,
+        "deleted P/k, whose previous value has been compacted",
+      ]);
+      assert.match(stderr, new RegExp(`^The history before revision ${revision} is no longer kept`));
+      assert.match((await run([`log P/ --rev ${revision - 1}`], "", 8)).stderr, /have been compacted/);
+    });
+
     it("log rejects --since and --by, and names the flags that work", async () => {
       const { stderr } = await run(["log P/ --since 1h", "log P/ --by app"], "--keep-going", 1);
       assert.match(stderr, /cannot use --since.*--rev A\.\.B.*cannot use --by.*--rev A\.\.B/s);
     });
     return;
   }
+
+  it("let the user find and revert a deletion that has been compacted", async () => {
+    const revision = await deleteAndCompact();
+    const { lines } = await run([
+      "log P/ --since 2d --deleted",
+      `blame P/ --rev ${revision - 1}`,
+      "revert P/ --since 2d --deleted --yes",
+      "get P/ --prefix",
+    ]);
+    assert.deepEqual(lines, [
+      `${revision}\t${stamp("app", "-")}\tdeleted P/k`,
+      `P/k\t${revision - 1}\t${stamp("app", "-")}`,
+      "CREATE\tP/k",
+      "1 created, 0 overwritten, 0 deleted, 0 unchanged",
+      "P/k\t1",
+    ]);
+  });
 
   it("show the note that -m gave to a batch or to one of its commands", async () => {
     const { id } = await server.connect().leases.grant(600);

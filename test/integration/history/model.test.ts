@@ -109,7 +109,7 @@ async function checkHistory(
   );
   const actual: unknown[] = [];
   for await (const item of client.history(bytes(key))) {
-    if (item.type === "compacted") actual.push(item);
+    if (item.type === "compacted" || item.type === "gap") actual.push(item);
     else {
       actual.push({ revision: item.revision, value: item.type === "put" ? toValue(item.kv) : undefined });
       if (item.revision >= oldest) assert.equal(item.time instanceof Date, hasTimes);
@@ -135,8 +135,11 @@ async function checkDiff(client: MetaStoreClient, model: Model, from: number, to
 async function checkRollback(client: MetaStoreClient, model: Model, to: number): Promise<void> {
   const base = model.log.at(-1)!.revision;
   const differences = model.differences(base, to);
-  const creationOf = async (key: string, revision: number) =>
-    (await client.get(bytes(key), { revision }))?.createRevision;
+  const creationOf = (key: string, revision: number) =>
+    model.log.findLast(
+      (entry) =>
+        entry.revision <= revision && entry.writes.get(key) && !model.valueAt(key, entry.revision - 1),
+    )?.revision;
   const writes: typeof differences = [];
   for (const difference of differences) {
     const { key, before, after } = difference;
@@ -145,7 +148,7 @@ async function checkRollback(client: MetaStoreClient, model: Model, to: number):
       before?.lease &&
       after?.lease &&
       before.lease !== after.lease &&
-      (await creationOf(key, base)) !== (await creationOf(key, to));
+      creationOf(key, base) !== creationOf(key, to);
     if (after ? isAlive && !hasNewOwner : !before?.lease) writes.push(difference);
   }
   const spillFile = new SpillFile();
@@ -168,8 +171,10 @@ forEachServer("Random histories", (server) => {
       await model.write();
       for (let count = 5 + prng.below(40); count > 0; count--) await model.change();
       if (seed % 2 === 0) {
-        oldest = model.pick(model.log).revision;
-        await server.connectAsRoot().kv.compact(oldest, { physical: true });
+        const { revision } = model.pick(model.log);
+        await server.connectAsRoot().kv.compact(revision, { physical: true });
+        // MetaStore's change log keeps everything.
+        if (server.kind === "etcd") oldest = revision;
       }
       const revisions = model.log.map(({ revision }) => revision).filter((revision) => revision >= oldest);
       await Promise.all(

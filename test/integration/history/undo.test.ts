@@ -1,7 +1,7 @@
 /** Checks that rollbacks and reverts keep other clients' changes, can be resumed, and report exactly. */
 
 import assert from "node:assert/strict";
-import { appendFileSync, readFileSync, statSync, truncateSync } from "node:fs";
+import { appendFileSync, statSync, truncateSync } from "node:fs";
 import { allKeys, type MetaStoreClient, op } from "../../../src/client/index.ts";
 import { assertSameCluster } from "../../../src/commands/resume.ts";
 import { PlanFile, SpillFile } from "../../../src/tools/plan/index.ts";
@@ -39,7 +39,11 @@ forEachServer("The plans of rollback and revert", (server) => {
     return planRevert(pastReaderOf(store), new Selection(keys, flags), spillFile);
   };
   const revert = async (from: number, to = from) => (await select({ rev: `${from}..${to}` }))?.plan;
-  const compact = async () => server.connectAsRoot().kv.compact(await currentRevision(), { physical: true });
+  /** Erases the history, as every compaction of etcd does. */
+  const compact = async () =>
+    server
+      .connectAsRoot()
+      .kv.compact(await currentRevision(), { physical: true, forget: server.kind === "metastore" });
 
   /** Returns the journal of a plan that restores the deleted keys. */
   async function restoring(keys: Iterable<string>): Promise<Journal> {
@@ -171,25 +175,6 @@ forEachServer("The plans of rollback and revert", (server) => {
     });
   }
 
-  it("saves a plan from an archive without its keys and values, and loads it only with the same secret", async () => {
-    const journal = await restoring(["first-key", "second-key"]);
-    const purpose = { command: "revert", note: "test", namespace: "" };
-    const file = PlanFile.create(journal, purpose, { secret: "secret", file: "key.txt" });
-    try {
-      assert.doesNotMatch(readFileSync(file.path, "utf8"), /first-key|"old"/);
-      await assert.rejects(
-        PlanFile.load(file.path, spillFile, async () => ["other"]),
-        /encrypted with another key/,
-      );
-      const loaded = await PlanFile.load(file.path, spillFile, async (name) =>
-        name === "key.txt" ? ["secret"] : [],
-      );
-      assert.deepEqual(await write(store, loaded.journal), ["create first-key", "create second-key"]);
-    } finally {
-      file.remove();
-    }
-  });
-
   it("writes 128 keys in one revision, and knows that 129 keys need two", async () => {
     const keys = Array.from({ length: 128 }, (_, index) => `k${index}`);
     const to = await putAll(keys, "old");
@@ -247,8 +232,8 @@ forEachServer("The plans of rollback and revert", (server) => {
     await store.put("a", "theirs");
     const pastReader = pastReaderOf(store);
     const readChanges = pastReader.readChanges.bind(pastReader);
-    pastReader.readChanges = async function* (query, newList) {
-      yield* readChanges(query, newList);
+    pastReader.readChanges = async function* (query) {
+      yield* readChanges(query);
       await store.delete("a");
     };
     const planned = await planRevert(

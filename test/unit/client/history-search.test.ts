@@ -1,77 +1,98 @@
-/** Checks how `changes()` and `history()` depend on the server's search of the history. */
+/** Checks how `changes()` and `history()` handle a search that is slow, or that finds a gap. */
 
 import assert from "node:assert/strict";
-import { Metadata } from "@grpc/grpc-js";
 import { prefix } from "../../../src/client/index.ts";
-import { decodeStampsRequest, encodeRangeResponse, encodeStampsResponse } from "../../../src/codec/index.ts";
-import { catchUpProgressHeader } from "../../../src/lib/api/key-history.ts";
-import { timelineHeader } from "../../../src/lib/timeline.ts";
+import {
+  decodeChangesRequest,
+  encodeChangesResponse,
+  encodePastRangeResponse,
+} from "../../../src/codec/index.ts";
+import { EMPTY, fromUtf8 } from "../../../src/lib/bytes.ts";
 import { until } from "../../support/harness/polling.ts";
 import { TestClock } from "../../support/harness/test-clock.ts";
 import { openClients, startFakeServer } from "./fake-server.ts";
-import { put, respond, scripted } from "./fake-watch.ts";
+import { respond, scripted } from "./fake-watch.ts";
 
 const timeouts = { timeoutMs: 600_000, connectTimeoutMs: 600_000 };
 
-describe("MetaStoreClient.changes", () => {
+describe("MetaStoreClient.changes with etcd", () => {
   const open = openClients();
 
-  /** Starts to read revisions 2 to 9 with a timeout of 500 ms. The member responds to `reportCount` progress requests. */
-  async function search(reportCount: number, finalRevision?: number) {
-    let requestCount = 0;
+  it("fails with the server's endpoint if the watch makes no progress", async () => {
+    let isSearching = false;
     const watch = scripted((request, call) => {
-      if (request.case === "create") {
-        const metadata = new Metadata();
-        metadata.set(timelineHeader, "timeline");
-        call.sendMetadata(metadata);
-        respond(call, 1_000_000_000, { created: true });
-      }
-      if (request.case !== "progress") return;
-      if (++requestCount <= reportCount && call.metadata.get(catchUpProgressHeader).length > 0)
-        respond(call, 1, {});
-      else if (finalRevision !== undefined && requestCount > reportCount)
-        respond(call, finalRevision, { events: [put("a", finalRevision)] });
+      if (request.case === "create") respond(call, 9, { created: true });
+      else isSearching = true;
     });
     const { endpoint } = await startFakeServer({ duplex: { "Watch/Watch": watch } });
     const clock = new TestClock();
-    const client = open({ endpoints: endpoint, ...timeouts }, clock);
-    const first = client
-      .changes(prefix("a"), { from: 2, to: 9, timeoutMs: 500 })
-      [Symbol.asyncIterator]()
-      .next();
-    await until(() => requestCount > 0, "the search has begun");
-    return { endpoint, first: clock.advanceUntil(first, 25) };
-  }
-
-  it("waits beyond its timeout while the member reports that its search advances", async () => {
-    assert.equal((await (await search(60, 9)).first).value?.revision, 9);
-  });
-
-  it("fails with the member's endpoint if the search stops advancing, however many revisions remain", async () => {
-    const { endpoint, first } = await search(3);
-    await assert.rejects(first, { code: "DEADLINE_EXCEEDED", endpoint });
+    const events = open({ endpoints: endpoint, ...timeouts }, clock).changes(prefix("a"), {
+      from: 2,
+      to: 9,
+      timeoutMs: 500,
+    });
+    const first = events[Symbol.asyncIterator]().next();
+    await until(() => isSearching, "the search has begun");
+    await assert.rejects(clock.advanceUntil(first, 25), { code: "DEADLINE_EXCEEDED", endpoint });
   });
 });
 
-describe("MetaStoreClient.history", () => {
+describe("A change log with a gap", () => {
   const open = openClients();
+  const header = { clusterId: 1n, memberId: 1n, revision: 9, raftTerm: 1 };
+  const gap = { from: 4, to: 7, fromTimeMs: 0, toTimeMs: 0, isStart: false };
+  const version = (modRevision: number) => ({
+    key: fromUtf8("a"),
+    value: EMPTY,
+    lease: 0n,
+    createRevision: 2,
+    modRevision,
+    version: 1,
+    sub: 0,
+    tombstone: false,
+  });
 
-  it("finds a deletion and the compact revision without a watch, which would search all keys", async () => {
-    const header = { clusterId: 1n, memberId: 1n, revision: 9, raftTerm: 1 };
-    const stamps = [{ authorKind: 1, author: "alice", timeMs: 1, note: "" }];
+  /** The key has changed in the revisions 2, 6 and 9. */
+  async function connect() {
+    const newest = {
+      changes: [{ record: version(9), previous: version(6) }],
+      gap,
+      next: { revision: 3, sub: 0 },
+    };
+    const oldest = {
+      changes: [{ record: version(2), previous: undefined }],
+      gap: undefined,
+      next: undefined,
+    };
     const unary = {
-      "KV/Range": () => encodeRangeResponse({ header, kvs: [], more: false, count: 0 }),
-      "/metastorepb.History/Stamps": (bytes: Buffer) => {
-        const changeRevisions = decodeStampsRequest(bytes).versions.map(({ revision }) =>
-          revision >= 7 ? 7 : 0,
-        );
-        return encodeStampsResponse({ header, stamps, changeRevisions, oldestRevision: 4 });
+      "/metastorepb.History/PastRange": () =>
+        encodePastRangeResponse({
+          header,
+          records: [version(9)],
+          more: false,
+          count: 1,
+          gap: undefined,
+          excluded: EMPTY,
+        }),
+      "/metastorepb.History/Changes": (bytes: Buffer) => {
+        const { start, oldestFirst } = decodeChangesRequest(bytes);
+        const page = oldestFirst ? { ...oldest, gap } : start === undefined ? newest : oldest;
+        return encodeChangesResponse({ header, excluded: [], ...page });
       },
     };
-    const { endpoint } = await startFakeServer({ unary });
+    return open({ endpoints: (await startFakeServer({ unary })).endpoint, ...timeouts });
+  }
+
+  it("is named by history(), which also reports the version that the gap has left", async () => {
     const items: string[] = [];
-    for await (const { type, revision } of open({ endpoints: endpoint, ...timeouts }).history("a"))
-      items.push(`${type} ${revision}`);
-    assert.deepEqual(items, ["delete 7", "compacted 4"]);
+    for await (const item of (await connect()).history("a"))
+      items.push(item.type === "gap" ? `gap ${item.from}..${item.to}` : `${item.type} ${item.revision}`);
+    assert.deepEqual(items, ["put 9", "put 6", "gap 4..7", "put 2"]);
+  });
+
+  it("makes changes() fail with the next revision that can be read", async () => {
+    const events = (await connect()).changes("a", { from: 2, to: 9 })[Symbol.asyncIterator]();
+    assert.equal((await events.next()).value.revision, 2);
+    await assert.rejects(events.next(), { name: "CompactedError", compactRevision: 8 });
   });
 });
