@@ -107,9 +107,10 @@ export interface FailpointConfig {
 export function loadConfig(input: ConfigInput): Config {
   const values = new FlagValues(input);
   // deploy/docker/entrypoint.sh sets this variable.
-  const topology = topologyOf(values, input.env["METASTORE_IN_CONTAINER"] === "1");
-  // bin/run.js sets this variable if the program runs under the name etcd.
-  const isEtcd = input.env["METASTORE_AS_ETCD"] === "1";
+  const isImageDefault = input.env["METASTORE_IN_CONTAINER"] === "1";
+  const topology = topologyOf(values, isImageDefault);
+  // bin/run.js sets this variable under the name etcd. The image's entry point uses that name without asking for etcd's behaviour.
+  const isEtcd = input.env["METASTORE_AS_ETCD"] === "1" && !isImageDefault;
   const changeLog = changeLogOf(values, isEtcd);
   const settings = values.settings();
   assertConsistent(settings, topology);

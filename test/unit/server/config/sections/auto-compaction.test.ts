@@ -5,6 +5,13 @@ const parse = (mode: string, text: string) =>
   load({ flags: { "auto-compaction-mode": mode, "auto-compaction-retention": text } }).autoCompaction;
 
 describe("--auto-compaction-retention", () => {
+  it("has MetaStore's default in the container image, as the change log has", () => {
+    const { autoCompaction, changeLog } = load({
+      env: { METASTORE_AS_ETCD: "1", METASTORE_IN_CONTAINER: "1" },
+    });
+    assert.deepEqual([autoCompaction.kind, changeLog.retentionMs], ["quota", 30 * 86_400_000]);
+  });
+
   it("is hours or a duration in periodic mode", () => {
     assert.deepEqual(parse("periodic", "1"), { kind: "periodic", retentionMs: 3_600_000 });
     assert.deepEqual(parse("periodic", "5m30s"), { kind: "periodic", retentionMs: 330_000 });
