@@ -83,6 +83,20 @@ export interface MemberMetrics {
   readonly autoCompaction: number | undefined;
   /** Unix time of the latest compaction, or 0 if there was none since the process started. */
   readonly compactedAtSeconds: number | undefined;
+  /** How long the change log keeps changes, or 0 if it is off. */
+  readonly changeLogRetentionSeconds: number | undefined;
+  /** The size of the change log's files. */
+  readonly changeLogBytes: number | undefined;
+  /** The size at which the change log deletes its oldest files. */
+  readonly changeLogLimitBytes: number | undefined;
+  /** 1 if the change log has deleted changes for lack of space, otherwise 0. */
+  readonly changeLogCutShort: number | undefined;
+  /** Number of spans of revisions that the change log has lost. */
+  readonly changeLogGaps: number | undefined;
+  /** The revision after which every change can be undone. */
+  readonly undoOldestRevision: number | undefined;
+  /** Unix time from which on every change can be undone, or 0 if it is unknown. */
+  readonly undoOldestSeconds: number | undefined;
   /** Unix time at which the process started. */
   readonly startedAtSeconds: number | undefined;
   /** The MetaStore release that the member runs. Undefined for etcd. */

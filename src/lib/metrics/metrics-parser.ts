@@ -24,6 +24,13 @@ const families = {
   hasLeader: ["etcd_server_has_leader"],
   autoCompaction: ["metastore_auto_compaction_enabled"],
   compactedAtSeconds: ["etcd_debugging_mvcc_db_compaction_last"],
+  changeLogRetentionSeconds: ["metastore_change_log_retention_seconds"],
+  changeLogBytes: ["metastore_change_log_bytes"],
+  changeLogLimitBytes: ["metastore_change_log_limit_bytes"],
+  changeLogCutShort: ["metastore_change_log_cut_short"],
+  changeLogGaps: ["metastore_change_log_gaps"],
+  undoOldestRevision: ["metastore_undo_oldest_revision"],
+  undoOldestSeconds: ["metastore_undo_oldest_timestamp_seconds"],
   startedAtSeconds: ["process_start_time_seconds"],
 } as const;
 
@@ -83,6 +90,13 @@ export function parseMetrics(text: string): MemberMetrics {
     hasLeader: scalar(families.hasLeader),
     autoCompaction: scalar(families.autoCompaction),
     compactedAtSeconds: scalar(families.compactedAtSeconds),
+    changeLogRetentionSeconds: scalar(families.changeLogRetentionSeconds),
+    changeLogBytes: scalar(families.changeLogBytes),
+    changeLogLimitBytes: scalar(families.changeLogLimitBytes),
+    changeLogCutShort: scalar(families.changeLogCutShort),
+    changeLogGaps: scalar(families.changeLogGaps),
+    undoOldestRevision: scalar(families.undoOldestRevision),
+    undoOldestSeconds: scalar(families.undoOldestSeconds),
     startedAtSeconds: scalar(families.startedAtSeconds),
     metastoreVersion: versionPattern.exec(text)?.[1],
     exposures:

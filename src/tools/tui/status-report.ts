@@ -4,7 +4,14 @@
  */
 
 import type { ClusterModel, MemberModel } from "../monitor/index.ts";
-import { formatMs, formatSize, quantileOf } from "../monitor/index.ts";
+import {
+  formatLogSize,
+  formatMs,
+  formatReach,
+  formatSize,
+  quantileOf,
+  undoReachOf,
+} from "../monitor/index.ts";
 
 export const statusColumns = [
   "NAME",
@@ -18,6 +25,8 @@ export const statusColumns = [
   "LAG",
   "DB SIZE",
   "IN USE",
+  "UNDO",
+  "CHANGE LOG",
   "FSYNC P99",
   "METASTORE",
   "ETCD API",
@@ -73,6 +82,7 @@ export function statusRecord(model: ClusterModel): Record<string, unknown> {
 function memberRecord(member: MemberModel, model: ClusterModel): Record<string, unknown> {
   const { status, isCurrent, failure } = member;
   const fsyncMs = fsyncP99Ms(member, model);
+  const undo = undoReachOf([model.trends.get(member.id)?.metrics]);
   return {
     name: member.name === member.id ? "" : member.name,
     id: member.id,
@@ -92,6 +102,9 @@ function memberRecord(member: MemberModel, model: ClusterModel): Record<string, 
           dbSizeBytes: status.dbSizeBytes,
           dbSizeInUseBytes: status.inUseBytes,
           quotaBytes: status.quotaBytes,
+          ...(undo && { undoOldestRevision: undo.revision }),
+          ...(undo?.timeMs && { undoOldestTime: new Date(undo.timeMs).toISOString() }),
+          ...(undo?.logBytes !== undefined && { changeLogBytes: undo.logBytes }),
           ...(fsyncMs === undefined ? {} : { fsyncP99Ms: Math.round(fsyncMs * 1_000) / 1_000 }),
           ...(member.metastoreVersion === undefined ? {} : { metastoreVersion: member.metastoreVersion }),
           version: status.version,
@@ -114,6 +127,7 @@ export function statusRow(member: MemberModel, model: ClusterModel): string[] {
     return [...identity, ...Array.from({ length: statusColumns.length - identity.length }, () => "-")];
   }
   const fsyncMs = fsyncP99Ms(member, model);
+  const undo = undoReachOf([model.trends.get(member.id)?.metrics]);
   return [
     ...identity,
     String(status.term),
@@ -122,6 +136,7 @@ export function statusRow(member: MemberModel, model: ClusterModel): string[] {
     String(member.lag ?? "-"),
     formatSize(status.dbSizeBytes),
     formatSize(status.inUseBytes),
+    ...(undo === undefined ? ["-", "-"] : [formatReach(undo, model.wallMs), formatLogSize(undo)]),
     fsyncMs === undefined ? "-" : formatMs(fsyncMs),
     member.metastoreVersion ?? "-",
     status.version,

@@ -38,6 +38,8 @@ describe("metastore cluster status with three members", function () {
     );
     assert.match(status.clusterId, /^[0-9a-f]+$/);
     assert.equal(status.timeline.reason, "bootstrap");
+    for (const member of status.members)
+      assert.deepEqual([member.undoOldestRevision, member.changeLogBytes], [1, 0]);
   });
 
   it("prints one row per member if its output is piped", async () => {
@@ -46,7 +48,7 @@ describe("metastore cluster status with three members", function () {
     const [head, ...rows] = stdout.toString("utf8").trimEnd().split("\n");
     assert.match(
       head!,
-      /^NAME +ID +ENDPOINT +ROLE +HEALTH +TERM +INDEX +APPLIED +LAG +DB SIZE +IN USE +FSYNC P99 +METASTORE +ETCD API +CLUSTER$/,
+      /^NAME +ID +ENDPOINT +ROLE +HEALTH +TERM +INDEX +APPLIED +LAG +DB SIZE +IN USE +UNDO +CHANGE LOG +FSYNC P99 +METASTORE +ETCD API +CLUSTER$/,
     );
     assert.deepEqual(
       rows.map((row) => row.split(/ +/)[0]),

@@ -7,6 +7,7 @@ import type { ClusterSample } from "../cluster-sample.ts";
 import type { ClusterEvent } from "./cluster-event.ts";
 import type { MemberModel } from "./member-model.ts";
 import type { MemberTrend } from "./member-trend.ts";
+import type { UndoReach } from "./undo-reach.ts";
 
 export type ClusterHealth = "healthy" | "degraded" | "noLeader" | "noQuorum" | "late" | "unreachable";
 
@@ -26,6 +27,7 @@ export interface SpaceModel {
   readonly quotaBytes: number;
   readonly keys: number | undefined;
   readonly compactRevision: number | undefined;
+  readonly undo: UndoReach | undefined;
   readonly leases: number | undefined;
   readonly watchers: number | undefined;
   readonly slowWatchers: number | undefined;

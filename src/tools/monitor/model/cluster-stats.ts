@@ -3,6 +3,7 @@
 import type { ClusterHealth, ClusterModel, Series, SpaceModel } from "./cluster-model.ts";
 import { alarmsIn, type MemberModel, trendSamples } from "./member-model.ts";
 import { type MemberRates, type MemberTrend, windowQuantileMs } from "./member-trend.ts";
+import { undoReachOf } from "./undo-reach.ts";
 
 export function votersOf(
   members: readonly MemberModel[],
@@ -104,6 +105,7 @@ export function spaceOf(
         : (greatest(metrics.map(({ quotaBytes }) => quotaBytes)) ?? 0),
     keys: greatest(metrics.map(({ keys }) => keys)),
     compactRevision: greatest(metrics.map(({ compactRevision }) => compactRevision)),
+    undo: undoReachOf(metrics),
     leases: greatest(metrics.map(({ leases }) => leases)),
     watchers: total(metrics.map(({ watchers }) => watchers)),
     slowWatchers: total(metrics.map(({ slowWatchers }) => slowWatchers)),

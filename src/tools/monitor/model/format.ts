@@ -29,12 +29,13 @@ export function formatMs(durationMs: number): string {
   return `${(durationMs / 1_000).toFixed(1)} s`;
 }
 
-/** Formats an elapsed time: "8 s", "3 min", "2 h". */
+/** Formats an elapsed time: "8 s", "3 min", "2 h", "30 d". */
 export function formatAge(durationMs: number): string {
   const seconds = Math.max(0, Math.round(durationMs / 1_000));
   if (seconds < 100) return `${seconds} s`;
   if (seconds < 6_000) return `${Math.round(seconds / 60)} min`;
-  return `${Math.round(seconds / 3_600)} h`;
+  if (seconds < 72 * 3_600) return `${Math.round(seconds / 3_600)} h`;
+  return `${Math.round(seconds / 86_400)} d`;
 }
 
 /** Formats a time of day in the local time zone: "16:24:07". */

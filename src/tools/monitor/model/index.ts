@@ -24,4 +24,5 @@ export {
   type MemberState,
   slowFsyncMs,
 } from "./member-model.ts";
+export { formatLogSize, formatReach, type UndoReach, undoReachOf } from "./undo-reach.ts";
 export { updateModel } from "./update-model.ts";

@@ -4,23 +4,35 @@
  */
 
 import type { ClusterModel } from "../../monitor/index.ts";
-import { bar, formatCount, formatShortCount, formatSize, quotaUseOf } from "../../monitor/index.ts";
+import {
+  bar,
+  formatCount,
+  formatLogSize,
+  formatReach,
+  formatShortCount,
+  formatSize,
+  quotaUseOf,
+} from "../../monitor/index.ts";
 import { plain, type StyledLine, wrapLine } from "../styled-line.ts";
 
-export function spaceLines({ space }: ClusterModel, width: number): StyledLine[] {
-  const { dbSizeBytes, inUseBytes, quotaBytes, compactRevision } = space;
+export function spaceLines({ space, wallMs }: ClusterModel, width: number): StyledLine[] {
+  const { dbSizeBytes, inUseBytes, quotaBytes, compactRevision, undo } = space;
   const used = dbSizeBytes === 0 ? "" : `, ${Math.round((inUseBytes / dbSizeBytes) * 100)} % in use`;
   const size = plain(`size ${formatSize(dbSizeBytes)}${used}`);
-  const compacted = plain(compactionText(compactRevision));
+  const past = plain(
+    undo === undefined
+      ? compactionText(compactRevision)
+      : `undo ${formatReach(undo, wallMs)}, log ${formatLogSize(undo)}`,
+  );
   const use = quotaUseOf(space);
-  if (use === undefined) return [plain(quotaBytes <= 0 ? "quota unknown" : "no quota"), size, compacted];
+  if (use === undefined) return [plain(quotaBytes <= 0 ? "quota unknown" : "no quota"), size, past];
   const percent = ` ${use.percent}`;
   const head = `quota ${formatSize(quotaBytes)} `;
   const barWidth = Math.min(20, Math.max(4, width - head.length - percent.length));
   return [
     [{ text: head }, { text: bar(use.share, barWidth), tone: use.tone }, { text: percent }],
     size,
-    compacted,
+    past,
   ];
 }
 

@@ -30,6 +30,13 @@ const metrics = z.object({
   hasLeader: reading("1 if the member knows a leader, otherwise 0."),
   autoCompaction: reading("1 if the member compacts the history automatically, otherwise 0."),
   compactedAtSeconds: reading("Unix time of the last compaction, or 0 if the process has run none."),
+  changeLogRetentionSeconds: reading("How long the change log keeps changes, or 0 if it is off."),
+  changeLogBytes: reading("The size of the change log's files."),
+  changeLogLimitBytes: reading("The size at which the change log deletes its oldest files."),
+  changeLogCutShort: reading("1 if the change log has deleted changes for lack of space, otherwise 0."),
+  changeLogGaps: reading("Number of spans of revisions that the change log has lost."),
+  undoOldestRevision: reading("The revision after which every change can be undone."),
+  undoOldestSeconds: reading("Unix time from which on every change can be undone, or 0 if it is unknown."),
   startedAtSeconds: reading("Unix time at which the process started."),
   metastoreVersion: z.string().optional().describe("The MetaStore release that the member runs."),
   exposures: z
