@@ -1,7 +1,6 @@
 /** Implements `metastore quota set`, which limits what may be stored under a prefix. */
 
 import { Flags } from "@oclif/core";
-import { compactionWarning } from "../../lib/api/key-history.ts";
 import { amountText, quotaResources } from "../../lib/api/quota.ts";
 import { UsageError } from "../../lib/errors.ts";
 import {
@@ -82,7 +81,7 @@ Each version of a key counts as the size of its key, value and note, plus 256 by
       out.notice(
         withProgramName(
           this.hintFor(
-            `Automatic compaction is off, so at --max-history all puts are rejected until you raise the limit or run "metastore compact now". ${compactionWarning}. Start the members with --auto-compaction-retention.`,
+            'The members do not compact on a schedule, so at --max-history all puts are rejected until you raise the limit or run "metastore compact now". Start the members with --auto-compaction-retention.',
           ),
         ),
       );

@@ -1,7 +1,6 @@
 /** The check of `metastore doctor` for the quotas per prefix. */
 
 import type { MetaStoreError, Quota } from "../../client/index.ts";
-import { compactionWarning } from "../../lib/api/key-history.ts";
 import { quotaResources, quotaWarningRatio, usageText } from "../../lib/api/quota.ts";
 import { keyText } from "../cli/output/escape.ts";
 import type { CommandLines } from "./command-lines.ts";
@@ -45,7 +44,7 @@ function outcomesOf(quota: Quota, commands: CommandLines): Outcome[] {
     message: `The prefix ${prefix} uses ${listText(texts)}. At 100%, writes that add to it are rejected.`,
     fix: [
       {
-        text: `Find out what takes the space. Then raise the limit with "quota set", or ${isHistory ? `compact the history. ${compactionWarning}` : "delete keys"}.`,
+        text: `Find out what takes the space. Then raise the limit with "quota set", or ${isHistory ? "compact the history" : "delete keys"}.`,
         command: commands.connected([
           "du",
           ...(isHistory ? ["--history"] : []),

@@ -124,11 +124,11 @@ function freeSpaceSteps({ member, quotaBytes, ratio }: Usage, examination: Exami
   const compact: Step[] = [];
   if (revision > (metrics?.compactRevision ?? 0)) {
     compact.push({
-      text: `Unless you can restart the members with a larger --quota-backend-bytes, discard the history. ${compactionWarning}. Before that, "du --history" shows which keys the history belongs to.`,
+      text: `Unless you can restart the members with a larger --quota-backend-bytes, compact the history.${undoWarning(live)} Before that, "du --history" shows which keys the history belongs to.`,
       command: commands.connected(["compact", String(revision), "--physical"]),
     });
   }
-  const grow = `restart the members one at a time with a larger --quota-backend-bytes, or delete keys and leases that you do not need and run "compact now". ${compactionWarning}`;
+  const grow = `restart the members one at a time with a larger --quota-backend-bytes, or delete keys and leases that you do not need and run "compact now".${undoWarning(live)}`;
   if (metrics?.metastoreVersion !== undefined) {
     const liveBytes = metrics.liveBytes ?? status.inUseBytes;
     const isEnough = compact.length > 0 && liveBytes < quotaBytes * quotaRatioMax;
@@ -136,7 +136,7 @@ function freeSpaceSteps({ member, quotaBytes, ratio }: Usage, examination: Exami
       ? compact
       : [
           {
-            text: `The current keys and values take ${formatSize(liveBytes)}, so compacting the history does not free enough space. Either ${grow}.`,
+            text: `The current keys and values take ${formatSize(liveBytes)}, so compacting the history does not free enough space. Either ${grow}`,
           },
         ];
   }
@@ -153,7 +153,12 @@ function freeSpaceSteps({ member, quotaBytes, ratio }: Usage, examination: Exami
       ...(!isEveryMember && { endpoints: addresses }),
     }),
   };
-  return [...compact, defragment, { text: `If the previous steps do not free enough space, ${grow}.` }];
+  return [...compact, defragment, { text: `If the previous steps do not free enough space, ${grow}` }];
+}
+
+/** Returns a sentence to append to an advice to compact, or "" if every member keeps the compacted changes. */
+function undoWarning(live: readonly LiveMember[]): string {
+  return live.every(({ metrics }) => metrics?.changeLogRetentionSeconds) ? "" : ` ${compactionWarning}.`;
 }
 
 /** Checks that the history is compacted, either automatically or by a client such as Kubernetes. */
@@ -176,11 +181,13 @@ export function checkCompaction({ live, commands }: Examination): Outcome[] {
   const isOff = metrics.some(({ autoCompaction }) => autoCompaction === 0);
   const fix = [
     {
-      text: `Discard all but the last ${formatCount(keptRevisions)} revisions. ${compactionWarning}.`,
+      text: `Compact all but the last ${formatCount(keptRevisions)} revisions.${undoWarning(live)}`,
       command: commands.connected(["compact", String(revision - keptRevisions)]),
     },
     {
-      text: `Start the members with --auto-compaction-retention, for example 1h${isOff ? "" : ", unless it is already set"}.`,
+      text: isOff
+        ? "Automatic compaction is off, because --auto-compaction-retention is 0 or the program runs under the name etcd. Start the members with a retention such as 1h."
+        : "Start the members with --auto-compaction-retention, for example 1h, unless it is already set.",
     },
   ];
   const message = `The key history ${when} and holds ${formatCount(revision - compacted)} revisions. Without compaction, it grows until it fills the storage quota.`;

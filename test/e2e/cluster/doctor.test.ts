@@ -136,7 +136,7 @@ describe("The diagnostic command 'metastore doctor' on a real cluster", function
       });
 
       it("reports that the history is not being compacted, and suggests a command that fixes this", async () => {
-        const { client, flags } = await start({ kind, size: 1 });
+        const { client, flags } = await start({ kind, size: 1, flags: ["--auto-compaction-retention=0"] });
         await writeRevisions(client, 10_000);
         await runFix(await reported(flags, "compaction-missing"));
         await cleared(flags, "compaction-missing");
@@ -159,8 +159,8 @@ describe("The diagnostic command 'metastore doctor' on a real cluster", function
     });
   }
 
-  it("does not advise a compaction if automatic compaction is on", async () => {
-    const { client, flags } = await start({ size: 1, flags: ["--auto-compaction-retention=1h"] });
+  it("does not advise a compaction to a member with the default flags", async () => {
+    const { client, flags } = await start({ size: 1 });
     await writeRevisions(client, 10_000);
     await cleared(flags, "compaction-missing");
   });

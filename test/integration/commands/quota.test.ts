@@ -107,7 +107,7 @@ describe("Quotas per prefix", function () {
       assert.equal((await cli(`quota ${line}`)).exitCode, code, line);
     await cli("quota set a/ --max-bytes 2KiB");
     const { stderr } = await cli("quota set a/ --max-history 1MB");
-    assert.match(stderr, /--max-bytes 2048 no longer applies.*Automatic compaction is off/s);
+    assert.match(stderr, /--max-bytes 2048 no longer applies.*do not compact on a schedule/s);
   });
 
   it("apply to the keys in the namespace of a context", async () => {

@@ -38,7 +38,7 @@ export const requestErrorTexts: Partial<Readonly<Record<ErrorName, RequestErrorT
   quotaExceeded: {
     exitCode: exitCode.noSpace,
     message: "the write would exceed the quota of a prefix",
-    hint: `"metastore quota list" shows the usage. Raise the limit with "metastore quota set", delete keys under the prefix, or free its history with "metastore compact now". ${compactionWarning}`,
+    hint: '"metastore quota list" shows the usage. Raise the limit with "metastore quota set", delete keys under the prefix, or free its history with "metastore compact now"',
   },
   quotaInvalid: {
     exitCode: exitCode.usage,
