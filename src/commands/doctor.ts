@@ -29,7 +29,7 @@ const columnsMax = 100;
 export default class Doctor extends ConnectedCommand {
   static override summary = "Find problems in the cluster, and print how to fix them.";
   static override description =
-    `Checks first that all endpoints belong to one cluster and timeline. Then checks the quorum and fault tolerance, members that are down or lagging, alarms, the storage quota, compaction, the heap, fsync latency, clocks, certificates, versions, the hashes of the members' data, and authentication. Prints the most severe finding first, and then the checks that could not run. Works with etcd too.
+    `Checks first that all endpoints belong to one cluster and timeline. Then checks the quorum and fault tolerance, members that are down or lagging, alarms, the storage quota, compaction, the change log, the heap, fsync latency, clocks, certificates, versions, the hashes of the members' data, and authentication. Prints the most severe finding first, and then the checks that could not run. Works with etcd too.
 
 If the context or --archive names an archive, it checks that the archive is readable, intact and fresh, that it belongs to this cluster, and that the secret key decrypts it.
 

@@ -14,6 +14,7 @@ import {
 } from "../monitor/index.ts";
 import { checkAuthentication } from "./authentication.ts";
 import { checkCertificates } from "./certificates.ts";
+import { checkChangeLog } from "./change-log.ts";
 import { checkClocks } from "./clocks.ts";
 import type { CommandLines } from "./command-lines.ts";
 import { checkHashes, checkVersions } from "./consistency.ts";
@@ -43,7 +44,7 @@ const checks: Record<string, (examination: Examination) => Outcome[] | Promise<O
   lag: checkLag,
   alarms: checkAlarms,
   quota: async (examination) => [...checkQuota(examination), ...(await checkPrefixQuotas(examination))],
-  compaction: checkCompaction,
+  compaction: (examination) => [...checkCompaction(examination), ...checkChangeLog(examination)],
   heap: checkHeap,
   fsync: checkFsync,
   clocks: checkClocks,

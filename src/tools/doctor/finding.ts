@@ -37,6 +37,8 @@ export const severities = {
   "archive-stale": "warning",
   "archive-key-unusable": "warning",
   "archive-key-missing": "notice",
+  "change-log-gap": "notice",
+  "change-log-cut-short": "notice",
   "compaction-missing": "notice",
   "too-few-voters": "notice",
   "even-voters": "notice",

@@ -1,6 +1,7 @@
 // The findings that need separate processes or long waits are tested in test/e2e/cluster/doctor.test.ts.
 
 import assert from "node:assert/strict";
+import { randomBytes } from "node:crypto";
 import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type ClusterOptions, startCluster, type TestCluster } from "../../../src/testing/index.ts";
@@ -56,9 +57,24 @@ describe("The diagnostic command 'metastore doctor'", function () {
     assert.ok(checks.every(({ result }: { result: string }) => result !== "passed"));
   });
 
+  it("reports a change log that its size limit cuts short", async () => {
+    const { cluster, flags } = await start({ flags: { "change-log-max-size": "30kB" } });
+    const { kv } = cluster.connect();
+    await cleared(flags, "change-log-cut-short", "change-log-gap");
+    for (let i = 0; i < 3; i++) {
+      const { header } = await kv.put(`key${i}`, randomBytes(20_000));
+      await kv.compact(header.revision, { physical: true });
+    }
+    await reported(flags, "change-log-cut-short");
+  });
+
   it("reports a nearly full quota and the NOSPACE alarm, and suggests commands that fix both", async () => {
     const { cluster, flags } = await start({
-      flags: { "quota-backend-bytes": 1_000_000, "quota-auto-clear": false, "auto-compaction-retention": 0 },
+      flags: {
+        "quota-backend-bytes": 1_000_000,
+        "quota-auto-clear": false,
+        "auto-compaction-retention": "0",
+      },
     });
     const { kv } = cluster.connect();
     const overwrite = async (times: number): Promise<void> => {

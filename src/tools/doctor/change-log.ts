@@ -1,0 +1,63 @@
+/** The check of `metastore doctor` for change logs that reach back less far than their retention. */
+
+import { countText } from "../../lib/text/format.ts";
+import { formatAge, formatSize, undoReachOf } from "../monitor/index.ts";
+import type { Examination, LiveMember } from "./examination.ts";
+import type { Finding } from "./finding.ts";
+
+/** Reports each member whose log has gaps, or has reached its size limit. `checkCompaction` reports missing metrics. */
+export function checkChangeLog({ live }: Examination): Finding[] {
+  return live.flatMap((member) => [...gapFindings(member, live), ...sizeFindings(member)]);
+}
+
+function gapFindings(member: LiveMember, live: readonly LiveMember[]): Finding[] {
+  const { label, metrics } = member;
+  if (!metrics?.changeLogGaps) return [];
+  const oldestOf = (each: LiveMember) => each.metrics?.undoOldestRevision ?? Number.POSITIVE_INFINITY;
+  const better = live.find((other) => oldestOf(other) < oldestOf(member));
+  const recovery =
+    better === undefined
+      ? 'No member that responds reaches back further. To undo a change in or before a gap, use "export" with an archive or a backup, and then "import".'
+      : `Member ${better.label} reaches back further, and ${label} fetches missing changes from its peers. Meanwhile, run an undo with --endpoints ${better.endpoint}.`;
+  return [
+    {
+      id: "change-log-gap",
+      member: label,
+      message: `The change log of member ${label} has ${countText(metrics.changeLogGaps, "gap")}. ${reachText(member)}`,
+      fix: [
+        {
+          text: `Check that the disk of ${label} works and has free space. The member has logged the cause.`,
+        },
+        { text: recovery },
+      ],
+    },
+  ];
+}
+
+function sizeFindings(member: LiveMember): Finding[] {
+  const { label, metrics } = member;
+  if (!metrics?.changeLogCutShort) return [];
+  const limit = formatSize(metrics.changeLogLimitBytes ?? 0);
+  const retention = formatAge(1_000 * (metrics.changeLogRetentionSeconds ?? 0));
+  return [
+    {
+      id: "change-log-cut-short",
+      member: label,
+      message: `The change log of member ${label} has reached its size limit of ${limit}, and has deleted changes before their retention of ${retention} ended. ${reachText(member)}`,
+      fix: [
+        {
+          text: "To keep more, raise --change-log-max-size, and free disk space if the disk is nearly full.",
+        },
+        {
+          text: "Alternatively, leave out busy prefixes with --change-log-exclude, or accept a shorter --change-log-retention.",
+        },
+      ],
+    },
+  ];
+}
+
+function reachText({ metrics }: LiveMember): string {
+  const { revision = 0, timeMs } = undoReachOf([metrics]) ?? {};
+  const age = timeMs === undefined ? "" : `, which covers the last ${formatAge(Date.now() - timeMs)}`;
+  return `The member has every change after revision ${revision}${age}.`;
+}

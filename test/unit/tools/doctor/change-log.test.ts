@@ -1,0 +1,45 @@
+import assert from "node:assert/strict";
+import { parseMetrics } from "../../../../src/lib/metrics/metrics-parser.ts";
+import { checkChangeLog } from "../../../../src/tools/doctor/change-log.ts";
+import type { Examination } from "../../../../src/tools/doctor/examination.ts";
+
+/** Checks members n1, n2 and so on, which have the given lines in their metrics. */
+function check(...members: string[][]) {
+  const live = members.map((lines, i) => ({
+    label: `n${i + 1}`,
+    endpoint: `host${i + 1}:2379`,
+    metrics: parseMetrics(lines.map((line) => `metastore_${line}`).join("\n")),
+  }));
+  return checkChangeLog({ live } as unknown as Examination);
+}
+
+const complete = ["change_log_gaps 0", "change_log_cut_short 0", "undo_oldest_revision 1"];
+const withGaps = ["change_log_gaps 2", "undo_oldest_revision 700"];
+
+describe("checkChangeLog", () => {
+  it("reports nothing for a complete log, or for a server without one", () => {
+    assert.deepEqual(check(complete, []), []);
+  });
+
+  it("reports a member's gaps, and names a member that reaches back further", () => {
+    const [finding, ...others] = check(withGaps, complete);
+    assert.deepEqual([finding?.id, finding?.member, others], ["change-log-gap", "n1", []]);
+    assert.match(finding!.message, /has 2 gaps.*after revision 700\.$/);
+    assert.match(finding!.fix[1]!.text, /--endpoints host2:2379/);
+  });
+
+  it("suggests an archive or a backup if all members have the gaps", () => {
+    for (const { fix } of check(withGaps, withGaps)) assert.match(fix[1]!.text, /an archive or a backup/);
+  });
+
+  it("reports the limit, the retention and the reach of a log that is cut short", () => {
+    const [finding] = check([
+      "change_log_cut_short 1",
+      "change_log_limit_bytes 500000000",
+      "change_log_retention_seconds 2592000",
+      "undo_oldest_revision 700",
+      `undo_oldest_timestamp_seconds ${Date.now() / 1_000 - 4 * 86_400}`,
+    ]);
+    assert.match(finding!.message, /limit of 500 MB.*retention of 30 d.*the last 4 d\.$/);
+  });
+});
