@@ -14,6 +14,7 @@ import { Choice, KeyText } from "../keys/display.tsx";
 import { changes } from "../keys/live.ts";
 import { rootOf } from "../keys/model/access.ts";
 import type { Bytes } from "../keys/model/bytes.ts";
+import { joinOmissions, OmissionNotices } from "../keys/omissions.tsx";
 import { usePlace } from "../keys/place.ts";
 import { Search } from "../keys/search.tsx";
 import { Link, navigate, useRoute } from "../router.tsx";
@@ -119,7 +120,8 @@ function useListing(prefix: Bytes, filter: ChangeFilter): Listing & { loadMore()
         isCurrent && left > 0 && requests < PAGE_REQUESTS_MAX;
       ) {
         const page = await listChanges(prefix, filter, state.list?.next, left);
-        set({ list: { ...page, revisions: [...(state.list?.revisions ?? []), ...page.revisions] } });
+        const revisions = [...(state.list?.revisions ?? []), ...page.revisions];
+        set({ list: { ...page, ...joinOmissions(state.list, page), revisions } });
         if (page.next === undefined) return;
         left -= page.revisions.length;
         requests++;
@@ -153,6 +155,9 @@ function Revisions({ prefix, filter, onRevert }: RevisionsProps) {
   const { revisions, next, compactRevision } = list;
   return (
     <>
+      <div class="changes-omissions">
+        <OmissionNotices omissions={list} />
+      </div>
       {revisions.map((summary) => (
         <Revision
           key={summary.revision}
@@ -176,7 +181,7 @@ function Revisions({ prefix, filter, onRevert }: RevisionsProps) {
             ? `Searched back to revision ${next}.`
             : compactRevision === undefined
               ? "This is the start of the history."
-              : `The history ends here. Changes before revision ${compactRevision} were compacted. If there is an archive, "metastore log" and "metastore revert" read them from it.`}
+              : `The history ends here. Changes before revision ${compactRevision} are no longer kept. "metastore export" reads an older state from an archive or a backup.`}
         </p>
       </div>
     </>

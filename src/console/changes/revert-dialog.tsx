@@ -35,7 +35,7 @@ const obstacleTexts: Record<Obstacle, string> = {
   tooLarge: "The revert does not fit in one transaction.",
   changed: "A key was changed again after this revision.",
   leased: "A key in this revision has or had a lease.",
-  compacted: "The earlier values were compacted, so the revert needs an archive.",
+  compacted: "This member no longer has the earlier values. The command says which changes are missing.",
 };
 
 async function revert(

@@ -102,7 +102,7 @@ function Diffs({ summary, prefix }: Omit<RevisionProps, "onRevert">) {
   return (
     <div class="revision-diffs">
       {hasCode(error, "revision-compacted") ? (
-        <Notice tone="neutral">The earlier values were compacted, so there are no diffs.</Notice>
+        <Notice tone="neutral">The earlier values are no longer kept, so there are no diffs.</Notice>
       ) : error ? (
         <ErrorState error={error} onRetry={reload} />
       ) : data === undefined ? (

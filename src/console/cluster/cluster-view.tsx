@@ -9,8 +9,10 @@ import {
   type ClusterModel,
   formatClock,
   formatCount,
+  formatLogSize,
   formatMs,
   formatRate,
+  formatReach,
   formatSize,
   quotaUseOf,
   updateModel,
@@ -176,7 +178,7 @@ function Totals({ model }: { readonly model: ClusterModel }) {
   );
 }
 
-function Storage({ model: { space } }: { readonly model: ClusterModel }) {
+function Storage({ model: { space, wallMs } }: { readonly model: ClusterModel }) {
   const use = quotaUseOf(space);
   const compacted = (revision: number) => (revision > 0 ? formatCount(revision) : "Never");
   return (
@@ -200,6 +202,18 @@ function Storage({ model: { space } }: { readonly model: ClusterModel }) {
             <dt>Compacted to</dt>
             <dd>{orDash(space.compactRevision, compacted)}</dd>
           </div>
+          {space.undo && (
+            <>
+              <div>
+                <dt>Undo reaches back</dt>
+                <dd>{formatReach(space.undo, wallMs)}</dd>
+              </div>
+              <div>
+                <dt>Change log</dt>
+                <dd>{formatLogSize(space.undo)}</dd>
+              </div>
+            </>
+          )}
         </dl>
       </div>
     </Card>

@@ -99,7 +99,7 @@ export function KeyDetail({ path: key, place }: { readonly path: Bytes; readonly
           }
         >
           If it was deleted, its <Link href={urlOf({ ...place, tab: "history" })}>history</Link> has the
-          earlier values until they are compacted.
+          earlier values, by default for 30 days.
           {isAllowed(identity, "read", { path: folder, isFolder: true }) && (
             <>
               {" "}

@@ -11,6 +11,7 @@ import { DiffLines, ValueLines } from "./display.tsx";
 import { useLiveResource } from "./live.ts";
 import type { Bytes } from "./model/bytes.ts";
 import { detectFormat } from "./model/lines.ts";
+import { OmissionNotices } from "./omissions.tsx";
 import { type Place, urlOf } from "./place.ts";
 import { readHistory, readKey, type Stored, URL_KEY_BYTES_MAX } from "./requests.ts";
 import { Author, Note, Time } from "./stamp.tsx";
@@ -24,7 +25,7 @@ interface KeyHistoryProps {
   readonly canWrite: boolean;
 }
 
-/** The key directly before and after a revision. `before` is undefined if a compaction has removed it. */
+/** The key directly before and after a revision. `before` is undefined if it is no longer kept. */
 interface Change {
   readonly revision: number;
   readonly before: Stored | null | undefined;
@@ -42,8 +43,8 @@ async function readChange(key: Bytes, revision: number): Promise<Change> {
 }
 
 /**
- * Reads a key before and after a change in its history. A change older than `compactRevision` is read at
- * `compactRevision - 1`, the oldest revision that is still readable.
+ * Reads a key before and after a change in its history. The changes are kept from `compactRevision` on, so an
+ * older change is read at the revision before that one, which is the oldest readable state.
  */
 function readListedChange(key: Bytes, revision: number, compactRevision = 0): Promise<Change> {
   return readChange(key, Math.max(revision, compactRevision - 1));
@@ -65,27 +66,27 @@ function Changes(props: KeyHistoryProps) {
   const { data, error, reload } = useLiveResource(key, async () => {
     const history = await readHistory(key, pages.at(-1));
     const revision = history.changes[0]?.revision;
-    return {
-      history,
-      first:
-        revision === undefined ? undefined : await readListedChange(key, revision, history.compactRevision),
-    };
+    if (revision === undefined) return { history, first: undefined };
+    // A later gap in the change log can make the state at a listed change unreadable.
+    const first = await readListedChange(key, revision, history.compactRevision).catch((error) =>
+      hasCode(error, "revision-compacted") ? undefined : Promise.reject(error),
+    );
+    return { history, first };
   }, [pages]);
   if (data === undefined) return error ? <ErrorState error={error} onRetry={reload} /> : <LoadingState />;
-  const {
-    history: { changes, next, compactRevision },
-    first,
-  } = data;
-  if (first === undefined && pages.length === 0 && place.revision === undefined) {
+  const { history, first } = data;
+  const { changes, next, compactRevision, gaps, excluded } = history;
+  const isComplete = next === undefined && gaps === undefined && excluded === undefined;
+  if (changes.length === 0 && isComplete && pages.length === 0 && place.revision === undefined) {
     return (
       <EmptyState title="No history" icon="clock">
         {compactRevision === undefined
           ? "This key has never been written."
-          : `This key has not been written since the compaction at revision ${compactRevision - 1}, which removed older changes.`}
+          : `This key has not been written since revision ${compactRevision}. Older changes are no longer kept.`}
       </EmptyState>
     );
   }
-  const selected = place.revision ?? first?.revision;
+  const selected = place.revision ?? changes[0]?.revision;
   const isListed = changes.some(({ revision }) => revision === selected);
   return (
     <div class="history">
@@ -105,18 +106,21 @@ function Changes(props: KeyHistoryProps) {
         </ol>
         {next !== undefined && <Button onClick={() => setPages([...pages, next])}>Older changes</Button>}
         {next === undefined && compactRevision !== undefined && (
-          <p class="small muted">Changes before revision {compactRevision} were compacted.</p>
+          <p class="small muted">Changes before revision {compactRevision} are no longer kept.</p>
         )}
       </nav>
       <div class="history-change">
+        <OmissionNotices omissions={history} />
         {place.revision !== undefined ? (
           <SelectedChange
             {...props}
             revision={place.revision}
             compactRevision={isListed ? compactRevision : undefined}
           />
+        ) : first !== undefined ? (
+          <ChangeDetail {...props} change={first} />
         ) : (
-          first && <ChangeDetail {...props} change={first} />
+          selected !== undefined && <MissingRevision revision={selected} />
         )}
       </div>
     </div>
@@ -147,9 +151,13 @@ function SelectedChange(
   if (data !== undefined) return <ChangeDetail key={revision} {...props} change={data} />;
   if (!hasCode(error, "revision-compacted"))
     return error ? <ErrorState error={error} onRetry={reload} /> : <LoadingState />;
+  return <MissingRevision revision={revision} />;
+}
+
+function MissingRevision({ revision }: { readonly revision: number }) {
   return (
-    <EmptyState title={`Revision ${revision} was compacted`} icon="clock">
-      A compaction has removed the value that the key had at this revision.
+    <EmptyState title={`Revision ${revision} is no longer kept`} icon="clock">
+      This member's change log does not reach back to the value that the key had at this revision.
     </EmptyState>
   );
 }
@@ -189,7 +197,7 @@ function ChangeDetail({
       </div>
       {before === undefined ? (
         <>
-          <Notice tone="neutral">The previous value was compacted, so there is no diff.</Notice>
+          <Notice tone="neutral">The previous value is no longer kept, so there is no diff.</Notice>
           {after && <ValueLines value={after.value} format={detectFormat(after.value)} />}
         </>
       ) : before === null && after === null ? (

@@ -16,8 +16,7 @@ describe("The web console's changes view", function () {
   let bob: MetaStoreClient;
   let page: Page;
   before(async () => {
-    // The change log is off, so that a compaction makes old versions unreadable.
-    cluster = await startCluster({ members: 1, flags: { "bcrypt-cost": 4, "change-log-retention": 0 } });
+    cluster = await startCluster({ members: 1, flags: { "bcrypt-cost": 4 } });
     const { auth } = cluster.connect();
     for (const name of ["root", "shop"]) await auth.roleAdd(name);
     await auth.roleGrantPermission("shop", "readWrite", prefix("shop/"));
@@ -181,7 +180,7 @@ describe("The web console's changes view", function () {
     assert.equal(await page.evaluate("document.documentElement.scrollWidth"), 390);
   });
 
-  it("gives the command for a revision with too many keys or bytes, and for a compacted one", async () => {
+  it("gives the command for a revision with too many keys or bytes, and reverts a compacted one", async () => {
     const under = "shop/it's largé/";
     const quoted = "'shop/it'\\''s larg\\xc3\\xa9/'";
     for (const name of ["a", "b"]) await root.kv.put(under + name, "v".repeat(800_000));
@@ -200,9 +199,40 @@ describe("The web console's changes view", function () {
 
     await root.kv.compact(small);
     await startRevert(small);
-    await assertCommand("needs an archive", `${small} ${quoted}`);
+    await button("Revert 1 key").click();
+    await says("Reverted 1 key");
+    assert.deepEqual(await stored(under), ["c=old"]);
+  });
+
+  it("says where the history ends, and gives the command for a revision that is no longer kept", async () => {
+    await using plain = await startCluster({ members: 1, flags: { "change-log-retention": "0" } });
+    const { kv } = plain.connect();
+    await kv.put("k", "old");
+    const { revision } = (await kv.delete("k")).header;
+    page = await chromium.open(`http://${plain.endpoints[0]}/ui/changes`);
+    await page.getByRole("switch").click();
+    await entry(revision).waitFor();
+    await kv.compact(revision);
+    await startRevert(revision);
+    await assertCommand("no longer has the earlier values", `${revision}`);
     await button("Refresh").click();
-    await page.getByText(`Changes before revision ${small + 1} were compacted`).waitFor();
+    await page.getByText(`Changes before revision ${revision + 1} are no longer kept`).waitFor();
+  });
+
+  it("names each gap and excluded prefix once, also after it has loaded a later page", async () => {
+    await open("changes");
+    const omissions = { gaps: [{ from: 50, to: 60 }], excluded: [{ key: "shop/busy/" }] };
+    await page.route(/\/v1\/changes/, (route) => {
+      const isFirst = !route.request().url().includes("before=");
+      const rest = isFirst
+        ? { ...omissions, next: 55 }
+        : { excluded: omissions.excluded, compactRevision: 7 };
+      return route.fulfill({ json: { revision: 99, revisions: [], ...rest } });
+    });
+    await button("Refresh").click();
+    await page.getByText("Changes before revision 7 are no longer kept").waitFor();
+    await page.getByText("change log lacks revisions 50 to 60.").waitFor();
+    await page.getByText("does not keep the compacted changes under shop/busy/").waitFor();
   });
 
   it("gives the command if the transaction exceeds the member's limit", async () => {

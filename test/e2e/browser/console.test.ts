@@ -26,6 +26,10 @@ describe("The web console", function () {
     const page = await chromium.open(urlOf("/ui"));
     const row = (name: string) => page.getByRole("row", { name: new RegExp(`^${name} `) });
     await page.getByText("3 of 3").waitFor();
+    await page
+      .locator(".facts")
+      .getByText(/Undo reaches back.+Change log0 B/)
+      .waitFor();
     assert.equal(page.url(), urlOf("/ui/cluster"));
     assert.match(await row("m1").innerText(), /this member/);
     await page.getByRole("row", { name: / leader /i }).waitFor();

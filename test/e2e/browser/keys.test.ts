@@ -14,8 +14,7 @@ describe("The web console's keys view", function () {
   let client: MetaStoreClient;
   let page: Page;
   before(async () => {
-    // The change log is off, so that a compaction makes old versions unreadable.
-    cluster = await startCluster({ members: 1, flags: { "change-log-retention": 0 } });
+    cluster = await startCluster({ members: 1 });
     client = cluster.connect();
   });
   after(() => cluster?.close());
@@ -215,7 +214,7 @@ describe("The web console's keys view", function () {
     await page.getByText("another client may have deleted the key").waitFor();
   });
 
-  it("shows diffs, restores an old version and a deleted value, and reports compacted revisions", async () => {
+  it("shows diffs, restores an old version and a deleted value, and shows compacted revisions", async () => {
     const first = await put("old/a", '{"replicas":1,"zone":"a"}');
     await put("old/a", '{"replicas":2,"zone":"a"}');
     await open("key=old/a&tab=history");
@@ -241,7 +240,21 @@ describe("The web console's keys view", function () {
 
     await client.kv.compact(await put("old/b", ""));
     await page.goto(page.url().replace(/revision=\d+/, `revision=${first}`));
-    await page.getByText(`Revision ${first} was compacted`).waitFor();
+    await page.getByRole("heading", { name: `Revision ${first}`, exact: true }).waitFor();
+    await page.getByText('"replicas": 1').waitFor();
+  });
+
+  it("shows the oldest version that is kept, and says where the history ends, if the change log is off", async () => {
+    await using plain = await startCluster({ members: 1, flags: { "change-log-retention": "0" } });
+    const { kv } = plain.connect();
+    for (const value of ["first", "second", "third"]) await kv.put("k", value);
+    await kv.compact(3);
+    const url = `http://${plain.endpoints[0]}/ui/keys?key=k&tab=history`;
+    page = await chromium.open(`${url}&revision=3`);
+    await page.getByText("Changes before revision 4 are no longer kept.").waitFor();
+    await page.locator(".history-change").getByText("second").waitFor();
+    await page.goto(`${url}&revision=2`);
+    await page.getByText("Revision 2 is no longer kept").waitFor();
   });
 
   it("displays hostile keys and values as distinct text, and can open and write each of them", async () => {

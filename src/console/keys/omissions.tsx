@@ -1,0 +1,41 @@
+/** Names the changes that a list of changes lacks, so that the list does not look complete. */
+
+import type { Omissions } from "../../lib/api/rest-types.ts";
+import { Notice } from "../components/index.ts";
+import { KeyText } from "./display.tsx";
+import { keyOf } from "./model/bytes.ts";
+
+export function OmissionNotices({
+  omissions: { gaps = [], excluded = [] },
+}: {
+  readonly omissions: Omissions;
+}) {
+  const timeText = (word: string, time: string | undefined) =>
+    time === undefined ? "" : ` ${word} ${new Date(time).toLocaleString()}`;
+  return (
+    <>
+      {gaps.map(({ from, to, fromTime, toTime }) => (
+        <Notice key={from} tone="warning">
+          This member's change log lacks revisions {from} to {to}
+          {timeText("from", fromTime)}
+          {timeText("until", toTime)}. Another member may have them.
+        </Notice>
+      ))}
+      {excluded.map(keyOf).map((prefix) => (
+        <Notice key={prefix} tone="neutral">
+          The change log does not keep the compacted changes under <KeyText bytes={prefix} />.
+        </Notice>
+      ))}
+    </>
+  );
+}
+
+/** Returns the gaps and the excluded prefixes of two pages. Both pages can name the same ones. */
+export function joinOmissions(earlier: Omissions | undefined, page: Omissions): Omissions {
+  const gaps = [...(earlier?.gaps ?? []), ...(page.gaps ?? [])];
+  const excluded = [...(earlier?.excluded ?? []), ...(page.excluded ?? [])];
+  return {
+    gaps: [...new Map(gaps.map((gap) => [gap.from, gap])).values()],
+    excluded: [...new Map(excluded.map((prefix) => [keyOf(prefix), prefix])).values()],
+  };
+}
