@@ -26,11 +26,12 @@ storage:
   # memory or rocksdb. Both are durable. The engine is fixed when a volume is first used.
   engine: memory
   # Size and storage class of each member's volume. The guide shows how to grow the volumes. The class is fixed.
-  size: 8Gi
+  # The change log, which undo reads, takes up to a tenth of the volume, and at most 4 GiB.
+  size: 10Gi
   className: ""
   # Storage quota in bytes. 0 selects 2 GiB. The memory engine lowers the quota to what fits in the memory limit.
   quotaBytes: 0
-  # How much history to keep. "0" disables automatic compaction.
+  # How much history the store keeps for watches. The change log keeps the older changes. "0" disables automatic compaction.
   autoCompactionRetention: 1h
 
 resources:

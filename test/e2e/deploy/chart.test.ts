@@ -151,7 +151,7 @@ describe("The Helm chart", function () {
 
   it("rejects a rollback to another volume size before it removes a member", async () => {
     const [first, grown] = await Promise.all([render(["replicas=1"]), render(["storage.size=16Gi"])]);
-    assert.throws(() => commandOf(first, "rollback-check", grown), /8Gi, but the volumes now have 16Gi/);
+    assert.throws(() => commandOf(first, "rollback-check", grown), /10Gi, but the volumes now have 16Gi/);
     assert.match(commandOf(first, "rollback-check", first), /^metastore cluster resize 1 /);
   });
 
