@@ -1,8 +1,8 @@
 // Records docs/images/demo.svg, the animation in the README. It runs each command against a real three-member cluster
-// with authentication and an archiver, and fails if one does. It needs a build, and `script` from util-linux, which gives
+// with authentication, and fails if one does. It needs a build, and `script` from util-linux, which gives
 // the commands a terminal.
 //
-// The night is simulated. A preloaded module shifts the wall clock of the members, the archiver and the commands, and the
+// The night is simulated. A preloaded module shifts the wall clock of the members and the commands, and the
 // script compacts the history, as a deployed cluster does by itself. The output of the commands is not edited.
 import assert from "node:assert/strict";
 import { execFileSync, spawn } from "node:child_process";
@@ -84,19 +84,6 @@ function record() {
   for (const user of ["alice", "bob", "carol"]) {
     run("root", `metastore user add ${user}:demo && metastore user grant ${user} root`);
   }
-  const [recipient] = run("root", "metastore archive keygen key.txt 2>/dev/null | cat");
-  startService(["archive", "run", "archive", "--encrypt-to", recipient], {
-    ...optionsOf("root"),
-    stdio: "ignore",
-  });
-  // After a change of the clock, `archive status` fails until the archiver has stored a new point.
-  const awaitArchiver = () =>
-    run(
-      "root",
-      "timeout 60 sh -c 'until metastore archive status archive; do sleep 2; done' >/dev/null 2>&1",
-    );
-  awaitArchiver();
-  Object.assign(env, { METASTORE_ARCHIVE: "archive", METASTORE_IDENTITY: "key.txt" });
   run("bob", "metastore put config/db/host db1.internal && metastore put config/db/pool 20");
 
   const steps = [];
@@ -114,23 +101,13 @@ function record() {
   );
   setClock(22.25);
   show("carol", "metastore put config/timeout 30s -m hotfix", "Other people keep writing.");
-  awaitArchiver();
   setClock(23.5);
   run("root", "metastore compact now --yes");
-  awaitArchiver();
   setClock(24 + 9.1);
-  awaitArchiver();
-  // Without the archive, the command fails because the history is compacted.
-  assert.throws(
-    () => run("bob", "env -u METASTORE_ARCHIVE metastore revert config/ --since 2d --deleted --dry-run"),
-    {
-      status: 8,
-    },
-  );
   show(
     "bob",
     "metastore log config/ --since 2d --deleted",
-    "The next morning, only the archive has that history. Bob finds the mistake.",
+    "The next morning, after a compaction, Bob finds the mistake.",
   );
   show(
     "bob",

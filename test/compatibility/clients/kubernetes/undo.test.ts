@@ -20,7 +20,6 @@ const RUNBOOK = join(repositoryRoot, "docs/operations/undo-kubernetes.md");
 const CONFIG_MAPS = 300;
 /** Time for which the restored objects must stay. */
 const OBSERVED_MS = 120_000;
-const POLL_MS = 1_000;
 
 /** The resources that are compared, with their API groups. EndpointSlices are not, because their controller may replace them. */
 const COMPARED = {
@@ -76,7 +75,6 @@ describe("The runbook for mistakes in Kubernetes", function () {
   this.timeout(600_000);
   let folder: string | undefined;
   let store: Store;
-  let archiver: Program;
   let server: ApiServer;
   let controllers: Program;
   let env: NodeJS.ProcessEnv;
@@ -205,12 +203,7 @@ describe("The runbook for mistakes in Kubernetes", function () {
     await store.start();
     await store.enableAuth("kubernetes");
 
-    const [archive, identity, encryption] = [
-      join(folder, "archive"),
-      join(folder, "key.txt"),
-      join(folder, "encryption.json"),
-    ];
-    const recipient = (await metastore("archive", "keygen", identity)).stdout.trim();
+    const encryption = join(folder, "encryption.json");
     const { ca, cert, key } = store.filesOf("root");
     const connection = [
       "--endpoints",
@@ -224,27 +217,7 @@ describe("The runbook for mistakes in Kubernetes", function () {
       "--timeout",
       "30s",
     ];
-    await (
-      await metastore(
-        "context",
-        "add",
-        "test",
-        "--use",
-        ...connection,
-        "--archive",
-        archive,
-        "--identity",
-        identity,
-      )
-    ).succeed();
-    archiver = new Program(
-      metastoreCommand(["archive", "run", archive, "--encrypt-to", recipient, "--interval", "1s"]),
-      { env },
-    );
-    await until(async () => {
-      await sleep(POLL_MS);
-      return (await metastore("archive", "status", archive)).status === 0;
-    });
+    await (await metastore("context", "add", "test", "--use", ...connection)).succeed();
 
     const providers = [{ aescbc: { keys: [{ name: "test", secret: randomBytes(32).toString("base64") }] } }];
     const resources = [{ resources: ["secrets"], providers }];
@@ -267,7 +240,7 @@ describe("The runbook for mistakes in Kubernetes", function () {
   });
 
   after(async () => {
-    await Promise.all([controllers?.kill(), archiver?.kill(), server?.stop()]);
+    await Promise.all([controllers?.kill(), server?.stop()]);
     await store?.close();
     if (folder !== undefined) rmSync(folder, { recursive: true, force: true });
   });
