@@ -36,7 +36,7 @@ const contextFlags = {
   }),
   archive: Flags.string({
     description:
-      "The cluster's archive: a directory or s3://BUCKET/PATH. log, revert and the other commands read from it what the cluster has compacted.",
+      "The cluster's archive: a directory or s3://BUCKET/PATH. doctor checks it, and export reads earlier states from it.",
     helpValue: "<url>",
   }),
   identity: Flags.string({

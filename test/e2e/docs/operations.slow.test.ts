@@ -167,7 +167,7 @@ describe("The archive guide", function () {
   });
 
   for (const destination of ["a directory", "S3"]) {
-    it(`recovers a deleted prefix after a compaction, and a lost cluster, from ${destination}`, async function () {
+    it(`recovers a deleted prefix, and a lost cluster, from ${destination}`, async function () {
       if (destination === "S3") {
         skipIf(this, seaweedMissing);
         s3 = await Seaweed.start();
@@ -182,7 +182,7 @@ describe("The archive guide", function () {
             (outputs.get(heading) ?? "") + (await terminal.type(block.replace("$PWD/archive", () => url))),
           );
       }
-      assert.match(outputs.get("Let the commands read it")!, /1 created.*^db1$/ms);
+      assert.match(outputs.get("Export an earlier state")!, /1 created.*^db1$/ms);
       assert.match(outputs.get("Recover a lost cluster")!, /^a later write$/m);
     });
   }
