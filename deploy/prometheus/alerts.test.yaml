@@ -206,7 +206,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, job: metastore, instance: n1 }
             exp_annotations:
-              summary: "n1 has used over 80% of its quota. Raise it, or delete keys and compact. Without an archive, compacting ends undo."
+              summary: "n1 has used over 80% of its quota. Raise it, or delete keys and compact."
               runbook_url: docs/operations/troubleshooting.md#the-storage-quota-is-exceeded
 
   - name: MetaStorePrefixQuotaFilling fires after five minutes above 80%, with or without the prefix's name

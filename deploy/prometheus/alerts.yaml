@@ -100,7 +100,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.instance }} has used over 80% of its quota. Raise it, or delete keys and compact. Without an archive, compacting ends undo."
+          summary: "{{ $labels.instance }} has used over 80% of its quota. Raise it, or delete keys and compact."
           runbook_url: docs/operations/troubleshooting.md#the-storage-quota-is-exceeded
       - alert: MetaStorePrefixQuotaFilling
         expr: metastore_prefix_quota_used_ratio{job="metastore"} > 0.8
