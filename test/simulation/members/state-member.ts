@@ -83,7 +83,13 @@ export function createSimNode(
 ): MemberNode {
   const { opened, state } = storage;
   const { clock, prng, wal = opened.wal, snapshots = storage.snapshots } = given;
-  const settings = { ...defaultConfig({ quotaBytes: Number.MAX_SAFE_INTEGER }), ...given.settings };
+  // This node runs no automatic compaction, so a write near the quota must not wait for one.
+  const autoCompaction = { kind: "off" } as const;
+  const settings = {
+    ...defaultConfig({ quotaBytes: Number.MAX_SAFE_INTEGER }),
+    autoCompaction,
+    ...given.settings,
+  };
   const watchHub =
     given.watchHub ??
     new WatchHub({
