@@ -5,13 +5,15 @@ import { join } from "node:path";
 import { FullStore } from "../e2e/memory/scenarios.ts";
 import { ServerProcess } from "../support/harness/index.ts";
 
-describe("A member with default settings and a heap of 96 MiB", function () {
+describe("A member with the default quota and a heap of 96 MiB", function () {
   this.timeout(180_000);
 
   it("reports NOSPACE instead of crashing when it is full, and accepts writes again after a restart, deletes and a compaction", async () => {
     const folder = mkdtempSync(join(tmpdir(), "metastore-heap-"));
     const nodeFlags = ["--max-old-space-size=96"];
-    const server = await ServerProcess.prepare({ kind: "metastore", folder, nodeFlags });
+    // The test compacts at the current revision, which fails if an automatic compaction has done that first.
+    const flags = ["--auto-compaction-retention=0"];
+    const server = await ServerProcess.prepare({ kind: "metastore", folder, nodeFlags, flags });
     try {
       server.spawn();
       await server.ready(120_000);

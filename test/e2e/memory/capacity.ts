@@ -122,7 +122,13 @@ async function main(): Promise<void> {
   delete process.env["NODE_OPTIONS"];
   const folder = mkdtempSync(join(tmpdir(), "metastore-capacity-"));
   const [dataPath, backupPath] = [join(folder, "data"), join(folder, "backup.db")];
-  const serverFlags = ["--storage", flags.storage, "--quota-backend-bytes", String(quotaBytes)];
+  const serverFlags = [
+    "--storage",
+    flags.storage,
+    "--quota-backend-bytes",
+    String(quotaBytes),
+    "--auto-compaction-retention=0",
+  ];
   const server = await ServerProcess.prepare({ kind: "metastore", folder, flags: serverFlags });
   console.log(`${data.keys} values of ${valueBytes} bytes, quota ${mebibytes(quotaBytes)}, ${flags.storage}`);
   try {

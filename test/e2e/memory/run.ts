@@ -99,6 +99,7 @@ async function runOne(engine: string, limitMib: number, valueBytes: number): Pro
   const flags = [
     `--storage=${engine}`,
     `--quota-backend-bytes=${Number(options.quota) * MIB}`,
+    "--auto-compaction-retention=0",
     "--election-timeout=10000",
     "--snapshot-catchup-entries=1",
   ];
