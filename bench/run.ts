@@ -10,7 +10,6 @@ const benchmarks = new Map([
   ["watchers", "./watcher-memory.ts"],
   ["client", "./client-gets.ts"],
   ["authors", "./authors.ts"],
-  ["archive-log", "./archive-log.ts"],
   ["profile", "./profiling/profile.ts"],
 ]);
 
