@@ -2,7 +2,8 @@
 
 import type { ChangePosition, ChangesRequest } from "../../codec/index.ts";
 import type { ByteString } from "../../lib/bytes.ts";
-import { inContext, isUnimplemented } from "../errors.ts";
+import { grpcCode } from "../../lib/errors.ts";
+import { closedError, inContext, isUnimplemented, MetaStoreError } from "../errors.ts";
 import { toInterval } from "../kv/key.ts";
 import type { CallOptions } from "../options.ts";
 import type { Scope } from "../scope.ts";
@@ -60,6 +61,13 @@ export async function* requestPages(
     start = next;
     limit = Math.min(limit * PAGE_GROWTH, PAGE_CHANGES_MAX);
   } while (start !== undefined);
+}
+
+/** Ends an iteration that was aborted while the caller handled an item, even if the next item has already been received. */
+export function assertNotAborted(scope: Scope, { signal }: CallOptions): void {
+  if (scope.closing.aborted) throw closedError();
+  if (signal?.aborted)
+    throw new MetaStoreError({ grpc: grpcCode.canceled, message: "the call was aborted", endpoint: "" });
 }
 
 function toRequest({ prefix }: Scope, query: ChangeQuery): Omit<ChangesRequest, "limit" | "start"> {

@@ -8,7 +8,7 @@ import { type CallOptions, callOptionKinds } from "../options.ts";
 import type { Scope } from "../scope.ts";
 import { checkArgument, checkOptions, kinds, type OptionKinds, oneOf } from "../validate.ts";
 import type { WatchEvent } from "../watch/watch-event.ts";
-import { readChangePages } from "./change-pages.ts";
+import { assertNotAborted, readChangePages } from "./change-pages.ts";
 
 /**
  * Options of {@link Namespace.changes}. `timeoutMs` applies to each request. etcd does not report the progress of its
@@ -67,6 +67,7 @@ async function* readEvents(
   for await (const { changes, gap, excluded } of readChangePages(scope, "changes", query, options)) {
     if (excluded.length > 0) throw compacted((await oldest(scope, options)).revision + 1);
     for (const { record, previous } of changes) {
+      assertNotAborted(scope, options);
       const kv = new KeyValue(record);
       const type = record.tombstone ? "delete" : "put";
       yield {

@@ -10,7 +10,7 @@ import { KeyValue } from "../kv/key-value.ts";
 import { type CallOptions, callOptionKinds } from "../options.ts";
 import type { Scope } from "../scope.ts";
 import { checkOptions, kinds, type OptionKinds } from "../validate.ts";
-import { requestPages } from "./change-pages.ts";
+import { assertNotAborted, requestPages } from "./change-pages.ts";
 import { EtcdHistory } from "./etcd-history.ts";
 import { type Stamp, toStamp } from "./stamps.ts";
 
@@ -97,7 +97,10 @@ async function* readHistory(
   options: CallOptions,
 ): AsyncGenerator<HistoryItem, void, undefined> {
   try {
-    yield* queryHistory(scope, key, revision, options);
+    for await (const item of queryHistory(scope, key, revision, options)) {
+      yield item;
+      assertNotAborted(scope, options);
+    }
   } catch (error) {
     if (!isUnimplemented(error)) throw error;
     const history = new EtcdHistory(scope, key, options);

@@ -17,7 +17,10 @@ export class TimelinePin implements Caller {
   readonly callWithRetries: Caller["callWithRetries"] = async (method, request, ...rest) => {
     const response = await this.#caller.callWithRetries(method, request, ...rest).catch((error: unknown) => {
       // An error has no header, but a revision that the store has had cannot be in its future.
-      const { revision = 0 } = request as { readonly revision?: number };
+      const { toRevision = 0, revision = toRevision } = request as {
+        readonly revision?: number;
+        readonly toRevision?: number;
+      };
       const isFuture = error instanceof MetaStoreError && error.etcdCode === "futureRevision";
       if (!isFuture || revision > (this.header?.revision ?? 0)) throw error;
       throw replacedError(`it no longer has revision ${revision}`, error.endpoint);

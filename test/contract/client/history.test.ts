@@ -7,7 +7,9 @@ import {
   type HistoryOptions,
   type Namespace,
   op,
+  prefix,
 } from "../../../src/client/index.ts";
+import { until } from "../../support/harness/polling.ts";
 import { compactAll } from "./follow-fixture.ts";
 import { forEachServer } from "./servers.ts";
 
@@ -39,17 +41,20 @@ forEachServer("history, changes and diff", (server) => {
     assert.deepEqual(await historyOf(store, "never"), []);
   });
 
-  it("history() reports a compaction that happens while it is reading a key's past versions", async () => {
+  const hasChangeLog = server.kind === "metastore";
+
+  it(`history() ${hasChangeLog ? "continues after" : "reports"} a compaction that happens while it is reading`, async () => {
     const store = server.connect();
-    await store.put("k", "1");
-    await store.put("k", "2");
+    const { revision } = await store.put("k", "1");
+    for (const value of ["2", "3"]) await store.put("k", value);
     const types: string[] = [];
     for await (const item of store.history("k")) {
       types.push(item.type);
       await compactAll(server.connectAsRoot());
     }
-    assert.deepEqual(types, ["put", "compacted"]);
-    await assert.rejects(historyOf(store, "k", { revision: 2 }), { etcdCode: "compacted" });
+    assert.deepEqual(types, hasChangeLog ? ["put", "put", "put"] : ["put", "compacted"]);
+    if (hasChangeLog) await server.connectAsRoot().kv.compact(revision + 2, { forget: true });
+    await assert.rejects(historyOf(store, "k", { revision }), { etcdCode: "compacted" });
   });
 
   it("history() throws instead of returning only some of a key's versions when it is aborted or its client is closed", async () => {
@@ -80,7 +85,7 @@ forEachServer("history, changes and diff", (server) => {
     await assert.rejects(changesOf(store, { from, to: to + 10 }), { etcdCode: "futureRevision" });
   });
 
-  it("changes() reads the compaction revision, but throws instead of leaving out a previous value", async () => {
+  it("changes() reads what a compaction has left, and throws instead of leaving out a previous value", async () => {
     const store = server.connect();
     await store.put("k", "1");
     const { revision: from } = await store.put("k", "2");
@@ -89,7 +94,18 @@ forEachServer("history, changes and diff", (server) => {
     assert.deepEqual(await changesOf(store, { from, to }), ["put k -", "put k -"]);
     assert.deepEqual(await changesOf(store, { from: to, to, previous: true }), ["put k 2"]);
     const name = "CompactedError";
-    await assert.rejects(changesOf(store, { from: from - 1, to }), { name, compactRevision: from });
+    if (hasChangeLog) {
+      assert.deepEqual(await changesOf(store, { from: from - 1, to, previous: true }), [
+        "put k -",
+        "put k 1",
+        "put k 2",
+      ]);
+      await server.connectAsRoot().kv.compact(from, { forget: true });
+    }
+    await assert.rejects(changesOf(store, { from: from - 1, to }), {
+      name,
+      compactRevision: hasChangeLog ? to : from,
+    });
     await assert.rejects(changesOf(store, { from, to, previous: true }), { name, compactRevision: to });
   });
 
@@ -126,6 +142,27 @@ forEachServer("history, changes and diff", (server) => {
       keys.map((key) => `changed ${key}`),
     );
   });
+
+  if (hasChangeLog) {
+    it("diff() and reads at a time reach a compacted state, but a read at its revision fails as in etcd", async () => {
+      const store = server.connect();
+      const keys = Array.from({ length: 100 }, (_, index) => `k${100 + index}`);
+      const { revision } = (await store.txn({ then: keys.map((key) => op.put(key, "old")) })).header;
+      const at = (await store.commitTimes([revision]))[0]!;
+      // Writes that closely follow each other share their commit time.
+      await until(async () => (await store.commitTimes([(await store.put("z", "")).revision]))[0]! > at);
+      await store.delete(allKeys);
+      await compactAll(server.connectAsRoot());
+      const removed: string[] = [];
+      for await (const { key } of store.diff(prefix("k"), { from: revision })) removed.push(key);
+      assert.deepEqual(removed, keys);
+      const counts: number[] = [];
+      for await (const { count } of store.list(prefix("k"), { at }).pages()) counts.push(count);
+      assert.deepEqual(counts, [100, 100]);
+      assert.equal((await store.get("k100", { at }))?.string(), "old");
+      await assert.rejects(store.get("k100", { revision }), { etcdCode: "compacted" });
+    });
+  }
 
   it("diff() rejects a missing or zero 'from' revision, because etcd treats revision 0 as the current revision", () => {
     const store = server.connect();
