@@ -160,7 +160,8 @@ export function decodeBlock(bytes: Buffer, selection: BlockSelection): Change[] 
     const { authorKind, author, note } = origin;
     const stamp = timeMs === undefined ? undefined : { authorKind, author, timeMs, note };
     const record = { key, modRevision, sub, createRevision, version, value, lease, tombstone, stamp };
-    if (flags & flag.isChange) changes.push({ record, previous: flags & flag.hasPrevious ? last : undefined });
+    if (flags & flag.isChange)
+      changes.push({ record, previous: flags & flag.hasPrevious ? last : undefined });
     last = record;
   }
   return changes;

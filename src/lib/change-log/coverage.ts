@@ -14,7 +14,12 @@ export function fileCovering(files: readonly ChangeFile[], revision: number): Ch
  * @param span - The revisions that the files could cover.
  * @param endTimeMs - The commit time of `span.to`, or 0.
  */
-export function gapAround(files: readonly ChangeFile[], revision: number, span: Span, endTimeMs: number): Gap {
+export function gapAround(
+  files: readonly ChangeFile[],
+  revision: number,
+  span: Span,
+  endTimeMs: number,
+): Gap {
   const older = files.findLast(({ to }) => to < revision && to >= span.from);
   let newer: ChangeFile | undefined;
   for (const file of files)

@@ -63,7 +63,9 @@ export class ChangeDisk {
   }
 
   #rejectAll(): void {
-    const error = new Error(`the disk has not completed an operation within ${OPERATION_TIMEOUT_MS / 1_000} s`);
+    const error = new Error(
+      `the disk has not completed an operation within ${OPERATION_TIMEOUT_MS / 1_000} s`,
+    );
     this.#obstacle = error;
     for (const reject of this.#waiting) reject(error);
     this.#waiting.clear();

@@ -63,7 +63,8 @@ export class ChangePage {
   add({ record, previous }: Change): void {
     if (!this.#isWithinPage(record.modRevision, record.sub) || !this.#passesFilters(record)) return;
     const { keysOnly, hasPrevious, sizeBytesMax } = this.#query;
-    const shown = (full: ChangeRecord) => (keysOnly && full.value !== EMPTY ? { ...full, value: EMPTY } : full);
+    const shown = (full: ChangeRecord) =>
+      keysOnly && full.value !== EMPTY ? { ...full, value: EMPTY } : full;
     const change = { record: shown(record), previous: hasPrevious && previous ? shown(previous) : undefined };
     this.#changes.push(change);
     this.#sizeBytes += sizeOf(change);
