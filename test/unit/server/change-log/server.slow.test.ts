@@ -5,14 +5,16 @@ import { randomBytes } from "node:crypto";
 import { existsSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { decodePastRangeResponse } from "../../../../src/codec/index.ts";
+import type { Position } from "../../../../src/lib/change-log/index.ts";
 import { NodeFs } from "../../../../src/lib/fs/fs.ts";
 import { restoreSnapshot } from "../../../../src/server/backup/index.ts";
+import { queryChanges } from "../../../../src/server/change-log/index.ts";
 import type { RunningServer } from "../../../../src/server/server.ts";
 import { RawClient } from "../../../support/harness/raw-client.ts";
 import { Message } from "../../../support/harness/wire.ts";
 import { backupOf, fileOf } from "../backup/backup-fixture.ts";
 import { ServerFixture } from "../server-fixture.ts";
-import { engines } from "./change-log-fixture.ts";
+import { allKeys, engines } from "./change-log-fixture.ts";
 
 const QUOTA_BYTES = 16 * 1_048_576;
 
@@ -35,8 +37,8 @@ describe("A server with the default change log", () => {
     return server;
   }
 
-  async function readAt(key: string, revision: number) {
-    const request = new Message().bytes(1, key).integer(3, revision);
+  async function readAt(key: string, revision: number, rangeEnd = "") {
+    const request = new Message().bytes(1, key).bytes(2, rangeEnd).integer(3, revision);
     return decodePastRangeResponse(await client.call("/metastorepb.History/PastRange", request, 60_000));
   }
 
@@ -61,6 +63,45 @@ describe("A server with the default change log", () => {
       );
     });
   }
+
+  it("lists and takes back a deletion of more keys than fit in a page or are sorted at once (rocksdb)", async () => {
+    const { node } = await start({ storage: "rocksdb" });
+    const keys = Array.from({ length: 21_000 }, (_, index) => `k/${String(index).padStart(5, "0")}`);
+    for (let first = 0; first < keys.length; first += 125)
+      await client.putAll(keys.slice(first, first + 125).map((key) => [key, key]));
+    const deleted = await client.delete("k/", "k0");
+    await client.compact(deleted);
+
+    const past: string[] = [];
+    for (let more = true; more; ) {
+      const page = await readAt(`${past.at(-1) ?? "k/"}\0`, deleted - 1, "k0");
+      past.push(...page.records.map(({ value }) => value));
+      more = page.more;
+    }
+    assert.deepEqual(past, keys);
+    assert.ok(node.changeLog.files.length > 1);
+
+    const query = {
+      ranges: [allKeys],
+      from: 1,
+      to: deleted,
+      hasPrevious: true,
+      limit: 1e6,
+      sizeBytesMax: 4e6,
+    };
+    const listed: string[] = [];
+    let position: Position | undefined;
+    do {
+      const page = await queryChanges(
+        node.changeLog,
+        { ...query, only: "delete", start: position },
+        async () => {},
+      );
+      listed.push(...page.changes.map(({ previous }) => previous!.value));
+      position = page.next;
+    } while (position !== undefined);
+    assert.deepEqual(listed, keys);
+  });
 
   it("has erased its files when it responds to Forget", async () => {
     const { node } = await start();

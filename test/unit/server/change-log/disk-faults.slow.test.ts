@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { createDeferred } from "../../../../src/lib/async/deferred.ts";
+import { fromUtf8 } from "../../../../src/lib/bytes.ts";
 import { fileNameOf } from "../../../../src/lib/change-log/index.ts";
 import type { Fs } from "../../../../src/lib/fs/fs.ts";
 import { MissingChangesError } from "../../../../src/server/change-log/index.ts";
@@ -128,6 +129,25 @@ describe(`The change log on a faulty disk (METASTORE_SEED=${SEED})`, () => {
       await cluster.until(isMerged);
       assert.deepEqual(await member.fs.readDirectory(DIRECTORY), member.node.changeLog.files.map(fileNameOf));
     }
+  });
+
+  it("names a gap, and saves no partial file, if RocksDB has removed some versions before a crash that loses their file", async () => {
+    const fixture = await ChangeLogFixture.start({ engine: "rocksdb" });
+    const { cluster } = fixture;
+    const member = cluster.leader;
+    const { kv } = member.node;
+    const keys = Array.from({ length: 100 }, (_, index) => fromUtf8(`k/${index}`));
+    for (let i = 0; i < 10; i++)
+      await fixture.write(keys.map((key) => ({ kind: "put", key, value: key, lease: 0n })));
+    const { records } = kv.stats();
+    await fixture.compact();
+    await cluster.until(() => kv.stats().records < records);
+    await cluster.settle(member.node.durable!.sync());
+    assert.ok(kv.finishedCompactRevision < fixture.revision);
+    await member.fs.removeTree(DIRECTORY);
+    await fixture.restart(member.id, "clean");
+    await fixture.waitForCompaction();
+    assert.deepEqual(spansOf(await fixture.checkedGaps(member)), [[2, fixture.revision]]);
   });
 
   it("completes a compaction and names the gap if the disk is full, and saves the next compaction", async () => {

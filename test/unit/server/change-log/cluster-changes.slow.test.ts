@@ -15,8 +15,12 @@ import { ChangeLogFixture, engines, SEED } from "./change-log-fixture.ts";
 /** With these settings, a new member starts from a snapshot, and so can get the older changes only from its peers' files. */
 const settings = { snapshotCount: 10, snapshotLogBytesMin: 1, snapshotCatchUpEntries: 2 };
 
-/** Runs the steps of --force-new-cluster on the disk of a member that is down. */
-async function force({ clock }: ScriptedCluster, { fs, database }: ScriptedMember): Promise<void> {
+/** Runs the steps of --force-new-cluster on the disk of a member that is down. `commit` replaces the commit index that it finds. */
+async function force(
+  { clock }: ScriptedCluster,
+  { fs, database }: ScriptedMember,
+  commit?: number,
+): Promise<void> {
   const log = silentLogger;
   const storage = await openMemberStorage({
     fs,
@@ -30,6 +34,7 @@ async function force({ clock }: ScriptedCluster, { fs, database }: ScriptedMembe
     changeLog: defaultConfig().changeLog,
     onFailure: assert.fail,
   });
+  if (commit !== undefined) Object.assign(storage.opened.hardState, { commit });
   await forceNewCluster({ storage, failure: new Promise(() => {}), clock, prng: createPrng(1), log });
   await storage.close();
 }
@@ -90,22 +95,18 @@ describe(`The change log of a cluster whose members change (METASTORE_SEED=${SEE
     });
   }
 
-  it("keeps a file through a forced recovery if the member had not yet recorded its last revisions as committed", async () => {
+  it("has every change after a forced recovery that forks within a file, because the commit index on disk was late", async () => {
     const fixture = await ChangeLogFixture.start({ members: 3 });
     const { cluster } = fixture;
     const survivor = cluster.followers[0]!;
-    await fixture.writeRandomly(3);
-    const { leader } = cluster;
-    // The write and its compaction reach the survivor before the write is committed.
-    const compaction = { revision: fixture.revision + 1, physical: false };
-    const written = fixture.put("a/1", "last");
-    const compacted = leader.node.proposer.propose({ kind: "compaction", request: compaction });
-    await written;
-    await cluster.settle(compacted);
-    await fixture.waitForCompaction();
-    for (const { id } of cluster.members) cluster.kill(id, "dropped");
-    await cluster.settle(force(cluster, survivor));
+    await fixture.addFiles(1);
+    await fixture.put("a/1", "known to be committed");
+    const [forkRevision, commit] = [fixture.revision, cluster.leader.node.raftIndex];
+    await fixture.addFiles(1);
+    for (const { id } of cluster.members) cluster.kill(id, "clean");
+    await cluster.settle(force(cluster, survivor, commit));
     await fixture.restart(survivor.id, "clean");
+    assert.equal(survivor.state.timelines.records[0]!.forkRevision, forkRevision);
     await cluster.pass(3_000);
     await fixture.assertComplete(survivor);
   });
