@@ -59,6 +59,7 @@ describe("DataDir", () => {
       database: `${path}/member/db`,
       quotaMarker: `${path}/member/quota-full`,
       dataLossMarker: `${path}/member/past-forgotten`,
+      changeLog: `${path}/member/changes`,
       recoveryMarker: `${path}/member/recovered`,
       instance: `${path}/member/instance`,
       member: `${path}/member`,
