@@ -150,10 +150,11 @@ describe("The admission of a call, with authentication enabled", () => {
     const message = framed(Buffer.alloc(600_000, Buffer.from([0x78, 0])));
     const decoded = rpcTable.filter(({ decode, access }) => decode.length > 0 && access !== "anyone");
     assert.ok(decoded.length > 30);
+    // Forget stops at the first unknown field, because ignoring one could erase more than the client has asked for.
     for (const { path } of decoded)
       assert.match(
         await statusOf(openCall(path, fixture.rootHeaders).end(message)),
-        /^3 .*protobuf fields/,
+        path.endsWith("/Forget") ? /^13 .*unknown.*field/ : /^3 .*protobuf fields/,
         path,
       );
   });
