@@ -49,6 +49,10 @@ export class ChangeLog implements ChangeSaver {
   sizeLimitBytes = 0;
   /** True if the oldest file was deleted for lack of space, and not because of its age. */
   isCutShort = false;
+  /** Returns true if the cluster has other members, from which missing changes are fetched. */
+  hasPeers = (): boolean => false;
+  /** The revision up to which this member has given up on the changes that precede its files. */
+  #abandonedRevision = 0;
   #savedRevision: number;
   /** The store's epoch to which `#savedRevision` belongs. */
   #epoch: number;
@@ -121,7 +125,23 @@ export class ChangeLog implements ChangeSaver {
       return { from: FIRST_REVISION + 1, to: span.from - 1, fromTimeMs: 0, toTimeMs, isStart: true };
     }
     const gap = gapAround(files, Math.max(revision, span.from), span, this.#savedTimeMs);
-    return gap.isStart ? { ...gap, from: FIRST_REVISION + 1 } : gap;
+    if (!gap.isStart) return gap;
+    // Commands accept the start of the history as final, so changes that a peer may still supply are an ordinary gap.
+    const mayArrive = gap.to > Math.max(this.#abandonedRevision, span.from - 1);
+    if (mayArrive && this.isEnabled && this.hasPeers())
+      return { ...gap, from: revision < span.from ? FIRST_REVISION + 1 : gap.from, isStart: false };
+    return { ...gap, from: FIRST_REVISION + 1 };
+  }
+
+  /** Records that no changes up to `revision` are expected from the peers. */
+  abandonThrough(revision: number): void {
+    this.#abandonedRevision = Math.max(this.#abandonedRevision, revision);
+  }
+
+  /** Deletes files that are too old or too much, so that the history starts after them. */
+  async discard(files: readonly ChangeFile[]): Promise<void> {
+    for (const { to } of files) this.abandonThrough(to);
+    await this.directory.remove(files);
   }
 
   /** A file of an ancestor timeline counts up to the fork. */
@@ -172,7 +192,7 @@ export class ChangeLog implements ChangeSaver {
       );
     }
     this.isCutShort = true;
-    await directory.remove(oldest);
+    await this.discard(oldest);
   }
 
   /** Returns the commit times of compacted revisions, with 0 for one that is unknown. */

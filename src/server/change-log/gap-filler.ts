@@ -22,6 +22,12 @@ export interface Peers {
   call(peer: bigint, method: string, body: Uint8Array): Promise<Uint8Array>;
 }
 
+/** What the peers have listed during one attempt. */
+interface Offers {
+  hasResponse: boolean;
+  readonly files: ChangeFile[];
+}
+
 export class GapFiller {
   readonly #changeLog: ChangeLog;
   readonly #peers: Peers;
@@ -33,6 +39,7 @@ export class GapFiller {
   constructor(changeLog: ChangeLog, peers: Peers) {
     this.#changeLog = changeLog;
     this.#peers = peers;
+    changeLog.hasPeers = () => peers.ids().length > 0;
   }
 
   /** True if gaps remain that are worth another attempt by now. */
@@ -46,9 +53,11 @@ export class GapFiller {
     const { clock, log } = changeLog.options;
     const isNew = describe(changeLog.gaps) !== this.#remaining;
     if (!isNew && !this.isDue) return;
+    const { savedRevision } = changeLog;
+    const offers: Offers = { hasResponse: false, files: [] };
     for (const peer of this.#peers.ids()) {
       for (const gap of changeLog.gaps) {
-        await this.#fillFrom(peer, gap).catch((error: Error) =>
+        await this.#fillFrom(peer, gap, offers).catch((error: Error) =>
           log.debug("could not fetch changes from a peer", {
             peer: peer.toString(16),
             reason: error.message,
@@ -56,6 +65,10 @@ export class GapFiller {
         );
       }
     }
+    const start = changeLog.gaps.find(({ isStart }) => isStart);
+    const isOffered = offers.files.some((file) => file.from <= (start?.to ?? 0) && this.#isWanted(file));
+    if (start !== undefined && start.to <= savedRevision && offers.hasResponse && !isOffered)
+      changeLog.abandonThrough(start.to);
     const remaining = describe(changeLog.gaps);
     this.#retryMs = remaining === this.#remaining ? Math.min(2 * this.#retryMs, RETRY_MS.max) : RETRY_MS.min;
     this.#retryAtMs = clock.nowMs() + this.#retryMs;
@@ -66,7 +79,8 @@ export class GapFiller {
   async handleCall(method: string, body: Uint8Array): Promise<Uint8Array> {
     const changeLog = this.#changeLog;
     const [from, to, offset] = decodeNumbers(body);
-    await changeLog.open();
+    // The caller takes a list as final, so it must include the compactions that are still being saved.
+    await (method === changeLogMethods.list ? changeLog.waitUntilSaved() : changeLog.open());
     const files = changeLog.files.filter((file) => file.from >= changeLog.firstRevision);
     if (method === changeLogMethods.list)
       return encodeList(files.filter((file) => file.to >= from && file.from <= to));
@@ -75,12 +89,16 @@ export class GapFiller {
     return (await read?.catch(() => undefined)) ?? new Uint8Array(0);
   }
 
-  async #fillFrom(peer: bigint, gap: Span): Promise<void> {
+  async #fillFrom(peer: bigint, gap: Span, offers: Offers): Promise<void> {
     const changeLog = this.#changeLog;
     const list = await this.#peers.call(peer, changeLogMethods.list, encodeNumbers(gap.from, gap.to, 0));
     let fetchedCount = 0;
-    for (const file of JSON.parse(Buffer.from(list).toString()) as ChangeFile[]) {
-      if (!this.#isWanted(file)) continue;
+    const files = JSON.parse(Buffer.from(list).toString()) as ChangeFile[];
+    offers.hasResponse = true;
+    offers.files.push(...files);
+    for (const file of files) {
+      // A file that reaches beyond this member's own revisions could outlive them in a forced recovery.
+      if (file.to > changeLog.span.to || !this.#isWanted(file)) continue;
       await this.#download(peer, file);
       fetchedCount++;
     }
@@ -94,8 +112,7 @@ export class GapFiller {
   #isWanted(file: ChangeFile): boolean {
     const changeLog = this.#changeLog;
     const { span, gaps, files, sizeLimitBytes, options } = changeLog;
-    // A file that reaches beyond this member's own revisions could outlive them in a forced recovery.
-    if (file.from < span.from || file.to > span.to || !changeLog.isOfThisPast(file)) return false;
+    if (file.from < span.from || !changeLog.isOfThisPast(file)) return false;
     if (!gaps.some(({ from, to }) => file.to >= from && file.from <= to)) return false;
     // The next round would delete a file that has expired, or for which the newer files leave no space.
     const newerBytes = files.reduce((sum, { to, sizeBytes }) => sum + (to > file.to ? sizeBytes : 0), 0);

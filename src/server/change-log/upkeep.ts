@@ -129,7 +129,7 @@ export class Upkeep {
       isExpired(file, options.settings, options.clock.wallMs()),
     );
     if (expired.length > 0) changeLog.isCutShort = false;
-    await directory.remove(expired);
+    await changeLog.discard(expired);
     await changeLog.enforceSizeLimit();
   }
 

@@ -71,6 +71,35 @@ describe(`The change log of a cluster whose members change (METASTORE_SEED=${SEE
     fixture.assertNoFailures();
   });
 
+  it("reports a gap, and not the start of the history, while a new member has yet to fetch the older changes", async () => {
+    const fixture = await ChangeLogFixture.start({ members: 3, settings });
+    await fixture.addFiles(4);
+    await fixture.cluster.pass(6_000);
+    const added = await addMember(fixture, 4n);
+    const gaps = await fixture.checkedGaps(added);
+    assert.deepEqual(
+      gaps.map(({ from, isStart }) => [from, isStart]),
+      [[2, false]],
+    );
+    await fixture.waitForNoGaps(added);
+    await fixture.assertComplete(added);
+  });
+
+  it("reports the start of the history once the peers have responded that they lack the older changes too", async () => {
+    const fixture = await ChangeLogFixture.start({ members: 3, settings, changeLog: { retentionMs: 5_000 } });
+    await fixture.addFiles(4);
+    await fixture.cluster.pass(20_000);
+    const added = await addMember(fixture, 4n);
+    await fixture.cluster.pass(3_000);
+    for (const member of [fixture.cluster.leader, added]) {
+      const gaps = await fixture.checkedGaps(member);
+      assert.deepEqual(
+        gaps.map(({ isStart }) => isStart),
+        [true],
+      );
+    }
+  });
+
   for (const engine of engines) {
     it(`keeps the changes up to the fork of a forced recovery, and passes them to a new member (${engine})`, async () => {
       const fixture = await ChangeLogFixture.start({ members: 3, engine, settings });
