@@ -9,7 +9,7 @@ import {
   type RangeRequest,
   type RangeResponse,
 } from "../../codec/index.ts";
-import { type ByteString, compare, EMPTY, keyAfter } from "../../lib/bytes.ts";
+import { type ByteString, compare, EMPTY, keyAfter, OPEN_END } from "../../lib/bytes.ts";
 import {
   type Change,
   type ChangeFile,
@@ -24,6 +24,7 @@ import {
 } from "../../lib/change-log/index.ts";
 import { limits } from "../../lib/limits.ts";
 import type { ChangeLog } from "./change-log.ts";
+import { queryChanges } from "./change-query.ts";
 
 /** Maximum number of keys in a result, and in each step towards it. */
 const KEYS_MAX = 10_000;
@@ -71,6 +72,7 @@ export interface PastRangeContext {
 
 /** @throws MissingChangesError */
 export async function readPastRange(context: PastRangeContext, query: PastRangeQuery): Promise<PastRange> {
+  await assertNotSkipped(context, query.revision);
   const limit = Math.min(query.limit || KEYS_MAX, KEYS_MAX);
   const count = query.isCounted ? await countKeys(context, query) : -1;
   // A step can yield no key at all, if every key that it covers was created later.
@@ -87,6 +89,25 @@ export async function readPastRange(context: PastRangeContext, query: PastRangeQ
       count >= 0 ? count > Math.min(records.length, limit) : start !== undefined || records.length > limit;
     return { records: records.slice(0, limit), more, count };
   }
+}
+
+/**
+ * Rejects a revision that a forced recovery has skipped. A client may have seen that revision with writes that are now discarded,
+ * so the state at the fork would be a wrong result.
+ */
+async function assertNotSkipped({ changeLog, pause }: PastRangeContext, revision: number): Promise<void> {
+  const timeline = changeLog.state.timelines.records.find(
+    ({ forkRevision, firstRevision }) => forkRevision < revision && revision < firstRevision,
+  );
+  if (timeline === undefined || revision < changeLog.firstRevision) return;
+  // The recovery also keeps the revisions after the recorded fork that the member had received.
+  const span = { from: revision, to: timeline.firstRevision };
+  const ranges = [{ key: OPEN_END, rangeEnd: OPEN_END }];
+  const query = { ...span, ranges, isOldestFirst: true, keysOnly: true, limit: 1, sizeBytesMax: 1 };
+  await changeLog.waitUntilSaved();
+  const { changes, gap, excluded, next } = await queryChanges(changeLog, query, pause);
+  if (changes.length === 0 && excluded.length === 0 && gap === undefined && next === undefined)
+    throw new MissingChangesError({ ...span, fromTimeMs: 0, toTimeMs: 0, isStart: false });
 }
 
 /** The store responds to a range with its own records, which still have their stamps. */

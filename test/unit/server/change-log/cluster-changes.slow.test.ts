@@ -124,6 +124,23 @@ describe(`The change log of a cluster whose members change (METASTORE_SEED=${SEE
     });
   }
 
+  it("rejects a read at a revision that a forced recovery has skipped", async () => {
+    const fixture = await ChangeLogFixture.start({ members: 3 });
+    const { cluster } = fixture;
+    const survivor = cluster.followers[0]!;
+    await fixture.addFiles(1);
+    await fixture.put("a/1", "last");
+    await cluster.pass(200);
+    const { revision } = fixture;
+    for (const { id } of cluster.members) cluster.kill(id, "dropped");
+    await cluster.settle(force(cluster, survivor));
+    await fixture.restart(survivor.id, "clean");
+    await fixture.assertPastRange(survivor, { revision });
+    await assert.rejects(fixture.assertPastRange(survivor, { revision: revision + 1 }), {
+      name: "MissingChangesError",
+    });
+  });
+
   it("has every change after a forced recovery that forks within a file, because the commit index on disk was late", async () => {
     const fixture = await ChangeLogFixture.start({ members: 3 });
     const { cluster } = fixture;
