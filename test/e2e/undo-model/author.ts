@@ -64,6 +64,11 @@ export class Author {
     }
   }
 
+  /** Writes a key that the random writes do not touch. */
+  put(key: string, value: string): Promise<void> {
+    return this.#commit([op.put(key, value)], undefined);
+  }
+
   async #commit(operations: readonly RequestOp[], note: string | undefined): Promise<void> {
     try {
       const { header, responses } = await this.#client.txn({ then: operations }, { note });
@@ -87,7 +92,7 @@ export class Author {
     this.#lock = undefined;
     if (held !== undefined) return held.release();
     this.#lockLease ??= await this.#client.lease({ ttl: 3_600 });
-    // A restore brings back the keys of earlier holders, so the name is new for each client.
+    // The keys of earlier clients remain, so the name is new for each client.
     const name = `locks/${this.name}${this.#lockLease.id % 1_000_000n}`;
     this.#lock = await this.#client.lock(name, isLeaseKept ? { lease: this.#lockLease } : { ttl: 3_600 });
     this.#model.acknowledged.set(this.#lock.token, { author: this.name });

@@ -1,5 +1,5 @@
 /**
- * Entry point of `npm test -- undo-model`. Compares `log`, `history`, `get`, `diff` and `revert` over a cluster and its archive
+ * Entry point of `npm test -- undo-model`. Compares `log`, `history`, `get`, `diff` and `revert` on three members
  * with a model that forgets nothing. README.md describes the checks.
  *
  * Options: `[--seed 1] [--seeds 1 | --minutes N] [--storage memory|rocksdb|mixed] [--rounds 5]`.
@@ -10,7 +10,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
-import { checkBuild, ServerProcess } from "../../support/harness/index.ts";
+import { checkBuild } from "../../support/harness/index.ts";
 import { storageOf } from "../../support/harness/storages.ts";
 import { printSummary } from "../../support/harness/summary.ts";
 import { Site } from "./site.ts";
@@ -26,15 +26,14 @@ const { values: flags } = parseArgs({
   },
 });
 const [storage, rounds] = [storageOf(flags.storage), Number(flags.rounds)];
-assert.ok(rounds >= 2, "--rounds must be at least 2, so that a restore fits between two of them");
+assert.ok(rounds >= 1, "--rounds must be at least 1");
 const counts = new Map<string, number>();
 
 /** Returns whether the seed has passed. */
 async function runSeed(seed: number): Promise<boolean> {
-  const engine = storage === "mixed" ? ["memory", "rocksdb"][seed % 2]! : storage;
+  const engine = storage === "mixed" ? (["memory", "rocksdb"] as const)[seed % 2]! : storage;
   const folder = mkdtempSync(join(tmpdir(), "metastore-undo-model-"));
-  const serverFlags = ["--storage", engine, "--bcrypt-cost", "4"];
-  const site = new Site(await ServerProcess.start({ kind: "metastore", folder, flags: serverFlags }), engine);
+  const site = await Site.start(folder, engine);
   try {
     const trial = new Trial(site, seed, (what) => counts.set(what, (counts.get(what) ?? 0) + 1));
     await trial.run(rounds).finally(() => site.close());
@@ -47,7 +46,7 @@ async function runSeed(seed: number): Promise<boolean> {
     );
     writeFileSync(join(folder, "model.log"), [...site.log, ...changes, ""].join("\n"));
     console.log(`FAILED: ${site.log.findLast((line) => line.startsWith("$"))}\n${(error as Error).stack}`);
-    console.log(`The archive, its key and model.log are in ${folder}.`);
+    console.log(`The members' data, their output and model.log are in ${folder}.`);
     console.log(`Replay: npm test -- undo-model --seed ${seed} --storage ${engine} --rounds ${rounds}`);
     return false;
   }

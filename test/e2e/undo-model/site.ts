@@ -1,16 +1,23 @@
-/** The processes of one seed: a member with authentication, an archiver, and a `batch` that runs every command. */
+/** The processes of one seed: three members with authentication, and a `batch` that runs every command. */
 
 import assert from "node:assert/strict";
-import { mkdirSync, rmSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { setTimeout as sleep } from "node:timers/promises";
 import { connect, type MetaStoreClient, prefix } from "../../../src/client/index.ts";
-import type { ServerProcess } from "../../support/harness/index.ts";
 import { settleIo, until } from "../../support/harness/polling.ts";
 import { metastoreCommand, Program } from "../../support/harness/program.ts";
+import type { Storage } from "../../support/harness/storages.ts";
+import { Cluster, type Member } from "../cluster/harness/index.ts";
 import { Model } from "./model.ts";
 
 export const authorNames = ["deploy", "alice", "bob"];
+export const GAP_EXIT_CODE = 8;
+/** Number of Raft entries that a member can miss without needing a snapshot. */
+export const CATCH_UP_ENTRIES = 50;
+/** Maximum time that a member may take to fetch its missing changes. */
+const FETCH_MS_MAX = 30_000;
+const TIMEOUT_MS = 60_000;
+const PASSWORD = "secret";
 
 export interface Result<Json> {
   readonly exitCode: number;
@@ -19,58 +26,85 @@ export interface Result<Json> {
 }
 
 export class Site {
+  readonly cluster: Cluster;
   readonly model = new Model();
-  /** The commands and the restores so far, for a failure report. */
+  /** The commands and the faults so far, for a failure report. */
   readonly log: string[] = [];
+  /** The member that serves `root`, the authors and the model's watch. No fault hits it, so every write has a known outcome. */
+  home: Member;
   root!: MetaStoreClient;
-  /** The revision up to which the cluster has no history. */
+  /** The revision up to which the store has no history. */
   compactRevision = 1;
-  readonly #server: ServerProcess;
-  readonly #engine: string;
-  readonly #programs: Program[] = [];
   readonly #batch: Program;
+  /** The number of snapshots that each member had installed when its change log was last known to be complete. */
+  readonly #completeAt = new Map<Member, number>();
   #clients: MetaStoreClient[] = [];
   #lineCount = 0;
   #recorderFailure: unknown;
 
-  constructor(server: ServerProcess, engine: string) {
-    this.#server = server;
-    this.#engine = engine;
-    this.#batch = this.#spawn("batch --keep-going --timeout 1m");
+  private constructor(cluster: Cluster, folder: string) {
+    this.cluster = cluster;
+    this.home = cluster.members[0]!;
+    for (const member of cluster.members) this.#completeAt.set(member, 0);
+    const env = {
+      ...process.env,
+      METASTORE_CONFIG: join(folder, "contexts.yaml"),
+      XDG_STATE_HOME: folder,
+      METASTORE_USER: `root:${PASSWORD}`,
+    };
+    const command = metastoreCommand(["batch", "--keep-going", "--timeout", "1m"]);
+    this.#batch = new Program(command, { cwd: folder, env });
   }
 
-  async start(): Promise<void> {
+  static async start(folder: string, storage: Storage): Promise<Site> {
+    const cluster = await Cluster.start({
+      kind: "metastore",
+      size: 3,
+      folder,
+      storage,
+      isProxied: false,
+      snapshotCount: CATCH_UP_ENTRIES,
+      adminUser: { name: "root", password: PASSWORD },
+      // The strict check would delay each change of the membership by several seconds.
+      flags: [
+        "--bcrypt-cost=4",
+        `--snapshot-catchup-entries=${CATCH_UP_ENTRIES}`,
+        "--strict-reconfig-check=false",
+      ],
+    });
+    return new Site(cluster, folder);
+  }
+
+  async enableAuth(): Promise<void> {
     const { auth } = this.connect();
     for (const name of ["root", ...authorNames]) {
-      await auth.userAdd(name, "secret");
+      await auth.userAdd(name, PASSWORD);
       await auth.userGrantRole(name, "root");
     }
     await auth.enable();
-    await this.#record();
-  }
-
-  /** Starts the archiver, and names its archive in the context of all later commands. */
-  async startArchiver(): Promise<void> {
-    const { publicKey } = await this.expect<{ publicKey: string }>("archive keygen key.txt");
-    await this.expect(
-      `context add test --endpoints ${this.#server.endpoint} --archive archive --identity key.txt --use`,
-    );
-    mkdirSync(join(this.#server.folder, "archive"));
-    this.#spawn(`archive run archive --encrypt-to ${publicKey} --interval 1s --base-every 4s --timeout 1m`);
   }
 
   connect(name?: string): MetaStoreClient {
-    const user = name === undefined ? {} : { user: { name, password: "secret" } };
-    this.#clients.push(connect({ endpoints: [this.#server.endpoint], timeoutMs: 60_000, ...user }));
+    const user = name === undefined ? {} : { user: { name, password: PASSWORD } };
+    this.#clients.push(connect({ endpoints: [this.home.endpoint], timeoutMs: TIMEOUT_MS, ...user }));
     return this.#clients.at(-1)!;
   }
 
-  async run<Json>(line: string): Promise<Result<Json>> {
+  /** Closes all clients, and continues the model with a watch on `member`. */
+  moveHome(member: Member): void {
+    this.#disconnect();
+    this.home = member;
+    this.root = this.connect("root");
+    this.#record(this.root);
+  }
+
+  /** Runs a command once, whatever its exit code is. */
+  async attempt<Json>(member: Member, line: string): Promise<Result<Json>> {
     const batch = this.#batch;
     [batch.stdout, batch.stderr, batch.output] = ["", "", ""];
-    this.log.push(`$ metastore ${line}`);
+    this.log.push(`$ metastore ${line} # on ${member.name}`);
     // A batch prints nothing after a command that succeeds, so a line that always fails marks the end.
-    batch.process.stdin.write(`${line} -o json\narchive status .\n`);
+    batch.process.stdin.write(`${line} --endpoints ${member.endpoint} -o json\narchive status .\n`);
     this.#lineCount += 2;
     await batch.prints(`line ${this.#lineCount} failed`, "stderr");
     await settleIo();
@@ -78,14 +112,51 @@ export class Site {
     const exitCode = Number(
       new RegExp(`line ${this.#lineCount - 1} failed with exit code (\\d+)`).exec(stderr)?.[1] ?? 0,
     );
-    assert.ok(exitCode === 0 || exitCode === 3 || exitCode === 6, stderr);
     return { exitCode, json: stdout === "" ? undefined : JSON.parse(stdout), stderr };
   }
 
-  async expect<Json>(line: string): Promise<Json> {
-    const { exitCode, json, stderr } = await this.run<Json>(line);
+  /**
+   * Runs a command. Repeats it while it reports a gap, if the member has joined or installed a snapshot.
+   * @param onGap - Receives each result that reports a gap.
+   */
+  async run<Json>(
+    member: Member,
+    line: string,
+    onGap?: (result: Result<Json>) => void,
+  ): Promise<Result<Json>> {
+    let lastGap = "";
+    const probe = async () => {
+      const result = await this.attempt<Json>(member, line);
+      if (result.exitCode !== GAP_EXIT_CODE) return result;
+      const isFetching = this.#completeAt.get(member) !== this.snapshotCountOf(member);
+      assert.ok(isFetching, `${member.name} has no reason for a gap: ${result.stderr}`);
+      lastGap = result.stderr;
+      onGap?.(result);
+      return undefined;
+    };
+    const result = await until(probe, () => `${member.name} has filled its gap: ${lastGap}`, FETCH_MS_MAX);
+    assert.ok([0, 3, 6].includes(result.exitCode), result.stderr);
+    // Every change of a seed is recent, so no command may leave out older ones.
+    assert.doesNotMatch(result.stderr, /is no longer kept/);
+    return result;
+  }
+
+  async expect<Json>(member: Member, line: string, onGap?: (result: Result<Json>) => void): Promise<Json> {
+    const { exitCode, json, stderr } = await this.run(member, line, onGap);
     assert.equal(exitCode, 0, stderr);
     return json;
+  }
+
+  /** Returns the number of snapshots that a member has installed, over all its restarts. */
+  snapshotCountOf({ folder }: Member): number {
+    return readFileSync(join(folder, "server.log"), "utf8").split('"applied snapshot"').length - 1;
+  }
+
+  /** Runs a check that lists every change on a member. After it, the member may report no gap until its next snapshot. */
+  async proveComplete(member: Member, check: () => Promise<void>): Promise<void> {
+    const snapshotCount = this.snapshotCountOf(member);
+    await check();
+    this.#completeAt.set(member, snapshotCount);
   }
 
   /** Waits until the model has every write so far, and returns its revision. */
@@ -96,71 +167,67 @@ export class Site {
     return this.model.revision;
   }
 
-  /** Waits until the archive has every write so far, and returns the last revision that it certainly has. */
-  async awaitArchive(): Promise<number> {
-    const revision = await this.settle();
-    type Status = { newest?: { revision: number } } | undefined;
-    const status = () => sleep(400).then(() => this.run<Status>("archive status archive"));
-    await until(
-      async () => ((await status()).json?.newest?.revision ?? 0) >= revision,
-      "the archive is current",
-    );
+  async addMember(): Promise<Member> {
+    const member = await this.cluster.add(true, TIMEOUT_MS);
+    this.log.push(`${member.name} joins`);
+    await this.cluster.promote(member, TIMEOUT_MS);
+    await member.ready(TIMEOUT_MS);
+    return member;
+  }
+
+  /** Kills a member at a moment at which it has exactly the revisions of the model, and returns the latest of them. */
+  async killSettled(member: Member): Promise<number> {
+    // An expiry just before the kill could reach the member but not the model. A lease that has ended cannot be renewed.
+    const { leases } = this.root;
+    await Promise.allSettled((await leases.list()).map((id) => leases.keepAliveOnce(id)));
+    const { revision } = (await member.admin.client.kv.range("any")).header;
+    await member.kill();
+    await this.settle();
     return revision;
   }
 
-  /** Kills the member, and replaces its data with a revision of the archive or with its latest point. Returns the fork. */
-  async restore(revision: number | undefined): Promise<number> {
-    // An expiry just before the kill could reach the archive but not the model. A lease that has ended cannot be renewed.
-    const { leases } = this.root;
-    await Promise.allSettled((await leases.list()).map((id) => leases.keepAliveOnce(id)));
-    await this.settle();
-    for (const client of this.#clients.splice(0)) client.destroy();
-    await this.#server.kill();
-    rmSync(join(this.#server.folder, "data"), { recursive: true });
-    const point = revision === undefined ? "" : ` --rev ${revision}`;
-    await this.expect(
-      `archive restore archive --identity key.txt --data-dir data --storage ${this.#engine}${point}`,
+  /** Kills the other members, and forces a new cluster from the data of `survivor`, which ends with `lastRevision`. */
+  async recover(survivor: Member, lastRevision: number): Promise<void> {
+    const { cluster, model } = this;
+    this.#disconnect();
+    const others = cluster.members.filter((member) => member !== survivor);
+    await Promise.all(others.map((member) => cluster.discard(member)));
+    survivor.process.wrapper = ["env", "METASTORE_FORCE_NEW_CLUSTER=true"];
+    survivor.spawn();
+    survivor.process.wrapper = [];
+    await survivor.ready(TIMEOUT_MS);
+    this.home = survivor;
+    const { firstRevision, forkRevision } = (await this.connect("root").maintenance.timelines())[0]!;
+    assert.ok(firstRevision > model.revision, "the recovery has begun no timeline");
+    // The recorded fork is the last revision that the survivor knew to be committed. It also keeps the later ones.
+    assert.ok(forkRevision <= lastRevision, `the timeline forks at revision ${forkRevision}`);
+    this.log.push(
+      `${survivor.name} is forced at revision ${lastRevision}, and continues at ${firstRevision}`,
     );
-    this.#server.spawn();
-    await this.#server.ready(60_000);
-    return this.#record();
+    model.changes = model.changes.filter(({ revision }) => revision <= lastRevision);
+    model.revision = this.compactRevision = firstRevision;
   }
 
   async close(): Promise<void> {
-    for (const client of this.#clients.splice(0)) client.destroy();
-    await Promise.all([this.#server, ...this.#programs].map((each) => each.kill()));
+    this.#disconnect();
+    await Promise.all([this.cluster.close(), this.#batch.kill()]);
   }
 
-  /** Continues the model with the cluster's current timeline, and returns the revision at which that timeline forks. */
-  async #record(): Promise<number> {
+  #disconnect(): void {
+    for (const client of this.#clients.splice(0)) client.destroy();
+  }
+
+  #record(root: MetaStoreClient): void {
     const { model } = this;
-    const root = this.connect("root");
-    this.root = root;
-    const { firstRevision, forkRevision } = (await root.maintenance.timelines())[0]!;
-    model.changes = model.changes.filter(({ revision }) => revision <= forkRevision);
-    model.revision = this.compactRevision = Math.max(firstRevision, 1);
     const follow = async (): Promise<void> => {
       for await (const events of root.watch(prefix(""), { startRevision: model.revision + 1 }).batches()) {
         const times = await root.commitTimes(events.map(({ revision }) => revision));
+        if (!this.#clients.includes(root)) return;
         for (const [index, event] of events.entries()) model.add(event, times[index]!);
       }
     };
     follow().catch((error) => {
       if (this.#clients.includes(root)) this.#recorderFailure = error;
     });
-    return forkRevision;
-  }
-
-  #spawn(line: string): Program {
-    const cwd = this.#server.folder;
-    const own = {
-      METASTORE_CONFIG: join(cwd, "contexts.yaml"),
-      XDG_STATE_HOME: cwd,
-      METASTORE_USER: "root:secret",
-    };
-    this.#programs.push(
-      new Program(metastoreCommand(line.split(" ")), { cwd, env: { ...process.env, ...own } }),
-    );
-    return this.#programs.at(-1)!;
   }
 }

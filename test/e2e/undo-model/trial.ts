@@ -1,8 +1,9 @@
-/** Runs one seed: rounds of writes and compactions with up to two restores, and random commands that are compared with the model. */
+/** Runs one seed: rounds of writes, compactions and faults, and random commands that are compared with the model. */
 
 import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
 import { createPrng, type Prng } from "../../../src/lib/prng.ts";
+import type { Member } from "../cluster/harness/index.ts";
 import { pick } from "../undo/scenario.ts";
 import { Author, keys } from "./author.ts";
 import { judgeRevert, type RevertReport } from "./judge.ts";
@@ -16,12 +17,20 @@ import {
   type Selection,
   type State,
 } from "./model.ts";
-import { authorNames, type Site } from "./site.ts";
+import { authorNames, CATCH_UP_ENTRIES, GAP_EXIT_CODE, type Site } from "./site.ts";
 
 const prefixes = ["a", "a/", "a/x/", "b/", "locks/"];
 const patterns = ["a/*", "*/0", "*/x/*", "b/1", "a*1", "*many*"];
 
 type Json = Record<string, unknown>;
+
+/** Work that is repeated with random pauses. */
+type Activity = readonly [pauseMsMax: number, work: (prng: Prng) => Promise<void>];
+
+interface Log {
+  readonly revisions: (Json & { revision: number; changes: (Json & { key: string })[] })[];
+  readonly gaps: readonly { from: number; to: number }[];
+}
 
 export class Trial {
   readonly #site: Site;
@@ -29,66 +38,173 @@ export class Trial {
   readonly #prng: Prng;
   readonly #count: (what: string) => void;
   #authors: Author[] = [];
-  /** The changes of the timelines that a restore has left, as far as the archive had them. */
-  readonly #abandoned: Change[][] = [];
   /** The first revision of the current timeline. */
   #firstRevision = 1;
-  /** A revision of the current timeline from which on every revision follows a base. */
-  #restorableRevision = 1;
+  /** The number of members that one replacement fault replaces. */
+  readonly #replacedCount: number;
 
   constructor(site: Site, seed: number, count: (what: string) => void) {
     this.#site = site;
     this.#model = site.model;
     this.#prng = createPrng(seed);
     this.#count = count;
+    this.#replacedCount = seed % 4 < 2 ? 1 : 3;
   }
 
   async run(rounds: number): Promise<void> {
     const [site, prng] = [this.#site, this.#prng];
-    await site.start();
-    await this.#begin(() => site.startArchiver());
-    const restores = [1 + prng.below(rounds - 1), 1 + prng.below(2 * rounds)];
+    await site.enableAuth();
+    this.#moveHome(site.home);
+    await this.#write(20);
+    const kinds = [
+      () => this.#restart(false),
+      () => this.#restart(true),
+      () => this.#replace(),
+      () => this.#recover(),
+    ];
+    // Every seed has each kind of fault, and a longer seed has some of them again.
+    const extra = Array.from({ length: Math.max(0, rounds - 2) }, () => pick(prng, kinds));
+    const faults = [...kinds, ...extra].map((inject) => ({ inject, step: prng.below(3 * rounds) }));
     for (let round = 0; round < rounds; round++) {
-      if (restores.includes(round)) await this.#restore();
-      for (let step = 0; step < 3; step++) {
+      for (let step = 3 * round; step < 3 * round + 3; step++) {
         await this.#write(prng.below(60));
         if (this.#chance(40)) await this.#compact(prng);
-        await this.#checkLog(this.#drawLargeSelection());
-        await this.#checkRevert();
+        for (const fault of faults) if (fault.step === step) await fault.inject();
+        const selection = this.#drawLargeSelection();
+        for (const member of site.cluster.members) await this.#checkLog(member, selection);
+        await this.#checkRevert(this.#drawMember());
       }
-      await this.#checkHistory();
-      await this.#checkGet();
-      await this.#checkDiff();
+      await this.#checkHistory(this.#drawMember());
+      await this.#checkGet(this.#drawMember());
+      await this.#checkDiff(this.#drawMember());
     }
-    await this.#checkLog({ prefixes: [] });
+    for (const member of site.cluster.members) await this.#checkWholeLog(member);
   }
 
-  /** Writes before the archiver has a base of the timeline, so that some changes are only in that base. */
-  async #begin(startArchiver?: () => Promise<void>): Promise<void> {
+  #moveHome(member: Member): void {
+    this.#site.moveHome(member);
     this.#authors = authorNames.map((name) => new Author(name, this.#site.connect(name), this.#model));
-    this.#firstRevision = this.#site.compactRevision;
-    await this.#write(20);
-    await startArchiver?.();
-    await this.#site.awaitArchive();
-    this.#restorableRevision = await this.#site.settle();
   }
 
-  async #restore(): Promise<void> {
-    const archived = await this.#site.awaitArchive();
-    const changes = this.#model.changes.filter(({ revision }) => revision <= archived);
-    this.#abandoned.push(changes);
-    // The archive may or may not get these writes before the member is killed.
-    await this.#write(5);
-    const restorable = changes.filter(({ revision }) => revision >= this.#restorableRevision);
-    const target =
-      this.#chance(60) && restorable.length > 0 ? pick(this.#prng, restorable).revision : undefined;
-    const fork = await this.#site.restore(target);
-    assert.ok(
-      target === undefined ? fork >= archived : fork === target,
-      `the timeline forks at revision ${fork}`,
+  #moveHomeFrom(victim: Member): void {
+    const { home, cluster } = this.#site;
+    if (home === victim) this.#moveHome(cluster.members.find((member) => member !== victim)!);
+  }
+
+  #drawMember(): Member {
+    return pick(this.#prng, this.#site.cluster.members);
+  }
+
+  /** Kills a member just after a compaction, while it may be saving the changes, and starts it again. */
+  async #restart(needsSnapshot: boolean): Promise<void> {
+    const [site, prng] = [this.#site, this.#prng];
+    const victim = this.#drawMember();
+    this.#moveHomeFrom(victim);
+    const role = victim === (await site.cluster.leader()) ? "the leader" : "a follower";
+    const snapshotCount = site.snapshotCountOf(victim);
+    await this.#write(10);
+    await this.#compact(prng);
+    await sleep(prng.below(20));
+    site.log.push(`${victim.name} is killed`);
+    await victim.kill();
+    for (let part = 0; part < 3; part++) {
+      await this.#write(needsSnapshot ? CATCH_UP_ENTRIES : prng.below(5));
+      if (needsSnapshot || this.#chance(50)) await this.#compact(prng);
+    }
+    victim.spawn();
+    // On a slow host, the load alone would make the member need a snapshot.
+    await (needsSnapshot ? this.#underLoad(() => victim.ready(60_000)) : victim.ready(60_000));
+    await this.#checkArrival(victim);
+    const hasInstalled = site.snapshotCountOf(victim) > snapshotCount;
+    assert.ok(hasInstalled || !needsSnapshot, `${victim.name} has installed no snapshot`);
+    this.#count(
+      `kill: ${role}, ${hasInstalled ? "which then installs a snapshot" : "which needs no snapshot"}`,
     );
-    this.#count(`restore: ${target === undefined ? "the latest point" : "an earlier point"}`);
-    await this.#begin();
+  }
+
+  /** Replaces members one after another. Each new member then lists and reverts a change that precedes all of that. */
+  async #replace(): Promise<void> {
+    const [site, model, prng] = [this.#site, this.#model, this.#prng];
+    const first = prng.below(3);
+    const victims = [...site.cluster.members, ...site.cluster.members].slice(
+      first,
+      first + this.#replacedCount,
+    );
+    const keyOf = ({ name }: Member) => `replaced/${name}`;
+    for (const victim of victims)
+      for (const value of ["good", "bad"]) await pick(prng, this.#authors).put(keyOf(victim), value);
+    const successors = new Map<string, Member>();
+    for (const victim of victims) {
+      this.#moveHomeFrom(victim);
+      await this.#write(35);
+      await this.#compact(prng);
+      site.log.push(`${victim.name} is removed`);
+      const successor = await this.#underLoad(async () => {
+        await site.cluster.remove(victim, 60_000);
+        return site.addMember();
+      });
+      successors.set(keyOf(victim), successor);
+      // A revert without a prefix could undo the changes that are needed below.
+      await this.#checkArrival(successor, { mayRevert: false });
+    }
+    for (const [key, member] of successors) {
+      const { revision } = model.changesOf(key).at(-1)!;
+      assert.ok(revision < site.compactRevision, `the store still has revision ${revision}`);
+      const selection = { prefixes: [key], rev: [revision, revision] } as const;
+      await this.#checkLog(member, selection);
+      await this.#checkRevert(member, selection);
+      assert.equal(model.changesOf(key).at(-1)!.after?.value, "good");
+    }
+    this.#count(`replacement: ${victims.length === 1 ? "one member" : "all members"}`);
+  }
+
+  /** Forces a new cluster from one member, which may have missed the latest writes, and adds two members to it. */
+  async #recover(): Promise<void> {
+    const site = this.#site;
+    const survivor = this.#drawMember();
+    const isStale = this.#chance(60);
+    this.#moveHomeFrom(survivor);
+    // The survivor must not be left with a gap that only the lost members could fill.
+    await this.#checkWholeLog(survivor);
+    const lastRevision = await site.killSettled(survivor);
+    if (isStale) {
+      await this.#write(20);
+      await this.#compact(this.#prng);
+    }
+    const { changes } = this.#model;
+    await site.recover(survivor, lastRevision);
+    this.#firstRevision = site.compactRevision;
+    this.#moveHome(survivor);
+    await this.#checkWholeLog(survivor);
+    const discarded = changes.findLast(({ revision }) => revision > lastRevision);
+    if (discarded !== undefined) {
+      const { exitCode, stderr } = await site.attempt(survivor, `get a --prefix --rev ${discarded.revision}`);
+      assert.equal(exitCode, GAP_EXIT_CODE, `the exit code for a discarded state: ${stderr}`);
+    }
+    while (site.cluster.members.length < 3)
+      await this.#checkArrival(await this.#underLoad(() => site.addMember()));
+    this.#count(`forced recovery: ${discarded === undefined ? "with every write" : "with discarded writes"}`);
+  }
+
+  /** Runs a random command on a member that may still be fetching changes, and then waits until it lists all changes. */
+  async #checkArrival(member: Member, { mayRevert = true } = {}): Promise<void> {
+    const checks = [
+      () => this.#checkLog(member, this.#drawLargeSelection()),
+      () => this.#checkHistory(member),
+      () => this.#checkGet(member),
+      () => this.#checkDiff(member),
+      ...(mayRevert ? [() => this.#checkRevert(member)] : []),
+    ];
+    await pick(this.#prng, checks)();
+    await this.#checkWholeLog(member);
+  }
+
+  /** Runs `work` while all authors write and the cluster compacts. */
+  #underLoad<T>(work: () => Promise<T>): Promise<T> {
+    return this.#alongside(work, 20, [
+      ...this.#authors.map((author): Activity => [400, (prng) => author.write(prng)]),
+      [1_000, (prng) => this.#compact(prng)],
+    ]);
   }
 
   async #write(count: number): Promise<void> {
@@ -106,20 +222,28 @@ export class Trial {
   }
 
   /** Runs a command, often while the cluster compacts and `writers` write. The model then has all their writes. */
-  async #disturb<T>(command: () => Promise<T>, writers = this.#authors): Promise<T> {
+  #disturb<T>(command: () => Promise<T>, writers = this.#authors): Promise<T> {
+    const activities = (this.#chance(60) ? writers : []).map(
+      (author): Activity => [80, (prng) => author.write(prng)],
+    );
+    if (this.#chance(30)) activities.push([150, (prng) => this.#compact(prng)]);
+    return this.#alongside(command, 5, activities);
+  }
+
+  /** @param countMax - Limits the repetitions of each activity, which keeps the history of a seed short on a slow host. */
+  async #alongside<T>(
+    command: () => Promise<T>,
+    countMax: number,
+    activities: readonly Activity[],
+  ): Promise<T> {
     let isRunning = true;
-    const repeat = async (pauseMsMax: number, work: (prng: Prng) => Promise<void>): Promise<void> => {
+    const others = activities.map(async ([pauseMsMax, work]) => {
       const prng = createPrng(this.#prng.below(2 ** 31));
-      // The limit keeps the history of a seed short on a slow host.
-      for (let count = 0; count < 5 && isRunning; count++) {
+      for (let count = 0; count < countMax && isRunning; count++) {
         await sleep(prng.below(pauseMsMax));
         await work(prng);
       }
-    };
-    const others = [
-      ...(this.#chance(60) ? writers : []).map((author) => repeat(80, (prng) => author.write(prng))),
-      ...(this.#chance(30) ? [repeat(150, (prng) => this.#compact(prng))] : []),
-    ];
+    });
     const running = command().finally(() => {
       isRunning = false;
     });
@@ -166,12 +290,25 @@ export class Trial {
     return one.revision <= other.revision ? [one, other] : [other, one];
   }
 
-  async #checkLog(selection: Selection): Promise<void> {
+  #checkWholeLog(member: Member): Promise<void> {
+    return this.#site.proveComplete(member, () => this.#checkLog(member, { prefixes: [] }));
+  }
+
+  async #checkLog(member: Member, selection: Selection): Promise<void> {
     const start = this.#model.revision;
-    type Log = { revisions: (Json & { revision: number; changes: (Json & { key: string })[] })[] };
-    const { revisions, ...rest } = await this.#disturb(() =>
-      this.#site.expect<Log>(`log ${wordsOf(selection)} --patch`),
+    const partial: Log[] = [];
+    const log = await this.#disturb(() =>
+      this.#site.expect<Log>(member, `log ${wordsOf(selection)} --patch`, ({ json }) => partial.push(json)),
     );
+    for (const each of partial) this.#compareLog(each, selection, start);
+    if (partial.length > 0) this.#count("log: a gap that was then filled");
+    const { revisions: _, ...rest } = log;
+    assert.deepEqual(rest, { more: false, compactRevision: null, gaps: [] });
+    this.#count(`log: ${this.#reachOf(this.#compareLog(log, selection, start))}`);
+  }
+
+  /** Asserts that a list has exactly the selected changes outside its gaps, and returns the oldest revision. */
+  #compareLog({ revisions, gaps }: Log, selection: Selection, start: number): number | undefined {
     const listed = revisions.flatMap((entry) =>
       entry.changes.sort(byKey).map(({ key, type, before, after }) => ({
         key,
@@ -182,7 +319,11 @@ export class Trial {
       })),
     );
     const end = Math.max(start, revisions[0]?.revision ?? 0);
-    const selected = this.#model.select(selection).filter(({ revision }) => revision <= end);
+    const selected = this.#model
+      .select(selection)
+      .filter(
+        ({ revision }) => revision <= end && !gaps.some(({ from, to }) => revision >= from && revision <= to),
+      );
     const expected = selected
       .sort((left, right) => right.revision - left.revision || byKey(left, right))
       .map((change) => {
@@ -191,13 +332,11 @@ export class Trial {
         return { key, type, before, after, ...this.#stampOf(change) };
       });
     assertSameList(listed, expected);
-    assert.deepEqual(rest, { more: false, compactRevision: null, gaps: [] });
-    this.#count(`log: ${this.#reachOf(selected.at(-1)?.revision)}`);
+    return selected.at(-1)?.revision;
   }
 
-  async #checkRevert(): Promise<void> {
+  async #checkRevert(member: Member, drawn = this.#drawLargeSelection()): Promise<void> {
     const [site, model] = [this.#site, this.#model];
-    const drawn = this.#drawLargeSelection();
     // What is written while the command runs must not be selected, or the selection would depend on timing.
     const isClosed = drawn.rev?.[1] !== undefined;
     const selection = isClosed ? drawn : { by: [pick(this.#prng, authorNames)], ...drawn };
@@ -207,20 +346,20 @@ export class Trial {
     const startRevision = await site.settle();
     const selected = model.select(selection);
     const line = `revert ${wordsOf(selection)} --yes -m ${commandOrigin.note}`;
-    const result = await this.#disturb(() => site.run<RevertReport>(line), writers);
+    const result = await this.#disturb(() => site.run<RevertReport>(member, line), writers);
     const leases = [aliveBefore, await readLeases()] as const;
     judgeRevert(result, { model, selected: new Set(selected), startRevision, leases, count: this.#count });
     this.#count(`reverts: ${this.#reachOf(selected[0]?.revision)}`);
   }
 
-  async #checkHistory(): Promise<void> {
+  async #checkHistory(member: Member): Promise<void> {
     const start = this.#model.revision;
     const { key } = pick(
       this.#prng,
       this.#model.changes.filter((change) => keys.includes(change.key)),
     );
     const { changes, ...rest } = await this.#disturb(() =>
-      this.#site.expect<{ changes: Json[] }>(`history ${key}`),
+      this.#site.expect<{ changes: Json[] }>(member, `history ${key}`),
     );
     const listed = changes.map((each) => ({
       after: each["type"] === "put" ? stateIn(each) : undefined,
@@ -236,25 +375,23 @@ export class Trial {
     this.#count(`history: ${this.#reachOf(expected.at(-1)!.revision)}`);
   }
 
-  async #checkGet(): Promise<void> {
-    const changes = pick(this.#prng, [this.#model.changes, ...this.#abandoned]);
+  async #checkGet(member: Member): Promise<void> {
+    const { changes } = this.#model;
     const [change, under] = [pick(this.#prng, changes), pick(this.#prng, prefixes)];
     const line = `get ${under} --prefix --rev ${change.revision}`;
-    const { kvs } = await this.#disturb(() => this.#site.expect<{ kvs: Json[] }>(line));
+    const { kvs } = await this.#disturb(() => this.#site.expect<{ kvs: Json[] }>(member, line));
     const expected = [...lastChanges(changes, under, change.revision).values()].filter(({ after }) => after);
     assertSameList(
       kvs.map((kv) => [kv["key"], stateIn(kv)]),
       expected.map(({ key, after }) => [key, after]),
     );
-    this.#count(
-      `get: ${this.#model.changes.includes(change) ? this.#reachOf(change.revision) : "a discarded state"}`,
-    );
+    this.#count(`get: ${this.#reachOf(change.revision)}`);
   }
 
-  async #checkDiff(): Promise<void> {
+  async #checkDiff(member: Member): Promise<void> {
     const [[{ revision: from }, { revision: to }], under] = [this.#drawChanges(), pick(this.#prng, prefixes)];
     const { changes } = await this.#disturb(() =>
-      this.#site.expect<{ changes: Json[] }>(`diff ${under} --rev ${from}..${to}`),
+      this.#site.expect<{ changes: Json[] }>(member, `diff ${under} --rev ${from}..${to}`),
     );
     const old = lastChanges(this.#model.changes, under, from);
     const expected = [...lastChanges(this.#model.changes, under, to).values()].filter(
@@ -265,7 +402,7 @@ export class Trial {
       expected.map(({ key, after, revision }) => [key, old.get(key)?.after, after, revision]),
     );
     for (const [index, change] of expected.entries()) {
-      // A restore drops the stamps of the keys, and a compaction can remove one before it is read.
+      // A compaction can remove a stamp before it is read.
       const isLost =
         changes[index]!["authorKind"] === undefined && change.revision <= this.#site.compactRevision;
       if (!isLost) assert.deepEqual(stampIn(changes[index]!), this.#stampOf(change));
@@ -280,8 +417,8 @@ export class Trial {
 
   #reachOf(revision: number | undefined): string {
     if (revision === undefined) return "nothing selected";
-    if (revision < this.#firstRevision) return "across a restore";
-    return revision <= this.#site.compactRevision ? "from the archive" : "from the cluster";
+    if (revision < this.#firstRevision) return "across a forced recovery";
+    return revision <= this.#site.compactRevision ? "from the change log" : "from the store";
   }
 
   #chance(percent: number): boolean {

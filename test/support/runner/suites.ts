@@ -200,7 +200,7 @@ export const suites = {
     needs: ["etcd"],
   },
   "undo-model": {
-    summary: "log, history and revert over a cluster and its archive, against a model that forgets nothing",
+    summary: "log, history and revert on three members with faults, against a model that forgets nothing",
     command: tsx("test/e2e/undo-model/run.ts"),
   },
   procedures: {

@@ -25,7 +25,7 @@ const table = {
     [0.6, "disk --sample"],
     [0.6, "robustness --sample --jobs 2"],
     [0.2, "kill --kills 5 --keys 20000 --seed 1 --ready-limit-ms none"],
-    [0.4, "undo-model --seed 2 --rounds 2"],
+    [0.8, "undo-model --seed 2 --rounds 2"],
     [1.5, "procedures --seed 201 --steps 3"],
     [5.5, "commands"],
     [6, "unit-slow"],
