@@ -30,6 +30,10 @@ const POLL_MS = 1_000;
 const HISTORY_SHARE_MAX = 0.6;
 /** Share of the quota that such a compaction must be able to free. Otherwise a nearly full store would compact after each write. */
 const FREED_SHARE_MIN = 0.01;
+/** Used share of the quota from which such a compaction starts even if it is harmful. */
+const PRESSING_SHARE = 0.8;
+/** Age from which a revision is unlikely to be needed by a watcher that reconnects. */
+const SETTLED_MS = 60_000;
 
 /** Returns whether old versions take so much of the quota that the leader compacts them, although no retention is set. */
 export function isHistoryNearQuota({ settings, kv, usedBytes, quotaBytes }: MemberNode): boolean {
@@ -49,8 +53,8 @@ export function isHistoryNearQuota({ settings, kv, usedBytes, quotaBytes }: Memb
  * - In revision mode it keeps the newest `retentionRevisions`. Like etcd, it compacts every five minutes. It
  *   compacts earlier only if half of the storage quota is used, because a busy store can fill the rest in
  *   that time.
- * - Without a retention, it compacts the older half of the revisions when old versions near the storage quota. Undo
- *   loses nothing by that, because the change log keeps them.
+ * - Without a retention, it compacts the older half of the revisions when old versions near the storage quota. It
+ *   waits as long as it can if those revisions are recent, or if the change log cannot keep them.
  */
 export class AutoCompactor {
   readonly #node: MemberNode;
@@ -102,6 +106,7 @@ export class AutoCompactor {
     // The size says nothing until an earlier compaction has freed its space.
     if (kv.finishedCompactRevision < kv.compactRevision) return;
     const revision = Math.ceil((Math.max(kv.compactRevision, FIRST_REVISION) + kv.currentRevision) / 2);
+    if (usedBytes < PRESSING_SHARE * quotaBytes && !this.#isHarmless(revision)) return;
     this.#log.info("compacting the older history, because it is filling the storage quota", {
       revision,
       usedBytes,
@@ -123,6 +128,14 @@ export class AutoCompactor {
         });
       },
     );
+  }
+
+  /** Returns whether a compaction of half the history should cost neither undo nor a watch. */
+  #isHarmless(revision: number): boolean {
+    const { kv, changeLog, commitTimes, clock } = this.#node;
+    const { sizeBytes, sizeInUseBytes } = kv.stats();
+    const isKept = changeLog.isEnabled && changeLog.sizeLimitBytes >= (sizeBytes - sizeInUseBytes) / 2;
+    return isKept && clock.wallMs() - (commitTimes.timeOf(revision) ?? 0) >= SETTLED_MS;
   }
 
   /**

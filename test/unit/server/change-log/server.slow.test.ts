@@ -64,6 +64,16 @@ describe("A server with the default change log", () => {
     });
   }
 
+  it("leaves the history of a large deletion in the store while the quota has room, if the change log cannot keep it", async () => {
+    const { node } = await start({ "quota-backend-bytes": String(QUOTA_BYTES), "change-log-retention": "0" });
+    const value = randomBytes(QUOTA_BYTES / 100);
+    for (let index = 0; index < 66; index++) await client.put(`key/${index}`, value);
+    await client.delete("key/", "key0");
+    // Each write that grows the store makes the leader check, and the next write follows a compaction that it has proposed.
+    for (const key of ["first", "second"]) await client.put(key, "");
+    assert.ok(node.kv.compactRevision <= 1);
+  });
+
   it("lists and takes back a deletion of more keys than fit in a page or are sorted at once (rocksdb)", async () => {
     const { node } = await start({ storage: "rocksdb" });
     const keys = Array.from({ length: 21_000 }, (_, index) => `k/${String(index).padStart(5, "0")}`);
