@@ -1,6 +1,7 @@
 /** Implements `metastore compact`, which discards the key history before a revision. */
 
 import { Args, Flags } from "@oclif/core";
+import type { MetaStoreError } from "../client/index.ts";
 import { ConnectedCommand, parseWholeNumber } from "../tools/cli/index.ts";
 import { confirm, optionalYesFlag, shouldAsk } from "../tools/cli/terminal/confirm.ts";
 
@@ -55,8 +56,13 @@ MetaStore moves the old versions to its change log, where log, history and rever
           ];
       await confirm({ action, details: [detail], yes: false });
     }
-    const header = await client.kv.compact(revision, { physical: flags.physical, forget: flags.forget });
-    if (out.isJson) await out.json({ revision: header.revision, compacted: revision });
+    const header = await client.kv
+      .compact(revision, { physical: flags.physical, forget: flags.forget })
+      .catch((error: MetaStoreError) => {
+        // The leader may have compacted by itself, as it does after a large deletion. That is what "now" asks for.
+        if (given !== undefined || error.etcdCode !== "compacted") throw error;
+      });
+    if (out.isJson) await out.json({ revision: header?.revision ?? revision, compacted: revision });
     else await out.line(`${flags.forget ? "compacted and forgot up to" : "compacted"} revision ${revision}`);
   }
 }
