@@ -265,6 +265,8 @@ export class CompactedError extends MetaStoreError {
   readonly oldestTime: Date | undefined;
   /** @internal True if the call asked for a time instead of a revision. */
   readonly isForTime: boolean;
+  /** @internal The prefix that the change log leaves out, if that is why the read has failed. */
+  readonly excludedPrefix: string | undefined;
   readonly #details: Partial<MetaStoreErrorFields>;
 
   /**
@@ -280,6 +282,7 @@ export class CompactedError extends MetaStoreError {
     details: Partial<MetaStoreErrorFields> & {
       isNewTimeline?: boolean;
       isForTime?: boolean;
+      excludedPrefix?: string;
       oldestTime?: Date | undefined;
     } = {},
   ) {
@@ -288,6 +291,7 @@ export class CompactedError extends MetaStoreError {
     this.compactRevision = compactRevision;
     this.isNewTimeline = details.isNewTimeline ?? false;
     this.isForTime = details.isForTime ?? false;
+    this.excludedPrefix = details.excludedPrefix;
     this.oldestTime = details.oldestTime;
     this.#details = details;
   }

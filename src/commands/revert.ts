@@ -101,7 +101,7 @@ ${leaseHelp} ${planHelp}`;
       const hint = 'find the changes with "metastore log", which takes the same flags';
       throw new CommandError("NOT_FOUND", exitCode.notFound, `no change${scope} is selected`, hint);
     }
-    const { plan, authors, from, to } = planned;
+    const { plan, authors, from, to, start } = planned;
     if (plan.length === 0 && !out.isJson)
       out.notice("Nothing to revert: the keys are already as they were before the selected changes.");
     await this.carryOut(plan, flags, {
@@ -109,7 +109,7 @@ ${leaseHelp} ${planHelp}`;
       out,
       command: "revert",
       note: flags.message ?? `revert ${from === to ? from : `${from}..${to}`}`,
-      fields: { fromRevision: from, toRevision: to },
+      fields: { fromRevision: from, toRevision: to, ...(start && { compactRevision: start.to + 1 }) },
       authors,
       conflicts: {
         cause: "changed again later",

@@ -50,8 +50,10 @@ export async function readPastRange(
   const response = await parts.innerCaller.callWithRetries(methods.pastRange, request, options);
   const { header, records, more, count, gap, excluded } = response;
   if (gap !== undefined) {
-    const message = `revision ${revision} has been compacted, and the change log leaves out the prefix ${JSON.stringify(toUtf8(excluded))}`;
-    throw new CompactedError(gap.to, "", excluded === EMPTY ? {} : { message });
+    if (excluded === EMPTY) throw new CompactedError(gap.to, "");
+    const excludedPrefix = toUtf8(excluded);
+    const message = `revision ${revision} has been compacted, and the change log leaves out the prefix ${JSON.stringify(excludedPrefix)}`;
+    throw new CompactedError(gap.to, "", { message, excludedPrefix });
   }
   prefix.removeFrom({ kvs: records });
   return { header: toHeader(header), kvs: records.map((record) => new KeyValue(record)), more, count };

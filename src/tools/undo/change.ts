@@ -26,6 +26,8 @@ export interface Change {
   readonly before: Version | undefined;
   readonly after: Version | undefined;
   readonly stamp: JsonStamp;
+  /** The stamp of `before`, if it is known. */
+  readonly beforeStamp: JsonStamp | undefined;
 }
 
 /** Some keys. */
@@ -33,6 +35,8 @@ export interface KeySet {
   /** Ranges that contain the keys, and do not overlap. A user needs permission to read only these. */
   readonly ranges: readonly KeyRange[];
   has(key: ByteString): boolean;
+  /** Returns true if the set is known to have no key with this prefix. */
+  leavesOut(prefix: ByteString): boolean;
 }
 
 /** A past state. With neither field, it is the latest state. */

@@ -175,7 +175,8 @@ export class LogReader {
     };
     const query = { ...period, ...selection.filters, ...values, ...order, keys: selection.keys, from, to };
     let entry: LogEntry | undefined;
-    for await (const { changes, endsWithinRevision, gap } of this.#pastReader.readChanges(query)) {
+    for await (const { changes, endsWithinRevision, gap, excluded } of this.#pastReader.readChanges(query)) {
+      for (const prefix of excluded) this.#pastReader.reportExcluded(prefix);
       for (const change of changes) {
         if (!selection.includes(change, period)) continue;
         if (entry?.revision !== change.revision) {

@@ -15,7 +15,7 @@ import { UsageError } from "../../lib/errors.ts";
 import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
 import { ExplainedError } from "../cli/errors/explained-error.ts";
 import { currentRevision, explainCompacted, resolveRevision, revisionSince } from "../cli/input/points.ts";
-import { quotedKey } from "../cli/output/escape.ts";
+import { keyText, quotedKey, shellWord } from "../cli/output/escape.ts";
 import type { Output } from "../cli/output/output.ts";
 import { ProgressLine } from "../cli/terminal/progress.ts";
 import { type Change, type KeySet, type PastKeys, type Point, stampOf, toVersion } from "./change.ts";
@@ -34,6 +34,8 @@ export interface ChangePage {
   readonly endsWithinRevision: boolean;
   /** Revisions that follow the changes of this page, and that cannot be read. */
   readonly gap: Gap | undefined;
+  /** The prefixes that may have selected keys, and whose changes the change log has left out of this page. */
+  readonly excluded: readonly ByteString[];
 }
 
 export class PastReader {
@@ -98,7 +100,6 @@ export class PastReader {
   async *readChanges({ keys, ...query }: ChangeQuery): AsyncGenerator<ChangePage, void> {
     for await (const page of this.client.changePages({ ...query, targets: keys.ranges })) {
       this.#advance(page.changes.length);
-      for (const prefix of page.excluded) this.#reportExcluded(prefix);
       const changes = page.changes
         .filter(({ record }) => keys.has(record.key))
         .map(({ record, previous }) => ({
@@ -107,8 +108,9 @@ export class PastReader {
           before: toVersion(previous),
           after: record.tombstone ? undefined : toVersion(record),
           stamp: stampOf(record.stamp),
+          beforeStamp: previous?.stamp && stampOf(previous.stamp),
         }));
-      yield { ...page, changes };
+      yield { ...page, changes, excluded: page.excluded.filter((prefix) => !keys.leavesOut(prefix)) };
     }
   }
 
@@ -160,6 +162,13 @@ export class PastReader {
   async #explain(caught: MetaStoreError | ExplainedError): Promise<never> {
     if (!isCompacted(caught)) throw caught;
     const error = caught instanceof ExplainedError ? caught.cause : caught;
+    const { excludedPrefix } = error as CompactedError;
+    if (excludedPrefix !== undefined) {
+      throw new ExplainedError(error, {
+        why: `the server's --change-log-exclude leaves ${JSON.stringify(excludedPrefix)} out of the change log`,
+        hint: `select keys that do not include that prefix; ${OLDER_HINT}`,
+      });
+    }
     const explained: unknown = await explainCompacted(this.client, error).catch((each) => each);
     const explanation = explained instanceof ExplainedError ? explained.explanation : {};
     const hint = [explanation.hint, OLDER_HINT].filter(Boolean).join("; ");
@@ -170,7 +179,8 @@ export class PastReader {
     if (!this.#isSilent) this.progress.advance(count);
   }
 
-  #reportExcluded(prefix: ByteString): void {
+  /** Says once that the changes under a prefix are missing. */
+  reportExcluded(prefix: ByteString): void {
     if (this.#reportedPrefixes.has(prefix)) return;
     this.#reportedPrefixes.add(prefix);
     this.progress.clear();
@@ -196,6 +206,16 @@ export function gapError(gaps: readonly Gap[]): CommandError {
     isStart
       ? `to select only the later ones, use --rev ${to + 1}..; ${OLDER_HINT}`
       : `another member may have them, or this one may still fetch them; select the later changes with --rev ${to + 1}.., or earlier ones with --rev A..${from - 1}`,
+  );
+}
+
+/** Returns the error for a plan that would lack the changes under an excluded prefix. */
+export function excludedError(prefix: ByteString): CommandError {
+  return new CommandError(
+    "OUT_OF_RANGE",
+    exitCode.compacted,
+    `the changes under ${quotedKey(toBytes(prefix))} have been compacted, and the server's --change-log-exclude leaves them out of the change log`,
+    `to revert only the other keys, add --exclude ${shellWord(`${keyText(toBytes(prefix))}*`)}`,
   );
 }
 

@@ -4,7 +4,7 @@ import type { ByteString } from "../../lib/bytes.ts";
 import type { Gap, Span } from "../../lib/change-log/index.ts";
 import { inBatches, readBase, readKeys, SortedList, SpilledList, type SpillFile } from "../plan/index.ts";
 import { type Change, NO_LEASE, toVersion, type Version } from "./change.ts";
-import { gapError, type PastReader } from "./past-reader.ts";
+import { excludedError, gapError, type PastReader } from "./past-reader.ts";
 import type { Selection } from "./selection.ts";
 import { authorsOf, planUndo, type Undo, type UndoPlan } from "./undo-plan.ts";
 
@@ -32,13 +32,15 @@ interface Run {
 
 /**
  * Returns the plan, and the first and the last selected revision. Returns undefined if no change is selected.
- * @throws CommandError (exit code 8) if the selection reaches into a gap.
+ * `start` is the gap before the history, if the selection may reach into it.
+ *
+ * @throws CommandError (exit code 8) if the selection reaches into another gap, or into an excluded prefix.
  */
 export async function planRevert(
   pastReader: PastReader,
   selection: Selection,
   spillFile: SpillFile,
-): Promise<(UndoPlan & Span) | undefined> {
+): Promise<(UndoPlan & Span & { readonly start: Gap | undefined }) | undefined> {
   const { client } = pastReader;
   const { keys } = selection;
   const period = await pastReader.periodOf(selection);
@@ -54,18 +56,24 @@ export async function planRevert(
 
   let [from, to] = [Number.POSITIVE_INFINITY, 0];
   let mayBeMissing = false;
+  /** The revision of the oldest version that a selected change has replaced, and that passes the filters itself. */
+  let oldestReplaced = Number.POSITIVE_INFINITY;
   const gaps: Gap[] = [];
   const selected = { ...period, ...selection.filters, keys, hasPrevious: true };
-  for await (const { changes, gap } of pastReader.readChanges(selected)) {
+  for await (const { changes, gap, excluded } of pastReader.readChanges(selected)) {
+    if (excluded.length > 0) throw excludedError(excluded[0]!);
     for (const change of changes.filter((each) => selection.includes(each, period))) {
       add(change, "selected");
       [from, to] = [Math.min(from, change.revision), Math.max(to, change.revision)];
       mayBeMissing ||= change.after?.lease !== NO_LEASE;
+      const { before, beforeStamp: stamp } = change;
+      if (stamp !== undefined && selection.includes({ after: before, stamp }, period))
+        oldestReplaced = Math.min(oldestReplaced, before!.modRevision);
     }
     if (gap !== undefined) gaps.push(gap);
   }
-  // A selection without a start means the changes that are still kept.
-  const isStartOpen = !selection.hasStart && to > 0;
+  // A selection without a start means the changes that are still kept, unless that would restore a value that it selects.
+  const isStartOpen = !selection.hasStart && to > 0 && oldestReplaced >= from;
   if (gaps.some(({ isStart }) => !(isStart && isStartOpen))) throw gapError(gaps);
   if (gaps.length > 0) pastReader.reportStart(gaps[0]!);
   if (to === 0) return undefined;
@@ -98,7 +106,7 @@ export async function planRevert(
   }
   const planned = await planUndo(client, spillFile, base, undos());
   planned.plan.counts.unchanged += unchanged;
-  return { ...planned, from, to };
+  return { ...planned, from, to, start: gaps[0] };
 }
 
 /** Escapes the zero bytes of a key, so that two of them can separate it from the revision. */

@@ -93,7 +93,11 @@ export function rangeOfKey(key: Buffer): KeyRange {
 /** Returns the set of all keys in a range. */
 export function keysIn(range: KeyRange): KeySet {
   const { key: start, rangeEnd: end } = range;
-  return { ranges: [range], has: (key) => key >= start && (end === "\0" || key < end) };
+  return {
+    ranges: [range],
+    has: (key) => key >= start && (end === "\0" || key < end),
+    leavesOut: () => false,
+  };
 }
 
 /** Returns the keys that have one of the prefixes, if there are any, and pass the patterns. */
@@ -117,6 +121,9 @@ export function keySetOf(
       names?.some((name) => key === name || (name.endsWith("/") && key.startsWith(name))) !== false &&
       (wanted.length === 0 || wanted.some((parts) => matches(key, parts))) &&
       !unwanted.some((parts) => matches(key, parts)),
+    leavesOut: (start) =>
+      unwanted.some((parts) => parts.at(-1) === "" && matches(start, parts)) ||
+      (wanted.length > 0 && !wanted.some(([first]) => first!.startsWith(start) || start.startsWith(first!))),
   };
 }
 

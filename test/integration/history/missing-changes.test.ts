@@ -1,0 +1,58 @@
+/** Runs the commands against members whose change log lacks some changes, or that compact by themselves. */
+
+import assert from "node:assert/strict";
+import {
+  cleanUp,
+  metastore,
+  startTestServer,
+  type TestServer,
+  temporaryFolder,
+} from "../support/cli-process.ts";
+
+describe("The commands, if the change log lacks changes", function () {
+  this.timeout(120_000);
+  let server: TestServer;
+  before(async () => {
+    server = await startTestServer({
+      flags: ["--listen-peer-urls=http://127.0.0.1:0", "--change-log-exclude=a/busy/"],
+    });
+  });
+  after(cleanUp);
+
+  async function run(lines: readonly string[], expectedCode = 0) {
+    const env = {
+      METASTORE_ENDPOINTS: server.endpoint,
+      METASTORE_TIMEOUT: "1m",
+      XDG_STATE_HOME: temporaryFolder(),
+    };
+    const { exitCode, stdout, stderr } = await metastore(["batch"], { stdin: lines.join("\n"), env });
+    assert.equal(exitCode, expectedCode, stderr);
+    return { stdout: stdout.toString(), stderr };
+  }
+
+  it("revert writes nothing until the user leaves out an excluded prefix, which log and rollback name", async () => {
+    await run(["put a/busy/k 1", "put a/k 1", "del a/ --prefix --yes", "compact now --physical"]);
+    assert.match((await run(["log a/"])).stderr, /under "a\/busy\/" are left out/);
+    assert.match((await run(["rollback a/ --prefix --rev 3 --yes"], 8)).stderr, /--change-log-exclude/);
+    const revert = "revert a/ --since 1d --deleted --yes";
+    assert.match((await run([revert], 8)).stderr, /add --exclude 'a\/busy\/\*'/);
+    assert.match((await run([`${revert} --exclude 'a/busy/*'`])).stdout, /^CREATE\ta\/k\n1 created/);
+  });
+
+  it("revert without a start names the start of the history, and does not restore a value of the same mistake", async () => {
+    await run([
+      "put b/k bad -m OPS-1",
+      "put c/k good",
+      "compact now --forget",
+      "put b/k worse -m OPS-1",
+      "put c/k bad -m OPS-1",
+    ]);
+    await run(["revert b/ --note OPS-1 --yes"], 8);
+    const report = JSON.parse((await run(["revert c/ --note OPS-1 --yes -o json"])).stdout);
+    assert.equal(report.compactRevision, report.fromRevision - 1);
+  });
+
+  it("compact now succeeds if the store is already compacted", async () => {
+    await run(["compact now", "compact now --physical"]);
+  });
+});
