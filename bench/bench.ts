@@ -1,7 +1,7 @@
 /**
  * The default benchmark of `npm run bench`. Runs the same workloads against MetaStore and the reference etcd,
  * alternating between them, and prints the results as Markdown tables. With `--compare REV` it compares the
- * working tree with a Git revision instead.
+ * working tree with a Git revision instead, and with `--compare-flag=FLAG` with a server that has that flag.
  *
  * With `--write`, it also saves the results and regenerates docs/reports/benchmarks.md and the README's
  * chart. README.md in this folder describes all options.
@@ -23,6 +23,7 @@ import {
   type Engine,
   etcd,
   findEtcd,
+  type MetaStoreOptions,
   metaStore,
   type ServerUnderTest,
 } from "./harness/server-under-test.ts";
@@ -112,15 +113,23 @@ async function compareWithRevision(name: string, settings: ComparisonSettings): 
   build(repositoryRoot);
   const revision = buildRevision(name, settings.folder);
   try {
-    const engine = flags.engines?.[0] ?? "memory";
-    const subject = metaStore({ title: "working tree", engine });
-    const base = metaStore({ title: revision.name, program: revision.program, engine });
-    const results = await measurePoints(planOf(flags), () => [subject, base], settings);
-    const rows = rowsOf(results, [{ label: engine, subject: subject.title, base: base.title }]);
-    print([`${subject.title} / ${base.title}:`, "", ...workloadTable(rows), ...revisionTable(rows)]);
+    await compareWithBase({ title: revision.name, program: revision.program }, settings);
   } finally {
     revision.remove();
   }
+}
+
+/** Compares the working tree with another MetaStore server on the same engine. */
+async function compareWithBase(
+  options: Omit<MetaStoreOptions, "engine">,
+  settings: ComparisonSettings,
+): Promise<void> {
+  const engine = flags.engines?.[0] ?? "memory";
+  const subject = metaStore({ title: "working tree", engine });
+  const base = metaStore({ ...options, engine });
+  const results = await measurePoints(planOf(flags), () => [subject, base], settings);
+  const rows = rowsOf(results, [{ label: engine, subject: subject.title, base: base.title }]);
+  print([`${subject.title} / ${base.title}:`, "", ...workloadTable(rows), ...revisionTable(rows)]);
 }
 
 /** Measures points on several servers, and prints the pairings' results. */
@@ -172,6 +181,8 @@ async function main(folder: string): Promise<void> {
   console.log(`${generator.title}, ${seconds} s per run, ${repeat} interleaved repetitions`);
   if (flags.revision !== undefined) return compareWithRevision(flags.revision, settings);
   checkBuild();
+  if (flags.baseFlag !== undefined)
+    return compareWithBase({ title: flags.baseFlag, flags: [flags.baseFlag] }, settings);
   await compareWithEtcd(settings);
   if (flags.hasBare) await measureTransports(settings);
   if (flags.hasGrowth)

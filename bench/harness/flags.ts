@@ -20,6 +20,8 @@ export interface BenchFlags {
   readonly generator: "loadgen" | "etcd";
   /** Git revision to compare the working tree with, instead of etcd. */
   readonly revision: string | undefined;
+  /** Flag of a second MetaStore server to compare the default one with, instead of etcd. */
+  readonly baseFlag: string | undefined;
   readonly members: number | undefined;
   readonly to: "all" | "leader";
   /** Undefined selects each workload's default engines. */
@@ -42,6 +44,7 @@ const RESTRICTING_OPTIONS = [
   "clients",
   "keys",
   "compare",
+  "compare-flag",
   "members",
   "to",
   "tls",
@@ -63,6 +66,7 @@ export function readFlags(args: readonly string[]): BenchFlags {
       against: { type: "string", default: "etcd" },
       generator: { type: "string" },
       compare: { type: "string" },
+      "compare-flag": { type: "string" },
       members: { type: "string" },
       to: { type: "string" },
       storage: { type: "string" },
@@ -93,6 +97,7 @@ export function readFlags(args: readonly string[]): BenchFlags {
     against: values.against,
     generator: generatorOf(values.generator ?? "loadgen"),
     revision: values.compare,
+    baseFlag: values["compare-flag"],
     members: number(values.members) ?? (values.tls ? 1 : undefined),
     to: values.to === "leader" ? "leader" : "all",
     engines: values.storage === undefined ? undefined : enginesOf(values.storage),
@@ -108,12 +113,15 @@ export function readFlags(args: readonly string[]): BenchFlags {
 }
 
 function check(flags: BenchFlags): void {
-  const { revision, storeKeys, hasGrowth, hasBare, engines = [], members = 1 } = flags;
-  if (revision !== undefined) {
+  const { revision, baseFlag, storeKeys, hasGrowth, hasBare, engines = [], members = 1 } = flags;
+  if (revision !== undefined && baseFlag !== undefined)
+    throw new Error("--compare cannot be combined with --compare-flag");
+  if (revision !== undefined || baseFlag !== undefined) {
+    const option = revision === undefined ? "--compare-flag" : "--compare";
     if (storeKeys.length > 0 || hasGrowth || hasBare)
-      throw new Error("--compare supports only workloads, not --only store, growth or bare");
+      throw new Error(`${option} supports only workloads, not --only store, growth or bare`);
     if (engines.length > 1)
-      throw new Error("--compare needs a single engine: use --storage memory or --storage rocksdb");
+      throw new Error(`${option} needs a single engine: use --storage memory or --storage rocksdb`);
   }
   if (flags.isResumed && !flags.isWritten) throw new Error("--resume needs --write");
   if (flags.isTls && members > 1) throw new Error("--tls supports only a single member");

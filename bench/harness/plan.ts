@@ -60,6 +60,7 @@ const definitions = {
   kubernetes: { title: "Kubernetes mix", section: "kubernetes", clients: [50], hasRocksDb: true, keys: 0 },
   put: { ...small, title: "put", clients: [1, 100, 1_000], hasRocksDb: true },
   "put-paced": { ...small, title: "put, fixed rate", clients: [1_000], generatorName: "put" },
+  "put-rounds": { ...small, title: "put with compactions", isOptional: true },
   txn: { ...small, title: "txn" },
   range: { ...small, title: "get", hasRocksDb: true, group: "reads" },
   "range-serializable": { ...small, title: "serializable get", isOptional: true, group: "reads" },

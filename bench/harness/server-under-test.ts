@@ -43,16 +43,17 @@ export interface MetaStoreOptions {
   readonly engine: Engine;
   readonly program?: string;
   readonly keys?: number;
+  readonly flags?: readonly string[];
 }
 
 export function metaStore(options: MetaStoreOptions): ServerUnderTest {
-  const { engine, program, keys } = options;
+  const { engine, program, keys, flags = [] } = options;
   return {
     title: options.title ?? serverTitles[engine],
     kind: "metastore",
     ...(program === undefined ? {} : { program }),
     ...(keys === undefined ? {} : { keys }),
-    flags: [...QUOTA_FLAGS, "--storage", engine],
+    flags: [...QUOTA_FLAGS, "--storage", engine, ...flags],
   };
 }
 

@@ -87,6 +87,8 @@ func run(s settings) error {
 		return report(kubernetes(s, connections))
 	case "put-compacting":
 		return report(putAndCompact(s, connections))
+	case "put-rounds":
+		return report(putRounds(s, connections))
 	case "delete-prefix":
 		return report(deletePrefix(s, connections))
 	case "filtered-scan":
