@@ -10,6 +10,7 @@ const benchmarks = new Map([
   ["watchers", "./watcher-memory.ts"],
   ["client", "./client-gets.ts"],
   ["authors", "./authors.ts"],
+  ["change-log", "./change-log.ts"],
   ["profile", "./profiling/profile.ts"],
 ]);
 
