@@ -3,8 +3,9 @@
  *
  *     block, block, ..., times, index, summary, trailer
  *
- * Each part before the summary is compressed with Brotli, and the part that refers to it has its checksum. The summary is the
- * file's header. It comes last because the file is written in one pass. The trailer has the length and the checksum of the summary.
+ * Each part before the summary is compressed with Brotli, unless it is a raw block, and the part that refers to it has its checksum.
+ * The summary is the file's header. It comes last because the file is written in one pass. The trailer has the length and the
+ * checksum of the summary.
  */
 
 import { brotliCompressSync, brotliDecompressSync, constants } from "node:zlib";
@@ -19,12 +20,14 @@ export const FILE_SUFFIX = ".changes";
 /** Length to which the keys in the index are cut, in bytes. */
 export const INDEX_KEY_BYTES_MAX = 256;
 
-/** The place of a compressed part in its file, and the CRC-32 of its compressed bytes. */
+/** The place of a part in its file, and the CRC-32 of its stored bytes. */
 export type Extent = readonly [offset: number, length: number, checksum: number];
 
 /** One entry of the index. It bounds the keys and positions of a block's changes, so a reader need not rely on their order. */
 export interface BlockEntry {
   readonly extent: Extent;
+  /** True if the block is stored without compression. */
+  readonly isRaw?: true;
   readonly keyMin: ByteString;
   readonly keyMax: ByteString;
   readonly revisionMin: number;

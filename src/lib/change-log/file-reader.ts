@@ -57,8 +57,8 @@ export class ChangeFileReader {
     });
   }
 
-  async block({ extent }: BlockEntry, selection: BlockSelection): Promise<Change[]> {
-    return decodeBlock(await this.#readPart(extent), selection);
+  async block({ extent, isRaw }: BlockEntry, selection: BlockSelection): Promise<Change[]> {
+    return decodeBlock(await this.#readPart(extent, isRaw), selection);
   }
 
   /** Verifies every checksum, including that of the summary on disk. */
@@ -77,8 +77,9 @@ export class ChangeFileReader {
     this.#disk.cleanUp(() => this.#handle.close());
   }
 
-  async #readPart(extent: Extent): Promise<Buffer> {
-    return decompress(await readChecked(this.#disk, this.#handle, extent).catch(this.#noteDamage));
+  async #readPart(extent: Extent, isRaw = false): Promise<Buffer> {
+    const bytes = await readChecked(this.#disk, this.#handle, extent).catch(this.#noteDamage);
+    return isRaw ? bytes : decompress(bytes);
   }
 
   readonly #noteDamage = (error: unknown): never => {

@@ -23,8 +23,14 @@ const BLOCK_CHANGES_MIN = 48;
 const BLOCK_BYTES_MAX = 512 * 1024;
 /** Size of the compressed blocks that are written to the disk together. */
 const WRITE_BYTES = 256 * 1024;
+/**
+ * If a block keeps more than this share of its size when compressed, the next `RAW_BLOCKS` are stored as they are. Compression is
+ * the largest cost of a save, and gains nothing for encrypted values.
+ */
+const COMPRESSED_SHARE_MAX = 0.9;
+const RAW_BLOCKS = 7;
 
-type Bounds = { -readonly [Field in Exclude<keyof BlockEntry, "extent">]: BlockEntry[Field] };
+type Bounds = { -readonly [Field in Exclude<keyof BlockEntry, "extent" | "isRaw">]: BlockEntry[Field] };
 
 export class ChangeFileWriter {
   /** Size of the finished blocks before compression. */
@@ -35,6 +41,7 @@ export class ChangeFileWriter {
   #bounds: Bounds | undefined;
   #blockChanges = 0;
   #changeCount = 0;
+  #rawBlocksLeft = 0;
   #unwritten: Buffer[] = [];
   #unwrittenBytes = 0;
 
@@ -75,12 +82,17 @@ export class ChangeFileWriter {
     if (bounds === undefined) return;
     const block = this.#encoder.take();
     const cut = (key: ByteString) => key.slice(0, INDEX_KEY_BYTES_MAX) as ByteString;
-    const extent = this.#append(block);
-    this.#index.push({ ...bounds, keyMin: cut(bounds.keyMin), keyMax: cut(bounds.keyMax), extent });
+    const isRaw = this.#rawBlocksLeft > 0;
+    const stored = isRaw ? block : compress(block);
+    if (isRaw) this.#rawBlocksLeft--;
+    else if (stored.length > COMPRESSED_SHARE_MAX * block.length) this.#rawBlocksLeft = RAW_BLOCKS;
+    const keys = { keyMin: cut(bounds.keyMin), keyMax: cut(bounds.keyMax) };
+    this.#index.push({ ...bounds, ...keys, extent: this.#append(stored), ...(isRaw && { isRaw }) });
     this.rawBytes += block.length;
     this.#bounds = undefined;
     this.#blockChanges = 0;
-    if (this.#unwrittenBytes >= WRITE_BYTES) await this.#flush();
+    // A raw block shares its memory with the encoder, so it must be written before the next change is added.
+    if (isRaw || this.#unwrittenBytes >= WRITE_BYTES) await this.#flush();
   }
 
   /**
@@ -104,19 +116,18 @@ export class ChangeFileWriter {
       timeMsMax: times.reduce((highest, [, timeMs]) => Math.max(highest, timeMs), 0),
       changeCount: this.#changeCount,
       rawBytes: this.rawBytes,
-      times: this.#append(Buffer.from(JSON.stringify(steps))),
-      index: this.#append(Buffer.from(JSON.stringify(this.#index))),
+      times: this.#append(compress(Buffer.from(JSON.stringify(steps)))),
+      index: this.#append(compress(Buffer.from(JSON.stringify(this.#index)))),
     });
     this.#unwritten.push(summary);
     await this.#flush();
   }
 
   #append(part: Buffer): Extent {
-    const compressed = compress(part);
     const offset = this.#target.sizeBytes + this.#unwrittenBytes;
-    this.#unwritten.push(compressed);
-    this.#unwrittenBytes += compressed.length;
-    return [offset, compressed.length, crc32(compressed)];
+    this.#unwritten.push(part);
+    this.#unwrittenBytes += part.length;
+    return [offset, part.length, crc32(part)];
   }
 
   async #flush(): Promise<void> {

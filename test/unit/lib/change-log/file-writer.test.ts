@@ -1,0 +1,56 @@
+import assert from "node:assert/strict";
+import { randomBytes } from "node:crypto";
+import type { ByteString } from "../../../../src/lib/bytes.ts";
+import { ChangeFileReader } from "../../../../src/lib/change-log/file-reader.ts";
+import { ChangeDisk, ChangeFileWriter } from "../../../../src/lib/change-log/index.ts";
+import type { Fs } from "../../../../src/lib/fs/fs.ts";
+import { SimClock } from "../../../simulation/environment/clock.ts";
+
+/** Writes each value as a block of its own, and returns a reader of the file. */
+async function fileOf(values: readonly string[]): Promise<ChangeFileReader> {
+  let bytes = Buffer.alloc(0);
+  const target = {
+    sizeBytes: 0,
+    async append(buffers: readonly Uint8Array[]): Promise<void> {
+      bytes = Buffer.concat([bytes, ...buffers]);
+      target.sizeBytes = bytes.length;
+    },
+  };
+  const writer = new ChangeFileWriter(target);
+  for (const [sub, value] of values.entries()) {
+    const fields = { modRevision: 2, createRevision: 2, version: 1, lease: 0n, tombstone: false };
+    const record = {
+      ...fields,
+      sub,
+      key: `k${sub}` as ByteString,
+      value: value as ByteString,
+      stamp: undefined,
+    };
+    writer.add({ record, previous: undefined });
+    await writer.endBlock();
+  }
+  await writer.finish({ from: 2, to: 2 }, { timelineId: "t", excluded: [], writtenAtMs: 1 }, []);
+  const handle = {
+    size: async () => bytes.length,
+    read: async (into: Buffer, offset: number) => bytes.copy(into, 0, offset),
+  };
+  const fs = { open: async () => handle } as unknown as Fs;
+  return ChangeFileReader.open(new ChangeDisk(fs, new SimClock()), "file");
+}
+
+describe("ChangeFileWriter", () => {
+  it("stores the seven blocks after an incompressible one as they are, and then compresses again", async () => {
+    const texts = [..."abcdefghi"].map((letter) => letter.repeat(4_000));
+    const values = [randomBytes(4_000).toString("latin1"), ...texts];
+    const reader = await fileOf(values);
+    const index = await reader.index();
+    assert.deepEqual(
+      index.flatMap(({ isRaw }, block) => (isRaw ? [block] : [])),
+      [1, 2, 3, 4, 5, 6, 7],
+    );
+    for (const [block, entry] of index.entries()) {
+      const [change] = await reader.block(entry, { hasKey: () => true, keysOnly: false });
+      assert.equal(change?.record.value, values[block]);
+    }
+  });
+});
