@@ -124,9 +124,10 @@ export const suites = {
     command: ["node", "scripts/coverage.js"],
   },
   "full-storage": {
-    summary: "Crashes and corruption at every step of the WAL, the engines, backups and the archiver",
+    summary:
+      "Crashes and corruption at every step of the WAL, the engines, backups, the archiver and the change log",
     ...tests(
-      /unit\/.*\/(wal\/(crash|corruption)|rocks-database|(bolt|backup)\/reader|backup\/restore|archiver)(\.slow)?|contract\/disk-database/,
+      /unit\/.*\/(wal\/(crash|corruption)|rocks-database|(bolt|backup)\/reader|backup\/restore|archiver|change-log\/model)(\.slow)?|contract\/disk-database/,
       { jobs: 2, isFull: true },
     ),
     needs: ["age"],
