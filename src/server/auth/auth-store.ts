@@ -202,7 +202,9 @@ export class AuthStore {
     const userBefore = isOfUser ? this.#users.get(name) : undefined;
     const roleBefore = isOfRole ? this.#roles.get(role) : undefined;
     const holders =
-      kind === "roleDelete" ? this.userNames().filter((each) => this.#userNamed(each).roles.includes(role)) : [];
+      kind === "roleDelete"
+        ? this.userNames().filter((each) => this.#userNamed(each).roles.includes(role))
+        : [];
     switch (kind) {
       case "enable":
         this.#enable(change.tokenKey);

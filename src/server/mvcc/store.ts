@@ -33,6 +33,7 @@ import {
 } from "../storage/index.ts";
 import { andThen, type MaybePromise } from "../util/maybe-promise.ts";
 import { runSliced, type Steps } from "../util/time-slicing.ts";
+import { ChangeReader } from "./change-reader.ts";
 import {
   type CompactionHash,
   type CompactionObserver,
@@ -40,7 +41,6 @@ import {
   type CompactorOptions,
   stoppedClock,
 } from "./compaction.ts";
-import { ChangeReader } from "./change-reader.ts";
 import { LeaseAttachments } from "./lease-attachments.ts";
 import { OperationCounts } from "./operation-counts.ts";
 import { readSetOfRange, readSetOfTxn } from "./prefetch.ts";
@@ -62,7 +62,15 @@ import { assertNoPutUnder, assertRunnable, chooseTxn, runReadTxn, runTxn, TxnTim
 import { isAffordable, VisitedBytes } from "./txn/txn-budget.ts";
 import { TxnPrefetcher } from "./txn/txn-prefetch.ts";
 import { assertPuttable, copiedBytesOf, type WriteSteps, WriteTransaction } from "./txn/write-transaction.ts";
-import type { ChangeSaver, CommitListener, ContentHash, KvReader, KvWriter, LastChange, LeaseDirectory } from "./types.ts";
+import type {
+  ChangeSaver,
+  CommitListener,
+  ContentHash,
+  KvReader,
+  KvWriter,
+  LastChange,
+  LeaseDirectory,
+} from "./types.ts";
 import { type WatchSource, watchSourceOf } from "./watch-events.ts";
 
 const DELETES_PER_SLICE_MAX = 1_000;
@@ -344,7 +352,10 @@ export class Store implements KvReader, KvWriter {
 
   /** Opens a reader of the changes after `revision`, which must not be below `intactRevision`. Close it to let compactions proceed. */
   openChanges(revision: number): ChangeReader {
-    assert(revision >= this.intactRevision, "cannot read changes whose previous versions may have been removed");
+    assert(
+      revision >= this.intactRevision,
+      "cannot read changes whose previous versions may have been removed",
+    );
     return new ChangeReader(this.#engine, this.#compactor.pin(revision), this.#epochCheck());
   }
 
