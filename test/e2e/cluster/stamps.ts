@@ -142,9 +142,11 @@ class Scenario {
 
   async #compact(): Promise<void> {
     const { revision } = this.#written.at(-10)!;
-    await this.#as("root", this.#cluster.members[0]!, (client) =>
-      client.kv.compact(revision, { physical: true }),
-    );
+    await this.#as("root", this.#cluster.members[0]!, async ({ kv }) => {
+      await kv.compact(revision, { physical: true });
+      // Otherwise the change log would supply the stamps that the store is meant to keep.
+      await kv.compact(revision, { forget: true });
+    });
     await this.#etcd.kv.compact(revision, { physical: true });
     for (const version of this.#written.filter((each) => each.revision < revision)) {
       const newest = this.#written.findLast((each) => each.key === version.key && each.revision <= revision);

@@ -293,11 +293,13 @@ describe("CLI commands against a single server", function () {
     assert.equal(await text(["get", "r/", "r/2"]), "r/1\ta\\tb\\nc\n");
   });
 
-  it("get reads an old revision, and exits with 8 once it is compacted", async () => {
+  it("get reads an old revision, and exits with 8 once it is forgotten", async () => {
     const first = (await client.kv.put("h", "1")).header.revision;
     const second = JSON.parse(await text(["put", "h", "2", "--json"])).revision;
     assert.equal(await text(["get", "h", "--rev", String(first)]), "1");
     assert.equal((await run(["compact", String(second)])).exitCode, 0);
+    assert.equal(await text(["get", "h", "--rev", String(first)]), "1");
+    assert.equal((await run(["compact", String(second), "--forget"])).exitCode, 0);
     const { exitCode, stderr } = await run(["get", "h", "--rev", String(first)]);
     assert.equal(exitCode, 8);
     assert.match(stderr, /compacted/);

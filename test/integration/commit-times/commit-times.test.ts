@@ -80,9 +80,11 @@ describe("The client's lookup of revisions by commit time", function () {
     assert.throws(() => client.list(allKeys, { at: between, revision: 1 }), /cannot be combined/);
   });
 
-  it("fails with the oldest available revision and time if the requested time has been compacted", async () => {
+  it("fails with the oldest available revision and time if the requested time has been forgotten", async () => {
     assert.deepEqual(await client.oldest(), { revision: 1, time: undefined });
     await client.kv.compact(second);
+    assert.equal(await client.revisionAt(between), first);
+    await client.kv.compact(second, { forget: true });
     const [firstTime, time] = await client.commitTimes([first, second]);
     assert.equal(firstTime, undefined);
     assert.deepEqual(await client.oldest(), { revision: second, time });

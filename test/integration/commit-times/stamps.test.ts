@@ -191,7 +191,10 @@ for (const storage of ["memory", "rocksdb"]) {
       const old = await client.put("kept", "1", { note: "old" });
       const current = await client.put("kept", "2", { note: "current" });
       const before = await stampOf("kept", current.revision);
-      await client.kv.compact((await client.put("other", "2")).revision, { physical: true });
+      const { revision } = await client.put("other", "2");
+      await client.kv.compact(revision, { physical: true });
+      assert.equal((await stampOf("kept", old.revision))?.note, "old");
+      await client.kv.compact(revision, { forget: true });
       for (const isRestarted of [false, true]) {
         if (isRestarted) await cluster.members[0].kill().then(() => cluster.members[0].restart());
         assert.equal(await stampOf("kept", old.revision), undefined);

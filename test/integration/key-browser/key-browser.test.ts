@@ -122,7 +122,7 @@ describe("The interactive key browser (metastore browse)", function () {
     await shows(/Stopped searching for "many": 1,000 of/);
   });
 
-  it("steps back and forth through a key's history, including a deletion, and reports when the history is compacted", async () => {
+  it("steps back and forth through a key's history, including a deletion, and reports when the history is gone", async () => {
     await client.put("past/k", "one");
     await client.delete("past/k");
     await client.put("past/k", "two");
@@ -138,7 +138,7 @@ describe("The interactive key browser (metastore browse)", function () {
       type("]");
       await shows(step);
     }
-    await cluster.compact(revision);
+    await client.kv.compact(revision, { forget: true });
     type("[");
     await shows(/history has been compacted/);
     type("\u001b[");
