@@ -148,7 +148,8 @@ export class LogMember {
   /** Returns a summary of all the state that the log determines, for comparing members. */
   async summary() {
     const { store, lessor, position } = this.state;
-    const { finishedCompactRevision: _, ...meta } = this.state.meta();
+    // Each member removes compacted versions at its own pace.
+    const { finishedCompactRevision: _, intactRevision: __, ...meta } = this.state.meta();
     const { liveKeys, sizeInUseBytes } = store.stats();
     const view = lessor.openSnapshot();
     const leases = new Map(
