@@ -107,7 +107,7 @@ export function replay<Result>(
 
 /** Describes everything that a state machine replicates, except the key that signs tokens. */
 export async function describeState(state: StateMachine): Promise<object> {
-  const { finishedCompactRevision: _, auth: __, ...meta } = state.meta();
+  const { finishedCompactRevision: _, intactRevision: __, auth: ___, ...meta } = state.meta();
   const { users } = state.authorizer;
   const accounts = users.userNames().map((name) => users.user(name));
   const auth = [users.isEnabled, users.revision, accounts, users.roleNames()];

@@ -71,7 +71,8 @@ describe("encodeBackup", () => {
       ["authRevision", number(6)],
     ]);
     assert.deepEqual(await bucket("authRoles"), [["r", "\n\x01r\x12\x08\x08\x02\x12\x01a\x1a\x01b"]]);
-    const before = decodeAuthRecords(toBytes(state.authorizer.users.encoded()));
+    // etcd's format has no place for the changes to users and roles.
+    const { history: _, ...before } = decodeAuthRecords(toBytes(state.authorizer.users.encoded()));
     const after = decodeAuthRecords(toBytes(authRecordsOf(authBuckets(state.authorizer.users.encoded()))));
     assert.deepEqual(after, {
       ...before,
