@@ -161,7 +161,7 @@ export class MetaStoreError extends Error {
     this.retryable = this.outcome === "not-applied" && isRetryable(fields.grpc, fields.message);
   }
 
-  /** @internal True if the time ran out before the server answered. That does not show whether the server is running. */
+  /** @internal True if the time ran out before the server responded. That does not show whether the server is running. */
   get hasTimedOut(): boolean {
     return this.code === "DEADLINE_EXCEEDED" || this.reason === "connectTimeout";
   }

@@ -191,7 +191,7 @@ export interface RetryOptions {
   /**
    * Receives each failure after which the operation keeps trying, such as a lost connection. It is meant for logging.
    *
-   * @defaultValue One process warning if no endpoint has answered yet. Later retries are not reported
+   * @defaultValue One process warning if no endpoint has responded yet. Later retries are not reported
    */
   readonly onRetry?: ((error: MetaStoreError) => void) | undefined;
 }

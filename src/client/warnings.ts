@@ -35,7 +35,7 @@ export class Warnings {
 
   /**
    * Returns the function through which an operation reports its retries. It calls the application's `onRetry`. Without
-   * one, it warns if no endpoint has ever answered, because the address is then probably wrong and the wait would not end.
+   * one, it warns if no endpoint has ever responded, because the address is then probably wrong and the wait would not end.
    */
   retryListener(operation: string, { onRetry }: RetryOptions): (error: MetaStoreError) => void {
     if (onRetry !== undefined) return (error) => callSafely(() => onRetry(error));
@@ -43,7 +43,7 @@ export class Warnings {
       if (this.#connections.hasConnected) return;
       this.emitOnce(
         "METASTORE_UNREACHABLE",
-        `${operation} keeps trying, but no MetaStore endpoint has answered yet: ${message}; check the endpoints, or pass onRetry to report this yourself`,
+        `${operation} keeps trying, but no MetaStore endpoint has responded yet: ${message}; check the endpoints, or pass onRetry to report this yourself`,
       );
     };
   }

@@ -259,7 +259,7 @@ export class ChangeLog implements ChangeSaver {
 
   async #saveCompacted(): Promise<void> {
     const { store } = this.state;
-    // The command that has compacted the store may go on to forget the same revisions, or to begin a timeline.
+    // The command that has compacted the store may then forget the same revisions, or begin a timeline.
     await this.pause();
     const { epoch, compactRevision } = store;
     const from = this.savedRevision + 1;

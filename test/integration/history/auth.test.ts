@@ -162,7 +162,7 @@ describe("log --auth and revert --auth", function () {
     assert.deepEqual(await root.roleList(), ["app"]);
   });
 
-  it("starts anew after a restore, and says so", async () => {
+  it("lists no changes from before a restore, and reports where the list starts", async () => {
     const [dataDir, backup] = [temporaryFolder(), join(temporaryFolder(), "backup.db")];
     await run(`snapshot save ${backup}`);
     await bob.userDelete("dave");

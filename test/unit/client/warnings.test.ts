@@ -16,7 +16,7 @@ const endlessWaits: Record<string, (client: MetaStoreClient, options: RetryOptio
   "leases.keepAlive": (client, options) => client.leases.keepAlive(1n, options),
 };
 
-describe("An operation that waits for an address that has never answered", () => {
+describe("An operation that waits for an address that has never responded", () => {
   const open = openClients();
   let retryCount = 0;
   const countRetry = () => retryCount++;

@@ -35,7 +35,7 @@ const PRESSING_SHARE = 0.8;
 /** Age from which a revision is unlikely to be needed by a watcher that reconnects. */
 const SETTLED_MS = 60_000;
 
-/** Returns whether old versions take so much of the quota that the leader compacts them, although no retention is set. */
+/** Returns whether no retention is set and old versions have exceeded their share of the quota. */
 export function isHistoryNearQuota({ settings, kv, usedBytes, quotaBytes }: MemberNode): boolean {
   if (settings.autoCompaction.kind !== "quota" || kv.compactRevision === kv.currentRevision) return false;
   const { sizeBytes, sizeInUseBytes } = kv.stats();
