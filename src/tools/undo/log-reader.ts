@@ -62,16 +62,14 @@ export class LogReader {
   readonly gaps: Gap[] = [];
   readonly #pastReader: PastReader;
   readonly #query: LogQuery;
-  readonly #groupBytesMax: number;
   /** The size of the `changes` of the entry that is being read. */
   #groupBytes = 0;
   /** Created on demand, so that a short log needs no writable directory. */
   #spillFile: SpillFile | undefined;
 
-  constructor(pastReader: PastReader, query: LogQuery, groupBytesMax = GROUP_BYTES) {
+  constructor(pastReader: PastReader, query: LogQuery) {
     this.#pastReader = pastReader;
     this.#query = query;
-    this.#groupBytesMax = groupBytesMax;
   }
 
   /** @param limit - The number of revisions that the caller needs, or 0 for all. */
@@ -209,7 +207,7 @@ export class LogReader {
       entry.shared = entry.shared.slice(0, length) as ByteString;
     }
     if (detail === "summary" && entry.changes.length === SUMMARY_KEYS_MAX) return;
-    if (detail !== "summary" && this.#groupBytes >= this.#groupBytesMax) {
+    if (detail !== "summary" && this.#groupBytes >= GROUP_BYTES) {
       this.#spillFile ??= new SpillFile();
       entry.spilled.push(this.#spillFile.append(Buffer.from(JSON.stringify(entry.changes))));
       entry.changes = [];
