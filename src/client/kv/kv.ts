@@ -167,6 +167,8 @@ export class KvClient {
   async compact(revision: number, options: CompactOptions = {}): Promise<Header> {
     checkArgument("compact", "the revision", revision, kinds.whole);
     checkOptions("compact", options, { ...callOptionKinds, physical: kinds.flag, forget: kinds.flag });
+    if (options.forget && options.physical)
+      throw new TypeError("compact: the options forget and physical cannot be combined; remove physical");
     if (options.forget)
       return toHeader((await this.#caller.callWithRetries(methods.forget, { revision }, options)).header);
     const request = { revision, physical: options.physical ?? false };

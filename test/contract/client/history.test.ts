@@ -53,6 +53,7 @@ forEachServer("history, changes and diff", (server) => {
       await compactAll(server.connectAsRoot());
     }
     assert.deepEqual(types, hasChangeLog ? ["put", "put", "put"] : ["put", "compacted"]);
+    await assert.rejects(store.kv.compact(revision, { forget: true, physical: true }), TypeError);
     if (hasChangeLog) await server.connectAsRoot().kv.compact(revision + 2, { forget: true });
     await assert.rejects(historyOf(store, "k", { revision }), { etcdCode: "compacted" });
   });
