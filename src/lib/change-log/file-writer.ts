@@ -27,8 +27,8 @@ const WRITE_BYTES = 256 * 1024;
  * If a block keeps more than this share of its size when compressed, the next `RAW_BLOCKS` are stored as they are. Compression is
  * the largest cost of a save, and gains nothing for encrypted values.
  */
-const COMPRESSED_SHARE_MAX = 0.9;
-const RAW_BLOCKS = 7;
+const COMPRESSED_SHARE_MAX = 0.8;
+const RAW_BLOCKS = 15;
 
 type Bounds = { -readonly [Field in Exclude<keyof BlockEntry, "extent" | "isRaw">]: BlockEntry[Field] };
 

@@ -39,14 +39,14 @@ async function fileOf(values: readonly string[]): Promise<ChangeFileReader> {
 }
 
 describe("ChangeFileWriter", () => {
-  it("stores the seven blocks after an incompressible one as they are, and then compresses again", async () => {
-    const texts = [..."abcdefghi"].map((letter) => letter.repeat(4_000));
+  it("stores the 15 blocks after an incompressible one as they are, and then compresses again", async () => {
+    const texts = [..."abcdefghijklmnopq"].map((letter) => letter.repeat(4_000));
     const values = [randomBytes(4_000).toString("latin1"), ...texts];
     const reader = await fileOf(values);
     const index = await reader.index();
     assert.deepEqual(
       index.flatMap(({ isRaw }, block) => (isRaw ? [block] : [])),
-      [1, 2, 3, 4, 5, 6, 7],
+      Array.from({ length: 15 }, (_, block) => block + 1),
     );
     for (const [block, entry] of index.entries()) {
       const [change] = await reader.block(entry, { hasKey: () => true, keysOnly: false });
