@@ -102,7 +102,7 @@ export async function startTestNode(options: TestNodeOptions = {}): Promise<Test
           ...defaultConfig().changeLog,
           ...(options.changeLogFs === undefined && { retentionMs: 0 }),
         },
-        paths: { member: "/", changeLog: "/changes" },
+        paths: { member: "/", changeLog: "/changes", changeLogStart: "/changes-start" },
         fs: options.changeLogFs ?? new SimFs({ seed: 1 }),
         clock,
         log: silentLogger,

@@ -24,8 +24,6 @@ export interface TemporaryFile {
 export class ChangeDirectory {
   readonly path: string;
   readonly disk: ChangeDisk;
-  /** The highest revision of the file that was last found to be damaged or missing, or 0. */
-  lostRevision = 0;
   readonly #log: Logger;
   #files: readonly ChangeFile[] = [];
   /** The names of the temporary files that are in use, each with a promise that resolves when its use ends. */
@@ -115,7 +113,6 @@ export class ChangeDirectory {
       if (reader === undefined && errorCode(error) === "ENOENT") this.#dropMissing(file);
       if (reader?.isDamaged && this.#files.includes(file)) {
         this.#reportDamage(fileNameOf(file), error);
-        this.lostRevision = file.to;
         await this.remove([file]).catch(() => undefined);
       }
       throw error;
@@ -169,7 +166,6 @@ export class ChangeDirectory {
     if (!this.#files.includes(file)) return;
     this.#log.warn("a file of the change log has disappeared", { path: join(this.path, fileNameOf(file)) });
     this.#files = this.#files.filter((other) => other !== file);
-    this.lostRevision = file.to;
   }
 
   #reportDamage(name: string, error: unknown): void {

@@ -20,6 +20,7 @@ import type { Logger } from "../../lib/logger.ts";
 import { type ChangeSaver, FIRST_REVISION } from "../mvcc/index.ts";
 import { ambiguousTimeError, CLOCK_STEP_MS_MAX, type StateMachine } from "../state/index.ts";
 import type { MemberPaths } from "../storage/index.ts";
+import { HistoryStart } from "./history-start.ts";
 import { saveFile } from "./save-file.ts";
 
 /** A compaction waits this long for the log's disk, and longer by the time that its changes need at `DISK_BYTES_PER_MS_MIN`. */
@@ -28,7 +29,7 @@ const DISK_BYTES_PER_MS_MIN = 5_000;
 
 export interface ChangeLogOptions {
   readonly settings: ChangeLogSettings;
-  readonly paths: Pick<MemberPaths, "member" | "changeLog">;
+  readonly paths: Pick<MemberPaths, "member" | "changeLog" | "changeLogStart">;
   readonly fs: Fs;
   readonly clock: Clock;
   readonly log: Logger;
@@ -45,22 +46,19 @@ export class ChangeLog implements ChangeSaver {
   readonly state: StateMachine;
   readonly options: ChangeLogOptions;
   readonly directory: ChangeDirectory;
+  readonly start: HistoryStart;
   /** How large the files may be, as of the last look at the disk. */
   sizeLimitBytes = 0;
   /** True if the oldest file was deleted for lack of space, and not because of its age. */
   isCutShort = false;
-  /** Returns true if the cluster has other members, from which missing changes are fetched. */
-  hasPeers = (): boolean => false;
-  /** The revision up to which this member has given up on the changes that precede its files. */
-  #abandonedRevision = 0;
   #savedRevision: number;
   /** The store's epoch to which `#savedRevision` belongs. */
   #epoch: number;
   #saving: Promise<void> = Promise.resolve();
-  #opening: Promise<void> | undefined;
+  #opening: Promise<unknown> | undefined;
   #isClosed = false;
 
-  /** Attaches the log to the store. The disk is not used until a compaction or a query needs it. */
+  /** Attaches the log to the store. The disk is not used before `open`. */
   constructor(state: StateMachine, options: ChangeLogOptions) {
     this.state = state;
     this.options = options;
@@ -71,6 +69,7 @@ export class ChangeLog implements ChangeSaver {
     );
     this.#epoch = state.store.epoch;
     this.#savedRevision = state.store.intactRevision;
+    this.start = new HistoryStart(options.paths.changeLogStart, this.directory.disk);
     if (this.isEnabled) state.store.changeSaver = this;
   }
 
@@ -93,6 +92,16 @@ export class ChangeLog implements ChangeSaver {
       this.#savedRevision = store.intactRevision;
     }
     return Math.max(this.#savedRevision, this.firstRevision - 1);
+  }
+
+  /** The revision after which the history begins. A later change that is missing has been lost. */
+  get startRevision(): number {
+    if (!this.isEnabled) return this.savedRevision;
+    const beforeFiles = this.files.reduce(
+      (lowest, { from }) => Math.min(lowest, from - 1),
+      this.savedRevision,
+    );
+    return Math.max(this.firstRevision - 1, Math.min(this.start.revision, beforeFiles));
   }
 
   /** The revisions that the files should cover. */
@@ -119,28 +128,20 @@ export class ChangeLog implements ChangeSaver {
 
   /** Returns the gap around a revision that is forgotten, or that no file covers. */
   gapAround(revision: number): Gap {
-    const { files, span } = this;
-    if (revision < span.from && fileCovering(files, span.from) !== undefined) {
-      const toTimeMs = fileCovering(files, span.from)?.timeMsMin ?? 0;
-      return { from: FIRST_REVISION + 1, to: span.from - 1, fromTimeMs: 0, toTimeMs, isStart: true };
+    const { files, span, startRevision } = this;
+    if (revision > startRevision) {
+      const kept = { from: startRevision + 1, to: span.to };
+      return { ...gapAround(files, revision, kept, this.#savedTimeMs), isStart: false };
     }
-    const gap = gapAround(files, Math.max(revision, span.from), span, this.#savedTimeMs);
-    if (!gap.isStart) return gap;
-    // Commands accept the start of the history as final, so changes that a peer may still supply are an ordinary gap.
-    const mayArrive = gap.to > Math.max(this.#abandonedRevision, span.from - 1);
-    if (mayArrive && this.isEnabled && this.hasPeers())
-      return { ...gap, from: revision < span.from ? FIRST_REVISION + 1 : gap.from, isStart: false };
-    return { ...gap, from: FIRST_REVISION + 1 };
-  }
-
-  /** Records that no changes up to `revision` are expected from the peers. */
-  abandonThrough(revision: number): void {
-    this.#abandonedRevision = Math.max(this.#abandonedRevision, revision);
+    const toTimeMs = files.find(({ to }) => to > startRevision)?.timeMsMin ?? this.#savedTimeMs;
+    return { from: FIRST_REVISION + 1, to: startRevision, fromTimeMs: 0, toTimeMs, isStart: true };
   }
 
   /** Deletes files that are too old or too much, so that the history starts after them. */
   async discard(files: readonly ChangeFile[]): Promise<void> {
-    for (const { to } of files) this.abandonThrough(to);
+    for (const { to } of files) this.start.advanceTo(to);
+    // On a full disk, the files must go first. The upkeep then records the start in its next round.
+    await this.start.sync().catch(() => undefined);
     await this.directory.remove(files);
   }
 
@@ -152,9 +153,11 @@ export class ChangeLog implements ChangeSaver {
   }
 
   /** Reads the list of files, unless that has happened. If the disk fails, the list is empty until a later scan. */
-  open(): Promise<void> {
-    this.#opening ??= this.isEnabled ? this.directory.scan().catch(() => undefined) : Promise.resolve();
-    return this.#opening;
+  async open(): Promise<void> {
+    this.#opening ??= Promise.allSettled(
+      this.isEnabled ? [this.start.open(this.savedRevision), this.directory.scan()] : [],
+    );
+    await this.#opening;
   }
 
   save(revision: number): Promise<void> {
@@ -272,7 +275,6 @@ export class ChangeLog implements ChangeSaver {
       if (epoch !== store.epoch) return;
       const fields = { from: this.savedRevision + 1, to: compactRevision, reason: (error as Error).message };
       this.options.log.warn("could not save compacted changes, so the change log has a gap", fields);
-      this.directory.lostRevision = compactRevision;
     }
     if (epoch === store.epoch) this.#savedRevision = compactRevision;
   }

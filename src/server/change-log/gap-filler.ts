@@ -22,10 +22,11 @@ export interface Peers {
   call(peer: bigint, method: string, body: Uint8Array): Promise<Uint8Array>;
 }
 
-/** What the peers have listed during one attempt. */
-interface Offers {
-  hasResponse: boolean;
-  readonly files: ChangeFile[];
+/** A peer's response to `changeLogMethods.list`. */
+interface Offer {
+  /** The revision after which the peer's history begins. It is absent if the peer's change log is off. */
+  readonly startRevision?: number;
+  readonly files: readonly ChangeFile[];
 }
 
 export class GapFiller {
@@ -39,7 +40,6 @@ export class GapFiller {
   constructor(changeLog: ChangeLog, peers: Peers) {
     this.#changeLog = changeLog;
     this.#peers = peers;
-    changeLog.hasPeers = () => peers.ids().length > 0;
   }
 
   /** True if gaps remain that are worth another attempt by now. */
@@ -53,22 +53,18 @@ export class GapFiller {
     const { clock, log } = changeLog.options;
     const isNew = describe(changeLog.gaps) !== this.#remaining;
     if (!isNew && !this.isDue) return;
-    const { savedRevision } = changeLog;
-    const offers: Offers = { hasResponse: false, files: [] };
+    // A peer that fails may have the oldest changes, so it keeps this member's history from starting later.
+    const starts: number[] = [];
     for (const peer of this.#peers.ids()) {
       for (const gap of changeLog.gaps) {
-        await this.#fillFrom(peer, gap, offers).catch((error: Error) =>
-          log.debug("could not fetch changes from a peer", {
-            peer: peer.toString(16),
-            reason: error.message,
-          }),
-        );
+        const startRevision = await this.#fillFrom(peer, gap).catch(({ message: reason }: Error) => {
+          log.debug("could not fetch changes from a peer", { peer: peer.toString(16), reason });
+          return 0;
+        });
+        if (gap.isStart && startRevision !== undefined) starts.push(Math.min(startRevision, gap.to));
       }
     }
-    const start = changeLog.gaps.find(({ isStart }) => isStart);
-    const isOffered = offers.files.some((file) => file.from <= (start?.to ?? 0) && this.#isWanted(file));
-    if (start !== undefined && start.to <= savedRevision && offers.hasResponse && !isOffered)
-      changeLog.abandonThrough(start.to);
+    if (starts.length > 0) changeLog.start.advanceTo(Math.min(...starts));
     const remaining = describe(changeLog.gaps);
     this.#retryMs = remaining === this.#remaining ? Math.min(2 * this.#retryMs, RETRY_MS.max) : RETRY_MS.min;
     this.#retryAtMs = clock.nowMs() + this.#retryMs;
@@ -82,39 +78,50 @@ export class GapFiller {
     // The caller takes a list as final, so it must include the compactions that are still being saved.
     await (method === changeLogMethods.list ? changeLog.waitUntilSaved() : changeLog.open());
     const files = changeLog.files.filter((file) => file.from >= changeLog.firstRevision);
-    if (method === changeLogMethods.list)
-      return encodeList(files.filter((file) => file.to >= from && file.from <= to));
+    if (method === changeLogMethods.list) {
+      const offer: Offer = {
+        ...(changeLog.isEnabled && { startRevision: changeLog.startRevision }),
+        files: newestThatFit(files.filter((file) => file.to >= from && file.from <= to)),
+      };
+      return Buffer.from(JSON.stringify(offer));
+    }
     const file = files.find((each) => each.from === from && each.to === to);
     const read = file && changeLog.directory.read(file, (reader) => reader.readRaw(offset, PART_BYTES));
     return (await read?.catch(() => undefined)) ?? new Uint8Array(0);
   }
 
-  async #fillFrom(peer: bigint, gap: Span, offers: Offers): Promise<void> {
+  /** Fetches a peer's files for a gap. Returns the revision after which this member's history begins, as far as that peer can tell. */
+  async #fillFrom(peer: bigint, gap: Span): Promise<number | undefined> {
     const changeLog = this.#changeLog;
     const list = await this.#peers.call(peer, changeLogMethods.list, encodeNumbers(gap.from, gap.to, 0));
+    const offer = JSON.parse(Buffer.from(list).toString()) as Offer;
+    let { startRevision } = offer;
     let fetchedCount = 0;
-    const files = JSON.parse(Buffer.from(list).toString()) as ChangeFile[];
-    offers.hasResponse = true;
-    offers.files.push(...files);
-    for (const file of files) {
-      // A file that reaches beyond this member's own revisions could outlive them in a forced recovery.
-      if (file.to > changeLog.span.to || !this.#isWanted(file)) continue;
-      await this.#download(peer, file);
-      fetchedCount++;
+    for (const file of offer.files) {
+      if (!this.#fillsGap(file)) continue;
+      if (this.#wouldKeep(file)) {
+        await this.#download(peer, file);
+        fetchedCount++;
+      } else startRevision = Math.max(startRevision ?? 0, file.to);
     }
     if (fetchedCount > 0)
       changeLog.options.log.info("fetched missing changes from a peer", {
         peer: peer.toString(16),
         files: fetchedCount,
       });
+    return startRevision;
   }
 
-  #isWanted(file: ChangeFile): boolean {
-    const changeLog = this.#changeLog;
-    const { span, gaps, files, sizeLimitBytes, options } = changeLog;
-    if (file.from < span.from || !changeLog.isOfThisPast(file)) return false;
-    if (!gaps.some(({ from, to }) => file.to >= from && file.from <= to)) return false;
-    // The next round would delete a file that has expired, or for which the newer files leave no space.
+  #fillsGap(file: ChangeFile): boolean {
+    const { span, gaps } = this.#changeLog;
+    // A file that reaches beyond this member's own revisions could outlive them in a forced recovery.
+    if (file.from < span.from || file.to > span.to || !this.#changeLog.isOfThisPast(file)) return false;
+    return gaps.some(({ from, to }) => file.to >= from && file.from <= to);
+  }
+
+  /** Returns false if the next round would delete a file, because it has expired or the newer files leave no space for it. */
+  #wouldKeep(file: ChangeFile): boolean {
+    const { files, sizeLimitBytes, options } = this.#changeLog;
     const newerBytes = files.reduce((sum, { to, sizeBytes }) => sum + (to > file.to ? sizeBytes : 0), 0);
     return (
       newerBytes + file.sizeBytes <= sizeLimitBytes &&
@@ -141,14 +148,13 @@ function describe(gaps: readonly Gap[]): string {
   return gaps.map(({ from, to }) => `${from}-${to}`).join();
 }
 
-/** Returns a JSON list of the newest files that fit in a response, newest first. */
-function encodeList(files: readonly ChangeFile[]): Buffer {
+/** Returns the newest files whose descriptions fit in a response, newest first. */
+function newestThatFit(files: readonly ChangeFile[]): ChangeFile[] {
   let sizeBytes = 0;
-  const newest = files.toReversed().filter((file) => {
+  return files.toReversed().filter((file) => {
     sizeBytes += Buffer.byteLength(JSON.stringify(file));
     return sizeBytes <= LIST_BYTES_MAX;
   });
-  return Buffer.from(JSON.stringify(newest));
 }
 
 /** Encodes a request, which has the first and the last revision, and an offset in the file. */

@@ -49,8 +49,10 @@ export class Upkeep {
   start(): void {
     const { isEnabled, directory, options } = this.#changeLog;
     // Files from a time when the log was on would otherwise outlive their retention, and could not be forgotten.
-    if (!isEnabled) directory.disk.cleanUp((fs) => fs.removeTree(directory.path));
-    else this.#timer = options.clock.every(CHECK_MS, () => this.#check());
+    if (isEnabled) this.#timer = options.clock.every(CHECK_MS, () => this.#check());
+    else
+      for (const path of [directory.path, options.paths.changeLogStart])
+        directory.disk.cleanUp((fs) => fs.removeTree(path));
   }
 
   stop(): void {
@@ -99,6 +101,7 @@ export class Upkeep {
     await this.#eraseFromListedFiles();
     await this.#removeUnwanted();
     await this.gapFiller.fill();
+    await changeLog.start.sync();
     await this.#mergeSmallFiles();
     if (isDue) await this.#verifyOneFile();
   }
@@ -196,7 +199,7 @@ function declareMetrics(changeLog: ChangeLog, metrics: Metrics): void {
   metrics.gaugeFrom(
     "metastore_change_log_gaps",
     "Number of spans of revisions that the change log has lost, and that no peer has supplied yet.",
-    () => changeLog.gaps.filter(({ isStart, to }) => !isStart || to === directory.lostRevision).length,
+    () => changeLog.gaps.filter(({ to }) => to > changeLog.startRevision).length,
   );
   metrics.gaugeFrom(
     "metastore_undo_oldest_revision",

@@ -350,6 +350,8 @@ export class MemberNode {
     // If the member was stopped while its storage was being opened, nothing would cancel the timers.
     if (this.isEnded) throw new RequestError("stopped");
     if (this.#bootstrap !== undefined) this.raft.bootstrap(this.#bootstrap);
+    // A new change log starts where the member's own store does, and not after a snapshot from the leader.
+    void this.changeLog.open();
     this.network.setPeers(this.#initialPeers);
     if (this.state.membership.size > 0) this.membersChanged();
     this.network.start(createPeerHandler(this));

@@ -20,6 +20,8 @@ export interface MemberPaths {
   readonly database: string;
   /** The folder of the change log. It exists once a compaction has saved changes. */
   readonly changeLog: string;
+  /** Path of the file that says where the change log begins. It exists while the change log is on. */
+  readonly changeLogStart: string;
   /** Path of a marker file that exists while this member considers its storage quota exceeded. */
   readonly quotaMarker: string;
   /**
@@ -41,6 +43,7 @@ export function pathsIn(member: string): MemberPaths {
     snapshots: join(member, "snap"),
     database: join(member, "db"),
     changeLog: join(member, "changes"),
+    changeLogStart: join(member, "changes-start"),
     quotaMarker: join(member, "quota-full"),
     dataLossMarker: join(member, "past-forgotten"),
     recoveryMarker: join(member, "recovered"),

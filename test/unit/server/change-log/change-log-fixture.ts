@@ -305,3 +305,6 @@ function operationOf(write: Write): RequestOp {
     ? { case: "put", request: { ...flags, ...write } }
     : { case: "deleteRange", request: { ...flags, ...write } };
 }
+
+/** Settings with which a member soon takes a snapshot, so that a restart does not repeat its compactions. */
+export const frequentSnapshots = { snapshotCount: 10, snapshotLogBytesMin: 1, snapshotCatchUpEntries: 2 };

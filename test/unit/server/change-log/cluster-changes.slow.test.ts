@@ -10,11 +10,9 @@ import {
   urlOf,
 } from "../../../simulation/members/scripted-cluster.ts";
 import { memberStateOver } from "../../../simulation/members/state-member.ts";
-import { ChangeLogFixture, engines, SEED } from "./change-log-fixture.ts";
+import { ChangeLogFixture, engines, SEED, frequentSnapshots as settings } from "./change-log-fixture.ts";
 
 /** With these settings, a new member starts from a snapshot, and so can get the older changes only from its peers' files. */
-const settings = { snapshotCount: 10, snapshotLogBytesMin: 1, snapshotCatchUpEntries: 2 };
-
 /** Runs the steps of --force-new-cluster on the disk of a member that is down. `commit` replaces the commit index that it finds. */
 async function force(
   { clock }: ScriptedCluster,

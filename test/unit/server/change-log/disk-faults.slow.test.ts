@@ -6,7 +6,7 @@ import { fileNameOf } from "../../../../src/lib/change-log/index.ts";
 import type { Fs } from "../../../../src/lib/fs/fs.ts";
 import { MissingChangesError } from "../../../../src/server/change-log/index.ts";
 import { type SimFs, SimFsError } from "../../../simulation/environment/disk.ts";
-import { ChangeLogFixture, DIRECTORY, engines, SEED } from "./change-log-fixture.ts";
+import { ChangeLogFixture, DIRECTORY, engines, frequentSnapshots, SEED } from "./change-log-fixture.ts";
 
 /** Injects faults into the operations on the change log's files, and leaves the member's other files alone. */
 class LogFaults {
@@ -249,6 +249,24 @@ describe(`The change log on a faulty disk (METASTORE_SEED=${SEED})`, () => {
     assert.deepEqual(spansOf(await fixture.checkedGaps(member)), [[2, lostRevision]]);
   });
 
+  for (const lostCount of [1, 2]) {
+    it(`names a gap, and not the start of the history, after a restart without ${lostCount} of its 2 files`, async () => {
+      const fixture = await ChangeLogFixture.start({ settings: frequentSnapshots });
+      const member = fixture.cluster.leader;
+      await fixture.addFiles(2);
+      await fixture.writeRandomly(30);
+      await fixture.cluster.pass(6_000);
+      const lost = member.node.changeLog.files.slice(0, lostCount);
+      for (const file of lost) await member.fs.removeTree(join(DIRECTORY, fileNameOf(file)));
+      await fixture.restart(member.id, "clean");
+      const gaps = await fixture.checkedGaps(member);
+      assert.deepEqual(
+        gaps.map(({ from, to, isStart }) => [from, to, isStart]),
+        [[2, lost.at(-1)!.to, false]],
+      );
+    });
+  }
+
   for (const [condition, damage] of Object.entries(damages)) {
     it(`names a gap if a file ${condition}, and then repairs the file from a peer`, async () => {
       const fixture = await ChangeLogFixture.start({ members: 3 });
@@ -278,7 +296,8 @@ describe(`The change log on a faulty disk (METASTORE_SEED=${SEED})`, () => {
     peer.node.changeLogUpkeep.stop();
     for (const { fs } of [member, peer]) flipByte(fs, path, 10);
     await fixture.restart(member.id, "clean");
-    await cluster.until(() => member.node.changeLog.directory.lostRevision > 0);
+    const [corrupt] = await member.node.changeLog.open().then(() => member.node.changeLog.files);
+    await cluster.until(() => !member.node.changeLog.files.includes(corrupt!));
     await fixture.waitForNoGaps(member);
     assert.deepEqual(member.fs.contentOf(path), intact);
   });

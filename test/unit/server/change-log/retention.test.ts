@@ -4,7 +4,7 @@ import { fromUtf8 } from "../../../../src/lib/bytes.ts";
 import { MissingChangesError } from "../../../../src/server/change-log/index.ts";
 import { defaultConfig } from "../../../../src/server/config/index.ts";
 import { readChangeFile } from "../../lib/change-log/change-files.ts";
-import { ChangeLogFixture, DIRECTORY, SEED, under } from "./change-log-fixture.ts";
+import { ChangeLogFixture, DIRECTORY, frequentSnapshots, SEED, under } from "./change-log-fixture.ts";
 
 const DAY_MS = 86_400_000;
 
@@ -46,6 +46,42 @@ describe(`The limits of the change log (METASTORE_SEED=${SEED})`, () => {
     );
     assert.ok(changeLog.reach.revision < fixture.revision);
     assert.equal(changeLog.isCutShort, true);
+  });
+
+  it("still knows where its history starts after a restart", async () => {
+    const fixture = await ChangeLogFixture.start({
+      settings: frequentSnapshots,
+      changeLog: { sizeBytesMax: 3_000 },
+    });
+    const member = fixture.cluster.leader;
+    await fixture.addFiles(7);
+    await fixture.writeRandomly(30);
+    await fixture.cluster.pass(6_000);
+    const gaps = await fixture.checkedGaps(member);
+    await fixture.restart(member.id, "dropped");
+    assert.deepEqual(await fixture.checkedGaps(member), gaps);
+    assert.equal(gaps[0]?.isStart, true);
+  });
+
+  it("starts its history at the last compaction if it is turned on later", async () => {
+    const fixture = await ChangeLogFixture.start({
+      settings: frequentSnapshots,
+      changeLog: { retentionMs: 0 },
+    });
+    const { cluster } = fixture;
+    const member = cluster.leader;
+    await fixture.addFiles(1);
+    const compactRevision = fixture.revision;
+    await fixture.writeRandomly(30);
+    await cluster.pass(6_000);
+    cluster.kill(member.id, "clean");
+    await cluster.start(member.id, { changeLog: defaultConfig().changeLog });
+    await cluster.until(() => member.isServing);
+    await fixture.addFiles(1);
+    assert.deepEqual(
+      (await fixture.checkedGaps(member)).map(({ to, isStart }) => [to, isStart]),
+      [[compactRevision, true]],
+    );
   });
 
   it("stores no change under an excluded prefix, and says so to the queries that overlap the prefix", async () => {
