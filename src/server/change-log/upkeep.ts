@@ -22,8 +22,11 @@ const CHECK_MS = 1_000;
 const ROUND_MS = 10_000;
 /** Each file is read back this often, so that damage is repaired while the peers still have a copy. */
 const VERIFY_MS = 86_400_000;
-/** Ratio of the pauses in a merge to its work. */
-const MERGE_PAUSE_FACTOR = 4;
+/**
+ * Ratio of the pauses in a merge to its work. A merge costs more CPU time per change than the save did, and only makes queries
+ * faster, so it leaves nearly all of the time to the clients while they write.
+ */
+const MERGE_PAUSE_FACTOR = { idle: 2, duringWrites: 32 };
 /** The share of the retention by which a merge may delay the expiry of a change. */
 const MERGED_PERIOD_SHARE = 1 / 30;
 
@@ -140,14 +143,18 @@ export class Upkeep {
   async #mergeSmallFiles(): Promise<void> {
     const changeLog = this.#changeLog;
     const { clock, settings } = changeLog.options;
+    const { store } = changeLog.state;
     const endMs = clock.nowMs() + ROUND_MS;
     while (clock.nowMs() < endMs && this.#timer !== undefined) {
       const inputs = chooseMerge(changeLog.files, MERGED_PERIOD_SHARE * settings.retentionMs);
       const from = inputs?.[0]?.from;
       if (inputs === undefined || from === undefined) return;
       let resumedMs = clock.nowMs();
+      let seenRevision = store.currentRevision;
       await mergeFiles(changeLog.directory, inputs, from, async () => {
-        await pauseAfterWork({ clock, isUrgent: () => false }, resumedMs, MERGE_PAUSE_FACTOR, CHECK_MS);
+        const factor = MERGE_PAUSE_FACTOR[store.currentRevision === seenRevision ? "idle" : "duringWrites"];
+        seenRevision = store.currentRevision;
+        await pauseAfterWork({ clock, isUrgent: () => false }, resumedMs, factor, CHECK_MS);
         await changeLog.pause();
         if (from < changeLog.firstRevision)
           throw new Error("the changes that were being merged have been forgotten");
