@@ -37,7 +37,7 @@ const layerRules = layers.map(([name, path], position) => ({
 }));
 
 const modules = [
-  ...["tls", "codec", "client", "testing", "lib/change-log"],
+  ...["tls", "codec", "client", "testing", "lib/change-log", "lib/undo"],
   ...["archive", "archive/store", "doctor", "mirror", "monitor", "plan", "playground", "transfer", "tui", "undo"].map(
     (name) => `tools/${name}`,
   ),
@@ -171,16 +171,16 @@ module.exports = {
     },
     {
       name: "console-runs-in-a-browser",
-      comment: "The web console shares only the API's definitions, text formatting and the monitor's model.",
+      comment: "The web console shares only the API's definitions, text formatting, the rules of undo and the monitor's model.",
       severity: "error",
       from: { path: "^src/console/" },
-      to: { path: "^src/", pathNot: "^src/(console/|lib/(api|text)/|tools/monitor/model/index\\.ts)" },
+      to: { path: "^src/", pathNot: "^src/(console/|lib/(api|text|undo)/|tools/monitor/model/index\\.ts)" },
     },
     {
       name: "no-node-in-the-browser",
       comment: "The web console and the code that it shares may not import Node modules.",
       severity: "error",
-      from: { path: "^src/(console/|lib/(api|text)/|tools/monitor/model/)" },
+      from: { path: "^src/(console/|lib/(api|text|undo)/|tools/monitor/model/)" },
       to: { dependencyTypes: ["core"] },
     },
     {

@@ -16,6 +16,8 @@ export const authorKinds = ["user", "certificate", "address", "server"] as const
 export interface JsonStamp {
   readonly author?: string;
   readonly authorKind?: (typeof authorKinds)[number];
+  /** The name that a client without credentials gave itself. Nothing has verified it, and `author` is that client's address. */
+  readonly unverifiedName?: string;
   /** The approximate time of the change in RFC 3339 format. */
   readonly time?: string;
   readonly note?: string;
@@ -23,7 +25,9 @@ export interface JsonStamp {
 
 /** Returns the JSON fields of a stamp, or no fields if `stamp` is undefined. */
 export function toJsonStamp(
-  stamp: (Required<Omit<JsonStamp, "time">> & { readonly time: Date | undefined }) | undefined,
+  stamp:
+    | (Required<Omit<JsonStamp, "time" | "unverifiedName">> & { readonly time: Date | undefined })
+    | undefined,
 ): JsonStamp {
   if (stamp === undefined) return {};
   const { author, authorKind, time, note } = stamp;

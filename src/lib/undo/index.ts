@@ -1,0 +1,38 @@
+/** The rules of undo that the CLI and the web console share: change sets and the planner. See DESIGN.md. */
+
+export {
+  type Change,
+  type ChangeType,
+  changeTypes,
+  hasLease,
+  isSameState,
+  NO_LEASE,
+  typeOf,
+  type Version,
+} from "./change.ts";
+export {
+  type ChangeSet,
+  ChangeSetFilter,
+  type ChangeSetSpan,
+  changeCountOf,
+  changeSetId,
+  commonFolderOf,
+  durationText,
+  effectText,
+  joinChangeSets,
+  originOf,
+  parseChangeSetId,
+  SAMPLE_KEYS_MAX,
+} from "./change-set.ts";
+export { ChangeSetGrouper } from "./change-set-grouper.ts";
+export {
+  isWrite,
+  type KeyAction,
+  type Present,
+  planRevert,
+  type RevertOptions,
+  restoreActionFor,
+  type UndoStep,
+  writeRankOf,
+} from "./planner.ts";
+export { type KeyEvent, lastRuns, type Run } from "./runs.ts";

@@ -1,0 +1,160 @@
+import assert from "node:assert/strict";
+import {
+  type KeyAction,
+  type KeyEvent,
+  NO_LEASE,
+  planRevert,
+  type UndoStep,
+  type Version,
+  writeRankOf,
+} from "../../../../src/lib/undo/index.ts";
+
+/** The leases `a1` and `b2` are alive, and `dead` has ended. */
+const aliveLeases = ["a1", "b2"];
+
+/**
+ * Plans the revert of the changes by `job` in the history of one key. Each change is `AUTHOR=VALUE`, `AUTHOR=VALUE@LEASE` or
+ * `AUTHOR-` for a deletion. The author `server` deletes a key when its lease expires.
+ */
+function planOf(
+  history: string,
+  { key = "k", overwritesConflicts = false, readableFrom = 0 } = {},
+): UndoStep {
+  const events: KeyEvent[] = [];
+  let current: (Version & { author: string }) | undefined;
+  for (const [revision, text] of history.split(" ").entries()) {
+    const [, author = "", value, lease = NO_LEASE] = /^(\w+)(?:-|=(\w+)(?:@(\w+))?)$/.exec(text)!;
+    const before = current;
+    const createRevision = before?.createRevision ?? revision;
+    current =
+      value === undefined ? undefined : { value, lease, createRevision, modRevision: revision, author };
+    if (revision < readableFrom) continue;
+    const event = { key, revision, before, after: current, author };
+    if (author === "job")
+      events.push({ ...event, kind: "selected", isBeforeSelected: before?.author === "job" });
+    if (current === undefined) events.push({ ...event, kind: author === "server" ? "expiry" : "deletion" });
+  }
+  const present = { currentOf: () => current, isAlive: (lease: string) => aliveLeases.includes(lease) };
+  const steps = [...planRevert(events, present, { overwritesConflicts })];
+  assert.equal(steps.length, 1);
+  return steps[0]!;
+}
+
+type Row = readonly [behaviour: string, history: string, action: KeyAction, detail?: string];
+
+/** The detail of a row is the restored value of a put, or the later author of a conflict. */
+function table(rows: readonly Row[], options: Parameters<typeof planOf>[1] = {}): void {
+  for (const [behaviour, history, action, detail] of rows) {
+    it(`${behaviour} (${history})`, () => {
+      const step = planOf(history, options);
+      const isPut = step.action === "create" || step.action === "overwrite";
+      assert.deepEqual([step.action, isPut ? step.wanted?.value : step.laterAuthor], [action, detail]);
+    });
+  }
+}
+
+describe("planRevert", () => {
+  describe("without later changes", () => {
+    table([
+      ["restores an overwritten value", "ann=good job=bad", "overwrite", "good"],
+      ["creates a deleted key again", "ann=good job-", "create", "good"],
+      ["deletes a created key", "job=bad", "delete"],
+      ["goes back to before several changes", "ann=good job=bad job- job=worse", "overwrite", "good"],
+      [
+        "keeps another author's write between two changes",
+        "ann=old job=bad bob=new job=bad",
+        "overwrite",
+        "new",
+      ],
+      ["keeps another author's deletion between two changes", "ann=old job=bad bob- job=bad", "delete"],
+      ["leaves a key whose changes cancel out", "ann=good job=bad job=good", "unchanged"],
+    ]);
+  });
+
+  describe("with later changes", () => {
+    table([
+      ["keeps a later value", "ann=good job=bad bob=new", "conflict", "bob"],
+      ["keeps a later deletion", "ann=good job=bad bob-", "conflict", "bob"],
+      ["keeps a key that was created again", "ann=good job- app=default", "conflict", "app"],
+      [
+        "keeps a key missing that was created and deleted again",
+        "ann=good job- bob=new eve-",
+        "conflict",
+        "eve",
+      ],
+      [
+        "restores a key that has the bad value again",
+        "ann=good job=bad bob=new bob=bad",
+        "overwrite",
+        "good",
+      ],
+      ["restores a key after the undo of an undo", "ann=good job- bob=good bob-", "create", "good"],
+      ["has nothing to do for a repaired key", "ann=good job=bad bob=good", "unchanged"],
+      ["has nothing to do for a created key that is gone", "job=bad bob-", "unchanged"],
+      ["reports no conflict if the changes cancel out", "job=bad job- bob=new", "unchanged"],
+    ]);
+  });
+
+  describe("with leases", () => {
+    table([
+      ["never deletes a key with a lease", "job=bad@a1", "leased"],
+      ["removes a lease that the mistake attached", "ann=good job=good@a1", "overwrite", "good"],
+      [
+        "restores a key that expired with the mistake's lease",
+        "ann=good job=bad@dead server-",
+        "create",
+        "good",
+      ],
+      ["restores a registration whose lease is alive", "app=addr@a1 job-", "create", "addr"],
+      ["gives a key its lease back", "app=addr@a1 job=addr", "overwrite", "addr"],
+      ["replaces the mistake's lease by the earlier one", "app=addr@a1 job=bad@b2", "overwrite", "addr"],
+      ["skips a registration whose lease has ended", "app=addr@dead job-", "leased"],
+      ["accepts a registration under a new lease", "app=addr@dead job- app=addr@a1", "unchanged"],
+      ["does not take a lock from its new holder", "app=one@a1 job- job=two@b2", "leased"],
+      [
+        "keeps a key whose later lease has expired",
+        "ann=good job=bad bob=new@dead server-",
+        "conflict",
+        "server",
+      ],
+    ]);
+    for (const key of ["locks/a1", "locks/a1-7"])
+      table([[`never writes the lock ${key}`, "app=x@a1 job-", "leased"]], { key });
+  });
+
+  describe("that overwrites conflicts", () => {
+    table(
+      [
+        ["replaces a default that was created again", "ann=good job- app=default", "overwrite", "good"],
+        ["creates a key that was deleted later", "ann=good job=bad bob-", "create", "good"],
+        ["deletes a created key that was changed later", "job=bad bob=new", "delete"],
+        ["leaves a key that a process has claimed with a lease", "ann=good job- app=mine@a1", "leased"],
+      ],
+      { overwritesConflicts: true },
+    );
+  });
+
+  it("marks a restored value that the selected author wrote before the readable history", () => {
+    const history = "ann=good job=bad job=worse";
+    const partial = planOf(history, { readableFrom: 2 });
+    assert.deepEqual([partial.wanted?.value, partial.isWantedSelected], ["bad", true]);
+    assert.equal(planOf(history).isWantedSelected, false);
+  });
+
+  it("does not count an expiry among the authors", () => {
+    assert.deepEqual(planOf("ann=good job=bad@dead server-").authors, ["job"]);
+  });
+});
+
+describe("writeRankOf", () => {
+  it("orders keys by their creation, and a missing namespace of Kubernetes last", () => {
+    const rankOf = (key: string, createRevision: number) =>
+      writeRankOf({
+        key,
+        wanted: { value: "", lease: NO_LEASE, createRevision, modRevision: 9 },
+        current: undefined,
+      });
+    assert.ok(rankOf("b", 2) < rankOf("a", 3));
+    assert.ok(rankOf("a", 3) < rankOf("/registry/namespaces/shop", 1));
+  });
+});
