@@ -10,7 +10,7 @@ import { Session, type SessionOptions } from "./concurrency/session.ts";
 import type { Transaction } from "./concurrency/transaction.ts";
 import { type FollowOptions, followKeys, type KeyChange, type Synced } from "./follow/follow.ts";
 import { Mirror, type MirrorOptions } from "./follow/mirror.ts";
-import { readChangePages } from "./history/change-pages.ts";
+import { readChangePages, readReadableRanges } from "./history/change-pages.ts";
 import type { ChangePage, ChangeQuery } from "./history/change-query.ts";
 import { type ChangesOptions, changesOf } from "./history/changes.ts";
 import { type Difference, type DiffOptions, diffKeys } from "./history/diff.ts";
@@ -359,6 +359,11 @@ export class Namespace {
   /** @internal Runs the query behind the commands that list and undo changes. */
   changePages(query: ChangeQuery): AsyncIterable<ChangePage> {
     return readChangePages(this.#scope, "changes", query, {});
+  }
+
+  /** @internal Returns the ranges that the user may read, in ascending order. A single key is the range up to its successor. */
+  readableRanges(): Promise<KeyRange[]> {
+    return readReadableRanges(this.#scope);
   }
 
   /** @internal Lists a range at a revision that may be compacted. The count of the pages is then -1. */

@@ -1250,6 +1250,32 @@ export function readKeyInterval(reader: Reader): KeyInterval {
 export const encodeKeyInterval = /* @__PURE__ */ encoder(writeKeyInterval);
 export const decodeKeyInterval = /* @__PURE__ */ decoder(readKeyInterval);
 
+export interface ReadableRangesResponse {
+  readonly header: ResponseHeader | undefined;
+  /** In ascending order. They neither overlap nor touch, and each has a range_end, even if it holds one key. */
+  readonly ranges: readonly KeyInterval[];
+}
+
+export function writeReadableRangesResponse(writer: Writer, message: ReadableRangesResponse): void {
+  writer.messages(18, message.ranges, writeKeyInterval);
+  writer.message(10, message.header, writeResponseHeader);
+}
+
+export function readReadableRangesResponse(reader: Reader): ReadableRangesResponse {
+  let header: ResponseHeader | undefined;
+  const ranges: KeyInterval[] = [];
+  while (reader.hasMore) {
+    const tag = reader.tag();
+    if (tag === 10) header = reader.message(readResponseHeader);
+    else if (tag === 18) ranges.push(reader.message(readKeyInterval));
+    else reader.skip(tag);
+  }
+  return { header, ranges };
+}
+
+export const encodeReadableRangesResponse = /* @__PURE__ */ encoder(writeReadableRangesResponse);
+export const decodeReadableRangesResponse = /* @__PURE__ */ decoder(readReadableRangesResponse);
+
 export interface ChangePosition {
   readonly revision: number;
   readonly sub: number;
@@ -6273,6 +6299,12 @@ export const unaryMethods = {
     isRead: true,
     encode: encodeChangesRequest,
     decode: decodeChangesResponse,
+  },
+  readableRanges: {
+    path: "/metastorepb.History/ReadableRanges",
+    isRead: true,
+    encode: encodeKeyInterval,
+    decode: decodeReadableRangesResponse,
   },
   pastRange: {
     path: "/metastorepb.History/PastRange",

@@ -1,10 +1,10 @@
 /** Runs a query for past changes. MetaStore searches its store and its change log, and etcd is read with a watch. */
 
 import type { ChangePosition, ChangesRequest } from "../../codec/index.ts";
-import type { ByteString } from "../../lib/bytes.ts";
+import { type ByteString, OPEN_END } from "../../lib/bytes.ts";
 import { grpcCode } from "../../lib/errors.ts";
 import { closedError, inContext, isUnimplemented, MetaStoreError } from "../errors.ts";
-import { toInterval } from "../kv/key.ts";
+import { allKeys, KeyRange, prefix as keysUnder, toInterval } from "../kv/key.ts";
 import type { CallOptions } from "../options.ts";
 import type { Scope } from "../scope.ts";
 import { methods } from "../transport/methods.ts";
@@ -61,6 +61,25 @@ export async function* requestPages(
     start = next;
     limit = Math.min(limit * PAGE_GROWTH, PAGE_CHANGES_MAX);
   } while (start !== undefined);
+}
+
+/** Returns the ranges of a namespace that the user may read. etcd does not report them, so the result is then all keys. */
+export async function readReadableRanges(scope: Scope): Promise<KeyRange[]> {
+  const { prefix, parts } = scope;
+  const whole = prefix.addTo(toInterval(allKeys));
+  const relative = (key: ByteString) => key.slice(prefix.bytes.length) as ByteString;
+  try {
+    const { ranges } = await scope.run("changes", allKeys, () =>
+      parts.innerCaller.callWithRetries(methods.readableRanges, whole, {}),
+    );
+    return ranges.map(
+      ({ key, rangeEnd }) =>
+        new KeyRange(relative(key), rangeEnd === whole.rangeEnd ? OPEN_END : relative(rangeEnd)),
+    );
+  } catch (error) {
+    if (isUnimplemented(error)) return [keysUnder("")];
+    throw error;
+  }
 }
 
 /** Ends an iteration that was aborted while the caller handled an item, even if the next item has already been received. */

@@ -127,6 +127,12 @@ export class AuthStore {
     return isRoot || read.covers(range);
   }
 
+  /** Returns the keys that the caller may read, or undefined for the root role. Throws the same errors as `assertKnown`. */
+  readable(caller: Caller | undefined): KeyRanges | undefined {
+    const { isRoot, read } = this.#grantsOf(this.#authenticatedUser(caller));
+    return isRoot ? undefined : read;
+  }
+
   /**
    * Checks that the caller may write every key in the range. Throws RequestError if the caller is unknown,
    * has outdated credentials or lacks the permission.

@@ -51,6 +51,16 @@ export class KeyRanges {
     const end = this.#ends[low - 1];
     return (end === undefined || range.key < end) && reaches(end, endOf(range));
   }
+
+  /** Returns the parts of a range that are in the set, in ascending order. Each part has a `rangeEnd`. */
+  partsOf(range: KeyRange): KeyRange[] {
+    const limit = endOf(range);
+    return this.#starts.flatMap((start, index) => {
+      const key = start > range.key ? start : range.key;
+      const end = reaches(limit, this.#ends[index]) ? this.#ends[index] : limit;
+      return end === undefined || key < end ? [{ key, rangeEnd: end ?? OPEN_END }] : [];
+    });
+  }
 }
 
 function endOf({ key, rangeEnd }: KeyRange): ByteString | undefined {

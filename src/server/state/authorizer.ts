@@ -7,7 +7,7 @@ import type { PutRequest, RequestOp, TxnRequest } from "../../codec/index.ts";
 import { unreachable } from "../../lib/assert.ts";
 import { type ByteString, EMPTY } from "../../lib/bytes.ts";
 import { RequestError } from "../../lib/errors.ts";
-import { AuthStore, type Caller, type KeyRange, type KeyRanges } from "../auth/index.ts";
+import { AuthStore, type Caller, type KeyRange, KeyRanges } from "../auth/index.ts";
 import type { Lessor } from "../lease/index.ts";
 import type { Steps } from "../util/time-slicing.ts";
 import type { Command } from "./command.ts";
@@ -123,6 +123,12 @@ export class Authorizer {
   /** Returns whether a known caller may read the whole range. */
   mayRead(range: KeyRange, caller: Caller | undefined): boolean {
     return !this.users.isEnabled || this.users.mayRead(caller, range);
+  }
+
+  /** Returns the parts of a range that a known caller may read, in ascending order. */
+  readablePartsOf(range: KeyRange, caller: Caller | undefined): KeyRange[] {
+    const readable = this.users.isEnabled ? this.users.readable(caller) : undefined;
+    return (readable ?? new KeyRanges([range])).partsOf(range);
   }
 
   /** Checks read permission for each key. Yields periodically, because there may be a million keys. */

@@ -113,6 +113,7 @@ const services = {
   },
   "metastorepb.History": {
     Changes: unary("user", codec.decodeChangesRequest),
+    ReadableRanges: unary("user", codec.decodeKeyInterval),
     PastRange: unary("user", codec.decodePastRangeRequest),
     AuthChanges: unary("root", noFields),
     Forget: unary("root", codec.decodeForgetRequest),

@@ -59,6 +59,29 @@ export async function withHistory<T>(
 }
 
 /**
+ * Returns the parts of a range that the caller may read now.
+ * @throws StatusError if there are more parts than a query for changes accepts.
+ */
+export async function readableRanges(
+  { operations, call }: HistoryCall,
+  range: Interval,
+): Promise<Interval[]> {
+  const { node, credentials } = operations;
+  if (range.key === EMPTY) throw new RequestError("emptyKey");
+  await node.reads.waitForReadIndex();
+  const ranges = await credentials.authorize(
+    call,
+    (caller) => node.authorizer.assertKnown(caller),
+    (caller) => node.authorizer.readablePartsOf(range, caller),
+  );
+  if (ranges.length <= limits.changeFiltersMax) return ranges;
+  throw new StatusError(
+    grpcCode.failedPrecondition,
+    `the user may read ${ranges.length} separate key ranges, but a search for changes covers at most ${limits.changeFiltersMax}; give a prefix that contains fewer of them`,
+  );
+}
+
+/**
  * Returns one page of changes. Call this inside {@link withHistory}.
  * @throws RequestError if the query's last revision is in the future.
  */

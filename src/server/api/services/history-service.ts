@@ -8,6 +8,7 @@ import {
   encodeCommitTimesResponse,
   encodeHeaderOnlyResponse,
   encodePastRangeResponse,
+  encodeReadableRangesResponse,
   encodeStampsResponse,
   type ForgetRequest,
   type KeyVersion,
@@ -24,7 +25,14 @@ import type { VersionedRecord } from "../../storage/index.ts";
 import type { Handlers } from "../dispatch/rpc-table.ts";
 import { completeHeader, headerAt } from "../response-header.ts";
 import type { CallContext } from "../transport/transport.ts";
-import { type HistoryCall, readChanges, readRangeAt, revisionAt, withHistory } from "./history-reads.ts";
+import {
+  type HistoryCall,
+  readableRanges,
+  readChanges,
+  readRangeAt,
+  revisionAt,
+  withHistory,
+} from "./history-reads.ts";
 import { withDiskReadBudget } from "./kv/disk-reads.ts";
 import { waitForResponseTurn } from "./shared/response-turn.ts";
 import type { ServiceContext } from "./shared/service-context.ts";
@@ -46,6 +54,11 @@ const changeTypes = [undefined, "put", "delete"] as const;
 export function createHistoryService(context: ServiceContext): Handlers<"metastorepb.History"> {
   return {
     Changes: (request, call) => respondToChanges(context, request, call),
+    ReadableRanges: async (range, call) => {
+      const { node } = context;
+      const ranges = await readableRanges({ ...context, call }, range);
+      return encodeReadableRangesResponse({ header: headerAt(node.kv.currentRevision, node), ranges });
+    },
     PastRange: (request, call) => respondToPastRange(context, request, call),
     AuthChanges: (_request, call) => respondToAuthChanges(context, call),
     Forget: (request, call) => respondToForget(context, request, call),

@@ -197,6 +197,7 @@ export const casesOf: Readonly<Record<string, (cluster: ClusterState) => Case[]>
       reads,
       returnsData: true,
     })),
+  "History/ReadableRanges": () => [{ request: spanOf("\0", "\0") }],
   "History/PastRange": ({ revision }) =>
     spans.map((span) => ({ request: { ...spanOf(...span), revision }, reads: [span], returnsData: true })),
   "History/AuthChanges": () => rootOnly(),

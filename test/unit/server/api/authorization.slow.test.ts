@@ -112,7 +112,7 @@ async function restoreMembers(): Promise<void> {
 
 const changesNothing = (rpc: string): boolean =>
   methodOf(rpc).responseStream ||
-  /\/Range$|PastRange$|Changes$|Get$|List$|Status$|Authenticate$|Check$|TimeToLive$|Leases$|\/Leader$/.test(
+  /\/Range$|PastRange$|Ranges$|Changes$|Get$|List$|Status$|Authenticate$|Check$|TimeToLive$|Leases$|\/Leader$/.test(
     rpc,
   );
 
