@@ -14,6 +14,9 @@ import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
  */
 const BLOCK_BYTES = 32_768;
 
+/** Size up to which a {@link SpillFile} stays in memory. */
+const MEMORY_BYTES = 8 * 1024 * 1024;
+
 /** A {@link SortedList} sorts about `RUN_BYTES` in memory. An item counts as its size plus `ITEM_OVERHEAD_BYTES`. */
 const RUN_BYTES = 8 * 1024 * 1024;
 const ITEM_OVERHEAD_BYTES = 200;
@@ -21,9 +24,14 @@ const ITEM_OVERHEAD_BYTES = 200;
 /** The offset and length of some bytes in a {@link SpillFile}. */
 export type Extent = readonly [offset: number, length: number];
 
-/** An append-only temporary file. It is unlinked as soon as it is open, so that a crash leaves no data behind. */
+/**
+ * Append-only temporary storage. It starts in memory, so that a small plan needs no writable directory. The file is unlinked as
+ * soon as it is open, so that a crash leaves no data behind.
+ */
 export class SpillFile {
-  #descriptor: number;
+  /** All bytes, until they exceed `MEMORY_BYTES`. */
+  #memory: Buffer | undefined;
+  #descriptor: number | undefined;
   #pending: Buffer[] = [];
   #writtenBytes = 0;
   #sizeBytes = 0;
@@ -33,40 +41,57 @@ export class SpillFile {
   /** @param options - `isEncrypted` is for data that is otherwise stored only with encryption. It slows down reads. */
   constructor({ isEncrypted = false } = {}) {
     this.#cipher = isEncrypted ? newFileCipher() : undefined;
-    const path = join(tmpdir(), `metastore-spill-${secretBytes(16).toString("hex")}`);
-    this.#descriptor = explained(() => openSync(path, "wx+", 0o600));
-    unlinkSync(path);
+  }
+
+  get isOnDisk(): boolean {
+    return this.#descriptor !== undefined;
   }
 
   append(bytes: Buffer): Extent {
-    const extent = [this.#sizeBytes, bytes.length] as const;
-    if (bytes.length > 0) this.#pending.push(bytes);
+    const offset = this.#sizeBytes;
     this.#sizeBytes += bytes.length;
-    if (this.#sizeBytes - this.#writtenBytes >= BLOCK_BYTES) this.flush();
-    return extent;
-  }
-
-  flush(): void {
-    const bytes = Buffer.concat(this.#pending);
-    explained(() => writeFileSync(this.#descriptor, this.#cipher?.(bytes, this.#writtenBytes) ?? bytes));
-    this.#pending = [];
-    this.#writtenBytes = this.#sizeBytes;
+    if (!this.isOnDisk && this.#sizeBytes <= MEMORY_BYTES) {
+      this.#memory ??= Buffer.allocUnsafeSlow(MEMORY_BYTES);
+      bytes.copy(this.#memory, offset);
+      return [offset, bytes.length];
+    }
+    if (this.#memory !== undefined) this.#pending.push(this.#memory.subarray(0, offset));
+    this.#memory = undefined;
+    if (bytes.length > 0) this.#pending.push(bytes);
+    if (this.#sizeBytes - this.#writtenBytes >= BLOCK_BYTES) this.#flush();
+    return [offset, bytes.length];
   }
 
   read([offset, length]: Extent): Buffer {
-    if (offset + length > this.#writtenBytes) this.flush();
+    if (this.#memory !== undefined) return this.#memory.subarray(offset, offset + length);
+    if (offset + length > this.#writtenBytes) this.#flush();
     const bytes = Buffer.allocUnsafe(length);
     explained(() => {
-      if (readSync(this.#descriptor, bytes, 0, length, offset) < length)
-        throw new Error("the file is truncated");
+      if (readSync(this.#open(), bytes, 0, length, offset) < length) throw new Error("the file is truncated");
     });
     return this.#cipher?.(bytes, offset) ?? bytes;
   }
 
   close(): void {
-    closeSync(this.#descriptor);
+    if (this.#descriptor !== undefined) closeSync(this.#descriptor);
     // An interrupted command may still be running, and must not use a number that now belongs to another file.
     this.#descriptor = -1;
+  }
+
+  #flush(): void {
+    const bytes = Buffer.concat(this.#pending);
+    explained(() => writeFileSync(this.#open(), this.#cipher?.(bytes, this.#writtenBytes) ?? bytes));
+    this.#pending = [];
+    this.#writtenBytes = this.#sizeBytes;
+  }
+
+  #open(): number {
+    if (this.#descriptor === undefined) {
+      const path = join(tmpdir(), `metastore-spill-${secretBytes(16).toString("hex")}`);
+      this.#descriptor = openSync(path, "wx+", 0o600);
+      unlinkSync(path);
+    }
+    return this.#descriptor;
   }
 }
 
