@@ -17,11 +17,11 @@ import { CommandError, exitCode } from "./exit-codes.ts";
  * because the user has confirmed only one key.
  */
 const suggestions = {
-  get: { command: "get", flags: ["rev", "at", "archive", "identity", "keys", "count"] },
+  get: { command: "get", flags: ["rev", "at", "keys", "count"] },
   del: { command: "del", flags: ["dry-run", "prev", "message"] },
   watch: { command: "watch", flags: ["rev", "at", "prev", "initial", "events", "once", "until-rev"] },
-  rollback: { command: "rollback", flags: ["rev", "at", "archive", "identity", "dry-run", "message"] },
-  history: { command: "log", flags: ["archive", "identity", "limit"] },
+  rollback: { command: "rollback", flags: ["rev", "at", "dry-run", "message"] },
+  history: { command: "log", flags: ["limit"] },
   wait: { command: "ls", flags: [] },
   edit: { command: "ls", flags: [] },
   "role grant": { command: "role grant", flags: [] },

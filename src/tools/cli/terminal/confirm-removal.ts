@@ -3,7 +3,7 @@
 import { keyText, shellWord } from "../output/escape.ts";
 import { confirm } from "./confirm.ts";
 
-/** Time by which the suggested --since precedes the removal. It allows for the skew of clocks and the lag of the archive. */
+/** Time by which the suggested --since precedes the removal. It allows for the skew of clocks. */
 const MARGIN_MS = 60_000;
 
 /** Shows what would be lost with a user or role, and asks. Throws like {@link confirm}. */
@@ -12,7 +12,7 @@ export function confirmRemoval(
   name: string,
   losses: readonly string[],
 ): Promise<void> {
-  const details = [...losses, 'If the cluster has an archive, "revert --auth" can undo the removal.'];
+  const details = [...losses, '"revert --auth" can undo the removal.'];
   return confirm({ action: `remove the ${kind} ${keyText(Buffer.from(name))}`, details, yes: false });
 }
 
@@ -20,5 +20,5 @@ export function confirmRemoval(
 export function undoRemovalText(kind: "user" | "role", name: string): string {
   const since = new Date(Date.now() - MARGIN_MS).toISOString().replace(/\.\d+Z$/, "Z");
   const pattern = shellWord(keyText(Buffer.from(`${kind}/${name}`)));
-  return `to undo this from the archive: metastore revert --auth --deleted --since ${since} --match ${pattern}`;
+  return `to undo this: metastore revert --auth --deleted --since ${since} --match ${pattern}`;
 }
