@@ -10,11 +10,13 @@ import {
   exitCode,
   linesOfStdin,
   noteFlag,
+  type Output,
   type PackageConfig,
   readInput,
   splitWords,
   withLineNumber,
 } from "../tools/cli/index.ts";
+import { withBatchHints } from "../tools/cli/output/undo-hint.ts";
 
 export default class Batch extends BaseCommand {
   static override summary = "Run commands from stdin, one per line, in a single process.";
@@ -38,7 +40,6 @@ The batch stops at the first command that fails and exits with that command's ex
   protected override async execute(): Promise<void> {
     const { flags } = await this.parse(Batch);
     const out = this.outputFor(flags);
-    const { runLine } = this.config as PackageConfig;
     const environment = await childEnvironment(flags, process.env);
     const lines = linesOfStdin();
     for (const name of Object.keys(process.env)) if (!(name in environment)) delete process.env[name];
@@ -59,6 +60,11 @@ The batch stops at the first command that fails and exits with that command's ex
       cert: flags.cert,
       key: flags.key,
     };
+    await withBatchHints(out, () => this.#runLines(lines, out, flags["keep-going"]));
+  }
+
+  async #runLines(lines: AsyncIterable<string>, out: Output, keepsGoing: boolean): Promise<void> {
+    const { runLine } = this.config as PackageConfig;
     let firstFailure = 0;
     let number = 0;
     for await (const line of lines) {
@@ -76,7 +82,7 @@ The batch stops at the first command that fails and exits with that command's ex
       firstFailure ||= code;
       // Always stop after a usage error. The next lines may be input meant for that command, such as the
       // operations of a transaction.
-      if (!flags["keep-going"] || code === exitCode.usage) break;
+      if (!keepsGoing || code === exitCode.usage) break;
     }
     if (firstFailure !== 0) throw new ExitWith(firstFailure);
   }

@@ -25,15 +25,19 @@ import {
   toTarget,
   wholeNumberFlag,
 } from "../tools/cli/index.ts";
+import { reportWrites, type Writes, withTransaction } from "../tools/cli/output/undo-hint.ts";
 import { canPrompt, optionalYesFlag } from "../tools/cli/terminal/confirm.ts";
 import { confirmRangeDeletion } from "../tools/cli/terminal/confirm-deletion.ts";
+
+/** `writes` is absent if nothing was deleted. */
+type Deletion = DeleteResult & { readonly writes?: Writes | undefined };
 
 const zeroByte = Buffer.of(0);
 
 export default class Del extends ConnectedCommand {
   static override summary = "Delete keys.";
   static override description =
-    `Each argument is a separate key, unless --range is set. The keys are deleted in one transaction per ${limits.txnOpsMax} keys. To delete a range, use --prefix, --from-key, --range or --range-end. On a terminal, deleting a range of several keys asks first.
+    `Each argument is a separate key, unless --range is set. The keys are deleted in one transaction per ${limits.txnOpsMax} keys. To delete a range, use --prefix, --from-key, --range or --range-end. On a terminal, deleting a range of several keys asks first. After deleting several keys, the command prints how to undo that.
 
 Prints the number of keys deleted. A missing key is not an error unless --must-exist is set. An empty key with --prefix or --from-key deletes all keys, and requires --yes in a script.
 
@@ -113,11 +117,13 @@ With --if-rev or --if-value, one key is deleted only if the condition holds. Oth
     if (isConditional && (isRange || keys.length > 1)) {
       throw new UsageError("--if-rev and --if-value apply to exactly one key", "for several keys, use txn");
     }
-    const connected = await this.connect(flags);
+    // The note makes the deletion a change set of its own, even if the same author has just written the keys.
+    const note = flags.message ?? (isRange ? `del ${flags.prefix ? "--prefix" : "--range"}` : undefined);
+    const connected = await this.connect({ ...flags, message: note });
     const targets = keys.map((key) => toTarget(connected.library, key, rangeEnd, flags));
     if (isRange && !flags["dry-run"]) await confirmRangeDeletion(connected, targets, flags.yes);
     const isReporting = flags.prev || flags["dry-run"];
-    let result: DeleteResult;
+    let result: Deletion;
     if (isConditional) result = await removeIf(connected, keys[0]!, flags);
     else if (flags["dry-run"]) result = await preview(connected, targets);
     else result = await remove(connected, targets, flags.prev);
@@ -136,6 +142,7 @@ With --if-rev or --if-value, one key is deleted only if the condition holds. Oth
       const effect = flags["dry-run"] ? "would be deleted" : "deleted";
       out.remark(`${effect} · rev ${result.header.revision}`);
     }
+    reportWrites(this, out, note, result.writes);
     const missing = (isRange ? 1 : keys.length) - result.deleted;
     const key = keys.length === 1 ? keys[0] : keys.find(looksLikePrefix);
     if (!isRange && missing > 0 && key)
@@ -162,7 +169,7 @@ async function removeIf(
     readonly "dry-run": boolean;
     readonly prev: boolean;
   },
-): Promise<DeleteResult> {
+): Promise<Deletion> {
   const value = flags["if-value"];
   const { header, succeeded, responses } = await client.txn({
     if: [
@@ -172,7 +179,8 @@ async function removeIf(
     else: [op.get(key, { keysOnly: true })],
   });
   const [response] = responses;
-  if (response?.type === "delete") return { ...response, header };
+  if (response?.type === "delete")
+    return { ...response, header, writes: withTransaction(undefined, header, response.deleted) };
   const found = response?.type === "get" ? response.kvs : [];
   if (succeeded) return { header, deleted: found.length, previous: found };
   let state = `was last modified at revision ${found[0]?.revision}`;
@@ -191,9 +199,12 @@ async function remove(
   { client, library }: Connected,
   targets: readonly KeyTarget[],
   previous: boolean,
-): Promise<DeleteResult> {
-  const first = targets[0]!;
-  if (targets.length === 1) return client.kv.delete(first, { previous });
+): Promise<Deletion> {
+  if (targets.length === 1) {
+    const result = await client.kv.delete(targets[0]!, { previous });
+    return { ...result, writes: withTransaction(undefined, result.header, result.deleted) };
+  }
+  let writes: Writes | undefined;
   let deleted = 0;
   const pairs: KeyValue[] = [];
   let header: DeleteResult["header"] | undefined;
@@ -209,8 +220,9 @@ async function remove(
       deleted += response.deleted;
       pairs.push(...response.previous);
     }
+    writes = withTransaction(writes, header, deleted - (writes?.keyCount ?? 0));
   }
-  return { header: header!, deleted, previous: pairs };
+  return { header: header!, deleted, previous: pairs, writes };
 }
 
 /**

@@ -26,6 +26,7 @@ import {
   toPutRecord,
   wholeNumberFlag,
 } from "../tools/cli/index.ts";
+import { reportWrites, withTransaction } from "../tools/cli/output/undo-hint.ts";
 
 export default class Put extends ConnectedCommand {
   static override summary = "Store a value under a key.";
@@ -115,6 +116,7 @@ To make the write conditional, use one of --if-absent, --if-rev and --if-value. 
       throw withSize(error as MetaStoreError, value);
     }
     await print(out, args.key, lease, result, flags.prev);
+    reportWrites(this, out, flags.message, withTransaction(undefined, result.header, 1));
   }
 
   async #putIf(

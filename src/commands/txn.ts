@@ -24,6 +24,7 @@ import {
   withProgramName,
 } from "../tools/cli/index.ts";
 import { parseCompare, parseOperation, parseTxnText, type RevisionAt } from "../tools/cli/input/txn-text.ts";
+import { reportWrites, withTransaction } from "../tools/cli/output/undo-hint.ts";
 import { canPrompt, optionalYesFlag } from "../tools/cli/terminal/confirm.ts";
 import { confirmRangeDeletion } from "../tools/cli/terminal/confirm-deletion.ts";
 
@@ -109,6 +110,7 @@ Exits with code 6 if the conditions fail and there are no else operations. If th
     if (out.isJson) await out.json(toRecord(result));
     else await print(out, result);
     out.remark(`rev ${result.header.revision}`);
+    reportWrites(this, out, flags.message, withTransaction(undefined, result.header, writtenCountOf(result)));
     if (!result.succeeded && request.failure.length === 0) throw new ExitWith(exitCode.conditionFailed);
   }
 }
@@ -120,6 +122,16 @@ function deletedRanges(connected: Connected, { success, failure }: TxnRequest): 
     if (operation?.case !== "deleteRange" || operation.request.rangeEnd === "") return [];
     return [new connected.library.KeyRange(operation.request.key, operation.request.rangeEnd)];
   });
+}
+
+function writtenCountOf({ responses }: Pick<TxnResult, "responses">): number {
+  let count = 0;
+  for (const response of responses) {
+    if (response.type === "put") count++;
+    else if (response.type === "delete") count += response.deleted;
+    else if (response.type === "txn") count += writtenCountOf(response);
+  }
+  return count;
 }
 
 function toRecord(result: TxnResult): JsonRecord {
