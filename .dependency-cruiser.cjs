@@ -52,7 +52,7 @@ const modules = [
 const additionalEntryPoints = {
   "tools/archive": ["store/index", "store/flags"],
   "tools/archive/store": ["flags"],
-  "tools/undo": ["flags", "auth", "archived-keys"],
+  "tools/undo": ["flags", "revert-command", "auth", "archived-keys"],
   codec: ["json/txn-document"],
   "tools/monitor": ["model/index"],
   "server/storage": ["cluster-version"],

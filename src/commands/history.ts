@@ -16,7 +16,7 @@ import {
 } from "../tools/cli/index.ts";
 import { ListPrinter } from "../tools/cli/output/list-printer.ts";
 import { authorText, noteText, timeText } from "../tools/cli/output/stamp-text.ts";
-import { gapError, PastReader } from "../tools/undo/index.ts";
+import { gapError, reportStart } from "../tools/undo/index.ts";
 
 export default class History extends ConnectedCommand {
   static override summary = "List the changes of a key, newest first.";
@@ -64,8 +64,7 @@ Compacted changes are read from the change log. If still older changes may be mi
     const start = gaps.find(({ isStart }) => isStart);
     const compactRevision = start === undefined ? null : start.to + 1;
     const hasGap = gaps.some((gap) => gap !== start);
-    if (start !== undefined && out.format !== "json")
-      new PastReader(connected.client, out).reportStart(start);
+    if (start !== undefined && out.format !== "json") reportStart(out, start);
     if (count === 0 && !hasGap) {
       const reason =
         compactRevision === null

@@ -1,60 +1,91 @@
-/** Implements `metastore log`, which lists the revisions that changed the keys under a prefix. */
+/** Implements `metastore log`, which lists the change sets or the revisions that changed the keys under a prefix. */
 
 import { Flags } from "@oclif/core";
+import type { Gap } from "../lib/change-log/index.ts";
 import { UsageError } from "../lib/errors.ts";
 import { limits } from "../lib/limits.ts";
 import {
   ConnectedCommand,
-  countText,
-  keyText,
+  keyArgument,
   type Output,
   parseWholeNumber,
-  shellWord,
   withProgramName,
 } from "../tools/cli/index.ts";
-import { prefixesArg, selectionFlags } from "../tools/undo/flags.ts";
+import { selectionFlags } from "../tools/undo/flags.ts";
 import {
-  gapError,
+  ChangeSetReader,
+  commandLineFor,
   keySetOf,
   LogPrinter,
   LogReader,
+  omissionFields,
   PastReader,
+  parseSelectionArguments,
+  printChangeSets,
+  reportOmissions,
+  resolveSelection,
   Selection,
-  totalOf,
+  type SelectionArguments,
 } from "../tools/undo/index.ts";
 
-/** Number of past revisions that are listed on a terminal or with --follow, if no flag says how far back to go. */
-const defaultLimit = 20;
+/** Number of entries that are listed on a terminal or with --follow, if no flag says how far back to go. */
+const DEFAULT_LIMIT = 20;
+/** Number of changes after which a limited list of sets ends. Locks or a program that never pauses would otherwise delay it for long. */
+const SEARCHED_CHANGES = 20_000;
+
+/** What every form of the list needs. */
+interface Listing {
+  readonly out: Output;
+  readonly pastReader: PastReader;
+  readonly given: SelectionArguments;
+  readonly selection: Selection;
+  /** Maximum number of entries, or 0 for all. */
+  readonly limit: number;
+}
+
+interface Listed {
+  readonly count: number;
+  readonly gaps: readonly Gap[];
+}
 
 export default class Log extends ConnectedCommand {
   static override summary = "List who changed the keys under a prefix, newest first.";
   static override description =
-    `Shows each revision with its time, author and note, and the selected keys that it created, changed or deleted. A revision that changed many keys is summarized. To undo the listed changes, run revert with the same arguments.
+    `Lists change sets, such as a deploy: the changes that one author made with one note, with pauses of at most 10 seconds. Changes that concern only keys with leases, such as locks, are left out. To undo a set, pass its ID to undo. With --keys, --patch or --follow, the command lists every revision instead.
 
 Compacted changes are read from the change log, which by default reaches back 30 days. A message on stderr says where the history starts. The exit code is 8 if the change log has a gap, or if nothing was found because the selected changes are too old.
 
-In a pipe, prints one REVISION<TAB>TIME<TAB>AUTHOR<TAB>NOTE<TAB>CHANGES line per revision, or per key with --keys. With --auth, there is no REVISION. A missing field is "-". etcd records no times, authors or notes, so select its revisions with --rev or --limit.
+In a pipe, prints one ID<TAB>TIME<TAB>AUTHOR<TAB>NOTE<TAB>CHANGES line per set, or per key with --keys. The ID of a single revision is its number. With --auth, there is no ID. A missing field is "-". etcd records no times, authors or notes, so each of its revisions is a set; select them with --rev or --limit.
 
-In JSON, the field omitted counts the keys that a record leaves out. With --keys or --patch, they follow in further records of the same revision.`;
+In JSON, the field omitted counts the keys that the record of a revision leaves out. With --keys or --patch, they follow in further records of the same revision.`;
   static override examples = [
     "<%= config.bin %> <%= command.id %> config/ --since 2d --by deploy",
     "<%= config.bin %> <%= command.id %> config/ --deleted --by alice",
-    "<%= config.bin %> <%= command.id %> config/ --rev 4711 --patch",
+    "<%= config.bin %> <%= command.id %> 4711+139 --patch",
     "<%= config.bin %> <%= command.id %> --match '*/db/password'",
     "<%= config.bin %> <%= command.id %> --auth --since 2d",
     "<%= config.bin %> <%= command.id %> --follow -o jsonl",
   ];
-  static override args = { prefix: prefixesArg };
+  static override args = {
+    prefix: keyArgument({
+      multiple: true,
+      description:
+        "Start of the keys, usually ending with a slash. Can be repeated. Default: all keys that you may read. Without --rev and --since, the first argument can be the ID of a change set.",
+    }),
+  };
   static override flags = {
     ...selectionFlags,
     limit: Flags.custom<number>({
       char: "n",
-      description: `Maximum number of past revisions to list, or 0 for all. Default: ${defaultLimit} on a terminal and with --follow, unless --since or --rev is given.`,
-      helpValue: "<revisions>",
+      description: `Maximum number of sets or past revisions to list, or 0 for all. Default: ${DEFAULT_LIMIT} on a terminal and with --follow, unless --since, --rev or an ID is given.`,
+      helpValue: "<count>",
       parse: async (text) => parseWholeNumber(text, "--limit"),
     })(),
-    keys: Flags.boolean({ description: "Print every changed key.", exclusive: ["patch"] }),
-    patch: Flags.boolean({ char: "p", description: "Print a unified diff of every changed key." }),
+    keys: Flags.boolean({ description: "List every revision, with its changed keys.", exclusive: ["patch"] }),
+    patch: Flags.boolean({
+      char: "p",
+      description: "List every revision, with a unified diff of each changed key.",
+    }),
     follow: Flags.boolean({
       char: "f",
       description: "List the revisions oldest first, and keep printing new ones.",
@@ -69,83 +100,139 @@ In JSON, the field omitted counts the keys that a record leaves out. With --keys
   protected override async execute(): Promise<void> {
     const { args, flags } = await this.parse(Log);
     const out = this.outputFor(flags);
-    const { follow, rev } = flags;
-    const prefixes = args.prefix ?? [];
-    const openRev = follow && rev !== undefined && !rev.includes("..") ? `${rev}..` : rev;
-    const selection = new Selection(keySetOf(prefixes, flags), { ...flags, rev: openRev });
-    if (follow) assertFollowable(selection);
-    const connected = await this.connect(flags, { maxResponseBytes: limits.bulkResponseBytesMax });
+    const { follow } = flags;
+    const given = follow
+      ? followedArguments(args.prefix ?? [], flags)
+      : parseSelectionArguments(args.prefix ?? [], flags);
+    // This also rejects invalid flags before the command connects.
+    const unresolved = new Selection(keySetOf(given.prefixes, flags), given.flags);
+    if (follow) assertFollowable(unresolved);
+    const { client } = await this.connect(flags, { maxResponseBytes: limits.bulkResponseBytesMax });
     await this.exitWhenPipeCloses();
     if (flags.auth)
-      return (await import("../tools/undo/auth.ts")).logAuth(connected.client, selection, out, flags.limit);
-    const pastReader = new PastReader(connected.client, out);
-    const period = await pastReader.periodOf(selection, { mayStartLater: follow });
-    const detail = flags.patch ? "patch" : flags.keys ? "keys" : "summary";
+      return (await import("../tools/undo/auth.ts")).logAuth(client, unresolved, out, flags.limit);
+
+    const pastReader = new PastReader(client, out);
+    const selection = await resolveSelection(pastReader, given);
+    const limit = flags.limit ?? defaultLimitOf(selection, follow || out.format === "table");
+    const listing = { out, pastReader, given, selection, limit };
+    const detail = detailOf(flags);
+    if (follow) return this.#follow(listing, detail ?? "summary");
+    const listed = detail
+      ? this.#listRevisions(listing, detail)
+      : this.#listSets(listing, flags.limit === undefined);
+    this.#conclude(listing, await listed.finally(() => pastReader.progress.clear()), detail === undefined);
+  }
+
+  async #listSets({ out, pastReader, selection, limit }: Listing, isDefaultLimit: boolean): Promise<Listed> {
+    const reader = new ChangeSetReader(pastReader, selection, await pastReader.periodOf(selection));
+    const count = await printChangeSets(out, reader, pastReader.progress, {
+      sets: limit || Number.POSITIVE_INFINITY,
+      changes: limit > 0 && !selection.hasStart ? SEARCHED_CHANGES : Number.POSITIVE_INFINITY,
+      addsPartialSets: isDefaultLimit,
+    });
+    await reader.close();
+    return { count, gaps: reader.gaps };
+  }
+
+  async #listRevisions(listing: Listing, detail: "keys" | "patch"): Promise<Listed> {
+    const { out, pastReader, selection, limit } = listing;
+    const period = await pastReader.periodOf(selection);
     const reader = new LogReader(pastReader, { selection, period, detail });
     this.#reader = reader;
-    const repeat = (flag: string, values: readonly string[] = []) => values.flatMap((value) => [flag, value]);
-    const words = [
-      ...prefixes.filter(({ length }) => length > 0).map(keyText),
-      ...repeat("--match", flags.match?.map(keyText)),
-      ...repeat("--exclude", flags.exclude?.map(keyText)),
-    ].map(shellWord);
-    const suggest = (command: string, ...more: string[]): string =>
-      withProgramName(this.hintFor(["metastore", command, ...words, ...more].join(" ")));
-    const keysCommand = (revision: number | string) => suggest("log", `--rev ${revision} --keys`);
-    const printer = new LogPrinter(out, reader, { detail, isEndless: follow === true, keysCommand });
-    const limit =
-      flags.limit ?? ((follow || out.format === "table") && !selection.hasStart ? defaultLimit : 0);
-
-    if (follow) {
-      const entries = reader.follow(limit, {
-        onLive: () => {
-          pastReader.progress.clear();
-          reportOmissions(out, pastReader, reader, selection, false);
-          out.remark("waiting for changes; press Ctrl-C to stop");
-        },
-        onInterrupted: ({ endpoint, message }) =>
-          out.notice(`${endpoint} is unavailable: ${message}; retrying`),
-      });
-      for await (const entry of entries) {
-        pastReader.progress.clear();
-        await printer.print(entry);
-      }
-    }
-
+    const printer = this.#printerFor(listing, reader, detail, false);
     let count = 0;
     let stoppedAt: number | undefined;
-    let isSummarized = false;
-    try {
-      for await (const entry of reader.newestFirst(limit)) {
-        pastReader.progress.clear();
-        await printer.print(entry);
-        isSummarized ||= detail === "summary" && totalOf(entry) > entry.changes.length;
-        if (++count !== limit) continue;
-        if (entry.revision > Math.max(period.from, 2)) stoppedAt = entry.revision;
-        break;
-      }
-    } finally {
+    for await (const entry of reader.newestFirst(limit)) {
       pastReader.progress.clear();
+      await printer.print(entry);
+      if (++count !== limit) continue;
+      if (entry.revision > Math.max(period.from, 2)) stoppedAt = entry.revision;
+      break;
     }
-    const start = reader.gaps.find(({ isStart }) => isStart);
-    await printer.end({
-      more: stoppedAt !== undefined,
-      compactRevision: start === undefined ? null : start.to + 1,
-      gaps: reader.gaps.filter((gap) => gap !== start).map(({ from, to }) => ({ from, to })),
-    });
+    pastReader.progress.clear();
+    await printer.end({ more: stoppedAt !== undefined, ...omissionFields(reader.gaps) });
     if (stoppedAt !== undefined) out.remark(`stopped at revision ${stoppedAt}; add --limit 0 to list all`);
-    if (isSummarized && out.format === "simple") out.notice(`To list all keys: ${keysCommand("REV")}`);
-    reportOmissions(out, pastReader, reader, selection, count === 0 && selection.hasStart);
+    return { count, gaps: reader.gaps };
+  }
+
+  async #follow(listing: Listing, detail: "summary" | "keys" | "patch"): Promise<void> {
+    const { out, pastReader, selection, limit } = listing;
+    assertFollowable(selection);
+    const period = await pastReader.periodOf(selection, { mayStartLater: true });
+    const reader = new LogReader(pastReader, { selection, period, detail });
+    this.#reader = reader;
+    const printer = this.#printerFor(listing, reader, detail, true);
+    const entries = reader.follow(limit, {
+      onLive: () => {
+        pastReader.progress.clear();
+        reportOmissions(out, reader.gaps, selection, false);
+        out.remark("waiting for changes; press Ctrl-C to stop");
+      },
+      onInterrupted: ({ endpoint, message }) =>
+        out.notice(`${endpoint} is unavailable: ${message}; retrying`),
+    });
+    for await (const entry of entries) {
+      pastReader.progress.clear();
+      await printer.print(entry);
+    }
+  }
+
+  #printerFor(
+    { out, given }: Listing,
+    reader: LogReader,
+    detail: "summary" | "keys" | "patch",
+    isEndless: boolean,
+  ): LogPrinter {
+    const keysCommand = (revision: number) => `${this.#suggest(given, "log", String(revision))} --keys`;
+    return new LogPrinter(out, reader, { detail, isEndless, keysCommand });
+  }
+
+  /** Says what the list lacks, and how to go on from it. */
+  #conclude({ out, given, selection }: Listing, { count, gaps }: Listed, hasSets: boolean): void {
+    reportOmissions(out, gaps, selection, count === 0 && selection.hasStart);
     if (count === 0) out.remark("no changes found");
-    else if (selection.hasStart && stoppedAt === undefined)
+    else if (hasSets) {
+      out.remark(`to see the values of a set: ${this.#suggest(given, "log", "ID")} --patch`);
+      out.remark(`to undo a set: ${this.#suggest(given, "undo", "ID")}`);
+    } else if (selection.hasStart)
       out.remark("if all of these are the mistake, run revert with the same arguments");
-    else out.remark(`to undo a revision: ${suggest("revert REV")}`);
+    else out.remark(`to undo a revision: ${this.#suggest(given, "undo", "REV")}`);
+  }
+
+  #suggest(given: SelectionArguments, ...words: string[]): string {
+    return withProgramName(this.hintFor(commandLineFor(given, ...words)));
   }
 
   protected override async dispose(): Promise<void> {
     this.#reader?.close();
     await super.dispose();
   }
+}
+
+/** Returns how much of each revision to print, or undefined if the flags ask for none. */
+function detailOf({
+  patch,
+  keys,
+}: {
+  readonly patch: boolean;
+  readonly keys: boolean;
+}): "keys" | "patch" | undefined {
+  if (patch) return "patch";
+  return keys ? "keys" : undefined;
+}
+
+function defaultLimitOf({ hasStart }: Selection, isWatchedByPerson: boolean): number {
+  return isWatchedByPerson && !hasStart ? DEFAULT_LIMIT : 0;
+}
+
+/** With --follow, `--rev A` means from A on, and no argument is an ID. */
+function followedArguments(
+  prefixes: readonly Buffer[],
+  flags: SelectionArguments["flags"],
+): SelectionArguments {
+  const rev = flags.rev === undefined || flags.rev.includes("..") ? flags.rev : `${flags.rev}..`;
+  return { prefixes, flags: { ...flags, rev }, changeSet: undefined };
 }
 
 function assertFollowable({ revisions, keys }: Selection): void {
@@ -157,20 +244,6 @@ function assertFollowable({ revisions, keys }: Selection): void {
   if (keys.ranges.length > 1)
     throw new UsageError(
       "--follow takes one prefix",
-      "specify a common prefix, and select the keys with --match",
+      "specify a common prefix that you may read, and select the keys with --match",
     );
-}
-
-/** Says which changes the list lacks. Throws if the history has a gap, or if `isStartNeeded` and its start is missing. */
-function reportOmissions(
-  out: Output,
-  pastReader: PastReader,
-  { gaps }: LogReader,
-  { unstampedCount }: Selection,
-  isStartNeeded: boolean,
-): void {
-  if (unstampedCount > 0)
-    out.notice(`Left out ${countText(unstampedCount, "change")} without a recorded author or time.`);
-  if (gaps.some(({ isStart }) => !isStart || isStartNeeded)) throw gapError(gaps);
-  if (gaps.length > 0 && out.format !== "json") pastReader.reportStart(gaps[0]!);
 }

@@ -16,7 +16,7 @@ import {
 } from "../tools/plan/index.ts";
 
 export default class Resume extends PlanCommand {
-  static override summary = "Finish an interrupted import, rollback or revert.";
+  static override summary = "Finish an interrupted import, undo, revert or rollback.";
   static override description =
     `These commands save their plan, with its values, before the first write. Resuming writes the remaining keys, even if the history has been compacted since, and skips those that another client has changed. The report covers the whole plan. Without FILE, the command lists the saved plans.
 
@@ -71,7 +71,7 @@ async function printPlans(out: Output): Promise<void> {
 /** @throws CommandError (exit code 6) if the cluster is not the one of the plan, or has another timeline. */
 export async function assertSameCluster(store: Namespace, { plan, reached }: Journal): Promise<void> {
   const [first] = plan;
-  const change = describeDiscontinuity(reached, await readBase(store, toBytes(first!.key)));
+  const change = first && describeDiscontinuity(reached, await readBase(store, toBytes(first.key)));
   if (change !== undefined) throw otherClusterError(`the cluster ${change}`);
 }
 

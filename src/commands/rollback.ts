@@ -41,7 +41,8 @@ ${leaseHelp} ${planHelp}`;
     const parsed = await this.parse(Rollback);
     const { args, flags } = parsed;
     const out = this.outputFor(flags);
-    if (args.key?.length === 0 || (args.key === undefined) === (flags.prefix === undefined)) {
+    const target = args.key ?? flags.prefix;
+    if (target === undefined || args.key?.length === 0 || (args.key && flags.prefix)) {
       throw new UsageError(
         "exactly one of KEY and --prefix is required",
         'to restore all keys, use --prefix ""',
@@ -54,22 +55,18 @@ ${leaseHelp} ${planHelp}`;
       );
     }
     const connected = await this.connect(flags, { maxResponseBytes: limits.bulkResponseBytesMax });
-    const range = args.key ? rangeOfKey(args.key) : connected.library.prefix(flags.prefix!);
+    const range = args.key ? rangeOfKey(args.key) : connected.library.prefix(target);
     const pastReader = new PastReader(connected.client, out);
     const { plan, authors, to } = await planRollback(pastReader, range, flags, this.spillFile).finally(() =>
       pastReader.progress.clear(),
     );
     if (plan.length + plan.counts.unchanged === 0) {
-      const subject = args.key
-        ? `key ${quotedKey(args.key)}`
-        : `a key with the prefix ${quotedKey(flags.prefix!)}`;
+      const subject = `${args.key ? "key" : "a key with the prefix"} ${quotedKey(target)}`;
       const message = `${subject} exists neither now nor at revision ${to}`;
       throw args.key
         ? await keyNotFound(connected, { name: "rollback", key: args.key, parsed }, message)
         : new CommandError("NOT_FOUND", exitCode.notFound, message, "check the prefix and the revision");
     }
-    if (plan.length === 0 && !out.isJson)
-      out.notice(`Nothing to roll back: the keys are as at revision ${to}.`);
     const note = flags.message ?? `rollback to ${to}`;
     await this.carryOut(plan, flags, {
       connected,

@@ -128,7 +128,7 @@ function hasNewHolder(wanted: Version, current: Version | undefined): boolean {
   return wanted.lease !== current.lease && wanted.createRevision !== current.createRevision;
 }
 
-export function isWrite(action: string): boolean {
+export function isWrite(action: string): action is "create" | "overwrite" | "delete" {
   return action === "create" || action === "overwrite" || action === "delete";
 }
 

@@ -43,6 +43,8 @@ export class Journal {
   sent: Sent | undefined;
   /** The revision of the latest confirmed write. */
   revision: number | undefined;
+  /** The revision of the first confirmed write. */
+  firstRevision: number | undefined;
   /** Number of confirmed transactions. */
   transactions = 0;
   /** Called with each entry after it has taken effect. */
@@ -66,6 +68,7 @@ export class Journal {
     this.sent = sent;
     for (const [index, outcome] of entry.outcomes ?? []) this.#codes[index] = outcomes.indexOf(outcome);
     if (revision !== undefined) {
+      this.firstRevision ??= revision;
       this.revision = revision;
       this.transactions++;
     }

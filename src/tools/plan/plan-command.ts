@@ -9,6 +9,7 @@ import { noteFlag } from "../cli/flags.ts";
 import { shellWord } from "../cli/output/escape.ts";
 import type { JsonRecord } from "../cli/output/json-records.ts";
 import type { Output } from "../cli/output/output.ts";
+import { printUndoHint, undoIdOf, type Writes } from "../cli/output/undo-hint.ts";
 import { withProgramName } from "../cli/program-name.ts";
 import { confirm, yesFlag } from "../cli/terminal/confirm.ts";
 import { withProgress } from "../cli/terminal/progress.ts";
@@ -18,7 +19,8 @@ import type { Plan } from "./plan.ts";
 import { PlanFile } from "./plan-file.ts";
 import { countsText, keysWith, printPlan, printReport, questionFor, stoppedError } from "./report.ts";
 import { SpillFile } from "./spill-file.ts";
-import { type WriterOptions, writePlan } from "./writer.ts";
+import { printUndoReport } from "./undo-report.ts";
+import { isQuotaError, type WriterOptions, writePlan } from "./writer.ts";
 
 /** The flags of every command that makes a plan. */
 export const planFlags = {
@@ -44,149 +46,128 @@ export interface PlanRun {
   readonly authors?: ReadonlyMap<string, number>;
   /** True if the question on the terminal has listed every key of the plan. */
   readonly isPlanShown?: boolean;
+  /** The command line that also restores the keys with later changes, if it is known. */
+  readonly overwriteCommand?: string | undefined;
   /** The end of the sentence "skipped 3 keys that ...", and the hint of that error. */
   readonly conflicts?: { readonly cause: string; readonly hint: string };
 }
+
+/** Authors with their numbers of keys, the largest first. */
+type Authors = readonly (readonly [author: string, keys: number])[];
 
 const concurrentConflicts = {
   cause: "another client has changed",
   hint: 'see who changed them with "metastore history KEY"',
 };
 
-const leaseConflicts = {
-  cause: "only the owner of a lease can restore",
-  hint: 'a lock is never written, a key with a lease is never deleted or given to another owner, and a lease that has ended cannot come back; restart the owner, or use "metastore put" or "metastore del"',
-};
+/** The commands whose plans restore an earlier state. */
+const undoCommands = ["undo", "revert", "rollback"];
+
+const FULL_QUOTA_REMEDY =
+  'any deletions of the plan have been made; to free their space, have an administrator run "metastore compact now", which keeps the changes in the change log if that is on, and wait a few seconds for the quota to be checked again';
 
 export abstract class PlanCommand extends ConnectedCommand {
-  #spillFile: SpillFile | undefined;
-  /** What the command has written, once the writing has ended. */
+  /** The temporary storage for the input and the plan. */
+  protected readonly spillFile = new SpillFile();
+  /** What the command has written, while it prints the report. */
   #summary: string | undefined;
-
-  /** The temporary file for the input and the plan. */
-  protected get spillFile(): SpillFile {
-    this.#spillFile ??= new SpillFile();
-    return this.#spillFile;
-  }
 
   /**
    * Prints the plan if `--dry-run` is set. Otherwise asks, writes the plan and prints the report.
-   * @throws CommandError (exit code 6) if a key was skipped. An import skips keys with a lease without an error.
+   * @throws CommandError or ExitWith (exit code 6) if a key was skipped. An import skips keys with a lease without an error.
    */
   protected async carryOut(
     plan: Plan,
     flags: { readonly "dry-run": boolean; readonly yes: boolean },
-    run: PlanRun,
+    given: PlanRun,
   ): Promise<void> {
-    const { connected, out, command, note } = run;
-    const atomicity = plan.fitsOneTransaction ? "" : " It needs several transactions, so it is not atomic.";
-    const authors = [...(run.authors ?? [])].sort((left, right) => right[1] - left[1]);
-    const authorLines = authors.map(
-      ([author, keys]) => `Undoes the changes of ${author} to ${countText(keys, "key")}.`,
-    );
-    if (run.authors)
-      run = {
-        ...run,
-        fields: { ...run.fields, authors: authors.map(([author, keys]) => ({ author, keys })) },
-      };
-    if (authors.length > 1)
-      authorLines.push('To undo only those of one author, run "revert" with --by AUTHOR.');
-    const printAuthors = (): void => {
-      if (!out.isJson) for (const line of authorLines) out.notice(line);
-    };
-    if (flags["dry-run"]) {
-      this.exitsOnBrokenPipe = true;
-      await printPlan(out, plan, { dryRun: true, ...run.fields });
-      printAuthors();
-      if (!out.isJson)
-        out.notice(`Dry run, nothing was written. Plan: ${countsText(plan.counts)}.${atomicity}`);
-      return;
-    }
+    const { connected, out, command, note } = given;
+    const authors = [...(given.authors ?? [])].sort(([, left], [, right]) => right - left);
+    const authorFields = given.authors && { authors: authors.map(([author, keys]) => ({ author, keys })) };
+    const run = { ...given, fields: { ...given.fields, ...authorFields } };
+    if (flags["dry-run"]) return this.#printDryRun(plan, run, authors);
     const journal = new Journal(plan);
     if (plan.writeCount === 0) return this.#report(journal, run, undefined, undefined);
-    if (flags.yes) printAuthors();
-    else {
-      const { action, details = [] } = questionFor(plan);
-      const lines = [...details, `--dry-run shows the whole plan.${atomicity}`];
-      await confirm({
-        action,
-        details: [...(details.length < plan.length || atomicity ? lines : details), ...authorLines],
-        yes: false,
-      });
-      await confirm({
-        action: `undo the changes of ${authors.length} different authors`,
-        yes: authors.length < 2,
-      });
-      run = { ...run, isPlanShown: out.isTerminal && details.length >= plan.length };
-    }
+
+    const isPlanShown = !flags.yes && (await ask(plan, authors)) && out.isTerminal;
     const file = PlanFile.create(journal, { command, note, namespace: namespaceOf(connected) });
-    if (atomicity !== "" && !out.isJson) {
-      const notice = `This ${command} is not atomic. If it is interrupted, finish it with: ${resumeText(file)}`;
-      out.notice(withProgramName(this.hintFor(notice)));
-    }
-    await this.write(journal, file, run, { isStale: !flags.yes });
+    if (file !== undefined && !plan.fitsOneTransaction && !out.isJson)
+      out.notice(
+        this.#withCommands(
+          `This ${command} is not atomic. If it is interrupted, finish it with: ${resumeText(file)}`,
+        ),
+      );
+    await this.write(journal, file, { ...run, isPlanShown }, { isStale: !flags.yes });
   }
 
-  /** Writes the open steps of a saved plan, and prints the report. The file is kept if steps remain. */
+  /** Writes the open steps of a plan, and prints the report. The plan's file is kept if steps remain. */
   protected async write(
     journal: Journal,
-    file: PlanFile,
+    file: PlanFile | undefined,
     run: PlanRun,
     mode: Pick<WriterOptions, "isStale" | "repeatsUnknown">,
   ): Promise<void> {
-    const { connected, out, note } = run;
     const signals = new HeldSignals((isHeld) => {
       this.handlesSignals = isHeld;
     });
-    const { stop, cancel } = signals;
-    let failure: Error | undefined = await withProgress(out, "writing", (progress) => {
-      progress.total = journal.counts().pending;
-      const onProgress = (count: number) => progress.advance(count);
-      const options = { ...mode, note, retryMs: connected.timeoutMs, stop, cancel, onProgress };
-      return writePlan(connected.client, journal, options).then(
-        () => undefined,
-        (error: Error) => error,
-      );
+    const failure = await writeWithProgress(journal, run, {
+      ...mode,
+      stop: signals.stop,
+      cancel: signals.cancel,
     });
     signals.close();
     const counts = journal.counts();
     this.#summary = countsText(counts);
-    const code = failure && toErrorReport(failure).exitCode;
-    const isUntouched = journal.transactions + counts.unknown === 0;
     // A plan that was rejected from the start can be made again, and should not leave its values on disk.
-    const isRejected = file.isNew && isUntouched && (code === exitCode.forbidden || code === exitCode.usage);
-    const isKept = counts.pending + counts.unknown > 0 && !isRejected;
-    if (isKept) file.close();
-    else file.remove();
-    if (isRejected) throw failure;
-    const nextStep = isKept ? `write the remaining keys with: ${resumeText(file)}` : undefined;
-    if (failure) failure = stoppedError(failure, journal, nextStep, stop.reason);
-    await this.#report(journal, run, isKept ? file : undefined, failure);
+    if (failure !== undefined && file?.isNew !== false && isRejectedAtOnce(failure, journal)) {
+      file?.remove();
+      throw failure;
+    }
+    const isUnfinished = counts.pending + counts.unknown > 0;
+    if (isUnfinished) file?.close();
+    else file?.remove();
+    const kept = isUnfinished ? file : undefined;
+    const error = failure && explainFailure(failure, journal, run, kept, signals.stop.reason);
+    await this.#report(journal, run, kept, error);
   }
 
-  async #report(journal: Journal, run: PlanRun, kept: PlanFile | undefined, failure: Error | undefined) {
-    const fields = { ...run.fields, ...(kept && { plan: kept.path }) };
-    const { out, command, isPlanShown } = run;
-    await printReport(out, journal, { listsWrites: command !== "import", isPlanShown, fields });
-    if (failure) throw failure;
-    const { conflict, leased, unknown } = journal.counts();
-    if (kept) {
-      throw conflictError(
-        `cannot tell whether ${countText(unknown, "key")} had been written, because the history has been compacted: ${keysWith(journal, "unknown")}`,
-        `to write those that are still in their old state, even if another client has deleted them again, run: ${resumeText(kept)} --force`,
-      );
-    }
-    const skips = [
-      { outcome: "conflict", count: conflict, ...(run.conflicts ?? concurrentConflicts) },
-      { outcome: "leased", count: run.command === "import" ? 0 : leased, ...leaseConflicts },
-    ] as const;
-    const found = skips.filter(({ count }) => count > 0);
-    if (found.length === 0) return;
-    const parts = found.map(
-      ({ outcome, count, cause }) =>
-        `${countText(count, "key")} that ${cause}: ${keysWith(journal, outcome)}`,
-    );
-    throw conflictError(`skipped ${parts.join(", and ")}`, found.map(({ hint }) => hint).join("; "));
+  async #printDryRun(plan: Plan, { out, fields }: PlanRun, authors: Authors): Promise<void> {
+    this.exitsOnBrokenPipe = true;
+    await printPlan(out, plan, { dryRun: true, ...fields });
+    if (out.isJson) return;
+    for (const line of authorLines(authors)) out.notice(line);
+    out.notice(`Dry run, nothing was written. Plan: ${countsText(plan.counts)}.${atomicityText(plan)}`);
+  }
+
+  async #report(
+    journal: Journal,
+    run: PlanRun,
+    kept: PlanFile | undefined,
+    failure: Error | undefined,
+  ): Promise<void> {
+    const { out, command, isPlanShown, overwriteCommand } = run;
+    const writes = writesOf(journal);
+    const fields = { ...run.fields, ...(kept && { plan: kept.path }), undoId: undoIdOf(writes) ?? null };
+    const isUndo = undoCommands.includes(command);
+    let code: ExitCode | undefined;
+    if (isUndo)
+      code = await printUndoReport(out, journal, {
+        fields,
+        overwriteHint: this.#withCommands(overwriteHintOf(command, overwriteCommand)),
+      });
+    else await printReport(out, journal, { listsWrites: false, isPlanShown, fields });
+    if (failure !== undefined) throw failure;
+    if (isUndo || (writes?.keyCount ?? 0) > 1) printUndoHint(this, out, writes);
+    this.#summary = undefined;
+
+    assertOutcomesKnown(journal, kept);
+    if (code !== undefined) throw new ExitWith(code);
+    if (!isUndo) assertNoConflicts(journal, run);
+  }
+
+  /** Adapts the commands that a text suggests to the program's name and the connection flags. */
+  #withCommands(text: string): string {
+    return withProgramName(this.hintFor(text));
   }
 
   /** Adds the totals to the error for a signal that arrives while the report is printed. */
@@ -198,8 +179,114 @@ export abstract class PlanCommand extends ConnectedCommand {
 
   protected override async dispose(): Promise<void> {
     await super.dispose();
-    this.#spillFile?.close();
+    this.spillFile.close();
   }
+}
+
+/** Shows the plan and asks. Returns true if every key was shown. Throws like {@link confirm}. */
+async function ask(plan: Plan, authors: Authors): Promise<boolean> {
+  const { action, details = [] } = questionFor(plan);
+  const isWhole = details.length >= plan.length;
+  const more =
+    isWhole && plan.fitsOneTransaction ? [] : [`--dry-run shows the whole plan.${atomicityText(plan)}`];
+  await confirm({ action, details: [...details, ...more, ...authorLines(authors)], yes: false });
+  await confirm({
+    action: `undo the changes of ${authors.length} different authors`,
+    yes: authors.length < 2,
+  });
+  return isWhole;
+}
+
+function atomicityText({ fitsOneTransaction }: Plan): string {
+  return fitsOneTransaction ? "" : " It needs several transactions, so it is not atomic.";
+}
+
+function authorLines(authors: Authors): string[] {
+  const lines = authors.map(
+    ([author, keys]) => `This restores ${countText(keys, "key")} changed by ${author}.`,
+  );
+  return authors.length > 1
+    ? [...lines, 'To undo only those of one author, run "revert" with --by AUTHOR.']
+    : lines;
+}
+
+/** Returns the reason why the writer has stopped early, or undefined. */
+function writeWithProgress(
+  journal: Journal,
+  { connected, out, command, note }: PlanRun,
+  mode: Pick<WriterOptions, "isStale" | "repeatsUnknown" | "stop" | "cancel">,
+): Promise<Error | undefined> {
+  return withProgress(out, "writing", (progress) => {
+    progress.total = journal.counts().pending;
+    return writePlan(connected.client, journal, {
+      ...mode,
+      note,
+      retryMs: connected.timeoutMs,
+      deletesAtFullQuota: undoCommands.includes(command),
+      onProgress: (count) => progress.advance(count),
+    }).then(
+      () => undefined,
+      (error: Error) => error,
+    );
+  });
+}
+
+function isRejectedAtOnce(failure: Error, journal: Journal): boolean {
+  const code = toErrorReport(failure).exitCode;
+  const isUntouched = journal.transactions + journal.counts().unknown === 0;
+  return isUntouched && (code === exitCode.forbidden || code === exitCode.usage);
+}
+
+function explainFailure(
+  failure: Error,
+  journal: Journal,
+  { command }: PlanRun,
+  kept: PlanFile | undefined,
+  signalled: ExitWith | undefined,
+): Error {
+  const { pending, unknown } = journal.counts();
+  const again = pending + unknown > 0 ? `run the same ${command} again` : undefined;
+  const nextStep = kept === undefined ? again : `write the remaining keys with: ${resumeText(kept)}`;
+  const hasDeleted = undoCommands.includes(command) && isQuotaError(failure) && unknown === 0;
+  return stoppedError(failure, journal, nextStep, signalled, hasDeleted ? FULL_QUOTA_REMEDY : undefined);
+}
+
+function writesOf(journal: Journal): Writes | undefined {
+  const { firstRevision: from, revision: to, transactions: transactionCount, plan } = journal;
+  if (from === undefined || to === undefined) return undefined;
+  const counts = journal.counts();
+  const keyCount = counts.create + counts.overwrite + counts.delete;
+  return { from, to, transactionCount, keyCount, hasStamps: plan.base.timelineId !== undefined };
+}
+
+function overwriteHintOf(command: string, overwriteCommand: string | undefined): string {
+  if (command === "rollback") return "To restore them too, run the rollback again.";
+  return overwriteCommand === undefined
+    ? `To restore them too, run the ${command} again with --overwrite.`
+    : `To restore them too: ${overwriteCommand}`;
+}
+
+function assertOutcomesKnown(journal: Journal, kept: PlanFile | undefined): void {
+  const { unknown } = journal.counts();
+  if (unknown === 0) return;
+  throw conflictError(
+    `cannot tell whether ${countText(unknown, "key")} had been written, because the history has been compacted: ${keysWith(journal, "unknown")}`,
+    kept === undefined
+      ? "check these keys"
+      : `to write those that are still in their old state, even if another client has deleted them again, run: ${resumeText(kept)} --force`,
+  );
+}
+
+function assertNoConflicts(
+  journal: Journal,
+  { conflicts: { cause, hint } = concurrentConflicts }: PlanRun,
+): void {
+  const { conflict } = journal.counts();
+  if (conflict > 0)
+    throw conflictError(
+      `skipped ${countText(conflict, "key")} that ${cause}: ${keysWith(journal, "conflict")}`,
+      hint,
+    );
 }
 
 export function namespaceOf({ options }: Connected): string {

@@ -66,8 +66,11 @@ export class PlanFile {
     this.#descriptor = descriptor;
   }
 
-  /** Saves a plan in the user's state directory or, if that is not writable, in the temporary directory. */
-  static create(journal: Journal, purpose: PlanPurpose): PlanFile {
+  /**
+   * Saves a plan in the user's state directory or, if that is not writable, in the temporary directory. If neither is, as in a
+   * read-only container, a small plan is not saved and the result is undefined. Making such a plan again takes little time.
+   */
+  static create(journal: Journal, purpose: PlanPurpose): PlanFile | undefined {
     const name = `metastore-${purpose.command}-${secretBytes(6).toString("hex")}.plan`;
     let failure: unknown;
     for (const directory of planDirectories()) {
@@ -83,7 +86,8 @@ export class PlanFile {
         file?.remove();
       }
     }
-    throw storageError(failure);
+    if (journal.plan.spillFile.isOnDisk) throw storageError(failure);
+    return undefined;
   }
 
   /**

@@ -1,6 +1,6 @@
 /**
- * The planner of `import`, `rollback`, `revert` and `mirror`. A plan lists each key that differs from its wanted
- * state, with its values, in a temporary file. Writing the plan therefore needs no history.
+ * The plans of `import`, `rollback`, `revert` and `mirror`. A plan lists each key that differs from its wanted state, with
+ * its values. Writing the plan therefore needs no history. The steps of an undo are chosen by `lib/undo/planner.ts`.
  */
 
 import type { KeyValue } from "../../client/index.ts";
@@ -8,23 +8,15 @@ import type { ByteString } from "../../lib/bytes.ts";
 import { limits } from "../../lib/limits.ts";
 import { hexId } from "../../lib/text/format.ts";
 import type { TimelinePoint } from "../../lib/timeline.ts";
+import { isWrite, type KeyAction, type UndoStep } from "../../lib/undo/index.ts";
 import { BATCH_BYTES } from "./batches.ts";
 import type { Origin } from "./origin.ts";
 import { SpilledList, type SpillFile } from "./spill-file.ts";
 
+export { isWrite, type KeyAction };
+
 /** Upper bound of the bytes that a key adds to a transaction, besides the key and the value themselves. */
 const STEP_OVERHEAD_BYTES = 64;
-
-/**
- * What happens to one key.
- *
- * - `create`, `overwrite`, `delete`: the key is written, on the condition that it is still in its current state.
- * - `unchanged`: the key already has the wanted state.
- * - `leased`: the key is skipped, because it has a lease now or in the wanted state. Such a key belongs to a
- *   running process, for example as a lock or a registration.
- * - `conflict`: the key is skipped, because it was changed after the state that the user saw.
- */
-export type KeyAction = "create" | "overwrite" | "delete" | "unchanged" | "leased" | "conflict";
 
 /** The content of a key that exists. */
 export interface KeyContent {
@@ -58,7 +50,9 @@ export interface Candidate {
 }
 
 /** A key of a plan, which is either written or skipped. */
-export interface Step extends Pick<Candidate, "key" | "lease" | "origin"> {
+export interface Step
+  extends Pick<Candidate, "key" | "lease" | "origin">,
+    Pick<UndoStep, "laterAuthor" | "isWantedSelected"> {
   readonly action: KeyAction;
   /** The key's modification revision when the plan was made, or 0 if it did not exist. The write requires it. */
   readonly modRevision: number;
@@ -137,25 +131,28 @@ export class Plan implements Iterable<NumberedStep> {
 
 /** Returns what to do with a key. A key that needs no write is never a conflict. */
 export function actionFor({ wanted, current, seen, lease }: Candidate): KeyAction {
-  const content = contentOf(current);
-  // A key with another lease than the one to attach is overwritten.
-  const isSameLease =
-    lease === undefined
-      ? wanted?.hasLease === content?.hasLease
-      : lease === "current" || current === undefined || lease === hexId(current.lease);
-  if (wanted?.value === content?.value && isSameLease) return "unchanged";
-  if (lease === undefined && (wanted?.hasLease || content?.hasLease)) return "leased";
+  if (hasWantedState({ wanted, current, lease })) return "unchanged";
+  if (lease === undefined && (wanted?.hasLease || contentOf(current)?.hasLease)) return "leased";
   if (seen && (seen.isSuperseded || seen.modRevision !== (current?.revision ?? 0))) return "conflict";
   if (wanted === undefined) return "delete";
   return current === undefined ? "create" : "overwrite";
 }
 
-export function contentOf(kv: KeyValue | undefined): KeyContent | undefined {
-  return kv && { value: kv.message.value, hasLease: kv.lease !== 0n };
+function hasWantedState({
+  wanted,
+  current,
+  lease,
+}: Pick<Candidate, "wanted" | "current" | "lease">): boolean {
+  if (wanted === undefined || current === undefined) return wanted === current;
+  if (wanted.value !== current.message.value) return false;
+  // A key with another lease than the one to attach is overwritten.
+  return lease === undefined
+    ? wanted.hasLease === (current.lease !== 0n)
+    : lease === "current" || lease === hexId(current.lease);
 }
 
-export function isWrite(action: string): boolean {
-  return action === "create" || action === "overwrite" || action === "delete";
+export function contentOf(kv: KeyValue | undefined): KeyContent | undefined {
+  return kv && { value: kv.message.value, hasLease: kv.lease !== 0n };
 }
 
 /** Estimates the bytes that a step adds to a transaction. The key is in the comparison and in both branches. */

@@ -1,5 +1,6 @@
 /** Prints a plan, as a diff or above a question, and the report of what has happened to its keys. */
 
+import { isUtf8 } from "node:buffer";
 import type { MetaStoreError } from "../../client/index.ts";
 import { type ByteString, toBytes } from "../../lib/bytes.ts";
 import { countText } from "../../lib/text/format.ts";
@@ -18,8 +19,9 @@ import { isWrite, type Plan, type Step } from "./plan.ts";
 
 /** Maximum number of keys with each action that are listed above a question. */
 const LISTED_KEYS_MAX = 8;
-/** Maximum length of a value that is shown above a question, in bytes. */
-const SHOWN_VALUE_BYTES = 24;
+/** Maximum length of a value's excerpt above a question, and how much of it precedes the first difference. */
+const SHOWN_VALUE_CHARACTERS = 40;
+const CONTEXT_BYTES = 12;
 /** Maximum number of keys that an error message names. */
 const NAMED_KEYS_MAX = 5;
 /** Width of the action that precedes a key on a terminal. */
@@ -67,29 +69,34 @@ export function countsText(counts: Counts): string {
 /** Prints the whole plan as a diff, or in JSON with `fields` at the end. */
 export async function printPlan(out: Output, plan: Plan, fields: JsonRecord): Promise<void> {
   const list = new ListPrinter(out, "changes");
-  for (const step of plan) {
-    const { action, lease } = step;
-    const key = toBytes(step.key);
-    const [before, after] = [step.before, step.after].map((value) =>
-      value === undefined ? value : toBytes(value),
-    );
-    const object = kubernetesObjectOf(step);
-    if (out.isJson) {
-      const record = {
-        action,
-        ...toJsonField("key", key),
-        ...object,
-        ...(before && toJsonField("prevValue", before)),
-        ...(after && toJsonField("value", after)),
-        ...(lease !== undefined && lease !== "current" && { lease }),
-      };
-      await list.add(record, "");
-    } else if (!isWrite(action)) await out.line(stepLine(step));
-    else if (object) await out.line(`${resourceText(action, object)}: ${object.name} (${keyText(key)})`);
-    else if (step.before !== step.after) await out.bytes(unifiedDiff({ key, before, after }, out));
-    else await out.line(`Key ${keyText(key)} keeps its value; its lease changes to ${lease}`);
-  }
+  for (const step of plan) await (out.isJson ? list.add(stepRecord(step), "") : printDiff(out, step));
   await list.end({ ...countsRecord(plan.counts), atomic: plan.fitsOneTransaction, ...fields });
+}
+
+function stepRecord(step: Step): JsonRecord {
+  const { action, key, before, after, lease, laterAuthor } = step;
+  return {
+    action,
+    ...toJsonField("key", toBytes(key)),
+    ...kubernetesObjectOf(step),
+    ...(before !== undefined && toJsonField("prevValue", toBytes(before))),
+    ...(after !== undefined && toJsonField("value", toBytes(after))),
+    ...(isWrite(action) && lease !== undefined && lease !== "current" && { lease }),
+    ...(laterAuthor !== undefined && { laterAuthor }),
+  };
+}
+
+function printDiff(out: Output, step: Step): Promise<void> {
+  if (!isWrite(step.action)) return out.line(stepLine(step));
+  const key = toBytes(step.key);
+  const object = kubernetesObjectOf(step);
+  if (object) return out.line(`${resourceText(step.action, object)}: ${object.name} (${keyText(key)})`);
+  if (step.before === step.after)
+    return out.line(`Key ${keyText(key)} keeps its value; its lease changes to ${step.lease}`);
+  const [before, after] = [step.before, step.after].map((value) =>
+    value === undefined ? value : toBytes(value),
+  );
+  return out.bytes(unifiedDiff({ key, before, after }, out));
 }
 
 /**
@@ -97,39 +104,46 @@ export async function printPlan(out: Output, plan: Plan, fields: JsonRecord): Pr
  * same reason, it has a line for each resource and namespace of Kubernetes.
  */
 export function questionFor(steps: Iterable<Step>, place = ""): Omit<Confirmation, "yes"> {
-  const groups = new Map(
-    Object.keys(countFields).map((action) => [action, { count: 0, keys: 0, lines: [] as string[] }]),
-  );
-  const resources = new Map<string, { readonly first: string; more: number }>();
+  const counts: Counts = {};
+  const groups = new Map<string, { count: number; readonly lines: string[] }>();
+  const resources = new Map<string, { readonly first: string; count: number }>();
   for (const step of steps) {
-    const group = groups.get(step.action)!;
-    group.count++;
-    const object = isWrite(step.action) && kubernetesObjectOf(step);
-    if (object) {
+    counts[step.action] = (counts[step.action] ?? 0) + 1;
+    const object = isWrite(step.action) ? kubernetesObjectOf(step) : undefined;
+    if (object === undefined) {
+      const group = groups.get(step.action) ?? { count: 0, lines: [] };
+      if (group.count++ < LISTED_KEYS_MAX) group.lines.push(stepLine(step));
+      groups.set(step.action, group);
+    } else {
       const text = resourceText(step.action, object);
-      if (resources.has(text)) resources.get(text)!.more++;
-      else resources.set(text, { first: object.name, more: 0 });
-    } else if (group.keys++ < LISTED_KEYS_MAX) group.lines.push(stepLine(step));
+      const resource = resources.get(text) ?? { first: object.name, count: 0 };
+      resource.count++;
+      resources.set(text, resource);
+    }
   }
-  const details = [
-    ...[...resources]
-      .map(([text, { first, more }]) => `${text}: ${first}${more > 0 ? ` and ${more} more` : ""}`)
-      .sort(),
-    ...[...groups].flatMap(([action, { keys, lines }]) =>
-      keys > lines.length ? [...lines, `${label(action)}... and ${keys - lines.length} more`] : lines,
-    ),
-  ];
-  const [created, overwritten, deleted] = ["create", "overwrite", "delete"].map((action) =>
-    countText(groups.get(action)!.count, "key"),
+  const resourceLines = [...resources].map(
+    ([text, { first, count }]) => `${text}: ${first}${count > 1 ? ` and ${count - 1} more` : ""}`,
   );
-  return { action: `create ${created}, overwrite ${overwritten} and delete ${deleted}${place}`, details };
+  const keyLines = Object.keys(countFields).flatMap((action) => {
+    const { count = 0, lines = [] } = groups.get(action) ?? {};
+    return count > lines.length ? [...lines, `${label(action)}... and ${count - lines.length} more`] : lines;
+  });
+  const [created, overwritten, deleted] = [counts.create, counts.overwrite, counts.delete].map((count = 0) =>
+    countText(count, "key"),
+  );
+  return {
+    action: `create ${created}, overwrite ${overwritten} and delete ${deleted}${place}`,
+    details: [...resourceLines.sort(), ...keyLines],
+  };
 }
 
-function stepLine({ action, key, before, after }: Step): string {
+function stepLine({ action, key, before, after, laterAuthor }: Step): string {
   const start = `${label(action)}${keyText(toBytes(key))}`;
-  if (!isWrite(action)) return `${start}: ${skipReasons[action]}`;
-  if (after === undefined) return start;
-  return `${start}: ${before === undefined ? "" : `${shortText(before)} -> `}${shortText(after)}`;
+  if (!isWrite(action))
+    return `${start}: ${skipReasons[action]}${laterAuthor === undefined ? "" : `, by ${laterAuthor}`}`;
+  const values = [before, after].filter((value) => value !== undefined);
+  const offset = excerptOffsetOf(before, after);
+  return `${start}: ${values.map((value) => excerptOf(value, offset)).join(" -> ")}`;
 }
 
 function resourceText(action: string, { resource, namespace }: KubernetesObject): string {
@@ -140,8 +154,21 @@ function label(action: string): string {
   return (isWrite(action) ? action : "skip").padEnd(LABEL_COLUMNS);
 }
 
-function shortText(value: ByteString): string {
-  return value.length > SHOWN_VALUE_BYTES ? `(${value.length} bytes)` : `"${toLine(toBytes(value))}"`;
+/** Returns where the excerpts of two values start, so that they show the first difference of two long values. */
+function excerptOffsetOf(before = "", after = ""): number {
+  let same = 0;
+  while (same < before.length && before[same] === after[same]) same++;
+  return same < SHOWN_VALUE_CHARACTERS / 2 || before === after ? 0 : same - CONTEXT_BYTES;
+}
+
+function excerptOf(value: ByteString, offset: number): string {
+  const bytes = toBytes(value);
+  if (value.length <= SHOWN_VALUE_CHARACTERS) return `"${toLine(bytes)}"`;
+  if (!isUtf8(bytes)) return `(${value.length} bytes)`;
+  // A cut within a character decodes to U+FFFD.
+  const rest = bytes.toString("utf8", offset, offset + 4 * SHOWN_VALUE_CHARACTERS).replace(/^\uFFFD+/, "");
+  const shown = Buffer.from([...rest].slice(0, SHOWN_VALUE_CHARACTERS).join(""));
+  return `${offset > 0 ? "..." : ""}"${toLine(shown)}"${offset + shown.length < value.length ? "..." : ""}`;
 }
 
 /**
@@ -192,12 +219,14 @@ export function keysWith(journal: Journal, outcome: Outcome): string {
 /**
  * Returns the error for a plan that has stopped early. It says what was written and how to continue.
  * @param signalled - The reason of the stop, if it was a signal.
+ * @param remedy - What to do before `nextStep`.
  */
 export function stoppedError(
   error: Error,
   journal: Journal,
   nextStep: string | undefined,
   signalled: ExitWith | undefined,
+  remedy = toErrorReport(error).hint,
 ): Error {
   const counts = journal.counts();
   const report = toErrorReport(error);
@@ -206,7 +235,7 @@ export function stoppedError(
   const uncertainty =
     counts.unknown > 0 ? "; the transaction with the unknown keys may have been applied" : "";
   const summary = `${countsText(counts)}${uncertainty}`;
-  const hint = [signalled ? undefined : report.hint, nextStep].filter(Boolean).join("; then ");
+  const hint = [signalled ? undefined : remedy, nextStep].filter(Boolean).join("; then ");
   const cause = error instanceof ExplainedError ? error.cause : (error as MetaStoreError);
   if (!("etcdCode" in (cause as Error)))
     return new CommandError(signalled ? "INTERRUPTED" : report.code, exit, `${message}; ${summary}`, hint);

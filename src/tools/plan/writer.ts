@@ -14,6 +14,7 @@ import {
   type RequestOp,
   type TxnResult,
 } from "../../client/index.ts";
+import { assert } from "../../lib/assert.ts";
 import { toBytes } from "../../lib/bytes.ts";
 import { isTooLarge } from "../cli/errors/error-report.ts";
 import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
@@ -46,6 +47,8 @@ export interface WriterOptions {
   readonly isStale?: boolean;
   /** If true, the keys whose outcome cannot be found out are written again. */
   readonly repeatsUnknown?: boolean;
+  /** If true and a quota rejects a put, the deletions are still made. For an undo, they are what frees the space. */
+  readonly deletesAtFullQuota?: boolean;
   /** Called with each transaction as it is sent. */
   readonly onSend?: (steps: readonly Step[], result: Promise<TxnResult>) => void;
   /** Called with the number of keys that were written since the last call. */
@@ -83,8 +86,19 @@ class Writer {
     if (this.#options.repeatsUnknown) journal.reopenUnknown();
     if (this.#options.isStale) await this.#retrying(() => this.#skipStale());
     if (journal.sent) await inBatches(this.#sentSteps(), sizeBytesOf, write);
-    await this.#retrying(() => this.#assertLargestFits());
-    await inBatches(journal.openSteps(), sizeBytesOf, write);
+    try {
+      await this.#retrying(() => this.#assertLargestFits());
+      await inBatches(journal.openSteps(), sizeBytesOf, write);
+    } catch (error) {
+      // A transaction with an unknown outcome must be settled before another is sent, which `resume` does.
+      if (this.#options.deletesAtFullQuota && isQuotaError(error) && journal.sent === undefined)
+        await inBatches(
+          filter(journal.openSteps(), ({ action }) => action === "delete"),
+          sizeBytesOf,
+          write,
+        );
+      throw error;
+    }
   }
 
   #sentSteps(): NumberedStep[] {
@@ -169,8 +183,11 @@ class Writer {
 
   /** Looks up the outcome of the transaction in flight. Returns false if it has not been applied so far. */
   async #settle(steps: readonly NumberedStep[]): Promise<boolean> {
-    const now = await this.#readRevision(steps[0]!);
-    const lost = { steps, since: this.#journal.sent!.since, now, note: this.#options.note };
+    const [first] = steps;
+    const { sent } = this.#journal;
+    assert(first !== undefined && sent !== undefined, "no transaction of the plan is in flight");
+    const now = await this.#readRevision(first);
+    const lost = { steps, since: sent.since, now, note: this.#options.note };
     const found = await findTransaction(this.#store, lost, this.#callOptions);
     if (found === "absent") return false;
     // Sending it again could bring back keys that it created and that another client has deleted since.
@@ -225,7 +242,7 @@ class Writer {
     const to = await this.#readRevision(first);
     const creations = new SortedList<NumberedStep>(plan.spillFile);
     for (const step of this.#journal.openSteps())
-      if (step.action === "create") creations.push(step, step.after!.length);
+      if (step.action === "create") creations.push(step, step.after?.length);
     const options = { ...this.#callOptions, from: plan.base.revision + 1, to };
     const wasDeleted = await findDeletions(this.#store, plan.spillFile, creations, options).catch(
       async (error: MetaStoreError) => {
@@ -243,7 +260,7 @@ class Writer {
   /** Throws if another run has made one of these creations. The keys that are missing have then probably been deleted on purpose. */
   async #assertNotCarriedOut(creations: readonly NumberedStep[]): Promise<void> {
     const states = await readKeys(this.#store, creations, this.#callOptions);
-    const done = creations.find(({ after }, index) => states[index]?.value.equals(toBytes(after!)));
+    const done = creations.find(({ after }, index) => states[index]?.message.value === after);
     if (done === undefined) return;
     throw new CommandError(
       "CONDITION_FAILED",
@@ -273,6 +290,12 @@ class Writer {
       },
     );
   }
+}
+
+export function isQuotaError(error: unknown): boolean {
+  return (
+    error instanceof MetaStoreError && (error.etcdCode === "noSpace" || error.etcdCode === "quotaExceeded")
+  );
 }
 
 function isTemporary(error: unknown): boolean {

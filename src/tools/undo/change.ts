@@ -1,42 +1,25 @@
-/** The changes and versions that the commands list and undo. */
+/** The changes and versions that the commands list and undo, in the form in which the client library supplies them. */
 
-import type { KeyRange, KeyValue } from "../../client/index.ts";
+import type { KeyValue } from "../../client/index.ts";
 import { authorKinds, type JsonStamp, toJsonStamp } from "../../lib/api/stamp.ts";
 import { type ByteString, toUtf8 } from "../../lib/bytes.ts";
 import type { ChangeStamp } from "../../lib/change-log/index.ts";
 import { hexId } from "../../lib/text/format.ts";
+import type * as undo from "../../lib/undo/index.ts";
+import { NO_LEASE } from "../../lib/undo/index.ts";
 
-/** A state of an existing key. It is plain JSON, so that lists of changes can be kept on disk. */
-export interface Version {
+export interface Version extends undo.Version {
   readonly value: ByteString;
-  /** The ID of the lease in hexadecimal, or {@link NO_LEASE}. */
-  readonly lease: string;
-  readonly createRevision: number;
-  readonly modRevision: number;
   readonly version: number;
 }
 
-export const NO_LEASE = "0";
-
-/** A put or a deletion of one key. */
-export interface Change {
+export interface Change extends undo.Change {
   readonly key: ByteString;
-  readonly revision: number;
   /** Undefined for a creation, for etcd's compaction revision, and if the query did not ask for it. */
   readonly before: Version | undefined;
   readonly after: Version | undefined;
-  readonly stamp: JsonStamp;
   /** The stamp of `before`, if it is known. */
   readonly beforeStamp: JsonStamp | undefined;
-}
-
-/** Some keys. */
-export interface KeySet {
-  /** Ranges that contain the keys, and do not overlap. A user needs permission to read only these. */
-  readonly ranges: readonly KeyRange[];
-  has(key: ByteString): boolean;
-  /** Returns true if the set is known to have no key with this prefix. */
-  leavesOut(prefix: ByteString): boolean;
 }
 
 /** A past state. With neither field, it is the latest state. */

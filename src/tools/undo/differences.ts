@@ -10,8 +10,8 @@ import { type JsonRecord, toPutRecord } from "../cli/output/json-records.ts";
 import { unifiedDiff } from "../cli/terminal/unified-diff.ts";
 import { SortedList, type SpillFile } from "../plan/index.ts";
 import type { PastKeys, Version } from "./change.ts";
+import { keysIn } from "./key-set.ts";
 import type { PastReader } from "./past-reader.ts";
-import { keysIn } from "./selection.ts";
 
 /** Maximum number and size of the differences that wait for their stamps. */
 const BATCH_KEYS = 1_000;

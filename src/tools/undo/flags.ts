@@ -1,15 +1,10 @@
-/** The flags that `log` and `revert` share. */
+/** The flags that `log`, `revert` and `undo` share. */
 
 import { Flags } from "@oclif/core";
-import { impliedPrefixFlag, keyArgument, keyFlag } from "../cli/input/keys.ts";
+import { impliedPrefixFlag, keyFlag } from "../cli/input/keys.ts";
 import { timeFlag, timeHelp } from "../cli/input/points.ts";
 
 const repeated = { multiple: true, multipleNonGreedy: true } as const;
-
-export const prefixesArg = keyArgument({
-  multiple: true,
-  description: "Start of the keys, usually ending with a slash. Can be repeated. Default: all keys.",
-});
 
 /** The flags that select changes. A change must pass all of them, and any one value of a repeated flag. */
 export const selectionFlags = {
@@ -26,7 +21,8 @@ export const selectionFlags = {
   }),
   by: Flags.string({
     ...repeated,
-    description: "Select the changes of this user, certificate name or address. Can be repeated.",
+    description:
+      "Select the changes of this user, certificate name, address or unverified name. Can be repeated.",
     helpValue: "<author>",
     aliases: ["author"],
   }),
@@ -55,3 +51,6 @@ export const selectionFlags = {
 /** The sentences of the help that describe how `revert` and `rollback` treat leases. */
 export const leaseHelp =
   "A key that had a lease gets it back if the lease is alive. A lock is never written, and a key with a lease is never deleted. If a key is skipped for one of these reasons, the exit code is 6.";
+
+/** The sentences of the help that say which keys `revert` and `undo` do not restore. */
+export const keptHelp = `A key that was changed again later keeps its value, unless you add --overwrite. The result names such keys and who changed them, and the exit code is 6. ${leaseHelp}`;

@@ -2,21 +2,16 @@
 
 import { Chalk, type ChalkInstance } from "chalk";
 import { type ByteString, toBytes } from "../../lib/bytes.ts";
-import { countText } from "../../lib/text/format.ts";
+import { changeCountOf, SAMPLE_KEYS_MAX } from "../../lib/undo/index.ts";
 import { keyText, toJsonField } from "../cli/output/escape.ts";
 import { type JsonRecord, toPutRecord } from "../cli/output/json-records.ts";
 import { ListPrinter } from "../cli/output/list-printer.ts";
 import type { Output } from "../cli/output/output.ts";
 import { authorText, noteText, revisionText } from "../cli/output/stamp-text.ts";
+import type { Version } from "./change.ts";
+import { changeText, effectWithPlace } from "./change-set-text.ts";
 import { diffText, toKeyValue } from "./differences.ts";
-import {
-  changeTypes,
-  type Detail,
-  type ListedChange,
-  type LogEntry,
-  type LogReader,
-  SUMMARY_KEYS_MAX,
-} from "./log-reader.ts";
+import { type Detail, type ListedChange, type LogEntry, type LogReader } from "./log-reader.ts";
 
 export interface LogPrinterOptions {
   readonly detail: Detail;
@@ -44,7 +39,7 @@ export class LogPrinter {
   }
 
   async print(entry: LogEntry): Promise<void> {
-    let omitted = totalOf(entry);
+    let omitted = changeCountOf(entry);
     let heading = this.#heading(entry);
     for (const changes of this.#reader.groupsOf(entry)) {
       omitted -= changes.length;
@@ -61,19 +56,18 @@ export class LogPrinter {
   }
 
   #record(entry: LogEntry, changes: readonly ListedChange[], omitted: number): JsonRecord {
-    const states = ({ key, before, after }: ListedChange) => ({
-      before: before ? toPutRecord(toKeyValue(key, before)!) : null,
-      after: after ? toPutRecord(toKeyValue(key, after)!) : null,
-    });
     return {
       revision: entry.revision,
       ...entry.stamp,
       counts: entry.counts,
-      ...toJsonField("commonPrefix", commonPrefixOf(entry)),
+      ...toJsonField("commonPrefix", toBytes(entry.commonPrefix as ByteString)),
       changes: changes.map((change) => ({
         type: change.type,
         ...toJsonField("key", toBytes(change.key)),
-        ...(this.#options.detail === "patch" && states(change)),
+        ...(this.#options.detail === "patch" && {
+          before: stateRecord(change.key, change.before),
+          after: stateRecord(change.key, change.after),
+        }),
       })),
       omitted,
     };
@@ -86,9 +80,9 @@ export class LogPrinter {
   }
 
   #summaryText(entry: LogEntry): string {
-    const [first] = this.#reader.groupsOf(entry);
-    const named = first!.slice(0, SUMMARY_KEYS_MAX);
-    if (named.length === totalOf(entry)) return named.map(changeText).join(", ");
+    const [first = []] = this.#reader.groupsOf(entry);
+    const named = first.slice(0, SAMPLE_KEYS_MAX);
+    if (named.length === changeCountOf(entry)) return named.map(changeText).join(", ");
     return `${countsText(entry)}: ${named.map(({ key }) => keyText(toBytes(key))).join(", ")}, ...`;
   }
 
@@ -100,8 +94,8 @@ export class LogPrinter {
     const lines = changes.map(
       ({ type, key }) => `${this.#chalk[changeColors[type]](type)} ${keyText(toBytes(key))}`,
     );
-    if (detail === "summary" && totalOf(entry) > changes.length) {
-      lines.push(`and ${totalOf(entry) - changes.length} more (in total: ${countsText(entry)})`);
+    if (detail === "summary" && changeCountOf(entry) > changes.length) {
+      lines.push(`and ${changeCountOf(entry) - changes.length} more (in total: ${countsText(entry)})`);
       lines.push(this.#chalk.dim(`list all: ${keysCommand(entry.revision)}`));
     }
     return lines.map((line) => `    ${line}\n`).join("");
@@ -117,30 +111,15 @@ export class LogPrinter {
   }
 }
 
-/** Returns the number of keys that a revision has changed. */
-export function totalOf({ counts }: LogEntry): number {
-  return counts.created + counts.changed + counts.deleted;
-}
-
-/** Returns the longest prefix of all changed keys that ends with a slash. */
-function commonPrefixOf({ shared }: LogEntry): Buffer {
-  return toBytes(shared.slice(0, shared.lastIndexOf("/") + 1) as ByteString);
+function stateRecord(key: ByteString, version: Version | undefined): JsonRecord | null {
+  const kv = toKeyValue(key, version);
+  return kv === undefined ? null : toPutRecord(kv);
 }
 
 function row({ revision, stamp }: LogEntry, text: string): string {
   return `${[revision, stamp.time ?? "-", authorText(stamp), noteText(stamp) || "-", text].join("\t")}\n`;
 }
 
-function changeText({ type, key }: ListedChange): string {
-  return `${type} ${keyText(toBytes(key))}`;
-}
-
-/** Returns a phrase such as "created 1 key and deleted 20 keys under config/". */
 function countsText(entry: LogEntry): string {
-  const { counts } = entry;
-  const parts = changeTypes.flatMap((type) =>
-    counts[type] ? `${type} ${countText(counts[type], "key")}` : [],
-  );
-  const commonPrefix = commonPrefixOf(entry);
-  return parts.join(" and ") + (commonPrefix.length === 0 ? "" : ` under ${keyText(commonPrefix)}`);
+  return effectWithPlace({ ...entry, keyCount: changeCountOf(entry) });
 }

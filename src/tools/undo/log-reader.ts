@@ -3,16 +3,14 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { CompactedError, KeyRange, MetaStoreError } from "../../client/index.ts";
 import type { JsonStamp } from "../../lib/api/stamp.ts";
-import type { ByteString } from "../../lib/bytes.ts";
 import type { Gap, Span } from "../../lib/change-log/index.ts";
+import { type ChangeType, commonFolderOf, SAMPLE_KEYS_MAX, typeOf } from "../../lib/undo/index.ts";
 import { currentRevision } from "../cli/input/points.ts";
 import { type Extent, SpillFile } from "../plan/index.ts";
 import type { Change } from "./change.ts";
-import { gapError, isCompacted, type PastReader } from "./past-reader.ts";
+import { gapError } from "./omissions.ts";
+import { isCompacted, type PastReader } from "./past-reader.ts";
 import type { Period, Selection } from "./selection.ts";
-
-export const changeTypes = ["created", "changed", "deleted"] as const;
-export type ChangeType = (typeof changeTypes)[number];
 
 /** How much of each revision `log` prints: a summary, every key, or every key with its values. */
 export type Detail = "summary" | "keys" | "patch";
@@ -25,15 +23,13 @@ export interface LogEntry {
   readonly revision: number;
   readonly stamp: JsonStamp;
   readonly counts: Record<ChangeType, number>;
-  /** The longest prefix of all changed keys. */
-  shared: ByteString;
+  /** The longest prefix of all changed keys that ends with a slash. */
+  commonPrefix: string;
   /** The first changes for a summary. Otherwise the last ones, which follow those in `spilled`. */
   changes: ListedChange[];
   readonly spilled: Extent[];
 }
 
-/** Maximum number of keys that the summary of a revision names. */
-export const SUMMARY_KEYS_MAX = 5;
 /** Approximate memory that a change uses besides its key and values, in bytes. */
 const CHANGE_BYTES = 500;
 
@@ -64,8 +60,7 @@ export class LogReader {
   readonly #query: LogQuery;
   /** The size of the `changes` of the entry that is being read. */
   #groupBytes = 0;
-  /** Created on demand, so that a short log needs no writable directory. */
-  #spillFile: SpillFile | undefined;
+  readonly #spillFile = new SpillFile();
 
   constructor(pastReader: PastReader, query: LogQuery) {
     this.#pastReader = pastReader;
@@ -88,12 +83,12 @@ export class LogReader {
 
   /** Yields the changes of a revision that are printed, in groups of bounded size. */
   *groupsOf({ spilled, changes }: LogEntry): Generator<readonly ListedChange[]> {
-    for (const extent of spilled) yield JSON.parse(this.#spillFile!.read(extent).toString());
+    for (const extent of spilled) yield JSON.parse(this.#spillFile.read(extent).toString());
     yield changes;
   }
 
   close(): void {
-    this.#spillFile?.close();
+    this.#spillFile.close();
   }
 
   /** Returns the revision from which on there are at most `limit` selected revisions. */
@@ -112,7 +107,7 @@ export class LogReader {
   }
 
   async *#followFrom(from: number, { onInterrupted }: FollowListener): AsyncGenerator<LogEntry, void> {
-    const range = this.#query.selection.keys.ranges[0]!;
+    const range = this.#query.selection.keys.ranges[0];
     let next = from;
     let isConnected = true;
     const onState = (error?: MetaStoreError): void => {
@@ -150,7 +145,8 @@ export class LogReader {
     try {
       const watcher = client.watch(range, { startRevision: from });
       watcher.on("created", () => onState()).on("disconnected", onState);
-      for await (const events of watcher.batches()) yield events.at(-1)!.revision;
+      for await (const events of watcher.batches())
+        yield events.reduce((last, { revision }) => Math.max(last, revision), from);
     } catch (error) {
       // The server cancels a watch at a revision that is compacted or too large for it, but the query can read both.
       if ((error as MetaStoreError).code !== "CANCELLED" && !isCompacted(error as CompactedError))
@@ -194,21 +190,16 @@ export class LogReader {
   #newEntry({ key, revision, stamp }: Change): LogEntry {
     this.#groupBytes = 0;
     const counts = { created: 0, changed: 0, deleted: 0 };
-    return { revision, stamp, counts, shared: key, changes: [], spilled: [] };
+    return { revision, stamp, counts, commonPrefix: commonFolderOf(key, key), changes: [], spilled: [] };
   }
 
   #add(entry: LogEntry, { key, before, after }: Change): void {
     const { detail } = this.#query;
-    const type = after === undefined ? "deleted" : after.version === 1 ? "created" : "changed";
+    const type = typeOf({ after });
     entry.counts[type]++;
-    if (!key.startsWith(entry.shared)) {
-      let length = 0;
-      while (key[length] === entry.shared[length]) length++;
-      entry.shared = entry.shared.slice(0, length) as ByteString;
-    }
-    if (detail === "summary" && entry.changes.length === SUMMARY_KEYS_MAX) return;
+    if (!key.startsWith(entry.commonPrefix)) entry.commonPrefix = commonFolderOf(entry.commonPrefix, key);
+    if (detail === "summary" && entry.changes.length === SAMPLE_KEYS_MAX) return;
     if (detail !== "summary" && this.#groupBytes >= GROUP_BYTES) {
-      this.#spillFile ??= new SpillFile();
       entry.spilled.push(this.#spillFile.append(Buffer.from(JSON.stringify(entry.changes))));
       entry.changes = [];
       this.#groupBytes = 0;

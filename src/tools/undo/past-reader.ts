@@ -9,20 +9,21 @@ import type {
   Namespace,
 } from "../../client/index.ts";
 import type { JsonStamp } from "../../lib/api/stamp.ts";
+import { assert } from "../../lib/assert.ts";
 import { type ByteString, toBytes } from "../../lib/bytes.ts";
 import type { ChangeRecord, Gap } from "../../lib/change-log/index.ts";
 import { UsageError } from "../../lib/errors.ts";
 import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
 import { ExplainedError } from "../cli/errors/explained-error.ts";
 import { currentRevision, explainCompacted, resolveRevision, revisionSince } from "../cli/input/points.ts";
-import { keyText, quotedKey, shellWord } from "../cli/output/escape.ts";
+import { quotedKey } from "../cli/output/escape.ts";
 import type { Output } from "../cli/output/output.ts";
 import { ProgressLine } from "../cli/terminal/progress.ts";
-import { type Change, type KeySet, type PastKeys, type Point, stampOf, toVersion } from "./change.ts";
+import { type Change, type PastKeys, type Point, stampOf, toVersion } from "./change.ts";
+import type { KeySet } from "./key-set.ts";
+import { OLDER_HINT } from "./omissions.ts";
 import type { Period, Selection } from "./selection.ts";
 import { StampReader } from "./stamp-reader.ts";
-
-const OLDER_HINT = 'for an older state, use "metastore export" with --archive or --snapshot';
 
 export type ChangeQuery = Omit<Parameters<Namespace["changePages"]>[0], "targets"> & {
   readonly keys: KeySet;
@@ -62,30 +63,36 @@ export class PastReader {
    * @throws UsageError if the first revision does not exist yet.
    */
   async periodOf(selection: Selection, { mayStartLater = false } = {}): Promise<Period> {
-    const { since, at, revisions, stampFlag } = selection;
-    const latest = await currentRevision(this.client, selection.keys.ranges[0]!);
-    if (stampFlag !== undefined && !(await this.stamps.isSupported())) {
-      throw new CommandError(
-        "UNIMPLEMENTED",
-        exitCode.runtime,
-        `cannot use --${stampFlag}: the server does not record times and authors, because it is etcd`,
-        `select revisions with --rev A..B instead; the current revision is ${latest}`,
-      );
-    }
-    if (revisions !== undefined && revisions.from > latest && !mayStartLater)
+    const { since, at, revisions } = selection;
+    const latest = await currentRevision(this.client, selection.keys.ranges[0]);
+    await this.#assertStampsExist(selection, latest);
+    const { from = 1, to = latest } = revisions ?? {};
+    if (from > latest && !mayStartLater)
       throw new UsageError(
-        `revision ${revisions.from} does not exist yet`,
+        `revision ${from} does not exist yet`,
         `specify revision ${latest} or an earlier one`,
       );
+
+    // A time that cannot be converted leaves that end of the period open, and the stamps decide instead.
     const before = since && (await this.#revisionAt(since.getTime() - 1));
     const last = at && (await this.#revisionAt(at.getTime()));
-    return {
-      from: before === undefined ? (revisions?.from ?? 1) : before + 1,
-      to: Math.min(last ?? revisions?.to ?? latest, latest),
-      latest,
-      sinceMs: before === undefined ? since?.getTime() : undefined,
-      untilMs: last === undefined ? at?.getTime() : undefined,
-    };
+    const start =
+      before === undefined
+        ? { from, sinceMs: since?.getTime() }
+        : { from: Math.max(from, before + 1), sinceMs: undefined };
+    const end =
+      last === undefined ? { to, untilMs: at?.getTime() } : { to: Math.min(to, last), untilMs: undefined };
+    return { ...start, ...end, to: Math.min(end.to, latest), latest };
+  }
+
+  async #assertStampsExist({ stampFlag }: Selection, latest: number): Promise<void> {
+    if (stampFlag === undefined || (await this.stamps.isSupported())) return;
+    throw new CommandError(
+      "UNIMPLEMENTED",
+      exitCode.runtime,
+      `cannot use --${stampFlag}: the server does not record times and authors, because it is etcd`,
+      `select revisions with --rev A..B instead; the current revision is ${latest}`,
+    );
   }
 
   /** Returns undefined if the time is before the history, or in a gap. */
@@ -124,7 +131,9 @@ export class PastReader {
           : await resolveRevision(client, point);
       const rest = client.pastPages(range, { revision: wanted ?? 0, keysOnly });
       // The first page shows whether the revision can be read.
-      return { first: (await rest.next()).value!, rest };
+      const { done, value: first } = await rest.next();
+      assert(!done, "a read of past keys has returned no page");
+      return { first, rest };
     };
     const { first, rest } = await start().catch((error) => this.#explain(error));
     const advance = (count: number): void => this.#advance(count);
@@ -151,12 +160,7 @@ export class PastReader {
     const lookedUp = (
       await this.stamps.read(unknown.map(({ key, revision }) => ({ key, revision })))
     ).values();
-    return recorded.map((stamp) => (stamp ? stampOf(stamp) : lookedUp.next().value!));
-  }
-
-  /** Says where the readable history starts. */
-  reportStart(start: Gap): void {
-    this.#out.notice(`The history ${gapText(start)} is no longer kept; ${OLDER_HINT}.`);
+    return recorded.map((stamp) => (stamp ? stampOf(stamp) : (lookedUp.next().value ?? {})));
   }
 
   async #explain(caught: MetaStoreError | ExplainedError): Promise<never> {
@@ -194,33 +198,4 @@ export class PastReader {
 export function isCompacted(caught: MetaStoreError | ExplainedError): boolean {
   const error = caught instanceof ExplainedError ? caught.cause : caught;
   return error.etcdCode === "compacted" && !(error as CompactedError).isNewTimeline;
-}
-
-/** Returns the error for gaps that make a result incomplete. They must be ordered newest first. */
-export function gapError(gaps: readonly Gap[]): CommandError {
-  const { from, to, isStart } = gaps[0]!;
-  return new CommandError(
-    "OUT_OF_RANGE",
-    exitCode.compacted,
-    `the changes ${gaps.map(gapText).join(" and ")} have been compacted, and are not in a change log`,
-    isStart
-      ? `to select only the later ones, use --rev ${to + 1}..; ${OLDER_HINT}`
-      : `another member may have them, or this one may still fetch them; select the later changes with --rev ${to + 1}.., or earlier ones with --rev A..${from - 1}`,
-  );
-}
-
-/** Returns the error for a plan that would lack the changes under an excluded prefix. */
-export function excludedError(prefix: ByteString): CommandError {
-  return new CommandError(
-    "OUT_OF_RANGE",
-    exitCode.compacted,
-    `the changes under ${quotedKey(toBytes(prefix))} have been compacted, and the server's --change-log-exclude leaves them out of the change log`,
-    `to revert only the other keys, add --exclude ${shellWord(`${keyText(toBytes(prefix))}*`)}`,
-  );
-}
-
-function gapText({ from, to, fromTimeMs, toTimeMs, isStart }: Gap): string {
-  const [first, last] = [fromTimeMs, toTimeMs].map((timeMs) => timeMs > 0 && new Date(timeMs).toISOString());
-  if (isStart) return `before revision ${to + 1}${last ? ` (${last})` : ""}`;
-  return `of the revisions ${from} to ${to}${first && last ? ` (${first} to ${last})` : ""}`;
 }

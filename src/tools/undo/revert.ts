@@ -1,145 +1,162 @@
-/** Makes the plan of `revert`, which undoes the selected changes and keeps all others. */
+/**
+ * Reads what the planner needs to revert a selection, and stores its plan. The rules are in `lib/undo/planner.ts`. The changes and
+ * the current keys pass through a temporary file if they are too many for memory.
+ */
 
 import type { ByteString } from "../../lib/bytes.ts";
 import type { Gap, Span } from "../../lib/change-log/index.ts";
+import {
+  ChangeSetFilter,
+  hasLease,
+  isSameState,
+  type KeyEvent,
+  lastRuns,
+  type Present,
+  planRevert as planSteps,
+  type RevertOptions,
+  type Run,
+} from "../../lib/undo/index.ts";
 import { inBatches, readBase, readKeys, SortedList, SpilledList, type SpillFile } from "../plan/index.ts";
-import { type Change, NO_LEASE, toVersion, type Version } from "./change.ts";
-import { excludedError, gapError, type PastReader } from "./past-reader.ts";
-import type { Selection } from "./selection.ts";
-import { authorsOf, planUndo, type Undo, type UndoPlan } from "./undo-plan.ts";
+import { type Change, toVersion } from "./change.ts";
+import { excludedError } from "./omissions.ts";
+import type { PastReader } from "./past-reader.ts";
+import type { Period, Selection } from "./selection.ts";
+import { authorOf, LeaseReader, type UndoPlan, UndoPlanBuilder } from "./undo-plan.ts";
 
-/** A selected change, or another deletion. The current state reveals every other put, but not every other deletion. */
-interface Event extends Pick<Change, "key" | "before" | "after"> {
-  readonly kind: "selected" | "deletion" | "expiry";
-  readonly authors: readonly string[];
+export interface RevertPlan extends UndoPlan {
+  /** The first and the last selected revision, or undefined if no change is selected. */
+  readonly span: Span | undefined;
+  /** The parts of the selected period that could not be read, newest first. */
+  readonly gaps: readonly Gap[];
 }
 
-/** An event with a key that sorts by the event's key, and then by its revision. */
-interface SortedEvent {
-  readonly key: ByteString;
-  readonly event: Event;
-}
-
-/** The last selected changes of a key, each of which continues from the result of the one before. */
-interface Run {
-  readonly key: ByteString;
-  readonly wanted: Version | undefined;
-  result: Version | undefined;
-  /** True if the result is that the key is missing, but another value has been created and deleted since. */
-  isSuperseded: boolean;
-  authors: readonly string[];
-}
-
-/**
- * Returns the plan, and the first and the last selected revision. Returns undefined if no change is selected.
- * `start` is the gap before the history, if the selection may reach into it.
- *
- * @throws CommandError (exit code 8) if the selection reaches into another gap, or into an excluded prefix.
- */
+/** @throws CommandError (exit code 8) if the selection reaches into a prefix that the change log excludes. */
 export async function planRevert(
   pastReader: PastReader,
   selection: Selection,
   spillFile: SpillFile,
-): Promise<(UndoPlan & Span & { readonly start: Gap | undefined }) | undefined> {
-  const { client } = pastReader;
-  const { keys } = selection;
+  options: RevertOptions = { overwritesConflicts: false },
+): Promise<RevertPlan> {
   const period = await pastReader.periodOf(selection);
-  const base = { ...(await readBase(client, keys.ranges[0]!)), revision: period.latest };
-  const events = new SortedList<SortedEvent>(spillFile);
-  const add = ({ key, revision, before, after, stamp }: Change, kind: Event["kind"]): void => {
-    const event = { key, before, after, kind, authors: kind === "selected" ? authorsOf(stamp) : [] };
-    events.push(
-      { key: sortKeyOf(key, revision), event },
-      (before?.value.length ?? 0) + (after?.value.length ?? 0),
-    );
-  };
+  const base = { ...(await readBase(pastReader.client, selection.keys.ranges[0])), revision: period.latest };
+  const facts = new RevertFacts(pastReader, selection, spillFile);
+  await facts.readSelected(period);
+  await facts.readPresent();
+  // The deletions are read after the keys, because a missing key may have been deleted in the meantime.
+  await facts.readDeletions();
 
-  let [from, to] = [Number.POSITIVE_INFINITY, 0];
-  let mayBeMissing = false;
-  /** The revision of the oldest version that a selected change has replaced, and that passes the filters itself. */
-  let oldestReplaced = Number.POSITIVE_INFINITY;
-  const gaps: Gap[] = [];
-  const selected = { ...period, ...selection.filters, keys, hasPrevious: true };
-  for await (const { changes, gap, excluded } of pastReader.readChanges(selected)) {
-    if (excluded.length > 0) throw excludedError(excluded[0]!);
-    for (const change of changes.filter((each) => selection.includes(each, period))) {
-      add(change, "selected");
-      [from, to] = [Math.min(from, change.revision), Math.max(to, change.revision)];
-      mayBeMissing ||= change.after?.lease !== NO_LEASE;
-      const { before, beforeStamp: stamp } = change;
-      if (stamp !== undefined && selection.includes({ after: before, stamp }, period))
-        oldestReplaced = Math.min(oldestReplaced, before!.modRevision);
-    }
-    if (gap !== undefined) gaps.push(gap);
-  }
-  // A selection without a start means the changes that are still kept, unless that would restore a value that it selects.
-  const isStartOpen = !selection.hasStart && to > 0 && oldestReplaced >= from;
-  if (gaps.some(({ isStart }) => !(isStart && isStartOpen))) throw gapError(gaps);
-  if (gaps.length > 0) pastReader.reportStart(gaps[0]!);
-  if (to === 0) return undefined;
-
-  const states = new SpilledList<Pick<Undo, "current">>(spillFile);
-  await inBatches(
-    lastRuns(events),
-    ({ key, wanted, result }) => key.length + Math.max(wanted?.value.length ?? 0, result?.value.length ?? 0),
-    async (batch) => {
-      for (const kv of await readKeys(client, batch)) states.push({ current: toVersion(kv?.message) });
-    },
-  );
-  // The deletions are read after the states, because a missing key may have been deleted in the meantime.
-  if (mayBeMissing) {
-    const { revision } = await readBase(client, keys.ranges[0]!);
-    const deletions = { keys, from, to: revision, only: "delete", hasPrevious: true } as const;
-    // A gap after the period is harmless: the keys are still in the state that the user saw, which permits the write.
-    for await (const { changes } of pastReader.readChanges(deletions))
-      for (const change of changes) add(change, change.stamp.authorKind === "server" ? "expiry" : "deletion");
-  }
-
-  let unchanged = 0;
-  function* undos(): Generator<Undo> {
-    const runs = lastRuns(events);
-    for (const { current } of states) {
-      const { key, wanted, result, isSuperseded, authors }: Run = runs.next().value;
-      if (isSame(wanted, result)) unchanged++;
-      else yield { key, wanted, current, isConflict: isSuperseded || !isSame(current, result), authors };
-    }
-  }
-  const planned = await planUndo(client, spillFile, base, undos());
-  planned.plan.counts.unchanged += unchanged;
-  return { ...planned, from, to, start: gaps[0] };
+  const builder = new UndoPlanBuilder(spillFile, base);
+  for (const step of planSteps(facts.events(), facts.present(), options)) builder.add(step);
+  return { ...builder.finish(), span: facts.span, gaps: facts.gaps };
 }
 
-/** Escapes the zero bytes of a key, so that two of them can separate it from the revision. */
+class RevertFacts {
+  span: Span | undefined;
+  readonly gaps: Gap[] = [];
+  readonly #pastReader: PastReader;
+  readonly #selection: Selection;
+  readonly #changeSet: ChangeSetFilter | undefined;
+  readonly #events: SortedList<{ readonly key: ByteString; readonly event: KeyEvent }>;
+  /** The current state of the key of each run, in the order of the runs. */
+  readonly #states: SpilledList<{ readonly current: ReturnType<Present["currentOf"]> }>;
+  readonly #leases: LeaseReader;
+  /** False while every key has a later put or none, so that no deletion can matter. */
+  #needsDeletions = false;
+
+  constructor(pastReader: PastReader, selection: Selection, spillFile: SpillFile) {
+    this.#pastReader = pastReader;
+    this.#selection = selection;
+    this.#changeSet = selection.changeSetStamp && new ChangeSetFilter(selection.changeSetStamp);
+    this.#events = new SortedList(spillFile);
+    this.#states = new SpilledList(spillFile);
+    this.#leases = new LeaseReader(pastReader.client);
+  }
+
+  async readSelected(period: Period): Promise<void> {
+    const selection = this.#selection;
+    const query = { ...period, ...selection.filters, keys: selection.keys, hasPrevious: true };
+    for await (const { changes, gap, excluded } of this.#pastReader.readChanges(query)) {
+      for (const prefix of excluded) throw excludedError(prefix);
+      for (const change of changes) {
+        if (!selection.includes(change, period) || this.#changeSet?.accept(change) === false) continue;
+        this.#add(change, "selected", this.#isBeforeSelected(change, period));
+        // The changes arrive newest first.
+        this.span = { from: change.revision, to: this.span?.to ?? change.revision };
+        this.#needsDeletions ||= change.after === undefined || hasLease(change.after);
+      }
+      if (gap !== undefined) this.gaps.push(gap);
+    }
+  }
+
+  /** Reads the current state of each key that has a run, and whether the lease to restore is alive. */
+  async readPresent(): Promise<void> {
+    const sizeBytesOf = ({ key, wanted, result }: Run) =>
+      key.length + Math.max(wanted?.value.length ?? 0, result?.value.length ?? 0);
+    await inBatches(lastRuns(this.events()), sizeBytesOf, (runs) => this.#readStates(runs));
+  }
+
+  async readDeletions(): Promise<void> {
+    if (this.span === undefined || !this.#needsDeletions) return;
+    const { keys } = this.#selection;
+    const { revision } = await readBase(this.#pastReader.client, keys.ranges[0]);
+    const query = { keys, from: this.span.from, to: revision, only: "delete", hasPrevious: true } as const;
+    // A gap here is harmless: the keys are still in the state that the user sees in the plan, which permits the write.
+    for await (const { changes } of this.#pastReader.readChanges(query))
+      for (const change of changes)
+        this.#add(change, change.stamp.authorKind === "server" ? "expiry" : "deletion");
+  }
+
+  /** Yields the events by key, and then by revision. */
+  *events(): Generator<KeyEvent> {
+    for (const { event } of this.#events) {
+      const isOutsideSet =
+        event.kind === "selected" && this.#changeSet?.hasRevision(event.revision) === false;
+      if (!isOutsideSet) yield event;
+    }
+  }
+
+  present(): Present {
+    const states = this.#states[Symbol.iterator]();
+    return { currentOf: () => states.next().value?.current, isAlive: this.#leases.isAlive };
+  }
+
+  #add(
+    { key, revision, before, after, stamp }: Change,
+    kind: KeyEvent["kind"],
+    isBeforeSelected = false,
+  ): void {
+    const event = { key, revision, before, after, kind, author: authorOf(stamp), isBeforeSelected };
+    const valueBytes = (before?.value.length ?? 0) + (after?.value.length ?? 0);
+    this.#events.push({ key: sortKeyOf(key, revision), event }, valueBytes);
+  }
+
+  /** Returns whether the version that a change replaced was written by a change that the selection matches. */
+  #isBeforeSelected({ before, beforeStamp: stamp }: Change, period: Period): boolean {
+    if (before === undefined || stamp === undefined || before.modRevision < period.from) return false;
+    // A change set leaves out its author's leases on purpose.
+    if (this.#changeSet !== undefined && hasLease(before)) return false;
+    return this.#selection.includes({ after: before, stamp }, period);
+  }
+
+  async #readStates(runs: readonly Run[]): Promise<void> {
+    const { client } = this.#pastReader;
+    const kvs = await readKeys(client, runs as readonly (Run & { key: ByteString })[]);
+    // The author of a key matters only if the key may be a conflict.
+    const changed = kvs.flatMap((kv, index) =>
+      kv && !isSameState(toVersion(kv.message), runs[index]?.result) ? kv : [],
+    );
+    const stamps = await this.#pastReader.stampsOf(changed);
+    const authors = new Map(changed.map((kv, index) => [kv, authorOf(stamps[index])]));
+    for (const { wanted } of runs) await this.#leases.read(wanted);
+    for (const kv of kvs) {
+      const version = toVersion(kv?.message);
+      this.#states.push({ current: version && { ...version, author: kv && authors.get(kv) } });
+      this.#needsDeletions ||= kv === undefined;
+    }
+  }
+}
+
+/** Returns a text that sorts by key and then by revision. The zero bytes of the key are escaped, so that two can end it. */
 function sortKeyOf(key: ByteString, revision: number): ByteString {
   return `${key.replaceAll("\0", "\0\x01")}\0\0${String(revision).padStart(16, "0")}` as ByteString;
-}
-
-/** Yields the last run of each key. */
-function* lastRuns(events: Iterable<SortedEvent>): Generator<Run> {
-  let run: Run | undefined;
-  let lastSortKey: ByteString | undefined;
-  for (const { key: sortKey, event } of events) {
-    // A selected deletion is read again with the other deletions.
-    if (sortKey === lastSortKey) continue;
-    lastSortKey = sortKey;
-    const { key, before, after, kind, authors } = event;
-    if (run !== undefined && run.key !== key) {
-      yield run;
-      run = undefined;
-    }
-    const isContinued = run !== undefined && !run.isSuperseded && isSame(run.result, before);
-    if (kind === "selected" && !isContinued)
-      run = { key, wanted: before, result: after, isSuperseded: false, authors };
-    else if (run === undefined) continue;
-    // The expiry of a lease that a selected change attached is a consequence of that change.
-    else if (kind !== "deletion" && isContinued) {
-      run.result = after;
-      run.authors = [...new Set([...run.authors, ...authors])];
-    } else if (run.result === undefined) run.isSuperseded = !isSame(before, run.wanted);
-  }
-  if (run !== undefined) yield run;
-}
-
-function isSame(left: Version | undefined, right: Version | undefined): boolean {
-  return left?.value === right?.value && left?.lease === right?.lease;
 }

@@ -1,13 +1,15 @@
 /** Makes the plan of `rollback`, which restores a past state and so undoes every later change. */
 
 import type { KeyRange, KeyValue } from "../../client/index.ts";
+import { fromBytes } from "../../lib/bytes.ts";
 import { UsageError } from "../../lib/errors.ts";
+import { restoreActionFor } from "../../lib/undo/index.ts";
 import type { SpillFile } from "../plan/index.ts";
 import { readBase } from "../plan/index.ts";
 import { type Point, toVersion } from "./change.ts";
 import { withLastChanges } from "./differences.ts";
 import type { PastReader } from "./past-reader.ts";
-import { authorsOf, planUndo, type Undo, type UndoPlan } from "./undo-plan.ts";
+import { authorOf, LeaseReader, type UndoPlan, UndoPlanBuilder } from "./undo-plan.ts";
 
 /**
  * Returns the plan, and the revision of the point. The authors are those of the last change of each key.
@@ -29,6 +31,7 @@ export async function planRollback(
   }
   const past = await pastReader.readKeys(range, point);
   const before = await pastReader.readKeys(range, {});
+  // The keys of the past state that have no difference are unchanged.
   let unchanged = 0;
   async function* countedPages(): AsyncGenerator<readonly KeyValue[]> {
     for await (const page of past.pages) {
@@ -37,25 +40,26 @@ export async function planRollback(
     }
   }
   const after = { ...past, pages: countedPages() };
-  async function* undos(): AsyncGenerator<Undo> {
-    for await (const [difference, last] of withLastChanges(
-      pastReader,
-      { range, before, after },
-      () => spillFile,
-    )) {
-      const [current, wanted] = [difference.before?.message, difference.after?.message];
-      if (wanted !== undefined) unchanged--;
-      const { key } = (current ?? wanted)!;
-      yield {
-        key,
-        wanted: toVersion(wanted),
-        current: toVersion(current),
-        isConflict: false,
-        authors: authorsOf(last),
-      };
-    }
+  const builder = new UndoPlanBuilder(spillFile, { ...start, revision: before.revision });
+  const leases = new LeaseReader(client);
+  for await (const [difference, last] of withLastChanges(
+    pastReader,
+    { range, before, after },
+    () => spillFile,
+  )) {
+    const current = toVersion(difference.before?.message);
+    const wanted = toVersion(difference.after?.message);
+    if (wanted !== undefined) unchanged--;
+    await leases.read(wanted);
+    const restoration = { key: fromBytes(difference.key), wanted, current };
+    const author = authorOf(last);
+    builder.add({
+      ...restoration,
+      action: restoreActionFor(restoration, leases),
+      authors: author === undefined ? [] : [author],
+    });
   }
-  const planned = await planUndo(client, spillFile, { ...start, revision: before.revision }, undos());
+  const planned = builder.finish();
   planned.plan.counts.unchanged += unchanged;
   return { ...planned, to: after.revision };
 }

@@ -1,24 +1,21 @@
-/** Decides which changes the flags of `log` and `revert` select. Both use this class, so they cannot disagree. */
+/** Decides which changes the arguments of `log`, `revert` and `undo` select. All three use this class, so they cannot disagree. */
 
-import { between, type KeyRange, prefix } from "../../client/index.ts";
-import { notePattern } from "../../lib/api/stamp.ts";
-import { type ByteString, fromBytes, keyAfter, toBytes } from "../../lib/bytes.ts";
+import { type JsonStamp, notePattern } from "../../lib/api/stamp.ts";
 import type { Span } from "../../lib/change-log/index.ts";
 import { UsageError } from "../../lib/errors.ts";
+import { originOf } from "../../lib/undo/index.ts";
 import { parseRevisionRange } from "../cli/input/points.ts";
-import type { Change, KeySet } from "./change.ts";
+import type { Change } from "./change.ts";
+import type { KeySet, PatternFlags } from "./key-set.ts";
 
 /** The values of `selectionFlags`. */
-export interface SelectionFlagValues {
+export interface SelectionFlagValues extends PatternFlags {
   readonly since?: Date | undefined;
   readonly at?: Date | undefined;
   readonly rev?: string | undefined;
   readonly by?: readonly string[] | undefined;
   readonly note?: string | undefined;
-  readonly match?: readonly Buffer[] | undefined;
-  readonly exclude?: readonly Buffer[] | undefined;
   readonly deleted?: boolean | undefined;
-  readonly auth?: boolean | undefined;
 }
 
 /** The revisions that contain the changes of a selection. */
@@ -30,11 +27,15 @@ export interface Period extends Span {
   readonly untilMs: number | undefined;
 }
 
+type TimeLimits = Pick<Period, "sinceMs" | "untilMs">;
+
 export class Selection {
   readonly keys: KeySet;
   readonly since: Date | undefined;
   readonly at: Date | undefined;
   readonly revisions: { readonly from: number; readonly to: number | undefined } | undefined;
+  /** The stamp of the first revision, if the selection is a change set. */
+  readonly changeSetStamp: JsonStamp | undefined;
   /** The first given flag that needs the stamps of changes. */
   readonly stampFlag: string | undefined;
   /** The filters that a server can apply. {@link includes} still has the last word. */
@@ -48,15 +49,21 @@ export class Selection {
   readonly #note: RegExp | undefined;
 
   /** @throws UsageError if `--rev` is invalid, or `--note` is empty. */
-  constructor(keys: KeySet, flags: SelectionFlagValues) {
+  constructor(keys: KeySet, flags: SelectionFlagValues, changeSetStamp?: JsonStamp) {
+    if (flags.note === "")
+      throw new UsageError("--note is empty", "specify words of the note, such as a ticket number");
     this.keys = keys;
     this.since = flags.since;
     this.at = flags.at;
     this.revisions = flags.rev === undefined ? undefined : parseRevisions(flags.rev);
+    this.changeSetStamp = changeSetStamp;
     this.stampFlag = (["since", "at", "by", "note"] as const).find((name) => flags[name] !== undefined);
-    this.filters = { authors: flags.by, note: flags.note, only: flags.deleted ? "delete" : undefined };
-    if (flags.note === "")
-      throw new UsageError("--note is empty", "specify words of the note, such as a ticket number");
+    const setAuthor = changeSetStamp?.author;
+    this.filters = {
+      authors: flags.by ?? (setAuthor === undefined ? undefined : [setAuthor]),
+      note: flags.note,
+      only: flags.deleted ? "delete" : undefined,
+    };
     this.#note = flags.note === undefined ? undefined : notePattern(flags.note);
   }
 
@@ -68,76 +75,36 @@ export class Selection {
   /** Returns whether a change of one of `keys` in the period is selected. */
   includes(
     { after, stamp }: Pick<Change, "stamp"> & { readonly after: unknown },
-    period: Pick<Period, "sinceMs" | "untilMs">,
+    limits: TimeLimits,
   ): boolean {
-    const { authors, only } = this.filters;
-    if (only === "delete" && after !== undefined) return false;
-    const { sinceMs, untilMs } = period;
-    const isTimed = sinceMs !== undefined || untilMs !== undefined;
-    if ((isTimed && stamp.time === undefined) || (authors && stamp.authorKind === undefined)) {
+    if (this.filters.only === "delete" && after !== undefined) return false;
+    if (this.#lacksNeededField(stamp, limits)) {
       this.unstampedCount++;
       return false;
     }
-    if (authors?.includes(stamp.author ?? stamp.authorKind!) === false) return false;
-    if (this.#note?.test(stamp.note ?? "") === false) return false;
-    const timeMs = isTimed ? Date.parse(stamp.time!) : 0;
-    return timeMs >= (sinceMs ?? timeMs) && timeMs <= (untilMs ?? timeMs);
+    return this.#hasOrigin(stamp) && isWithin(stamp, limits);
+  }
+
+  #lacksNeededField({ time, authorKind }: JsonStamp, { sinceMs, untilMs }: TimeLimits): boolean {
+    const needsTime = sinceMs !== undefined || untilMs !== undefined;
+    return (
+      (needsTime && time === undefined) || (this.filters.authors !== undefined && authorKind === undefined)
+    );
+  }
+
+  #hasOrigin(stamp: JsonStamp): boolean {
+    const { author = stamp.authorKind, unverifiedName, note = "" } = stamp;
+    if (this.changeSetStamp !== undefined && originOf(stamp) !== originOf(this.changeSetStamp)) return false;
+    if (this.#note?.test(note) === false) return false;
+    // The server has already decided whether this user may select by an unverified name.
+    return this.filters.authors?.some((name) => name === author || name === unverifiedName) ?? true;
   }
 }
 
-/** Returns the range that contains only `key`. */
-export function rangeOfKey(key: Buffer): KeyRange {
-  return between(key, toBytes(keyAfter(fromBytes(key))));
-}
-
-/** Returns the set of all keys in a range. */
-export function keysIn(range: KeyRange): KeySet {
-  const { key: start, rangeEnd: end } = range;
-  return {
-    ranges: [range],
-    has: (key) => key >= start && (end === "\0" || key < end),
-    leavesOut: () => false,
-  };
-}
-
-/** Returns the keys that have one of the prefixes, if there are any, and pass the patterns. */
-export function keySetOf(
-  prefixes: readonly Buffer[],
-  { match = [], exclude = [], auth }: SelectionFlagValues = {},
-): KeySet {
-  const split = (pattern: Buffer) => fromBytes(pattern).split("*") as ByteString[];
-  const [wanted, unwanted] = [match.map(split), exclude.map(split)];
-  const given =
-    prefixes.length > 0 ? prefixes.map((each) => fromBytes(each)) : wanted.map(([start]) => start!);
-  const starts = [...new Set(given.length > 0 ? given : ["" as ByteString])]
-    .sort()
-    .filter((start, _, all) => !all.some((other) => other !== start && start.startsWith(other)));
-  // The name of a user or role selects no longer names.
-  const names = auth && prefixes.length > 0 ? given : undefined;
-  return {
-    ranges: starts.map((start) => prefix(toBytes(start))),
-    has: (key) =>
-      starts.some((start) => key.startsWith(start)) &&
-      names?.some((name) => key === name || (name.endsWith("/") && key.startsWith(name))) !== false &&
-      (wanted.length === 0 || wanted.some((parts) => matches(key, parts))) &&
-      !unwanted.some((parts) => matches(key, parts)),
-    leavesOut: (start) =>
-      unwanted.some((parts) => parts.at(-1) === "" && matches(start, parts)) ||
-      (wanted.length > 0 && !wanted.some(([first]) => first!.startsWith(start) || start.startsWith(first!))),
-  };
-}
-
-/** Returns whether a key consists of the parts of a pattern, with any text between them. */
-function matches(key: string, parts: readonly string[]): boolean {
-  if (parts.length === 1) return key === parts[0];
-  if (!key.startsWith(parts[0]!)) return false;
-  let at = parts[0]!.length;
-  for (let index = 1; index < parts.length - 1; index++) {
-    at = key.indexOf(parts[index]!, at);
-    if (at < 0) return false;
-    at += parts[index]!.length;
-  }
-  return key.length - parts.at(-1)!.length >= at && key.endsWith(parts.at(-1)!);
+function isWithin({ time }: JsonStamp, { sinceMs, untilMs }: TimeLimits): boolean {
+  if (time === undefined || (sinceMs === undefined && untilMs === undefined)) return true;
+  const timeMs = Date.parse(time);
+  return timeMs >= (sinceMs ?? timeMs) && timeMs <= (untilMs ?? timeMs);
 }
 
 function parseRevisions(text: string): { from: number; to: number | undefined } {

@@ -1,24 +1,19 @@
-/** The rules that the plans of `revert` and `rollback` share: which keys with a lease are written, and in which order. */
+/** Turns the steps that the planner has chosen for `revert` or `rollback` into a plan that can be shown and written. */
 
 import type { MetaStoreClient } from "../../client/index.ts";
 import type { JsonStamp } from "../../lib/api/stamp.ts";
 import type { ByteString } from "../../lib/bytes.ts";
+import {
+  hasLease,
+  isWrite,
+  NO_LEASE,
+  type UndoStep,
+  type Version,
+  writeRankOf,
+} from "../../lib/undo/index.ts";
 import { parseLeaseId } from "../cli/input/lease-id.ts";
 import { authorText } from "../cli/output/stamp-text.ts";
-import { isWrite, Plan, type PlanBase, SortedList, type SpillFile } from "../plan/index.ts";
-import { NO_LEASE, type Version } from "./change.ts";
-import { toKeyValue } from "./differences.ts";
-
-/** A key that is to get an earlier state. */
-export interface Undo {
-  readonly key: ByteString;
-  readonly wanted: Version | undefined;
-  readonly current: Version | undefined;
-  /** True if the key has a later change that must be kept. */
-  readonly isConflict: boolean;
-  /** The authors of the changes that are undone. */
-  readonly authors: readonly string[];
-}
+import { Plan, type PlanBase, SortedList, type SpillFile, type Step } from "../plan/index.ts";
 
 export interface UndoPlan {
   readonly plan: Plan;
@@ -26,67 +21,72 @@ export interface UndoPlan {
   readonly authors: ReadonlyMap<string, number>;
 }
 
-/** Returns the author of a stamp as a list, which is empty if the author is unknown. */
-export function authorsOf(stamp: JsonStamp | undefined): string[] {
-  return stamp?.authorKind === undefined ? [] : [authorText(stamp)];
+/** Returns the author of a stamp as the CLI prints it, or undefined if the author is unknown. */
+export function authorOf(stamp: JsonStamp | undefined): string | undefined {
+  return stamp?.authorKind === undefined ? undefined : authorText(stamp);
 }
 
-/**
- * Makes a plan that writes the keys in the order in which they were first created. Whatever a key depends on is usually older. For
- * Kubernetes, that puts a definition before its custom resources, and an owner before its dependents.
- *
- * A missing namespace of Kubernetes comes last. Until it exists, kube-apiserver rejects writes to it, so no controller can replace an
- * object that the plan has yet to write.
- */
-export async function planUndo(
-  client: MetaStoreClient,
-  spillFile: SpillFile,
-  base: PlanBase,
-  undos: AsyncIterable<Undo> | Iterable<Undo>,
-): Promise<UndoPlan> {
-  const ordered = new SortedList<{ key: ByteString; undo: Undo }>(spillFile);
-  for await (const undo of undos) {
-    const { wanted, current } = undo;
-    const isLast = current === undefined && undo.key.startsWith("/registry/namespaces/");
-    const key = String(isLast ? Number.MAX_SAFE_INTEGER : (wanted?.createRevision ?? 0)).padStart(
-      16,
-      "0",
-    ) as ByteString;
-    ordered.push({ key, undo }, undo.key.length + (wanted?.value.length ?? 0) + (current?.value.length ?? 0));
+/** Collects steps in any order, and returns a plan that has them in the order of `writeRankOf`. */
+export class UndoPlanBuilder {
+  readonly #plan: Plan;
+  readonly #authors = new Map<string, number>();
+  readonly #ranked: SortedList<{ readonly key: ByteString; readonly step: Step }>;
+
+  constructor(spillFile: SpillFile, base: PlanBase) {
+    this.#plan = new Plan(spillFile, base);
+    this.#ranked = new SortedList(spillFile);
   }
-  const plan = new Plan(spillFile, base);
-  const authors = new Map<string, number>();
-  const isAlive = new Map([[NO_LEASE, true]]);
-  for (const { undo } of ordered) {
-    const { key, wanted, current, isConflict } = undo;
-    const lease = leaseToAttach(undo);
-    if (lease !== undefined && !isAlive.has(lease))
-      isAlive.set(lease, (await client.leases.timeToLive(parseLeaseId(lease))) !== undefined);
-    const action = plan.add({
-      key,
-      wanted: wanted && { value: wanted.value, hasLease: wanted.lease !== NO_LEASE },
-      current: toKeyValue(key, current),
-      seen: { modRevision: current?.modRevision ?? 0, isSuperseded: isConflict },
-      lease: lease !== undefined && isAlive.get(lease) ? lease : undefined,
-    });
+
+  add(undoStep: UndoStep): void {
+    const { action, authors } = undoStep;
+    if (action === "unchanged") {
+      this.#plan.counts.unchanged++;
+      return;
+    }
+    const step = toStep(undoStep);
+    const key = String(writeRankOf(undoStep)).padStart(16, "0") as ByteString;
+    this.#ranked.push(
+      { key, step },
+      step.key.length + (step.before?.length ?? 0) + (step.after?.length ?? 0),
+    );
     if (isWrite(action))
-      for (const author of undo.authors) authors.set(author, (authors.get(author) ?? 0) + 1);
+      for (const author of authors) this.#authors.set(author, (this.#authors.get(author) ?? 0) + 1);
   }
-  return { plan, authors };
+
+  finish(): UndoPlan {
+    for (const { step } of this.#ranked) this.#plan.addStep(step);
+    return { plan: this.#plan, authors: this.#authors };
+  }
 }
 
-/**
- * Returns the lease with which a key is written, which may be {@link NO_LEASE}. Returns undefined if no lease is involved, or if the
- * write could release or take over a lock. The planner then skips a key that has a lease in either state.
- */
-function leaseToAttach({ key, wanted, current }: Undo): string | undefined {
-  const leases = [wanted?.lease, current?.lease].filter((lease) => lease !== undefined && lease !== NO_LEASE);
-  if (wanted === undefined || leases.length === 0) return undefined;
-  // The locks and elections of etcd and of our client name their keys after the lease.
-  const name = key.slice(key.lastIndexOf("/") + 1).split("-", 1)[0];
-  if (leases.includes(name)) return undefined;
-  // Other locks are one key, which each holder creates.
-  const hasNewOwner =
-    leases.length === 2 && leases[0] !== leases[1] && wanted.createRevision !== current!.createRevision;
-  return hasNewOwner ? undefined : wanted.lease;
+function toStep({ key, action, wanted, current, laterAuthor, isWantedSelected }: UndoStep): Step {
+  return {
+    action,
+    key: key as ByteString,
+    modRevision: current?.modRevision ?? 0,
+    before: current?.value as ByteString | undefined,
+    after: wanted?.value as ByteString | undefined,
+    lease: hasLease(wanted) || hasLease(current) ? wanted?.lease : undefined,
+    laterAuthor,
+    ...(isWantedSelected && { isWantedSelected }),
+  };
+}
+
+/** Finds out which leases are alive, with one request for each lease. */
+export class LeaseReader {
+  readonly #client: MetaStoreClient;
+  readonly #isAlive = new Map<string, boolean>();
+
+  constructor(client: MetaStoreClient) {
+    this.#client = client;
+  }
+
+  /** Looks up the lease of a version, if it has one. */
+  async read(version: Version | undefined): Promise<void> {
+    const lease = version?.lease ?? NO_LEASE;
+    if (lease === NO_LEASE || this.#isAlive.has(lease)) return;
+    this.#isAlive.set(lease, (await this.#client.leases.timeToLive(parseLeaseId(lease))) !== undefined);
+  }
+
+  readonly isAlive = (lease: string): boolean => this.#isAlive.get(lease) === true;
 }

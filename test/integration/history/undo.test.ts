@@ -303,7 +303,7 @@ forEachServer("The plans of rollback and revert", (server) => {
 
   it("resumes from a private file whose last line was cut off, and rejects a file without all steps", async () => {
     const journal = await restoring(["a", "b\u00e9"]);
-    const file = PlanFile.create(journal, { command: "revert", note: "test", namespace: "" });
+    const file = PlanFile.create(journal, { command: "revert", note: "test", namespace: "" })!;
     const { size, mode } = statSync(file.path);
     try {
       loseNextResponse(store, (commit) => commit());
@@ -331,7 +331,7 @@ forEachServer("The plans of rollback and revert", (server) => {
     ] as const) {
       const other = new Plan(spillFile, { ...plan.base, ...base });
       for (const step of plan) other.addStep(step);
-      const file = PlanFile.create(new Journal(other), { command: "revert", note: "test", namespace: "" });
+      const file = PlanFile.create(new Journal(other), { command: "revert", note: "test", namespace: "" })!;
       const { journal } = await PlanFile.load(file.path, spillFile).finally(() => file.remove());
       const expected = {
         exitCode: 6,

@@ -26,7 +26,6 @@ const commandHints = new Map([
   ["restore", "metastore snapshot restore FILE --data-dir DIR"],
   ["gateway", "etcd's own program works with MetaStore: etcd gateway start --endpoints HOST:PORT"],
   ["grpc-proxy", "etcd's own program works with MetaStore: etcd grpc-proxy start --endpoints HOST:PORT"],
-  ["undo", 'metastore revert REV; "metastore log PREFIX" lists the revisions'],
   ["archive log", "metastore log PREFIX, which needs no archive"],
   ["endpoint", "metastore cluster status or metastore cluster health; both query the --endpoints"],
 ]);

@@ -1,0 +1,83 @@
+/** Prints the list of change sets that `log` shows by default. */
+
+import { Chalk } from "chalk";
+import { countText } from "../../lib/text/format.ts";
+import { type ChangeSet, changeCountOf, changeSetId } from "../../lib/undo/index.ts";
+import { ListPrinter } from "../cli/output/list-printer.ts";
+import type { Output } from "../cli/output/output.ts";
+import { noteText } from "../cli/output/stamp-text.ts";
+import type { ProgressLine } from "../cli/terminal/progress.ts";
+import type { ChangeSetReader } from "./change-set-reader.ts";
+import {
+  changeSetRecord,
+  changeSetRow,
+  headlineOf,
+  localTimeText,
+  periodText,
+  sampleText,
+} from "./change-set-text.ts";
+import { omissionFields } from "./omissions.ts";
+
+export interface ListLimits {
+  /** Maximum number of complete sets. */
+  readonly sets: number;
+  /** Number of changes from which the search stops, even if it has found fewer sets. */
+  readonly changes: number;
+  /** If true, the sets that are partial at the end are listed even beyond the limit. A job that is still running is among them. */
+  readonly addsPartialSets: boolean;
+}
+
+/** Returns the number of listed sets. */
+export async function printChangeSets(
+  out: Output,
+  reader: ChangeSetReader,
+  progress: ProgressLine,
+  limits: ListLimits,
+): Promise<number> {
+  const list = new ListPrinter(out, "sets");
+  let foundCount = 0;
+  let printedCount = 0;
+  const print = async (sets: readonly ChangeSet[], countMax: number): Promise<void> => {
+    foundCount += sets.length;
+    for (const set of sets.slice(0, Math.max(0, countMax - printedCount))) {
+      progress.clear();
+      if (out.format === "table") await out.bytes(paragraphOf(set, out));
+      else await list.add(changeSetRecord(set), changeSetRow(set));
+      printedCount++;
+    }
+  };
+  while (!reader.isDone && foundCount < limits.sets && reader.changeCount < limits.changes)
+    await print(await reader.readMore(), limits.sets);
+  const isSearchCut = !reader.isDone && foundCount < limits.sets;
+  await print(reader.partialSets(), limits.addsPartialSets ? Number.POSITIVE_INFINITY : limits.sets);
+  progress.clear();
+
+  const more = !reader.isDone || foundCount > printedCount;
+  await list.end({ more, leased: reader.leasedCount, ...omissionFields(reader.gaps) });
+  if (reader.leasedCount > 0 && !out.isJson)
+    out.notice(
+      `Left out ${countText(reader.leasedCount, "change")} to keys with leases; --keys lists them too.`,
+    );
+  if (isSearchCut)
+    out.notice(`Searched back to ${searchedText(reader)}; to search further, add --since 1d or --limit 0.`);
+  else if (more) out.remark("there are older changes; add --limit 0 to list all");
+  return printedCount;
+}
+
+/** Returns how far back a search has come. */
+export function searchedText({ oldestTime, changeCount }: ChangeSetReader): string {
+  return oldestTime === undefined
+    ? `the last ${countText(changeCount, "change")}`
+    : localTimeText(oldestTime);
+}
+
+function paragraphOf(set: ChangeSet, { isColored }: Output): string {
+  const chalk = new Chalk({ level: isColored ? 1 : 0 });
+  const note = set.stamp.note === undefined ? "" : `note: ${noteText(set.stamp)}`;
+  const details = [
+    [periodText(set), note].filter(Boolean).join(" · "),
+    changeCountOf(set) > 1 ? chalk.dim(sampleText(set)) : "",
+  ];
+  const lines = details.filter(Boolean).map((line) => `    ${line}\n`);
+  return `${chalk.yellow(changeSetId(set))}  ${chalk.bold(headlineOf(set))}\n${lines.join("")}`;
+}

@@ -1,0 +1,107 @@
+/** Turns the arguments of `log`, `revert` and `undo` into a selection, and into the commands that their hints suggest. */
+
+import { allKeys, type MetaStoreClient } from "../../client/index.ts";
+import type { JsonStamp } from "../../lib/api/stamp.ts";
+import { UsageError } from "../../lib/errors.ts";
+import { type ChangeSetSpan, changeSetId, parseChangeSetId } from "../../lib/undo/index.ts";
+import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
+import { keyText, shellWord } from "../cli/output/escape.ts";
+import { type KeySet, keySetOf } from "./key-set.ts";
+import { gapError } from "./omissions.ts";
+import type { PastReader } from "./past-reader.ts";
+import { Selection, type SelectionFlagValues } from "./selection.ts";
+
+export interface SelectionArguments {
+  readonly prefixes: readonly Buffer[];
+  readonly flags: SelectionFlagValues;
+  readonly changeSet: ChangeSetSpan | undefined;
+}
+
+/**
+ * Separates a leading ID of a change set, or a range of revisions, from the prefixes. If a flag already gives the period, such an
+ * argument is a prefix.
+ */
+export function parseSelectionArguments(
+  words: readonly Buffer[],
+  flags: SelectionFlagValues,
+): SelectionArguments {
+  const [first, ...prefixes] = words;
+  const text = flags.rev || flags.since || flags.auth ? "" : String(first);
+  if (/^\d+\.\.\d*$/.test(text)) return { prefixes, flags: { ...flags, rev: text }, changeSet: undefined };
+  const changeSet = parseChangeSetId(text);
+  return { prefixes: changeSet === undefined ? words : prefixes, flags, changeSet };
+}
+
+/**
+ * Returns the selection. Without a prefix, it covers the keys that the user may read.
+ * @throws CommandError if the change set does not exist (exit code 3), or can no longer be read (exit code 8).
+ */
+export async function resolveSelection(
+  pastReader: PastReader,
+  given: SelectionArguments,
+): Promise<Selection> {
+  const { prefixes, flags, changeSet } = given;
+  const keys = await withinPermissions(pastReader.client, keySetOf(prefixes, flags));
+  if (changeSet === undefined) return new Selection(keys, flags);
+
+  const revisions = { ...flags, rev: `${changeSet.from}..${changeSet.to}` };
+  // All changes of one revision have the same author and note, so there is nothing to filter.
+  if (changeSet.from === changeSet.to) return new Selection(keys, revisions);
+  return new Selection(keys, revisions, await firstStampOf(pastReader, changeSet));
+}
+
+/** Narrows a set that spans all keys to the user's permissions. A prefix that the user may not read stays an error. */
+async function withinPermissions(client: MetaStoreClient, keys: KeySet): Promise<KeySet> {
+  const [{ key, rangeEnd }] = keys.ranges;
+  if (key !== allKeys.key || rangeEnd !== allKeys.rangeEnd) return keys;
+  const [first, ...others] = await client.readableRanges();
+  return first === undefined ? keys : { ...keys, ranges: [first, ...others] };
+}
+
+async function firstStampOf(pastReader: PastReader, changeSet: ChangeSetSpan): Promise<JsonStamp> {
+  // The first revision need not have a key under the given prefixes.
+  const keys = await withinPermissions(pastReader.client, keySetOf([]));
+  const { from, to, latest } = await pastReader.periodOf(
+    new Selection(keys, { rev: String(changeSet.from) }),
+  );
+  if (changeSet.to > latest) throw unknownSetError(changeSet);
+  for await (const { changes, gap } of pastReader.readChanges({
+    keys,
+    from,
+    to,
+    keysOnly: true,
+    expectedCount: 1,
+  })) {
+    const [first] = changes;
+    if (first !== undefined) return first.stamp;
+    if (gap !== undefined) throw gapError([gap]);
+  }
+  throw unknownSetError(changeSet);
+}
+
+function unknownSetError(changeSet: ChangeSetSpan): CommandError {
+  const message = `there is no change set ${changeSetId(changeSet)} among the keys that you may read`;
+  return new CommandError("NOT_FOUND", exitCode.notFound, message, '"metastore log" lists the change sets');
+}
+
+/** Returns a command line that applies `words` to the same keys as the given arguments, such as `metastore undo 4711 config/`. */
+export function commandLineFor({ prefixes, flags }: SelectionArguments, ...words: string[]): string {
+  const repeated = (flag: string, values: readonly Buffer[] = []) =>
+    values.flatMap((value) => [flag, keyText(value)]);
+  const scope = [
+    ...prefixes.filter(({ length }) => length > 0).map(keyText),
+    ...repeated("--match", flags.match),
+    ...repeated("--exclude", flags.exclude),
+    ...(flags.deleted ? ["--deleted"] : []),
+  ];
+  return ["metastore", ...words, ...scope.map(shellWord)].join(" ");
+}
+
+/** @throws UsageError if the arguments do not limit the changes to a period, an author or a note. */
+export function assertSelective({ flags, changeSet }: SelectionArguments): void {
+  if ([changeSet, flags.rev, flags.since, flags.by, flags.note].some((each) => each !== undefined)) return;
+  throw new UsageError(
+    "the changes to undo are not specified",
+    'add a revision, --since, --by or --note, or choose from a list with "metastore undo"',
+  );
+}
