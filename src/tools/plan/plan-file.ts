@@ -7,6 +7,7 @@
 import {
   closeSync,
   createReadStream,
+  existsSync,
   fstatSync,
   fsyncSync,
   mkdirSync,
@@ -16,9 +17,9 @@ import {
   writeFileSync,
 } from "node:fs";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { createInterface } from "node:readline";
-import { UsageError } from "../../lib/errors.ts";
+import { errorCode, UsageError } from "../../lib/errors.ts";
 import { secretBytes } from "../../lib/secure-random.ts";
 import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
 import { stateDirectory } from "../cli/state-directory.ts";
@@ -76,7 +77,7 @@ export class PlanFile {
     for (const directory of planDirectories()) {
       let file: PlanFile | undefined;
       try {
-        mkdirSync(directory, { recursive: true, mode: 0o700 });
+        createPrivateDirectory(directory);
         const path = join(directory, name);
         file = new PlanFile(path, openSync(path, "ax", 0o600), true);
         file.#save(journal.plan, purpose);
@@ -194,6 +195,17 @@ export async function listPlans(): Promise<(Header & { readonly path: string })[
 function planDirectories(): string[] {
   const state = stateDirectory(process.env);
   return state === undefined ? [tmpdir()] : [join(state, "plans"), tmpdir()];
+}
+
+/** Node's recursive `mkdirSync` never returns if an existing directory rejects a new one with ENOENT, as /proc does. */
+function createPrivateDirectory(path: string): void {
+  if (existsSync(path)) return;
+  createPrivateDirectory(dirname(path));
+  try {
+    mkdirSync(path, 0o700);
+  } catch (error) {
+    if (errorCode(error) !== "EEXIST") throw error;
+  }
 }
 
 function namesIn(directory: string): string[] {

@@ -43,7 +43,10 @@ forEachServer("The plans of rollback and revert", (server) => {
   const compact = async () =>
     server
       .connectAsRoot()
-      .kv.compact(await currentRevision(), { physical: true, forget: server.kind === "metastore" });
+      .kv.compact(
+        await currentRevision(),
+        server.kind === "metastore" ? { forget: true } : { physical: true },
+      );
 
   /** Returns the journal of a plan that restores the deleted keys. */
   async function restoring(keys: Iterable<string>): Promise<Journal> {
