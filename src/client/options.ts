@@ -161,6 +161,15 @@ export interface ConnectOptions {
    */
   readonly note?: string | undefined;
   /**
+   * A name for this client in the history of a cluster without authentication, such as `"billing@host-3"`, in at most 64 bytes
+   * of UTF-8. The server stores it beside the client's address, as the {@link Stamp.unverifiedName | unverifiedName} of each
+   * change. The server ignores it if the client has an authenticated user or a verified certificate, and so does etcd.
+   *
+   * @defaultValue No name
+   * @experimental
+   */
+  readonly author?: string | undefined;
+  /**
    * Called when a connection is established, is lost or cannot be established. It is meant for logging. To learn why
    * an operation is waiting, use its {@link RetryOptions.onRetry | onRetry} instead.
    */
@@ -225,6 +234,7 @@ const connectOptionKinds: OptionKinds<ConnectOptions> = {
   maxResponseBytes: kinds.count,
   combineGets: kinds.flag,
   note: kinds.note,
+  author: kinds.author,
   onEvent: kinds.callback,
   lookUpHost: kinds.callback,
 };
@@ -247,6 +257,7 @@ export interface ResolvedOptions {
   readonly maxResponseBytes?: number | undefined;
   readonly combineGets?: boolean | undefined;
   readonly note?: string | undefined;
+  readonly author?: string | undefined;
   readonly onEvent: ((event: ConnectionEvent) => void) | undefined;
   /** @internal */
   readonly lookUpHost?: HostLookup | undefined;
@@ -278,6 +289,7 @@ export function resolveOptions(options: ConnectOptions, clock: ClientClock): Res
     maxResponseBytes: options.maxResponseBytes,
     combineGets: options.combineGets,
     note: options.note,
+    author: options.author,
     onEvent: options.onEvent,
     lookUpHost: options.lookUpHost,
   };

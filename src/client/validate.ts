@@ -4,7 +4,7 @@
  */
 
 import { types } from "node:util";
-import { noteProblemOf } from "../lib/api/stamp.ts";
+import { noteProblemOf, unverifiedNameProblemOf } from "../lib/api/stamp.ts";
 
 /**
  * A run-time type check for an argument or option: a predicate, and a description of the expected type for
@@ -21,6 +21,11 @@ export const kinds = {
   flag: { description: "true or false", matches: (value) => typeof value === "boolean" },
   text: { description: "a string", matches: (value) => typeof value === "string" },
   note: { description: "a string", matches: (value) => typeof value === "string", problemOf: noteProblemOf },
+  author: {
+    description: "a string",
+    matches: (value) => typeof value === "string",
+    problemOf: unverifiedNameProblemOf,
+  },
   bytes: {
     description: "a string or a Uint8Array",
     matches: (value): boolean => typeof value === "string" || types.isUint8Array(value),

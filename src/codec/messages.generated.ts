@@ -1140,7 +1140,10 @@ export interface ChangesRequest {
   /** The earliest and the latest commit time, inclusive. A change whose time is unknown passes. */
   readonly sinceMs: number;
   readonly untilMs: number;
-  /** At most 1,000 authors, of which "server" is the cluster itself. A change whose author is unknown passes. */
+  /**
+   * At most 1,000 authors, of which "server" is the cluster itself. A change whose author is unknown passes.
+   * An unverified name matches only if the caller has neither an authenticated user nor a verified certificate name.
+   */
   readonly authors: readonly string[];
   /** Whole words that the note must contain. */
   readonly note: string;
@@ -1617,11 +1620,16 @@ export const decodeStampsResponse = /* @__PURE__ */ decoder(readStampsResponse);
 
 /**
  * Who made a change, when and why. A client sends the note in the metadata "metastore-note", as percent-encoded UTF-8
- * of at most 200 bytes. The server determines the other fields.
+ * of at most 200 bytes. A client without credentials can send a name of at most 64 bytes in "metastore-author", in the same
+ * encoding. The server determines everything else.
  */
 export interface Stamp {
   /** 1: an authenticated user. 2: the common name of a verified certificate. 3: the client's address. 4: the server. */
   readonly authorKind: number;
+  /**
+   * For kind 3, the address is followed by a space and the client's unverified name, if the client sent one. An address has no
+   * space. Never show that name as if it were a user.
+   */
   readonly author: string;
   /** The commit time in milliseconds since the Unix epoch, or 0 if it is unknown. */
   readonly timeMs: number;

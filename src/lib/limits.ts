@@ -3,7 +3,7 @@
  * parentheses overrides the value. The limits for traffic between members are in server/peer/limits.ts.
  */
 
-import { noteBytesMax } from "./api/stamp.ts";
+import { noteBytesMax, unverifiedNameBytesMax } from "./api/stamp.ts";
 import { assert } from "./assert.ts";
 
 /** The default value of each limit. */
@@ -393,6 +393,8 @@ export const limits = {
   commitTimeRowsMax: 250_000,
   /** Maximum size of the note of a write in UTF-8, in bytes. */
   noteBytesMax,
+  /** Maximum size of the name that a client without credentials gives itself in UTF-8, in bytes. */
+  unverifiedNameBytesMax,
   /**
    * Maximum size of the author in a stamp in UTF-8, in bytes. A longer name is truncated. All members must use the same
    * limit, and the disk engine stores the size in one byte.

@@ -1,4 +1,6 @@
 /** Decodes the write-ahead log of a data directory for `metastore wal dump`. */
+
+import { authorKinds, splitAuthor } from "../lib/api/stamp.ts";
 import { toUtf8 } from "../lib/bytes.ts";
 import { SystemClock } from "../lib/clock.ts";
 import { UsageError } from "../lib/errors.ts";
@@ -46,6 +48,8 @@ export interface DumpedEntry {
   readonly user?: string | undefined;
   /** The certificate name or the address of a client that wrote without authentication. */
   readonly author?: string | undefined;
+  /** The name that a client without credentials gave itself. */
+  readonly unverifiedName?: string | undefined;
   readonly note?: string | undefined;
   /**
    * The arguments of the command or membership change in this log entry. An etcd API request is shown as
@@ -152,7 +156,7 @@ function describeEntry(
     skipped,
     id: { member: id.proposer.toString(16), incarnation: id.incarnationId, sequence: id.sequence },
     user: caller?.user || undefined,
-    ...(origin?.author && { author: toUtf8(origin.author) }),
+    ...(origin?.author && splitAuthor(authorKinds[origin.authorKind - 1], toUtf8(origin.author))),
     ...(origin?.note && { note: toUtf8(origin.note) }),
     request: specOf(command).describe(command),
   };

@@ -1,7 +1,7 @@
 /** Reads the stamps of versions: who made each change, when and why. Only MetaStore records them. */
 
 import type { KeyVersion, Stamp as StampMessage } from "../../codec/index.ts";
-import { authorKinds } from "../../lib/api/stamp.ts";
+import { authorKinds, splitAuthor } from "../../lib/api/stamp.ts";
 import { limits } from "../../lib/limits.ts";
 import { isUnimplemented } from "../errors.ts";
 import { allKeys, type Bytes, checkKey, toByteString } from "../kv/key.ts";
@@ -11,7 +11,7 @@ import { methods } from "../transport/methods.ts";
 import { checkArgument, checkOptions, kinds } from "../validate.ts";
 
 /**
- * Who made a change, when and why. The author and the note can contain any characters, so escape them for display.
+ * Who made a change, when and why. The names and the note can contain any characters, so escape them for display.
  *
  * @experimental
  */
@@ -27,6 +27,11 @@ export interface Stamp {
    * - `"server"`: the cluster made the change itself, as when a lease expires.
    */
   readonly authorKind: "user" | "certificate" | "address" | "server";
+  /**
+   * The name that the client gave itself with {@link ConnectOptions.author}. It is present only for the kind `"address"`.
+   * Nothing has verified it, so never treat it as the name of a user.
+   */
+  readonly unverifiedName?: string;
   /** The commit time, accurate to the second, or undefined if the cluster did not record it. */
   readonly time: Date | undefined;
   /** The note that the author gave, or an empty string. */
@@ -84,5 +89,6 @@ function* batchesOf(versions: readonly KeyVersion[]): Generator<KeyVersion[]> {
 
 export function toStamp({ author, authorKind, timeMs, note }: StampMessage): Stamp | undefined {
   const kind = authorKinds[authorKind - 1];
-  return kind && { author, authorKind: kind, time: timeMs === 0 ? undefined : new Date(timeMs), note };
+  const time = timeMs === 0 ? undefined : new Date(timeMs);
+  return kind && { ...splitAuthor(kind, author), authorKind: kind, time, note };
 }

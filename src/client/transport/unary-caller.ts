@@ -1,7 +1,7 @@
 /** Sends unary calls, with deadlines, failover and retries. */
 
 import type { Metadata } from "@grpc/grpc-js";
-import { noteHeader } from "../../lib/api/stamp.ts";
+import { authorHeader, noteHeader } from "../../lib/api/stamp.ts";
 import { DecodeError, grpcCode } from "../../lib/errors.ts";
 import type { ClientClock, Timer } from "../clock.ts";
 import { type CallProgress, publishRetry, traceCall } from "../diagnostics.ts";
@@ -52,6 +52,8 @@ interface Call {
   readonly bytes: Buffer;
   /** The note of a write, or an empty string. */
   readonly note: string;
+  /** The client's unverified name for a write, or an empty string. */
+  readonly author: string;
   /**
    * The call's deadline as a time of the client's clock, which adjustments of the wall clock do not affect.
    */
@@ -139,6 +141,7 @@ export class UnaryCaller {
       path: method.path,
       bytes: method.encode(request),
       note: isRead ? "" : (options.note ?? this.#options.note ?? ""),
+      author: isRead ? "" : (this.#options.author ?? ""),
       deadlineMs: clock.nowMs() + timeoutMs,
       signal,
       isMovable: chosen === undefined,
@@ -245,7 +248,7 @@ export class UnaryCaller {
       }
       if (leftMs() === 0) throw new CallFailure(grpcCode.deadlineExceeded, tooLateText, false);
       call.onSend?.();
-      const headers = withNote(isLeaderRequired ? withLeaderRequired(metadata) : metadata, call.note);
+      const headers = withStampHeaders(isLeaderRequired ? withLeaderRequired(metadata) : metadata, call);
       return await connection.unary(call.path, call.bytes, headers, deadlineMs, signal);
     } catch (error) {
       if (!(error instanceof CallFailure) || metadata === undefined) throw error;
@@ -257,10 +260,11 @@ export class UnaryCaller {
   }
 }
 
-function withNote(metadata: Metadata, note: string): Metadata {
-  if (note === "") return metadata;
+function withStampHeaders(metadata: Metadata, { note, author }: Call): Metadata {
+  if (note === "" && author === "") return metadata;
   const copy = metadata.clone();
-  copy.set(noteHeader, encodeURIComponent(note));
+  if (note !== "") copy.set(noteHeader, encodeURIComponent(note));
+  if (author !== "") copy.set(authorHeader, encodeURIComponent(author));
   return copy;
 }
 

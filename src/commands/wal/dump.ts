@@ -86,11 +86,13 @@ function entryLine({
   kind,
   user,
   author,
+  unverifiedName,
   note,
   request,
 }: DumpedEntry): string {
   const status = committed ? (skipped === undefined ? "committed" : `skipped:${skipped}`) : "unknown";
-  return [index, term, status, kind, requestText({ ...request, user, author, note })].join("\t").trimEnd();
+  const fields = requestText({ ...request, user, author, unverifiedName, note });
+  return [index, term, status, kind, fields].join("\t").trimEnd();
 }
 
 /** Maximum number of bytes of a value that `wal dump` prints in its text output. */

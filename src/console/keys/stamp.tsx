@@ -18,8 +18,17 @@ export function Time({ stamp: { time } }: { readonly stamp: JsonStamp }) {
   );
 }
 
-export function Author({ stamp: { author, authorKind } }: { readonly stamp: JsonStamp }) {
+export function Author({ stamp: { author, authorKind, unverifiedName } }: { readonly stamp: JsonStamp }) {
   if (authorKind === undefined) return null;
+  if (unverifiedName !== undefined) {
+    return (
+      <span class="author">
+        <span class="muted">by </span>
+        <PlainText text={unverifiedName} />
+        <span class="muted"> (unverified, {author})</span>
+      </span>
+    );
+  }
   return (
     <span class="author">
       <span class="muted">by {kindLabels[authorKind]}</span>

@@ -5,7 +5,7 @@
  * therefore accepts changes in any order, and keeps the first ones. Its memory is bounded however many changes it sees.
  */
 
-import { notePattern } from "../api/stamp.ts";
+import { authorKinds, notePattern, splitAuthor } from "../api/stamp.ts";
 import { type ByteString, EMPTY, toUtf8 } from "../bytes.ts";
 import type { BlockEntry } from "./file-format.ts";
 import { type ChangeFileReader, mayHaveKeysIn } from "./file-reader.ts";
@@ -27,6 +27,8 @@ export interface ChangeQuery extends Span {
   readonly untilMs?: number;
   /** The accepted authors, of which "server" is the cluster itself. A change without a stamp passes. */
   readonly authors?: readonly string[];
+  /** If true, `authors` also selects a change by the name that its client gave itself. */
+  readonly matchesUnverifiedNames?: boolean;
   /** Whole words that the note must contain. */
   readonly note?: string;
   readonly only?: "put" | "delete" | undefined;
@@ -154,18 +156,22 @@ export class ChangePage {
   }
 
   #passesFilters({ tombstone, stamp }: ChangeRecord): boolean {
-    const { only, sinceMs, untilMs, authors = [] } = this.#query;
+    const { only, sinceMs, untilMs } = this.#query;
     if (only !== undefined && tombstone !== (only === "delete")) return false;
     if (this.#note?.test(toUtf8(stamp?.note ?? EMPTY)) === false) return false;
     if (stamp === undefined) return true;
     const { timeMs } = stamp;
     if (timeMs !== 0 && (timeMs < (sinceMs || timeMs) || timeMs > (untilMs || timeMs))) return false;
-    return authors.length === 0 || authors.includes(authorOf(stamp));
+    return this.#hasAcceptedAuthor(stamp);
   }
-}
 
-function authorOf({ author }: ChangeStamp): string {
-  return author === EMPTY ? "server" : toUtf8(author);
+  #hasAcceptedAuthor(stamp: ChangeStamp): boolean {
+    const { authors = [], matchesUnverifiedNames = false } = this.#query;
+    if (authors.length === 0) return true;
+    const { author, unverifiedName } = splitAuthor(authorKinds[stamp.authorKind - 1], toUtf8(stamp.author));
+    if (authors.includes(author === "" ? "server" : author)) return true;
+    return matchesUnverifiedNames && unverifiedName !== undefined && authors.includes(unverifiedName);
+  }
 }
 
 function sizeOf({ record, previous }: Change): number {

@@ -1,10 +1,11 @@
 /**
  * Determines what a write's log entry says about its author and its note. The author comes only from verified
- * credentials and from the connection, never from a header.
+ * credentials and from the connection, never from a header. A client without credentials can add an unverified
+ * name, which is stored beside its address.
  */
 
 import { isUtf8 } from "node:buffer";
-import { noteHeader } from "../../lib/api/stamp.ts";
+import { authorHeader, joinAuthor, noteHeader } from "../../lib/api/stamp.ts";
 import { type ByteString, EMPTY, fromBytes } from "../../lib/bytes.ts";
 import { grpcCode, StatusError } from "../../lib/errors.ts";
 import { limits } from "../../lib/limits.ts";
@@ -15,11 +16,20 @@ import type { CallContext } from "./transport/transport.ts";
 /** The prefix with which a dual-stack socket reports an IPv4 address. */
 const MAPPED_IPV4_PREFIX = "::ffff:";
 
+/** The limit of a header with percent-encoded text, and the words for that text in an error. */
+interface HeaderFormat {
+  readonly subject: string;
+  readonly sizeBytesMax: number;
+}
+
+const NOTE_FORMAT = { subject: `the note in ${noteHeader}`, sizeBytesMax: limits.noteBytesMax };
+const NAME_FORMAT = { subject: `the name in ${authorHeader}`, sizeBytesMax: limits.unverifiedNameBytesMax };
+
 /**
  * Returns the origin of a client's write, or undefined if `caller` says everything.
  *
  * @param caller - The authenticated user that the log entry names, if any.
- * @throws StatusError if the note is invalid.
+ * @throws StatusError if the note is invalid, or if the unverified name is used and is invalid.
  */
 export function originOf(call: CallContext, caller: Caller | undefined): Origin | undefined {
   const note = noteOf(call);
@@ -27,8 +37,14 @@ export function originOf(call: CallContext, caller: Caller | undefined): Origin 
   const { commonName, peer } = call;
   if (commonName) return { authorKind: authorKind.certificate, author: toAuthor(commonName), note };
   const start = peer.startsWith(MAPPED_IPV4_PREFIX) ? MAPPED_IPV4_PREFIX.length : 0;
-  const address = peer.slice(start, peer.lastIndexOf(":")) as ByteString;
-  return { authorKind: authorKind.address, author: address, note };
+  const address = peer.slice(start, peer.lastIndexOf(":"));
+  const author = joinAuthor(address, unverifiedNameOf(call)) as ByteString;
+  return { authorKind: authorKind.address, author, note };
+}
+
+/** Returns whether a call has neither an authenticated user nor a verified certificate name. */
+export function isAnonymous({ commonName }: CallContext, users: { readonly isEnabled: boolean }): boolean {
+  return !users.isEnabled && !commonName;
 }
 
 /**
@@ -37,22 +53,34 @@ export function originOf(call: CallContext, caller: Caller | undefined): Origin 
  * @throws StatusError if the note is too long or is not percent-encoded UTF-8.
  */
 export function noteOf({ metadata }: Pick<CallContext, "metadata">): ByteString {
-  const header = metadata.get(noteHeader);
+  return decodeHeader(metadata.get(noteHeader), NOTE_FORMAT);
+}
+
+/**
+ * Returns the name that the client gives itself in UTF-8. It is empty if the call has none.
+ *
+ * @throws StatusError if the name is too long or is not percent-encoded UTF-8.
+ */
+export function unverifiedNameOf({ metadata }: Pick<CallContext, "metadata">): ByteString {
+  return decodeHeader(metadata.get(authorHeader), NAME_FORMAT);
+}
+
+function decodeHeader(header: string | undefined, format: HeaderFormat): ByteString {
   if (header === undefined) return EMPTY;
-  if (header.length > "%00".length * limits.noteBytesMax) throw noteTooLong();
+  if (header.length > "%00".length * format.sizeBytesMax) throw tooLong(format);
   const decoded = header.replace(/%([0-9a-f]{2})/gi, (_, hex) =>
     String.fromCharCode(Number.parseInt(hex, 16)),
   );
   const bytes = Buffer.from(decoded, "latin1");
   if (/%(?![0-9a-f]{2})/i.test(header) || !isUtf8(bytes)) {
-    const text = `the note in ${noteHeader} is not percent-encoded UTF-8; encode it as for a URL, with %25 for a percent sign`;
+    const text = `${format.subject} is not percent-encoded UTF-8; encode it as for a URL, with %25 for a percent sign`;
     throw new StatusError(grpcCode.invalidArgument, text);
   }
-  if (bytes.length > limits.noteBytesMax) throw noteTooLong();
+  if (bytes.length > format.sizeBytesMax) throw tooLong(format);
   return fromBytes(bytes);
 }
 
-function noteTooLong(): StatusError {
-  const text = `the note in ${noteHeader} is longer than the limit of ${limits.noteBytesMax} bytes; shorten it`;
+function tooLong({ subject, sizeBytesMax }: HeaderFormat): StatusError {
+  const text = `${subject} is longer than the limit of ${sizeBytesMax} bytes; shorten it`;
   return new StatusError(grpcCode.invalidArgument, text);
 }

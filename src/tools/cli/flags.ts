@@ -21,6 +21,7 @@ import {
 } from "./contexts/selection.ts";
 import { defaultEndpoint } from "./errors/error-report.ts";
 import { clientPemFlags, readCaFile, readPair } from "./input/pem-files.ts";
+import { localAuthor } from "./local-author.ts";
 import { type OutputFormat, outputFormats } from "./output/output.ts";
 import { setCurrentCluster } from "./terminal/cluster-label.ts";
 
@@ -184,6 +185,7 @@ export async function connectOptionsOf(
     lookUpHost,
     // A user or script is waiting, so fail quickly if no server responds.
     maxRetryRounds: 1,
+    author: localAuthor(),
     ...(tls === undefined ? {} : { tls }),
     ...(user === undefined ? {} : { user }),
     ...(flags.message === undefined ? {} : { note: flags.message }),

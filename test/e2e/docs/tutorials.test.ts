@@ -29,9 +29,9 @@ const expectedOutput: Record<string, readonly RegExp[]> = {
   ],
   "docs/guides/contexts.md": [/^shop\/color\tblue$/m, /^rejected with exit code 5$/m, /^green$/m],
   "docs/operations/undo-changes.md": [
-    /^4\t\S+Z\t127.0.0.1\tremove old keys\tdeleted config\/db\/host, deleted config\/db\/pool$/m,
+    /^4\t\S+Z\t\S+ \(unverified, 127.0.0.1\)\tremove old keys\tdeleted config\/db\/host, deleted config\/db\/pool$/m,
     /^config\/db\/host\tdb1\nconfig\/db\/pool\t20\nconfig\/timeout\t30s$/m,
-    /^4\t\S+Z\tDELETE\t\t127.0.0.1\tremove old keys$/m,
+    /^4\t\S+Z\tDELETE\t\t\S+ \(unverified, 127.0.0.1\)\tremove old keys$/m,
     /^REMOVED\tconfig\/db\/host$/m,
     /^0 created, 0 overwritten, 2 deleted/m,
   ],

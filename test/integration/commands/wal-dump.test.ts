@@ -11,7 +11,7 @@ describe("metastore wal dump", function () {
 
   it("prints the same entries as text, JSON and JSON lines", async () => {
     const server = await startTestServer();
-    const client = connect({ endpoints: server.endpoint });
+    const client = connect({ endpoints: server.endpoint, author: "ada@laptop" });
     await client.kv.put("/greeting", "hello world", { note: "a\x1bb" });
     await client.destroy();
     await server.stop();
@@ -29,7 +29,7 @@ describe("metastore wal dump", function () {
     const [text, json, lines] = await Promise.all([dump(), dump("-o", "json"), dump("-o", "jsonl")]);
     assert.match(
       text,
-      /^\d+\t\d+\t(committed|unknown)\tput\tkey=\/greeting value="hello world" author=127\.0\.0\.1 note=a\\x1bb$/m,
+      /^\d+\t\d+\t(committed|unknown)\tput\tkey=\/greeting value="hello world" author=127\.0\.0\.1 unverifiedName=ada@laptop note=a\\x1bb$/m,
     );
     const entries = lines.split("\n").map((line) => JSON.parse(line));
     assert.deepEqual(JSON.parse(json).entries, entries);

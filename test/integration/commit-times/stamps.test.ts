@@ -123,15 +123,16 @@ for (const storage of ["memory", "rocksdb"]) {
         changes.map(({ revision: _, time, ...change }) => ({ ...change, hasTime: time !== undefined })),
         [
           { type: "delete", ...author, hasTime: true },
-          { type: "put", ...author, note: "café", version: 1, hasTime: true },
+          { type: "put", ...author, unverifiedName: "eve", note: "café", version: 1, hasTime: true },
         ],
       );
     });
 
-    it("lets a page of another origin send a note to the REST API", async () => {
+    it("lets a page of another origin send a note and a name to the REST API", async () => {
       const headers = { origin: "https://example.com", "access-control-request-method": "PUT" };
       const response = await http("OPTIONS", "/v1/keys/a", headers);
       assert.match(response.headers.get("access-control-allow-headers") ?? "", /metastore-note/);
+      assert.match(response.headers.get("access-control-allow-headers") ?? "", /metastore-author/);
     });
 
     it("stamps the keys of the Lock and Election services", async () => {

@@ -13,6 +13,7 @@ import {
   readPastRange,
   recordsOf,
 } from "../../change-log/index.ts";
+import { isAnonymous } from "../origin.ts";
 import type { CallContext } from "../transport/transport.ts";
 import { withDiskReadBudget } from "./kv/disk-reads.ts";
 import { readChunk } from "./kv/range-stream.ts";
@@ -63,9 +64,11 @@ export async function withHistory<T>(
  * @throws RequestError if the query's last revision is in the future.
  */
 export function readChanges(request: HistoryCall, query: ChangeQuery): Promise<ChangeResult> {
-  const { changeLog, kv } = request.operations.node;
+  const { changeLog, kv, authorizer } = request.operations.node;
   if (query.to > kv.currentRevision) throw new RequestError("futureRevision");
-  return queryChanges(changeLog, query, () => pause(request));
+  // A caller with a verified identity expects "alice" to mean the verified alice, and not a client that only claimed that name.
+  const matchesUnverifiedNames = isAnonymous(request.call, authorizer.users);
+  return queryChanges(changeLog, { ...query, matchesUnverifiedNames }, () => pause(request));
 }
 
 /**

@@ -3,10 +3,12 @@
 import type { JsonStamp } from "../../../lib/api/stamp.ts";
 import { escapeControls, toLine } from "./escape.ts";
 
-/** Returns the author on one line, or "-" if the author is unknown. */
-export function authorText({ author, authorKind }: JsonStamp): string {
+/** Returns the author on one line, or "-" if the author is unknown. An unverified name is always marked as such. */
+export function authorText({ author, authorKind, unverifiedName }: JsonStamp): string {
   if (authorKind === undefined) return "-";
-  return author === undefined ? `(${authorKind})` : escaped(author);
+  if (author === undefined) return `(${authorKind})`;
+  if (unverifiedName === undefined) return escaped(author);
+  return `${escaped(unverifiedName)} (unverified, ${escaped(author)})`;
 }
 
 /** Returns the note on one line, or "" if there is none. */

@@ -3,7 +3,7 @@ import { encodePutRequest, encodeStampsRequest } from "../../../../src/codec/ind
 import { EMPTY, fromUtf8 } from "../../../../src/lib/bytes.ts";
 import { grpcCode } from "../../../../src/lib/errors.ts";
 import { limits } from "../../../../src/lib/limits.ts";
-import { originOf } from "../../../../src/server/api/origin.ts";
+import { isAnonymous, originOf } from "../../../../src/server/api/origin.ts";
 import type { CallContext } from "../../../../src/server/api/transport/transport.ts";
 import { authChange } from "../../../../src/server/auth/index.ts";
 import { putCost } from "../../../../src/server/mvcc/index.ts";
@@ -158,6 +158,19 @@ describe("The origin of a client's write", () => {
     assert.deepEqual(authorOf({ commonName: "zoë" }), [authorKind.certificate, fromUtf8("zoë")]);
     assert.deepEqual(authorOf({ peer: "::ffff:10.0.0.1:4711" }), [authorKind.address, "10.0.0.1"]);
     assert.deepEqual(authorOf({ peer: "fd00::1:4711" }), [authorKind.address, "fd00::1"]);
+  });
+
+  it("ignores an unverified name, even an invalid one, if the client has a user or a certificate", () => {
+    for (const name of ["root", "%ff"]) {
+      const metadata = new Map([["metastore-author", name]]);
+      assert.equal(originOf(callWith({ metadata }), callerOf("ada")), undefined);
+      assert.equal(originOf(callWith({ metadata, commonName: "ada" }), undefined)?.author, "ada");
+    }
+  });
+
+  it("does not count a client with a certificate as anonymous", () => {
+    assert.equal(isAnonymous(callWith({}), { isEnabled: false }), true);
+    assert.equal(isAnonymous(callWith({ commonName: "ada" }), { isEnabled: false }), false);
   });
 
   it("adds nothing to the log entry of an authenticated user without a note", () => {

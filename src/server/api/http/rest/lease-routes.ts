@@ -15,7 +15,7 @@ import {
   jsonKey,
   keyFields,
   leaseIdSchema,
-  noteHeaders,
+  stampHeaders,
 } from "./schemas.ts";
 
 const leaseSchema = z
@@ -136,7 +136,7 @@ const revokeLease = defineRoute({
   summary: "Revoke a lease",
   description: "Ends a lease and deletes its keys. The user must be allowed to write all of them.",
   rpc: "/etcdserverpb.Lease/LeaseRevoke",
-  headers: noteHeaders,
+  headers: stampHeaders,
   params,
   responses: {
     204: {

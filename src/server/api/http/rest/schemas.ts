@@ -5,11 +5,13 @@ import { z } from "zod";
 import type { KeyValue as StoredKeyValue } from "../../../../codec/index.ts";
 import type { JsonKey, JsonValue, KeyValue } from "../../../../lib/api/rest-types.ts";
 import {
+  authorHeader,
   authorKinds,
   type JsonStamp,
   noteBytesMax,
   noteHeader,
   toJsonStamp,
+  unverifiedNameBytesMax,
 } from "../../../../lib/api/stamp.ts";
 import { type ByteString, toBytes, toUtf8 } from "../../../../lib/bytes.ts";
 import { hexId } from "../../../../lib/text/format.ts";
@@ -78,9 +80,10 @@ export function jsonKeyValue(kv: StoredKeyValue, keysOnly = false): KeyValue {
   };
 }
 
-/** The request header of the routes that change keys. */
-export const noteHeaders = {
+/** The request headers of the routes that change keys. */
+export const stampHeaders = {
   [noteHeader]: `The reason for the change, which the history shows. It is percent-encoded UTF-8 of at most ${noteBytesMax} bytes.`,
+  [authorHeader]: `A name for a client without credentials, which the history shows as unverified. It is percent-encoded UTF-8 of at most ${unverifiedNameBytesMax} bytes. It is ignored if the request has a user or a client certificate.`,
 };
 
 /** The fields that say who made a change, when and why. */
@@ -91,6 +94,12 @@ export const stampFields = {
     .optional()
     .describe(
       "What `author` names. `server` has no author, and means that the cluster made the change itself.",
+    ),
+  unverifiedName: z
+    .string()
+    .optional()
+    .describe(
+      `The name that a client without credentials gave itself in the header \`${authorHeader}\`. Nothing has verified it, and \`author\` is the client's address.`,
     ),
   time: z.iso.datetime().optional().describe("The approximate commit time, if it is known."),
   note: z.string().optional().describe(`The note that the author gave in the header \`${noteHeader}\`.`),

@@ -21,7 +21,7 @@ import { schemaHint } from "./input.ts";
 import { invalidRequest, ProblemError } from "./problem.ts";
 import { recordAs } from "./rest-call.ts";
 import { defineRoute, type RestRequest, type Route } from "./route.ts";
-import { jsonKeyValue, keyValueSchema, noteHeaders } from "./schemas.ts";
+import { jsonKeyValue, keyValueSchema, stampHeaders } from "./schemas.ts";
 
 const rpc = "/etcdserverpb.KV/Txn";
 
@@ -65,7 +65,7 @@ const runTxn = defineRoute({
   description:
     "Atomically checks the conditions in `if`, and runs the operations in `then` if all hold, or those in `else` otherwise. If a condition fails and `else` has no operations, nothing runs and the status is 412. The user needs the permissions for the conditions and for both branches.",
   rpc,
-  headers: noteHeaders,
+  headers: stampHeaders,
   body: txnSchema,
   validatesBody: true,
   textProperties: txnTextProperties,

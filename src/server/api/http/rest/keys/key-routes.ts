@@ -12,8 +12,8 @@ import {
   keyFields,
   keyValueSchema,
   leaseIdSchema,
-  noteHeaders,
   revisionSchema,
+  stampHeaders,
 } from "../schemas.ts";
 import { entityTag, isMatched, isUnchanged, preconditionFailed } from "./preconditions.ts";
 import { cursorPattern, type ListOptions, listKeys, readKey } from "./read.ts";
@@ -164,7 +164,7 @@ export const putKeyRoute = defineRoute({
     lease: leaseIdSchema.optional().describe("Attach the key to this existing lease."),
     keepLease: flagOption("Keep the key's current lease. The key must exist."),
   }),
-  headers: { ...conditionHeaders, ...noteHeaders },
+  headers: { ...conditionHeaders, ...stampHeaders },
   rawBody: "The value. It is stored unchanged, whatever its Content-Type.",
   responses: {
     204: {
@@ -193,7 +193,7 @@ export const deleteKeyRoute = defineRoute({
     prefix: flagOption("Delete the keys that start with the given key."),
     all: flagOption("Confirm that an empty prefix is meant, which deletes every key."),
   }),
-  headers: { ...conditionHeaders, ...noteHeaders },
+  headers: { ...conditionHeaders, ...stampHeaders },
   responses: {
     200: { description: "The prefix was deleted.", schema: deleteResultSchema, headers: writeHeaders },
     204: { description: "The key was deleted.", headers: writeHeaders },
