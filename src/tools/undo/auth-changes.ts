@@ -20,8 +20,10 @@ export interface Entry {
   readonly grants: ReadonlyMap<string, GrantedPermission | undefined>;
 }
 
+/** All users and roles by their names. */
 export type Entries = ReadonlyMap<string, Entry>;
 
+/** Two states of one entry. A state is undefined if the entry does not exist in it. */
 export interface Difference {
   readonly name: string;
   readonly before: Entry | undefined;
@@ -41,17 +43,7 @@ export interface AuthChange extends Difference {
  * @throws CommandError if the server is etcd.
  */
 export async function readAuthChanges({ auth }: MetaStoreClient) {
-  const { isEnabled, revision, users, roles, history } = await auth
-    .records()
-    .catch((error: MetaStoreError) => {
-      if (error.code !== "UNIMPLEMENTED") throw error;
-      throw new CommandError(
-        "UNIMPLEMENTED",
-        exitCode.runtime,
-        "cannot use --auth: the server does not record changes to users and roles, because it is etcd",
-        'list the current ones with "metastore user list" and "metastore role list"',
-      );
-    });
+  const { isEnabled, revision, users, roles, history } = await auth.records().catch(explainEtcd);
   const current: Entries = new Map([
     ...roles.map((role) => [`role/${role.name}`, roleEntry(role)] as const),
     ...users.map((user) => [`user/${user.name}`, userEntry(user)] as const),
@@ -62,21 +54,37 @@ export async function readAuthChanges({ auth }: MetaStoreClient) {
   return { changes, startMs: history?.startTimeMs ?? 0, current, status: { isEnabled, revision } };
 }
 
-function toAuthChange({
-  stamp,
-  userBefore,
-  userAfter,
-  roleBefore,
-  roleAfter,
-  holders,
-}: AuthEntryChange): AuthChange {
+function explainEtcd(error: MetaStoreError): never {
+  if (error.code !== "UNIMPLEMENTED") throw error;
+  throw new CommandError(
+    "UNIMPLEMENTED",
+    exitCode.runtime,
+    "cannot use --auth: the server does not record changes to users and roles, because it is etcd",
+    'list the current ones with "metastore user list" and "metastore role list"',
+  );
+}
+
+function toAuthChange(change: AuthEntryChange): AuthChange {
+  const holders = change.holders.map((holder) => `user/${holder}`);
+  return { ...changedEntryOf(change), holders, stamp: stampOf(change.stamp) };
+}
+
+/** Returns the name and both states of the user or the role that a recorded change is about. */
+function changedEntryOf({ userBefore, userAfter, roleBefore, roleAfter }: AuthEntryChange) {
   const user = userBefore ?? userAfter;
+  if (user !== undefined) {
+    return {
+      name: `user/${user.name}`,
+      before: userBefore && userEntry(userBefore),
+      after: userAfter && userEntry(userAfter),
+    };
+  }
+  const role = roleBefore ?? roleAfter;
+  if (role === undefined) throw new Error("the server reported a change that has neither a user nor a role");
   return {
-    name: user ? `user/${user.name}` : `role/${(roleBefore ?? roleAfter)!.name}`,
-    before: userBefore ? userEntry(userBefore) : roleBefore && roleEntry(roleBefore),
-    after: userAfter ? userEntry(userAfter) : roleAfter && roleEntry(roleAfter),
-    holders: holders.map((holder) => `user/${holder}`),
-    stamp: stampOf(stamp),
+    name: `role/${role.name}`,
+    before: roleBefore && roleEntry(roleBefore),
+    after: roleAfter && roleEntry(roleAfter),
   };
 }
 
@@ -87,16 +95,20 @@ export function differencesOf(from: Entries, to: Entries): Difference[] {
     .sort();
   const removedRoles = names.filter((name) => name.startsWith("role/") && !to.has(name));
   return names.flatMap((name) => {
-    const [before, after] = [withGrants(from.get(name), [], removedRoles), to.get(name)];
+    // The server revokes a role from its holders when it removes the role, so the users need no write for that.
+    const before = withGrants(from.get(name), [], removedRoles);
+    const after = to.get(name);
     const holders = removedRoles.includes(name) ? holdersOf(from, name) : [];
     return isSame(before, after) ? [] : { name, before, after, holders };
   });
 }
 
+/** Returns the names of the users that have a role. */
 export function holdersOf(entries: Entries, role: string): string[] {
   return [...entries].flatMap(([name, { grants }]) => (grants.has(role) ? name : []));
 }
 
+/** Returns whether two states have the same password and the same grants, or are both absent. */
 export function isSame(left: Entry | undefined, right: Entry | undefined): boolean {
   if (left === undefined || right === undefined) return left === right;
   return (
