@@ -40,6 +40,19 @@ export interface ArchivedKeysOptions {
   readonly out: Output;
 }
 
+/** A point other than the latest state. */
+type PastPoint =
+  | { readonly kind: "time"; readonly timeMs: number }
+  | { readonly kind: "revision"; readonly revision: number };
+
+/** The chain to replay, and how far. */
+interface Choice {
+  readonly chain: RestorableChain;
+  readonly target: ReplayTarget;
+  /** Set if the point precedes the chain. It has the error for the case that the chain's base does not contain the point either. */
+  readonly beforeBase?: { readonly point: PastPoint; readonly error: Error };
+}
+
 /**
  * Returns the keys in ascending order.
  * @throws CommandError (exit code 8) if the archive does not contain the point.
@@ -57,68 +70,83 @@ export async function readArchivedKeys(options: ArchivedKeysOptions) {
       `check --archive and the context; ${statusHint}`,
     );
   }
-  const { chain, target, missing } = chooseFor(catalog, point, statusHint);
+  const { chain, target, beforeBase } = chooseFor(catalog, pastPointOf(point), statusHint);
   const onProgress = byteProgress(out, `reading the archive from ${pointText(chain.restorable.start)}`);
   const source = chainSource({ store, chain, identities, onProgress });
-  const namespace = fromUtf8(options.namespace);
-  const start = (namespace + fromBytes(options.prefix)) as ByteString;
-  const range =
-    start === "" ? { key: OPEN_END, rangeEnd: OPEN_END } : { key: start, rangeEnd: prefixEnd(start) };
   const read = async ({ state, point: reached }: ReplayedState) => {
-    const revision = missing === undefined ? reached.revision : revisionInBase(state, point);
-    if (revision === undefined) throw missing;
-    const { kvs } = await state.store.range(createRangeRequest({ ...range, revision }));
-    return {
-      revision,
-      kvs: kvs.map((kv) => new KeyValue({ ...kv, key: kv.key.slice(namespace.length) as ByteString })),
-    };
+    const revision = beforeBase === undefined ? reached.revision : revisionInBase(state, beforeBase);
+    return { revision, kvs: await readPrefix(state, revision, options) };
   };
   const replay = { clock: new SystemClock(), scratchParent: undefined, source, target };
   return await replayArchive(replay, read).finally(() => out.progress(undefined));
 }
 
+/** Returns the catalog without the timelines of other clusters. */
 function relatedPart(catalog: Catalog, timelines: readonly TimelineRecord[] | undefined): Catalog {
   if (timelines === undefined) return catalog;
   const ids = timelines.map(({ id }) => id);
-  const related = catalog.timelines.filter(([first]) =>
-    ancestryOf(catalog, first!.timeline).some(({ id }) => ids.includes(id)),
+  const related = catalog.timelines.filter(
+    ([first]) =>
+      first !== undefined && ancestryOf(catalog, first.timeline).some(({ id }) => ids.includes(id)),
   );
   return { ...catalog, timelines: related };
 }
 
+/** Returns undefined for the latest state, which revision 0 also means. */
+function pastPointOf({ rev, at }: Point): PastPoint | undefined {
+  if (at !== undefined) return { kind: "time", timeMs: at.getTime() };
+  return rev ? { kind: "revision", revision: rev } : undefined;
+}
+
 /**
  * Chooses the chain for a point. If no chain contains it, the next base may, because a base includes the history that had not been
- * compacted. The result then has the error for the case that it does not.
+ * compacted.
  */
-function chooseFor(
-  catalog: Catalog,
-  { rev, at }: Point,
-  hint: string,
-): { chain: RestorableChain; target: ReplayTarget; missing?: Error } {
-  if (at === undefined && !rev) return chooseNewest(catalog);
+function chooseFor(catalog: Catalog, point: PastPoint | undefined, hint: string): Choice {
+  if (point === undefined) return chooseNewest(catalog);
   try {
-    return chooseChain(
-      catalog,
-      at ? { kind: "time", timeMs: at.getTime() } : { kind: "revision", revision: rev! },
-    );
-  } catch (error) {
-    if (!(error instanceof CommandError)) throw error;
-    const message = error.message.replace(/^cannot restore/, "cannot read");
-    const missing = new CommandError("OUT_OF_RANGE", exitCode.compacted, message, hint);
+    return chooseChain(catalog, point);
+  } catch (cause) {
+    if (!(cause instanceof CommandError)) throw cause;
+    const message = cause.message.replace(/^cannot restore/, "cannot read");
+    const error = new CommandError("OUT_OF_RANGE", exitCode.compacted, message, hint);
     const chain = catalog.timelines
       .flat()
       .filter(isRestorable)
-      .find(({ restorable: { start } }) => (at ? start.timeMs > at.getTime() : start.revision > rev!));
-    if (chain === undefined) throw missing;
-    return { chain, target: { kind: "latest", revisionMax: 0 }, missing };
+      .find((each) => startsAfter(each, point));
+    if (chain === undefined) throw error;
+    // This target loads the base, and replays none of the later changes.
+    return { chain, target: { kind: "latest", revisionMax: 0 }, beforeBase: { point, error } };
   }
 }
 
-/** Returns the revision of a point before a base, or undefined if the cluster had compacted it by then. */
+function startsAfter({ restorable: { start } }: RestorableChain, point: PastPoint): boolean {
+  return point.kind === "time" ? start.timeMs > point.timeMs : start.revision > point.revision;
+}
+
+/**
+ * Returns the revision of a point before a base.
+ * @throws The given error if the cluster had compacted that revision when the base was taken.
+ */
 function revisionInBase(
   { store, commitTimes }: ReplayedState["state"],
-  { rev, at }: Point,
-): number | undefined {
-  const revision = at ? (commitTimes.revisionAt(at.getTime()) ?? 0) : rev!;
-  return revision >= Math.max(store.compactRevision, 1) ? revision : undefined;
+  { point, error }: NonNullable<Choice["beforeBase"]>,
+): number {
+  const revision = point.kind === "time" ? commitTimes.revisionAt(point.timeMs) : point.revision;
+  if (revision === undefined || revision < Math.max(store.compactRevision, 1)) throw error;
+  return revision;
+}
+
+/** Returns the keys under the prefix at a revision, without their namespace. */
+async function readPrefix(
+  { store }: ReplayedState["state"],
+  revision: number,
+  options: ArchivedKeysOptions,
+): Promise<KeyValue[]> {
+  const namespace = fromUtf8(options.namespace);
+  const start = (namespace + fromBytes(options.prefix)) as ByteString;
+  const range =
+    start === "" ? { key: OPEN_END, rangeEnd: OPEN_END } : { key: start, rangeEnd: prefixEnd(start) };
+  const { kvs } = await store.range(createRangeRequest({ ...range, revision }));
+  return kvs.map((kv) => new KeyValue({ ...kv, key: kv.key.slice(namespace.length) as ByteString }));
 }

@@ -2,7 +2,7 @@
 
 import { type Difference, type KeyRange, KeyValue } from "../../client/index.ts";
 import type { JsonStamp } from "../../lib/api/stamp.ts";
-import type { ByteString } from "../../lib/bytes.ts";
+import { type ByteString, fromBytes } from "../../lib/bytes.ts";
 import { hexId } from "../../lib/text/format.ts";
 import { parseLeaseId } from "../cli/input/lease-id.ts";
 import { escapeControls, keyText, toJsonField } from "../cli/output/escape.ts";
@@ -23,6 +23,7 @@ export type LastChange = JsonStamp & { readonly revision: number };
 /** A difference whose key is bytes, because the commands also print binary keys. */
 export type KeyDifference = Omit<Difference, "key"> & { readonly key: Buffer };
 
+/** Two states of the same range. */
 export interface Comparison {
   readonly range: KeyRange;
   readonly before: PastKeys;
@@ -31,25 +32,39 @@ export interface Comparison {
 
 /** Yields the keys whose value, lease or existence differs, in ascending order. */
 export async function* differencesOf({ before, after }: Comparison): AsyncGenerator<KeyDifference, void> {
-  async function* keysOf({ pages }: PastKeys): AsyncGenerator<KeyValue, undefined> {
-    for await (const page of pages) yield* page;
+  const beforeKeys = keysOf(before);
+  const afterKeys = keysOf(after);
+  let left = (await beforeKeys.next()).value;
+  let right = (await afterKeys.next()).value;
+  for (let kv = lowerOf(left, right); kv !== undefined; kv = lowerOf(left, right)) {
+    // Both states are sorted, so a state whose next key is a higher one does not have this key.
+    const old = left?.message.key === kv.message.key ? left : undefined;
+    const now = right?.message.key === kv.message.key ? right : undefined;
+    const type = differenceTypeOf(old, now);
+    if (type !== undefined) yield { type, key: kv.key, before: old, after: now };
+    if (old !== undefined) left = (await beforeKeys.next()).value;
+    if (now !== undefined) right = (await afterKeys.next()).value;
   }
-  const [first, second] = [keysOf(before), keysOf(after)];
-  let left = (await first.next()).value;
-  let right = (await second.next()).value;
-  while (left || right) {
-    const old = left && (!right || left.message.key <= right.message.key) ? left : undefined;
-    const now = right && (!left || right.message.key <= left.message.key) ? right : undefined;
-    if (old?.message.value !== now?.message.value || old?.lease !== now?.lease)
-      yield {
-        type: old ? (now ? "changed" : "removed") : "added",
-        key: (old ?? now)!.key,
-        before: old,
-        after: now,
-      };
-    if (old) left = (await first.next()).value;
-    if (now) right = (await second.next()).value;
-  }
+}
+
+async function* keysOf({ pages }: PastKeys): AsyncGenerator<KeyValue, undefined> {
+  for await (const page of pages) yield* page;
+}
+
+/** Returns the argument with the lower key, or undefined if both are undefined. */
+function lowerOf(left: KeyValue | undefined, right: KeyValue | undefined): KeyValue | undefined {
+  if (left === undefined || right === undefined) return left ?? right;
+  return left.message.key <= right.message.key ? left : right;
+}
+
+/** Returns how a key that exists in at least one state differs. A put of the same value and lease is no difference. */
+function differenceTypeOf(
+  old: KeyValue | undefined,
+  now: KeyValue | undefined,
+): KeyDifference["type"] | undefined {
+  if (old === undefined) return "added";
+  if (now === undefined) return "removed";
+  return old.message.value === now.message.value && old.lease === now.lease ? undefined : "changed";
 }
 
 /** Yields each difference with its last change. That is undefined if a deletion is in a gap of the history. */
@@ -58,44 +73,52 @@ export async function* withLastChanges(
   comparison: Comparison,
   spillFile: () => SpillFile,
 ): AsyncGenerator<readonly [KeyDifference, LastChange | undefined], void> {
+  // A comparison can go back in time. Its `before` is then the newer state.
   const isForward = comparison.before.revision < comparison.after.revision;
   const newerOf = ({ before, after }: KeyDifference) => (isForward ? after : before);
-  let lastDeletionOf: ((key: ByteString) => LastChange | undefined) | undefined;
-  const complete = async (batch: readonly KeyDifference[]) => {
+  let lastDeletionOf: DeletionLookup | undefined;
+  for await (const batch of batchesOf(differencesOf(comparison))) {
     const existing = batch.flatMap((difference) => newerOf(difference) ?? []);
     const stamps = (await pastReader.stampsOf(existing)).values();
+    // Finding the deletions reads the history between the states, so it waits until a key turns out to be deleted.
     if (existing.length < batch.length)
       lastDeletionOf ??= await findDeletions(pastReader, comparison, spillFile());
-    return batch.map((difference) => {
+    for (const difference of batch) {
       const kv = newerOf(difference);
-      const { key } = (difference.before ?? difference.after)!.message;
-      return [
-        difference,
-        kv ? { revision: kv.revision, ...stamps.next().value } : lastDeletionOf!(key),
-      ] as const;
-    });
-  };
-  let [batch, bytes]: [KeyDifference[], number] = [[], 0];
-  for await (const difference of differencesOf(comparison)) {
-    bytes += (difference.before?.message.value.length ?? 0) + (difference.after?.message.value.length ?? 0);
-    if (batch.push(difference) < BATCH_KEYS && bytes < BATCH_BYTES) continue;
-    yield* await complete(batch);
-    [batch, bytes] = [[], 0];
+      if (kv === undefined) yield [difference, lastDeletionOf?.(fromBytes(difference.key))];
+      else yield [difference, { revision: kv.revision, ...stamps.next().value }];
+    }
   }
-  yield* await complete(batch);
 }
 
-/** Returns a function that gives the last deletion of a key between two states. It must be called with ascending keys. */
+/** Groups differences so that one request reads the stamps of many. The last batch can be empty. */
+async function* batchesOf(differences: AsyncIterable<KeyDifference>): AsyncGenerator<KeyDifference[], void> {
+  const valueBytesOf = (kv: KeyValue | undefined) => kv?.message.value.length ?? 0;
+  let batch: KeyDifference[] = [];
+  let sizeBytes = 0;
+  for await (const difference of differences) {
+    batch.push(difference);
+    sizeBytes += valueBytesOf(difference.before) + valueBytesOf(difference.after);
+    if (batch.length < BATCH_KEYS && sizeBytes < BATCH_BYTES) continue;
+    yield batch;
+    batch = [];
+    sizeBytes = 0;
+  }
+  yield batch;
+}
+
+/** A function that returns the last deletion of a key. It must be called with ascending keys. */
+type DeletionLookup = (key: ByteString) => LastChange | undefined;
+
+/** Reads the deletions between two states into a list on disk, because there can be more than fit in memory. */
 async function findDeletions(
   pastReader: PastReader,
   { range, before, after }: Comparison,
   spillFile: SpillFile,
-) {
+): Promise<DeletionLookup> {
   const deletions = new SortedList<{ key: ByteString; last: LastChange }>(spillFile);
-  const [from, to] = [
-    Math.min(before.revision, after.revision) + 1,
-    Math.max(before.revision, after.revision),
-  ];
+  const from = Math.min(before.revision, after.revision) + 1;
+  const to = Math.max(before.revision, after.revision);
   const query = { keys: keysIn(range), from, to, only: "delete", keysOnly: true } as const;
   for await (const { changes, gap } of pastReader.readChanges(query)) {
     for (const { key, revision, stamp } of changes) deletions.push({ key, last: { revision, ...stamp } });
@@ -104,14 +127,14 @@ async function findDeletions(
   }
   const iterator = deletions[Symbol.iterator]();
   let next = iterator.next();
-  return (key: ByteString): LastChange | undefined => {
-    let last: LastChange | undefined;
-    for (; !next.done && next.value.key <= key; next = iterator.next())
-      if (next.value.key === key) last ??= next.value.last;
-    return last;
+  return (key) => {
+    while (!next.done && next.value.key < key) next = iterator.next();
+    // The changes were read newest first, and the list keeps that order within a key.
+    return !next.done && next.value.key === key ? next.value.last : undefined;
   };
 }
 
+/** Returns a version in the form of the client library, or undefined if the key does not exist. */
 export function toKeyValue(key: ByteString, version: Version | undefined): KeyValue | undefined {
   return version && new KeyValue({ ...version, key, lease: parseLeaseId(version.lease) });
 }

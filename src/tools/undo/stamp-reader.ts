@@ -12,6 +12,7 @@ export interface KeyVersion {
 /** Reads stamps in batches. Once a server has turned out to be etcd, it sends no further requests. */
 export class StampReader {
   readonly #store: Namespace;
+  /** Undefined until a response has shown whether the server is etcd. */
   #isSupported: boolean | undefined;
 
   constructor(store: Namespace) {
@@ -33,15 +34,21 @@ export class StampReader {
     // All changes of one revision have the same stamp.
     const distinct = [...new Map(versions.map((version) => [version.revision, version])).values()];
     const stamps = await this.#store.stamps(distinct);
-    const byRevision = new Map(distinct.map(({ revision }, index) => [revision, toJsonStamp(stamps[index])]));
-    const unstamped = distinct.flatMap(({ revision }, index) => (stamps[index] ? [] : [revision]));
-    if (unstamped.length > 0) {
-      for (const [index, time] of (await this.#readTimes(unstamped)).entries())
-        if (time) byRevision.set(unstamped[index]!, { time: time.toISOString() });
+    const byRevision = new Map<number, JsonStamp>();
+    const unstamped: number[] = [];
+    for (const [index, { revision }] of distinct.entries()) {
+      if (stamps[index] === undefined) unstamped.push(revision);
+      else byRevision.set(revision, toJsonStamp(stamps[index]));
     }
-    return versions.map(({ revision }) => byRevision.get(revision)!);
+    const times = unstamped.length === 0 ? [] : await this.#readTimes(unstamped);
+    for (const [index, revision] of unstamped.entries()) {
+      const time = times[index];
+      if (time !== undefined) byRevision.set(revision, { time: time.toISOString() });
+    }
+    return versions.map(({ revision }) => byRevision.get(revision) ?? {});
   }
 
+  /** Returns the commit times of revisions, or none if the server is etcd. Unlike `stamps()`, this call shows which server it is. */
   async #readTimes(revisions: readonly number[]): Promise<(Date | undefined)[]> {
     const times = await this.#store.commitTimes(revisions).catch((error: MetaStoreError) => {
       if (error.code !== "UNIMPLEMENTED") throw error;
