@@ -10,6 +10,12 @@ import { isTooLarge } from "../cli/errors/error-report.ts";
  */
 export const BATCH_BYTES = limits.requestSizeBytesMax - 16 * 1024;
 
+/** The limits of one batch. */
+interface BatchLimits {
+  readonly countMax: number;
+  readonly bytesMax: number;
+}
+
 /**
  * Calls `send` with consecutive batches of `items`, one at a time. A server does not publish its limits, so
  * batches start within the default limits, and are halved if the server rejects one as too large. The rejection
@@ -20,33 +26,62 @@ export async function inBatches<T>(
   sizeBytesOf: (item: T) => number,
   send: (batch: readonly T[]) => Promise<void>,
 ): Promise<void> {
-  let countMax: number = limits.txnOpsMax;
-  let bytesMax = BATCH_BYTES;
+  let batchLimits: BatchLimits = { countMax: limits.txnOpsMax, bytesMax: BATCH_BYTES };
   const iterator = items[Symbol.iterator]();
+  /** The items that have been read and not accepted by the server. Those of a rejected batch stay here. */
   const queue: T[] = [];
   for (;;) {
-    let queuedBytes = queue.reduce((sum, item) => sum + sizeBytesOf(item), 0);
-    while (queue.length < countMax && queuedBytes <= bytesMax) {
-      const next = iterator.next();
-      if (next.done) break;
-      queue.push(next.value);
-      queuedBytes += sizeBytesOf(next.value);
-    }
+    fillQueue(queue, iterator, sizeBytesOf, batchLimits);
     if (queue.length === 0) return;
-    let count = 1;
-    let bytes = sizeBytesOf(queue[0]!);
-    while (count < Math.min(countMax, queue.length) && bytes + sizeBytesOf(queue[count]!) <= bytesMax) {
-      bytes += sizeBytesOf(queue[count++]!);
-    }
+    const { count, bytes } = measureBatch(queue, sizeBytesOf, batchLimits);
     try {
       await send(queue.slice(0, count));
       queue.splice(0, count);
-    } catch (caught) {
-      const error = caught as MetaStoreError;
-      if (count === 1 || !("etcdCode" in error)) throw error;
-      if (error.etcdCode === "tooManyOps" || error.etcdCode === "responseTooLarge") countMax = count >> 1;
-      else if (isTooLarge(error)) bytesMax = bytes >> 1;
-      else throw error;
+    } catch (error) {
+      batchLimits = lowerLimits(batchLimits, count, bytes, error as MetaStoreError);
     }
   }
+}
+
+/** Reads items until the queue has enough for a batch. It reads no further, because all items may not fit in memory. */
+function fillQueue<T>(
+  queue: T[],
+  iterator: Iterator<T>,
+  sizeBytesOf: (item: T) => number,
+  { countMax, bytesMax }: BatchLimits,
+): void {
+  let queuedBytes = queue.reduce((sum, item) => sum + sizeBytesOf(item), 0);
+  while (queue.length < countMax && queuedBytes <= bytesMax) {
+    const next = iterator.next();
+    if (next.done) return;
+    queue.push(next.value);
+    queuedBytes += sizeBytesOf(next.value);
+  }
+}
+
+/** Returns the number and the size of the items in the next batch. The first item is included even if it is too large. */
+function measureBatch<T>(
+  queue: readonly T[],
+  sizeBytesOf: (item: T) => number,
+  { countMax, bytesMax }: BatchLimits,
+): { readonly count: number; readonly bytes: number } {
+  let count = 0;
+  let bytes = 0;
+  for (const item of queue) {
+    const itemBytes = sizeBytesOf(item);
+    if (count > 0 && (count >= countMax || bytes + itemBytes > bytesMax)) break;
+    count++;
+    bytes += itemBytes;
+  }
+  return { count, bytes };
+}
+
+/** Returns limits that halve a rejected batch. It throws `error` if a smaller batch is impossible or would not help. */
+function lowerLimits(current: BatchLimits, count: number, bytes: number, error: MetaStoreError): BatchLimits {
+  if (count === 1 || !("etcdCode" in error)) throw error;
+  // The size of a response is not known in advance, so only fewer items can reduce it.
+  if (error.etcdCode === "tooManyOps" || error.etcdCode === "responseTooLarge")
+    return { ...current, countMax: count >> 1 };
+  if (isTooLarge(error)) return { ...current, bytesMax: bytes >> 1 };
+  throw error;
 }

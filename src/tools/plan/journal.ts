@@ -10,6 +10,7 @@ import { isWrite, type KeyAction, type NumberedStep, type Plan, type PlanBase } 
  */
 export type Outcome = KeyAction | "pending" | "unknown";
 
+/** The outcomes by their codes. "pending" has the code 0, so that a new journal needs no initialization. */
 const outcomes: readonly Outcome[] = [
   "pending",
   "create",
@@ -20,6 +21,11 @@ const outcomes: readonly Outcome[] = [
   "conflict",
   "unknown",
 ];
+
+/** Returns the outcome with a code. An invalid code is "unknown", because that makes no claim about the key. */
+function outcomeOf(code: number | undefined): Outcome {
+  return (code === undefined ? undefined : outcomes[code]) ?? "unknown";
+}
 
 /** A transaction that was sent, and whose outcome is not known yet. */
 export interface Sent {
@@ -61,6 +67,7 @@ export class Journal {
     return { ...base, revision: Math.max(base.revision, this.revision ?? 0, this.sent?.since ?? 0) };
   }
 
+  /** Applies an entry, and passes it to `onEntry`. */
   record(entry: JournalEntry): void {
     const { sent, revision } = entry;
     this.sent = sent;
@@ -82,7 +89,7 @@ export class Journal {
 
   /** Returns whether a step still has to be written. That includes the steps of the transaction in flight. */
   isOpen({ action, index }: NumberedStep): boolean {
-    return isWrite(action) && this.#codes[index] === 0;
+    return isWrite(action) && outcomeOf(this.#codes[index]) === "pending";
   }
 
   *openSteps(): Generator<NumberedStep> {
@@ -93,7 +100,7 @@ export class Journal {
   *results(): Generator<readonly [NumberedStep, Outcome]> {
     const inFlight = new Set(this.sent?.indexes);
     for (const step of this.plan) {
-      const outcome = isWrite(step.action) ? outcomes[this.#codes[step.index]!]! : step.action;
+      const outcome = isWrite(step.action) ? outcomeOf(this.#codes[step.index]) : step.action;
       yield [step, inFlight.has(step.index) ? "unknown" : outcome];
     }
   }
@@ -101,9 +108,12 @@ export class Journal {
   /** Returns the number of keys with each outcome. */
   counts(): Record<Outcome, number> {
     const counts = { ...this.plan.counts, create: 0, overwrite: 0, delete: 0, pending: 0, unknown: 0 };
-    for (const code of this.#codes) counts[outcomes[code]!]++;
-    counts.unknown += this.sent?.indexes.length ?? 0;
-    counts.pending -= this.plan.length - this.plan.writeCount + (this.sent?.indexes.length ?? 0);
+    for (const code of this.#codes) counts[outcomeOf(code)]++;
+    // The skipped steps and the steps in flight also have the code of "pending".
+    const skippedCount = this.plan.length - this.plan.writeCount;
+    const inFlightCount = this.sent?.indexes.length ?? 0;
+    counts.pending -= skippedCount + inFlightCount;
+    counts.unknown += inFlightCount;
     return counts;
   }
 }

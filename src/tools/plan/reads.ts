@@ -28,6 +28,7 @@ export async function readBase(
   return baseOf((await store.kv.range(target, { ...options, countOnly: true })).header);
 }
 
+/** Returns the point in the history of a cluster at which a response was made. */
 export function baseOf({ clusterId, timelineId, revision }: Header): PlanBase {
   return { clusterId: hexId(clusterId), timelineId, revision };
 }
@@ -61,12 +62,9 @@ export async function findDeletions(
   items: Iterable<Keyed>,
   options: { readonly from: number; readonly to: number } & CallOptions,
 ): Promise<(key: ByteString) => boolean> {
-  let first: ByteString | undefined;
-  let last: ByteString | undefined;
-  for (const { key } of items) [first, last] = [first ?? key, key];
   const deletions = new SortedList<Keyed>(spillFile);
-  if (first !== undefined) {
-    const target = first === last ? toBytes(first) : between(toBytes(first), toBytes(keyAfter(last!)));
+  const target = targetSpanning(items);
+  if (target !== undefined) {
     for await (const { type, kv } of store.changes(target, options)) {
       if (type === "delete") deletions.push({ key: kv.message.key });
     }
@@ -77,4 +75,16 @@ export async function findDeletions(
     while (!next.done && next.value.key < key) next = iterator.next();
     return !next.done && next.value.key === key;
   };
+}
+
+/** Returns the smallest range that contains some ascending keys, or undefined if there are none. */
+function targetSpanning(items: Iterable<Keyed>): KeyTarget | undefined {
+  let first: ByteString | undefined;
+  let last: ByteString | undefined;
+  for (const { key } of items) {
+    first ??= key;
+    last = key;
+  }
+  if (first === undefined || last === undefined) return undefined;
+  return first === last ? toBytes(first) : between(toBytes(first), toBytes(keyAfter(last)));
 }
