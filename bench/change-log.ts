@@ -171,10 +171,17 @@ function queries(): Query[] {
       resultCount: KEYS_PER_PREFIX,
     },
     {
+      label: "first page of log --keys",
+      args: ["log", "--keys", "--limit", String(FIRST_PAGE_REVISIONS)],
+      result: /^(\d+)\t(?![^]*^\1\t)/gm,
+      resultCount: FIRST_PAGE_REVISIONS,
+    },
+    // The number of change sets on the page depends on the pauses between the writes.
+    {
       label: "first page of log",
       args: ["log", "--limit", String(FIRST_PAGE_REVISIONS)],
-      result: line,
-      resultCount: FIRST_PAGE_REVISIONS,
+      result: /^\d/g,
+      resultCount: 1,
     },
   ];
 }

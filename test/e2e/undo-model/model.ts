@@ -38,6 +38,9 @@ export interface Selection {
   readonly deleted?: boolean;
 }
 
+/** The longest pause within a change set. */
+const PAUSE_MS_MAX = 10_000;
+
 export const commandOrigin = { author: "root", note: "undo" };
 export const expiryOrigin = { author: "server" };
 
@@ -76,6 +79,23 @@ export class Model {
     const isLeaseEnd = after === undefined && before!.lease !== "0";
     const other = isLeaseEnd ? (this.releases.get(before!.lease) ?? expiryOrigin) : commandOrigin;
     return this.acknowledged.get(revision) ?? other;
+  }
+
+  /** Returns the change sets of some changes, in the order of their first changes. */
+  changeSetsOf(changes: readonly Change[]): Change[][] {
+    const hasNoLease = ({ before, after }: Change) => (after ?? before)!.lease === "0";
+    const revisions = new Set(changes.filter(hasNoLease).map(({ revision }) => revision));
+    const sets: Change[][] = [];
+    for (const change of changes.filter(({ revision }) => revisions.has(revision))) {
+      const { author, note } = this.originOf(change);
+      const set = sets.findLast(
+        ([first]) => this.originOf(first!).author === author && this.originOf(first!).note === note,
+      );
+      if (set !== undefined && Date.parse(change.time) - Date.parse(set.at(-1)!.time) <= PAUSE_MS_MAX)
+        set.push(change);
+      else sets.push([change]);
+    }
+    return sets;
   }
 
   changesOf(key: string): Change[] {

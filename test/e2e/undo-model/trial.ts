@@ -74,6 +74,7 @@ export class Trial {
         for (const member of site.cluster.members) await this.#checkLog(member, selection);
         await this.#checkRevert(this.#drawMember());
       }
+      for (let count = 0; count < 2; count++) await this.#checkChangeSets(this.#drawMember());
       await this.#checkHistory(this.#drawMember());
       await this.#checkGet(this.#drawMember());
       await this.#checkDiff(this.#drawMember());
@@ -336,16 +337,59 @@ export class Trial {
   }
 
   async #checkRevert(member: Member, drawn = this.#drawLargeSelection()): Promise<void> {
-    const [site, model] = [this.#site, this.#model];
     // What is written while the command runs must not be selected, or the selection would depend on timing.
     const isClosed = drawn.rev?.[1] !== undefined;
     const selection = isClosed ? drawn : { by: [pick(this.#prng, authorNames)], ...drawn };
     const writers = this.#authors.filter(({ name }) => isClosed || !selection.by!.includes(name));
+    await this.#judge(member, `revert ${wordsOf(selection)}`, () => this.#model.select(selection), writers);
+  }
+
+  /** Compares the change sets up to now with the model's, and then undoes one of them. */
+  async #checkChangeSets(member: Member): Promise<void> {
+    const [site, model] = [this.#site, this.#model];
+    const selection = { prefixes: this.#drawSelection().prefixes, rev: [2, await site.settle()] } as const;
+    const { sets } = await this.#disturb(() =>
+      site.expect<{ sets: Json[] }>(member, `log ${wordsOf(selection)}`),
+    );
+    const expected = model.changeSetsOf(model.select(selection)).reverse();
+    assertSameList(
+      sets.map((set) => ({
+        ...stampIn({ ...set, revision: set["fromRevision"] }),
+        to: set["toRevision"],
+        changeCount: Object.values(set["counts"] as Record<string, number>).reduce(
+          (sum, count) => sum + count,
+        ),
+        keyCount: set["keyCount"],
+      })),
+      expected.map((changes) => ({
+        ...this.#stampOf(changes[0]!),
+        to: changes.at(-1)!.revision,
+        changeCount: changes.length,
+        keyCount: new Set(changes.map(({ key }) => key)).size,
+      })),
+    );
+    if (sets.length === 0) return;
+    const index = this.#prng.below(Math.min(sets.length, this.#chance(50) ? 5 : sets.length));
+    const changes = expected[index]!;
+    await this.#judge(
+      member,
+      `undo ${sets[index]!["id"]} ${selection.prefixes.join(" ")}`,
+      () => changes,
+      this.#authors,
+    );
+    this.#count(
+      `undo: ${changes[0]!.revision === changes.at(-1)!.revision ? "one revision" : "several revisions"}`,
+    );
+  }
+
+  /** Runs a command that undoes the changes that `select` returns, while `writers` may write. */
+  async #judge(member: Member, command: string, select: () => Change[], writers: Author[]): Promise<void> {
+    const [site, model] = [this.#site, this.#model];
     const readLeases = async () => new Set((await site.root.leases.list()).map((id) => id.toString(16)));
     const aliveBefore = await readLeases();
     const startRevision = await site.settle();
-    const selected = model.select(selection);
-    const line = `revert ${wordsOf(selection)} --yes -m ${commandOrigin.note}`;
+    const selected = select();
+    const line = `${command} --yes -m ${commandOrigin.note}`;
     const result = await this.#disturb(() => site.run<RevertReport>(member, line), writers);
     const leases = [aliveBefore, await readLeases()] as const;
     judgeRevert(result, { model, selected: new Set(selected), startRevision, leases, count: this.#count });

@@ -28,7 +28,7 @@ forEachServer("log and blame", (server) => {
   const stamp = (author: string, note: string): string =>
     hasStamps ? `TIME\t${author}\t${note}` : "-\t-\t-";
 
-  it("list the revisions and keys with escaped notes, summarize a large revision, and include leased keys", async () => {
+  it("list the change sets and keys with escaped notes, summarize a large set, and leave out leased keys", async () => {
     const store = server.connect();
     const puts = Array.from({ length: 100 }, (_, index) => op.put(`db/${100 + index}`, "v"));
     const first = (await store.txn({ then: puts })).header.revision;
@@ -40,10 +40,9 @@ forEachServer("log and blame", (server) => {
       "blame --prefix P/f",
       "log P/ --exclude *lock --limit 1 --patch",
     ]);
-    const some = "under P/db/: P/db/100, P/db/101, P/db/102, P/db/103, P/db/104, ...";
+    const some = "under P/db/: P/db/100, P/db/101, P/db/102, P/db/103, P/db/104 and 95 more";
     const fix = `${first + 2}\t${stamp("app", "hotfix")}`;
     assert.deepEqual(lines, [
-      `${first + 3}\t${stamp("app", "-")}\tcreated P/lock`,
       `${fix}\tcreated P/fix`,
       `${first + 1}\t${stamp("root", "a\\tb\\x1b[2J")}\tdeleted 100 keys ${some}`,
       `${first}\t${stamp("app", "-")}\tcreated 100 keys ${some}`,
@@ -54,7 +53,7 @@ forEachServer("log and blame", (server) => {
       "@@ -0,0 +1 @@",
       "+1",
     ]);
-    assert.match(stderr, /To list all keys: metastore log .*P\/ --rev REV --keys/);
+    assert.match(stderr, /Left out 1 change to keys with leases/);
     assert.equal((await run([`log P/ --rev ${first + 1} --keys`])).lines.length, 100);
   });
 
@@ -131,7 +130,7 @@ forEachServer("log and blame", (server) => {
       [...writes, `lease revoke ${id.toString(16)} -m revoked`, "lock P/l -m held -- true"],
       "-m all",
     );
-    const { lines } = await run(["log P/"]);
+    const { lines } = await run(["log P/ --keys"]);
     assert.deepEqual(
       lines.map((line) => line.split("\t")[3]),
       ["held", "held", "revoked", "all", "own", "all"],

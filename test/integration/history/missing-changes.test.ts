@@ -39,7 +39,7 @@ describe("The commands, if the change log lacks changes", function () {
     assert.match((await run([`${revert} --exclude 'a/busy/*'`])).stdout, /^CREATE\ta\/k\n1 created/);
   });
 
-  it("revert without a start names the start of the history, and does not restore a value of the same mistake", async () => {
+  it("revert without a start names the start of the history, and a restored value that is from the same mistake", async () => {
     await run([
       "put b/k bad -m OPS-1",
       "put c/k good",
@@ -47,9 +47,19 @@ describe("The commands, if the change log lacks changes", function () {
       "put b/k worse -m OPS-1",
       "put c/k bad -m OPS-1",
     ]);
-    await run(["revert b/ --note OPS-1 --yes"], 8);
+    const { stderr } = await run(["revert b/ --note OPS-1 --yes"], 8);
+    assert.match(stderr, /Restored 1 key.*Check 1 key: b\/k\n.*before the period that can be read/s);
     const report = JSON.parse((await run(["revert c/ --note OPS-1 --yes -o json"])).stdout);
     assert.equal(report.compactRevision, report.fromRevision - 1);
+  });
+
+  it("revert writes nothing if its period reaches into a gap, until the user adds --skip-gaps", async () => {
+    await run(["put d/k good", "compact now --forget", "put d/k bad"]);
+    const revert = "revert d/ --since 1d --yes";
+    assert.match((await run([revert], 8)).stderr, /before revision \d+ \(\d{4}-.*add --skip-gaps/s);
+    const { stdout, stderr } = await run(["get d/k", `${revert} --skip-gaps -o json`], 8);
+    assert.match(stdout, /^bad.*"overwritten":1/s);
+    assert.match(stderr, /^Not examined: the changes before revision/);
   });
 
   it("compact now succeeds if the store is already compacted", async () => {

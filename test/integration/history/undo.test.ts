@@ -203,7 +203,7 @@ forEachServer("The plans of rollback and revert", (server) => {
 
   it("makes no plan for a prefix without changes, and rejects a revision that does not exist yet", async () => {
     const { revision } = await store.put("app/a", "");
-    assert.equal(await select({ rev: String(revision) }, "other/"), undefined);
+    assert.equal((await select({ rev: String(revision) }, "other/")).span, undefined);
     await assert.rejects(rollback(1e9), { name: "UsageError" });
     await assert.rejects(revert(1e9), { name: "UsageError" });
   });

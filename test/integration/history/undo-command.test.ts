@@ -1,0 +1,173 @@
+/** Undoes typical mistakes with the built CLI, as a user who may access only `config/`, after a compaction. */
+
+import assert from "node:assert/strict";
+import { join } from "node:path";
+import { connect, type MetaStoreClient, prefix } from "../../../src/client/index.ts";
+import { until } from "../../support/harness/index.ts";
+import { skipIf } from "../../support/harness/skip.ts";
+import { PseudoTerminal } from "../../unit/tools/tui/pty.ts";
+import { buildCli } from "../support/cli-build.ts";
+import {
+  cleanUp,
+  metastore,
+  startTestServer,
+  type TestServer,
+  temporaryFolder,
+} from "../support/cli-process.ts";
+
+const QUOTA_BYTES = 4 * 1024 * 1024;
+const ARROW_DOWN = "\u001b[B";
+
+describe("metastore undo", function () {
+  this.timeout(120_000);
+  let server: TestServer;
+  let root: MetaStoreClient;
+  let stateFolder: string;
+
+  const environment = (user = "deploy") => ({
+    METASTORE_ENDPOINTS: server.endpoint,
+    METASTORE_USER: `${user}:pw`,
+    METASTORE_TIMEOUT: "1m",
+    XDG_STATE_HOME: stateFolder,
+    NO_COLOR: "1",
+  });
+  async function run(line: string, { code = 0, stdin = "", user = "deploy", env = {} } = {}) {
+    const { exitCode, stdout, stderr } = await metastore(line.split(" "), {
+      stdin,
+      env: { ...environment(user), ...env },
+    });
+    assert.equal(exitCode, code, stderr);
+    return { stdout: stdout.toString(), stderr };
+  }
+  /** Returns the arguments of the command that a message suggests after `label`. */
+  const suggested = (text: string, label: string) => new RegExp(`${label}: metastore (.*)`).exec(text)![1]!;
+  const contents = async () =>
+    Object.fromEntries(
+      (await root.kv.range(prefix("config/"))).kvs.map((kv) => [kv.keyString().slice(7), kv.string()]),
+    );
+  const compact = async () => root.kv.compact((await root.kv.range("a")).header.revision, { physical: true });
+
+  before(async () => {
+    stateFolder = temporaryFolder();
+    server = await startTestServer({
+      flags: [
+        "--listen-peer-urls=http://127.0.0.1:0",
+        "--bcrypt-cost=4",
+        `--quota-backend-bytes=${QUOTA_BYTES}`,
+        "--auto-compaction-retention=0",
+      ],
+    });
+    await run("auth enable --create-root", { user: "root" });
+    await run("user add deploy:pw --prefix config/", { user: "root" });
+    root = connect({ endpoints: server.endpoint, user: { name: "root", password: "pw" } });
+  });
+  after(() => {
+    root?.destroy();
+    cleanUp();
+  });
+  beforeEach(async () => {
+    await root.delete(prefix("config/"));
+    for (const key of ["a", "b", "c"]) await root.put(`config/${key}`, "good");
+  });
+
+  /** Makes three deploys, of which the second is bad, among the writes of others. */
+  async function deployThrice(name: string): Promise<void> {
+    await run(`batch -m ${name}-1`, { stdin: "put config/a one\nput config/b one" });
+    await run(`batch -m ${name}-2`, {
+      stdin: "put config/a BAD\nput config/b BAD\ndel config/c\nput config/d BAD",
+    });
+    await root.put("config/b", "fixed");
+    await root.put("secret/k", "hidden");
+    const { id: lease } = await root.leases.grant(600);
+    await root.put("config/lock", "", { lease });
+    await root.leases.revoke(lease);
+    await run(`put config/e three -m ${name}-3`);
+    await compact();
+  }
+
+  it("undoes the deploy that the user chooses from the list, and names who changed the kept key", async function () {
+    skipIf(this, !PseudoTerminal.isPossible && "requires python3 to create a pseudo-terminal");
+    await deployThrice("list");
+    const command = [process.execPath, join(await buildCli(), "bin/run.js"), "undo", "--by", "deploy"];
+    const terminal = PseudoTerminal.run(command, { env: environment(), columns: 160 });
+    await terminal.shows(/deploy created 1 key, changed 2 and deleted 1 under config\/ · "list-2"/);
+    terminal.type(`${ARROW_DOWN}\r`);
+    await terminal.shows("Continue?");
+    assert.match(terminal.output, /config\/a: "BAD" -> "one".*config\/b: it was changed later, by root/s);
+    terminal.type("y");
+    const { output } = await terminal.end();
+    assert.match(output, /Restored 3 keys.*Kept 1 key.*1 by root: config\/b/s);
+    assert.doesNotMatch(output, /Error|secret|lock/);
+    assert.deepEqual(await contents(), { a: "one", b: "fixed", c: "good", e: "three" });
+  });
+
+  it("undoes a set by the ID from log, overwrites the kept key on request, and undoes that in turn", async () => {
+    await deployThrice("script");
+    const { stdout } = await run("log");
+    assert.doesNotMatch(stdout, /secret|lock/);
+    const [, id] = /^(\S+)\t.*\tscript-2\t/m.exec(stdout)!;
+    assert.equal((await run(`log ${id} --keys`)).stdout.trim().split("\n").length, 4);
+
+    const first = await run(`undo ${id} --yes`, { code: 6 });
+    assert.match(first.stderr, /^Restored 3 keys/);
+    assert.doesNotMatch(first.stderr, /Error/);
+    const second = await run(`${suggested(first.stderr, "To restore them too")} --yes`);
+    assert.deepEqual(await contents(), { a: "one", b: "one", c: "good", e: "three" });
+    await run(`${suggested(second.stderr, "To undo this")} --yes`);
+    assert.deepEqual(await contents(), { a: "one", b: "fixed", c: "good", e: "three" });
+  });
+
+  const mistakes: [command: string, stdin: string][] = [
+    ["del config/ --prefix", ""],
+    ["del config/a config/b", ""],
+    ["txn --format yaml", 'then: ["put config/a x", "del config/b"]'],
+    ["batch", "put config/a x\nput config/b x"],
+    [
+      "import - --format jsonl",
+      Array.from({ length: 300 }, (_, index) => `{"key":"config/${"abc"[index] ?? index}","value":"x"}`).join(
+        "\n",
+      ),
+    ],
+  ];
+  for (const [command, stdin] of mistakes) {
+    it(`prints the command that undoes "${command}"`, async () => {
+      const { stderr } = await run(command, { stdin });
+      await root.put("config/later", "kept");
+      await compact();
+      await run(`${suggested(stderr, "To undo this")} --yes`);
+      assert.deepEqual(await contents(), { a: "good", b: "good", c: "good", later: "kept" });
+    });
+  }
+
+  it("lists the deletion of a prefix apart from the author's writes just before", async () => {
+    await run("batch", { stdin: "put config/f 1\ndel config/ --prefix" });
+    assert.match((await run("log --limit 1")).stdout, /^\d+\t.*\tdel --prefix\tdeleted config\/a, /);
+  });
+
+  it("deletes what a job has created at a full quota, and finishes after the printed steps", async () => {
+    const blobs = Array.from({ length: 60 }, (_, index) => `put config/blob${index} ${"x".repeat(100_000)}`);
+    const job = await run("batch -m job", { stdin: ["put config/a BAD", ...blobs].join("\n"), code: 7 });
+    const { stderr } = await run(`${suggested(job.stderr, "To undo this")} --yes`, { code: 7 });
+    assert.match(stderr, /Restored \d+ of \d+ keys so far.*metastore compact now/s);
+    assert.deepEqual(await contents(), { a: "BAD", b: "good", c: "good" });
+
+    await compact();
+    await until(() => root.put("probe", "").catch(() => undefined), "the alarm has cleared", 60_000);
+    await run(suggested(stderr, "remaining keys with"));
+    assert.deepEqual(await contents(), { a: "good", b: "good", c: "good" });
+  });
+
+  it("needs no writable directory for a small plan", async () => {
+    const { stderr } = await run("del config/ --prefix");
+    const env = { TMPDIR: "/proc/none", XDG_STATE_HOME: "/proc/none" };
+    await run(`${suggested(stderr, "To undo this")} --yes`, { env });
+    assert.deepEqual(await contents(), { a: "good", b: "good", c: "good" });
+  });
+
+  it("says how to find the ID if there is no terminal, and rejects an ID among keys that the user may not read", async () => {
+    assert.match((await run("undo config/", { code: 2 })).stderr, /"metastore log config\/" prints the IDs/);
+    const { revision } = await root.put("secret/k", "1");
+    await root.put("config/a", "2");
+    assert.match((await run(`undo ${revision}+1 --yes`, { code: 3 })).stderr, /no change set/);
+  });
+});
