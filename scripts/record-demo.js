@@ -106,14 +106,10 @@ function record() {
   setClock(24 + 9.1);
   show(
     "bob",
-    "metastore log config/ --since 2d --deleted",
+    "metastore log config/ --deleted",
     "The next morning, after a compaction, Bob finds the mistake.",
   );
-  show(
-    "bob",
-    "metastore revert config/ --since 2d --deleted --yes",
-    "He undoes Alice's change, and keeps Carol's.",
-  );
+  show("bob", "metastore undo 4 --yes", "He undoes Alice's change, and keeps Carol's.");
   assert.match(show("bob", "metastore get config/ --prefix"), /db1\.internal.*20.*30s/s);
   return steps;
 }
