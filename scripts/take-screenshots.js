@@ -133,7 +133,6 @@ async function captureHistory(page) {
   await save(page, "console-keys");
 
   await page.goto(`http://${endpoints[0]}/ui/changes?prefix=flags/`);
-  await page.getByRole("switch").click();
   await page
     .getByRole("article")
     .filter({ hasText: "alice" })

@@ -73,7 +73,7 @@ export function Layout({ tabs, session, children }: LayoutProps) {
   );
 }
 
-function EditSwitch({ session }: { readonly session: Session }) {
+export function EditSwitch({ session }: { readonly session: Session }) {
   const { isEditing, setEditing } = session;
   return (
     <button

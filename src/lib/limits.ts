@@ -348,11 +348,11 @@ export const limits = {
    * size, in bytes.
    */
   httpPageBytesMax: 1_048_576,
-  /** Maximum number of revisions in one page of `GET /v1/changes`. */
+  /** Maximum `limit` of `GET /v1/changes`, in change sets. */
   httpChangesPageMax: 100,
-  /** Maximum number of keys that a list in the REST API shows of one revision or one lease. */
+  /** Maximum number of keys that a list in the REST API shows of one lease. */
   httpSampleKeysMax: 5,
-  /** Maximum total size of the keys that a list in the REST API shows of one revision or one lease, in bytes. */
+  /** Maximum total size of the keys that a list in the REST API shows of one lease, and of one key of a change set, in bytes. */
   httpSampleBytesMax: 2_048,
   /** Maximum number of pipelined requests on one HTTP connection. */
   httpPipelinedRequestsMax: 64,

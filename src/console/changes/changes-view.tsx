@@ -1,7 +1,9 @@
-/** The changes view: the revisions that changed keys under a prefix, newest first. */
+/** The changes view: the change sets among the keys that the user may read, newest first. */
 
 import { useEffect, useMemo, useState } from "preact/hooks";
-import type { ChangeFilter, ChangeList, RevisionSummary } from "../../lib/api/rest-types.ts";
+import { meetsConditions } from "../../lib/api/change-list.ts";
+import { countText } from "../../lib/text/format.ts";
+import type { ChangeSet } from "../../lib/undo/index.ts";
 import {
   Button,
   EmptyState,
@@ -10,39 +12,23 @@ import {
   LoadingState,
   PageHeader,
 } from "../components/index.ts";
-import { Choice, KeyText } from "../keys/display.tsx";
 import { changes } from "../keys/live.ts";
-import { rootOf } from "../keys/model/access.ts";
-import type { Bytes } from "../keys/model/bytes.ts";
-import { joinOmissions, OmissionNotices } from "../keys/omissions.tsx";
-import { usePlace } from "../keys/place.ts";
-import { Search } from "../keys/search.tsx";
-import { Link, navigate, useRoute } from "../router.tsx";
-import { useSession } from "../session.ts";
+import { OmissionNotices } from "../keys/omissions.tsx";
+import { Time } from "../keys/stamp.tsx";
 import { useSharedState } from "../shared-state.ts";
-import { changesUrl, listChanges } from "./requests.ts";
-import { RevertDialog } from "./revert-dialog.tsx";
-import { Revision } from "./revision.tsx";
+import { ChangeSetEntry } from "./change-set.tsx";
+import { FilterBar, useFilters } from "./filter-bar.tsx";
+import { changesUrl, extendListing, type Filters, type Listing } from "./requests.ts";
+import { UndoDialog } from "./undo-dialog.tsx";
 
-const PAGE_REVISIONS = 30;
-/** Maximum number of requests for one page. Each searches a limited part of the history. */
+/** Number of sets that the view looks for before it offers older changes. */
+const PAGE_SETS = 30;
+/** Maximum number of requests in that search. Each takes up to about a second. */
 const PAGE_REQUESTS_MAX = 20;
 
-const filters = [
-  { value: "all", title: "All" },
-  { value: "deletions", title: "Deletions" },
-] as const;
-
 export function ChangesView() {
-  const { identity, isEditing } = useSession();
-  const { prefix = "" } = usePlace();
-  const wanted = new URLSearchParams(useRoute().query).get("filter");
-  const filter = filters.find(({ value }) => value === wanted)?.value ?? "all";
-  const [reverting, setReverting] = useState<{ summary: RevisionSummary; prefix: Bytes }>();
-  const root = rootOf(identity, prefix);
-  const readable = typeof root === "string" ? [] : root.filter(({ isFolder }) => isFolder);
-  // A user that may read one prefix sees its changes without having to choose it.
-  const shown = readable.length === 1 ? readable[0]!.path : prefix;
+  const filters = useFilters();
+  const [undoing, setUndoing] = useState<{ set: ChangeSet; filters: Filters }>();
   const refresh = (
     <Button icon="refresh" onClick={() => changes.set({})}>
       Refresh
@@ -52,123 +38,81 @@ export function ChangesView() {
     <>
       <PageHeader title="Changes" actions={refresh} />
       <div class="card changes">
-        <div class="changes-filters">
-          <Search
-            prefix={prefix}
-            onSearch={(next) => navigate(changesUrl(next, filter), { replace: true })}
-          />
-          <Choice
-            label="Changes to list"
-            options={filters}
-            value={filter}
-            onChange={(next) => navigate(changesUrl(prefix, next), { replace: true })}
-          />
-          <p class="small muted">
-            {shown !== prefix && (
-              <>
-                Your roles limit this list to <KeyText bytes={shown} />.{" "}
-              </>
-            )}
-            {!isEditing && "To revert a change, switch on edit mode."}
-          </p>
-        </div>
-        {readable.length > 1 ? (
-          <EmptyState title="Choose a prefix" icon="lock">
-            Your roles allow you to see the changes under:
-            {readable.map(({ path }) => (
-              <Link key={path} class="changes-prefix" href={changesUrl(path, filter)}>
-                <KeyText bytes={path} />
-              </Link>
-            ))}
-          </EmptyState>
-        ) : (
-          <Revisions
-            prefix={shown}
-            filter={filter}
-            onRevert={isEditing ? (summary) => setReverting({ summary, prefix: shown }) : undefined}
-          />
-        )}
+        <FilterBar filters={filters} />
+        <ChangeSets filters={filters} onUndo={(set) => setUndoing({ set, filters })} />
       </div>
-      {reverting && <RevertDialog {...reverting} onClose={() => setReverting(undefined)} />}
+      {undoing && <UndoDialog {...undoing} onClose={() => setUndoing(undefined)} />}
     </>
   );
 }
 
-interface Listing {
-  /** All pages so far, with the `next` and `compactRevision` of the last. */
-  list?: ChangeList;
+interface Search {
+  listing?: Listing;
   error?: unknown;
   isLoading: boolean;
 }
 
-/** Loads the first page, and a further page at each call of `loadMore`. The list starts again after a write. */
-function useListing(prefix: Bytes, filter: ChangeFilter): Listing & { loadMore(): void } {
-  const state = useMemo<Listing>(() => ({ isLoading: true }), [prefix, filter, useSharedState(changes)]);
+/** Searches for the first sets, and for further sets at each call of `loadMore`. The search starts again after a write. */
+function useSearch(filters: Filters): Search & { loadMore(): void } {
+  const state = useMemo<Search>(() => ({ isLoading: true }), [changesUrl(filters), useSharedState(changes)]);
   const [, setRenders] = useState(0);
   const [pageCount, setPageCount] = useState(0);
   useEffect(() => {
-    let isCurrent = true;
-    const set = (fields: Partial<Listing>) => {
-      if (!isCurrent) return;
+    const controller = new AbortController();
+    const update = (fields: Partial<Search>) => {
+      if (controller.signal.aborted) return;
       Object.assign(state, fields);
       setRenders((count) => count + 1);
     };
+    // Partial sets do not count, so the search continues past a program that never pauses.
+    const foundCount = () =>
+      state.listing?.sets.filter((set) => !set.isPartial && meetsConditions(set, filters)).length ?? 0;
     const load = async () => {
-      set({ isLoading: true, error: undefined });
-      for (
-        let [requests, left] = [0, PAGE_REVISIONS];
-        isCurrent && left > 0 && requests < PAGE_REQUESTS_MAX;
-      ) {
-        const page = await listChanges(prefix, filter, state.list?.next, left);
-        const revisions = [...(state.list?.revisions ?? []), ...page.revisions];
-        set({ list: { ...page, ...joinOmissions(state.list, page), revisions } });
-        if (page.next === undefined) return;
-        left -= page.revisions.length;
-        requests++;
+      update({ isLoading: true, error: undefined });
+      const wantedCount = foundCount() + PAGE_SETS;
+      for (let count = 0; count < PAGE_REQUESTS_MAX && foundCount() < wantedCount; count++) {
+        const listing = await extendListing(
+          filters,
+          state.listing,
+          wantedCount - foundCount(),
+          controller.signal,
+        );
+        update({ listing });
+        if (listing.next === undefined) return;
       }
     };
     void load().then(
-      () => set({ isLoading: false }),
-      (error) => set({ isLoading: false, error }),
+      () => update({ isLoading: false }),
+      (error) => update({ isLoading: false, error }),
     );
-    return () => {
-      isCurrent = false;
-    };
+    return () => controller.abort();
   }, [state, pageCount]);
   return { ...state, loadMore: () => setPageCount(pageCount + 1) };
 }
 
-interface RevisionsProps {
-  readonly prefix: Bytes;
-  readonly filter: ChangeFilter;
-  /** Absent if the console is read-only. */
-  readonly onRevert: ((summary: RevisionSummary) => void) | undefined;
-}
-
-function Revisions({ prefix, filter, onRevert }: RevisionsProps) {
-  const { list, error, isLoading, loadMore } = useListing(prefix, filter);
-  if (list === undefined) {
-    const forbidden =
-      "Your roles do not allow you to read all keys under this prefix. Enter a longer prefix.";
+function ChangeSets({
+  filters,
+  onUndo,
+}: {
+  readonly filters: Filters;
+  readonly onUndo: (set: ChangeSet) => void;
+}) {
+  const { listing, error, isLoading, loadMore } = useSearch(filters);
+  if (listing === undefined) {
+    const forbidden = "Your roles do not allow you to read any key here.";
     return error ? <ErrorState error={error} forbidden={forbidden} onRetry={loadMore} /> : <LoadingState />;
   }
-  const { revisions, next, compactRevision } = list;
+  const { next, leasedCount } = listing;
+  const sets = listing.sets.filter((set) => meetsConditions(set, filters));
   return (
     <>
       <div class="changes-omissions">
-        <OmissionNotices omissions={list} />
+        <OmissionNotices omissions={listing} />
       </div>
-      {revisions.map((summary) => (
-        <Revision
-          key={summary.revision}
-          summary={summary}
-          prefix={prefix}
-          onRevert={onRevert && (() => onRevert(summary))}
-        />
+      {sets.map((set) => (
+        <ChangeSetEntry key={set.to} set={set} prefix={filters.prefix} onUndo={() => onUndo(set)} />
       ))}
-      {revisions.length === 0 && next === undefined && (
-        <EmptyState title="No matching changes" icon="search" />
-      )}
+      {sets.length === 0 && next === undefined && <EmptyState title="No matching changes" icon="search" />}
       <div class="changes-end">
         {error !== undefined && <ErrorNotice error={error} />}
         {next !== undefined && (
@@ -177,13 +121,31 @@ function Revisions({ prefix, filter, onRevert }: RevisionsProps) {
           </Button>
         )}
         <p class="small muted" role="status">
-          {next !== undefined
-            ? `Searched back to revision ${next}.`
-            : compactRevision === undefined
-              ? "This is the start of the history."
-              : `The history ends here. Changes before revision ${compactRevision} are no longer kept. "metastore export" reads an older state from an archive or a backup.`}
+          <SearchEnd listing={listing} since={filters.since} />
         </p>
+        {leasedCount > 0 && (
+          <p class="small muted">
+            Not listed: {countText(leasedCount, "change")} to keys with leases, such as locks and
+            registrations.
+          </p>
+        )}
       </div>
+    </>
+  );
+}
+
+/** Says how far back the search has reached, and whether anything older can be read. */
+function SearchEnd({ listing, since }: { readonly listing: Listing; readonly since: string | undefined }) {
+  const { next, compactRevision, searchedTime, startTime } = listing;
+  const at = (time: string | undefined, revision = 1) =>
+    time ? <Time stamp={{ time }} /> : `revision ${revision}`;
+  if (next !== undefined) return <>Searched back to {at(searchedTime, next)}.</>;
+  if (compactRevision === undefined)
+    return since ? <>Searched back to {at(since)}.</> : <>The history starts at {at(startTime)}.</>;
+  return (
+    <>
+      The readable history starts at {at(startTime, compactRevision)}. Older changes are no longer kept.
+      "metastore export" reads an older state from an archive or a backup.
     </>
   );
 }

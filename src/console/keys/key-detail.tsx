@@ -104,7 +104,7 @@ export function KeyDetail({ path: key, place }: { readonly path: Bytes; readonly
             <>
               {" "}
               To restore it together with other keys, see the{" "}
-              <Link href={changesUrl(folder, "deletions")}>recent deletions</Link>.
+              <Link href={changesUrl({ prefix: folder, filter: "deletions" })}>recent deletions</Link>.
             </>
           )}
         </EmptyState>

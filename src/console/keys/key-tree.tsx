@@ -170,7 +170,7 @@ export function KeyTree({ root, selected, onSelect }: KeyTreeProps) {
   if (entries.length === 0 && hasMore) return <LoadingState label="Loading keys…" />;
   if (entries.length === 0) {
     const action = (
-      <Link class="button" href={changesUrl(root as Bytes, "deletions")}>
+      <Link class="button" href={changesUrl({ prefix: root as Bytes, filter: "deletions" })}>
         Look for deleted keys
       </Link>
     );

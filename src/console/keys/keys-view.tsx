@@ -43,7 +43,7 @@ export function KeysView() {
         title="Keys"
         actions={
           <>
-            <Link class="button" href={changesUrl(prefix)}>
+            <Link class="button" href={changesUrl({ prefix })}>
               <Icon name="history" />
               Recent changes
             </Link>

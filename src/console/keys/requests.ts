@@ -42,7 +42,7 @@ export async function listFolder(prefix: Bytes, after: Bytes | undefined): Promi
 }
 
 interface TxnResult {
-  readonly revision: number;
+  readonly succeeded: boolean;
   readonly results: readonly { readonly get?: { readonly kvs: readonly KeyValue[] } }[];
 }
 

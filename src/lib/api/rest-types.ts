@@ -90,44 +90,6 @@ export interface History extends JsonKey, Omissions {
   readonly next?: number;
 }
 
-/** What a change did to a key. */
-export type ChangeKind = "created" | "updated" | "deleted";
-
-/** Selects all revisions, or those that deleted a key. */
-export type ChangeFilter = "all" | "deletions";
-
-/** What one revision changed under a prefix, with the number of keys for each kind of change. */
-export interface RevisionSummary extends JsonStamp, Readonly<Record<ChangeKind, number>> {
-  readonly revision: number;
-  /** The first few of the changed keys. */
-  readonly keys: readonly (JsonKey & { readonly kind: ChangeKind })[];
-}
-
-/** One page of the revisions that changed keys under a prefix, newest first. It can be empty without being last. */
-export interface ChangeList extends Omissions {
-  /** The revision at which the history was read. */
-  readonly revision: number;
-  readonly revisions: readonly RevisionSummary[];
-  /** The `before` option that requests the next page. Absent on the last page. */
-  readonly next?: number;
-}
-
-/** A change to a key, with the key's state before it and now. */
-export interface KeyChange extends JsonKey {
-  readonly change: HistoryChange;
-  /** The put that the change replaced. Absent if the key did not exist. */
-  readonly previous?: HistoryChange;
-  /** The key's newest change, if that is in a later revision. */
-  readonly latest?: HistoryChange;
-}
-
-/** One page of the changes in a revision. */
-export interface RevisionChanges {
-  readonly changes: readonly KeyChange[];
-  /** The `offset` option that requests the next page. Absent on the last page. */
-  readonly next?: number;
-}
-
 /** A lease and its remaining time. */
 export interface Lease {
   readonly id: string;

@@ -21,6 +21,7 @@ export {
   effectText,
   joinChangeSets,
   originOf,
+  PAUSE_MS_MAX,
   parseChangeSetId,
   SAMPLE_KEYS_MAX,
 } from "./change-set.ts";

@@ -56,6 +56,8 @@ export interface Case {
    */
   readonly access?: "anyone" | "optional" | "root" | { readonly rootAnd: string };
   readonly reads?: readonly Span[];
+  /** Keys of which the caller must be allowed to read at least one, for a request that covers what the caller may read. */
+  readonly readsAnyOf?: readonly string[];
   readonly writes?: readonly Span[];
   /** Set if the response to an authorized caller contains keys or values. */
   readonly returnsData?: true;
@@ -80,13 +82,14 @@ export function may(caller: string, type: "READ" | "WRITE", span: Span): boolean
 /** Returns the error that the caller must get, or undefined if the caller is authorized. */
 export function expectedRejection(
   caller: string,
-  { access, reads = [], writes = [] }: Case,
+  { access, reads = [], readsAnyOf, writes = [] }: Case,
 ): string | undefined {
   if (access === "anyone" || caller === "root") return undefined;
   if (access === "optional") return badTokens.includes(caller) ? BAD_TOKEN : undefined;
   if (caller === "anonymous") return NO_USER;
   if (badTokens.includes(caller)) return BAD_TOKEN;
   if (access !== undefined) return access !== "root" && access.rootAnd === caller ? undefined : DENIED;
+  if (readsAnyOf?.some((key) => may(caller, "READ", [key])) === false) return DENIED;
   const isGranted =
     reads.every((span) => may(caller, "READ", span)) && writes.every((span) => may(caller, "WRITE", span));
   return isGranted ? undefined : DENIED;
@@ -333,12 +336,13 @@ export const restCasesOf: Readonly<Record<string, (cluster: ClusterState) => Res
     restCase("history/b", { reads: [["b"]] }),
   ],
   "GET /v1/changes": () => [
-    restCase("changes?prefix=a/", { reads: [under("a")], returnsData: true }),
-    restCase("changes", { reads: [["\0", "\0"]], returnsData: true }),
+    restCase("changes?prefix=a/free", { readsAnyOf: ["a/free"], returnsData: true }),
+    // Some users may read only keys with leases, which are in no change set.
+    restCase("changes", { readsAnyOf: keys }),
   ],
-  "GET /v1/changes/{revision}": ({ revision }) => [
-    restCase(`changes/${revision}?prefix=a/`, { reads: [under("a")], returnsData: true }),
-    restCase(`changes/${revision}`, { reads: [["\0", "\0"]], returnsData: true }),
+  "GET /v1/changes/keys": ({ revision }) => [
+    restCase(`changes/keys?from=${revision}&prefix=c/`, { readsAnyOf: ["c/key"], returnsData: true }),
+    restCase(`changes/keys?from=${revision}`, { readsAnyOf: keys, returnsData: true }),
   ],
   "POST /v1/txn": () => [
     restCase("txn"),

@@ -119,23 +119,24 @@ for (const place of ["the store", "the change log"]) {
     });
 
     it("shows only the user's keys over REST", async () => {
-      const { revisions } = (await get("changes?prefix=m/")).json;
-      assert.deepEqual(
-        revisions.map(({ revision, created, updated, deleted }: Json) => [
-          revision,
-          created + updated + deleted,
-        ]),
-        [
-          [6, 2],
-          [4, 2],
-          [2, 1],
-        ],
-      );
+      for (const prefix of ["m/", "m", ""]) {
+        const { sets, leasedCount } = (await get(`changes?prefix=${prefix}`)).json;
+        assert.deepEqual(
+          sets.map(({ id, counts, commonPrefix }: Json) => [id, counts, commonPrefix.key]),
+          [
+            ["4+2", { created: 1, changed: 1, deleted: 2 }, "m/"],
+            ["2", { created: 1, changed: 0, deleted: 0 }, "m/"],
+          ],
+        );
+        assert.equal(leasedCount, 0);
+        assert.equal((await get(`changes/keys?prefix=${prefix}&from=1`)).json["changes"].length, 5);
+      }
       for (let revision = 2; revision <= 7; revision++)
         for (const target of [
           `changes?prefix=m/&limit=1&before=${revision}`,
-          `changes/${revision}?prefix=m/&limit=1`,
-          `changes/${revision}?prefix=m/&offset=1`,
+          `changes?author=${HIDDEN}-user&before=${revision}`,
+          `changes/keys?from=${revision}&filter=deletions`,
+          `changes/keys?from=1&cursor=${revision}-1`,
           `history/m/a?limit=1&before=${revision}`,
           `keys/m/?prefix&revision=${revision}`,
           `keys/m/?prefix&revision=${revision}&after=a`,
@@ -147,8 +148,8 @@ for (const place of ["the store", "the change log"]) {
 
     it("rejects a REST request that reaches beyond the permission", async () => {
       for (const target of [
-        "changes?prefix=m",
-        "changes/4?prefix=m",
+        "changes?prefix=m0",
+        "changes/keys?from=4&prefix=m.",
         "history/m0",
         "keys/m?prefix&revision=4",
       ])

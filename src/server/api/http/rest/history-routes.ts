@@ -24,7 +24,7 @@ import {
   valueFields,
 } from "./schemas.ts";
 
-export const changeSchema = z
+const changeSchema = z
   .object({
     type: z.enum(["put", "delete"]).describe("`delete` also covers the end of the key's lease."),
     revision: z.int().describe("The revision of the change."),
@@ -80,7 +80,7 @@ const getHistory = defineRoute({
   },
 });
 
-export function jsonChange(record: ChangeRecord, stamp: JsonStamp, keysOnly: boolean): HistoryChange {
+function jsonChange(record: ChangeRecord, stamp: JsonStamp, keysOnly: boolean): HistoryChange {
   const { modRevision: revision, value, version, lease } = record;
   if (record.tombstone) return { type: "delete", revision, ...stamp };
   return {

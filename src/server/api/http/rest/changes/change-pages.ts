@@ -35,45 +35,50 @@ export const omissionFields = {
     ),
 };
 
+/** Returns a time in RFC 3339 format, or undefined for the unknown time 0. */
+export function jsonTime(timeMs: number | undefined): string | undefined {
+  return timeMs ? new Date(timeMs).toISOString() : undefined;
+}
+
 /** Reads the pages of one query, and collects what they say is missing. Use it inside `withHistory`. */
 export class ChangePages {
   readonly gaps: Gap[] = [];
   readonly excluded = new Set<ByteString>();
   readonly #request: RestRequest;
-  readonly #query: Omit<ChangeQuery, "sizeBytesMax">;
+  readonly #query: ChangeQuery;
 
-  constructor(request: RestRequest, query: Omit<ChangeQuery, "sizeBytesMax">) {
+  constructor(request: RestRequest, query: Omit<ChangeQuery, "sizeBytesMax"> & Partial<ChangeQuery>) {
     this.#request = request;
-    this.#query = query;
+    this.#query = { sizeBytesMax: limits.changePageBytesMax, ...query };
+  }
+
+  async read(start: ChangeQuery["start"]): Promise<ChangeResult> {
+    const page = await readChanges(this.#request, { ...this.#query, start });
+    if (page.gap !== undefined) this.gaps.push(page.gap);
+    for (const prefix of page.excluded) this.excluded.add(prefix);
+    return page;
   }
 
   async *[Symbol.asyncIterator](): AsyncGenerator<ChangeResult, void> {
-    for (let start: ChangeQuery["start"]; ; ) {
-      const page = await readChanges(this.#request, {
-        ...this.#query,
-        start,
-        sizeBytesMax: limits.changePageBytesMax,
-      });
-      if (page.gap !== undefined) this.gaps.push(page.gap);
-      for (const prefix of page.excluded) this.excluded.add(prefix);
+    let start: ChangeQuery["start"];
+    do {
+      const page = await this.read(start);
       yield page;
       start = page.next;
-      if (start === undefined) return;
-    }
+    } while (start !== undefined);
   }
 
   /** Returns the `omissionFields` of a response that lists the changes down to the revision `next`, or to the end. */
   omissions(next: number | undefined): Omissions {
     const passed = this.gaps.filter(({ to }) => to >= (next ?? 0));
     const start = passed.find(({ isStart }) => isStart);
-    const timeOf = (timeMs: number) => (timeMs === 0 ? undefined : new Date(timeMs).toISOString());
     const gaps = passed
       .filter((gap) => gap !== start)
       .map(({ from, to, fromTimeMs, toTimeMs }) => ({
         from,
         to,
-        fromTime: timeOf(fromTimeMs),
-        toTime: timeOf(toTimeMs),
+        fromTime: jsonTime(fromTimeMs),
+        toTime: jsonTime(toTimeMs),
       }));
     return {
       ...(start && { compactRevision: start.to + 1 }),

@@ -1,204 +1,255 @@
-/** The routes under `/v1/changes`, which list the revisions that changed a prefix and the changes in one of them. */
+/** The routes under `/v1/changes`, which list change sets and the changes of single keys. Both cover only what the user may read. */
 
 import { z } from "zod";
-import type { ChangeList, KeyChange, RevisionChanges } from "../../../../../lib/api/rest-types.ts";
-import { type ByteString, EMPTY } from "../../../../../lib/bytes.ts";
-import type { Change, ChangeRecord } from "../../../../../lib/change-log/index.ts";
+import type {
+  ChangeList,
+  JsonChangeSet,
+  JsonVersion,
+  KeyChangeList,
+} from "../../../../../lib/api/change-list.ts";
+import { type ByteString, EMPTY, toUtf8 } from "../../../../../lib/bytes.ts";
+import type { ChangeRecord } from "../../../../../lib/change-log/index.ts";
 import { RequestError } from "../../../../../lib/errors.ts";
 import { limits } from "../../../../../lib/limits.ts";
-import { withHistory } from "../../../services/history-reads.ts";
-import { changeSchema, jsonChange } from "../history-routes.ts";
+import { hexId } from "../../../../../lib/text/format.ts";
+import {
+  type ChangeSet,
+  changeSetId,
+  changeTypes,
+  commonFolderOf,
+  SAMPLE_KEYS_MAX,
+} from "../../../../../lib/undo/index.ts";
+import { readableRanges, withHistory } from "../../../services/history-reads.ts";
 import { prefixRange } from "../keys/read.ts";
 import { defineRoute, type RestRequest, type Route } from "../route.ts";
-import { bytesOption, jsonKey, jsonStampOf, keyFields, revisionSchema, stampFields } from "../schemas.ts";
+import {
+  bytesOption,
+  flagOption,
+  jsonKey,
+  jsonStampOf,
+  jsonValue,
+  keyFields,
+  keyValueSchema,
+  revisionSchema,
+  stampFields,
+} from "../schemas.ts";
 import { ChangePages, omissionFields } from "./change-pages.ts";
-import { summarizeRevisions } from "./revision-summaries.ts";
+import { searchChangeSets } from "./change-set-search.ts";
 
-/** Number of changes that are read at a time for the summaries. */
-const SUMMARIZED_CHANGES = 1_000;
+const stampSchema = z
+  .object(stampFields)
+  .meta({ id: "Stamp", description: "Who made a change, when and why." });
+const readRevision = z.int().describe("The revision at which the history was read.");
+const optionalTime = (description: string) =>
+  z.iso.datetime({ offset: true }).optional().describe(description);
 
-const summarySchema = z
+const changeSetSchema = z
   .object({
-    revision: z.int().describe("The revision."),
-    ...stampFields,
-    created: z.int().describe("The number of keys under the prefix that the revision created."),
-    updated: z.int().describe("The number of existing keys under the prefix that it wrote."),
-    deleted: z.int().describe("The number of keys under the prefix that it deleted."),
-    keys: z
-      .array(z.object({ ...keyFields, kind: z.enum(["created", "updated", "deleted"]) }))
-      .describe(`The first of these keys: at most ${limits.httpSampleKeysMax}, and fewer if they are long.`),
+    id: z.string().describe("The ID for `metastore undo`."),
+    from: z.int().describe("The revision of the first change."),
+    to: z.int().describe("The revision of the last change."),
+    stamp: stampSchema.describe("The author and the note, with the time of the first change."),
+    endTime: optionalTime("The time of the last change."),
+    counts: z
+      .object({
+        created: z.int().describe("Puts of missing keys."),
+        changed: z.int().describe("Puts of existing keys."),
+        deleted: z.int().describe("Deletions."),
+      })
+      .describe("The number of changes of each type."),
+    keyCount: z
+      .int()
+      .optional()
+      .describe("The number of different keys. Absent if there were too many to compare."),
+    commonPrefix: z.object(keyFields).describe("A prefix of all keys that is empty or ends with a slash."),
+    sample: z
+      .array(z.object({ ...keyFields, type: z.enum(changeTypes).describe("The last change to the key.") }))
+      .describe(`At most ${SAMPLE_KEYS_MAX} of the keys.`),
+    isPartial: z
+      .boolean()
+      .describe("True if the search ended within the set, which may therefore have begun earlier."),
   })
-  .meta({ id: "RevisionSummary", description: "What one revision changed under a prefix." });
+  .meta({
+    id: "ChangeSet",
+    description: "The changes that one author made with one note, without a long pause.",
+  });
 
 const changeListSchema = z
   .object({
-    revision: z.int().describe("The revision at which the history was read."),
-    revisions: z.array(summarySchema).describe("The revisions, newest first."),
+    revision: readRevision,
+    sets: z.array(changeSetSchema).describe("The change sets, in descending order of `from`."),
+    leasedCount: z
+      .int()
+      .describe(
+        "The number of searched changes that are in no set, because their revisions changed only keys with leases.",
+      ),
+    searchedTime: optionalTime("The time back to which the history has been searched."),
+    startTime: optionalTime("The time at which the readable history starts, if the search has reached it."),
     next: z.int().optional().describe("The `before` option of the next page. Absent on the last page."),
     ...omissionFields,
   })
-  .meta({ id: "ChangeList", description: "One page of the revisions that changed keys under a prefix." });
+  .meta({ id: "ChangeList", description: "One page of change sets." });
+
+const versionSchema = keyValueSchema.omit({ key: true, keyB64: true, version: true });
 
 const keyChangeSchema = z
   .object({
     ...keyFields,
-    change: changeSchema.describe("The change in this revision."),
-    previous: changeSchema.optional().describe("The put that it replaced. Absent if the key did not exist."),
-    latest: changeSchema.optional().describe("The key's newest change, if that is in a later revision."),
+    revision: z.int().describe("The revision of the change."),
+    stamp: stampSchema.describe("The author, time and note of the change."),
+    before: versionSchema
+      .extend({ stamp: stampSchema.describe("The author, time and note of that version.") })
+      .optional()
+      .describe("The version that the change replaced. Absent if the change created the key."),
+    after: versionSchema.optional().describe("The new version. Absent for a deletion."),
   })
-  .meta({ id: "KeyChange", description: "A change to a key, with the key's state before it and now." });
+  .meta({ id: "KeyChange", description: "A put or a deletion of one key." });
 
-const revisionChangesSchema = z
+const keyChangeListSchema = z
   .object({
-    changes: z.array(keyChangeSchema).describe("The changes, in the order in which they were made."),
-    next: z.int().optional().describe("The `offset` option of the next page. Absent on the last page."),
+    revision: readRevision,
+    changes: z.array(keyChangeSchema).describe("The changes, oldest first."),
+    next: z.string().optional().describe("The `cursor` option of the next page. Absent on the last page."),
+    ...omissionFields,
+    compactRevision: omissionFields.compactRevision.describe(
+      "Present if the changes before this revision were requested, but are no longer kept.",
+    ),
   })
-  .meta({ id: "RevisionChanges", description: "One page of the changes in a revision." });
+  .meta({ id: "KeyChangeList", description: "One page of the changes in a span of revisions." });
 
-const prefixOption = bytesOption
-  .optional()
-  .describe(
-    "Consider only the keys that start with this prefix. The user must be allowed to read all of them.",
-  );
+const selectionSchema = z.object({
+  prefix: bytesOption.optional().describe("Consider only the keys that start with this prefix."),
+  author: bytesOption
+    .optional()
+    .describe("Consider only the changes of this author, and those whose author is unknown."),
+  note: z
+    .string()
+    .max(limits.noteBytesMax)
+    .optional()
+    .describe("Consider only the changes whose note contains these whole words."),
+});
+const filterOption = z.enum(["all", "deletions"]).default("all");
+
+const shared = {
+  method: "GET",
+  tag: "History",
+  rpc: "/etcdserverpb.KV/Range",
+  policy: { access: "user", servedBy: "voters" },
+} as const;
 
 const listChanges = defineRoute({
-  method: "GET",
+  ...shared,
   path: "/v1/changes",
   id: "listChanges",
-  tag: "History",
-  summary: "List the recent changes under a prefix",
+  summary: "List the recent change sets",
   description:
-    "Returns a summary of each revision that created, updated or deleted keys under a prefix, newest first, from the store and the change log. One request searches for about a second, so a page can be short or empty. Use `next` to detect the last page.",
-  rpc: "/etcdserverpb.KV/Range",
-  policy: { access: "user", servedBy: "voters" },
-  query: z.object({
-    prefix: prefixOption,
-    limit: z.int().min(1).max(limits.httpChangesPageMax).default(50).describe("Maximum number of revisions."),
-    before: revisionSchema.optional().describe("List only lower revisions."),
-    filter: z
-      .enum(["all", "deletions"])
-      .default("all")
-      .describe("`deletions` lists only the revisions that deleted a key."),
+    "Returns the change sets among the keys that the user may read, newest first. One request searches for about a second, so a page can be short or empty. Use `next` to detect the last page. A set can be divided between pages. Its newer part then has `isPartial`, and a set that may be such a part is listed even if it fails `since`, `until` or `filter`.",
+  query: selectionSchema.extend({
+    since: optionalTime("List only the sets that ended at or after this time."),
+    until: optionalTime("List only the sets that began at or before this time."),
+    filter: filterOption.describe("`deletions` lists only the sets that deleted a key."),
+    limit: z
+      .int()
+      .min(1)
+      .max(limits.httpChangesPageMax)
+      .default(50)
+      .describe("Number of sets after which the search ends. The sets that it has begun are listed too."),
+    before: revisionSchema.optional().describe("Search only lower revisions."),
   }),
-  responses: { 200: { description: "One page of revisions.", schema: changeListSchema } },
+  responses: { 200: { description: "One page of change sets.", schema: changeListSchema } },
+  errors: { 403: "The user may not read any key under the prefix." },
   async handle(request) {
-    const { operations, query, clock } = request;
-    const ranges = [prefixRange(query.prefix ?? EMPTY)];
-    const json = await withHistory(request, ranges, async (): Promise<ChangeList> => {
-      const revision = operations.node.kv.currentRevision;
-      const to = Math.min(revision, (query.before ?? Number.POSITIVE_INFINITY) - 1);
-      // The summary of a revision with a deletion also counts its other changes.
-      const pages = new ChangePages(request, {
-        ranges,
-        from: 1,
-        to,
-        keysOnly: true,
-        limit: SUMMARIZED_CHANGES,
-      });
-      const { summaries, next } = await summarizeRevisions(pages, query, clock);
-      const revisions = summaries.map((summary) => ({
-        revision: summary.revision,
-        ...jsonStampOf({ stamp: summary.stamp, modRevision: summary.revision }, operations.node),
-        ...summary.counts,
-        keys: summary.keys.map(({ key, kind }) => ({ ...jsonKey(key), kind })),
-      }));
-      return { revision, revisions, ...(next !== undefined && { next }), ...pages.omissions(next) };
-    });
+    const selection = await selectionOf(request);
+    const page = await withHistory(request, selection.ranges, () => searchChangeSets(request, selection));
+    const json: ChangeList = { ...page, sets: page.sets.map(jsonChangeSet) };
     return { status: 200, json };
   },
 });
 
-const getRevision = defineRoute({
-  method: "GET",
-  path: "/v1/changes/{revision}",
-  id: "getRevisionChanges",
-  tag: "History",
-  summary: "Read the changes in a revision",
+const listKeyChanges = defineRoute({
+  ...shared,
+  path: "/v1/changes/keys",
+  id: "listKeyChanges",
+  summary: "Read the changes in a span of revisions",
   description:
-    "Returns each change that a revision made under a prefix, with the value that it replaced and the key's newest change. A page with large values can have fewer changes than `limit`.",
-  rpc: "/etcdserverpb.KV/Range",
-  policy: { access: "user", servedBy: "voters" },
-  params: z.object({
-    revision: z
+    "Returns the changes to the keys that the user may read, oldest first, each with the version that it replaced. A page ends at about 1 MiB or after about a second, so it can be short or empty. Use `next` to detect the last page.",
+  query: selectionSchema.extend({
+    from: revisionSchema.describe("The first revision."),
+    to: revisionSchema.optional().describe("The last revision. The default is the current one."),
+    filter: filterOption.describe("`deletions` leaves out the puts."),
+    keysOnly: flagOption("Leave out the values."),
+    cursor: z
       .string()
-      .regex(/^[1-9]\d{0,15}$/, "expected a revision")
-      .transform(Number)
-      .describe("The revision."),
+      .regex(/^\d{1,15}-\d{1,9}$/, "expected the field next of the preceding page")
+      .optional()
+      .describe("The `next` of the preceding page. Repeat the other options with it."),
   }),
-  query: z.object({
-    prefix: prefixOption,
-    limit: z.int().min(1).max(limits.httpListKeysMax).default(100).describe("Maximum number of changes."),
-    offset: z.int().min(0).default(0).describe("Number of changes under the prefix to skip."),
-  }),
-  responses: { 200: { description: "One page of changes.", schema: revisionChangesSchema } },
-  errors: { 400: "The revision is in the future, or its changes or later ones are no longer kept." },
+  responses: { 200: { description: "One page of changes.", schema: keyChangeListSchema } },
+  errors: { 400: "`to` is in the future.", 403: "The user may not read any key under the prefix." },
   async handle(request) {
     const { node } = request.operations;
-    const { revision } = request.params;
-    const ranges = [prefixRange(request.query.prefix ?? EMPTY)];
-    const json = await withHistory(request, ranges, async (): Promise<RevisionChanges> => {
-      const query = { ranges, from: revision, to: revision, hasPrevious: true, limit: 1 };
-      const { found, hasMore } = await pageOf(new ChangePages(request, query), request.query);
-      const laterRecords = await laterRecordsOf(request, found, revision);
-      const toJson = (record: ChangeRecord) => jsonChange(record, jsonStampOf(record, node), false);
-      const changes: KeyChange[] = [];
-      let sizeBytes = 0;
-      for (const { record, previous } of found) {
-        if (sizeBytes >= limits.httpPageBytesMax) break;
-        const latest = await laterRecords(record.key);
-        sizeBytes += sizeOf(record) + sizeOf(previous) + sizeOf(latest);
-        changes.push({
-          ...jsonKey(record.key),
-          change: toJson(record),
-          ...(previous && { previous: toJson(previous) }),
-          ...(latest && { latest: toJson(latest) }),
-        });
-      }
-      const isLast = !hasMore && changes.length === found.length;
-      return isLast ? { changes } : { changes, next: request.query.offset + changes.length };
+    const { from, to, filter, keysOnly, cursor } = request.query;
+    const selection = await selectionOf(request);
+    const json = await withHistory(request, selection.ranges, async (): Promise<KeyChangeList> => {
+      const revision = node.kv.currentRevision;
+      const pages = new ChangePages(request, {
+        ...selection,
+        from,
+        to: to ?? revision,
+        only: filter === "deletions" ? "delete" : undefined,
+        keysOnly,
+        isOldestFirst: true,
+        hasPrevious: true,
+        limit: limits.httpListKeysMax,
+        sizeBytesMax: limits.httpPageBytesMax,
+      });
+      const [start, sub = 0] = cursor?.split("-").map(Number) ?? [];
+      const page = await pages.read(start === undefined ? undefined : { revision: start, sub });
+      const changes = page.changes.map(({ record, previous }) => ({
+        ...jsonKey(record.key),
+        revision: record.modRevision,
+        stamp: jsonStampOf(record, node),
+        before: previous && { ...jsonVersion(previous, keysOnly), stamp: jsonStampOf(previous, node) },
+        after: record.tombstone ? undefined : jsonVersion(record, keysOnly),
+      }));
+      const next = page.next && `${page.next.revision}-${page.next.sub}`;
+      return { revision, changes, next, ...pages.omissions(undefined) };
     });
     return { status: 200, json };
   },
 });
 
-/** Returns the changes from `offset` on that fit in a page. @throws RequestError if the change log lacks any of them. */
-async function pageOf(pages: ChangePages, { offset, limit }: { offset: number; limit: number }) {
-  const found: Change[] = [];
-  let [position, sizeBytes] = [0, 0];
-  for await (const { changes, gap, excluded } of pages) {
-    if (gap !== undefined || excluded.length > 0) throw new RequestError("compacted");
-    for (const change of changes) {
-      if (position++ < offset) continue;
-      if (found.length === limit || sizeBytes >= limits.httpPageBytesMax) return { found, hasMore: true };
-      found.push(change);
-      sizeBytes += sizeOf(change.record) + sizeOf(change.previous);
-    }
-  }
-  return { found, hasMore: false };
+/** Returns the ranges and the filters of a query. @throws RequestError if the user may read nothing under the prefix. */
+async function selectionOf(request: RestRequest<z.infer<typeof selectionSchema>>) {
+  const { prefix = EMPTY, author, note = "" } = request.query;
+  const ranges = await readableRanges(request, prefixRange(prefix));
+  if (ranges.length === 0) throw new RequestError("permissionDenied");
+  return { ranges, authors: author ? [toUtf8(author)] : [], note: toUtf8(note as ByteString) };
 }
 
-/**
- * Returns a function that gives the newest record of a changed key, if that is after `revision`. The store has the record of a
- * key that exists. A deletion may have been compacted, so the deletions are searched.
- */
-async function laterRecordsOf(request: RestRequest, changes: readonly Change[], revision: number) {
-  const { kv } = request.operations.node;
-  const deletions = new Map<ByteString, ChangeRecord>();
-  const ranges = changes.map(({ record }) => ({ key: record.key, rangeEnd: EMPTY }));
-  const to = ranges.length > 0 ? kv.compactRevision : 0;
-  const query = { ranges, from: revision + 1, to, only: "delete", limit: SUMMARIZED_CHANGES } as const;
-  for await (const page of new ChangePages(request, query)) {
-    if (page.gap !== undefined) throw new RequestError("compacted");
-    for (const { record } of page.changes) if (!deletions.has(record.key)) deletions.set(record.key, record);
-  }
-  return async (key: ByteString): Promise<ChangeRecord | undefined> => {
-    const newest = (await kv.changeAt(key, kv.currentRevision)) ?? deletions.get(key);
-    return newest !== undefined && newest.modRevision > revision ? newest : undefined;
+/** Converts a set. A key can be as large as a value, so long keys are left out and a long prefix is shortened. */
+function jsonChangeSet(set: ChangeSet): JsonChangeSet {
+  const start = set.commonPrefix.slice(0, limits.httpSampleBytesMax);
+  return {
+    id: changeSetId(set),
+    ...set,
+    commonPrefix: jsonKey(commonFolderOf(start, start) as ByteString),
+    sample: set.sample
+      .filter(({ key }) => key.length <= limits.httpSampleBytesMax)
+      .map(({ key, type }) => ({ ...jsonKey(key as ByteString), type })),
   };
 }
 
-function sizeOf(record: ChangeRecord | undefined): number {
-  return record === undefined ? 0 : record.key.length + record.value.length;
+function jsonVersion(
+  { value, createRevision, modRevision, lease }: ChangeRecord,
+  keysOnly: boolean,
+): JsonVersion {
+  return {
+    ...(!keysOnly && jsonValue(value)),
+    createRevision,
+    modRevision,
+    ...(lease !== 0n && { lease: hexId(lease) }),
+  };
 }
 
-export const changeRoutes: readonly Route[] = [listChanges, getRevision];
+export const changeRoutes: readonly Route[] = [listChanges, listKeyChanges];

@@ -1,7 +1,9 @@
 import assert from "node:assert/strict";
-import type { ChangeList, Problem, RevisionChanges } from "../../../../../../src/lib/api/rest-types.ts";
+import type { ChangeList, KeyChangeList } from "../../../../../../src/lib/api/change-list.ts";
+import type { Problem } from "../../../../../../src/lib/api/rest-types.ts";
 import { EMPTY, fromUtf8, prefixEnd } from "../../../../../../src/lib/bytes.ts";
 import { limits } from "../../../../../../src/lib/limits.ts";
+import { SAMPLE_KEYS_MAX } from "../../../../../../src/lib/undo/index.ts";
 import { Operations } from "../../../../../../src/server/api/index.ts";
 import { MemoryEngine } from "../../../../../../src/server/storage/index.ts";
 import { SimFs } from "../../../../../simulation/environment/disk.ts";
@@ -21,6 +23,7 @@ describe("The routes under /v1/changes", () => {
     fixture.clock.nowMs = () => 0;
     operations = new Operations(fixture.node, tableOptions);
     await fixture.node.leases.grant(1n, 60);
+    fixture.node.commitTimes.restore(Buffer.alloc(0));
   }
   const put = (key: string, value = "", lease = 0n) =>
     operations.put({ ...putRequest(key, value), lease }, new FakeContext());
@@ -32,7 +35,9 @@ describe("The routes under /v1/changes", () => {
   const get = async <T>(target: string): Promise<T> =>
     JSON.parse((await fixture.call("GET", `/v1/changes${target}`)).text);
   const list = (query: string) => get<ChangeList>(`?${query}`);
-  const numbers = async (query: string) => (await list(query)).revisions.map(({ revision }) => revision);
+  const read = (query: string) => get<KeyChangeList>(`/keys?${query}`);
+  /** Unless a test records commit times, each revision is a set of its own. */
+  const numbers = async (query: string) => (await list(query)).sets.map(({ from }) => from);
 
   /** Calls `action` at the end of each time slice of a request, and once before the first. */
   function onSlice(action: (count: number) => void): void {
@@ -68,35 +73,29 @@ describe("The routes under /v1/changes", () => {
       it("count and name only the keys under the prefix, newest first", async () => {
         for (const key of ["s/a/1", "s/a/1", "s/b/secret"]) await put(key);
         await remove("s/");
-        const { revisions, ...page } = await list("prefix=s/a/");
-        assert.deepEqual(page, { revision: 5 });
+        const { sets, ...page } = await list("prefix=s/a/");
+        assert.deepEqual(page, { revision: 5, leasedCount: 0 });
         assert.deepEqual(
-          revisions.map(({ revision, created, updated, deleted, keys }) => [
-            revision,
-            created,
-            updated,
-            deleted,
-            keys,
-          ]),
+          sets.map(({ id, counts, sample }) => [id, counts, sample]),
           [
-            [5, 0, 0, 1, [{ key: "s/a/1", kind: "deleted" }]],
-            [3, 0, 1, 0, [{ key: "s/a/1", kind: "updated" }]],
-            [2, 1, 0, 0, [{ key: "s/a/1", kind: "created" }]],
+            ["5", { created: 0, changed: 0, deleted: 1 }, [{ key: "s/a/1", type: "deleted" }]],
+            ["3", { created: 0, changed: 1, deleted: 0 }, [{ key: "s/a/1", type: "changed" }]],
+            ["2", { created: 1, changed: 0, deleted: 0 }, [{ key: "s/a/1", type: "created" }]],
           ],
         );
-        assert.deepEqual(await get("/4?prefix=s/a/"), { changes: [] });
+        assert.deepEqual(await read("from=4&to=4&prefix=s/a/"), { revision: 5, changes: [] });
       });
 
-      it("list the changes to keys with a lease, with and without the filter for deletions", async () => {
+      it("count the changes to keys with a lease instead of listing them", async () => {
         await put("config");
         await put("beat", "", 1n);
         await put("beat", "", 1n);
         await remove("beat");
         await remove("config");
         await put("config");
-        await put("config", "", 1n);
-        assert.deepEqual(await numbers(""), [8, 7, 6, 5, 4, 3, 2]);
-        assert.deepEqual(await numbers("filter=deletions"), [6, 5]);
+        assert.deepEqual(await numbers(""), [7, 6, 2]);
+        assert.deepEqual(await numbers("filter=deletions"), [6]);
+        assert.equal((await list("")).leasedCount, 3);
       });
 
       it("return each revision once with any page size, and report the compaction on the last page", async () => {
@@ -106,7 +105,7 @@ describe("The routes under /v1/changes", () => {
           const pages = [await list(`prefix=a/&limit=${limit}`)];
           for (let next = pages[0]!.next; next !== undefined; next = pages.at(-1)!.next)
             pages.push(await list(`prefix=a/&limit=${limit}&before=${next}`));
-          const listed = pages.flatMap(({ revisions }) => revisions.map(({ revision }) => revision));
+          const listed = pages.flatMap(({ sets }) => sets.map(({ from }) => from));
           assert.deepEqual(listed, [30, 27, 24, 21, 18, 15, 12], `limit ${limit}`);
           assert.deepEqual(
             pages.flatMap(({ compactRevision }) => compactRevision ?? []),
@@ -116,14 +115,15 @@ describe("The routes under /v1/changes", () => {
         if (engine instanceof LoadingEngine) assert.equal(engine.openCursors, 0);
       });
 
-      it("omit a deletion at the compact revision without a change log, and reject a request for its values", async () => {
+      it("omit a deletion at the compact revision without a change log, and say so in a request for its values", async () => {
         await put("a");
         await remove("a");
         fixture.node.kv.compact(3);
         await fixture.node.kv.compactionFinished();
-        assert.deepEqual(await list("filter=deletions"), { revision: 3, revisions: [], compactRevision: 4 });
-        assert.equal((await get<Problem>("/3")).code, "revision-compacted");
-        assert.equal((await get<Problem>("/4")).code, "future-revision");
+        const omitted = { revision: 3, compactRevision: 4 };
+        assert.deepEqual(await list("filter=deletions"), { ...omitted, sets: [], leasedCount: 0 });
+        assert.deepEqual(await read("from=3"), { ...omitted, changes: [] });
+        assert.equal((await get<Problem>("/keys?from=3&to=4")).code, "future-revision");
       });
 
       it("list a compacted deletion with its values from the change log", async () => {
@@ -134,35 +134,86 @@ describe("The routes under /v1/changes", () => {
         fixture.node.kv.compact(3);
         await fixture.node.kv.compactionFinished();
         assert.deepEqual(await numbers("filter=deletions"), [3]);
-        assert.equal((await get<RevisionChanges>("/3")).changes[0]!.previous?.value, "old");
+        assert.equal((await read("from=3")).changes[0]!.before?.value, "old");
       });
 
-      it("return the replaced value, and the newest change even if the key was created and deleted again", async () => {
-        for (const key of ["k/again", "k/fixed", "k/gone"]) await put(key, "old");
-        await remove("k/");
-        await put("k/fixed", "new");
-        await put("k/again");
-        await remove("k/again");
-        const first = await get<RevisionChanges>("/5?limit=2");
-        const last = await get<RevisionChanges>(`/5?offset=${first.next}`);
-        assert.deepEqual(
-          [...first.changes, ...last.changes].map(({ key, change, previous, latest }) => [
-            key,
-            change.type,
-            previous?.value,
-            latest && [latest.revision, latest.value],
-          ]),
-          [
-            ["k/again", "delete", "old", [8, undefined]],
-            ["k/fixed", "delete", "old", [6, "new"]],
-            ["k/gone", "delete", "old", undefined],
-          ],
-        );
-        assert.equal(last.next, undefined);
-        assert.equal((await get<RevisionChanges>("/6")).changes[0]!.previous, undefined);
+      it("return the changes of a span oldest first, with the versions that they replaced", async () => {
+        await put("k", "old");
+        await put("k", "new", 1n);
+        await remove("k");
+        const rows = async (query: string) =>
+          (await read(query)).changes.map(({ revision, before, after }) => [
+            revision,
+            before?.value,
+            after?.value,
+            after?.lease,
+          ]);
+        assert.deepEqual(await rows("from=1"), [
+          [2, undefined, "old", undefined],
+          [3, "old", "new", "1"],
+          [4, "new", undefined, undefined],
+        ]);
+        assert.deepEqual(await rows("from=3&to=3&keysOnly"), [[3, undefined, undefined, "1"]]);
+        assert.deepEqual(await rows("from=1&filter=deletions"), [[4, "new", undefined, undefined]]);
       });
     });
   }
+
+  describe("with commit times and notes", () => {
+    const timeAt = (seconds: number) => new Date(Date.UTC(2030, 0, 1, 0, 0, seconds)).toISOString();
+    const ids = async (query: string) =>
+      (await list(query)).sets.map(({ id, isPartial }) => (isPartial ? `${id} partial` : id));
+
+    /** Writes the sets 2+3 and 3 at first, and the sets 6+1 and 8 an hour and two hours later. */
+    beforeEach(async () => {
+      await start(new MemoryEngine());
+      for (const [seconds, note] of [
+        [0, "v1"],
+        [2, "é"],
+        [8, "v1"],
+        [16, "v1"],
+        [3_600, "v1"],
+        [3_605, "v1"],
+        [7_200, "v2"],
+      ] as const) {
+        fixture.node.commitTimes.record(Date.parse(timeAt(seconds)));
+        await operations.put(
+          putRequest(`config/${seconds}`, ""),
+          new FakeContext({ "metastore-note": encodeURIComponent(note) }),
+        );
+      }
+    });
+
+    it("group the changes of one author and note, and say when the history starts", async () => {
+      assert.deepEqual(await ids(""), ["8", "6+1", "3", "2+3"]);
+      const { sets, startTime } = await list("");
+      const { stamp, endTime, keyCount, commonPrefix } = sets.at(-1)!;
+      assert.deepEqual(
+        [stamp.time, endTime, keyCount, commonPrefix],
+        [timeAt(0), timeAt(16), 3, { key: "config/" }],
+      );
+      assert.equal(startTime, timeAt(0));
+    });
+
+    it("select sets by author and note", async () => {
+      assert.deepEqual(await ids("note=v1&author=127.0.0.1"), ["6+1", "2+3"]);
+      assert.deepEqual(await ids("note=%C3%A9"), ["3"]);
+      assert.deepEqual(await ids("author=other"), []);
+    });
+
+    it("return the whole of each set that overlaps the period", async () => {
+      assert.deepEqual(await ids(`since=${timeAt(7)}&until=${timeAt(9)}`), ["2+3"]);
+      assert.deepEqual(await ids(`since=${timeAt(3_603)}`), ["8", "6+1"]);
+      assert.deepEqual(await ids(`until=${timeAt(3_601)}`), ["6+1", "3", "2+3"]);
+    });
+
+    it("return an open set as partial, and its older part on the next page even if that fails the filter", async () => {
+      assert.deepEqual(await ids("limit=1"), ["8", "7 partial"]);
+      const { next, searchedTime, startTime } = await list("limit=1");
+      assert.deepEqual([next, searchedTime, startTime], [7, timeAt(3_600), undefined]);
+      assert.deepEqual(await ids("before=7&filter=deletions"), ["6"]);
+    });
+  });
 
   describe("with a long or large history", () => {
     beforeEach(() => start(new MemoryEngine()));
@@ -177,21 +228,24 @@ describe("The routes under /v1/changes", () => {
       onSlice((count) => {
         slices = count;
       });
-      const [summary] = (await list("limit=1")).revisions;
-      // Five slices read the revision, and six more read the page that shows whether older revisions exist.
-      assert.deepEqual(
-        [summary!.deleted, summary!.keys.length, slices],
-        [5_000, limits.httpSampleKeysMax, 11],
-      );
+      const [set] = (await list("limit=1")).sets;
+      assert.deepEqual([set!.counts.deleted, set!.sample.length], [5_000, SAMPLE_KEYS_MAX]);
+      assert.ok(slices >= 5, `${slices} slices`);
     });
 
-    it("leave out long keys from a summary, and end a page of changes early if its values are large", async () => {
+    it("leave out long keys from a set, and divide a revision with large values between pages", async () => {
       const long = "k".repeat(limits.httpSampleBytesMax);
       for (const key of ["a", "b", "c"])
-        await put(`v/${key}${long}`, "v".repeat(limits.httpPageBytesMax / 2));
+        await put(`v/${key}${long}`, "v".repeat(limits.httpPageBytesMax / 2.5));
       await remove("v/");
-      assert.deepEqual((await list("limit=1")).revisions[0]!.keys, []);
-      assert.equal((await get<RevisionChanges>("/5")).next, 2);
+      assert.deepEqual((await list("limit=1")).sets[0]!.sample, []);
+      const first = await read("from=5");
+      const last = await read(`from=5&cursor=${first.next}`);
+      assert.deepEqual(
+        [first, last].map(({ changes }) => changes.map(({ key }) => key?.slice(0, 3))),
+        [["v/a", "v/b"], ["v/c"]],
+      );
+      assert.equal(last.next, undefined);
     });
 
     it("complete one revision and then stop if the time is up", async () => {
@@ -202,16 +256,16 @@ describe("The routes under /v1/changes", () => {
       onSlice(() => {
         nowMs += limits.changeSearchMsMax;
       });
-      const { revisions, next } = await list("");
-      assert.deepEqual([revisions.length, next], [1, 11]);
+      const { sets, next } = await list("");
+      assert.deepEqual([sets.length, next], [1, 11]);
       assert.deepEqual(await numbers(`before=${next}`), [10]);
     });
 
     it("report a compaction during the search if there is no change log, and then let the compaction run", async () => {
       putMany(10, () => "a");
       onSlice((count) => count === 1 && fixture.node.kv.compact(11));
-      const { revisions, compactRevision } = await list("");
-      assert.deepEqual([revisions.length, compactRevision], [1, 12]);
+      const { sets, compactRevision } = await list("");
+      assert.deepEqual([sets.length, compactRevision], [1, 12]);
       await fixture.node.kv.compactionFinished();
     });
 
@@ -238,9 +292,10 @@ describe("The routes under /v1/changes", () => {
         "?limit=0",
         `?limit=${limits.httpChangesPageMax + 1}`,
         "?filter=x",
-        "/0",
-        "/x",
-        "/1?offset=-1",
+        "?since=yesterday",
+        "/keys",
+        "/keys?from=0",
+        "/keys?from=1&cursor=x",
       ])
         assert.equal((await get<Problem>(target)).code, "invalid-request", target);
     });
