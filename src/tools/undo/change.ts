@@ -50,6 +50,8 @@ export function toVersion(kv: KeyValue["message"] | undefined): Version | undefi
 export function stampOf(stamp: ChangeStamp | undefined): JsonStamp {
   if (stamp === undefined) return {};
   const { author, authorKind, timeMs, note } = stamp;
-  const fields = { author: toUtf8(author), authorKind: authorKinds[authorKind - 1]!, note: toUtf8(note) };
+  const kind = authorKinds[authorKind - 1];
+  if (kind === undefined) return {};
+  const fields = { author: toUtf8(author), authorKind: kind, note: toUtf8(note) };
   return toJsonStamp({ ...fields, time: timeMs === 0 ? undefined : new Date(timeMs) });
 }
