@@ -173,7 +173,7 @@ function queries(): Query[] {
     {
       label: "first page of log --keys",
       args: ["log", "--keys", "--limit", String(FIRST_PAGE_REVISIONS)],
-      result: /^(\d+)\t(?![^]*^\1\t)/gm,
+      result: /^(\d+)\t(?!.*^\1\t)/gms,
       resultCount: FIRST_PAGE_REVISIONS,
     },
     // The number of change sets on the page depends on the pauses between the writes.

@@ -11,7 +11,7 @@ import { authorText, noteText, revisionText } from "../cli/output/stamp-text.ts"
 import type { Version } from "./change.ts";
 import { changeText, effectWithPlace } from "./change-set-text.ts";
 import { diffText, toKeyValue } from "./differences.ts";
-import { type Detail, type ListedChange, type LogEntry, type LogReader } from "./log-reader.ts";
+import type { Detail, ListedChange, LogEntry, LogReader } from "./log-reader.ts";
 
 export interface LogPrinterOptions {
   readonly detail: Detail;

@@ -117,7 +117,7 @@ for (const kind of ["metastore", "etcd"] as const) {
       assert.equal(stdout, `CREATE\t/cfg/b\nCONFLICT\t/cfg/a\n${totals}\n`);
       assert.match(
         stderr,
-        /rollback \/cfg\/ --prefix --rev 2\nRestored 1 key.*Kept 1 key that was changed again later:\n  1 by .*: \/cfg\/a\n/s,
+        /rollback \/cfg\/ --prefix --rev 2\nRestored 1 key.*Kept 1 key that was changed again later:\n {2}1 by .*: \/cfg\/a\n/s,
       );
     });
 

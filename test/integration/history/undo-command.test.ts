@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { connect, type MetaStoreClient, prefix } from "../../../src/client/index.ts";
-import { until } from "../../support/harness/index.ts";
+import { until } from "../../support/harness/polling.ts";
 import { skipIf } from "../../support/harness/skip.ts";
 import { PseudoTerminal } from "../../unit/tools/tui/pty.ts";
 import { buildCli } from "../support/cli-build.ts";
