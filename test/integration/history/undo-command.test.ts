@@ -146,7 +146,10 @@ describe("metastore undo", function () {
 
   it("deletes what a job has created at a full quota, and finishes after the printed steps", async () => {
     const blobs = Array.from({ length: 60 }, (_, index) => `put config/blob${index} ${"x".repeat(100_000)}`);
-    const job = await run("batch -m job", { stdin: ["put config/a BAD", ...blobs].join("\n"), code: 7 });
+    const job = await run("batch -m job --keep-going", {
+      stdin: ["put config/a BAD", ...blobs].join("\n"),
+      code: 7,
+    });
     const { stderr } = await run(`${suggested(job.stderr, "To undo this")} --yes`, { code: 7 });
     assert.match(stderr, /Restored \d+ of \d+ keys so far.*metastore compact now/s);
     assert.deepEqual(await contents(), { a: "BAD", b: "good", c: "good" });
