@@ -12,10 +12,10 @@ import { resolveCluster } from "./selection.ts";
 
 /**
  * Finds the commands in a hint that connect to a cluster, such as `metastore member list`, and captures them.
- * It also matches quoted text, without capturing it, so that a command inside quotes is skipped.
+ * It also matches quoted text, without capturing it, so that a command inside quotes is skipped. A test checks that no command is missing.
  */
 const suggestedCommand =
-  / '[^']*'|(?<![.\w/-])(metastore (?:(?:alarm|auth|cluster|leader|lease|member|quota|role|user) [a-z-]+|snapshot save|blame|compact|defrag|del|diff|doctor|du|edit|elect|export|get|history|import|lock|log|ls|put|resume|revert|rollback|txn|wait|watch))(?![\w,-]| --help)/g;
+  / '[^']*'|(?<![.\w/-])(metastore (?:(?:alarm|auth|cluster|leader|lease|member|quota|role|user) [a-z-]+|archive (?:run|verify)|snapshot save|bench|blame|browse|compact|defrag|del|diff|doctor|du|edit|elect|export|get|history|import|lock|log|ls|put|resume|revert|rollback|txn|undo|version|wait|watch))(?![\w,-]| --help)/g;
 
 /**
  * Returns the connection flags as command-line arguments, such as `["--endpoints", "a:2379"]`. A password is

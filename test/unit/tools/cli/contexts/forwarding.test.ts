@@ -1,7 +1,9 @@
 /** Tests how a command's choice of cluster reaches the commands that it suggests or starts. */
 
 import assert from "node:assert/strict";
+import { readdirSync } from "node:fs";
 import { resolve } from "node:path";
+import { ConnectedCommand } from "../../../../../src/tools/cli/base-command.ts";
 import { childEnvironment, withConnectionFlags } from "../../../../../src/tools/cli/contexts/forwarding.ts";
 
 describe("Passing on the CLI's connection flags", () => {
@@ -11,6 +13,20 @@ describe("Passing on the CLI's connection flags", () => {
       withConnectionFlags(hint, { context: "b", user: "u:secret" }, {}),
       `run "metastore member list --context b --user u", metastore serve or metastore get --context b --user u 'a metastore get b'`,
     );
+  });
+
+  it("adds the flags to every command that connects, because a hint would otherwise act on another cluster", async () => {
+    const folder = new URL("../../../../../src/commands/", import.meta.url);
+    const missed: string[] = [];
+    for (const file of readdirSync(folder, { recursive: true, encoding: "utf8" }).filter((name) =>
+      name.endsWith(".ts"),
+    )) {
+      const command = (await import(new URL(file, folder).href)).default;
+      const hint = `metastore ${file.replace(/(\/index)?\.ts$/, "").replace("/", " ")}`;
+      const isForwarded = withConnectionFlags(hint, { context: "b" }, {}) === `${hint} --context b`;
+      if (command?.prototype instanceof ConnectedCommand && !isForwarded) missed.push(hint);
+    }
+    assert.deepEqual(missed, []);
   });
 
   it("gives a child process the endpoints and absolute certificate paths in environment variables, but no password", async () => {
