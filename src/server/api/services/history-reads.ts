@@ -150,6 +150,9 @@ async function readFromStore({ operations, call, config, memory }: HistoryCall, 
 async function pause({ memory, call }: HistoryCall): Promise<void> {
   await memory.responseTurns.next(call);
   if (call.isCancelled) throw new StatusError(grpcCode.canceled, "the client closed the connection");
+  // An HTTP/1.1 client that gives up only half-closes its connection, which does not cancel the call.
+  if (call.isAbandoned)
+    throw new StatusError(grpcCode.deadlineExceeded, "the client no longer waits for the response");
 }
 
 /**
