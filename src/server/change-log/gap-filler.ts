@@ -3,7 +3,7 @@
  * every member, so any file that covers a missing revision will do. Members may have cut their files differently.
  */
 
-import { type ChangeFile, type Gap, isExpired, type Span } from "../../lib/change-log/index.ts";
+import { type ChangeFile, type Gap, isExpired } from "../../lib/change-log/index.ts";
 import { DecodeError } from "../../lib/errors.ts";
 import type { ChangeLog } from "./change-log.ts";
 
@@ -53,18 +53,13 @@ export class GapFiller {
     const { clock, log } = changeLog.options;
     const isNew = describe(changeLog.gaps) !== this.#remaining;
     if (!isNew && !this.isDue) return;
-    // A peer that fails may have the oldest changes, so it keeps this member's history from starting later.
-    const starts: number[] = [];
     for (const peer of this.#peers.ids()) {
       for (const gap of changeLog.gaps) {
-        const startRevision = await this.#fillFrom(peer, gap).catch(({ message: reason }: Error) => {
-          log.debug("could not fetch changes from a peer", { peer: peer.toString(16), reason });
-          return 0;
-        });
-        if (gap.isStart && startRevision !== undefined) starts.push(Math.min(startRevision, gap.to));
+        await this.#fillFrom(peer, gap).catch(({ message: reason }: Error) =>
+          log.debug("could not fetch changes from a peer", { peer: peer.toString(16), reason }),
+        );
       }
     }
-    if (starts.length > 0) changeLog.start.advanceTo(Math.min(...starts));
     const remaining = describe(changeLog.gaps);
     this.#retryMs = remaining === this.#remaining ? Math.min(2 * this.#retryMs, RETRY_MS.max) : RETRY_MS.min;
     this.#retryAtMs = clock.nowMs() + this.#retryMs;
@@ -90,32 +85,34 @@ export class GapFiller {
     return (await read?.catch(() => undefined)) ?? new Uint8Array(0);
   }
 
-  /** Fetches a peer's files for a gap. Returns the revision after which this member's history begins, as far as that peer can tell. */
-  async #fillFrom(peer: bigint, gap: Span): Promise<number | undefined> {
+  async #fillFrom(peer: bigint, gap: Gap): Promise<void> {
     const changeLog = this.#changeLog;
     const list = await this.#peers.call(peer, changeLogMethods.list, encodeNumbers(gap.from, gap.to, 0));
     const offer = JSON.parse(Buffer.from(list).toString()) as Offer;
-    let { startRevision } = offer;
+    let { startRevision = 0 } = offer;
     let fetchedCount = 0;
     for (const file of offer.files) {
       if (!this.#fillsGap(file)) continue;
       if (this.#wouldKeep(file)) {
         await this.#download(peer, file);
         fetchedCount++;
-      } else startRevision = Math.max(startRevision ?? 0, file.to);
+      } else startRevision = Math.max(startRevision, file.to);
     }
+    // What one member has given up on purpose is not lost. If another peer still has it, the history grows backwards again.
+    if (gap.isStart) changeLog.start.advanceTo(Math.min(startRevision, gap.to));
     if (fetchedCount > 0)
       changeLog.options.log.info("fetched missing changes from a peer", {
         peer: peer.toString(16),
         files: fetchedCount,
       });
-    return startRevision;
   }
 
   #fillsGap(file: ChangeFile): boolean {
-    const { span, gaps } = this.#changeLog;
+    const { span, gaps, startRevision } = this.#changeLog;
     // A file that reaches beyond this member's own revisions could outlive them in a forced recovery.
     if (file.from < span.from || file.to > span.to || !this.#changeLog.isOfThisPast(file)) return false;
+    // A file from before the history that does not adjoin it would open a gap between the two.
+    if (file.to < startRevision) return false;
     return gaps.some(({ from, to }) => file.to >= from && file.from <= to);
   }
 

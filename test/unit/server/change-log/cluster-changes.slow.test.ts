@@ -98,6 +98,20 @@ describe(`The change log of a cluster whose members change (METASTORE_SEED=${SEE
     }
   });
 
+  it("adopts the start of the history from one peer while another is down", async () => {
+    const fixture = await ChangeLogFixture.start({ members: 3, settings, changeLog: { retentionMs: 5_000 } });
+    await fixture.addFiles(4);
+    await fixture.cluster.pass(20_000);
+    const down = fixture.cluster.followers[0]!;
+    const added = await addMember(fixture, 4n);
+    fixture.cluster.kill(down.id, "clean");
+    await fixture.cluster.pass(15_000);
+    assert.deepEqual(
+      (await fixture.checkedGaps(added)).map(({ isStart }) => isStart),
+      [true],
+    );
+  });
+
   for (const engine of engines) {
     it(`keeps the changes up to the fork of a forced recovery, and passes them to a new member (${engine})`, async () => {
       const fixture = await ChangeLogFixture.start({ members: 3, engine, settings });
