@@ -51,7 +51,7 @@ export class ChangeSetGrouper {
   #leased: Change[] = [];
   #leasedBytes = 0;
 
-  /** Adds the next older change, and returns the sets that are now complete. A deletion needs its `before`, but no change its values. */
+  /** Adds the next older change, and returns the sets that are now complete. The change needs its `before`, but not its values. */
   add(change: Change): ChangeSet[] {
     const complete = change.revision === this.#revision ? [] : this.#startRevision(change);
     if (this.#set === undefined) {

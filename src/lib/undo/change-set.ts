@@ -58,9 +58,12 @@ export function originOf({ authorKind, author, unverifiedName, note }: JsonStamp
   return JSON.stringify([authorKind, author, unverifiedName, note]);
 }
 
-/** Returns whether a change gives a key a lease, or deletes a key that has one. Programs make these all the time. */
+/**
+ * Returns whether a change involves only states with a lease, as when a lock is taken or a registration expires. Programs make
+ * these all the time. Attaching a lease to a permanent key does not count, because that can be a mistake.
+ */
 export function isLeaseTraffic({ before, after }: Pick<Change, "before" | "after">): boolean {
-  return hasLease(after ?? before);
+  return (before === undefined || hasLease(before)) && hasLease(after ?? before);
 }
 
 /** Picks the changes of one set from the changes in its revisions. */

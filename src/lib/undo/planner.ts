@@ -17,7 +17,7 @@ import { type KeyEvent, lastRuns, type Run, wasDeletedAgain } from "./runs.ts";
  *
  * - `create`, `overwrite`, `delete`: the key is written, on the condition that it is still in its current state.
  * - `unchanged`: the key already has the wanted state.
- * - `leased`: the key is skipped, because it has a lease now or in the wanted state.
+ * - `leased`: the key is skipped, because the rules for leases forbid the write.
  * - `conflict`: the key is skipped, because it has a later change.
  */
 export type KeyAction = "create" | "overwrite" | "delete" | "unchanged" | "leased" | "conflict";

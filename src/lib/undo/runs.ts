@@ -89,7 +89,8 @@ function startRun({ key, before, after, author, isBeforeSelected = false }: KeyE
  * Returns whether a run left its key missing, and someone has since created the key and deleted it again. The key then looks
  * untouched, but its absence is that person's decision.
  *
- * It does not count if the deleted state is the one to restore. That is what the undo of an earlier undo leaves behind.
+ * The exception is a deletion of the very state that the run removed. That happens if the mistake was undone, and that undo was
+ * undone in turn. It only repeats the mistake, so the key may be restored.
  */
 export function wasDeletedAgain({ result, laterDeletion, wanted }: Run): boolean {
   return result === undefined && laterDeletion !== undefined && !isSameState(laterDeletion.before, wanted);

@@ -30,7 +30,7 @@ export class ChangeSetReader {
       ...selection.filters,
       keys: selection.keys,
       keysOnly: true,
-      // Only the previous version shows whether a deleted key had a lease.
+      // Only the previous version shows whether a key had a lease.
       hasPrevious: true,
       isPreviousOptional: true,
       expectedCount: FIRST_PAGE_CHANGES,

@@ -83,7 +83,7 @@ export class Model {
 
   /** Returns the change sets of some changes, in the order of their first changes. */
   changeSetsOf(changes: readonly Change[]): Change[][] {
-    const hasNoLease = ({ before, after }: Change) => (after ?? before)!.lease === "0";
+    const hasNoLease = ({ before, after }: Change) => before?.lease === "0" || after?.lease === "0";
     const revisions = new Set(changes.filter(hasNoLease).map(({ revision }) => revision));
     const sets: Change[][] = [];
     for (const change of changes.filter(({ revision }) => revisions.has(revision))) {

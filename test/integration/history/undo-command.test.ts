@@ -10,6 +10,7 @@ import { buildCli } from "../support/cli-build.ts";
 import {
   cleanUp,
   metastore,
+  startCli,
   startTestServer,
   type TestServer,
   temporaryFolder,
@@ -121,7 +122,7 @@ describe("metastore undo", function () {
     ["del config/ --prefix", ""],
     ["del config/a config/b", ""],
     ["txn --format yaml", 'then: ["put config/a x", "del config/b"]'],
-    ["batch", "put config/a x\nput config/b x"],
+    ["batch", "put config/a x\ndel config/ --prefix\nput config/b x"],
     [
       "import - --format jsonl",
       Array.from({ length: 300 }, (_, index) => `{"key":"config/${"abc"[index] ?? index}","value":"x"}`).join(
@@ -139,8 +140,20 @@ describe("metastore undo", function () {
     });
   }
 
+  it("keeps what another process of the same author writes during a batch", async () => {
+    const batch = await startCli(["batch"], environment());
+    batch.process.stdin!.write("put config/a x\n");
+    await batch.prints("OK");
+    await run("put config/c important");
+    batch.process.stdin!.end("put config/b x --ttl 600\n");
+    assert.equal(await batch.exited, 0);
+    await run(`${suggested(batch.stderr, "To undo this")} --yes`);
+    assert.deepEqual(await contents(), { a: "good", b: "good", c: "important" });
+  });
+
   it("lists the deletion of a prefix apart from the author's writes just before", async () => {
-    await run("batch", { stdin: "put config/f 1\ndel config/ --prefix" });
+    await run("put config/f 1");
+    await run("del config/ --prefix");
     assert.match((await run("log --limit 1")).stdout, /^\d+\t.*\tdel --prefix\tdeleted config\/a, /);
   });
 

@@ -1,6 +1,7 @@
 /** Prints the command that undoes what a command has written. */
 
 import type { Header } from "../../../client/index.ts";
+import { secretBytes } from "../../../lib/secure-random.ts";
 import { type ChangeSetSpan, changeSetId } from "../../../lib/undo/index.ts";
 import { withProgramName } from "../program-name.ts";
 import type { Output } from "./output.ts";
@@ -20,8 +21,22 @@ interface Hinting {
 /** The flags with which a line of a batch writes to another cluster, or as another author, than the batch does. */
 const connectionFlag = /^(-C|--(context|endpoints|user|cert)\b)/;
 
-/** The writes of the running batch by their notes, or undefined outside a batch. */
-let batchWrites: Map<string | undefined, { readonly command: Hinting; readonly writes: Writes }> | undefined;
+/** What the lines of a batch have written. */
+interface Batch {
+  /** The note of the lines that have none. It keeps the writes of the author's other processes out of the batch's change set. */
+  readonly defaultNote: string;
+  readonly notes: Set<string | undefined>;
+  writes?: Writes;
+  /** A line that has written, whose hints have the connection flags of the batch. */
+  command?: Hinting;
+}
+
+let batch: Batch | undefined;
+
+/** Returns the note of a `put`, `del` or `txn`, given the value of its flag `-m`. */
+export function noteFor(message: string | undefined): string | undefined {
+  return message ?? batch?.defaultNote;
+}
 
 /** Adds a transaction that has written `keyCount` keys. */
 export function withTransaction(
@@ -65,7 +80,7 @@ export function printUndoHint(command: Hinting, out: Output, writes: Writes | un
     out.notice(withProgramName(command.hintFor(`To undo this: metastore undo ${id}`)));
 }
 
-/** Prints the hint if a command has written several keys. In a batch, one hint at the end covers all lines with the same note. */
+/** Prints the hint if a command has written several keys. In a batch, one hint at the end covers all lines. */
 export function reportWrites(
   command: Hinting & { readonly argv: readonly string[] },
   out: Output,
@@ -73,22 +88,32 @@ export function reportWrites(
   writes: Writes | undefined,
 ): void {
   if (writes === undefined) return;
-  const hasOwnConnection = command.argv.some((word) => connectionFlag.test(word));
-  if (batchWrites !== undefined && !hasOwnConnection)
-    batchWrites.set(note, { command, writes: joined(batchWrites.get(note)?.writes, writes) });
-  else if (writes.keyCount > 1) printUndoHint(command, out, writes);
+  if (batch === undefined || command.argv.some((word) => connectionFlag.test(word))) {
+    if (writes.keyCount > 1) printUndoHint(command, out, writes);
+    return;
+  }
+  batch.notes.add(note);
+  batch.writes = joined(batch.writes, writes);
+  batch.command = command;
 }
 
-/** Runs the lines of a batch, and then prints the hints for what they have written, even if a line has failed. */
-export async function withBatchHints(out: Output, runLines: () => Promise<void>): Promise<void> {
-  const collected: typeof batchWrites = new Map();
-  batchWrites = collected;
+/** Runs the lines of a batch, and then prints the hint for what they have written, even if a line has failed. */
+export async function withBatchHint(out: Output, runLines: () => Promise<void>): Promise<void> {
+  const running: Batch = { defaultNote: `batch ${secretBytes(3).toString("hex")}`, notes: new Set() };
+  batch = running;
   try {
     await runLines();
   } finally {
-    batchWrites = undefined;
-    // The last writes have to be undone first.
-    for (const { command, writes } of [...collected.values()].reverse())
-      if (writes.keyCount > 1) printUndoHint(command, out, writes);
+    batch = undefined;
+    const { command, notes, writes } = running;
+    // The lines of each note are a change set of their own, and no single ID selects them all.
+    if (command !== undefined && notes.size === 1 && writes?.keyCount !== 1)
+      printUndoHint(command, out, writes);
+    else if (command !== undefined && notes.size > 1 && !out.isJson)
+      out.notice(
+        withProgramName(
+          command.hintFor(`This batch wrote with ${notes.size} notes. To undo a part: metastore undo`),
+        ),
+      );
   }
 }

@@ -96,6 +96,14 @@ describe("ChangeSetGrouper", () => {
     );
   });
 
+  it("lists a change that attaches a lease to a permanent key", () => {
+    const changes = changesOf(["0 ann a@"]).map((change) => ({
+      ...change,
+      before: { ...change.before!, lease: NO_LEASE },
+    }));
+    assert.deepEqual(setsOf(changes).map(lineOf), ["1 ann changed 1 key"]);
+  });
+
   it("makes each revision a set if there are no stamps", () => {
     const changes = changesOf(["0 ann a", "0 ann b"]).map((change) => ({ ...change, stamp: {} }));
     assert.deepEqual(setsOf(changes).map(changeSetId), ["2", "1"]);
