@@ -3,7 +3,7 @@
 import { useEffect, useMemo, useState } from "preact/hooks";
 import { meetsConditions } from "../../lib/api/change-list.ts";
 import { countText } from "../../lib/text/format.ts";
-import type { ChangeSet } from "../../lib/undo/index.ts";
+import { type ChangeSet, RepetitionFilter } from "../../lib/undo/index.ts";
 import {
   Button,
   EmptyState,
@@ -12,9 +12,11 @@ import {
   LoadingState,
   PageHeader,
 } from "../components/index.ts";
+import { PlainText } from "../keys/display.tsx";
 import { changes } from "../keys/live.ts";
 import { OmissionNotices } from "../keys/omissions.tsx";
 import { Time } from "../keys/stamp.tsx";
+import { Link } from "../router.tsx";
 import { useSharedState } from "../shared-state.ts";
 import { ChangeSetEntry } from "./change-set.tsx";
 import { FilterBar, useFilters } from "./filter-bar.tsx";
@@ -23,6 +25,7 @@ import { UndoDialog } from "./undo-dialog.tsx";
 
 /** Number of sets that the view looks for before it offers older changes. */
 const PAGE_SETS = 30;
+const PAGE_SETS_MAX = 100;
 /** Maximum number of requests in that search. Each takes up to about a second. */
 const PAGE_REQUESTS_MAX = 20;
 
@@ -46,6 +49,15 @@ export function ChangesView() {
   );
 }
 
+/** Returns the sets to list. Unless the user has chosen an author, most of the small sets of a periodic writer are hidden. */
+function shownSets(listing: Listing | undefined, filters: Filters) {
+  const repetitions = new RepetitionFilter();
+  const sets = (listing?.sets ?? []).filter(
+    (set) => meetsConditions(set, filters) && (Boolean(filters.author) || repetitions.shows(set)),
+  );
+  return { sets, hiddenCounts: repetitions.hiddenCounts };
+}
+
 interface Search {
   listing?: Listing;
   error?: unknown;
@@ -65,18 +77,14 @@ function useSearch(filters: Filters): Search & { loadMore(): void } {
       setRenders((count) => count + 1);
     };
     // Partial sets do not count, so the search continues past a program that never pauses.
-    const foundCount = () =>
-      state.listing?.sets.filter((set) => !set.isPartial && meetsConditions(set, filters)).length ?? 0;
+    const foundCount = () => shownSets(state.listing, filters).sets.filter((set) => !set.isPartial).length;
     const load = async () => {
       update({ isLoading: true, error: undefined });
       const wantedCount = foundCount() + PAGE_SETS;
       for (let count = 0; count < PAGE_REQUESTS_MAX && foundCount() < wantedCount; count++) {
-        const listing = await extendListing(
-          filters,
-          state.listing,
-          wantedCount - foundCount(),
-          controller.signal,
-        );
+        // The pages grow if their sets turn out to be hidden.
+        const limit = count === 0 ? PAGE_SETS : PAGE_SETS_MAX;
+        const listing = await extendListing(filters, state.listing, limit, controller.signal);
         update({ listing });
         if (listing.next === undefined) return;
       }
@@ -103,7 +111,7 @@ function ChangeSets({
     return error ? <ErrorState error={error} forbidden={forbidden} onRetry={loadMore} /> : <LoadingState />;
   }
   const { next, leasedCount } = listing;
-  const sets = listing.sets.filter((set) => meetsConditions(set, filters));
+  const { sets, hiddenCounts } = shownSets(listing, filters);
   return (
     <>
       <div class="changes-omissions">
@@ -123,6 +131,14 @@ function ChangeSets({
         <p class="small muted" role="status">
           <SearchEnd listing={listing} since={filters.since} />
         </p>
+        {[...hiddenCounts].map(([author, count]) => (
+          <p key={author} class="small muted">
+            Not listed:{" "}
+            <Link href={changesUrl({ ...filters, author })}>
+              {countText(count, "more small change set")} by <PlainText text={author} />
+            </Link>
+          </p>
+        ))}
         {leasedCount > 0 && (
           <p class="small muted">
             Not listed: {countText(leasedCount, "change")} to keys with leases, such as locks and

@@ -31,6 +31,7 @@ export function PlanView({ plan, steps, children }: PlanProps & { readonly child
       {writes.length === 0 && <Notice tone="neutral">There is nothing to restore.</Notice>}
       <Steps steps={writes} isOpen>
         Restore {keysText(writes.length)}
+        <span class="muted">{actionsText(writes)}</span>
       </Steps>
       <SkippedSteps plan={plan} steps={steps} keep="Keep" skip="Skip" />
       {unchangedCount > 0 && (
@@ -39,6 +40,15 @@ export function PlanView({ plan, steps, children }: PlanProps & { readonly child
       {children}
     </>
   );
+}
+
+/** Returns the number of keys with each action, so that a long list hides no deletion. */
+function actionsText(writes: readonly UndoStep[]): string {
+  const parts = ["create", "overwrite", "delete"].flatMap((action) => {
+    const count = writes.filter((step) => step.action === action).length;
+    return count === 0 ? [] : `${action} ${count}`;
+  });
+  return ` (${parts.join(", ")})`;
 }
 
 export function ResultView({ plan, steps, outcome }: PlanProps & { readonly outcome: Outcome }) {

@@ -19,6 +19,7 @@ export {
   commonFolderOf,
   durationText,
   effectText,
+  isLeaseTraffic,
   joinChangeSets,
   originOf,
   PAUSE_MS_MAX,
@@ -36,4 +37,5 @@ export {
   type UndoStep,
   writeRankOf,
 } from "./planner.ts";
+export { RepetitionFilter } from "./repetitions.ts";
 export { type KeyEvent, lastRuns, type Run } from "./runs.ts";

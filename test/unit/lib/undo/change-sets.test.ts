@@ -10,6 +10,7 @@ import {
   joinChangeSets,
   NO_LEASE,
   parseChangeSetId,
+  RepetitionFilter,
 } from "../../../../src/lib/undo/index.ts";
 
 /**
@@ -169,5 +170,17 @@ describe("parseChangeSetId", () => {
   it("rejects other texts", () => {
     for (const text of ["", "0", "7+", "+7", "7..9", "config/", "9999999999999999"])
       assert.equal(parseChangeSetId(text), undefined, text);
+  });
+});
+
+describe("RepetitionFilter", () => {
+  it("hides all but five small sets of a periodic writer, and no large set or other author", () => {
+    const periodic = Array.from({ length: 20 }, (_, index) => `${100 + 12 * index} app a`);
+    const filter = new RepetitionFilter();
+    const shown = setsOf(changesOf(["0 app a b c d", "20 ann a", ...periodic])).filter((set) =>
+      filter.shows(set),
+    );
+    assert.deepEqual(shown.map(changeSetId), ["22", "21", "20", "19", "18", "2", "1"]);
+    assert.deepEqual([...filter.hiddenCounts], [["app", 15]]);
   });
 });
