@@ -4,6 +4,7 @@ import { Flags } from "@oclif/core";
 import type { Gap } from "../lib/change-log/index.ts";
 import { UsageError } from "../lib/errors.ts";
 import { limits } from "../lib/limits.ts";
+import { RepetitionFilter } from "../lib/undo/index.ts";
 import {
   ConnectedCommand,
   keyArgument,
@@ -130,6 +131,11 @@ In JSON, the field omitted counts the keys that the record of a revision leaves 
       sets: limit || Number.POSITIVE_INFINITY,
       changes: limit > 0 && !selection.hasStart ? SEARCHED_CHANGES : Number.POSITIVE_INFINITY,
       addsPartialSets: isDefaultLimit,
+      // A script, or a user who has said what to list, gets every set.
+      repetitions:
+        isDefaultLimit && limit > 0 && selection.filters.authors === undefined
+          ? new RepetitionFilter()
+          : undefined,
     });
     await reader.close();
     return { count, gaps: reader.gaps };

@@ -19,6 +19,7 @@ import {
   readInput,
   toConnectOptionsFor,
   toJsonField,
+  withProgramName,
 } from "../tools/cli/index.ts";
 import { ListPrinter } from "../tools/cli/output/list-printer.ts";
 import { confirm, yesFlag } from "../tools/cli/terminal/confirm.ts";
@@ -114,7 +115,9 @@ The TLS and user flags apply to every cluster that is given as endpoints. So do 
           this.handlesSignals = isHeld;
         }),
       onProgress: progressPrinter(out, "syncing"),
-      onEvent: eventPrinter(out, clusters),
+      onEvent: eventPrinter(out, clusters, (text) =>
+        withProgramName(this.hintFor(text, { endpoint: clusters.destination.endpoints[0] })),
+      ),
     });
   }
 
@@ -174,7 +177,12 @@ function confirmPlan(out: Output, plan: Plan): Promise<void> {
   return confirm({ ...questionFor(plan, " at the destination"), yes: false });
 }
 
-function eventPrinter(out: Output, clusters: Clusters): (event: MirrorEvent) => void {
+/** @param atDestination - Adds the connection flags of the destination to a suggested command. */
+function eventPrinter(
+  out: Output,
+  clusters: Clusters,
+  atDestination: (text: string) => string,
+): (event: MirrorEvent) => void {
   let lagPrintedMs = Number.NEGATIVE_INFINITY;
   return (event) => {
     if (out.isJson) {
@@ -191,6 +199,8 @@ function eventPrinter(out: Output, clusters: Clusters): (event: MirrorEvent) => 
         `Synced to source revision ${revision}: ${created} created, ${overwritten} overwritten, ${deleted} deleted`,
       );
       warnOfLeases(out, clusters, leased);
+      if (event.undoId !== undefined)
+        out.notice(atDestination(`To undo this copy: metastore undo ${event.undoId}`));
     } else if (event.type === "retrying") {
       out.notice(
         `Mirroring was interrupted and will resume after comparing both clusters again: ${event.reason}`,

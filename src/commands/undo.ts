@@ -2,13 +2,14 @@
 
 import { UsageError } from "../lib/errors.ts";
 import { limits } from "../lib/limits.ts";
-import type { ChangeSet } from "../lib/undo/index.ts";
+import { type ChangeSet, RepetitionFilter } from "../lib/undo/index.ts";
 import { CommandError, type Connected, exitCode, keyArgument, type Output } from "../tools/cli/index.ts";
 import { canPrompt } from "../tools/cli/terminal/confirm.ts";
 import { keptHelp, selectionFlags } from "../tools/undo/flags.ts";
 import {
   ChangeSetReader,
   commandLineFor,
+  findWholeSet,
   PastReader,
   parseSelectionArguments,
   pickChangeSet,
@@ -66,8 +67,11 @@ async function choose({ client }: Connected, out: Output, given: SelectionArgume
   const pastReader = new PastReader(client, out);
   const selection = await resolveSelection(pastReader, given);
   const reader = new ChangeSetReader(pastReader, selection, await pastReader.periodOf(selection));
-  const chosen = await pickChangeSet(out, reader, pastReader.progress).finally(() => reader.close());
-  if (chosen !== undefined) return chosen;
+  const repetitions = given.flags.by === undefined ? new RepetitionFilter() : undefined;
+  const chosen = await pickChangeSet(out, reader, pastReader.progress, repetitions).finally(() =>
+    reader.close(),
+  );
+  if (chosen !== undefined) return chosen.isPartial ? findWholeSet(pastReader, given, chosen) : chosen;
   const hint = `"${commandLineFor(given, "log")} --keys" lists all changes, including those to keys with leases`;
   throw new CommandError("NOT_FOUND", exitCode.notFound, "found no change set to undo", hint);
 }

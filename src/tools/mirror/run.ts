@@ -11,8 +11,9 @@ import { MetaStoreError } from "../../client/index.ts";
 import { toBytes } from "../../lib/bytes.ts";
 import { countText } from "../../lib/text/format.ts";
 import { ExitWith } from "../cli/errors/exit-codes.ts";
+import { undoIdOf } from "../cli/output/undo-hint.ts";
 import type { Plan } from "../plan/index.ts";
-import { Journal, keysWith, SpillFile, stoppedError } from "../plan/index.ts";
+import { Journal, keysWith, SpillFile, stoppedError, writesOf } from "../plan/index.ts";
 import type { Clusters } from "./clusters.ts";
 import { Continuity, discontinuityError } from "./continuity.ts";
 import { assertSameSource, type CopyOptions, noteFor, planCopy, writeCopy } from "./copy.ts";
@@ -36,6 +37,8 @@ export type MirrorEvent =
       readonly deleted: number;
       /** Number of keys that have a lease at the source. */
       readonly leased: number;
+      /** The change set at the destination. It is present if the copy has replaced several keys. */
+      readonly undoId?: string;
     }
   | { readonly type: "retrying"; readonly reason: string };
 
@@ -200,7 +203,16 @@ async function copy(mirror: Running, signal: AbortSignal, options: ClusterMirror
     for (const key of mirror.guard.leased.keys())
       options.onEvent({ type: "leased", side: "destination", key: toBytes(key) });
     const { revision, leased } = comparison;
-    options.onEvent({ type: "synced", revision, created, overwritten, deleted, leased });
+    const undoId = overwritten + deleted > 1 ? undoIdOf(writesOf(journal)) : undefined;
+    options.onEvent({
+      type: "synced",
+      revision,
+      created,
+      overwritten,
+      deleted,
+      leased,
+      ...(undoId && { undoId }),
+    });
     if (signalled && !options.once) throw signalled;
     return revision;
   } finally {

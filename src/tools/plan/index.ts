@@ -18,6 +18,6 @@ export {
 export { namespaceOf, PlanCommand, planFlags, planHelp } from "./plan-command.ts";
 export { listPlans, PlanFile } from "./plan-file.ts";
 export { baseOf, findDeletions, readBase, readKeys } from "./reads.ts";
-export { countsText, keysWith, printPlan, questionFor, stoppedError } from "./report.ts";
+export { countsText, keysWith, printPlan, questionFor, stoppedError, writesOf } from "./report.ts";
 export { type Extent, merged, SortedList, SpilledList, SpillFile } from "./spill-file.ts";
 export { writePlan } from "./writer.ts";

@@ -1,15 +1,17 @@
 /** The base class of the commands that show, confirm, save, write and report a plan. */
 
 import { Flags } from "@oclif/core";
+import type { MetaStoreError } from "../../client/index.ts";
 import { countText } from "../../lib/text/format.ts";
 import { type Connected, ConnectedCommand } from "../cli/base-command.ts";
 import { toErrorReport } from "../cli/errors/error-report.ts";
 import { CommandError, type ExitCode, ExitWith, exitCode } from "../cli/errors/exit-codes.ts";
+import { ExplainedError } from "../cli/errors/explained-error.ts";
 import { noteFlag } from "../cli/flags.ts";
 import { shellWord } from "../cli/output/escape.ts";
 import type { JsonRecord } from "../cli/output/json-records.ts";
 import type { Output } from "../cli/output/output.ts";
-import { printUndoHint, undoIdOf, type Writes } from "../cli/output/undo-hint.ts";
+import { printUndoHint, undoIdOf } from "../cli/output/undo-hint.ts";
 import { withProgramName } from "../cli/program-name.ts";
 import { confirm, yesFlag } from "../cli/terminal/confirm.ts";
 import { withProgress } from "../cli/terminal/progress.ts";
@@ -17,7 +19,15 @@ import { HeldSignals } from "./held-signals.ts";
 import { Journal } from "./journal.ts";
 import type { Plan } from "./plan.ts";
 import { PlanFile } from "./plan-file.ts";
-import { countsText, keysWith, printPlan, printReport, questionFor, stoppedError } from "./report.ts";
+import {
+  countsText,
+  keysWith,
+  printPlan,
+  printReport,
+  questionFor,
+  stoppedError,
+  writesOf,
+} from "./report.ts";
 import { SpillFile } from "./spill-file.ts";
 import { printUndoReport } from "./undo-report.ts";
 import { isQuotaError, type WriterOptions, writePlan } from "./writer.ts";
@@ -46,6 +56,8 @@ export interface PlanRun {
   readonly authors?: ReadonlyMap<string, number>;
   /** True if the question on the terminal has listed every key of the plan. */
   readonly isPlanShown?: boolean;
+  /** Sentences that the user should read before confirming. They also follow the result. */
+  readonly warnings?: readonly string[];
   /** The command line that also restores the keys with later changes, if it is known. */
   readonly overwriteCommand?: string | undefined;
   /** The end of the sentence "skipped 3 keys that ...", and the hint of that error. */
@@ -64,7 +76,7 @@ const concurrentConflicts = {
 const undoCommands = ["undo", "revert", "rollback"];
 
 const FULL_QUOTA_REMEDY =
-  'any deletions of the plan have been made; to free their space, have an administrator run "metastore compact now", which keeps the changes in the change log if that is on, and wait a few seconds for the quota to be checked again';
+  'have an administrator free the space of the deleted keys with "metastore compact now", and wait a few seconds';
 
 export abstract class PlanCommand extends ConnectedCommand {
   /** The temporary storage for the input and the plan. */
@@ -89,7 +101,7 @@ export abstract class PlanCommand extends ConnectedCommand {
     const journal = new Journal(plan);
     if (plan.writeCount === 0) return this.#report(journal, run, undefined, undefined);
 
-    const isPlanShown = !flags.yes && (await ask(plan, authors)) && out.isTerminal;
+    const isPlanShown = !flags.yes && (await ask(plan, authors, run)) && out.isTerminal;
     const file = PlanFile.create(journal, { command, note, namespace: namespaceOf(connected) });
     if (file !== undefined && !plan.fitsOneTransaction && !out.isJson)
       out.notice(
@@ -121,7 +133,7 @@ export abstract class PlanCommand extends ConnectedCommand {
     // A plan that was rejected from the start can be made again, and should not leave its values on disk.
     if (failure !== undefined && file?.isNew !== false && isRejectedAtOnce(failure, journal)) {
       file?.remove();
-      throw failure;
+      throw explainRejection(failure, run);
     }
     const isUnfinished = counts.pending + counts.unknown > 0;
     if (isUnfinished) file?.close();
@@ -131,11 +143,11 @@ export abstract class PlanCommand extends ConnectedCommand {
     await this.#report(journal, run, kept, error);
   }
 
-  async #printDryRun(plan: Plan, { out, fields }: PlanRun, authors: Authors): Promise<void> {
+  async #printDryRun(plan: Plan, { out, fields, warnings = [] }: PlanRun, authors: Authors): Promise<void> {
     this.exitsOnBrokenPipe = true;
     await printPlan(out, plan, { dryRun: true, ...fields });
     if (out.isJson) return;
-    for (const line of authorLines(authors)) out.notice(line);
+    for (const line of [...authorLines(authors), ...warnings]) out.notice(line);
     out.notice(`Dry run, nothing was written. Plan: ${countsText(plan.counts)}.${atomicityText(plan)}`);
   }
 
@@ -156,6 +168,7 @@ export abstract class PlanCommand extends ConnectedCommand {
         overwriteHint: this.#withCommands(overwriteHintOf(command, overwriteCommand)),
       });
     else await printReport(out, journal, { listsWrites: false, isPlanShown, fields });
+    if (!out.isJson) for (const line of run.warnings ?? []) out.notice(line);
     if (failure !== undefined) throw failure;
     if (isUndo || (writes?.keyCount ?? 0) > 1) printUndoHint(this, out, writes);
     this.#summary = undefined;
@@ -184,12 +197,14 @@ export abstract class PlanCommand extends ConnectedCommand {
 }
 
 /** Shows the plan and asks. Returns true if every key was shown. Throws like {@link confirm}. */
-async function ask(plan: Plan, authors: Authors): Promise<boolean> {
+async function ask(plan: Plan, authors: Authors, { command, warnings = [] }: PlanRun): Promise<boolean> {
   const { action, details = [] } = questionFor(plan);
   const isWhole = details.length >= plan.length;
   const more =
     isWhole && plan.fitsOneTransaction ? [] : [`--dry-run shows the whole plan.${atomicityText(plan)}`];
-  await confirm({ action, details: [...details, ...more, ...authorLines(authors)], yes: false });
+  if (plan.counts.conflict > 0 && command !== "import")
+    more.push("--overwrite would also restore the keys that were changed later.");
+  await confirm({ action, details: [...details, ...more, ...authorLines(authors), ...warnings], yes: false });
   await confirm({
     action: `undo the changes of ${authors.length} different authors`,
     yes: authors.length < 2,
@@ -237,6 +252,16 @@ function isRejectedAtOnce(failure: Error, journal: Journal): boolean {
   return isUntouched && (code === exitCode.forbidden || code === exitCode.usage);
 }
 
+/** The user has just read these keys, so the usual advice to authenticate would be wrong. */
+function explainRejection(failure: Error, { command }: PlanRun): Error {
+  const error = failure as MetaStoreError;
+  if (error.etcdCode !== "permissionDenied" || !undoCommands.includes(command)) return failure;
+  return new ExplainedError(error, {
+    why: "you may read the keys of this plan, but not write all of them; nothing was written",
+    hint: `to restore only your own keys, add a prefix that you may write to the ${command} command`,
+  });
+}
+
 function explainFailure(
   failure: Error,
   journal: Journal,
@@ -249,14 +274,6 @@ function explainFailure(
   const nextStep = kept === undefined ? again : `write the remaining keys with: ${resumeText(kept)}`;
   const hasDeleted = undoCommands.includes(command) && isQuotaError(failure) && unknown === 0;
   return stoppedError(failure, journal, nextStep, signalled, hasDeleted ? FULL_QUOTA_REMEDY : undefined);
-}
-
-function writesOf(journal: Journal): Writes | undefined {
-  const { firstRevision: from, revision: to, transactions: transactionCount, plan } = journal;
-  if (from === undefined || to === undefined) return undefined;
-  const counts = journal.counts();
-  const keyCount = counts.create + counts.overwrite + counts.delete;
-  return { from, to, transactionCount, keyCount, hasStamps: plan.base.timelineId !== undefined };
 }
 
 function overwriteHintOf(command: string, overwriteCommand: string | undefined): string {

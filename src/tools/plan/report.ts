@@ -11,6 +11,7 @@ import { keyText, quotedKey, toJsonField, toLine } from "../cli/output/escape.ts
 import type { JsonRecord } from "../cli/output/json-records.ts";
 import { ListPrinter } from "../cli/output/list-printer.ts";
 import type { Output } from "../cli/output/output.ts";
+import type { Writes } from "../cli/output/undo-hint.ts";
 import type { Confirmation } from "../cli/terminal/confirm.ts";
 import { unifiedDiff } from "../cli/terminal/unified-diff.ts";
 import type { Journal, Outcome } from "./journal.ts";
@@ -40,6 +41,8 @@ const countFields: Record<Outcome, string> = {
   unknown: "unknown",
   pending: "pending",
 };
+
+const DOUBT = "the restored value may be a part of the mistake";
 
 const skipReasons: Partial<Record<Outcome, string>> = {
   leased: "it belongs to the owner of a lease",
@@ -96,7 +99,8 @@ function printDiff(out: Output, step: Step): Promise<void> {
   const [before, after] = [step.before, step.after].map((value) =>
     value === undefined ? value : toBytes(value),
   );
-  return out.bytes(unifiedDiff({ key, before, after }, out));
+  const doubt = step.isWantedSelected ? `Key ${keyText(key)}: ${DOUBT}\n` : "";
+  return out.bytes(doubt + unifiedDiff({ key, before, after }, out));
 }
 
 /**
@@ -137,13 +141,13 @@ export function questionFor(steps: Iterable<Step>, place = ""): Omit<Confirmatio
   };
 }
 
-function stepLine({ action, key, before, after, laterAuthor }: Step): string {
+function stepLine({ action, key, before, after, laterAuthor, isWantedSelected }: Step): string {
   const start = `${label(action)}${keyText(toBytes(key))}`;
   if (!isWrite(action))
     return `${start}: ${skipReasons[action]}${laterAuthor === undefined ? "" : `, by ${laterAuthor}`}`;
   const values = [before, after].filter((value) => value !== undefined);
   const offset = excerptOffsetOf(before, after);
-  return `${start}: ${values.map((value) => excerptOf(value, offset)).join(" -> ")}`;
+  return `${start}: ${values.map((value) => excerptOf(value, offset)).join(" -> ")}${isWantedSelected ? ` (${DOUBT})` : ""}`;
 }
 
 function resourceText(action: string, { resource, namespace }: KubernetesObject): string {
@@ -168,7 +172,7 @@ function excerptOf(value: ByteString, offset: number): string {
   // A cut within a character decodes to U+FFFD.
   const rest = bytes.toString("utf8", offset, offset + 4 * SHOWN_VALUE_CHARACTERS).replace(/^\uFFFD+/, "");
   const shown = Buffer.from([...rest].slice(0, SHOWN_VALUE_CHARACTERS).join(""));
-  return `${offset > 0 ? "..." : ""}"${toLine(shown)}"${offset + shown.length < value.length ? "..." : ""}`;
+  return `"${offset > 0 ? "..." : ""}${toLine(shown)}${offset + shown.length < value.length ? "..." : ""}"`;
 }
 
 /**
@@ -204,6 +208,15 @@ export async function printReport(
   if (out.isJson) return out.format === "jsonl" ? out.record(totals) : list.end(totals);
   await out.line(countsText(counts));
   if (revision !== null) out.remark(`rev ${revision}`);
+}
+
+/** Returns what a plan has written, for the command that undoes it. */
+export function writesOf(journal: Journal): Writes | undefined {
+  const { firstRevision: from, revision: to, transactions: transactionCount, plan } = journal;
+  if (from === undefined || to === undefined) return undefined;
+  const counts = journal.counts();
+  const keyCount = counts.create + counts.overwrite + counts.delete;
+  return { from, to, transactionCount, keyCount, hasStamps: plan.base.timelineId !== undefined };
 }
 
 /** Names the first keys with an outcome, as in `"a", "b" and 3 more`. */

@@ -2,7 +2,8 @@
 
 import { Chalk } from "chalk";
 import { countText } from "../../lib/text/format.ts";
-import { type ChangeSet, changeCountOf, changeSetId } from "../../lib/undo/index.ts";
+import { type ChangeSet, changeCountOf, changeSetId, type RepetitionFilter } from "../../lib/undo/index.ts";
+import { shellWord } from "../cli/output/escape.ts";
 import { ListPrinter } from "../cli/output/list-printer.ts";
 import type { Output } from "../cli/output/output.ts";
 import { noteText } from "../cli/output/stamp-text.ts";
@@ -25,6 +26,8 @@ export interface ListLimits {
   readonly changes: number;
   /** If true, the sets that are partial at the end are listed even beyond the limit. A job that is still running is among them. */
   readonly addsPartialSets: boolean;
+  /** Decides which complete sets are listed. Without it, all are. */
+  readonly repetitions: RepetitionFilter | undefined;
 }
 
 /** Returns the number of listed sets. */
@@ -47,7 +50,10 @@ export async function printChangeSets(
     }
   };
   while (!reader.isDone && foundCount < limits.sets && reader.changeCount < limits.changes)
-    await print(await reader.readMore(), limits.sets);
+    await print(
+      (await reader.readMore()).filter((set) => limits.repetitions?.shows(set) !== false),
+      limits.sets,
+    );
   const isSearchCut = !reader.isDone && foundCount < limits.sets;
   await print(reader.partialSets(), limits.addsPartialSets ? Number.POSITIVE_INFINITY : limits.sets);
   progress.clear();
@@ -58,10 +64,19 @@ export async function printChangeSets(
     out.notice(
       `Left out ${countText(reader.leasedCount, "change")} to keys with leases; --keys lists them too.`,
     );
+  reportRepetitions(out, limits.repetitions);
   if (isSearchCut)
     out.notice(`Searched back to ${searchedText(reader)}; to search further, add --since 1d or --limit 0.`);
   else if (more) out.remark("there are older changes; add --limit 0 to list all");
   return printedCount;
+}
+
+/** Says whose sets were hidden, and how to see them. */
+export function reportRepetitions(out: Output, repetitions: RepetitionFilter | undefined): void {
+  for (const [author, count] of repetitions?.hiddenCounts ?? [])
+    out.notice(
+      `Left out ${countText(count, "more small change set")} of one author; to list them, add --by ${shellWord(author)}`,
+    );
 }
 
 /** Returns how far back a search has come. */

@@ -1,12 +1,12 @@
 /** Lets the user of `undo` choose one of the recent change sets on a terminal. */
 
-import { type ChangeSet, changeCountOf, changeSetId } from "../../lib/undo/index.ts";
+import { type ChangeSet, changeCountOf, changeSetId, type RepetitionFilter } from "../../lib/undo/index.ts";
 import { ExitWith, exitCode } from "../cli/errors/exit-codes.ts";
 import type { Output } from "../cli/output/output.ts";
 import { noteText } from "../cli/output/stamp-text.ts";
 import { withClusterName } from "../cli/terminal/cluster-label.ts";
 import type { ProgressLine } from "../cli/terminal/progress.ts";
-import { searchedText } from "./change-set-list.ts";
+import { reportRepetitions, searchedText } from "./change-set-list.ts";
 import type { ChangeSetReader } from "./change-set-reader.ts";
 import { headlineOf, periodText, sampleText } from "./change-set-text.ts";
 import { gapText } from "./omissions.ts";
@@ -23,18 +23,22 @@ export async function pickChangeSet(
   out: Output,
   reader: ChangeSetReader,
   progress: ProgressLine,
+  repetitions: RepetitionFilter | undefined,
 ): Promise<ChangeSet | undefined> {
   const prompts = await import("@clack/prompts");
   const complete: ChangeSet[] = [];
   for (;;) {
     const [knownCount, knownGapCount] = [complete.length, reader.gaps.length];
-    await search(reader, complete);
+    await search(reader, complete, repetitions);
     progress.clear();
     for (const gap of reader.gaps.slice(knownGapCount))
       out.notice(`The changes ${gapText(gap)} cannot be read.`);
     const sets = [...complete, ...reader.partialSets()];
     if (sets.length === 0 && reader.isDone) return undefined;
 
+    reportRepetitions(out, repetitions);
+    if (!reader.isDone && knownCount === 0)
+      out.notice("To shorten the list, add a prefix, --by AUTHOR or --note WORDS.");
     const options = sets.map(optionOf);
     if (!reader.isDone)
       options.push({
@@ -43,7 +47,7 @@ export async function pickChangeSet(
         hint: `searched back to ${searchedText(reader)}`,
       });
     const choice = await prompts.select({
-      message: withClusterName("Which change do you want to undo? You will see the plan first."),
+      message: withClusterName("Undo which change? The plan is shown first."),
       options,
       // After another search, the cursor is on the first set that it has found.
       initialValue: Math.min(knownCount, options.length - 1),
@@ -55,11 +59,15 @@ export async function pickChangeSet(
   }
 }
 
-async function search(reader: ChangeSetReader, complete: ChangeSet[]): Promise<void> {
+async function search(
+  reader: ChangeSetReader,
+  complete: ChangeSet[],
+  repetitions: RepetitionFilter | undefined,
+): Promise<void> {
   const endMs = performance.now() + SEARCH_MS;
   const wantedCount = complete.length + SEARCH_SETS;
   while (!reader.isDone && complete.length < wantedCount && performance.now() < endMs)
-    for (const set of await reader.readMore()) complete.push(set);
+    for (const set of await reader.readMore()) if (repetitions?.shows(set) !== false) complete.push(set);
 }
 
 function optionOf(set: ChangeSet, index: number) {

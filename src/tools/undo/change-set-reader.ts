@@ -1,7 +1,7 @@
 /** Finds the change sets of a selection, newest first, for `log` and `undo`. */
 
 import type { Gap } from "../../lib/change-log/index.ts";
-import { type ChangeSet, ChangeSetGrouper } from "../../lib/undo/index.ts";
+import { type ChangeSet, ChangeSetGrouper, PAUSE_MS_MAX } from "../../lib/undo/index.ts";
 import type { ChangePage, PastReader } from "./past-reader.ts";
 import type { Period, Selection } from "./selection.ts";
 
@@ -49,7 +49,10 @@ export class ChangeSetReader {
       const { done, value: page } = await this.#pages.next();
       if (done) {
         this.isDone = true;
-        return [...complete, ...this.#grouper.remaining(false)];
+        return [
+          ...complete,
+          ...this.#grouper.remaining(false).map((set) => ({ ...set, isPartial: this.#mayBeCut(set) })),
+        ];
       }
       this.#addPage(page, complete);
       if (!page.endsWithinRevision) return complete;
@@ -64,6 +67,12 @@ export class ChangeSetReader {
   /** Ends the query. Against etcd, that closes its watch. */
   async close(): Promise<void> {
     await this.#pages.return();
+  }
+
+  /** Returns whether a set begins so soon after --since, or after the start of the history, that it may have earlier changes. */
+  #mayBeCut({ stamp: { time } }: ChangeSet): boolean {
+    const startMs = Math.max(this.#selection.since?.getTime() ?? 0, this.gaps.at(-1)?.toTimeMs ?? 0);
+    return time !== undefined && Math.abs(Date.parse(time) - startMs) <= PAUSE_MS_MAX;
   }
 
   #addPage({ changes, gap, excluded }: ChangePage, complete: ChangeSet[]): void {

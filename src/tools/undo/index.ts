@@ -1,6 +1,7 @@
 /** Finds past changes and states, and plans how to undo them. See DESIGN.md. */
 
 export type { PastKeys } from "./change.ts";
+export { findWholeSet } from "./change-set-bounds.ts";
 export { printChangeSets } from "./change-set-list.ts";
 export { pickChangeSet } from "./change-set-picker.ts";
 export { ChangeSetReader } from "./change-set-reader.ts";

@@ -6,10 +6,13 @@ import { changeSetId } from "../../lib/undo/index.ts";
 import type { Connected } from "../cli/base-command.ts";
 import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
 import { noteFlag } from "../cli/flags.ts";
-import { quotedKey } from "../cli/output/escape.ts";
+import { quotedKey, shellWord } from "../cli/output/escape.ts";
 import type { Output } from "../cli/output/output.ts";
+import { withProgramName } from "../cli/program-name.ts";
 import { canPrompt, confirm } from "../cli/terminal/confirm.ts";
 import { PlanCommand, planFlags } from "../plan/index.ts";
+import { findPredecessors, type Predecessors } from "./change-set-bounds.ts";
+import { localTimeText } from "./change-set-text.ts";
 import { gapError, gapText, omissionFields, reportStart, reportUnstamped } from "./omissions.ts";
 import { PastReader } from "./past-reader.ts";
 import { planRevert } from "./revert.ts";
@@ -53,7 +56,8 @@ export abstract class RevertCommand extends PlanCommand {
   ): Promise<void> {
     const pastReader = new PastReader(connected.client, out);
     const selection = await resolveSelection(pastReader, given);
-    const options = { overwritesConflicts: flags.overwrite };
+    const predecessors = await findPredecessors(pastReader, selection);
+    const options = { overwritesConflicts: flags.overwrite, precedingGap: predecessors.gap };
     const { plan, authors, span, gaps } = await planRevert(
       pastReader,
       selection,
@@ -72,6 +76,7 @@ export abstract class RevertCommand extends PlanCommand {
       note: flags.message ?? `${command} ${id ?? spanText(span)}`,
       fields: { fromRevision: span.from, toRevision: span.to, ...(gaps.length > 0 && omissionFields(gaps)) },
       authors,
+      warnings: predecessorLines(given, predecessors).map((line) => withProgramName(this.hintFor(line))),
       overwriteCommand: id && `${commandLineFor(given, command, id)} --overwrite`,
     });
   }
@@ -99,7 +104,21 @@ async function acceptGaps(
   if (flags["skip-gaps"]) for (const line of details) out.notice(line);
   else if (flags.yes || !canPrompt())
     throw gapError(missing, "to undo the changes that can be read, add --skip-gaps");
-  else await confirm({ action: "make a plan without those changes", details, yes: false });
+  else await confirm({ action: "leave those out", details, yes: false });
+}
+
+/** Returns the warning for a change set that may be only the end of the mistake. */
+function predecessorLines(given: SelectionArguments, { earlier, gap }: Predecessors): string[] {
+  if (gap !== undefined)
+    return [`The change set may have begun earlier, but the changes ${gapText(gap)} can no longer be read.`];
+  if (earlier?.time === undefined) return [];
+  // A single revision without a note is usually meant exactly.
+  if (earlier.note === undefined && given.changeSet?.from === given.changeSet?.to) return [];
+  const filter = earlier.note === undefined ? ["--by", earlier.author ?? ""] : ["--note", earlier.note];
+  return [
+    `Not included: earlier changes with the same author and note, the last at ${localTimeText(earlier.time)}.`,
+    `To list them: ${commandLineFor(given, "log")} ${filter.map(shellWord).join(" ")}`,
+  ];
 }
 
 function nothingSelectedError({ prefixes }: SelectionArguments): CommandError {

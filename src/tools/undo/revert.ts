@@ -11,6 +11,8 @@ import {
   isSameState,
   type KeyEvent,
   lastRuns,
+  originOf,
+  PAUSE_MS_MAX,
   type Present,
   planRevert as planSteps,
   type RevertOptions,
@@ -22,6 +24,11 @@ import { excludedError } from "./omissions.ts";
 import type { PastReader } from "./past-reader.ts";
 import type { Period, Selection } from "./selection.ts";
 import { authorOf, LeaseReader, type UndoPlan, UndoPlanBuilder } from "./undo-plan.ts";
+
+export interface PlanOptions extends RevertOptions {
+  /** Revisions directly before a change set, in which it may have begun. */
+  readonly precedingGap?: Gap | undefined;
+}
 
 export interface RevertPlan extends UndoPlan {
   /** The first and the last selected revision, or undefined if no change is selected. */
@@ -35,12 +42,12 @@ export async function planRevert(
   pastReader: PastReader,
   selection: Selection,
   spillFile: SpillFile,
-  options: RevertOptions = { overwritesConflicts: false },
+  options: PlanOptions = { overwritesConflicts: false },
 ): Promise<RevertPlan> {
   const period = await pastReader.periodOf(selection);
   const base = { ...(await readBase(pastReader.client, selection.keys.ranges[0])), revision: period.latest };
   const facts = new RevertFacts(pastReader, selection, spillFile);
-  await facts.readSelected(period);
+  await facts.readSelected(period, options.precedingGap);
   await facts.readPresent();
   // The deletions are read after the keys, because a missing key may have been deleted in the meantime.
   await facts.readDeletions();
@@ -72,14 +79,18 @@ class RevertFacts {
     this.#leases = new LeaseReader(pastReader.client);
   }
 
-  async readSelected(period: Period): Promise<void> {
+  async readSelected(period: Period, precedingGap: Gap | undefined): Promise<void> {
     const selection = this.#selection;
     const query = { ...period, ...selection.filters, keys: selection.keys, hasPrevious: true };
     for await (const { changes, gap, excluded } of this.#pastReader.readChanges(query)) {
       for (const prefix of excluded) throw excludedError(prefix);
       for (const change of changes) {
         if (!selection.includes(change, period) || this.#changeSet?.accept(change) === false) continue;
-        this.#add(change, "selected", this.#isBeforeSelected(change, period));
+        this.#add(
+          change,
+          "selected",
+          this.#isBeforeSelected(change, period) || this.#followsUnreadPart(change, precedingGap),
+        );
         // The changes arrive newest first.
         this.span = { from: change.revision, to: this.span?.to ?? change.revision };
         this.#needsDeletions ||= change.after === undefined || hasLease(change.after);
@@ -136,6 +147,19 @@ class RevertFacts {
     // A change set leaves out its author's leases on purpose.
     if (this.#changeSet !== undefined && hasLease(before)) return false;
     return this.#selection.includes({ after: before, stamp }, period);
+  }
+
+  /** Returns whether a change has replaced a version that its change set wrote in a gap, before the set's first readable revision. */
+  #followsUnreadPart({ before, beforeStamp }: Change, gap: Gap | undefined): boolean {
+    const first = this.#selection.changeSetStamp;
+    if (gap === undefined || before === undefined || first === undefined || beforeStamp === undefined)
+      return false;
+    if (before.modRevision > gap.to || originOf(beforeStamp) !== originOf(first)) return false;
+    // Without a note, only the time distinguishes the set from its author's earlier work.
+    return (
+      first.note !== undefined ||
+      Date.parse(first.time ?? "") - Date.parse(beforeStamp.time ?? "") <= PAUSE_MS_MAX
+    );
   }
 
   async #readStates(runs: readonly Run[]): Promise<void> {

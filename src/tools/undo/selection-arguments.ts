@@ -45,9 +45,10 @@ export async function resolveSelection(
   if (changeSet === undefined) return new Selection(keys, flags);
 
   const revisions = { ...flags, rev: `${changeSet.from}..${changeSet.to}` };
-  // All changes of one revision have the same author and note, so there is nothing to filter.
-  if (changeSet.from === changeSet.to) return new Selection(keys, revisions);
-  return new Selection(keys, revisions, await firstStampOf(pastReader, changeSet));
+  const stamp = await firstStampOf(pastReader, keys, changeSet);
+  // A single revision needs no stamp to be selected, so the command can give its own reason if it finds nothing.
+  if (stamp === undefined && changeSet.from < changeSet.to) throw unknownSetError(changeSet);
+  return new Selection(keys, revisions, stamp);
 }
 
 /** Narrows a set that spans all keys to the user's permissions. A prefix that the user may not read stays an error. */
@@ -58,25 +59,28 @@ async function withinPermissions(client: MetaStoreClient, keys: KeySet): Promise
   return first === undefined ? keys : { ...keys, ranges: [first, ...others] };
 }
 
-async function firstStampOf(pastReader: PastReader, changeSet: ChangeSetSpan): Promise<JsonStamp> {
-  // The first revision need not have a key under the given prefixes.
-  const keys = await withinPermissions(pastReader.client, keySetOf([]));
+async function firstStampOf(
+  pastReader: PastReader,
+  keys: KeySet,
+  changeSet: ChangeSetSpan,
+): Promise<JsonStamp | undefined> {
+  const isSingle = changeSet.from === changeSet.to;
   const { from, to, latest } = await pastReader.periodOf(
     new Selection(keys, { rev: String(changeSet.from) }),
   );
-  if (changeSet.to > latest) throw unknownSetError(changeSet);
-  for await (const { changes, gap } of pastReader.readChanges({
-    keys,
-    from,
-    to,
-    keysOnly: true,
-    expectedCount: 1,
-  })) {
-    const [first] = changes;
-    if (first !== undefined) return first.stamp;
-    if (gap !== undefined) throw gapError([gap]);
+  if (changeSet.to > latest) return undefined;
+  // The first revision of several need not have a key under the given prefixes.
+  for (const searched of isSingle
+    ? [keys]
+    : [keys, await withinPermissions(pastReader.client, keySetOf([]))]) {
+    const query = { keys: searched, from, to, keysOnly: true, expectedCount: 1 };
+    for await (const { changes, gap } of pastReader.readChanges(query)) {
+      const [first] = changes;
+      if (first !== undefined) return first.stamp;
+      if (gap !== undefined) throw gapError([gap]);
+    }
   }
-  throw unknownSetError(changeSet);
+  return undefined;
 }
 
 function unknownSetError(changeSet: ChangeSetSpan): CommandError {

@@ -118,6 +118,48 @@ describe("metastore undo", function () {
     assert.deepEqual(await contents(), { a: "one", b: "fixed", c: "good", e: "three" });
   });
 
+  it("undoes the whole of a set although --since cuts off its beginning", async function () {
+    skipIf(this, !PseudoTerminal.isPossible && "requires python3 to create a pseudo-terminal");
+    await root.put("config/a", "BAD", { note: "long" });
+    const firstMs = Date.now();
+    // Commit times advance about once a second, and --since must fall between the two writes.
+    await until(() => Date.now() - firstMs > 2_000, "two seconds have passed");
+    const { revision } = await root.put("config/b", "BAD", { note: "long" });
+    const since = (await root.commitTimes([revision]))[0]!.toISOString();
+    const command = [
+      process.execPath,
+      join(await buildCli(), "bin/run.js"),
+      "undo",
+      "--note",
+      "long",
+      "--since",
+      since,
+    ];
+    const terminal = PseudoTerminal.run(command, { env: environment(), columns: 160 });
+    await terminal.shows("or earlier");
+    terminal.type("\r");
+    await terminal.shows("Continue?");
+    terminal.type("y");
+    await terminal.end();
+    assert.deepEqual(await contents(), { a: "good", b: "good", c: "good" });
+  });
+
+  it("warns if an ID covers only the end of the changes with its note", async () => {
+    await root.put("config/a", "BAD", { note: "halves" });
+    const { revision } = await root.put("config/b", "BAD", { note: "halves" });
+    assert.match(
+      (await run(`undo ${revision} --yes`)).stderr,
+      /Not included: earlier changes.*log --note halves/s,
+    );
+  });
+
+  it("names a restored value that the set itself wrote before the history starts", async () => {
+    await root.put("config/a", "BAD", { note: "cut" });
+    await root.kv.compact((await root.kv.range("a")).header.revision, { forget: true });
+    const { revision } = await root.put("config/a", "WORSE", { note: "cut" });
+    assert.match((await run(`undo ${revision} --yes`, { code: 8 })).stderr, /Check 1 key: config\/a/);
+  });
+
   const mistakes: [command: string, stdin: string][] = [
     ["del config/ --prefix", ""],
     ["del config/a config/b", ""],

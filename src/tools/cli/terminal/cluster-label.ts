@@ -29,5 +29,6 @@ export function withClusterName(question: string): string {
   const isColored = !process.argv.includes("--no-color") && wantsColor(true, process.env);
   const { bold } = new Chalk({ level: isColored ? 1 : 0 });
   const paint = current.color === undefined ? bold : bold[current.color];
-  return `${paint(`[${escapeControls(current.name)}]`)} ${escapeControls(question)}`;
+  // A whole list of endpoints would push the question off the line.
+  return `${paint(`[${escapeControls(current.name.replace(/,.*/s, ", ..."))}]`)} ${escapeControls(question)}`;
 }

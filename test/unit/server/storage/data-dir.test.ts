@@ -60,6 +60,7 @@ describe("DataDir", () => {
       quotaMarker: `${path}/member/quota-full`,
       dataLossMarker: `${path}/member/past-forgotten`,
       changeLog: `${path}/member/changes`,
+      changeLogStart: `${path}/member/changes-start`,
       recoveryMarker: `${path}/member/recovered`,
       instance: `${path}/member/instance`,
       member: `${path}/member`,
