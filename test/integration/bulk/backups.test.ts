@@ -5,7 +5,7 @@ import fs, { existsSync, mkdirSync, readdirSync, readFileSync, watch, writeFileS
 import { syncBuiltinESMExports } from "node:module";
 import { join } from "node:path";
 import { mock } from "node:test";
-import { type MetaStoreClient, op, prefix } from "../../../src/client/index.ts";
+import { type MetaStoreClient, op, prefix, prefix } from "../../../src/client/index.ts";
 import { startCluster, type TestCluster } from "../../../src/testing/index.ts";
 import { exitCode } from "../../../src/tools/cli/errors/exit-codes.ts";
 import { rocksSkipReason } from "../../contract/rocks-module.ts";
@@ -146,10 +146,15 @@ describe("Encrypted backups and export --snapshot", function () {
   });
 
   it("writes no plain value to a temporary file while it exports an encrypted backup", async () => {
+    // Only an export of more than 8 MiB needs a temporary file.
+    for (let index = 0; index < 9; index++)
+      await client.put(`large/${index}`, "a known value".padEnd(2 ** 20));
+    await ok(`snapshot save --encrypt-to ${recipient} @large.age LIVE`);
+    await client.delete(prefix("large/"));
     const write = mock.method(fs, "writeFileSync");
     syncBuiltinESMExports();
     try {
-      assert.match(await ok("export --snapshot @secret.age --identity @key.txt"), /a known value/);
+      assert.match(await ok("export --snapshot @large.age --identity @key.txt"), /a known value/);
     } finally {
       write.mock.restore();
       syncBuiltinESMExports();

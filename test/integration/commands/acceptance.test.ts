@@ -103,7 +103,10 @@ describe("CLI commands against a single server", function () {
     const lines = ["put x 'a b'", "# a remark", "", 'put y "1\\n2"', "get x", "get nokey", "get y --keys"];
     const stopped = await run(["batch"], lines.join("\n"));
     assert.deepEqual([stopped.exitCode, String(stopped.stdout)], [3, "OK\nOK\na b"]);
-    assert.equal(stopped.stderr, 'Error: key "nokey" does not exist\nline 6 failed with exit code 3\n');
+    assert.match(
+      stopped.stderr,
+      /^Error: key "nokey" does not exist\nline 6 failed with exit code 3\nTo undo this: metastore undo .*\d+\+1\n$/,
+    );
     const whole = await run(["batch", "--keep-going"], lines.join("\n"));
     assert.deepEqual([whole.exitCode, String(whole.stdout)], [3, "OK\nOK\na by\n"]);
     const many = await run(["batch"], "get x --keys\n".repeat(100));
@@ -228,7 +231,6 @@ describe("CLI commands against a single server", function () {
       ["--debug put k v", "expected a command, but got --debug", "put the command before its flags; .*"],
       ["help nosuch", 'unknown command "nosuch"', "metastore --help"],
       ["stop", 'unknown command "stop"', "stop a server gracefully with Ctrl-C, .*"],
-      ["undo", 'unknown command "undo"', "metastore revert REV; .*"],
       ["archive log", 'unknown command "archive log"', "metastore log PREFIX, which needs no archive"],
       ["get a --jq .b", "unknown flag --jq", "pipe the output into jq, .*"],
       ["get a --prefx", "unknown flag --prefx", "--prefix"],
