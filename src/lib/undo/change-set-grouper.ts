@@ -3,6 +3,9 @@
  *
  * A set is complete once the search has passed its first change by more than the longest pause. Sets therefore come out in the
  * order of their first changes, and a program that never pauses delays no other set.
+ *
+ * A revision is a set of its own if it has no author, or if kube-apiserver made it for one of its many users. Pauses do not
+ * separate the actions of different people there, so such revisions would otherwise form one endless set.
  */
 
 import type { JsonStamp } from "../api/stamp.ts";
@@ -11,11 +14,13 @@ import {
   type ChangeSet,
   changeCountOf,
   commonFolderOf,
+  isKubernetesWrite,
   isLeaseTraffic,
   originOf,
   PAUSE_MS_MAX,
   SAMPLE_KEYS_MAX,
 } from "./change-set.ts";
+import { routineNameOf } from "./kubernetes-key.ts";
 
 /** Memory for the keys of all open sets, in bytes. A set that does not fit reports only its number of changes. */
 const KEY_BYTES_MAX = 4 * 1024 * 1024;
@@ -25,6 +30,8 @@ const SAMPLE_BYTES = 2_048;
 
 /** A set whose first change may still be unread. */
 interface OpenSet {
+  /** True if the set ends with its revision. */
+  readonly isSingle: boolean;
   from: number;
   readonly to: number;
   stamp: JsonStamp;
@@ -38,72 +45,110 @@ interface OpenSet {
 }
 
 export class ChangeSetGrouper {
-  /** The number of changes that are in no set, because their revisions changed only keys with leases. */
+  /** The number of changes that are in no set, because their revisions changed only keys with leases or routine keys of Kubernetes. */
   leasedCount = 0;
+  /** Whether `leasedCount` includes Kubernetes' leases or events. */
+  hasLeftOutRoutine = false;
+  /** The segments of the prefixes and patterns that the user has given. */
+  readonly #namedSegments: ReadonlySet<string>;
+  /** The sets that get no more changes. Each waits here until the sets that began later are complete. */
+  #closed: ChangeSet[] = [];
   /** The open set of each author and note. */
   readonly #open = new Map<string, OpenSet>();
   #keyBytes = 0;
   #revision = 0;
   #time: string | undefined;
-  /** The set of the current revision, once that revision has changed a key without a lease. */
+  /** The set of the current revision, once one of its changes has decided which set that is. */
   #set: OpenSet | undefined;
   /** The changes of the current revision until then. */
-  #leased: Change[] = [];
-  #leasedBytes = 0;
+  #held: Change[] = [];
+  #heldBytes = 0;
+
+  /** @param patterns - The prefixes and patterns of the search. If one names Kubernetes' leases or events, those are listed too. */
+  constructor(patterns: readonly string[] = []) {
+    this.#namedSegments = new Set(patterns.flatMap((pattern) => pattern.split(/[/*]/)));
+  }
 
   /** Adds the next older change, and returns the sets that are now complete. A deletion needs its `before`, but no change its values. */
   add(change: Change): ChangeSet[] {
     const complete = change.revision === this.#revision ? [] : this.#startRevision(change);
     if (this.#set === undefined) {
-      this.#leased.push(change);
-      this.#leasedBytes += change.key.length + KEY_OVERHEAD_BYTES;
+      this.#held.push(change);
+      this.#heldBytes += change.key.length + KEY_OVERHEAD_BYTES;
       // A revision with too many leased keys to hold is unusual enough to be listed.
-      if (isLeaseTraffic(change) && this.#leasedBytes < KEY_BYTES_MAX) return complete;
-      this.#set = this.#openSetFor(change);
-      for (const held of this.#leased.splice(0)) this.#addTo(this.#set, held);
+      const isUndecided = isLeaseTraffic(change) || isKubernetesWrite(change);
+      if (!isUndecided || this.#heldBytes >= KEY_BYTES_MAX) this.#assignRevision(change);
     } else this.#addTo(this.#set, change);
     return complete;
   }
 
+  /** Adds a set that the caller has found itself. It is returned once the search has passed its first change. */
+  addSet(set: ChangeSet): void {
+    this.#closed.push(set);
+  }
+
   /**
-   * Returns the sets that are still open. Call this between two revisions. More changes may be added afterwards.
+   * Returns the sets that `add` has not returned yet. Call this between two revisions. More changes may be added afterwards.
    *
    * @param isPartial - Whether older changes remain unread.
    */
   remaining(isPartial: boolean): ChangeSet[] {
     this.#endRevision();
-    return newestFirst([...this.#open.values()].map((set) => toChangeSet(set, isPartial)));
+    return newestFirst([
+      ...this.#closed,
+      ...[...this.#open.values()].map((set) => toChangeSet(set, isPartial)),
+    ]);
   }
 
   #startRevision({ revision, stamp: { time } }: Change): ChangeSet[] {
     this.#endRevision();
     this.#revision = revision;
-    // Times advance in steps of about a second, so most revisions cannot end a set.
-    if (time === this.#time && time !== undefined) return [];
+    // Times advance in steps of about a second, so most revisions cannot end an open set.
+    if (time === this.#time && time !== undefined && this.#open.size > 0) return [];
     this.#time = time;
-    const complete: ChangeSet[] = [];
+    let newestOpen = revision;
     for (const [origin, set] of this.#open) {
-      // An unknown time, as with etcd, makes the pause NaN. Each revision is then a set of its own.
+      // An unknown time makes the pause NaN. Each revision is then a set of its own.
       const pauseMs = Date.parse(set.stamp.time ?? "") - Date.parse(time ?? "");
-      if (Math.abs(pauseMs) <= PAUSE_MS_MAX) continue;
-      this.#open.delete(origin);
-      this.#keyBytes -= set.keyBytes;
-      complete.push(toChangeSet(set, false));
+      if (Math.abs(pauseMs) <= PAUSE_MS_MAX) newestOpen = Math.max(newestOpen, set.from);
+      else {
+        this.#open.delete(origin);
+        this.#close(set);
+      }
     }
+    const complete = this.#closed.filter(({ from }) => from > newestOpen);
+    this.#closed = this.#closed.filter(({ from }) => from <= newestOpen);
     return newestFirst(complete);
   }
 
   #endRevision(): void {
-    this.leasedCount += this.#leased.length;
-    this.#leased = [];
-    this.#leasedBytes = 0;
+    const listed = this.#held.find((change) => this.#isListed(change));
+    if (listed !== undefined) this.#assignRevision(listed);
+    if (this.#set?.isSingle) this.#close(this.#set);
+    this.leasedCount += this.#held.length;
+    this.hasLeftOutRoutine ||= this.#held.some(({ key }) => routineNameOf(key) !== undefined);
+    this.#held = [];
+    this.#heldBytes = 0;
     this.#set = undefined;
   }
 
-  /** Returns the set that a revision belongs to, extended to that revision. */
-  #openSetFor({ key, revision, stamp }: Change): OpenSet {
+  #isListed(change: Change): boolean {
+    const routineName = isKubernetesWrite(change) ? routineNameOf(change.key) : undefined;
+    return routineName === undefined ? !isLeaseTraffic(change) : this.#namedSegments.has(routineName);
+  }
+
+  #close(set: OpenSet): void {
+    this.#keyBytes -= set.keyBytes;
+    this.#closed.push(toChangeSet(set, false));
+  }
+
+  /** Chooses the set of the current revision by one of its changes, and extends that set to the revision. */
+  #assignRevision(change: Change): void {
+    const { key, revision, stamp } = change;
     const origin = originOf(stamp);
-    const set = this.#open.get(origin) ?? {
+    const isSingle = stamp.authorKind === undefined || isKubernetesWrite(change);
+    const set = (isSingle ? undefined : this.#open.get(origin)) ?? {
+      isSingle,
       from: revision,
       to: revision,
       stamp,
@@ -116,8 +161,9 @@ export class ChangeSetGrouper {
     };
     set.from = revision;
     set.stamp = stamp;
-    this.#open.set(origin, set);
-    return set;
+    if (!isSingle) this.#open.set(origin, set);
+    this.#set = set;
+    for (const held of this.#held.splice(0)) this.#addTo(set, held);
   }
 
   #addTo(set: OpenSet, change: Change): void {

@@ -7,6 +7,7 @@
 import type { JsonStamp } from "../api/stamp.ts";
 import { countText } from "../text/format.ts";
 import { type Change, type ChangeType, changeTypes, hasLease } from "./change.ts";
+import { parseKubernetesKey, routineNameOf } from "./kubernetes-key.ts";
 
 /** The longest pause within a set. It is short, because two sets can be undone one after the other, but one cannot be split. */
 export const PAUSE_MS_MAX = 10_000;
@@ -34,6 +35,8 @@ export interface ChangeSet extends ChangeSetSpan {
   readonly sample: readonly { readonly key: string; readonly type: ChangeType }[];
   /** True if the search stopped within the set, which may therefore have begun earlier. */
   readonly isPartial: boolean;
+  /** The name of a Kubernetes namespace, if the set is its deletion. Only the CLI finds such sets. */
+  readonly deletedNamespace?: string;
 }
 
 /**
@@ -63,10 +66,15 @@ export function isLeaseTraffic({ before, after }: Pick<Change, "before" | "after
   return hasLease(after ?? before);
 }
 
+/** Returns whether kube-apiserver has probably made a change. It sends no notes, so an undo of its keys does not count. */
+export function isKubernetesWrite({ key, stamp }: Pick<Change, "key" | "stamp">): boolean {
+  return stamp.note === undefined && (parseKubernetesKey(key) ?? routineNameOf(key)) !== undefined;
+}
+
 /** Picks the changes of one set from the changes in its revisions. */
 export class ChangeSetFilter {
   readonly #origin: string;
-  readonly #revisionsWithoutLease = new Set<number>();
+  readonly #revisions = new Set<number>();
 
   /** @param firstStamp - The stamp of the set's first revision. */
   constructor(firstStamp: JsonStamp) {
@@ -76,16 +84,17 @@ export class ChangeSetFilter {
   /** Returns whether a change has the set's author and note. Pass every change to this before calling `hasRevision`. */
   accept(change: Change): boolean {
     if (originOf(change.stamp) !== this.#origin) return false;
-    if (!isLeaseTraffic(change)) this.#revisionsWithoutLease.add(change.revision);
+    if (!isLeaseTraffic(change) && !isKubernetesWrite(change)) this.#revisions.add(change.revision);
     return true;
   }
 
   /**
-   * Returns whether the accepted changes of a revision belong to the set. The author's own locks and registrations do not, as in
-   * the list of sets. If there is nothing else, they are what the user has asked for.
+   * Returns whether the accepted changes of a revision belong to the set. As in the list of sets, the author's own locks and
+   * registrations do not, and neither do the writes of a kube-apiserver with the same address. If there is nothing else, they are
+   * what the user has asked for.
    */
   hasRevision(revision: number): boolean {
-    return this.#revisionsWithoutLease.size === 0 || this.#revisionsWithoutLease.has(revision);
+    return this.#revisions.size === 0 || this.#revisions.has(revision);
   }
 }
 

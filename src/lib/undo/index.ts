@@ -19,6 +19,7 @@ export {
   commonFolderOf,
   durationText,
   effectText,
+  isKubernetesWrite,
   joinChangeSets,
   originOf,
   PAUSE_MS_MAX,
@@ -26,6 +27,15 @@ export {
   SAMPLE_KEYS_MAX,
 } from "./change-set.ts";
 export { ChangeSetGrouper } from "./change-set-grouper.ts";
+export {
+  isOutsideNamespace,
+  isRestoredWithNamespace,
+  KUBERNETES_PREFIX,
+  type KubernetesObject,
+  NAMESPACES_PREFIX,
+  namespaceOfKey,
+  parseKubernetesKey,
+} from "./kubernetes-key.ts";
 export {
   isWrite,
   type KeyAction,

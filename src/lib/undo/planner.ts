@@ -10,6 +10,7 @@
  */
 
 import { hasLease, isSameState, NO_LEASE, type Version } from "./change.ts";
+import { NAMESPACES_PREFIX } from "./kubernetes-key.ts";
 import { type KeyEvent, lastRuns, type Run, wasDeletedAgain } from "./runs.ts";
 
 /**
@@ -140,6 +141,6 @@ export function isWrite(action: string): action is "create" | "overwrite" | "del
  */
 export function writeRankOf({ key, wanted, current }: Restoration): number {
   // Until a namespace exists, kube-apiserver rejects writes to it. No controller can then replace an object that is yet to come.
-  const isMissingNamespace = current === undefined && key.startsWith("/registry/namespaces/");
+  const isMissingNamespace = current === undefined && key.startsWith(NAMESPACES_PREFIX);
   return isMissingNamespace ? Number.MAX_SAFE_INTEGER : (wanted?.createRevision ?? 0);
 }

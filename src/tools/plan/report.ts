@@ -4,6 +4,7 @@ import { isUtf8 } from "node:buffer";
 import type { MetaStoreError } from "../../client/index.ts";
 import { type ByteString, toBytes } from "../../lib/bytes.ts";
 import { countText } from "../../lib/text/format.ts";
+import type { KubernetesObject } from "../../lib/undo/index.ts";
 import { toErrorReport } from "../cli/errors/error-report.ts";
 import { CommandError, type ExitCode, type ExitWith } from "../cli/errors/exit-codes.ts";
 import { ExplainedError } from "../cli/errors/explained-error.ts";
@@ -14,7 +15,7 @@ import type { Output } from "../cli/output/output.ts";
 import type { Confirmation } from "../cli/terminal/confirm.ts";
 import { unifiedDiff } from "../cli/terminal/unified-diff.ts";
 import type { Journal, Outcome } from "./journal.ts";
-import { type KubernetesObject, kubernetesObjectOf } from "./kubernetes-object.ts";
+import { kubernetesObjectOf } from "./kubernetes-object.ts";
 import { isWrite, type Plan, type Step } from "./plan.ts";
 
 /** Maximum number of keys with each action that are listed above a question. */

@@ -82,6 +82,40 @@ describe("ChangeSetGrouper", () => {
       ["0 ann a", "8 ann l@", "16 ann b"],
       ["3 ann changed 1 key", "1 ann changed 1 key"],
     ],
+    [
+      "makes each change by Kubernetes a set",
+      ["0 kube /registry/secrets/a/x", "0 kube /registry/secrets/a/y"],
+      ["2 kube changed 1 key /registry/secrets/a/", "1 kube changed 1 key /registry/secrets/a/"],
+    ],
+    [
+      "groups the changes to Kubernetes' keys that have a note",
+      ["0 ann:undo +/registry/secrets/a/x", "0 ann:undo +/registry/leases/a/y"],
+      ["1+1 ann created 2 keys /registry/"],
+    ],
+    [
+      "keeps Kubernetes' changes out of a set with the same author, and lists the sets by their first changes",
+      ["0 ann /registry/minions/m", "1 ann a", "2 ann /registry/minions/n", "3 ann b"],
+      [
+        "3 ann changed 1 key /registry/minions/",
+        "2+2 ann changed 2 keys",
+        "1 ann changed 1 key /registry/minions/",
+      ],
+    ],
+    [
+      "groups a revision that has other keys besides those of Kubernetes",
+      ["0 ann a", "1 ann /registry/minions/n b"],
+      ["1+1 ann changed 3 keys"],
+    ],
+    [
+      "leaves out what Kubernetes writes all the time",
+      [
+        "/registry/leases/a/x",
+        "+/registry/events/a/x@",
+        "/registry/masterleases/10.0.0.1@",
+        "compact_rev_key",
+      ].map((key) => `0 kube ${key}`),
+      [],
+    ],
   ];
   for (const [behaviour, revisions, expected] of rows)
     it(behaviour, () => assert.deepEqual(setsOf(changesOf(revisions)).map(lineOf), expected));
@@ -100,6 +134,40 @@ describe("ChangeSetGrouper", () => {
     const changes = changesOf(["0 ann a", "0 ann b"]).map((change) => ({ ...change, stamp: {} }));
     assert.deepEqual(setsOf(changes).map(changeSetId), ["2", "1"]);
   });
+
+  it("returns each revision without an author as a set once the next one begins, even if they have the same time", () => {
+    const stamp = { time: new Date(0).toISOString() };
+    const grouper = new ChangeSetGrouper();
+    const changes = changesOf(["0 ann a", "0 ann b", "0 ann c"]).map((change) => ({ ...change, stamp }));
+    assert.deepEqual(
+      changes.map((change) => grouper.add(change).map(changeSetId)),
+      [[], ["3"], ["2"]],
+    );
+    assert.deepEqual(
+      grouper.remaining(true).map((set) => [set.from, set.isPartial]),
+      [[1, false]],
+    );
+  });
+
+  const patternRows: [pattern: string, ids: string[]][] = [
+    ["/registry/", []],
+    ["/registry/leases/", ["1"]],
+    ["*/events/*", ["2"]],
+    ["*/my-events", []],
+    ["compact_rev_key", ["3"]],
+  ];
+  for (const [pattern, ids] of patternRows)
+    it(`lists ${ids.length} of Kubernetes' routine changes for ${pattern}`, () => {
+      const grouper = new ChangeSetGrouper([pattern]);
+      const changes = changesOf([
+        "0 kube /registry/leases/a/x",
+        "0 kube +/registry/events/a/x@",
+        "0 kube compact_rev_key",
+      ]);
+      const sets = [...changes.flatMap((change) => grouper.add(change)), ...grouper.remaining(false)];
+      assert.deepEqual(sets.map(changeSetId), ids);
+      assert.equal(grouper.leasedCount, 3 - ids.length);
+    });
 
   it("separates two unverified names at one address", () => {
     const changes = changesOf(["0 ann a", "0 ann b"]).map((change) => ({
@@ -142,6 +210,10 @@ describe("ChangeSetFilter", () => {
       selectedRevisions(["0 ann:x a", "0 bob:x a", "0 ann b", "0 ann:x l@", "0 ann:x c"]),
       [1, 5],
     );
+  });
+
+  it("leaves out the changes of a kube-apiserver that has the same author", () => {
+    assert.deepEqual(selectedRevisions(["0 ann a", "0 ann /registry/minions/n", "0 ann b"]), [1, 3]);
   });
 
   it("selects keys with leases if the set has no others", () => {

@@ -34,6 +34,7 @@ const PERIOD_MARGIN_MS = 10 * 60_000;
 
 interface SearchOptions extends SetConditions {
   readonly limit: number;
+  readonly prefix?: string | undefined;
   readonly before?: number | undefined;
 }
 
@@ -62,7 +63,7 @@ export async function searchChangeSets(
     meetsConditions(set, query) ||
     (query.before !== undefined && isWithinPause(set.endTime, pageTime));
 
-  const grouper = new ChangeSetGrouper();
+  const grouper = new ChangeSetGrouper([query.prefix ?? ""]);
   const { complete, next } = await group(request, pages, grouper, isWanted);
   const { isCutOff, ...times } = await endOf(request, pages, next, period.sinceMs);
   const open = grouper.remaining(isCutOff).map((set) => ({
