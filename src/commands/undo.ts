@@ -1,5 +1,6 @@
 /** Implements `metastore undo`, which lets the user choose a change set and reverts it. */
 
+import { Flags } from "@oclif/core";
 import { UsageError } from "../lib/errors.ts";
 import { limits } from "../lib/limits.ts";
 import type { ChangeSet } from "../lib/undo/index.ts";
@@ -26,6 +27,8 @@ export default class Undo extends RevertCommand {
 
 Each entry is a change set: the changes that one author made with one note, with pauses of at most 10 seconds. In a script, pass the ID that "metastore log" prints, and --yes. To undo several sets at once, or changes to users and roles, use revert.
 
+The deletion of a Kubernetes namespace is one change set. Undoing it restores the namespace's objects, except for pods, events and leases.
+
 ${keptHelp}`;
   static override examples = [
     "<%= config.bin %> <%= command.id %>",
@@ -33,6 +36,7 @@ ${keptHelp}`;
     "<%= config.bin %> <%= command.id %> 4711+139 --dry-run",
     "<%= config.bin %> <%= command.id %> 4711+139 --yes -m 'bad deploy'",
     "<%= config.bin %> <%= command.id %> 4711 config/ --overwrite",
+    "<%= config.bin %> <%= command.id %> --kubernetes-namespace shop",
   ];
   static override args = {
     target: keyArgument({
@@ -41,23 +45,45 @@ ${keptHelp}`;
         "The ID of a change set, prefixes, or an ID followed by prefixes. Default: all keys that you may read.",
     }),
   };
-  static override flags = { prefix, since, by, note, match, exclude, deleted, ...revertFlags };
+  static override flags = {
+    prefix,
+    since,
+    by,
+    note,
+    match,
+    exclude,
+    deleted,
+    "kubernetes-namespace": Flags.string({
+      description:
+        "Undo the latest deletion of this Kubernetes namespace. If Namespace objects are encrypted, also pass the revisions of the deletion as FIRST..LAST.",
+      helpValue: "<name>",
+      exclusive: ["since", "by", "note", "match", "deleted"],
+    }),
+    ...revertFlags,
+  };
 
   protected override async execute(): Promise<void> {
     const { args, flags } = await this.parse(Undo);
     const out = this.outputFor(flags);
     // An ID says when the changes were made, so --since does not turn it into a prefix here.
     const given = parseSelectionArguments(args.target ?? [], { ...flags, since: undefined });
-    if (given.changeSet === undefined && (flags.yes || !canPrompt())) {
+    const hasNamespace = flags["kubernetes-namespace"] !== undefined;
+    if (hasNamespace && (given.changeSet !== undefined || given.prefixes.length > 0))
+      throw new UsageError(
+        "--kubernetes-namespace takes no ID or prefix",
+        "to undo an earlier deletion, pass only its ID",
+      );
+    const isChosen = hasNamespace || given.changeSet !== undefined;
+    if (!isChosen && (flags.yes || !canPrompt())) {
       throw new UsageError(
         `the change set to undo is not specified, and ${flags.yes ? "--yes turns off the list" : "there is no terminal to choose one on"}`,
         `"${commandLineFor(given, "log")}" prints the IDs; then run "${commandLineFor(given, "undo", "ID")} --yes"`,
       );
     }
     const connected = await this.connect(flags, { maxResponseBytes: limits.bulkResponseBytesMax });
-    const changeSet =
-      given.changeSet ??
-      (await choose(connected, out, { ...given, flags: { ...given.flags, since: flags.since } }));
+    const changeSet = isChosen
+      ? given.changeSet
+      : await choose(connected, out, { ...given, flags: { ...given.flags, since: flags.since } });
     await this.revert("undo", { ...given, changeSet }, flags, { connected, out });
   }
 }

@@ -54,9 +54,10 @@ export async function printChangeSets(
 
   const more = !reader.isDone || foundCount > printedCount;
   await list.end({ more, leased: reader.leasedCount, ...omissionFields(reader.gaps) });
+  const routine = reader.hasLeftOutRoutine ? " and to Kubernetes' leases and events" : "";
   if (reader.leasedCount > 0 && !out.isJson)
     out.notice(
-      `Left out ${countText(reader.leasedCount, "change")} to keys with leases; --keys lists them too.`,
+      `Left out ${countText(reader.leasedCount, "change")} to keys with leases${routine}; --keys lists them too.`,
     );
   if (isSearchCut)
     out.notice(`Searched back to ${searchedText(reader)}; to search further, add --since 1d or --limit 0.`);

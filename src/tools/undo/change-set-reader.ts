@@ -2,6 +2,7 @@
 
 import type { Gap } from "../../lib/change-log/index.ts";
 import { type ChangeSet, ChangeSetGrouper } from "../../lib/undo/index.ts";
+import { NamespaceSets } from "./namespace-sets.ts";
 import type { ChangePage, PastReader } from "./past-reader.ts";
 import type { Period, Selection } from "./selection.ts";
 
@@ -19,12 +20,17 @@ export class ChangeSetReader {
   readonly #selection: Selection;
   readonly #period: Period;
   readonly #pages: AsyncGenerator<ChangePage, void>;
-  readonly #grouper = new ChangeSetGrouper();
+  readonly #grouper: ChangeSetGrouper;
+  readonly #namespaces: NamespaceSets;
 
   constructor(pastReader: PastReader, selection: Selection, period: Period) {
     this.#pastReader = pastReader;
     this.#selection = selection;
     this.#period = period;
+    this.#grouper = new ChangeSetGrouper(selection.keys.patterns);
+    this.#namespaces = new NamespaceSets(pastReader, selection.keys, period.latest, (set) =>
+      this.#grouper.addSet(set),
+    );
     this.#pages = pastReader.readChanges({
       ...period,
       ...selection.filters,
@@ -42,6 +48,11 @@ export class ChangeSetReader {
     return this.#grouper.leasedCount;
   }
 
+  /** Whether `leasedCount` includes Kubernetes' leases or events. */
+  get hasLeftOutRoutine(): boolean {
+    return this.#grouper.hasLeftOutRoutine;
+  }
+
   /** Reads a page, up to the end of a revision. Returns the sets that are now complete, which may be none. */
   async readMore(): Promise<ChangeSet[]> {
     const complete: ChangeSet[] = [];
@@ -51,7 +62,7 @@ export class ChangeSetReader {
         this.isDone = true;
         return [...complete, ...this.#grouper.remaining(false)];
       }
-      this.#addPage(page, complete);
+      await this.#addPage(page, complete);
       if (!page.endsWithinRevision) return complete;
     }
   }
@@ -66,12 +77,15 @@ export class ChangeSetReader {
     await this.#pages.return();
   }
 
-  #addPage({ changes, gap, excluded }: ChangePage, complete: ChangeSet[]): void {
+  async #addPage({ changes, gap, excluded }: ChangePage, complete: ChangeSet[]): Promise<void> {
     for (const prefix of excluded) this.#pastReader.reportExcluded(prefix);
     if (gap !== undefined) this.gaps.push(gap);
     this.changeCount += changes.length;
     this.oldestTime = changes.at(-1)?.stamp.time ?? this.oldestTime;
-    for (const change of changes)
-      if (this.#selection.includes(change, this.#period)) complete.push(...this.#grouper.add(change));
+    for (const change of changes) {
+      if (!this.#selection.includes(change, this.#period) || (await this.#namespaces.absorb(change)))
+        continue;
+      for (const set of this.#grouper.add(change)) complete.push(set);
+    }
   }
 }

@@ -19,7 +19,8 @@ const bytesOf = (key: string): Buffer => toBytes(key as ByteString);
 /** Returns a sentence such as "deploy changed 140 keys under config/", or "alice deleted config/color". */
 export function headlineOf(set: ChangeSet): string {
   const [only] = set.sample;
-  const action = only && changeCountOf(set) === 1 ? changeText(only) : effectWithPlace(set);
+  const action =
+    namespaceText(set) ?? (only && changeCountOf(set) === 1 ? changeText(only) : effectWithPlace(set));
   return set.stamp.authorKind === undefined ? action : `${authorText(set.stamp)} ${action}`;
 }
 
@@ -52,9 +53,10 @@ export function sampleText({ sample, keyCount }: ChangeSet): string {
 export function changeSetRow(set: ChangeSet): string {
   const { stamp, sample, isPartial } = set;
   const changes =
-    sample.length === changeCountOf(set)
+    namespaceText(set) ??
+    (sample.length === changeCountOf(set)
       ? sample.map(changeText).join(", ")
-      : `${effectWithPlace(set)}: ${sampleText(set)}`;
+      : `${effectWithPlace(set)}: ${sampleText(set)}`);
   const fields = [changeSetId(set), stamp.time ?? "-", authorText(stamp), noteText(stamp) || "-", changes];
   return `${fields.join("\t")}${isPartial ? " (may have begun earlier)" : ""}`;
 }
@@ -71,7 +73,12 @@ export function changeSetRecord(set: ChangeSet): JsonRecord {
     ...toJsonField("commonPrefix", bytesOf(set.commonPrefix)),
     sample: set.sample.map(({ type, key }) => ({ type, ...toJsonField("key", bytesOf(key)) })),
     partial: set.isPartial,
+    ...(set.deletedNamespace !== undefined && { deletedNamespace: set.deletedNamespace }),
   };
+}
+
+function namespaceText({ deletedNamespace }: ChangeSet): string | undefined {
+  return deletedNamespace && `deleted the Kubernetes namespace ${keyText(bytesOf(deletedNamespace))}`;
 }
 
 export function changeText({ type, key }: ChangeSet["sample"][number]): string {

@@ -6,6 +6,8 @@ import { type ByteString, EMPTY, fromBytes, keyAfter, OPEN_END, toBytes } from "
 export interface KeySet {
   /** Ranges that contain the keys, and do not overlap. A user needs permission to read only these. */
   readonly ranges: readonly [KeyRange, ...KeyRange[]];
+  /** The prefixes and patterns by which the user has asked for the keys. */
+  readonly patterns?: readonly string[];
   has(key: ByteString): boolean;
   /** Returns true if the set is known to have no key with this prefix. */
   leavesOut(prefix: ByteString): boolean;
@@ -65,6 +67,7 @@ export function keySetOf(prefixes: readonly Buffer[], flags: PatternFlags = {}):
     unwanted.some((pattern) => pattern.last === "" && matches(start, pattern));
   return {
     ranges: [rangeOf(firstStart), ...otherStarts.map(rangeOf)],
+    patterns: [...given, ...(flags.match ?? []).map((each) => fromBytes(each))],
     has: (key) => isUnderPrefix(key) && isWanted(key) && !unwanted.some((pattern) => matches(key, pattern)),
     leavesOut: (start) => isAllUnwanted(start) || !mayHaveWanted(start),
   };

@@ -10,11 +10,17 @@ import { quotedKey } from "../cli/output/escape.ts";
 import type { Output } from "../cli/output/output.ts";
 import { canPrompt, confirm } from "../cli/terminal/confirm.ts";
 import { PlanCommand, planFlags } from "../plan/index.ts";
+import { stepsFor } from "./namespace-deletion.ts";
 import { gapError, gapText, omissionFields, reportStart, reportUnstamped } from "./omissions.ts";
 import { PastReader } from "./past-reader.ts";
 import { planRevert } from "./revert.ts";
 import type { Selection } from "./selection.ts";
-import { commandLineFor, resolveSelection, type SelectionArguments } from "./selection-arguments.ts";
+import {
+  commandLineFor,
+  NamespaceSelection,
+  resolveSelection,
+  type SelectionArguments,
+} from "./selection-arguments.ts";
 
 export const revertFlags = {
   ...planFlags,
@@ -64,6 +70,8 @@ export abstract class RevertCommand extends PlanCommand {
     if (span === undefined) throw gaps.length > 0 ? gapError(gaps) : nothingSelectedError(given);
     await acceptGaps(out, gaps, selection, flags);
 
+    const steps = selection instanceof NamespaceSelection ? stepsFor(selection.deletion) : undefined;
+    if (steps !== undefined) out.notice(steps.before);
     const id = given.changeSet && changeSetId(given.changeSet);
     await this.carryOut(plan, flags, {
       connected,
@@ -74,6 +82,7 @@ export abstract class RevertCommand extends PlanCommand {
       authors,
       overwriteCommand: id && `${commandLineFor(given, command, id)} --overwrite`,
     });
+    if (steps !== undefined && !flags["dry-run"]) out.notice(steps.after);
   }
 }
 

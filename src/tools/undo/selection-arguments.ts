@@ -1,12 +1,26 @@
 /** Turns the arguments of `log`, `revert` and `undo` into a selection, and into the commands that their hints suggest. */
 
 import { allKeys, type MetaStoreClient } from "../../client/index.ts";
-import type { JsonStamp } from "../../lib/api/stamp.ts";
+import { fromBytes } from "../../lib/bytes.ts";
 import { UsageError } from "../../lib/errors.ts";
-import { type ChangeSetSpan, changeSetId, parseChangeSetId } from "../../lib/undo/index.ts";
+import {
+  type ChangeSetSpan,
+  changeSetId,
+  isKubernetesWrite,
+  NAMESPACES_PREFIX,
+  parseChangeSetId,
+} from "../../lib/undo/index.ts";
 import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
 import { keyText, shellWord } from "../cli/output/escape.ts";
+import type { Change } from "./change.ts";
 import { type KeySet, keySetOf } from "./key-set.ts";
+import {
+  deletionsOf,
+  keyOfNamespace,
+  keysOfNamespace,
+  latestDeletionOf,
+  type NamespaceDeletion,
+} from "./namespace-deletion.ts";
 import { gapError } from "./omissions.ts";
 import type { PastReader } from "./past-reader.ts";
 import { Selection, type SelectionFlagValues } from "./selection.ts";
@@ -15,6 +29,21 @@ export interface SelectionArguments {
   readonly prefixes: readonly Buffer[];
   readonly flags: SelectionFlagValues;
   readonly changeSet: ChangeSetSpan | undefined;
+}
+
+/** The selection of the changes that deleted a Kubernetes namespace. */
+export class NamespaceSelection extends Selection {
+  readonly deletion: NamespaceDeletion;
+
+  constructor(deletion: NamespaceDeletion, { prefixes, flags }: SelectionArguments) {
+    const { namespace, from, to } = deletion;
+    // Prefixes, patterns and --deleted may only have served to find the set in a list. They must not restore an empty namespace.
+    const given = keySetOf(prefixes, flags);
+    const isWhole = given.has(fromBytes(keyOfNamespace(namespace)));
+    const within = isWhole ? keySetOf([], { exclude: flags.exclude }) : given;
+    super(keysOfNamespace(namespace, within), { rev: `${from}..${to}` });
+    this.deletion = deletion;
+  }
 }
 
 /**
@@ -41,13 +70,47 @@ export async function resolveSelection(
   given: SelectionArguments,
 ): Promise<Selection> {
   const { prefixes, flags, changeSet } = given;
+  const namespace = flags["kubernetes-namespace"];
+  if (namespace !== undefined)
+    return new NamespaceSelection(await deletionFor(pastReader, namespace, flags), given);
   const keys = await withinPermissions(pastReader.client, keySetOf(prefixes, flags));
   if (changeSet === undefined) return new Selection(keys, flags);
 
   const revisions = { ...flags, rev: `${changeSet.from}..${changeSet.to}` };
   // All changes of one revision have the same author and note, so there is nothing to filter.
   if (changeSet.from === changeSet.to) return new Selection(keys, revisions);
-  return new Selection(keys, revisions, await firstStampOf(pastReader, changeSet));
+  const { first, latest } = await firstChangeOf(pastReader, changeSet);
+  const deletion = await deletionStartedBy(pastReader, first, latest);
+  return deletion ? new NamespaceSelection(deletion, given) : new Selection(keys, revisions, first.stamp);
+}
+
+/** Returns the latest deletion, unless the user has given its revisions because the Namespace objects are encrypted. */
+async function deletionFor(
+  pastReader: PastReader,
+  namespace: string,
+  { rev }: SelectionFlagValues,
+): Promise<NamespaceDeletion> {
+  if (rev === undefined) return latestDeletionOf(pastReader, namespace);
+  const selection = new Selection(keysOfNamespace(namespace), { rev });
+  const { from, to } = await pastReader.periodOf(selection);
+  return { namespace, from, to, stamp: {}, isTerminating: rev.endsWith("..") };
+}
+
+/** Returns the deletion of a namespace that begins with a change. It may have gone on since its ID was printed. */
+async function deletionStartedBy(
+  pastReader: PastReader,
+  first: Change,
+  latest: number,
+): Promise<NamespaceDeletion | undefined> {
+  const { key, revision: from, after } = first;
+  if (!key.startsWith(NAMESPACES_PREFIX) || !isKubernetesWrite(first) || after === undefined)
+    return undefined;
+  for await (const deletion of deletionsOf(pastReader, key.slice(NAMESPACES_PREFIX.length), {
+    from,
+    to: latest,
+  }))
+    if (deletion.from === from) return deletion;
+  return undefined;
 }
 
 /** Narrows a set that spans all keys to the user's permissions. A prefix that the user may not read stays an error. */
@@ -58,7 +121,7 @@ async function withinPermissions(client: MetaStoreClient, keys: KeySet): Promise
   return first === undefined ? keys : { ...keys, ranges: [first, ...others] };
 }
 
-async function firstStampOf(pastReader: PastReader, changeSet: ChangeSetSpan): Promise<JsonStamp> {
+async function firstChangeOf(pastReader: PastReader, changeSet: ChangeSetSpan) {
   // The first revision need not have a key under the given prefixes.
   const keys = await withinPermissions(pastReader.client, keySetOf([]));
   const { from, to, latest } = await pastReader.periodOf(
@@ -73,7 +136,7 @@ async function firstStampOf(pastReader: PastReader, changeSet: ChangeSetSpan): P
     expectedCount: 1,
   })) {
     const [first] = changes;
-    if (first !== undefined) return first.stamp;
+    if (first !== undefined) return { first, latest };
     if (gap !== undefined) throw gapError([gap]);
   }
   throw unknownSetError(changeSet);

@@ -16,6 +16,7 @@ export interface SelectionFlagValues extends PatternFlags {
   readonly by?: readonly string[] | undefined;
   readonly note?: string | undefined;
   readonly deleted?: boolean | undefined;
+  readonly "kubernetes-namespace"?: string | undefined;
 }
 
 /** The revisions that contain the changes of a selection. */

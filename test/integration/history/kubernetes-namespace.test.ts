@@ -1,0 +1,196 @@
+/** Lists and undoes deleted namespaces with the built CLI, after a compaction. The test writes the keys as Kubernetes would. */
+
+import assert from "node:assert/strict";
+import { connect, type MetaStoreClient, prefix } from "../../../src/client/index.ts";
+import {
+  cleanUp,
+  metastore,
+  startTestServer,
+  type TestServer,
+  temporaryFolder,
+} from "../support/cli-process.ts";
+
+const ACTIVE = '{"kind":"Namespace","metadata":{}}';
+const terminating = (step: number) =>
+  `{"kind":"Namespace","metadata":{"deletionTimestamp":"2027"},"step":${step}}`;
+const namespaceKey = (name: string) => `/registry/namespaces/${name}`;
+const objectsOf = (name: string) =>
+  ["configmaps", "services/specs", "example.com/widgets"].map(
+    (resource) => `/registry/${resource}/${name}/web`,
+  );
+const transientsOf = (name: string) =>
+  ["pods", "events", "leases"].map((resource) => `/registry/${resource}/${name}/web`);
+
+describe("metastore undo for a Kubernetes namespace", function () {
+  this.timeout(120_000);
+  let server: TestServer;
+  let client: MetaStoreClient;
+  let stateFolder: string;
+
+  async function run(line: string, code = 0) {
+    const env = {
+      METASTORE_ENDPOINTS: server.endpoint,
+      METASTORE_TIMEOUT: "1m",
+      XDG_STATE_HOME: stateFolder,
+    };
+    const { exitCode, stdout, stderr } = await metastore(line.split(" "), { env });
+    assert.equal(exitCode, code, stderr);
+    return { stdout: stdout.toString(), stderr };
+  }
+  const revision = async () => (await client.kv.range("a")).header.revision;
+  const compact = async () => client.kv.compact(await revision(), { physical: true });
+  const contents = async () =>
+    Object.fromEntries(
+      (await client.kv.range(prefix("/registry/"))).kvs.map((kv) => [kv.keyString(), kv.string()]),
+    );
+  /** Returns the ID and the description of each listed set. */
+  const sets = async (args: string) =>
+    (await run(`log ${args}`)).stdout
+      .trimEnd()
+      .split("\n")
+      .map((line) => line.replace(/\t.*\t/, " "));
+
+  async function create(name: string, value = ACTIVE): Promise<void> {
+    await client.put(namespaceKey(name), value);
+    for (const key of objectsOf(name)) await client.put(key, "old");
+  }
+
+  /** Deletes the objects of a namespace, and returns the first revision of that. */
+  async function terminate(name: string, valueAt = terminating): Promise<number> {
+    for (const key of transientsOf(name)) await client.put(key, "old");
+    await client.put(namespaceKey(name), valueAt(1));
+    const first = await revision();
+    for (const key of [...objectsOf(name), ...transientsOf(name)]) await client.delete(key);
+    await client.put(namespaceKey(name), valueAt(2));
+    return first;
+  }
+
+  before(async () => {
+    stateFolder = temporaryFolder();
+    server = await startTestServer({
+      flags: [
+        "--listen-peer-urls=http://127.0.0.1:0",
+        "--change-log-exclude=/registry/leases/,/registry/events/",
+      ],
+    });
+    client = connect({ endpoints: server.endpoint });
+  });
+  after(() => {
+    client?.destroy();
+    cleanUp();
+  });
+  beforeEach(() => client.delete(prefix("/registry/")));
+
+  it("restores exactly the objects of the namespace, although the change log excludes leases and events", async () => {
+    for (const name of ["specs", "shop"]) await create(name);
+    const others = ["/registry/services/specs/shop/web", "/registry/example.com/regions/specs"];
+    await client.put("/registry/configmaps/specs/web", "the last good value");
+    const expected = await contents();
+    await terminate("specs");
+    for (const key of others) await client.put(key, "during");
+    await client.delete(namespaceKey("specs"));
+    await compact();
+
+    const { stderr } = await run("undo --kubernetes-namespace specs --dry-run");
+    assert.match(stderr, /Restart kube-controller-manager before this undo/);
+    assert.equal(await client.get(namespaceKey("specs")), undefined);
+    await run("undo --kubernetes-namespace specs --yes");
+    assert.deepEqual(await contents(), {
+      ...expected,
+      ...Object.fromEntries(others.map((key) => [key, "during"])),
+    });
+  });
+
+  it("lists a deletion as one set, whose ID restores the whole namespace with the arguments of any list", async () => {
+    await create("listed");
+    const expected = await contents();
+    const first = await terminate("listed");
+    await client.put("/registry/configmaps/busy/a", "during");
+    await client.put("/registry/leases/busy/a", "during");
+    await client.delete(namespaceKey("listed"));
+    const id = `${first}+${(await revision()) - first}`;
+    const deletion = `${id} deleted the Kubernetes namespace listed`;
+
+    assert.deepEqual(await sets(`--rev ${first}..`), [
+      `${first + 8} created /registry/configmaps/busy/a`,
+      deletion,
+    ]);
+    assert.deepEqual(await sets(`--rev ${first + 8}.. /registry/leases/`), [
+      `${first + 9} created /registry/leases/busy/a`,
+    ]);
+    await compact();
+    assert.deepEqual(await sets("/registry/namespaces/ --deleted --limit 1"), [deletion]);
+    await run(`undo ${id} /registry/namespaces/ --deleted --yes`);
+    assert.deepEqual(await contents(), {
+      ...expected,
+      "/registry/configmaps/busy/a": "during",
+      "/registry/leases/busy/a": "during",
+    });
+  });
+
+  it("restores a namespace that is still terminating, and keeps its later changes if the command is repeated", async () => {
+    await create("stuck");
+    const expected = await contents();
+    const first = await terminate("stuck");
+    assert.deepEqual(await sets(`--rev ${first}..`), [`${first}+7 deleted the Kubernetes namespace stuck`]);
+    const { stderr } = await run("undo --kubernetes-namespace stuck --yes");
+    assert.match(stderr, /Stop kube-controller-manager before.*Start kube-controller-manager again/s);
+    assert.deepEqual(await contents(), expected);
+
+    await client.put("/registry/secrets/stuck/later", "new");
+    await run("undo --kubernetes-namespace stuck --yes");
+    assert.deepEqual(await contents(), { ...expected, "/registry/secrets/stuck/later": "new" });
+  });
+
+  it("undoes the latest deletion, and replaces an object that exists again only with --overwrite", async () => {
+    const key = "/registry/configmaps/twice/web";
+    for (const value of ["first", "second"]) {
+      await create("twice");
+      await client.put(key, value);
+      await terminate("twice");
+      await client.delete(namespaceKey("twice"));
+    }
+    await create("twice");
+    await run("undo --kubernetes-namespace twice --yes", 6);
+    assert.equal((await contents())[key], "old");
+    await run("undo --kubernetes-namespace twice --yes --overwrite");
+    assert.equal((await contents())[key], "second");
+  });
+
+  it("asks for the revisions if Namespace objects are encrypted, and then restores the namespace", async () => {
+    const encrypted = (step: number) => `k8s:enc:aescbc:v1:key:${step}`;
+    await create("secret", encrypted(0));
+    const expected = await contents();
+    const first = await terminate("secret", encrypted);
+    await client.delete(namespaceKey("secret"));
+    const last = await revision();
+
+    assert.deepEqual(await sets("--limit 1"), [`${last} deleted ${namespaceKey("secret")}`]);
+    const { stderr } = await run("undo --kubernetes-namespace secret --yes", 1);
+    assert.match(stderr, /is encrypted.*undo FIRST\.\.LAST --kubernetes-namespace secret/s);
+    await run(`undo ${first}..${last} --kubernetes-namespace secret --yes`);
+    assert.deepEqual(await contents(), expected);
+  });
+
+  it("says how far back the history reaches, and writes nothing, if it lacks a deletion or its start", async () => {
+    assert.match(
+      (await run("undo --kubernetes-namespace none --yes", 3)).stderr,
+      /no deletion of the namespace none/,
+    );
+    await create("lost");
+    await terminate("lost");
+    await run("compact now --forget --yes");
+    await client.put("a", "after the compaction");
+    await client.delete(namespaceKey("lost"));
+
+    assert.match(
+      (await run("undo --kubernetes-namespace none --yes", 8)).stderr,
+      /no deletion.*before revision \d+/s,
+    );
+    assert.match(
+      (await run("undo --kubernetes-namespace lost --yes", 8)).stderr,
+      /began in changes that can no longer be read/,
+    );
+    assert.deepEqual(await contents(), {});
+  });
+});
