@@ -1,4 +1,4 @@
-/** Runs the MetaStore cluster of the Kubernetes test, using only the commands that an operator would use. */
+/** Runs the MetaStore or etcd cluster of the Kubernetes tests, using only the commands that an operator would use. */
 
 import { execFile } from "node:child_process";
 import { mkdirSync } from "node:fs";
@@ -30,8 +30,15 @@ export class Store {
   readonly #folder: string;
   readonly #certificates: string;
   readonly #members: readonly Member[];
+  readonly #server: readonly string[];
 
-  private constructor(folder: string, certificates: string, members: readonly Member[]) {
+  private constructor(
+    folder: string,
+    certificates: string,
+    members: readonly Member[],
+    server: readonly string[],
+  ) {
+    this.#server = server;
     this.#folder = folder;
     this.#certificates = certificates;
     this.#members = members;
@@ -39,9 +46,14 @@ export class Store {
 
   /**
    * Chooses the members' names and ports. `certificates` is the folder that `makeCertificates()` writes to;
-   * two clusters may share it.
+   * two clusters may share it. `server` is the command that starts a member.
    */
-  static async prepare(folder: string, size: number, certificates: string): Promise<Store> {
+  static async prepare(
+    folder: string,
+    size: number,
+    certificates: string,
+    server: readonly string[] = metastoreCommand(["serve"]),
+  ): Promise<Store> {
     mkdirSync(folder, { recursive: true });
     const ports = await freePorts(2 * size);
     const members = Array.from({ length: size }, (_, i) => ({
@@ -50,7 +62,7 @@ export class Store {
       peerUrl: `https://${HOST}:${ports[2 * i + 1]}`,
       process: undefined,
     }));
-    return new Store(folder, certificates, members);
+    return new Store(folder, certificates, members, server);
   }
 
   get endpoints(): readonly string[] {
@@ -107,7 +119,7 @@ export class Store {
       "peer-key-file": peer.key,
       "peer-client-cert-auth": true,
     };
-    member.process = new Program(metastoreCommand(["serve", ...argumentsOf(flags)]), {
+    member.process = new Program([...this.#server, ...argumentsOf(flags)], {
       logPath: join(this.#folder, `${name}.log`),
     });
   }

@@ -1,7 +1,10 @@
-/** Runs the commands of docs/operations/undo-kubernetes.md as they are written there, each after Kubernetes has compacted the mistake. */
+/**
+ * Runs the commands of undo-kubernetes.md and undo-etcd.md in docs/operations/ as they are written there, each after Kubernetes has
+ * compacted the mistake. The tests run on MetaStore, and on etcd with the recorder of the systemd unit.
+ */
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -15,9 +18,13 @@ import { forEachConcurrently } from "./objects.ts";
 import { Store } from "./store.ts";
 import { namesOf, podTemplate } from "./workload.ts";
 
-const RUNBOOK = join(repositoryRoot, "docs/operations/undo-kubernetes.md");
+const read = (path: string): string => readFileSync(join(repositoryRoot, path), "utf8");
+const GUIDES = read("docs/operations/undo-kubernetes.md") + read("docs/operations/undo-etcd.md");
+const UNIT = read("deploy/systemd/metastore-recorder.service");
 /** Enough objects for three transactions. */
 const CONFIG_MAPS = 300;
+/** Time between the writes in a busy namespace. */
+const WRITE_PAUSE_MS = 50;
 /** Time for which the restored objects must stay. */
 const OBSERVED_MS = 120_000;
 
@@ -71,12 +78,20 @@ function deploymentSpec(app: string, image: string): object {
   return { replicas: 1, selector: { matchLabels: { app } }, template };
 }
 
-describe("The runbook for mistakes in Kubernetes", function () {
+describe("The guides for mistakes in Kubernetes", () => {
+  for (const kind of ["etcd", "MetaStore"] as const)
+    describe(`on ${kind}`, function () {
+      defineTests.call(this, kind);
+    });
+});
+
+function defineTests(this: Mocha.Suite, kind: "etcd" | "MetaStore"): void {
   this.timeout(600_000);
   let folder: string | undefined;
   let store: Store;
   let server: ApiServer;
   let controllers: Program;
+  let recorder: Program | undefined;
   let env: NodeJS.ProcessEnv;
   /** The expected contents of each namespace that a test has restored. */
   const restored = new Map<string, object>();
@@ -155,34 +170,74 @@ describe("The runbook for mistakes in Kubernetes", function () {
     await store.waitUntilCompacted(Number(metadata.resourceVersion));
   }
 
-  /** Runs a block of the runbook with further flags, checks its exit code, and returns its output. */
+  /** Replaces the paths and addresses of a kubeadm node with those of this test. */
+  const localize = (text: string): string =>
+    text
+      .replaceAll("/etc/kubernetes/pki/etcd", join(folder!, "pki"))
+      .replaceAll("/var/lib/metastore-changes", join(folder!, "changes"))
+      .replaceAll("https://127.0.0.1:2379", store.endpoints.join())
+      .replaceAll("127.0.0.1:2383", "127.0.0.1:0");
+
+  /** Runs a block of the guides with further flags, checks its exit code, and returns its output. `names` replace the examples. */
   async function follow(
     name: string,
-    variables: Record<string, string | number>,
-    flags = "",
-    status = 0,
+    {
+      flags = "",
+      status = 0,
+      names = {},
+    }: { flags?: string; status?: number; names?: Record<string, string> } = {},
   ): Promise<string> {
-    const block = new RegExp(`<!-- test: ${name} -->\n\`\`\`sh\n(.*?)\`\`\``, "s").exec(
-      readFileSync(RUNBOOK, "utf8"),
-    )![1];
-    const assignments = Object.entries(variables).map((pair) => pair.join("="));
-    const script = `metastore() { "$NODE" "$CLI" "$@" ${flags}; }\n${block}`;
+    let block = new RegExp(`<!-- test: ${name} -->\n\`\`\`sh\n(.*?)\`\`\``, "s").exec(GUIDES)![1]!;
+    for (const [example, actual] of Object.entries(names)) block = block.replace(example, actual);
+    const script = `metastore() { "$NODE" "$CLI" "$@" ${flags}; }\n${localize(block)}`;
     const [node, cli] = metastoreCommand([]);
-    const program = new Program(
-      ["env", `NODE=${node}`, `CLI=${cli}`, ...assignments, "bash", "-euc", script],
-      { env },
-    );
+    const program = new Program(["env", `NODE=${node}`, `CLI=${cli}`, "bash", "-euc", script], { env });
     assert.equal(await program.exited, status, program.describe());
     return program.stdout;
   }
 
-  /** Returns the revisions of a namespace's deletion, chosen from the log as the runbook says. */
-  async function findDeletion(NS: string): Promise<{ NS: string; FIRST: number; LAST: number | "" }> {
-    await untilCompacted();
-    const lines = (await follow("find-namespace", { NS })).trimEnd().split("\n");
-    const revisions = (type: string) =>
-      lines.filter((line) => line.includes(`\t${type} `)).map((line) => Number.parseInt(line, 10));
-    return { NS, FIRST: revisions("changed").at(-1)!, LAST: revisions("deleted")[0] ?? "" };
+  const undoNamespace = (shop: string, status = 0) =>
+    follow("undo-namespace", { flags: "--yes", status, names: { shop } });
+
+  /** Starts the command of the systemd unit with its credentials, which have kubeadm's names. */
+  async function startRecorder(): Promise<Program> {
+    const [pki, credentials] = [join(folder!, "pki"), join(folder!, "credentials")];
+    for (const path of [pki, credentials]) mkdirSync(path);
+    const { ca, cert, key } = store.filesOf("root");
+    const files = { "ca.crt": ca, "healthcheck-client.crt": cert, "healthcheck-client.key": key };
+    for (const [name, source] of Object.entries(files)) copyFileSync(source, join(pki, name));
+    const unit = localize(UNIT).replaceAll(/\$\{CREDENTIALS_DIRECTORY\}/g, credentials);
+    for (const [, name, source] of unit.matchAll(/^LoadCredential=(.*?):(.*)/gm))
+      copyFileSync(source!, join(credentials, name!));
+    const args = /^ExecStart=.* metastore (.*) \$RECORD_FLAGS/m.exec(unit)![1]!.split(" ");
+    const program = new Program(["env", /^Environment=(.*)/m.exec(unit)![1]!, ...metastoreCommand(args)], {
+      env,
+    });
+    await until(
+      () => program.stderr.includes("started the recorder") || !program.isRunning,
+      "the recorder has started",
+    );
+    assert.ok(program.isRunning, program.describe());
+    return program;
+  }
+
+  /** Updates a ConfigMap until the returned function is called, which returns the last data that was written. */
+  function keepWriting(path: string): () => Promise<object> {
+    let isStopped = false;
+    const writing = (async () => {
+      for (let count = 0; ; count++) {
+        const data = { count: String(count) };
+        await update(path, { data });
+        if (isStopped) return data;
+        await sleep(WRITE_PAUSE_MS);
+      }
+    })();
+    // The caller gets the error when it stops the writes.
+    writing.catch(() => undefined);
+    return () => {
+      isStopped = true;
+      return writing;
+    };
   }
 
   async function assertRestored(namespace: string, expected: object): Promise<void> {
@@ -191,34 +246,45 @@ describe("The runbook for mistakes in Kubernetes", function () {
   }
 
   before(async function () {
-    const missing = ["kube-apiserver", "kube-controller-manager", "bash"].filter(
-      (name) => !findProgram(name),
-    );
+    const missing = [
+      "kube-apiserver",
+      "kube-controller-manager",
+      "bash",
+      ...(kind === "etcd" ? ["etcd"] : []),
+    ].filter((name) => !findProgram(name));
     skipIf(this, missing.length > 0 && `not on the PATH: ${missing.join(", ")}`);
     checkBuild();
     folder = mkdtempSync(join(tmpdir(), "metastore-kubernetes-undo-"));
-    env = { ...process.env, XDG_CONFIG_HOME: folder, XDG_STATE_HOME: folder };
-    store = await Store.prepare(join(folder, "store"), 3, join(folder, "certificates"));
+    env = { ...process.env, XDG_CONFIG_HOME: folder, XDG_STATE_HOME: folder, METASTORE_TIMEOUT: "30s" };
+    store = await Store.prepare(
+      join(folder, "store"),
+      3,
+      join(folder, "certificates"),
+      kind === "etcd" ? ["etcd"] : undefined,
+    );
     await store.makeCertificates("root", "kubernetes");
     await store.start();
-    await store.enableAuth("kubernetes");
+    if (kind === "etcd") {
+      // As with kubeadm, etcd requires a client certificate and has no users.
+      recorder = await startRecorder();
+      await follow("add-context");
+    } else {
+      await store.enableAuth("kubernetes");
+      const { ca, cert, key } = store.filesOf("root");
+      const connection = [
+        "--endpoints",
+        store.endpoints.join(),
+        "--cacert",
+        ca,
+        "--cert",
+        cert,
+        "--key",
+        key,
+      ];
+      await (await metastore("context", "add", "test", "--use", ...connection)).succeed();
+    }
 
     const encryption = join(folder, "encryption.json");
-    const { ca, cert, key } = store.filesOf("root");
-    const connection = [
-      "--endpoints",
-      store.endpoints.join(),
-      "--cacert",
-      ca,
-      "--cert",
-      cert,
-      "--key",
-      key,
-      "--timeout",
-      "30s",
-    ];
-    await (await metastore("context", "add", "test", "--use", ...connection)).succeed();
-
     const providers = [{ aescbc: { keys: [{ name: "test", secret: randomBytes(32).toString("base64") }] } }];
     const resources = [{ resources: ["secrets"], providers }];
     writeFileSync(
@@ -240,7 +306,7 @@ describe("The runbook for mistakes in Kubernetes", function () {
   });
 
   after(async () => {
-    await Promise.all([controllers?.kill(), server?.stop()]);
+    await Promise.all([controllers?.kill(), server?.stop(), recorder?.kill()]);
     await store?.close();
     if (folder !== undefined) rmSync(folder, { recursive: true, force: true });
   });
@@ -252,10 +318,10 @@ describe("The runbook for mistakes in Kubernetes", function () {
     const expected = await contentsOf("stuck");
     await send("DELETE", namespacePath("stuck"));
     await until(async () => (await send("GET", namespacePath("stuck"))).status?.conditions);
-    const deletion = await findDeletion("stuck");
+    await untilCompacted();
 
     await controllers.kill();
-    await follow("revert-namespace", deletion, "--yes");
+    await undoNamespace("stuck");
     controllers = startControllerManager(folder!, server);
     await assertRestored("stuck", expected);
   });
@@ -277,18 +343,20 @@ describe("The runbook for mistakes in Kubernetes", function () {
     // The garbage collector remembers an owner only if it is deleted before its dependents.
     await server.call("DELETE", pathOf("operated", "widgets", "blue"));
     await untilStatus(namespacePath("operated"), 404);
-    const deletion = await findDeletion("operated");
+    await untilCompacted();
 
     await controllers.kill();
     controllers = startControllerManager(folder!, server);
     await createNamespace("after-restart");
-    await follow("revert-namespace", deletion, "--yes");
+    await undoNamespace("operated");
     await untilCount("operated", "pods", 1);
     await assertRestored("operated", expected);
   });
 
-  it("restores every object of a deleted namespace with its UID, and keeps the changes to another namespace", async () => {
-    for (const name of ["shop", "shop-staging"]) await createNamespace(name);
+  it("restores every object of a deleted namespace with its UID, and keeps the changes to other namespaces", async () => {
+    for (const name of ["shop", "shop-staging", "specs", "busy"]) await createNamespace(name);
+    await create("busy", "configmaps", "counter");
+    await create("specs", "services", "shop", { spec: { ports: [{ port: 80 }] } });
     for (const name of ["changed", "shop"]) await create("shop-staging", "configmaps", name);
     await create("shop", "deployments", "web", { spec: deploymentSpec("web", "web:1") });
     const service = await create("shop", "services", "web", {
@@ -307,7 +375,9 @@ describe("The runbook for mistakes in Kubernetes", function () {
     await update(pathOf("shop", "deployments", "web"), { spec: deploymentSpec("web", "web:2") });
     await untilCount("shop", "pods", 2);
     const expected = await contentsOf("shop");
+    const specs = await contentsOf("specs");
 
+    const stopWriting = keepWriting(pathOf("busy", "configmaps", "counter"));
     const first = revisionOf(await send("DELETE", namespacePath("shop")));
     await update(pathOf("shop-staging", "configmaps", "changed"), { data: { during: "the deletion" } });
     await send("DELETE", pathOf("shop-staging", "configmaps", "shop"));
@@ -315,22 +385,58 @@ describe("The runbook for mistakes in Kubernetes", function () {
     await untilStatus(namespacePath("shop"), 404);
     await send("DELETE", "/api/v1/persistentvolumes/removed");
     await untilStatus("/api/v1/persistentvolumes/removed", 404);
-    const deletion = await findDeletion("shop");
-    assert.equal(deletion.FIRST, first);
+    await untilCompacted();
 
-    const plan = JSON.parse(await follow("revert-namespace", deletion, "--dry-run -o json"));
+    const log = await metastore("log", "--rev", `${first}..`);
+    const inShop = log.stdout.split("\n").filter((line) => /namespace shop$|\/shop\/|\/leases\//.test(line));
+    assert.match(
+      inShop.join("\n"),
+      new RegExp(`^${first}\\+\\d+\t.*\tdeleted the Kubernetes namespace shop$`),
+      log.describe(),
+    );
+    const plan = JSON.parse(await follow("undo-namespace", { flags: "--dry-run -o json" }));
+    assert.equal(plan.fromRevision, first);
     assert.equal(plan.atomic, false);
     const secret = plan.changes.find(({ resource }: { resource: string }) => resource === "secrets");
     assert.equal(secret.namespace, "shop");
     assert.match(Buffer.from(secret.valueB64, "base64").toString(), /^k8s:enc:aescbc:/);
-    await follow("revert-namespace", deletion, "--yes");
+    await follow("undo-namespace", { flags: "--yes" });
+    const data = await stopWriting();
+    assert.deepEqual((await send("GET", pathOf("busy", "configmaps", "counter"))).data, data);
 
     await untilCount("shop", "pods", 2);
     await assertRestored("shop", expected);
     await assertRestored("shop-staging", other);
+    await assertRestored("specs", specs);
     await untilStatus(`/apis/networking.k8s.io/v1/ipaddresses/${service.spec!.clusterIP}`, 200);
     await untilPhase("/api/v1/persistentvolumes/retained", "Bound");
     await untilPhase(pathOf("shop", "persistentvolumeclaims", "removed"), "Lost");
+  });
+
+  it("restores a namespace named specs without the Services of other namespaces", async () => {
+    await createNamespace("bystander");
+    await create("bystander", "services", "web", { spec: { ports: [{ port: 80 }] } });
+    const expected = await contentsOf("specs");
+    await send("DELETE", namespacePath("specs"));
+    await send("DELETE", pathOf("bystander", "services", "web"));
+    await untilStatus(namespacePath("specs"), 404);
+    await untilCompacted();
+
+    await undoNamespace("specs");
+    await assertRestored("specs", expected);
+    assert.deepEqual(await list("bystander", "services"), []);
+  });
+
+  it("restores an overwritten ConfigMap", async () => {
+    const path = pathOf("shop", "configmaps", "app-config");
+    await create("shop", "configmaps", "app-config", { data: { color: "blue" } });
+    const expected = await contentsOf("shop");
+    await update(path, { data: { color: "wrong" } });
+    await untilCompacted();
+
+    const [id] = (await follow("find-object")).split("\t");
+    await follow("undo-object", { flags: "--yes", names: { $ID: id! } });
+    await assertRestored("shop", expected);
   });
 
   it("keeps the new objects of a namespace that was created again", async () => {
@@ -345,7 +451,8 @@ describe("The runbook for mistakes in Kubernetes", function () {
       await create("again", "configmaps", name, { data: { age: "new" } });
     const expected = { ...(await contentsOf("again")), "configmaps/lost": lost };
 
-    await follow("revert-namespace", await findDeletion("again"), "--yes", 6);
+    await untilCompacted();
+    await undoNamespace("again", 6);
     await assertRestored("again", expected);
   });
 
@@ -380,8 +487,8 @@ describe("The runbook for mistakes in Kubernetes", function () {
         recreating("overwritten", "bad"),
       ],
     ];
-    const read = () => Promise.all(mistakes.map(async ([, path]) => essenceOf(await send("GET", path))));
-    const expected = await read();
+    const readAll = () => Promise.all(mistakes.map(async ([, path]) => essenceOf(await send("GET", path))));
+    const expected = await readAll();
     const revisions = new Map<string, number>();
     for (const [key, path, overwrite] of mistakes) {
       if (overwrite) revisions.set(key, revisionOf(await update(path, overwrite)));
@@ -389,19 +496,21 @@ describe("The runbook for mistakes in Kubernetes", function () {
     }
     await untilCompacted();
 
-    for (const [KEY] of mistakes) {
-      const log = await follow("find-object", { KEY });
-      const FIRST = revisions.get(KEY) ?? Number.parseInt(log, 10);
-      assert.match(
-        log,
-        new RegExp(
-          `^${FIRST}\t.*\tkubernetes\t-\t${revisions.has(KEY) ? "changed" : "deleted"} ${KEY}$`,
-          "m",
-        ),
-      );
-      await follow("revert-object", { KEY, FIRST }, "--yes");
+    for (const [key] of mistakes) {
+      const log = await follow("find-object", {
+        names: { "shop/app-config": key.split("/").slice(-2).join("/") },
+      });
+      const id = String(revisions.get(key) ?? Number.parseInt(log, 10));
+      assert.match(log, new RegExp(`^${id}\t.*\t${revisions.has(key) ? "changed" : "deleted"} ${key}$`, "m"));
+      // The controller has updated the status of the overwritten Deployment since.
+      const hasLaterChange = key.endsWith("/overwritten");
+      if (hasLaterChange) await follow("undo-object", { flags: "--yes", status: 6, names: { $ID: id } });
+      await follow("undo-object", {
+        flags: hasLaterChange ? "--yes --overwrite" : "--yes",
+        names: { $ID: id },
+      });
     }
-    assert.deepEqual(await read(), expected);
+    assert.deepEqual(await readAll(), expected);
     // The deleted Deployment gets a new ReplicaSet, and the overwritten one scales down the ReplicaSet of the mistake.
     await untilSucceeds(async () => {
       const images = JSON.stringify((await list("single", "pods")).map(({ spec }) => spec)).match(
@@ -418,4 +527,4 @@ describe("The runbook for mistakes in Kubernetes", function () {
     assert.ok(controllers.isRunning, "the controller manager has exited");
     for (const [namespace, expected] of restored) assert.deepEqual(await contentsOf(namespace), expected);
   });
-});
+}
