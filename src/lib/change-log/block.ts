@@ -23,6 +23,7 @@ const flag = {
   hasStamp: 32,
   /** Otherwise the author and the note are those of the preceding stamp. */
   hasAuthor: 64,
+  isTimeUpperBound: 128,
 } as const;
 
 /** An upper bound on the size of an entry without its key and value, in bytes. It includes the longest stamp. */
@@ -82,6 +83,7 @@ export class BlockEncoder {
       this.#length = this.#bytes.writeBigInt64LE(lease, this.#length);
     }
     if (stamp !== undefined) flags |= this.#writeStamp(stamp);
+    if (stamp?.isTimeUpperBound) flags |= flag.isTimeUpperBound;
     this.#bytes[flagsAt] = flags;
     this.#last = record;
   }
@@ -157,14 +159,24 @@ export function decodeBlock(bytes: Buffer, selection: BlockSelection): Change[] 
       origin = { authorKind: reader.number(), author: reader.text(), note: reader.text() };
     if (!isSelected) continue;
 
-    const { authorKind, author, note } = origin;
-    const stamp = timeMs === undefined ? undefined : { authorKind, author, timeMs, note };
+    const stamp = toStamp(origin, timeMs, flags);
     const record = { key, modRevision, sub, createRevision, version, value, lease, tombstone, stamp };
     if (flags & flag.isChange)
       changes.push({ record, previous: flags & flag.hasPrevious ? last : undefined });
     last = record;
   }
   return changes;
+}
+
+function toStamp(
+  origin: Omit<ChangeStamp, "timeMs">,
+  timeMs: number | undefined,
+  flags: number,
+): ChangeStamp | undefined {
+  if (timeMs === undefined) return undefined;
+  const { authorKind, author, note } = origin;
+  const stamp = { authorKind, author, timeMs, note };
+  return flags & flag.isTimeUpperBound ? { ...stamp, isTimeUpperBound: true } : stamp;
 }
 
 class FieldReader {

@@ -25,12 +25,15 @@ export class ChangeDirectory {
   readonly path: string;
   readonly disk: ChangeDisk;
   readonly #log: Logger;
+  readonly #isReadOnly: boolean;
   #files: readonly ChangeFile[] = [];
   /** The names of the temporary files that are in use, each with a promise that resolves when its use ends. */
   readonly #temporaryNames = new Map<string, Promise<void>>();
   #temporaryCount = 0;
 
-  constructor(path: string, disk: ChangeDisk, log: Logger) {
+  /** @param options - With `isReadOnly`, temporary and corrupt files are left to the process that writes the directory. */
+  constructor(path: string, disk: ChangeDisk, log: Logger, { isReadOnly = false } = {}) {
+    this.#isReadOnly = isReadOnly;
     this.path = path;
     this.disk = disk;
     this.#log = log;
@@ -96,6 +99,7 @@ export class ChangeDirectory {
     const listed = files.filter((file) => this.#files.includes(file));
     if (listed.length === 0) return;
     this.#files = this.#files.filter((file) => !listed.includes(file));
+    if (this.#isReadOnly) return;
     for (const file of listed) await this.#unlink(fileNameOf(file));
     await this.disk.run((fs) => fs.syncDirectory(this.path));
   }
@@ -173,8 +177,8 @@ export class ChangeDirectory {
     this.#log.warn("deleting a corrupt file of the change log", fields);
   }
 
-  #unlink(name: string): Promise<void> {
-    return this.disk.run((fs) => fs.removeTree(join(this.path, name)));
+  async #unlink(name: string): Promise<void> {
+    if (!this.#isReadOnly) await this.disk.run((fs) => fs.removeTree(join(this.path, name)));
   }
 }
 

@@ -6,8 +6,16 @@ export { ChangeDisk } from "./disk.ts";
 export { type ChangeFile, type FileOrigin, fileNameOf } from "./file-format.ts";
 export { type ChangeFileReader, mayHaveKeysIn } from "./file-reader.ts";
 export { ChangeFileWriter } from "./file-writer.ts";
+export { HistoryStart } from "./history-start.ts";
 export { contains, isSingleKey, isUnderPrefix, overlapsPrefix } from "./intervals.ts";
-export { chooseMerge, mergeFiles } from "./merge.ts";
-export { ChangePage, type ChangeQuery, type Position } from "./page.ts";
-export { type ChangeLogSettings, filesOverLimit, isExpired, sizeLimitOf } from "./retention.ts";
+export { chooseMerge, MERGED_PERIOD_SHARE, mergeFiles } from "./merge.ts";
+export { ChangePage, type ChangeQuery, mayBeInPeriod, type Position } from "./page.ts";
+export {
+  type ChangeLogSettings,
+  DEFAULT_RETENTION,
+  filesOverLimit,
+  isExpired,
+  parseRetention,
+  sizeLimitOf,
+} from "./retention.ts";
 export type { Change, ChangeRecord, ChangeStamp, Gap, Interval, Span, TimeRow } from "./types.ts";

@@ -15,6 +15,8 @@ const MERGED_RAW_BYTES_MAX = 32 * 1024 * 1024;
 /** Number of files that a merge waits for, unless the result could not take another one. */
 const INPUTS = 8;
 const INPUTS_MIN = 4;
+/** The share of the retention by which a merge may delay the expiry of a change. */
+export const MERGED_PERIOD_SHARE = 1 / 30;
 
 const everything = { hasKey: () => true, keysOnly: false };
 

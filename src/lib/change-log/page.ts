@@ -174,6 +174,15 @@ export class ChangePage {
   }
 }
 
+/** Returns false if a query's times rule out every change between two times, of which 0 is unknown. */
+export function mayBeInPeriod(
+  { sinceMs, untilMs }: { readonly sinceMs?: number | undefined; readonly untilMs?: number | undefined },
+  firstMs: number,
+  lastMs: number,
+): boolean {
+  return !(sinceMs && lastMs && lastMs < sinceMs) && !(untilMs && firstMs > untilMs);
+}
+
 function sizeOf({ record, previous }: Change): number {
   return CHANGE_BYTES + textBytesOf(record) + (previous === undefined ? 0 : textBytesOf(previous));
 }

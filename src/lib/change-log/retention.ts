@@ -1,6 +1,8 @@
 /** Decides which files a change log keeps. */
 
 import type { ByteString } from "../bytes.ts";
+import { UsageError } from "../errors.ts";
+import { parseDuration } from "../settings.ts";
 import type { ChangeFile } from "./file-format.ts";
 import { endTimeMsOf } from "./merge.ts";
 
@@ -11,6 +13,21 @@ export interface ChangeLogSettings {
   readonly sizeBytesMax: number | undefined;
   /** The prefixes whose changes are not kept. */
   readonly excluded: readonly ByteString[];
+}
+
+export const DEFAULT_RETENTION = "30d";
+
+/**
+ * Parses `--change-log-retention`, and returns milliseconds. It rejects a number without a unit, which means hours in
+ * --auto-compaction-retention and seconds in the commands.
+ */
+export function parseRetention(text: string, source: string): number {
+  if (text === "0") return 0;
+  if (/^(\d+(\.\d+)?[smhd])+$/.test(text)) return parseDuration(text);
+  throw new UsageError(
+    `${source}: ${JSON.stringify(text)} is not a valid duration`,
+    "Use a number with a unit, for example 12h or 90d, or 0 to turn the change log off.",
+  );
 }
 
 const GIB = 1024 ** 3;

@@ -2,13 +2,15 @@
 
 import type { ByteString } from "../bytes.ts";
 
-/** Who made a change, when and why. The fields are those of `StoredStamp` in proto/metastore.proto. */
+/** Who made a change, when and why. A member sets the fields of `StoredStamp` in proto/metastore.proto. */
 export interface ChangeStamp {
   readonly authorKind: number;
   readonly author: ByteString;
   /** Milliseconds since the Unix epoch, or 0 if the time is unknown. */
   readonly timeMs: number;
   readonly note: ByteString;
+  /** True if the change may be much older than `timeMs`. Only a recorder sets this. */
+  readonly isTimeUpperBound?: boolean;
 }
 
 /** A put or a deletion of one key. The fields are those of `KeyRecord` in proto/metastore.proto. */

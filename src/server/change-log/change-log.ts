@@ -10,6 +10,7 @@ import {
   type Gap,
   gapAround,
   gapsIn,
+  HistoryStart,
   type Span,
   sizeLimitOf,
 } from "../../lib/change-log/index.ts";
@@ -20,7 +21,6 @@ import type { Logger } from "../../lib/logger.ts";
 import { type ChangeSaver, FIRST_REVISION } from "../mvcc/index.ts";
 import { ambiguousTimeError, CLOCK_STEP_MS_MAX, type StateMachine } from "../state/index.ts";
 import type { MemberPaths } from "../storage/index.ts";
-import { HistoryStart } from "./history-start.ts";
 import { saveFile } from "./save-file.ts";
 
 /** A compaction waits this long for the log's disk, and longer by the time that its changes need at `DISK_BYTES_PER_MS_MIN`. */
@@ -137,14 +137,6 @@ export class ChangeLog implements ChangeSaver {
     return { from: FIRST_REVISION + 1, to: startRevision, fromTimeMs: 0, toTimeMs, isStart: true };
   }
 
-  /** Deletes files that are too old or too much, so that the history starts after them. */
-  async discard(files: readonly ChangeFile[]): Promise<void> {
-    for (const { to } of files) this.start.advanceTo(to);
-    // On a full disk, the files must go first. The upkeep then records the start in its next round.
-    await this.start.sync().catch(() => undefined);
-    await this.directory.remove(files);
-  }
-
   /** A file of an ancestor timeline counts up to the fork. */
   isOfThisPast({ timelineId, to }: ChangeFile): boolean {
     const { records } = this.state.timelines;
@@ -195,7 +187,7 @@ export class ChangeLog implements ChangeSaver {
       );
     }
     this.isCutShort = true;
-    await this.discard(oldest);
+    await this.start.discard(directory, oldest);
   }
 
   /** Returns the commit times of compacted revisions, with 0 for one that is unknown. */

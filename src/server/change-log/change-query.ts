@@ -10,6 +10,7 @@ import {
   type Gap,
   isSingleKey,
   isUnderPrefix,
+  mayBeInPeriod,
   overlapsPrefix,
   type Position,
   type Span,
@@ -101,14 +102,8 @@ class Search {
 
   #passGap(revision: number, gap: Gap): Span {
     const span = this.#remainingIn(gap, revision);
-    if (this.#mayBeInPeriod(gap.fromTimeMs, gap.toTimeMs)) this.#gap = gap;
+    if (mayBeInPeriod(this.#query, gap.fromTimeMs, gap.toTimeMs)) this.#gap = gap;
     return span;
-  }
-
-  /** Returns false if the query's times rule out every change between two times, of which 0 is unknown. */
-  #mayBeInPeriod(firstMs: number, lastMs: number): boolean {
-    const { sinceMs, untilMs } = this.#query;
-    return !(sinceMs && lastMs && lastMs < sinceMs) && !(untilMs && firstMs > untilMs);
   }
 
   async #searchFile(revision: number, file: ChangeFile): Promise<Span | undefined> {
@@ -116,7 +111,7 @@ class Search {
     const { ranges } = this.#query;
     const available = { from: Math.max(file.from, firstRevision), to: Math.min(file.to, savedRevision) };
     const span = this.#remainingIn(available, revision);
-    if (!this.#mayBeInPeriod(file.timeMsMin, file.timeMsMax)) return span;
+    if (!mayBeInPeriod(this.#query, file.timeMsMin, file.timeMsMax)) return span;
     for (const prefix of file.excluded)
       if (ranges.some((range) => overlapsPrefix(range, prefix))) this.#excluded.add(prefix);
     if (ranges.every((range) => file.excluded.some((prefix) => isUnderPrefix(range, prefix)))) return span;

@@ -8,6 +8,7 @@ import {
   type ChangeFile,
   chooseMerge,
   isExpired,
+  MERGED_PERIOD_SHARE,
   mergeFiles,
   redundantFiles,
 } from "../../lib/change-log/index.ts";
@@ -27,8 +28,6 @@ const VERIFY_MS = 86_400_000;
  * faster, so it leaves nearly all of the time to the clients while they write.
  */
 const MERGE_PAUSE_FACTOR = { idle: 2, duringWrites: 32 };
-/** The share of the retention by which a merge may delay the expiry of a change. */
-const MERGED_PERIOD_SHARE = 1 / 30;
 
 export class Upkeep {
   readonly gapFiller: GapFiller;
@@ -135,7 +134,7 @@ export class Upkeep {
       isExpired(file, options.settings, options.clock.wallMs()),
     );
     if (expired.length > 0) changeLog.isCutShort = false;
-    await changeLog.discard(expired);
+    await changeLog.start.discard(directory, expired);
     await changeLog.enforceSizeLimit();
   }
 

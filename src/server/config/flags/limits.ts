@@ -1,8 +1,9 @@
 /** The flags for the storage quota, snapshots, compaction, corruption checks, and limits on client requests. */
 
+import { DEFAULT_RETENTION, parseRetention } from "../../../lib/change-log/index.ts";
 import { UsageError } from "../../../lib/errors.ts";
 import { limits } from "../../../lib/limits.ts";
-import { parseDuration, parseSize } from "../../../lib/settings.ts";
+import { parseSize } from "../../../lib/settings.ts";
 import { parseBoolean } from "../parse/values.ts";
 import { type GivenValue, ruleInput, setting } from "./flag-spec.ts";
 import {
@@ -80,8 +81,8 @@ export const limitFlags = {
       "0 disables automatic compaction, and is the default under the name etcd.",
   }),
   changeLogRetentionMs: ruleInput("change-log-retention", "metastore", "STORAGE", {
-    parser: converted(asText, parseRetention),
-    default: "30d",
+    parser: converted(asText, (text, { source }) => parseRetention(text, source)),
+    default: DEFAULT_RETENTION,
     help:
       "How long the change log keeps the changes that compactions remove, so that they can be listed and undone. Use a " +
       "duration such as 12h or 90d. 0 turns the log off and deletes its files, and is the default under the name etcd.",
@@ -169,16 +170,6 @@ export const limitFlags = {
       "selects 10m.",
   }),
 };
-
-/** Rejects a number without a unit, which means hours in --auto-compaction-retention and seconds in the commands. */
-function parseRetention(text: string, { source }: GivenValue): number {
-  if (text === "0") return 0;
-  if (/^(\d+(\.\d+)?[smhd])+$/.test(text)) return parseDuration(text);
-  throw new UsageError(
-    `${source}: ${JSON.stringify(text)} is not a valid duration`,
-    "Use a number with a unit, for example 12h or 90d, or 0 to turn the change log off.",
-  );
-}
 
 function assertCheckInterval(intervalMs: number): number {
   if (intervalMs > 0) return intervalMs;

@@ -1,13 +1,15 @@
 /**
- * Records where a member's history begins. Without this record, the loss of the oldest files would look like their expiry, and
+ * Records where the history begins. Without this record, the loss of the oldest files would look like their expiry, and
  * a query would present an incomplete result as the whole history.
  */
 
-import type { ChangeDisk } from "../../lib/change-log/index.ts";
-import { errorCode } from "../../lib/errors.ts";
-import { readWhole, writeAtomically } from "../../lib/fs/file-operations.ts";
+import { errorCode } from "../errors.ts";
+import { readWhole, writeAtomically } from "../fs/file-operations.ts";
+import type { ChangeDirectory } from "./directory.ts";
+import type { ChangeDisk } from "./disk.ts";
+import type { ChangeFile } from "./file-format.ts";
 
-/** The file lies outside the folder of the change log, so that deleting that folder leaves a gap too. */
+/** A member keeps the file outside the folder of the change log, so that deleting that folder leaves a gap too. */
 export class HistoryStart {
   /** The changes up to this revision were given up on purpose, or were compacted while the log was off. */
   revision = 0;
@@ -36,7 +38,7 @@ export class HistoryStart {
   /** Reads the file the first time, and writes it if the start has moved. Rejects with the error of the disk. */
   async sync(): Promise<void> {
     if (this.#storedRevision === undefined) {
-      const storedRevision = await this.#read();
+      const storedRevision = await this.read();
       this.advanceTo(storedRevision ?? this.#newLogRevision);
       this.#storedRevision = storedRevision ?? -1;
     }
@@ -46,7 +48,16 @@ export class HistoryStart {
     this.#storedRevision = revision;
   }
 
-  async #read(): Promise<number | undefined> {
+  /** Deletes files that are too old or too much, so that the history starts after them. */
+  async discard(directory: ChangeDirectory, files: readonly ChangeFile[]): Promise<void> {
+    for (const { to } of files) this.advanceTo(to);
+    // On a full disk, the files must go first. A later call then records the start.
+    await this.sync().catch(() => undefined);
+    await directory.remove(files);
+  }
+
+  /** Returns the revision in the file, or undefined if there is no file. */
+  async read(): Promise<number | undefined> {
     try {
       const text = (await this.#disk.run((fs) => readWhole(fs, this.#path))).toString();
       // A corrupt file counts as 0, which reports every missing change as a gap.
