@@ -1,16 +1,11 @@
 /** Implements `metastore archive run`, which continuously copies a cluster's log to an archive. */
 
-import { createServer, type Server } from "node:http";
 import { resolve } from "node:path";
 import { Args, Flags } from "@oclif/core";
-import { bind } from "../../lib/bind.ts";
 import { SystemClock } from "../../lib/clock.ts";
 import { errorCode, UsageError } from "../../lib/errors.ts";
-import { guardServer } from "../../lib/exceptions/guard-server.ts";
 import { NodeFs } from "../../lib/fs/fs.ts";
 import { limits } from "../../lib/limits.ts";
-import type { Logger } from "../../lib/logger.ts";
-import { admitOrigin, defaultOriginPolicy } from "../../lib/origin-check.ts";
 import { createServerLog, MetricsRegistry } from "../../server/index.ts";
 import { Archiver, defaultSpoolPath } from "../../tools/archive/index.ts";
 import { encryptionFlags, encryptionOf, openStore, parseLocation } from "../../tools/archive/store/index.ts";
@@ -24,9 +19,7 @@ import {
   parseSize,
   stopRequested,
 } from "../../tools/cli/index.ts";
-
-const METRICS_CONNECTIONS_MAX = 64;
-const METRICS_IDLE_TIMEOUT_MS = 10_000;
+import { metricsAddressFlag, serveMetrics } from "../../tools/cli/metrics-server.ts";
 
 export default class ArchiveRun extends ConnectedCommand {
   static override readonly isService = true;
@@ -63,10 +56,7 @@ The log goes to stderr, as JSON with --json.`;
       helpValue: "<size>",
       default: `${limits.archiveSpoolBytesDefault / 2 ** 30}GiB`,
     }),
-    "metrics-addr": Flags.string({
-      description: "Serve Prometheus metrics at /metrics on this address.",
-      helpValue: "<host:port>",
-    }),
+    "metrics-addr": metricsAddressFlag,
   };
 
   protected override async execute(): Promise<void> {
@@ -101,10 +91,7 @@ The log goes to stderr, as JSON with --json.`;
       log,
       metrics,
     });
-    const server =
-      flags["metrics-addr"] === undefined
-        ? undefined
-        : await serveMetrics(metrics, flags["metrics-addr"], log);
+    const server = await serveMetrics(metrics, flags["metrics-addr"], log);
     const hold = clock.holdProcess();
     try {
       const isUploaded = await archiver.run(stop, () => {
@@ -150,36 +137,4 @@ function durationOf(flag: string, text: string): number {
   if (durationMs >= limits.checkpointMsMin) return durationMs;
   const hint = `use a duration of at least ${formatDuration(limits.checkpointMsMin)}`;
   throw new UsageError(`${flag} is too short: ${text}`, hint);
-}
-
-async function serveMetrics(metrics: MetricsRegistry, address: string, log: Logger): Promise<Server> {
-  const { host, port } = parseListenAddress(address);
-  metrics.collectProcessMetrics();
-  const server = createServer((request, response) => {
-    if (!admitOrigin(request, response, defaultOriginPolicy)) return;
-    if (request.url?.split("?")[0] !== "/metrics") return void response.writeHead(404).end();
-    metrics.render().then(
-      (text) => response.writeHead(200, { "content-type": metrics.contentType }).end(text),
-      () => response.writeHead(500).end(),
-    );
-  });
-  guardServer(server, log);
-  server.maxConnections = METRICS_CONNECTIONS_MAX;
-  server.timeout = METRICS_IDLE_TIMEOUT_MS;
-  await bind(server, { host, port }).catch((error: Error) => {
-    throw new UsageError(`cannot listen: ${error.message}`, "choose another --metrics-addr");
-  });
-  return server;
-}
-
-/**
- * Parses HOST:PORT, with an IPv6 address in brackets.
- * @throws UsageError if the text has another form.
- */
-function parseListenAddress(text: string): { readonly host: string; readonly port: number } {
-  const [, host, port] = /^(\[[^\]]+\]|[^:]+):(\d{1,5})$/.exec(text) ?? [];
-  if (host === undefined || Number(port) > 65_535) {
-    throw new UsageError(`invalid address ${JSON.stringify(text)}`, "use HOST:PORT, such as 127.0.0.1:23790");
-  }
-  return { host: host.replace(/^\[|\]$/g, ""), port: Number(port) };
 }
