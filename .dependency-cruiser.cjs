@@ -38,7 +38,7 @@ const layerRules = layers.map(([name, path], position) => ({
 
 const modules = [
   ...["tls", "codec", "client", "testing", "lib/change-log", "lib/undo"],
-  ...["archive", "archive/store", "doctor", "mirror", "monitor", "plan", "playground", "transfer", "tui", "undo"].map(
+  ...["archive", "archive/store", "doctor", "mirror", "monitor", "plan", "playground", "record", "transfer", "tui", "undo"].map(
     (name) => `tools/${name}`,
   ),
   ...[

@@ -36,6 +36,7 @@ import { keepAlivePath, watchPath } from "./transport/methods.ts";
 import { ResumingStream, type StreamHandlers } from "./transport/resuming-stream.ts";
 import { UnaryCaller } from "./transport/unary-caller.ts";
 import { checkArgument, checkOptions, kinds } from "./validate.ts";
+import { type RawWatch, type RawWatchOptions, rawWatch } from "./watch/raw-watch.ts";
 import { WatchStream } from "./watch/watch-stream.ts";
 
 /**
@@ -74,6 +75,8 @@ export class MetaStoreClient extends Namespace {
    * @experimental
    */
   readonly quotas: QuotaClient;
+  /** @internal Starts the watch of `metastore record`. */
+  readonly rawWatch: (options: RawWatchOptions) => RawWatch;
   readonly #scope: Scope;
   readonly #pool: EndpointPool;
   readonly #destroyed: AbortController;
@@ -116,6 +119,7 @@ export class MetaStoreClient extends Namespace {
     super(scope);
     this.#scope = scope;
     this.#pool = pool;
+    this.rawWatch = (watchOptions) => rawWatch(clock, openStream(watchPath), watchOptions);
     this.#destroyed = destroyed;
     this.#keepAliveStream = keepAliveStream;
     this.leases = new LeaseClient(caller, keepAliveStream, pool, resolved);

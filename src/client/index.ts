@@ -129,5 +129,7 @@ export type { Quota, QuotaClient, QuotaLimits, QuotaList, QuotaUsage } from "./q
 export type { SnapshotDownload } from "./snapshot-download.ts";
 /** @internal */
 export { type Endpoint, parseEndpoints } from "./transport/endpoint.ts";
+/** @internal */
+export type { RawWatch } from "./watch/raw-watch.ts";
 export type { WatchEvent } from "./watch/watch-event.ts";
 export type { Watcher, WatcherEvents, WatchOptions } from "./watch/watcher.ts";

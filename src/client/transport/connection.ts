@@ -45,6 +45,8 @@ export function withTimeline<Response>(response: Response, timelineId: string | 
 /** A bidirectional streaming call. */
 export interface DuplexCall {
   send(message: Buffer): void;
+  /** While the call is paused, it delivers no messages, and flow control slows down the server. */
+  setPaused(isPaused: boolean): void;
   /** Cancels the call. No handler is called afterwards. */
   cancel(): void;
 }
@@ -320,6 +322,7 @@ export class Connection {
     call.on("end", () => end(new CallFailure(grpcCode.unavailable, "the server ended the stream", true)));
     return {
       send: (message) => call.write(message),
+      setPaused: (isPaused) => (isPaused ? call.pause() : call.resume()),
       cancel: () => {
         this.#duplexCalls.delete(end);
         call.cancel();

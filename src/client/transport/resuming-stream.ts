@@ -119,6 +119,11 @@ export class ResumingStream {
     (this.#call ?? this.#interim)?.send(message);
   }
 
+  /** Stops or continues the delivery of the current call's messages. */
+  setPaused(isPaused: boolean): void {
+    this.#call?.setPaused(isPaused);
+  }
+
   /** True if the stream is connected and is not already moving to another member. */
   get isMovable(): boolean {
     return this.#call !== undefined;

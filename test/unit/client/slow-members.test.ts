@@ -35,6 +35,7 @@ describe("A lease keep-alive with three slow members", () => {
     const response = encodeLeaseKeepAliveResponse({ header, id: 7n, ttl });
     const duplex = (_path: string, _metadata: Metadata, handlers: { onMessage(message: Buffer): void }) => {
       const call: DuplexCall = {
+        setPaused: () => undefined,
         send: () => {
           if (delayMs() !== never)
             clock.after(delayMs(), () => openCalls.has(call) && handlers.onMessage(response));

@@ -87,6 +87,7 @@ export const commandGroups: Readonly<Record<string, readonly string[]>> = {
     "leader",
     "snapshot",
     "archive",
+    "record",
     "compact",
     "defrag",
     "alarm",

@@ -1,0 +1,187 @@
+/** Keeps one watch of all keys open, and hands its changes to the writer of the current timeline. It sends etcd only reads. */
+
+import { setTimeout as sleep } from "node:timers/promises";
+import { CompactedError, type MetaStoreClient } from "../../client/index.ts";
+import { gapsIn } from "../../lib/change-log/index.ts";
+import { yieldToEventLoop } from "../../lib/clock.ts";
+import type { Metrics } from "../../lib/metrics/metrics.ts";
+import { hexId } from "../../lib/text/format.ts";
+import { Recording, type RecordingOptions } from "./recording.ts";
+import { runsOf } from "./runs.ts";
+import { readHeader } from "./timeline.ts";
+import { TimelineWriter } from "./timeline-writer.ts";
+
+/** Interval between the reads of the cluster's revision, between rounds of upkeep, and between attempts to watch. */
+const INTERVAL_MS = 1_000;
+/** Time after which a member that owes changes counts as stuck. etcd sends nothing while it searches a long history. */
+const SILENCE_MS_MAX = 15_000;
+
+export interface RecorderOptions extends RecordingOptions {
+  /** A client without a namespace. */
+  readonly client: MetaStoreClient;
+  readonly metrics: Metrics;
+}
+
+export class Recorder {
+  readonly #options: RecorderOptions;
+  readonly #recording: Recording;
+  readonly #stop = new AbortController();
+  /** The last failure of each task, so that one that repeats is logged once. */
+  readonly #failures = new Map<string, string>();
+  #writer: TimelineWriter | undefined;
+  #clusterRevision = 0;
+  /** Since when the cluster has had revisions that the watch has not delivered. */
+  #behindSinceMs = Number.POSITIVE_INFINITY;
+  /** True if a read suggests another timeline. A proxy can keep a watch open during a restore. */
+  #isCheckNeeded = false;
+
+  constructor(options: RecorderOptions) {
+    this.#options = options;
+    this.#recording = new Recording(options);
+    this.#declareMetrics();
+  }
+
+  /**
+   * Records until `stop` resolves. Every failure after `onOpen` is retried.
+   * @throws DirectoryLocked if another recorder uses the directory, or the error of the disk if it cannot be opened.
+   */
+  async run(stop: Promise<unknown>, onOpen: () => void): Promise<void> {
+    const recording = this.#recording;
+    try {
+      await recording.open();
+      const last = recording.timelines.at(-1);
+      this.#writer = last && new TimelineWriter(last, recording, this.#options);
+      onOpen();
+      void stop.then(() => this.#stop.abort());
+      await Promise.all([
+        this.#repeat("could not record changes; will retry", () => this.#watch()),
+        this.#repeat("could not read the cluster's revision; will retry", () => this.#poll()),
+        this.#repeat("could not maintain the files; will retry", () => recording.maintain(this.#pause)),
+      ]);
+    } finally {
+      await recording.close();
+    }
+  }
+
+  async #repeat(failureMessage: string, task: () => Promise<void>): Promise<void> {
+    const { signal } = this.#stop;
+    while (!signal.aborted) {
+      try {
+        await task();
+        this.#failures.delete(failureMessage);
+      } catch (error) {
+        const reason = (error as Error).message;
+        if (!signal.aborted && reason !== this.#failures.get(failureMessage))
+          this.#options.log.warn(failureMessage, { reason });
+        this.#failures.set(failureMessage, reason);
+      }
+      await sleep(INTERVAL_MS, undefined, { signal }).catch(() => undefined);
+    }
+  }
+
+  readonly #pause = async (): Promise<void> => {
+    await yieldToEventLoop(this.#options.clock);
+    this.#stop.signal.throwIfAborted();
+  };
+
+  /** Records for as long as one connection lasts. */
+  async #watch(): Promise<void> {
+    const writer = this.#writer ?? (await this.#beginTimeline());
+    await writer.flush();
+    try {
+      await this.#receive(writer);
+    } catch (error) {
+      if (!(error instanceof CompactedError) || error.compactRevision === 0) throw error;
+      // The compaction revision itself has no previous values. A restore can look like a compaction, so the next watch checks that.
+      await writer.skipTo(error.compactRevision, "etcd has compacted them");
+    } finally {
+      await writer.flush();
+    }
+  }
+
+  async #receive(writer: TimelineWriter): Promise<void> {
+    const { client, clock, log } = this.#options;
+    const watch = client.rawWatch({
+      startRevision: writer.savedRevision + 1,
+      isOverdue: (silenceMs) => Math.min(silenceMs, clock.nowMs() - this.#behindSinceMs) > SILENCE_MS_MAX,
+    });
+    const runs = runsOf(watch);
+    try {
+      while (!(await watch.next()).value?.created) this.#stop.signal.throwIfAborted();
+      // The check follows the creation of the watch, so that a restore after the check breaks the watch.
+      this.#isCheckNeeded = false;
+      const evidence = await writer.timeline.findDivergence(client, writer.savedRevision);
+      if (evidence !== undefined) return void (await this.#beginTimeline(evidence));
+      await this.#poll();
+      log.info("recording changes", {
+        fromRevision: writer.savedRevision + 1,
+        clusterRevision: this.#clusterRevision,
+      });
+      this.#failures.clear();
+      for await (const run of runs) {
+        if (this.#isCheckNeeded || this.#stop.signal.aborted) return;
+        await (run === undefined ? writer.flushIfDue() : writer.add(run, runs));
+      }
+    } finally {
+      await watch.return(undefined);
+    }
+  }
+
+  async #beginTimeline(evidence?: string): Promise<TimelineWriter> {
+    const { client, log } = this.#options;
+    const timeline = await this.#recording.begin(await readHeader(client));
+    if (evidence !== undefined) {
+      const fields = { evidence, old: this.#writer?.timeline.directory.path, new: timeline.directory.path };
+      log.warn("the cluster was restored or replaced, so its changes go to a new folder", fields);
+    }
+    this.#writer = new TimelineWriter(timeline, this.#recording, this.#options);
+    return this.#writer;
+  }
+
+  /** Reads the cluster's revision. Unlike a progress notification, that does not depend on the member that serves the watch. */
+  async #poll(): Promise<void> {
+    const { client, clock } = this.#options;
+    const writer = this.#writer;
+    if (writer === undefined) return;
+    const [timeMs, knownRevision] = [clock.wallMs(), writer.receivedRevision];
+    const { clusterId, revision } = await readHeader(client);
+    this.#clusterRevision = revision;
+    if (hexId(clusterId) !== writer.timeline.clusterId || revision < knownRevision)
+      this.#isCheckNeeded = true;
+    else writer.expect(revision, timeMs);
+    const isBehind = revision > writer.receivedRevision;
+    this.#behindSinceMs = isBehind ? Math.min(this.#behindSinceMs, clock.nowMs()) : Number.POSITIVE_INFINITY;
+  }
+
+  #countGaps(): number {
+    if (this.#writer === undefined) return 0;
+    const { timeline, savedRevision } = this.#writer;
+    return gapsIn(timeline.directory.files, { from: timeline.start.revision + 1, to: savedRevision }, 0)
+      .length;
+  }
+
+  #declareMetrics(): void {
+    const { metrics, clock } = this.#options;
+    const startedAtMs = clock.wallMs();
+    metrics.gaugeFrom(
+      "metastore_record_lag_revisions",
+      "Number of revisions that the cluster has reported and that are not in the recorder's files yet.",
+      () => Math.max(0, this.#clusterRevision - (this.#writer?.savedRevision ?? 0)),
+    );
+    metrics.gaugeFrom(
+      "metastore_record_lag_seconds",
+      "Time since the recorder's files were last known to be complete, in seconds. It also grows while the cluster is unreachable.",
+      () => (clock.wallMs() - (this.#writer?.savedAtMs || startedAtMs)) / 1_000,
+    );
+    metrics.gaugeFrom(
+      "metastore_record_gaps",
+      "Number of spans of revisions that are missing from the recorder's current timeline.",
+      () => this.#countGaps(),
+    );
+    metrics.gaugeFrom(
+      "metastore_record_bytes",
+      "Size of the recorder's files, in bytes.",
+      () => this.#recording.sizeBytes,
+    );
+  }
+}

@@ -1,0 +1,115 @@
+/** The recorder's directory, with one folder for each timeline. It applies the retention and the size limit to all of them. */
+
+import { join } from "node:path";
+import type { Header } from "../../client/index.ts";
+import {
+  ChangeDisk,
+  type ChangeLogSettings,
+  chooseMerge,
+  filesOverLimit,
+  isExpired,
+  MERGED_PERIOD_SHARE,
+  mergeFiles,
+  redundantFiles,
+  sizeLimitOf,
+} from "../../lib/change-log/index.ts";
+import type { Clock } from "../../lib/clock.ts";
+import { createDirectoryDurably } from "../../lib/fs/file-operations.ts";
+import type { Fs, FsLock } from "../../lib/fs/fs.ts";
+import type { Logger } from "../../lib/logger.ts";
+import { hexId } from "../../lib/text/format.ts";
+import { Timeline } from "./timeline.ts";
+
+export interface RecordingOptions {
+  readonly path: string;
+  readonly settings: ChangeLogSettings;
+  readonly fs: Fs;
+  readonly clock: Clock;
+  readonly log: Logger;
+}
+
+export class Recording {
+  /** Oldest first. Changes are added only to the last one. */
+  timelines: Timeline[] = [];
+  /** True if the oldest file was deleted for lack of space, and not because of its age. */
+  isCutShort = false;
+  readonly #options: RecordingOptions;
+  readonly #disk: ChangeDisk;
+  #lock: FsLock | undefined;
+
+  constructor(options: RecordingOptions) {
+    this.#options = options;
+    this.#disk = new ChangeDisk(options.fs, options.clock);
+  }
+
+  get sizeBytes(): number {
+    return this.timelines.reduce((sum, { directory }) => sum + directory.sizeBytes, 0);
+  }
+
+  /** @throws DirectoryLocked if another recorder uses the directory. */
+  async open(): Promise<void> {
+    const { fs, path, log } = this.#options;
+    await createDirectoryDurably(fs, path);
+    // A volume can belong to another user. The folders of the timelines are private in any case.
+    await fs.restrictMode(path).catch(() => undefined);
+    this.#lock = await fs.lock(join(path, "lock"));
+    this.timelines = await Timeline.list(path, this.#disk, log);
+    for (const timeline of this.timelines) await timeline.load();
+  }
+
+  async close(): Promise<void> {
+    await this.#disk.close();
+    await this.#lock?.release();
+  }
+
+  /** Begins a timeline after the revision of `header`. */
+  async begin({ clusterId, revision }: Header): Promise<Timeline> {
+    const { path, clock, log } = this.#options;
+    // The names must keep their order even if the clock was set back.
+    const timeMs = Math.max(clock.wallMs(), (this.timelines.at(-1)?.origin.timeMs ?? 0) + 1);
+    const folder = join(path, `${String(timeMs).padStart(13, "0")}-${hexId(clusterId)}-${revision}`);
+    await this.#disk.run((fs) => createDirectoryDurably(fs, folder));
+    const timeline = new Timeline(folder, this.#disk, log);
+    this.timelines.push(timeline);
+    return timeline;
+  }
+
+  /** Returns how large the files may be now. It is 0 if the disk is nearly full, because etcd may need the rest. */
+  async readSizeLimit(): Promise<number> {
+    const { path, settings } = this.#options;
+    const totalBytes = await this.#disk.run((fs) => fs.totalBytes(path));
+    const freeBytes = await this.#disk.run((fs) => fs.freeBytes(path));
+    return sizeLimitOf(settings, { totalBytes, freeBytes, logBytes: this.sizeBytes, neededBytes: 0 });
+  }
+
+  /** Deletes the files that are too old or too much, and merges small ones. `pause` rejects to abandon a merge. */
+  async maintain(pause: () => Promise<void>): Promise<void> {
+    await this.#removeUnwanted();
+    const directory = this.timelines.at(-1)?.directory;
+    const periodMsMax = MERGED_PERIOD_SHARE * this.#options.settings.retentionMs;
+    const inputs = directory && chooseMerge(directory.files, periodMsMax);
+    if (directory && inputs?.[0]) await mergeFiles(directory, inputs, inputs[0].from, pause);
+  }
+
+  async #removeUnwanted(): Promise<void> {
+    const { settings, clock, log } = this.#options;
+    for (const { directory } of this.timelines) await directory.remove(redundantFiles(directory.files));
+    const sizeLimitBytes = await this.readSizeLimit();
+    const files = this.timelines.flatMap(({ directory }) => directory.files);
+    const expired = files.filter((file) => isExpired(file, settings, clock.wallMs()));
+    const excess = filesOverLimit(files, sizeLimitBytes);
+    if (excess.length > 0 && !this.isCutShort)
+      log.warn("the files have reached their size limit, so the oldest are deleted early", {
+        sizeLimitBytes,
+      });
+    if (expired.length + excess.length > 0) this.isCutShort = excess.length > 0;
+    for (const { id, directory, start } of this.timelines) {
+      const unwanted = [...expired, ...excess].filter(({ timelineId }) => timelineId === id);
+      await start.discard(directory, unwanted);
+    }
+    const [oldest, next] = this.timelines;
+    if (next === undefined || oldest?.directory.files.length !== 0) return;
+    await this.#disk.run((fs) => fs.removeTree(oldest.directory.path));
+    this.timelines.shift();
+  }
+}

@@ -1,0 +1,125 @@
+/** The folder with the changes of one cluster between two restores, and the check whether a cluster still has that past. */
+
+import { basename, join } from "node:path";
+import type { KeyValue, MetaStoreError, Namespace } from "../../client/index.ts";
+import { type ByteString, fromUtf8, prefixEnd, toBytes } from "../../lib/bytes.ts";
+import {
+  ChangeDirectory,
+  type ChangeDisk,
+  ChangePage,
+  type ChangeRecord,
+  HistoryStart,
+} from "../../lib/change-log/index.ts";
+import { type Logger, silentLogger } from "../../lib/logger.ts";
+import { hexId } from "../../lib/text/format.ts";
+
+/** The name of a folder has the time, the cluster ID and the revision of its start, so creating it records all three atomically. */
+const FOLDER_NAME = /^(\d{13})-([0-9a-f]+)-(\d+)$/;
+/** The last changes that are compared with the cluster. */
+const SAMPLE = { limit: 32, sizeBytesMax: 2 * 1024 * 1024 };
+
+export class Timeline {
+  readonly id: string;
+  readonly clusterId: string;
+  /** The revision that was current when the recording began, and the time of that. */
+  readonly origin: { readonly revision: number; readonly timeMs: number };
+  readonly directory: ChangeDirectory;
+  readonly start: HistoryStart;
+
+  /** @param log - The recorder's log. Without it, the timeline is read-only. */
+  constructor(path: string, disk: ChangeDisk, log?: Logger) {
+    const [id = "", timeMs, clusterId = "", revision] = FOLDER_NAME.exec(basename(path)) ?? [];
+    this.id = id;
+    this.clusterId = clusterId;
+    this.origin = { revision: Number(revision), timeMs: Number(timeMs) };
+    this.directory = new ChangeDirectory(path, disk, log ?? silentLogger, { isReadOnly: log === undefined });
+    this.start = new HistoryStart(join(path, "start"), disk);
+    this.start.advanceTo(this.origin.revision);
+  }
+
+  /** Returns the timelines in a recorder's directory, oldest first, without reading them. `path` can also be one timeline. */
+  static async list(path: string, disk: ChangeDisk, log?: Logger): Promise<Timeline[]> {
+    const names = await disk.run((fs) => fs.readDirectory(path));
+    const paths = [path, ...names.map((name) => join(path, name))];
+    return paths
+      .filter((each) => FOLDER_NAME.test(basename(each)))
+      .map((each) => new Timeline(each, disk, log));
+  }
+
+  /** The revision after which nothing has been recorded. */
+  get lastRevision(): number {
+    return Math.max(this.start.revision, this.directory.files.at(-1)?.to ?? 0);
+  }
+
+  /** Reads the list of files, and then the start, which the recorder advances before it deletes files. */
+  async load(): Promise<void> {
+    await this.directory.scan();
+    this.start.advanceTo((await this.start.read()) ?? 0);
+  }
+
+  /**
+   * Returns the evidence that a cluster does not have the recorded past, or undefined if there is none. etcd has no ID for a
+   * timeline. A restore can keep the cluster ID and can raise the revision, so the last changes are compared too.
+   */
+  async findDivergence(store: Namespace, lastRevision = this.lastRevision): Promise<string | undefined> {
+    const namespace = fromUtf8(store.prefix);
+    const records = await this.#lastRecords(namespace);
+    const { clusterId, revision } = await readHeader(store);
+    if (hexId(clusterId) !== this.clusterId)
+      return `the cluster ID is ${hexId(clusterId)} instead of ${this.clusterId}`;
+    if (revision < lastRevision) return `the revision has gone back from ${lastRevision} to ${revision}`;
+    const matches = await Promise.all(records.map((record) => mayHaveChange(store, record, namespace)));
+    const missing = records.find((_, index) => !matches[index]);
+    return missing && `the cluster does not have the recorded change of revision ${missing.modRevision}`;
+  }
+
+  async #lastRecords(key: ByteString): Promise<ChangeRecord[]> {
+    const file = this.directory.files.findLast(({ changeCount }) => changeCount > 0);
+    if (file === undefined) return [];
+    const ranges = [{ key, rangeEnd: prefixEnd(key) }];
+    const page = new ChangePage({ ...file, ...SAMPLE, ranges });
+    try {
+      await this.directory.read(file, (reader) => page.addFrom(reader, file, async () => undefined));
+    } catch (error) {
+      if (this.directory.files.includes(file)) throw error;
+      // The file was merged or is corrupt, and has left the list.
+      return this.#lastRecords(key);
+    }
+    return page
+      .settle()
+      .slice(0, SAMPLE.limit)
+      .map(({ record }) => record);
+  }
+}
+
+/** Returns the header of a linearizable read. It needs permission for the first key of the namespace. */
+export async function readHeader(store: Namespace) {
+  return (await store.kv.range("\0", { countOnly: true })).header;
+}
+
+/** Returns false if the cluster cannot have had a change. */
+async function mayHaveChange(
+  store: Namespace,
+  record: ChangeRecord,
+  namespace: ByteString,
+): Promise<boolean> {
+  const key = toBytes(record.key.slice(namespace.length) as ByteString);
+  if (key.length === 0) return true;
+  try {
+    const [then] = (await store.kv.range(key, { revision: record.modRevision })).kvs;
+    return then === undefined ? record.tombstone : isSameVersion(then, record);
+  } catch (error) {
+    const { etcdCode } = error as MetaStoreError;
+    if (etcdCode === "permissionDenied") return true;
+    if (etcdCode !== "compacted") throw error;
+  }
+  const [now] = (await store.kv.range(key)).kvs;
+  // The key may have been deleted since, and created again.
+  if (now === undefined || now.createRevision > record.modRevision) return true;
+  if (now.revision <= record.modRevision) return isSameVersion(now, record);
+  return now.createRevision === record.createRevision && now.version > record.version;
+}
+
+function isSameVersion({ message }: KeyValue, record: ChangeRecord): boolean {
+  return !record.tombstone && message.modRevision === record.modRevision && message.value === record.value;
+}
