@@ -5,6 +5,7 @@ import { UsageError } from "../lib/errors.ts";
 import { limits } from "../lib/limits.ts";
 import {
   ConnectedCommand,
+  changesFlag,
   impliedPrefixFlag,
   keyText,
   prefixArg,
@@ -43,6 +44,7 @@ export default class Diff extends ConnectedCommand {
       exclusive: ["since"],
     }),
     since: timeFlag({ description: `Compare with the state at this time. ${timeHelp}`, aliases: ["at"] }),
+    changes: changesFlag,
     keys: Flags.boolean({ description: "Print only ADDED, CHANGED or REMOVED and the key." }),
   };
 
@@ -61,7 +63,7 @@ export default class Diff extends ConnectedCommand {
       );
     const connected = await this.connect(flags, { maxResponseBytes: limits.bulkResponseBytesMax });
     const range = connected.library.prefix(args.prefix ?? "");
-    const pastReader = new PastReader(connected.client, out);
+    const pastReader = await PastReader.open(connected, out);
     const before = await pastReader.readKeys(range, {
       rev: revisions?.from,
       at: flags.since,

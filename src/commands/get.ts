@@ -5,6 +5,7 @@ import type { KeyRange, KeyValue, MetaStoreError, RangeOptions, RangeResult } fr
 import { UsageError } from "../lib/errors.ts";
 import {
   ConnectedCommand,
+  changesFlag,
   countText,
   hexId,
   keyArg,
@@ -64,6 +65,7 @@ With --rev or --at, a compacted state is read from the change log. Exits with co
       hidden: true,
     }),
     ...pointFlags("Read the keys as they were"),
+    changes: changesFlag,
     limit: wholeNumberFlag("Maximum number of keys to return. Default: 0 (no limit).", "<keys>"),
     keys: Flags.boolean({
       description: "Print only the keys, without values.",
@@ -117,10 +119,11 @@ With --rev or --at, a compacted state is read from the change log. Exits with co
       client.kv.range(target, { ...options, revision: (await resolveRevision(client, flags)) ?? 0 });
     const readPast = async (error: MetaStoreError): Promise<Result> => {
       const { isCompacted, PastReader, rangeOfKey } = await import("../tools/undo/index.ts");
-      if (!isCompacted(error)) throw error;
+      const needsRecordedTime = error.code === "UNIMPLEMENTED" && connected.changesPath !== undefined;
+      if (!isCompacted(error) && !needsRecordedTime) throw error;
       const range = isRange ? (target as KeyRange) : rangeOfKey(args.key);
       const keysOnly = (flags.keys || flags.count) && sort?.by !== "value";
-      const pastReader = new PastReader(client, out, { isSilent: true });
+      const pastReader = await PastReader.open(connected, out, { isSilent: true });
       return toResult(await pastReader.readKeys(range, flags, { keysOnly }), options);
     };
     const result = await (flags.rev || flags.at ? read().catch(readPast) : read());

@@ -1,11 +1,10 @@
 /** Implements `metastore history`, which lists the changes of one key. */
 
-import type { HistoryChange, HistoryCompacted, HistoryGap } from "../client/index.ts";
-import { toJsonStamp } from "../lib/api/stamp.ts";
 import type { Gap } from "../lib/change-log/index.ts";
 import { UsageError } from "../lib/errors.ts";
 import {
   ConnectedCommand,
+  changesFlag,
   keyArg,
   keyNotFound,
   type Output,
@@ -15,8 +14,8 @@ import {
   wholeNumberFlag,
 } from "../tools/cli/index.ts";
 import { ListPrinter } from "../tools/cli/output/list-printer.ts";
-import { authorText, noteText, timeText } from "../tools/cli/output/stamp-text.ts";
-import { gapError, reportStart } from "../tools/undo/index.ts";
+import { authorText, noteText, timeField, timeText } from "../tools/cli/output/stamp-text.ts";
+import { gapError, type HistoryEntry, PastReader, reportStart } from "../tools/undo/index.ts";
 
 export default class History extends ConnectedCommand {
   static override summary = "List the changes of a key, newest first.";
@@ -31,6 +30,7 @@ Compacted changes are read from the change log. If still older changes may be mi
   static override args = { key: keyArg };
   static override flags = {
     limit: wholeNumberFlag("Maximum number of changes to list. Default: 0 (no limit).", "<changes>"),
+    changes: changesFlag,
   };
 
   protected override exitsOnBrokenPipe = true;
@@ -46,9 +46,9 @@ Compacted changes are read from the change log. If still older changes may be mi
     let count = 0;
     const gaps: Gap[] = [];
     let more = false;
-    for await (const item of connected.client.history(args.key)) {
-      if (item.type === "compacted" || item.type === "gap") {
-        gaps.push(toGap(item));
+    for await (const item of (await PastReader.open(connected, out)).readHistory(args.key)) {
+      if ("isStart" in item) {
+        gaps.push(item);
         continue;
       }
       more = count > 0 && count === flags.limit;
@@ -56,7 +56,7 @@ Compacted changes are read from the change log. If still older changes may be mi
       if (count === 0 && out.format === "table")
         await out.line(toRow(["REV", "TIME", "AUTHOR", "CHANGE", "VALUE", "NOTE"]));
       await printer.add(
-        { ...toEventRecord({ ...item, previous: undefined }), ...toJsonStamp(item.stamp) },
+        { ...toEventRecord({ ...item, previous: undefined }), ...item.stamp },
         changeLine(out, item),
       );
       count += 1;
@@ -79,19 +79,11 @@ Compacted changes are read from the change log. If still older changes may be mi
   }
 }
 
-function toGap(item: HistoryCompacted | HistoryGap): Gap {
-  if (item.type === "compacted")
-    return { from: 1, to: item.revision - 1, fromTimeMs: 0, toTimeMs: 0, isStart: true };
-  const { from, to, fromTime, toTime } = item;
-  return { from, to, fromTimeMs: fromTime?.getTime() ?? 0, toTimeMs: toTime?.getTime() ?? 0, isStart: false };
-}
-
-function changeLine(out: Output, { type, revision, kv, stamp: recorded }: HistoryChange): string {
-  const stamp = toJsonStamp(recorded);
+function changeLine(out: Output, { type, revision, kv, stamp }: HistoryEntry): string {
   const change = [type.toUpperCase(), toLine(kv.value)];
   if (out.format === "table")
     return toRow([String(revision), timeText(stamp), authorText(stamp), ...change, noteText(stamp)]);
-  return [revision, stamp.time ?? "-", ...change, authorText(stamp), noteText(stamp) || "-"].join("\t");
+  return [revision, timeField(stamp), ...change, authorText(stamp), noteText(stamp) || "-"].join("\t");
 }
 
 /** The column widths of `metastore history`. They are fixed, because each change is printed as it is read. */

@@ -107,12 +107,12 @@ In JSON, the field omitted counts the keys that the record of a revision leaves 
     // This also rejects invalid flags before the command connects.
     const unresolved = new Selection(keySetOf(given.prefixes, flags), given.flags);
     if (follow) assertFollowable(unresolved);
-    const { client } = await this.connect(flags, { maxResponseBytes: limits.bulkResponseBytesMax });
+    const connected = await this.connect(flags, { maxResponseBytes: limits.bulkResponseBytesMax });
     await this.exitWhenPipeCloses();
     if (flags.auth)
-      return (await import("../tools/undo/auth.ts")).logAuth(client, unresolved, out, flags.limit);
+      return (await import("../tools/undo/auth.ts")).logAuth(connected.client, unresolved, out, flags.limit);
 
-    const pastReader = new PastReader(client, out);
+    const pastReader = await PastReader.open(connected, out);
     const selection = await resolveSelection(pastReader, given);
     const limit = flags.limit ?? defaultLimitOf(selection, follow || out.format === "table");
     const listing = { out, pastReader, given, selection, limit };

@@ -4,6 +4,7 @@ import { UsageError } from "../lib/errors.ts";
 import { limits } from "../lib/limits.ts";
 import {
   CommandError,
+  changesFlag,
   exitCode,
   keyArgument,
   keyNotFound,
@@ -32,6 +33,7 @@ ${leaseHelp} ${planHelp}`;
   static override flags = {
     prefix: prefixFlag({ description: "Restore all keys with this prefix." }),
     ...pointFlags("Restore the keys as they were", { rev: ["to-rev"], at: ["to-time"] }),
+    changes: changesFlag,
     ...planFlags,
   };
 
@@ -56,7 +58,7 @@ ${leaseHelp} ${planHelp}`;
     }
     const connected = await this.connect(flags, { maxResponseBytes: limits.bulkResponseBytesMax });
     const range = args.key ? rangeOfKey(args.key) : connected.library.prefix(target);
-    const pastReader = new PastReader(connected.client, out);
+    const pastReader = await PastReader.open(connected, out);
     const { plan, authors, to } = await planRollback(pastReader, range, flags, this.spillFile).finally(() =>
       pastReader.progress.clear(),
     );

@@ -17,7 +17,7 @@ import {
 } from "../tools/undo/index.ts";
 import { RevertCommand, revertFlags } from "../tools/undo/revert-command.ts";
 
-const { prefix, since, by, note, match, exclude, deleted } = selectionFlags;
+const { prefix, changes, since, by, note, match, exclude, deleted } = selectionFlags;
 
 export default class Undo extends RevertCommand {
   static override summary = "Choose a recent change from a list, and undo it.";
@@ -41,7 +41,7 @@ ${keptHelp}`;
         "The ID of a change set, prefixes, or an ID followed by prefixes. Default: all keys that you may read.",
     }),
   };
-  static override flags = { prefix, since, by, note, match, exclude, deleted, ...revertFlags };
+  static override flags = { prefix, changes, since, by, note, match, exclude, deleted, ...revertFlags };
 
   protected override async execute(): Promise<void> {
     const { args, flags } = await this.parse(Undo);
@@ -62,8 +62,8 @@ ${keptHelp}`;
   }
 }
 
-async function choose({ client }: Connected, out: Output, given: SelectionArguments): Promise<ChangeSet> {
-  const pastReader = new PastReader(client, out);
+async function choose(connected: Connected, out: Output, given: SelectionArguments): Promise<ChangeSet> {
+  const pastReader = await PastReader.open(connected, out);
   const selection = await resolveSelection(pastReader, given);
   const reader = new ChangeSetReader(pastReader, selection, await pastReader.periodOf(selection));
   const chosen = await pickChangeSet(out, reader, pastReader.progress).finally(() => reader.close());

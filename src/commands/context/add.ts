@@ -44,6 +44,11 @@ const contextFlags = {
     helpValue: "<file>",
     dependsOn: ["archive"],
   }),
+  changes: Flags.string({
+    description:
+      'Directory in which "metastore record" keeps the changes of the cluster. Default for --changes.',
+    helpValue: "<dir>",
+  }),
   namespace: Flags.string({
     description: "Prefix that is added to every key in requests and removed from every key in results.",
     helpValue: "<text>",
@@ -101,6 +106,7 @@ async function toContext(
             url: archive.includes("://") ? archive : resolve(archive),
             identity: absolute(identity),
           },
+    changes: absolute(flags.changes),
     namespace: flags.namespace,
     readOnly: flags["read-only"] || undefined,
     timeout: cluster.timeout,

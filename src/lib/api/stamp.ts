@@ -27,6 +27,8 @@ export interface JsonStamp {
   readonly unverifiedName?: string;
   /** The approximate time of the change in RFC 3339 format. */
   readonly time?: string;
+  /** Present if the change may be much older than `time`, because a recorder has received it late. */
+  readonly isTimeUpperBound?: true;
   readonly note?: string;
 }
 

@@ -40,6 +40,8 @@ export interface Connected {
   readonly isTimeoutSet: boolean;
   /** The options that the client was created with, for commands that create more clients. */
   readonly options: CliConnectOptions;
+  /** The directory of a recorder, from `--changes` or the context. */
+  readonly changesPath?: string | undefined;
 }
 
 /**
@@ -257,6 +259,7 @@ export abstract class ConnectedCommand extends BaseCommand {
       timeoutMs: options.timeoutMs,
       isTimeoutSet: cluster.timeout !== undefined,
       options,
+      changesPath: cluster.changes || undefined,
     };
     return this.#connected;
   }

@@ -127,6 +127,13 @@ export const noteFlag = Flags.string({
   },
 });
 
+/** The flag of every command that reads past changes. Declare it as `changes: changesFlag`. */
+export const changesFlag = Flags.string({
+  description:
+    'Read old changes from this directory, in which "metastore record" keeps those of an etcd cluster. Default: the directory of the context.',
+  helpValue: "<dir>",
+});
+
 export interface OutputFlagValues {
   readonly output?: OutputFormat | undefined;
   readonly json: boolean;

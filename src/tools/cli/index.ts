@@ -37,7 +37,7 @@ export { CommandError, ExitWith, exitCode, exitCodeMeanings } from "./errors/exi
 export { ExplainedError } from "./errors/explained-error.ts";
 export { type KeyUse, keyNotFound, looksLikePrefix, noticePrefix } from "./errors/prefix-hint.ts";
 export { tooLargeHint } from "./errors/request-errors.ts";
-export { noteFlag, toConnectOptionsFor } from "./flags.ts";
+export { changesFlag, noteFlag, toConnectOptionsFor } from "./flags.ts";
 export { readFileOnce, restartWithHeap } from "./heap-limit.ts";
 export {
   parseWholeNumber,

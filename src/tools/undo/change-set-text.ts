@@ -10,7 +10,7 @@ import {
 } from "../../lib/undo/index.ts";
 import { keyText, toJsonField } from "../cli/output/escape.ts";
 import type { JsonRecord } from "../cli/output/json-records.ts";
-import { authorText, noteText } from "../cli/output/stamp-text.ts";
+import { authorText, noteText, timeField } from "../cli/output/stamp-text.ts";
 
 const DAY_MS = 86_400_000;
 
@@ -27,6 +27,7 @@ export function headlineOf(set: ChangeSet): string {
 export function periodText(set: ChangeSet): string {
   if (set.stamp.time === undefined) return "";
   const start = localTimeText(set.stamp.time);
+  if (set.stamp.isTimeUpperBound) return `no later than ${start}`;
   const duration = durationText(set);
   if (set.isPartial) return `since ${start} or earlier`;
   return duration === undefined ? start : `${start}, in ${duration}`;
@@ -55,7 +56,7 @@ export function changeSetRow(set: ChangeSet): string {
     sample.length === changeCountOf(set)
       ? sample.map(changeText).join(", ")
       : `${effectWithPlace(set)}: ${sampleText(set)}`;
-  const fields = [changeSetId(set), stamp.time ?? "-", authorText(stamp), noteText(stamp) || "-", changes];
+  const fields = [changeSetId(set), timeField(stamp), authorText(stamp), noteText(stamp) || "-", changes];
   return `${fields.join("\t")}${isPartial ? " (may have begun earlier)" : ""}`;
 }
 

@@ -51,6 +51,12 @@ export function stampOf(stamp: ChangeStamp | undefined): JsonStamp {
   if (stamp === undefined) return {};
   const { author, authorKind, timeMs, note } = stamp;
   const kind = authorKinds[authorKind - 1];
+  // A recorder knows only the time.
+  if (kind === undefined && timeMs > 0)
+    return {
+      time: new Date(timeMs).toISOString(),
+      ...(stamp.isTimeUpperBound && { isTimeUpperBound: true }),
+    };
   if (kind === undefined) return {};
   const fields = { author: toUtf8(author), authorKind: kind, note: toUtf8(note) };
   return toJsonStamp({ ...fields, time: timeMs === 0 ? undefined : new Date(timeMs) });

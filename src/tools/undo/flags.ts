@@ -1,6 +1,7 @@
 /** The flags that `log`, `revert` and `undo` share. */
 
 import { Flags } from "@oclif/core";
+import { changesFlag } from "../cli/flags.ts";
 import { impliedPrefixFlag, keyFlag } from "../cli/input/keys.ts";
 import { timeFlag, timeHelp } from "../cli/input/points.ts";
 
@@ -9,6 +10,7 @@ const repeated = { multiple: true, multipleNonGreedy: true } as const;
 /** The flags that select changes. A change must pass all of them, and any one value of a repeated flag. */
 export const selectionFlags = {
   prefix: impliedPrefixFlag,
+  changes: changesFlag,
   since: timeFlag({ description: `Select the changes from this time on. ${timeHelp}`, exclusive: ["rev"] }),
   at: timeFlag({
     description: "Select the changes up to this time.",

@@ -12,6 +12,7 @@ export {
   type LastChange,
   withLastChanges,
 } from "./differences.ts";
+export type { HistoryEntry } from "./key-history.ts";
 export { keySetOf, rangeOfKey } from "./key-set.ts";
 export { LogPrinter } from "./log-printer.ts";
 export { LogReader } from "./log-reader.ts";

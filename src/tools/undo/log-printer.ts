@@ -7,7 +7,7 @@ import { keyText, toJsonField } from "../cli/output/escape.ts";
 import { type JsonRecord, toPutRecord } from "../cli/output/json-records.ts";
 import { ListPrinter } from "../cli/output/list-printer.ts";
 import type { Output } from "../cli/output/output.ts";
-import { authorText, noteText, revisionText } from "../cli/output/stamp-text.ts";
+import { authorText, noteText, revisionText, timeField } from "../cli/output/stamp-text.ts";
 import type { Version } from "./change.ts";
 import { changeText, effectWithPlace } from "./change-set-text.ts";
 import { diffText, toKeyValue } from "./differences.ts";
@@ -117,7 +117,7 @@ function stateRecord(key: ByteString, version: Version | undefined): JsonRecord 
 }
 
 function row({ revision, stamp }: LogEntry, text: string): string {
-  return `${[revision, stamp.time ?? "-", authorText(stamp), noteText(stamp) || "-", text].join("\t")}\n`;
+  return `${[revision, timeField(stamp), authorText(stamp), noteText(stamp) || "-", text].join("\t")}\n`;
 }
 
 function countsText(entry: LogEntry): string {

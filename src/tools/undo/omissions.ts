@@ -10,6 +10,7 @@ import type { Output } from "../cli/output/output.ts";
 import type { Selection } from "./selection.ts";
 
 export const OLDER_HINT = 'for an older state, use "metastore export" with --archive or --snapshot';
+export const WITHOUT_FILES_HINT = 'to read only what etcd still has, add --changes ""';
 
 /**
  * Returns the error for gaps that make a result incomplete. They must be ordered newest first.
@@ -26,12 +27,12 @@ export function gapError(gaps: readonly Gap[], remedy?: string): CommandError {
 }
 
 /** Returns the error for a plan that would lack the changes under an excluded prefix. */
-export function excludedError(prefix: ByteString): CommandError {
+export function excludedError(prefix: ByteString, hint?: string): CommandError {
   return new CommandError(
     "OUT_OF_RANGE",
     exitCode.compacted,
     `the changes under ${quotedKey(toBytes(prefix))} have been compacted, and the server's --change-log-exclude leaves them out of the change log`,
-    `to revert only the other keys, add --exclude ${shellWord(`${keyText(toBytes(prefix))}*`)}`,
+    hint ?? `to revert only the other keys, add --exclude ${shellWord(`${keyText(toBytes(prefix))}*`)}`,
   );
 }
 

@@ -1,18 +1,20 @@
 /** Reads past changes and states for the commands, and says what is missing from them. */
 
-import type {
-  CompactedError,
-  KeyRange,
-  KeyValue,
-  MetaStoreClient,
-  MetaStoreError,
-  Namespace,
+import {
+  allKeys,
+  type CompactedError,
+  type KeyRange,
+  type KeyValue,
+  type MetaStoreClient,
+  type MetaStoreError,
+  type Namespace,
 } from "../../client/index.ts";
 import type { JsonStamp } from "../../lib/api/stamp.ts";
 import { assert } from "../../lib/assert.ts";
 import { type ByteString, toBytes } from "../../lib/bytes.ts";
 import type { ChangeRecord, Gap } from "../../lib/change-log/index.ts";
 import { UsageError } from "../../lib/errors.ts";
+import type { Connected } from "../cli/base-command.ts";
 import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
 import { ExplainedError } from "../cli/errors/explained-error.ts";
 import { currentRevision, explainCompacted, resolveRevision, revisionSince } from "../cli/input/points.ts";
@@ -20,8 +22,10 @@ import { quotedKey } from "../cli/output/escape.ts";
 import type { Output } from "../cli/output/output.ts";
 import { ProgressLine } from "../cli/terminal/progress.ts";
 import { type Change, type PastKeys, type Point, stampOf, toVersion } from "./change.ts";
+import { type HistoryEntry, recordedHistory, serverHistory } from "./key-history.ts";
 import type { KeySet } from "./key-set.ts";
 import { OLDER_HINT } from "./omissions.ts";
+import { RecordedPast } from "./recorded-past.ts";
 import type { Period, Selection } from "./selection.ts";
 import { StampReader } from "./stamp-reader.ts";
 
@@ -47,6 +51,16 @@ export class PastReader {
   readonly #out: Output;
   readonly #isSilent: boolean;
   readonly #reportedPrefixes = new Set<ByteString>();
+
+  /** The files of a recorder, which then take the place of the server's change log. */
+  #recorded: RecordedPast | undefined;
+
+  /** Returns a reader that also uses the directory of a recorder, if the command or its context names one. */
+  static async open({ client, changesPath }: Connected, out: Output, options = {}): Promise<PastReader> {
+    const reader = new PastReader(client, out, options);
+    if (changesPath !== undefined) reader.#recorded = await RecordedPast.open(changesPath, client);
+    return reader;
+  }
 
   /** @param options - With `isSilent`, the caller shows its own progress. */
   constructor(client: MetaStoreClient, out: Output, { isSilent = false } = {}) {
@@ -85,7 +99,14 @@ export class PastReader {
     return { ...start, ...end, to: Math.min(end.to, latest), latest };
   }
 
-  async #assertStampsExist({ stampFlag }: Selection, latest: number): Promise<void> {
+  async #assertStampsExist({ stampFlag, filters }: Selection, latest: number): Promise<void> {
+    if (this.#recorded !== undefined) {
+      if (filters.authors === undefined && filters.note === undefined) return;
+      throw new UsageError(
+        `cannot use --${filters.authors ? "by" : "note"}: recorded changes have no authors or notes, because etcd does not report them`,
+        "select the changes with --since, --rev or a prefix instead",
+      );
+    }
     if (stampFlag === undefined || (await this.stamps.isSupported())) return;
     throw new CommandError(
       "UNIMPLEMENTED",
@@ -97,15 +118,40 @@ export class PastReader {
 
   /** Returns undefined if the time is before the history, or in a gap. */
   #revisionAt(timeMs: number): Promise<number | undefined> {
+    if (this.#recorded !== undefined) return this.#recordedRevisionAt(this.#recorded, timeMs);
     return this.client.revisionAt(new Date(Math.max(timeMs, 1))).catch((error: CompactedError) => {
       if (!error.isForTime) throw error;
       return undefined;
     });
   }
 
+  /** The revision is certain only if the change after it was recorded on time. */
+  async #recordedRevisionAt(recorded: RecordedPast, timeMs: number): Promise<number | undefined> {
+    const latest = await currentRevision(this.client, allKeys);
+    const revision = timeMs >= Date.now() ? latest : await recorded.revisionAt(timeMs);
+    if (revision === undefined) return undefined;
+    const query = {
+      targets: [allKeys],
+      from: revision + 1,
+      to: Math.min(revision + 1, latest),
+      keysOnly: true,
+    };
+    const { value: next } = await recorded.changePages(query).next();
+    if (next?.gap !== undefined) return undefined;
+    if (next?.changes[0]?.record.stamp?.isTimeUpperBound) {
+      this.#out.notice(
+        `Revision ${revision + 1} was recorded late or not yet, so it and later ones may be older than ${new Date(timeMs).toISOString()}. They count as newer.`,
+      );
+    }
+    return revision;
+  }
+
   /** Yields the changes of a query, newest first unless it says otherwise. */
   async *readChanges({ keys, ...query }: ChangeQuery): AsyncGenerator<ChangePage, void> {
-    for await (const page of this.client.changePages({ ...query, targets: keys.ranges })) {
+    for await (const page of (this.#recorded ?? this.client).changePages({
+      ...query,
+      targets: keys.ranges,
+    })) {
       this.#advance(page.changes.length);
       const changes = page.changes
         .filter(({ record }) => keys.has(record.key))
@@ -123,19 +169,17 @@ export class PastReader {
 
   /** @throws ExplainedError (exit code 8) if the history does not reach back to the point. */
   async readKeys(range: KeyRange, point: Point, { keysOnly = false } = {}): Promise<PastKeys> {
-    const { client } = this;
-    const start = async () => {
-      const wanted =
-        point.at && point.mayPrecedeCluster
-          ? await revisionSince(client, range, point.at)
-          : await resolveRevision(client, point);
-      const rest = client.pastPages(range, { revision: wanted ?? 0, keysOnly });
+    const wanted = await this.#resolve(range, point).catch((error) => this.#explain(error));
+    const start = async (source: Namespace | RecordedPast) => {
+      const rest = source.pastPages(range, { revision: wanted ?? 0, keysOnly });
       // The first page shows whether the revision can be read.
       const { done, value: first } = await rest.next();
       assert(!done, "a read of past keys has returned no page");
       return { first, rest };
     };
-    const { first, rest } = await start().catch((error) => this.#explain(error));
+    const { first, rest } = await start(this.client).catch((error) =>
+      this.#recorded && isCompacted(error) ? start(this.#recorded) : this.#explain(error),
+    );
     const advance = (count: number): void => this.#advance(count);
     async function* pages(): AsyncGenerator<readonly KeyValue[]> {
       yield first.kvs;
@@ -151,6 +195,31 @@ export class PastReader {
       origin: { clusterId, timelineId },
       pages: pages(),
     };
+  }
+
+  /** Returns the revision of a point, or undefined for the present. */
+  async #resolve(range: KeyRange, point: Point): Promise<number | undefined> {
+    const { at, mayPrecedeCluster } = point;
+    if (at === undefined || this.#recorded === undefined)
+      return at && mayPrecedeCluster
+        ? revisionSince(this.client, range, at)
+        : resolveRevision(this.client, point);
+    const revision = await this.#revisionAt(at.getTime());
+    if (revision !== undefined) return revision;
+    const message = `${at.toISOString()} is before the recorded changes, or in a gap`;
+    throw new CommandError(
+      "OUT_OF_RANGE",
+      exitCode.compacted,
+      message,
+      "specify a later time, or a revision",
+    );
+  }
+
+  /** Yields the changes of one key, newest first, and the gaps between them. */
+  async *readHistory(key: Buffer): AsyncGenerator<Gap | HistoryEntry, void> {
+    yield* this.#recorded
+      ? recordedHistory(this.#recorded, this.client, key)
+      : serverHistory(this.client, key);
   }
 
   /** Returns the stamps of keys from {@link readKeys}. Those from the change log already have them. */

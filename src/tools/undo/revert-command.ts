@@ -51,7 +51,7 @@ export abstract class RevertCommand extends PlanCommand {
     flags: RevertFlagValues,
     { connected, out }: { readonly connected: Connected; readonly out: Output },
   ): Promise<void> {
-    const pastReader = new PastReader(connected.client, out);
+    const pastReader = await PastReader.open(connected, out);
     const selection = await resolveSelection(pastReader, given);
     const options = { overwritesConflicts: flags.overwrite };
     const { plan, authors, span, gaps } = await planRevert(

@@ -29,6 +29,8 @@ export interface Context {
   /** A shell command that prints the password of `user` on its first line of output. */
   readonly passwordCommand?: string | undefined;
   readonly archive?: ContextArchive | undefined;
+  /** The directory in which `metastore record` keeps the changes of the cluster. */
+  readonly changes?: string | undefined;
   readonly namespace?: string | undefined;
   readonly readOnly?: boolean | undefined;
   /** The request timeout, as a duration such as "5s". */
@@ -70,6 +72,7 @@ const contextRules: Record<keyof Context, Rule> = {
   user: ["a user name without a password", (value) => isText(value) && !value.includes(":")],
   passwordCommand: text,
   archive: mapping,
+  changes: text,
   namespace: text,
   readOnly: boolean,
   timeout: ["a positive duration such as 5s", isDuration],

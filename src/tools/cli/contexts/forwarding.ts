@@ -15,7 +15,10 @@ import { resolveCluster } from "./selection.ts";
  * It also matches quoted text, without capturing it, so that a command inside quotes is skipped.
  */
 const suggestedCommand =
-  / '[^']*'|(?<![.\w/-])(metastore (?:(?:alarm|auth|cluster|leader|lease|member|quota|role|user) [a-z-]+|snapshot save|blame|compact|defrag|del|diff|doctor|du|edit|elect|export|get|history|import|lock|log|ls|put|resume|revert|rollback|txn|wait|watch))(?![\w,-]| --help)/g;
+  / '[^']*'|(?<![.\w/-])(metastore (?:(?:alarm|auth|cluster|leader|lease|member|quota|role|user) [a-z-]+|snapshot save|blame|compact|defrag|del|diff|doctor|du|edit|elect|export|get|history|import|lock|log|ls|put|resume|revert|rollback|txn|undo|wait|watch))(?![\w,-]| --help)/g;
+
+/** Matches the suggested commands that have the flag `--changes`. */
+const readerOfChanges = /^metastore (diff|get|history|log|revert|rollback|undo)$/;
 
 /**
  * Returns the connection flags as command-line arguments, such as `["--endpoints", "a:2379"]`. A password is
@@ -55,8 +58,10 @@ export function withConnectionFlags(
   // METASTORE_CONTEXT may be set only for this process, as in a batch. An ENDPOINTS variable takes precedence.
   const inherited = environmentSetting(variables, "ENDPOINTS") ? undefined : variables["METASTORE_CONTEXT"];
   const words = flagWords({ ...flags, context: flags.context === undefined ? inherited : flags.context });
+  const wordsFor = (command: string) =>
+    flags.changes && readerOfChanges.test(command) ? [...words, "--changes", flags.changes] : words;
   return text.replace(suggestedCommand, (match, command?: string) =>
-    command === undefined ? match : [command, ...words.map(shellWord)].join(" "),
+    command === undefined ? match : [command, ...wordsFor(command).map(shellWord)].join(" "),
   );
 }
 

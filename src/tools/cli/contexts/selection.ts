@@ -24,6 +24,8 @@ export interface ClusterFlags {
   readonly key?: string | undefined;
   readonly "insecure-skip-tls-verify"?: boolean | undefined;
   readonly user?: string | undefined;
+  /** Only the commands that read past changes have this flag. */
+  readonly changes?: string | undefined;
 }
 
 export interface ArchiveFlagValues extends ClusterFlags {
@@ -38,7 +40,8 @@ export interface ArchiveLocation {
 }
 
 /** The settings with which a command reaches its cluster. No file that they name has been read. */
-export interface ClusterSettings extends Pick<Context, "namespace" | "readOnly" | "timeout" | "color"> {
+export interface ClusterSettings
+  extends Pick<Context, "changes" | "namespace" | "readOnly" | "timeout" | "color"> {
   /** The name of the context, if it supplies the endpoints. */
   readonly name: string | undefined;
   /** A comma-separated list, or undefined for the default address. */
@@ -101,6 +104,7 @@ export async function resolveCluster(
     passwordCommand: userName === context.user ? context.passwordCommand : undefined,
     archive:
       url === undefined ? undefined : { url, identity: flags.identity ?? (identity ? [identity] : []) },
+    changes: flags.changes ?? context.changes,
     namespace: context.namespace,
     readOnly: context.readOnly,
     timeout:
@@ -222,7 +226,7 @@ function skipVerifyVariable(environment: Environment): boolean | undefined {
 }
 
 /**
- * Returns a context (saved connection settings) without its endpoints, credentials, archive and `insecureSkipVerify`,
+ * Returns a context (saved connection settings) without its endpoints, credentials, archive, changes and `insecureSkipVerify`,
  * for use when the user has specified other endpoints.
  */
 function withoutCredentials({ namespace, readOnly, timeout, tls }: Context): Partial<Context> {
@@ -231,12 +235,13 @@ function withoutCredentials({ namespace, readOnly, timeout, tls }: Context): Par
 
 /** Resolves the context's paths against the config file's directory. `~/` is the home directory. */
 function withAbsolutePaths(context: Context, directory: string, environment: Environment): Context {
-  const { tls, archive } = context;
+  const { tls, archive, changes } = context;
   const home = environment["HOME"] ?? environment["USERPROFILE"] ?? "~";
   const absolute = (path: string | undefined) =>
     path && (path.startsWith("~/") ? resolve(home, path.slice(2)) : resolve(directory, path));
   return {
     ...context,
+    ...(changes && { changes: absolute(changes) }),
     ...(tls && { tls: { ...tls, ca: absolute(tls.ca), cert: absolute(tls.cert), key: absolute(tls.key) } }),
     ...(archive && {
       archive: {

@@ -17,8 +17,13 @@ export function noteText({ note = "" }: JsonStamp): string {
 }
 
 /** Returns the time to the second, which is its accuracy, or "-" if the time is unknown. */
-export function timeText({ time }: JsonStamp): string {
-  return time?.replace(/\.\d+Z$/, "Z") ?? "-";
+export function timeText(stamp: JsonStamp): string {
+  return timeField(stamp).replace(/\.\d+Z$/, "Z");
+}
+
+/** Returns the time with all its digits for a pipe, or "-" if the time is unknown. */
+export function timeField({ time = "-", isTimeUpperBound }: JsonStamp): string {
+  return isTimeUpperBound ? `no later than ${time}` : time;
 }
 
 /** Returns a phrase such as `by alice: OPS-112`, or "" if the author is unknown. */
@@ -29,7 +34,7 @@ export function byText(stamp: JsonStamp): string {
 
 /** Returns a line such as `revision 7 at 2026-01-31T09:00:00Z by alice: OPS-112`, without the unknown parts. */
 export function revisionText(revision: number, stamp: JsonStamp): string {
-  const time = stamp.time && `at ${timeText(stamp)}`;
+  const time = stamp.time && `${stamp.isTimeUpperBound ? "" : "at "}${timeText(stamp)}`;
   return [`revision ${revision}`, time, byText(stamp)].filter(Boolean).join(" ");
 }
 
