@@ -8,6 +8,7 @@ import {
   NAMESPACES_PREFIX,
 } from "../../lib/undo/index.ts";
 import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
+import { timeField } from "../cli/output/stamp-text.ts";
 import type { Change, Version } from "./change.ts";
 import { type KeySet, keySetOf, keysIn, rangeOfKey } from "./key-set.ts";
 import { hasDeletionTimestamp } from "./namespace-value.ts";
@@ -88,7 +89,7 @@ export async function latestDeletionOf(
  * owners, and deletes the dependents of such an owner even if the owner exists again.
  */
 export function stepsFor({ namespace, from, stamp, isTerminating }: NamespaceDeletion) {
-  const start = `The deletion of the namespace ${namespace} began at revision ${from}${stamp.time ? ` (${stamp.time})` : ""}`;
+  const start = `The deletion of the namespace ${namespace} began at revision ${from}${stamp.time ? ` (${timeField(stamp)})` : ""}`;
   const check = `Controllers create new pods; check them with "kubectl get pods --namespace ${namespace}".`;
   return isTerminating
     ? {
