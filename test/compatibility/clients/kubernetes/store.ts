@@ -149,7 +149,8 @@ export class Store {
 
   async waitUntilCompacted(revision: number): Promise<void> {
     for (const endMs = performance.now() + COMPACTED_MS_MAX; ; await sleep(COMPACTED_POLL_MS)) {
-      const output = await this.command("get", "any", "--rev", String(revision)).catch(
+      // Unlike get, ls does not fall back on the change log.
+      const output = await this.command("ls", "any", "--rev", String(revision)).catch(
         (error: Error) => error.message,
       );
       if (/compacted/.test(output)) return;
