@@ -20,7 +20,7 @@ import {
   PAUSE_MS_MAX,
   SAMPLE_KEYS_MAX,
 } from "./change-set.ts";
-import { routineNameOf } from "./kubernetes-key.ts";
+import { isUnwantedRoutine, routineNameOf } from "./kubernetes-key.ts";
 
 /** Memory for the keys of all open sets, in bytes. A set that does not fit reports only its number of changes. */
 const KEY_BYTES_MAX = 4 * 1024 * 1024;
@@ -49,8 +49,7 @@ export class ChangeSetGrouper {
   leasedCount = 0;
   /** Whether `leasedCount` includes Kubernetes' leases or events. */
   hasLeftOutRoutine = false;
-  /** The segments of the prefixes and patterns that the user has given. */
-  readonly #namedSegments: ReadonlySet<string>;
+  readonly #patterns: readonly string[];
   /** The sets that get no more changes. Each waits here until the sets that began later are complete. */
   #closed: ChangeSet[] = [];
   /** The open set of each author and note. */
@@ -66,7 +65,7 @@ export class ChangeSetGrouper {
 
   /** @param patterns - The prefixes and patterns of the search. If one names Kubernetes' leases or events, those are listed too. */
   constructor(patterns: readonly string[] = []) {
-    this.#namedSegments = new Set(patterns.flatMap((pattern) => pattern.split(/[/*]/)));
+    this.#patterns = patterns;
   }
 
   /** Adds the next older change, and returns the sets that are now complete. A deletion needs its `before`, but no change its values. */
@@ -133,8 +132,8 @@ export class ChangeSetGrouper {
   }
 
   #isListed(change: Change): boolean {
-    const routineName = isKubernetesWrite(change) ? routineNameOf(change.key) : undefined;
-    return routineName === undefined ? !isLeaseTraffic(change) : this.#namedSegments.has(routineName);
+    const isRoutine = isKubernetesWrite(change) && routineNameOf(change.key) !== undefined;
+    return isRoutine ? !isUnwantedRoutine(change.key, this.#patterns) : !isLeaseTraffic(change);
   }
 
   #close(set: OpenSet): void {

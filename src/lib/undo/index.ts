@@ -30,6 +30,7 @@ export { ChangeSetGrouper } from "./change-set-grouper.ts";
 export {
   isOutsideNamespace,
   isRestoredWithNamespace,
+  isUnwantedRoutine,
   KUBERNETES_PREFIX,
   type KubernetesObject,
   NAMESPACES_PREFIX,

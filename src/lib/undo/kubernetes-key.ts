@@ -51,6 +51,12 @@ export function routineNameOf(key: string): string | undefined {
   return name === COMPACTION_KEY || routineResources.has(name ?? "") ? name : undefined;
 }
 
+/** Returns whether Kubernetes writes a key all the time, and none of the user's prefixes and patterns asks for such keys. */
+export function isUnwantedRoutine(key: string, patterns: readonly string[] = []): boolean {
+  const name = routineNameOf(key);
+  return name !== undefined && !patterns.some((pattern) => pattern.split(/[/*]/).includes(name));
+}
+
 /**
  * Returns whether undoing the deletion of a namespace restores a key. The containers of a pod are gone, so its controller has to
  * create a new one. A Lease would name a holder that no longer runs, and the next holder would have to wait for it to expire.

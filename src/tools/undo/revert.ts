@@ -9,6 +9,7 @@ import {
   ChangeSetFilter,
   hasLease,
   isSameState,
+  isUnwantedRoutine,
   type KeyEvent,
   lastRuns,
   type Present,
@@ -76,7 +77,7 @@ class RevertFacts {
     const selection = this.#selection;
     const query = { ...period, ...selection.filters, keys: selection.keys, hasPrevious: true };
     for await (const { changes, gap, excluded } of this.#pastReader.readChanges(query)) {
-      for (const prefix of excluded) throw excludedError(prefix);
+      for (const prefix of excluded) this.#acceptExcluded(prefix);
       for (const change of changes) {
         if (!selection.includes(change, period) || this.#changeSet?.accept(change) === false) continue;
         this.#add(change, "selected", this.#isBeforeSelected(change, period));
@@ -118,6 +119,13 @@ class RevertFacts {
   present(): Present {
     const states = this.#states[Symbol.iterator]();
     return { currentOf: () => states.next().value?.current, isAlive: this.#leases.isAlive };
+  }
+
+  /** Kubernetes' leases and events are usually excluded. They would otherwise block every undo that has no prefix. */
+  #acceptExcluded(prefix: ByteString): void {
+    // The letter completes the prefix to a key.
+    if (!isUnwantedRoutine(`${prefix}x`, this.#selection.keys.patterns)) throw excludedError(prefix);
+    this.#pastReader.reportExcluded(prefix);
   }
 
   #add(

@@ -157,6 +157,19 @@ describe("metastore undo for a Kubernetes namespace", function () {
     assert.equal((await contents())[key], "second");
   });
 
+  it("undoes an overwritten object by its ID, and fails for an excluded prefix only if the user names it", async () => {
+    const key = "/registry/configmaps/single/app-config";
+    for (const value of ["good", "bad"]) await client.put(key, value);
+    const id = await revision();
+    await client.put("/registry/leases/single/a", "later");
+    await compact();
+
+    assert.deepEqual(await sets("--match */single/app-config --limit 1"), [`${id} changed ${key}`]);
+    await run(`undo ${id} /registry/leases/ --yes`, 8);
+    await run(`undo ${id} --yes`);
+    assert.equal((await contents())[key], "good");
+  });
+
   it("asks for the revisions if Namespace objects are encrypted, and then restores the namespace", async () => {
     const encrypted = (step: number) => `k8s:enc:aescbc:v1:key:${step}`;
     await create("secret", encrypted(0));
