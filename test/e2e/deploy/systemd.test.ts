@@ -158,6 +158,19 @@ describe("The systemd units, with three members that use TLS and both engines", 
     await waitUntil("the archive has a base", () => shell("metastore archive status /var/archive"));
   });
 
+  it("record changes with the certificates at kubeadm's paths", async () => {
+    await shell(`pki=/etc/kubernetes/pki/etcd; mkdir -p $pki
+      cp ca.pem $pki/ca.crt; cp admin.pem $pki/healthcheck-client.crt; cp admin.key $pki/healthcheck-client.key
+      MEMBERS=$METASTORE_ENDPOINTS
+      ${blocksOf("undo-etcd", "Start the recorder")[0]}
+      metastore put recorded yes`);
+    await waitUntil("the change is recorded", () =>
+      // A recorded change has a time and no author.
+      shell("metastore log recorded --changes /var/lib/metastore-changes | grep -P '^\\d+\\t\\d\\S+\\t-\\t'"),
+    );
+    assert.equal(await shell("stat -Lc %a /var/lib/metastore-changes"), "700\n");
+  });
+
   it("do not restart a member that was removed", async () => {
     await waitUntil("n3 is removed", () => shell("metastore member remove n3"));
     await waitUntil(
