@@ -356,7 +356,7 @@ export const suites = {
   "kubernetes-controllers": {
     summary: "A Kubernetes control plane at its quotas, and the runbook that undoes its deletions",
     ...tests(/compatibility\/clients\/kubernetes\/.*/),
-    needs: CONTROL_PLANE,
+    needs: [...CONTROL_PLANE, "etcd"],
   },
   deploy: {
     summary: "The container image, the Compose file, the systemd unit and the Helm chart's objects",

@@ -110,7 +110,7 @@ const table = {
     [2, "patroni"],
     [12, "kubernetes"],
     [1, "kubernetes-scale --nodes 20 --pods 500"],
-    [6, "kubernetes-controllers"],
+    [12, "kubernetes-controllers"],
     [6, "prometheus"],
     [14, "etcd-alerts"],
     [12, "attack --minutes 10 --seed SEED"],
