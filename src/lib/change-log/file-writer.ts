@@ -83,7 +83,8 @@ export class ChangeFileWriter {
     const block = this.#encoder.take();
     const cut = (key: ByteString) => key.slice(0, INDEX_KEY_BYTES_MAX) as ByteString;
     const isRaw = this.#rawBlocksLeft > 0;
-    const stored = isRaw ? block : compress(block);
+    // The result of a compression is a view of a buffer of the original size, which must not wait for the next write.
+    const stored = isRaw ? block : Buffer.from(compress(block));
     if (isRaw) this.#rawBlocksLeft--;
     else if (stored.length > COMPRESSED_SHARE_MAX * block.length) this.#rawBlocksLeft = RAW_BLOCKS;
     const keys = { keyMin: cut(bounds.keyMin), keyMax: cut(bounds.keyMax) };
