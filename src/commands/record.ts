@@ -1,13 +1,14 @@
 /** Implements `metastore record`, which keeps a change log for an etcd cluster. */
 
 import { resolve } from "node:path";
+import { setDefaultHighWaterMark } from "node:stream";
 import { Args, Flags } from "@oclif/core";
 import { fromUtf8 } from "../lib/bytes.ts";
 import { type ChangeLogSettings, DEFAULT_RETENTION, parseRetention } from "../lib/change-log/index.ts";
 import { SystemClock } from "../lib/clock.ts";
 import { UsageError } from "../lib/errors.ts";
 import { DirectoryLocked, NodeFs } from "../lib/fs/fs.ts";
-import { collectNearLimit } from "../lib/gc-tuning.ts";
+import { keepProcessSmall } from "../lib/gc-tuning.ts";
 import { createServerLog, MetricsRegistry } from "../server/index.ts";
 import { ConnectedCommand, notifySystemdReady, parseSize, stopRequested } from "../tools/cli/index.ts";
 import { metricsAddressFlag, serveMetrics } from "../tools/cli/metrics-server.ts";
@@ -76,7 +77,9 @@ The files are as sensitive as etcd's data, and only their owner can read them. T
     const recorder = new Recorder({ client, path, settings, fs: new NodeFs(), clock, log, metrics });
     const server = await serveMetrics(metrics, flags["metrics-addr"], log);
     const hold = clock.holdProcess();
-    collectNearLimit(MEMORY_BYTES_MAX);
+    // A paused watch would read 16 responses ahead, each of up to 2 MiB. grpc-js has no option for that number.
+    setDefaultHighWaterMark(true, 1);
+    const resetGc = keepProcessSmall(process.execArgv, MEMORY_BYTES_MAX);
     try {
       await recorder.run(stop, () => {
         log.info("started the recorder", { path });
@@ -90,6 +93,7 @@ The files are as sensitive as etcd's data, and only their owner can read them. T
           : "choose a directory that this user can write to";
       throw new UsageError(`cannot record to ${path}: ${(error as Error).message}`, hint);
     } finally {
+      resetGc();
       hold.cancel();
       client.destroy();
       server?.close().closeAllConnections();

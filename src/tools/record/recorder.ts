@@ -13,7 +13,7 @@ import { TimelineWriter } from "./timeline-writer.ts";
 
 /** Interval between the reads of the cluster's revision, between rounds of upkeep, and between attempts to watch. */
 const INTERVAL_MS = 1_000;
-/** Time after which a member that owes changes counts as stuck. etcd sends nothing while it searches a long history. */
+/** Time after which a member that has changes to send counts as stuck. */
 const SILENCE_MS_MAX = 15_000;
 
 export interface RecorderOptions extends RecordingOptions {
@@ -32,6 +32,8 @@ export class Recorder {
   #clusterRevision = 0;
   /** Since when the cluster has had revisions that the watch has not delivered. */
   #behindSinceMs = Number.POSITIVE_INFINITY;
+  /** It doubles with each timeout, because etcd is also silent while it prepares a very large response. */
+  #silenceMsMax = SILENCE_MS_MAX;
   /** True if a read suggests another timeline. A proxy can keep a watch open during a restore. */
   #isCheckNeeded = false;
 
@@ -54,7 +56,7 @@ export class Recorder {
       onOpen();
       void stop.then(() => this.#stop.abort());
       await Promise.all([
-        this.#repeat("could not record changes; will retry", () => this.#watch()),
+        this.#repeat("could not record changes; will retry", () => this.#record()),
         this.#repeat("could not read the cluster's revision; will retry", () => this.#poll()),
         this.#repeat("could not maintain the files; will retry", () => recording.maintain(this.#pause)),
       ]);
@@ -84,9 +86,16 @@ export class Recorder {
     this.#stop.signal.throwIfAborted();
   };
 
-  /** Records for as long as one connection lasts. */
+  /** Records until a failure. After a gap, it watches again immediately, because the next compaction may follow soon. */
+  async #record(): Promise<void> {
+    while (!this.#stop.signal.aborted) await this.#watch();
+  }
+
+  /** Records for as long as one watch lasts. */
   async #watch(): Promise<void> {
     const writer = this.#writer ?? (await this.#beginTimeline());
+    // Otherwise etcd would send the same backlog again for each attempt.
+    await this.#recording.assertRoom();
     await writer.flush();
     try {
       await this.#receive(writer);
@@ -100,10 +109,10 @@ export class Recorder {
   }
 
   async #receive(writer: TimelineWriter): Promise<void> {
-    const { client, clock, log } = this.#options;
+    const { client, log } = this.#options;
     const watch = client.rawWatch({
       startRevision: writer.savedRevision + 1,
-      isOverdue: (silenceMs) => Math.min(silenceMs, clock.nowMs() - this.#behindSinceMs) > SILENCE_MS_MAX,
+      isOverdue: (silenceMs) => this.#isOverdue(silenceMs),
     });
     const runs = runsOf(watch);
     try {
@@ -125,6 +134,13 @@ export class Recorder {
     } finally {
       await watch.return(undefined);
     }
+  }
+
+  #isOverdue(silenceMs: number): boolean {
+    const behindMs = this.#options.clock.nowMs() - this.#behindSinceMs;
+    if (Math.min(silenceMs, behindMs) <= this.#silenceMsMax) return false;
+    this.#silenceMsMax *= 2;
+    return true;
   }
 
   async #beginTimeline(evidence?: string): Promise<TimelineWriter> {
@@ -150,6 +166,7 @@ export class Recorder {
       this.#isCheckNeeded = true;
     else writer.expect(revision, timeMs);
     const isBehind = revision > writer.receivedRevision;
+    if (!isBehind) this.#silenceMsMax = SILENCE_MS_MAX;
     this.#behindSinceMs = isBehind ? Math.min(this.#behindSinceMs, clock.nowMs()) : Number.POSITIVE_INFINITY;
   }
 

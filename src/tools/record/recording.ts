@@ -74,8 +74,12 @@ export class Recording {
     return timeline;
   }
 
-  /** Returns how large the files may be now. It is 0 if the disk is nearly full, because etcd may need the rest. */
-  async readSizeLimit(): Promise<number> {
+  /** Rejects if the disk is nearly full, because etcd may need the rest. */
+  async assertRoom(): Promise<void> {
+    if ((await this.#readSizeLimit()) === 0) throw new Error("the disk has too little free space");
+  }
+
+  async #readSizeLimit(): Promise<number> {
     const { path, settings } = this.#options;
     const totalBytes = await this.#disk.run((fs) => fs.totalBytes(path));
     const freeBytes = await this.#disk.run((fs) => fs.freeBytes(path));
@@ -94,7 +98,7 @@ export class Recording {
   async #removeUnwanted(): Promise<void> {
     const { settings, clock, log } = this.#options;
     for (const { directory } of this.timelines) await directory.remove(redundantFiles(directory.files));
-    const sizeLimitBytes = await this.readSizeLimit();
+    const sizeLimitBytes = await this.#readSizeLimit();
     const files = this.timelines.flatMap(({ directory }) => directory.files);
     const expired = files.filter((file) => isExpired(file, settings, clock.wallMs()));
     const excess = filesOverLimit(files, sizeLimitBytes);

@@ -138,7 +138,7 @@ export class TimelineWriter {
     write: (writer: ChangeFileWriter) => Promise<void>,
   ): Promise<void> {
     const { settings, clock } = this.#options;
-    if ((await this.#recording.readSizeLimit()) === 0) throw new Error("the disk has too little free space");
+    await this.#recording.assertRoom();
     const span: Span = { from: this.savedRevision + 1, to };
     const origin = { timelineId: this.timeline.id, excluded: settings.excluded, writtenAtMs: clock.wallMs() };
     await this.timeline.directory.add(async (target) => {

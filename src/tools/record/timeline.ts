@@ -92,7 +92,7 @@ export class Timeline {
   }
 }
 
-/** Returns the header of a linearizable read. It needs permission for the first key of the namespace. */
+/** Returns the header of a linearizable read, which needs permission for the first key of the namespace. */
 export async function readHeader(store: Namespace) {
   return (await store.kv.range("\0", { countOnly: true })).header;
 }

@@ -31,7 +31,7 @@ export function excludedError(prefix: ByteString, hint?: string): CommandError {
   return new CommandError(
     "OUT_OF_RANGE",
     exitCode.compacted,
-    `the changes under ${quotedKey(toBytes(prefix))} have been compacted, and the server's --change-log-exclude leaves them out of the change log`,
+    `the changes under ${quotedKey(toBytes(prefix))} cannot be read, because --change-log-exclude leaves them out of the change log`,
     hint ?? `to revert only the other keys, add --exclude ${shellWord(`${keyText(toBytes(prefix))}*`)}`,
   );
 }

@@ -257,8 +257,9 @@ export class PastReader {
     if (this.#reportedPrefixes.has(prefix)) return;
     this.#reportedPrefixes.add(prefix);
     this.progress.clear();
+    const [kind, owner] = this.#recorded ? ["recorded", "recorder"] : ["compacted", "server"];
     this.#out.notice(
-      `The compacted changes under ${quotedKey(toBytes(prefix))} are left out, because of the server's --change-log-exclude.`,
+      `The ${kind} changes under ${quotedKey(toBytes(prefix))} are left out, because of the ${owner}'s --change-log-exclude.`,
     );
   }
 }

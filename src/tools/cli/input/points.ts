@@ -68,7 +68,8 @@ export const localTimeFlag = Flags.custom<Date>({
 });
 
 /** The sentences that end the description of every {@link timeFlag}. */
-export const timeHelp = "A time is 20m, '20m ago' or RFC 3339. With etcd, times need --changes.";
+export const timeHelp =
+  "A time is 20m, '20m ago' or RFC 3339. With etcd, only commands with --changes support times.";
 
 /**
  * Defines `--rev` and `--at`, which select a past state. {@link resolveRevision} reads them.
