@@ -423,6 +423,32 @@ tests:
     alert_rule_test:
       - { alertname: MetaStoreArchiveStale, eval_time: 6m, exp_alerts: [] }
 
+  - name: MetaStoreRecorderBehind fires for a recorder that lags or is down, until it has caught up
+    interval: 1m
+    input_series:
+      - series: 'up{job="metastore-recorder", instance="a"}'
+        values: 1x3
+      - series: 'metastore_record_lag_seconds{job="metastore-recorder", instance="a"}'
+        values: 2 62 122 2
+      - series: 'up{job="metastore-recorder", instance="b"}'
+        values: 1 0 0 1
+      - series: 'metastore_record_lag_seconds{job="metastore-recorder", instance="b"}'
+        values: 2 stale _ 2
+    alert_rule_test:
+      - { alertname: MetaStoreRecorderBehind, eval_time: 1m, exp_alerts: [] }
+      - alertname: MetaStoreRecorderBehind
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: metastore-recorder, instance: a }
+            exp_annotations:
+              summary: "The recorder is more than a minute behind, or is down. The changes that etcd compacts meanwhile cannot be undone."
+              runbook_url: docs/operations/troubleshooting.md#the-recorder-is-behind
+          - exp_labels: { severity: warning, job: metastore-recorder, instance: b }
+            exp_annotations:
+              summary: "The recorder is more than a minute behind, or is down. The changes that etcd compacts meanwhile cannot be undone."
+              runbook_url: docs/operations/troubleshooting.md#the-recorder-is-behind
+      - { alertname: MetaStoreRecorderBehind, eval_time: 3m, exp_alerts: [] }
+
   - name: MetaStoreMemberMissing fires once for a member that has lost its scrape target
     interval: 1m
     input_series:

@@ -194,3 +194,16 @@ groups:
         annotations:
           summary: "The archive is more than a minute behind, or its archiver is down. A disaster would lose the latest writes."
           runbook_url: docs/operations/troubleshooting.md#the-archive-is-stale
+
+  # Like the archiver, the recorder of an etcd cluster has a job of its own.
+  - name: metastore-recorder
+    rules:
+      # Kubernetes compacts changes that are five minutes old, so this fires before they are lost.
+      - alert: MetaStoreRecorderBehind
+        expr: up{job="metastore-recorder"} unless metastore_record_lag_seconds{job="metastore-recorder"} <= 60
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The recorder is more than a minute behind, or is down. The changes that etcd compacts meanwhile cannot be undone."
+          runbook_url: docs/operations/troubleshooting.md#the-recorder-is-behind

@@ -50,10 +50,10 @@ const untriggered = [
   "BackupStale",
   "CertificateExpiring",
 ];
-/** The rules for members. operations.slow.test.ts checks the metrics of the archiver's rule. */
+/** The rules for members. operations.slow.test.ts checks the metrics of the archiver's rule, and record.test.ts the recorder's. */
 const rules = allRules.filter(
   ({ alert, expr }) =>
-    !untriggered.includes(alert.replace("MetaStore", "")) && !expr.includes("metastore-archiver"),
+    !untriggered.includes(alert.replace("MetaStore", "")) && !/metastore-(archiver|recorder)/.test(expr),
 );
 
 /** Returns the metrics of a member, with the `up` metric that Prometheus adds to each scrape. */
