@@ -204,6 +204,11 @@ export const suites = {
     summary: "log, history and revert on three members with faults, against a model that forgets nothing",
     command: tsx("test/e2e/undo-model/run.ts"),
   },
+  "record-model": {
+    summary: "The recorder beside three etcd members with faults, against a model that forgets nothing",
+    command: tsx("test/e2e/record-model/run.ts"),
+    needs: ETCD,
+  },
   procedures: {
     summary:
       "Random restores, forced recoveries and other procedures under long-lived clients, against a model",

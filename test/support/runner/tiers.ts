@@ -93,6 +93,7 @@ const table = {
     [19, "archive --parallel --seed SEED"],
     [10, "undo --seeds 500 --seed SEED"],
     [21, "undo-model --minutes 20 --seed SEED"],
+    [22, "record-model --minutes 20 --seed SEED"],
     [1, "client"],
     [6, "cancellation"],
     [11, "client-faults --minutes 10 --seed SEED"],

@@ -1,0 +1,211 @@
+import assert from "node:assert/strict";
+import { readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { connect, type MetaStoreClient, op, prefix } from "../../../src/client/index.ts";
+import { findProgram, ServerProcess } from "../../support/harness/index.ts";
+import { until } from "../../support/harness/polling.ts";
+import { RecorderProcess } from "../../support/harness/recorder-process.ts";
+import { skipIf } from "../../support/harness/skip.ts";
+import { buildCli } from "../support/cli-build.ts";
+import { cleanUp, metastore, temporaryFolder } from "../support/cli-process.ts";
+
+const MIB = 1024 * 1024;
+
+describe("metastore record against etcd", function () {
+  this.timeout(180_000);
+  let etcd: ServerProcess;
+  let client: MetaStoreClient;
+  let recorder: RecorderProcess;
+  let path: string;
+
+  const startRecorder = async (...flags: string[]) => {
+    recorder = await RecorderProcess.start(path, ["--endpoints", etcd.endpoint, ...flags], await buildCli());
+    await recorder.caughtUp();
+  };
+  const compact = async () =>
+    client.kv.compact((await client.kv.range("a")).header.revision, { physical: true });
+  const recordAndCompact = () => recorder.caughtUp().then(compact);
+  const put = async (key: string, value: string) => (await client.kv.put(key, value)).header.revision;
+  const files = () => {
+    const folder = String(recorder.folders.at(-1));
+    return readdirSync(folder).flatMap((name) => (name.endsWith(".changes") ? join(folder, name) : []));
+  };
+  /** Runs a command with the recorder's directory, and checks its exit code. */
+  async function run(words: string, exitCode = 0, flags = ["--endpoints", etcd.endpoint, "--changes", path]) {
+    const result = await metastore([...words.split(" "), ...flags]);
+    assert.equal(result.exitCode, exitCode, `${words}: ${result.stderr}`);
+    return { stdout: result.stdout.toString(), stderr: result.stderr };
+  }
+  const historyOf = async (
+    key: string,
+    exitCode = 0,
+  ): Promise<{ value?: string; isTimeUpperBound?: true }[]> =>
+    JSON.parse((await run(`history ${key} --json`, exitCode)).stdout).changes;
+  const valuesOf = async (key: string, exitCode = 0) =>
+    (await historyOf(key, exitCode)).map(({ value }) => value);
+
+  before(function () {
+    skipIf(this, findProgram("etcd") === undefined && "etcd is not on the PATH");
+  });
+
+  beforeEach(async () => {
+    const folder = temporaryFolder();
+    path = join(folder, "changes");
+    etcd = await ServerProcess.start({ kind: "etcd", folder, flags: ["--unsafe-no-fsync"] });
+    client = connect({ endpoints: etcd.endpoint, timeoutMs: 60_000 });
+  });
+
+  afterEach(async () => {
+    client.destroy();
+    await recorder?.program.kill();
+    await etcd.kill();
+    cleanUp();
+  });
+
+  it("lets every command read and undo compacted changes, in the ordinary case", async () => {
+    await put("app/old", "0");
+    await startRecorder();
+    await put("app/a", "1");
+    const good = await put("app/a", "2");
+    await recorder.caughtUp();
+    const time = new Date().toISOString();
+    const deleted = (await client.kv.delete(prefix("app/"))).header.revision;
+    const created = await put("app/new", "3");
+    await recordAndCompact();
+    assert.equal((await client.kv.range("a")).header.revision, created, "the recorder writes nothing");
+
+    assert.match(
+      (await run(`log --since ${time} --keys`)).stdout,
+      /^6\t.*app\/new\n5\t.*app\/a\n5\t.*app\/old\n$/,
+    );
+    assert.deepEqual((await valuesOf("app/a")).slice(1), ["2", "1"]);
+    assert.equal((await run(`get app/ --prefix --at ${time}`)).stdout, "app/a\t2\napp/old\t0\n");
+    assert.equal(
+      (await run(`diff --rev ${good} --keys`)).stdout,
+      "REMOVED\tapp/a\nADDED\tapp/new\nREMOVED\tapp/old\n",
+    );
+    assert.match((await run("log --by alice", 2)).stderr, /have no authors/);
+    assert.match((await run("get app/a --at 1h", 8)).stderr, /before the recorded changes/);
+    const undone = await run(`undo ${deleted} --yes`);
+    assert.match(undone.stdout + undone.stderr, /metastore undo .*--changes /);
+    await run(`revert ${created} --yes`);
+    assert.equal((await run("get app/ --prefix")).stdout, "app/a\t2\napp/old\t0\n");
+    await run(`rollback app/a --rev ${good - 1} --yes`);
+    assert.equal((await client.get("app/a"))?.string(), "1");
+    assert.deepEqual(
+      [path, ...files().slice(0, 1)].map((each) => statSync(each).mode & 0o777),
+      [0o700, 0o600],
+    );
+    assert.equal(await recorder.program.kill("SIGTERM"), 0);
+  });
+
+  it("marks the times of a catch-up, and reports a gap only for what etcd has compacted", async () => {
+    await startRecorder();
+    await put("a", "on time");
+    await recorder.caughtUp();
+    await recorder.program.kill();
+    await put("a", "lost");
+    await put("a", "lost too");
+    await compact();
+    await put("a", "late");
+    await startRecorder();
+    await recordAndCompact();
+    const changes = (await historyOf("a", 8)).map(({ value, isTimeUpperBound }) => [value, isTimeUpperBound]);
+    assert.deepEqual(changes, [
+      ["late", true],
+      ["lost too", undefined],
+      ["on time", undefined],
+    ]);
+    assert.match((await run("log --rev 5")).stdout, /^5\tno later than 2/);
+    assert.match((await run("revert 2..5 --yes", 8)).stderr, /revisions 3 to 4/);
+    await run("get a --rev 2", 8);
+    assert.equal(await recorder.metric("gaps"), 1);
+  });
+
+  it("records a gap for a change whose previous value etcd has compacted", async () => {
+    await startRecorder();
+    await put("a", "1");
+    await recorder.caughtUp();
+    await recorder.program.kill();
+    await put("a", "2");
+    await compact();
+    await startRecorder();
+    assert.match(recorder.program.stderr, /has a gap.*"from":3,"to":3.*previous values/);
+  });
+
+  it("reports lost and corrupt files as gaps, and leaves the directory as it is", async () => {
+    await startRecorder();
+    for (const value of ["1", "2", "3"]) await put("a", value).then(recordAndCompact);
+    await recorder.program.kill();
+    const [lost = "", corrupt = ""] = files();
+    rmSync(lost);
+    writeFileSync(corrupt, readFileSync(corrupt).fill(0xff, 0, 4));
+    writeFileSync(`${lost}.tmp`, "");
+    assert.match((await run("log --keys", 8)).stderr, /revisions 2 to 3/);
+    for (const kept of [corrupt, `${lost}.tmp`]) statSync(kept);
+  });
+
+  it("starts a new timeline if a cluster with the same ID has another past", async () => {
+    await startRecorder();
+    await put("a", "old");
+    await recorder.caughtUp();
+    await recorder.program.kill();
+    await etcd.kill();
+    rmSync(join(etcd.folder, "data"), { recursive: true });
+    etcd.spawn();
+    await etcd.ready(60_000);
+    for (const value of ["other 1", "other 2"]) await put("a", value);
+    assert.match((await run("log", 1)).stderr, /from another cluster, or from before a restore/);
+    await startRecorder();
+    await put("a", "new");
+    await recordAndCompact();
+    assert.equal(recorder.folders.length, 2);
+    assert.deepEqual(await valuesOf("a"), ["new", "other 2"]);
+  });
+
+  it("rejects a second recorder in the same directory", async () => {
+    await startRecorder();
+    assert.match((await run(`record ${path}`, 2, ["--endpoints", etcd.endpoint])).stderr, /held by process/);
+  });
+
+  it("applies the directory and the namespace of a context, and the excluded prefixes", async () => {
+    await startRecorder("--change-log-exclude", "team/noise/");
+    for (const key of ["team/a", "team/noise/b", "a", "team/a"]) await put(key, key);
+    await recordAndCompact();
+    const config = ["--config", join(etcd.folder, "contexts.yaml")];
+    await run(
+      `context add c --use --namespace team/ --endpoints ${etcd.endpoint} --changes ${path}`,
+      0,
+      config,
+    );
+    const { stdout, stderr } = await run("log --keys", 0, config);
+    assert.match(stdout, /^5\t.*changed a\n2\t.*created a\n$/);
+    assert.match(stderr, /"noise\/" are left out/);
+    assert.equal((await run("get a --rev 2", 0, config)).stdout, "team/a");
+  });
+
+  it("deletes expired files, which moves the start of the history and is no gap", async () => {
+    await startRecorder("--change-log-retention", "3s");
+    await put("a", "1");
+    await put("a", "2").then(recordAndCompact);
+    await until(() => files().length === 0);
+    assert.match((await run("log")).stderr, /before revision 3 .*is no longer kept/);
+    assert.equal(await recorder.metric("gaps"), 0);
+  });
+
+  it("records a deletion of 120 MiB in one revision with at most 150 MiB of memory", async function () {
+    skipIf(this, process.platform !== "linux" && "the peak memory is read from /proc");
+    const count = 30_000;
+    for (let first = 0; first < count; first += 125)
+      await client.txn({
+        then: Array.from({ length: 125 }, (_, i) => op.put(`k/${first + i}`, `${i}`.padEnd(4_200))),
+      });
+    await startRecorder();
+    const { revision } = (await client.kv.delete(prefix("k/"))).header;
+    await recordAndCompact();
+    const peakBytes = recorder.usage().residentBytesMax;
+    assert.ok(peakBytes <= 150 * MIB, `the peak is ${peakBytes / MIB} MiB`);
+    const [set] = (await run(`log --rev ${revision} -o jsonl`)).stdout.split("\n");
+    assert.equal(JSON.parse(String(set)).counts.deleted, count);
+  });
+});
