@@ -36,6 +36,9 @@ const (
 	pollInterval   = 500 * time.Microsecond
 )
 
+// keepsHistory is set by --keep-history.
+var keepsHistory bool
+
 func resourceRange(resource int) (from, to []byte) {
 	return fmt.Appendf(nil, "/registry/resource-%d/", resource), fmt.Appendf(nil, "/registry/resource-%d0", resource)
 }
@@ -106,7 +109,7 @@ func kubernetes(s settings, connections []*grpc.ClientConn) (result, error) {
 		}
 		// The warm-up and the run each end with a physical compaction, so that the CPU time of a run includes the removal
 		// of exactly its own history, however long a server defers that work.
-		if round == first-1 || round == end-1 {
+		if (round == first-1 || round == end-1) && !keepsHistory {
 			if err := compact(ctx, connections[0], true); err != nil {
 				return result{}, err
 			}
@@ -150,7 +153,7 @@ func (a *apiServers) runRound(ctx context.Context, fail context.CancelCauseFunc,
 	}
 	// All watchers have passed this revision, and this round's list cannot read an older one.
 	compaction := &pb.CompactionRequest{Revision: a.newestRevision()}
-	if hasCompaction {
+	if hasCompaction && !keepsHistory {
 		start(func() error { return invoke(ctx, a.connections[0], compactMethod, compaction, discard{}) })
 	}
 	var completed atomic.Int64

@@ -55,6 +55,7 @@ func main() {
 	flag.IntVar(&s.keys, "keys", 10000, "number of distinct keys")
 	flag.IntVar(&keyDigits, "key-digits", keyDigits, "digits in a key after the prefix bench/")
 	flag.IntVar(&s.valueSize, "value-size", 256, "value size in bytes")
+	flag.BoolVar(&keepsHistory, "keep-history", false, "makes the kubernetes workload leave out its compactions")
 	flag.Parse()
 	debug.SetGCPercent(gcPercent)
 	if err := run(s); err != nil {
