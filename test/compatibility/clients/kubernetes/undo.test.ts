@@ -199,16 +199,14 @@ function defineTests(this: Mocha.Suite, kind: "etcd" | "MetaStore"): void {
   const undoNamespace = (shop: string, status = 0) =>
     follow("undo-namespace", { flags: "--yes", status, names: { shop } });
 
-  /** Starts the command of the systemd unit with its credentials, which have kubeadm's names. */
+  /** Starts the command of the systemd unit with certificates that have kubeadm's names. */
   async function startRecorder(): Promise<Program> {
-    const [pki, credentials] = [join(folder!, "pki"), join(folder!, "credentials")];
-    for (const path of [pki, credentials]) mkdirSync(path);
+    const pki = join(folder!, "pki");
+    mkdirSync(pki);
     const { ca, cert, key } = store.filesOf("root");
     const files = { "ca.crt": ca, "healthcheck-client.crt": cert, "healthcheck-client.key": key };
     for (const [name, source] of Object.entries(files)) copyFileSync(source, join(pki, name));
-    const unit = localize(UNIT).replaceAll(/\$\{CREDENTIALS_DIRECTORY\}/g, credentials);
-    for (const [, name, source] of unit.matchAll(/^LoadCredential=(.*?):(.*)/gm))
-      copyFileSync(source!, join(credentials, name!));
+    const unit = localize(UNIT).replaceAll("/run/metastore-recorder", pki);
     const args = /^ExecStart=.* metastore (.*) \$RECORD_FLAGS/m.exec(unit)![1]!.split(" ");
     const program = new Program(["env", /^Environment=(.*)/m.exec(unit)![1]!, ...metastoreCommand(args)], {
       env,
