@@ -52,7 +52,7 @@ interface Listed {
 export default class Log extends ConnectedCommand {
   static override summary = "List who changed the keys under a prefix, newest first.";
   static override description =
-    `Lists change sets, such as a deploy: the changes that one author made with one note, with pauses of at most 10 seconds. Changes that concern only keys with leases, such as locks, are left out. To undo a set, pass its ID to undo. With --keys, --patch or --follow, the command lists every revision instead.
+    `Lists change sets, such as a deploy: the changes that one author made with one note, with pauses of at most 10 seconds. Changes that concern only keys with leases, such as locks, are left out. So are Kubernetes' leases and events, unless a prefix or pattern names them. The deletion of a Kubernetes namespace is one set, and any other change by Kubernetes is a set of its own. To undo a set, pass its ID to undo. With --keys, --patch or --follow, the command lists every revision instead.
 
 Compacted changes are read from the change log, which by default reaches back 30 days. A message on stderr says where the history starts. The exit code is 8 if the change log has a gap, or if nothing was found because the selected changes are too old.
 
@@ -108,12 +108,12 @@ In JSON, the field omitted counts the keys that the record of a revision leaves 
     // This also rejects invalid flags before the command connects.
     const unresolved = new Selection(keySetOf(given.prefixes, flags), given.flags);
     if (follow) assertFollowable(unresolved);
-    const { client } = await this.connect(flags, { maxResponseBytes: limits.bulkResponseBytesMax });
+    const connected = await this.connect(flags, { maxResponseBytes: limits.bulkResponseBytesMax });
     await this.exitWhenPipeCloses();
     if (flags.auth)
-      return (await import("../tools/undo/auth.ts")).logAuth(client, unresolved, out, flags.limit);
+      return (await import("../tools/undo/auth.ts")).logAuth(connected.client, unresolved, out, flags.limit);
 
-    const pastReader = new PastReader(client, out);
+    const pastReader = await PastReader.open(connected, out);
     const selection = await resolveSelection(pastReader, given);
     const limit = flags.limit ?? defaultLimitOf(selection, follow || out.format === "table");
     const listing = { out, pastReader, given, selection, limit };

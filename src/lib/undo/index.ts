@@ -19,6 +19,7 @@ export {
   commonFolderOf,
   durationText,
   effectText,
+  isKubernetesWrite,
   isLeaseTraffic,
   joinChangeSets,
   originOf,
@@ -27,6 +28,16 @@ export {
   SAMPLE_KEYS_MAX,
 } from "./change-set.ts";
 export { ChangeSetGrouper } from "./change-set-grouper.ts";
+export {
+  isOutsideNamespace,
+  isRestoredWithNamespace,
+  isUnwantedRoutine,
+  KUBERNETES_PREFIX,
+  type KubernetesObject,
+  NAMESPACES_PREFIX,
+  namespaceOfKey,
+  parseKubernetesKey,
+} from "./kubernetes-key.ts";
 export {
   isWrite,
   type KeyAction,

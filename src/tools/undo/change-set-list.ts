@@ -60,9 +60,10 @@ export async function printChangeSets(
 
   const more = !reader.isDone || foundCount > printedCount;
   await list.end({ more, leased: reader.leasedCount, ...omissionFields(reader.gaps) });
+  const routine = reader.hasLeftOutRoutine ? " and to Kubernetes' leases and events" : "";
   if (reader.leasedCount > 0 && !out.isJson)
     out.notice(
-      `Left out ${countText(reader.leasedCount, "change")} to keys with leases; --keys lists them too.`,
+      `Left out ${countText(reader.leasedCount, "change")} to keys with leases${routine}; --keys lists them too.`,
     );
   reportRepetitions(out, limits.repetitions);
   if (isSearchCut)

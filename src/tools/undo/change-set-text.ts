@@ -10,7 +10,7 @@ import {
 } from "../../lib/undo/index.ts";
 import { keyText, toJsonField } from "../cli/output/escape.ts";
 import type { JsonRecord } from "../cli/output/json-records.ts";
-import { authorText, noteText } from "../cli/output/stamp-text.ts";
+import { authorText, noteText, timeField } from "../cli/output/stamp-text.ts";
 
 const DAY_MS = 86_400_000;
 
@@ -19,7 +19,8 @@ const bytesOf = (key: string): Buffer => toBytes(key as ByteString);
 /** Returns a sentence such as "deploy changed 140 keys under config/", or "alice deleted config/color". */
 export function headlineOf(set: ChangeSet): string {
   const [only] = set.sample;
-  const action = only && changeCountOf(set) === 1 ? changeText(only) : effectWithPlace(set);
+  const action =
+    namespaceText(set) ?? (only && changeCountOf(set) === 1 ? changeText(only) : effectWithPlace(set));
   return set.stamp.authorKind === undefined ? action : `${authorText(set.stamp)} ${action}`;
 }
 
@@ -27,6 +28,7 @@ export function headlineOf(set: ChangeSet): string {
 export function periodText(set: ChangeSet): string {
   if (set.stamp.time === undefined) return "";
   const start = localTimeText(set.stamp.time);
+  if (set.stamp.isTimeUpperBound) return `no later than ${start}`;
   const duration = durationText(set);
   if (set.isPartial) return `since ${start} or earlier`;
   return duration === undefined ? start : `${start}, in ${duration}`;
@@ -52,10 +54,11 @@ export function sampleText({ sample, keyCount }: ChangeSet): string {
 export function changeSetRow(set: ChangeSet): string {
   const { stamp, sample, isPartial } = set;
   const changes =
-    sample.length === changeCountOf(set)
+    namespaceText(set) ??
+    (sample.length === changeCountOf(set)
       ? sample.map(changeText).join(", ")
-      : `${effectWithPlace(set)}: ${sampleText(set)}`;
-  const fields = [changeSetId(set), stamp.time ?? "-", authorText(stamp), noteText(stamp) || "-", changes];
+      : `${effectWithPlace(set)}: ${sampleText(set)}`);
+  const fields = [changeSetId(set), timeField(stamp), authorText(stamp), noteText(stamp) || "-", changes];
   return `${fields.join("\t")}${isPartial ? " (may have begun earlier)" : ""}`;
 }
 
@@ -71,7 +74,12 @@ export function changeSetRecord(set: ChangeSet): JsonRecord {
     ...toJsonField("commonPrefix", bytesOf(set.commonPrefix)),
     sample: set.sample.map(({ type, key }) => ({ type, ...toJsonField("key", bytesOf(key)) })),
     partial: set.isPartial,
+    ...(set.deletedNamespace !== undefined && { deletedNamespace: set.deletedNamespace }),
   };
+}
+
+function namespaceText({ deletedNamespace }: ChangeSet): string | undefined {
+  return deletedNamespace && `deleted the Kubernetes namespace ${keyText(bytesOf(deletedNamespace))}`;
 }
 
 export function changeText({ type, key }: ChangeSet["sample"][number]): string {

@@ -13,11 +13,17 @@ import { canPrompt, confirm } from "../cli/terminal/confirm.ts";
 import { PlanCommand, planFlags } from "../plan/index.ts";
 import { findPredecessors, type Predecessors } from "./change-set-bounds.ts";
 import { localTimeText } from "./change-set-text.ts";
+import { stepsFor } from "./namespace-deletion.ts";
 import { gapError, gapText, omissionFields, reportStart, reportUnstamped } from "./omissions.ts";
 import { PastReader } from "./past-reader.ts";
 import { planRevert } from "./revert.ts";
 import type { Selection } from "./selection.ts";
-import { commandLineFor, resolveSelection, type SelectionArguments } from "./selection-arguments.ts";
+import {
+  commandLineFor,
+  NamespaceSelection,
+  resolveSelection,
+  type SelectionArguments,
+} from "./selection-arguments.ts";
 
 export const revertFlags = {
   ...planFlags,
@@ -54,7 +60,7 @@ export abstract class RevertCommand extends PlanCommand {
     flags: RevertFlagValues,
     { connected, out }: { readonly connected: Connected; readonly out: Output },
   ): Promise<void> {
-    const pastReader = new PastReader(connected.client, out);
+    const pastReader = await PastReader.open(connected, out);
     const selection = await resolveSelection(pastReader, given);
     const predecessors = await findPredecessors(pastReader, selection);
     const options = { overwritesConflicts: flags.overwrite, precedingGap: predecessors.gap };
@@ -68,6 +74,8 @@ export abstract class RevertCommand extends PlanCommand {
     if (span === undefined) throw gaps.length > 0 ? gapError(gaps) : nothingSelectedError(given);
     await acceptGaps(out, gaps, selection, flags);
 
+    const steps = selection instanceof NamespaceSelection ? stepsFor(selection.deletion) : undefined;
+    if (steps !== undefined) out.notice(steps.before);
     const id = given.changeSet && changeSetId(given.changeSet);
     await this.carryOut(plan, flags, {
       connected,
@@ -79,6 +87,7 @@ export abstract class RevertCommand extends PlanCommand {
       warnings: predecessorLines(given, predecessors).map((line) => withProgramName(this.hintFor(line))),
       overwriteCommand: id && `${commandLineFor(given, command, id)} --overwrite`,
     });
+    if (steps !== undefined && !flags["dry-run"]) out.notice(steps.after);
   }
 }
 

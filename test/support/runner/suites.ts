@@ -204,6 +204,11 @@ export const suites = {
     summary: "log, history and revert on three members with faults, against a model that forgets nothing",
     command: tsx("test/e2e/undo-model/run.ts"),
   },
+  "record-model": {
+    summary: "The recorder beside three etcd members with faults, against a model that forgets nothing",
+    command: tsx("test/e2e/record-model/run.ts"),
+    needs: ETCD,
+  },
   procedures: {
     summary:
       "Random restores, forced recoveries and other procedures under long-lived clients, against a model",
@@ -356,7 +361,7 @@ export const suites = {
   "kubernetes-controllers": {
     summary: "A Kubernetes control plane at its quotas, and the runbook that undoes its deletions",
     ...tests(/compatibility\/clients\/kubernetes\/.*/),
-    needs: CONTROL_PLANE,
+    needs: [...CONTROL_PLANE, "etcd"],
   },
   deploy: {
     summary: "The container image, the Compose file, the systemd unit and the Helm chart's objects",
