@@ -5,7 +5,7 @@ import fs, { existsSync, mkdirSync, readdirSync, readFileSync, watch, writeFileS
 import { syncBuiltinESMExports } from "node:module";
 import { join } from "node:path";
 import { mock } from "node:test";
-import { type MetaStoreClient, op, prefix, prefix } from "../../../src/client/index.ts";
+import { type MetaStoreClient, op, prefix } from "../../../src/client/index.ts";
 import { startCluster, type TestCluster } from "../../../src/testing/index.ts";
 import { exitCode } from "../../../src/tools/cli/errors/exit-codes.ts";
 import { rocksSkipReason } from "../../contract/rocks-module.ts";
