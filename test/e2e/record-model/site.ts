@@ -111,7 +111,8 @@ export class Site {
 
   setDiskFull(isFull: boolean): void {
     const filler = join(this.#folder, "disk", "filler");
-    if (!isFull) return rmSync(filler);
+    rmSync(filler, { force: true });
+    if (!isFull) return;
     const { bavail, bsize } = statfsSync(this.path);
     try {
       writeFileSync(filler, Buffer.alloc(bavail * bsize + 1_048_576));
