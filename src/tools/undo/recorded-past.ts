@@ -236,11 +236,13 @@ export class RecordedPast {
     });
     if (!mayBeInPeriod(query, around.fromTimeMs, around.toTimeMs)) return;
     for await (const page of this.#store.changePages(query)) {
+      // etcd's gap ends at its compaction, although later files may cover a part of that.
+      const to = Math.min(page.gap?.to ?? 0, query.to);
       const gap: Gap | undefined = page.gap && {
         ...around,
         from: page.gap.from,
-        to: page.gap.to,
-        isStart: page.gap.to <= start.revision,
+        to,
+        isStart: to <= start.revision,
       };
       yield { ...page, changes: page.changes.map(stamped), gap };
     }

@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { connect, type MetaStoreClient, op, prefix } from "../../../src/client/index.ts";
+import { RecordedPast } from "../../../src/tools/undo/recorded-past.ts";
 import { findProgram, ServerProcess } from "../../support/harness/index.ts";
 import { until } from "../../support/harness/polling.ts";
 import { RecorderProcess } from "../../support/harness/recorder-process.ts";
@@ -142,6 +143,12 @@ describe("metastore record against etcd", function () {
     writeFileSync(corrupt, readFileSync(corrupt).fill(0xff, 0, 4));
     writeFileSync(`${lost}.tmp`, "");
     assert.match((await run("log --keys", 8)).stderr, /revisions 2 to 3/);
+    const past = await RecordedPast.open(path, client);
+    const query = { targets: [prefix("a")], from: 1, to: 4, hasPrevious: true, isOldestFirst: true };
+    const gapEnds: number[] = [];
+    await put("b", "1").then(compact);
+    for await (const { gap } of past.changePages(query)) if (gap) gapEnds.push(gap.to);
+    assert.equal(gapEnds.at(-1), 3, "a gap ends where the next file starts");
     for (const kept of [corrupt, `${lost}.tmp`]) statSync(kept);
   });
 
