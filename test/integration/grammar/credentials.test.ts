@@ -44,6 +44,7 @@ const argumentsOf: Record<string, string> = {
   rollback: "--prefix k --to-rev 1 --yes",
   "snapshot save": "DIR/backup.snap",
   txn: "DIR/txn.yaml",
+  undo: "2 k --yes",
   "user add": "u --no-password",
   "user password": "u --new-password-file DIR/keys.yaml",
   watch: "k",

@@ -117,6 +117,7 @@ const rows: Record<string, Row> = {
   rollback: { args: "--prefix k --to-rev 1 --yes" },
   "snapshot save": { args: "DIR/backup.snap", noQuorum: succeeds },
   txn: { args: "DIR/txn.yaml" },
+  undo: { args: "2 k --yes" },
   "user add": { args: "u --no-password" },
   "user grant": { args: "u r" },
   "user list": { args: "" },
