@@ -17,7 +17,7 @@ import { cleanUp, temporaryFolder } from "../support/cli-process.ts";
 import { run } from "./in-process.ts";
 
 /** These need stdin, a terminal or a signal. test/integration/contexts runs `batch`. */
-const exempt = ["batch", "browse", "archive run"];
+const exempt = ["batch", "browse", "archive run", "record"];
 
 /** The arguments of the commands that do not connect if each required argument is "1". DIR is a temporary directory. */
 const argumentsOf: Record<string, string> = {

@@ -34,7 +34,7 @@ const exempt = [
   ...["cert export", "cert init", "cert revoke", "cert status"],
   ...["context add", "context list", "context remove", "context show", "context use"],
   ...["archive keygen", "serve", "snapshot ls", "snapshot restore", "snapshot status", "wal dump"],
-  ...["archive restore", "archive run", "archive status"],
+  ...["archive restore", "archive run", "archive status", "record"],
 ];
 
 /** In `args`, DIR is a temporary directory, LEASE a lease with a key, and MEMBER the name of a running member. */
