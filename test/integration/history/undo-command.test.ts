@@ -194,9 +194,12 @@ describe("metastore undo", function () {
   });
 
   it("lists the deletion of a prefix apart from the author's writes just before", async () => {
-    await run("put config/f 1");
+    const { revision } = JSON.parse((await run("put config/f 1 --json")).stdout);
     await run("del config/ --prefix");
-    assert.match((await run("log --limit 1")).stdout, /^\d+\t.*\tdel --prefix\tdeleted config\/a, /);
+    assert.match(
+      (await run(`log --rev ${revision}..`)).stdout,
+      /^\d+\t.*\tdel --prefix\tdeleted config\/a, /,
+    );
   });
 
   it("deletes what a job has created at a full quota, and finishes after the printed steps", async () => {
