@@ -112,8 +112,9 @@ function predecessorLines(given: SelectionArguments, { earlier, gap }: Predecess
   if (gap !== undefined)
     return [`The change set may have begun earlier, but the changes ${gapText(gap)} can no longer be read.`];
   if (earlier?.time === undefined) return [];
-  // A single revision without a note is usually meant exactly.
-  if (earlier.note === undefined && given.changeSet?.from === given.changeSet?.to) return [];
+  // A single revision is usually meant exactly, unless its author has chosen a note that ties it to others.
+  const hasChosenNote = earlier.note !== undefined && !/^del --(prefix|range)$/.test(earlier.note);
+  if (!hasChosenNote && given.changeSet?.from === given.changeSet?.to) return [];
   const filter = earlier.note === undefined ? ["--by", earlier.author ?? ""] : ["--note", earlier.note];
   return [
     `Not included: earlier changes with the same author and note, the last at ${localTimeText(earlier.time)}.`,
