@@ -32,7 +32,7 @@ import {
 /** Number of entries that are listed on a terminal or with --follow, if no flag says how far back to go. */
 const DEFAULT_LIMIT = 20;
 /** Number of changes after which a limited list of sets ends. Locks or a program that never pauses would otherwise delay it for long. */
-const SEARCHED_CHANGES = 20_000;
+const SEARCHED_CHANGES = 7_000;
 
 /** What every form of the list needs. */
 interface Listing {
