@@ -1,5 +1,5 @@
 /**
- * Measures what `metastore record` costs beside etcd under the Kubernetes mix: its CPU time, peak memory and bytes per write, and
+ * Measures what `metastore record` costs on etcd under the Kubernetes mix: its CPU time, peak memory and bytes per write, and
  * etcd's throughput with and without it.
  *
  * Usage: `npm run bench -- record [--seconds 30] [--repeat 3] [--compact]`

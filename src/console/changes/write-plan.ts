@@ -61,7 +61,7 @@ export class PlanWriter {
         if (!isQuotaError(error)) throw error;
       });
       await this.#writeAll(writes.filter(({ wanted }) => wanted === undefined));
-      // If a quota has rejected puts, the deletions may have made room for them.
+      // If a quota has rejected puts, the deletions may have freed space for them.
       await this.#writeAll(puts);
     } catch (error) {
       if (error !== this.#signal.reason) this.#outcome.error = error;

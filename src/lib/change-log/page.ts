@@ -39,7 +39,7 @@ export interface ChangeQuery extends Span {
   readonly start?: Position | undefined;
   /** The number of changes after which the page ends with the current revision. */
   readonly limit: number;
-  /** The size at which the page ends, even within a revision. A page always has room for one change. */
+  /** The size at which the page ends, even within a revision. A page can always hold one change. */
   readonly sizeBytesMax: number;
 }
 

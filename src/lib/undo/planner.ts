@@ -93,7 +93,7 @@ function revertActionFor(
   return isClaimed ? "leased" : action;
 }
 
-/** Returns what gives a key its wanted state, whoever has changed it since. */
+/** Returns the action that gives a key its wanted state, regardless of later changes. */
 export function restoreActionFor(restoration: Restoration, leases: Pick<Present, "isAlive">): KeyAction {
   const { wanted, current } = restoration;
   if (isSameState(wanted, current)) return "unchanged";

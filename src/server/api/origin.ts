@@ -1,7 +1,7 @@
 /**
  * Determines what a write's log entry says about its author and its note. The author comes only from verified
  * credentials and from the connection, never from a header. A client without credentials can add an unverified
- * name, which is stored beside its address.
+ * name, which is stored with its address.
  */
 
 import { isUtf8 } from "node:buffer";

@@ -1,4 +1,4 @@
-/** Determines the name that the CLI gives itself, so that a cluster without authentication can tell its authors apart. */
+/** Determines the name that the CLI gives itself, so that a cluster without authentication can distinguish its authors. */
 
 import os from "node:os";
 import { unverifiedNameBytesMax } from "../../lib/api/stamp.ts";

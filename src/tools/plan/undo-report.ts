@@ -63,7 +63,7 @@ export async function printUndoReport(
   if (out.format === "table") {
     for (const line of [headline, ...writtenLines(result), ...remarks]) await out.line(line);
   } else {
-    // A script reads the outcome of each key from stdout. The sentences are for whoever reads its log.
+    // A script reads the outcome of each key from stdout. The sentences are for the person that reads its log.
     const keptBy = kept.map(([author = null, { count }]) => ({ author, keys: count }));
     if (!out.isJson) out.notice(headline);
     await printReport(out, journal, {

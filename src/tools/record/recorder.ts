@@ -95,7 +95,7 @@ export class Recorder {
   async #watch(): Promise<void> {
     const writer = this.#writer ?? (await this.#beginTimeline());
     // Otherwise etcd would send the same backlog again for each attempt.
-    await this.#recording.assertRoom();
+    await this.#recording.assertFreeSpace();
     await writer.flush();
     try {
       await this.#receive(writer);

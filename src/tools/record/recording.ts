@@ -75,7 +75,7 @@ export class Recording {
   }
 
   /** Rejects if the disk is nearly full, because etcd may need the rest. */
-  async assertRoom(): Promise<void> {
+  async assertFreeSpace(): Promise<void> {
     if ((await this.#readSizeLimit()) === 0) throw new Error("the disk has too little free space");
   }
 

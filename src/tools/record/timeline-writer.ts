@@ -138,7 +138,7 @@ export class TimelineWriter {
     write: (writer: ChangeFileWriter) => Promise<void>,
   ): Promise<void> {
     const { settings, clock } = this.#options;
-    await this.#recording.assertRoom();
+    await this.#recording.assertFreeSpace();
     const span: Span = { from: this.savedRevision + 1, to };
     const origin = { timelineId: this.timeline.id, excluded: settings.excluded, writtenAtMs: clock.wallMs() };
     await this.timeline.directory.add(async (target) => {

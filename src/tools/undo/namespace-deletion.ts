@@ -93,7 +93,7 @@ export function stepsFor({ namespace, from, stamp, isTerminating }: NamespaceDel
   const check = `Controllers create new pods; check them with "kubectl get pods --namespace ${namespace}".`;
   return isTerminating
     ? {
-        before: `${start}, and has not ended. Stop kube-controller-manager before this undo, or it goes on deleting.`,
+        before: `${start}, and has not ended. Stop kube-controller-manager before this undo, or it continues to delete.`,
         after: `Start kube-controller-manager again. ${check}`,
       }
     : {

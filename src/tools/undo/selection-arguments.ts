@@ -99,7 +99,7 @@ async function deletionFor(
   return { namespace, from, to, stamp: {}, isTerminating: rev.endsWith("..") };
 }
 
-/** Returns the deletion of a namespace that begins with a change. It may have gone on since its ID was printed. */
+/** Returns the deletion of a namespace that begins with a change. It may have continued since its ID was printed. */
 async function deletionStartedBy(
   pastReader: PastReader,
   first: Change,

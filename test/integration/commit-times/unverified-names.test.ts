@@ -48,7 +48,7 @@ describe("The unverified name of a client", function () {
 
   after(() => cluster.close());
 
-  it("is returned beside the address by stamps(), history() and the REST API", async () => {
+  it("is returned with the address by stamps(), history() and the REST API", async () => {
     for (const name of ["zoë at 50 %", " ", longestName]) {
       await named(name).put("a", "");
       const expected = ["address", ADDRESS, name];

@@ -205,7 +205,7 @@ export const suites = {
     command: tsx("test/e2e/undo-model/run.ts"),
   },
   "record-model": {
-    summary: "The recorder beside three etcd members with faults, against a model that forgets nothing",
+    summary: "The recorder on three etcd members with faults, against a model that forgets nothing",
     command: tsx("test/e2e/record-model/run.ts"),
     needs: ETCD,
   },

@@ -64,7 +64,7 @@ describe("A server with the default change log", () => {
     });
   }
 
-  it("leaves the history of a large deletion in the store while the quota has room, if the change log cannot keep it", async () => {
+  it("leaves the history of a large deletion in the store while the quota has free space, if the change log cannot keep it", async () => {
     const { node } = await start({ "quota-backend-bytes": String(QUOTA_BYTES), "change-log-retention": "0" });
     const value = randomBytes(QUOTA_BYTES / 100);
     for (let index = 0; index < 66; index++) await client.put(`key/${index}`, value);
