@@ -25,7 +25,13 @@ import {
   toTarget,
   wholeNumberFlag,
 } from "../tools/cli/index.ts";
-import { noteFor, reportWrites, type Writes, withTransaction } from "../tools/cli/output/undo-hint.ts";
+import {
+  deletionNotes,
+  noteFor,
+  reportWrites,
+  type Writes,
+  withTransaction,
+} from "../tools/cli/output/undo-hint.ts";
 import { canPrompt, optionalYesFlag } from "../tools/cli/terminal/confirm.ts";
 import { confirmRangeDeletion } from "../tools/cli/terminal/confirm-deletion.ts";
 
@@ -117,9 +123,8 @@ With --if-rev or --if-value, one key is deleted only if the condition holds. Oth
     if (isConditional && (isRange || keys.length > 1)) {
       throw new UsageError("--if-rev and --if-value apply to exactly one key", "for several keys, use txn");
     }
-    // The note makes the deletion a change set of its own, even if the same author has just written the keys.
     const note =
-      noteFor(flags.message) ?? (isRange ? `del ${flags.prefix ? "--prefix" : "--range"}` : undefined);
+      noteFor(flags.message) ?? (isRange ? deletionNotes[flags.prefix ? "prefix" : "range"] : undefined);
     const connected = await this.connect({ ...flags, message: note });
     const targets = keys.map((key) => toTarget(connected.library, key, rangeEnd, flags));
     if (isRange && !flags["dry-run"]) await confirmRangeDeletion(connected, targets, flags.yes);

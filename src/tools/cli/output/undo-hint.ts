@@ -21,6 +21,9 @@ interface Hinting {
 /** The flags with which a line of a batch writes to another cluster, or as another author, than the batch does. */
 const connectionFlag = /^(-C|--(context|endpoints|user|cert)\b)/;
 
+/** The notes of range deletions without `-m`. They make such a deletion a change set of its own, even if its author has just written the keys. */
+export const deletionNotes = { prefix: "del --prefix", range: "del --range" };
+
 /** What the lines of a batch have written. */
 interface Batch {
   /** The note of the lines that have none. It keeps the writes of the author's other processes out of the batch's change set. */
