@@ -79,7 +79,7 @@ The files are as sensitive as etcd's data, and only their owner can read them. T
     const hold = clock.holdProcess();
     // A paused watch would read 16 responses ahead, each of up to 2 MiB. grpc-js has no option for that number.
     setDefaultHighWaterMark(true, 1);
-    const resetGc = keepProcessSmall(process.execArgv, MEMORY_BYTES_MAX);
+    const resetGc = keepProcessSmall(MEMORY_BYTES_MAX);
     try {
       await recorder.run(stop, () => {
         log.info("started the recorder", { path });

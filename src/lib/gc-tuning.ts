@@ -109,14 +109,10 @@ export function collectNearLimit(totalBytes: number): void {
  * Keeps a process that holds little data within `totalBytes`. V8 would otherwise let the young generation alone grow to 48 MiB.
  * @returns A function that resets the flags, for the reason that {@link restoreGcDefaults} gives.
  */
-export function keepProcessSmall(execArgv: readonly string[], totalBytes: number): () => void {
+export function keepProcessSmall(totalBytes: number): () => void {
   setFlagsFromString("--semi-space-growth-factor=1");
-  limitHeapGrowth(execArgv);
   collectNearLimit(totalBytes);
-  return () => {
-    setFlagsFromString("--semi-space-growth-factor=2");
-    restoreGcDefaults(execArgv);
-  };
+  return () => setFlagsFromString("--semi-space-growth-factor=2");
 }
 
 /**

@@ -15,6 +15,8 @@ import { TimelineWriter } from "./timeline-writer.ts";
 const INTERVAL_MS = 1_000;
 /** Time after which a member that has changes to send counts as stuck. */
 const SILENCE_MS_MAX = 15_000;
+/** Lag from which no merge starts. A recorder that keeps up has a lag of up to 3 s. */
+const MERGE_LAG_MS_MAX = 4_000;
 
 export interface RecorderOptions extends RecordingOptions {
   /** A client without a namespace. */
@@ -25,6 +27,7 @@ export interface RecorderOptions extends RecordingOptions {
 export class Recorder {
   readonly #options: RecorderOptions;
   readonly #recording: Recording;
+  readonly #startedAtMs: number;
   readonly #stop = new AbortController();
   /** The last failure of each task, so that one that repeats is logged once. */
   readonly #failures = new Map<string, string>();
@@ -40,6 +43,7 @@ export class Recorder {
   constructor(options: RecorderOptions) {
     this.#options = options;
     this.#recording = new Recording(options);
+    this.#startedAtMs = options.clock.wallMs();
     this.#declareMetrics();
   }
 
@@ -58,7 +62,7 @@ export class Recorder {
       await Promise.all([
         this.#repeat("could not record changes; will retry", () => this.#record()),
         this.#repeat("could not read the cluster's revision; will retry", () => this.#poll()),
-        this.#repeat("could not maintain the files; will retry", () => recording.maintain(this.#pause)),
+        this.#repeat("could not maintain the files; will retry", () => this.#maintain()),
       ]);
     } finally {
       await recording.close();
@@ -79,6 +83,17 @@ export class Recorder {
       }
       await sleep(INTERVAL_MS, undefined, { signal }).catch(() => undefined);
     }
+  }
+
+  async #maintain(): Promise<void> {
+    await this.#recording.removeUnwanted();
+    // A merge takes about a third of the CPU time, and can wait. Changes cannot, because etcd may compact them.
+    if (this.#lagMs() < MERGE_LAG_MS_MAX) await this.#recording.merge(this.#pause);
+  }
+
+  /** Returns the time since the files were last known to be complete. */
+  #lagMs(): number {
+    return this.#options.clock.wallMs() - (this.#writer?.savedAtMs || this.#startedAtMs);
   }
 
   readonly #pause = async (): Promise<void> => {
@@ -178,8 +193,7 @@ export class Recorder {
   }
 
   #declareMetrics(): void {
-    const { metrics, clock } = this.#options;
-    const startedAtMs = clock.wallMs();
+    const { metrics } = this.#options;
     metrics.gaugeFrom(
       "metastore_record_lag_revisions",
       "Number of revisions that the cluster has reported and that are not in the recorder's files yet.",
@@ -188,7 +202,7 @@ export class Recorder {
     metrics.gaugeFrom(
       "metastore_record_lag_seconds",
       "Time since the recorder's files were last known to be complete, in seconds. It also grows while the cluster is unreachable.",
-      () => (clock.wallMs() - (this.#writer?.savedAtMs || startedAtMs)) / 1_000,
+      () => this.#lagMs() / 1_000,
     );
     metrics.gaugeFrom(
       "metastore_record_gaps",

@@ -86,16 +86,16 @@ export class Recording {
     return sizeLimitOf(settings, { totalBytes, freeBytes, logBytes: this.sizeBytes, neededBytes: 0 });
   }
 
-  /** Deletes the files that are too old or too much, and merges small ones. `pause` rejects to abandon a merge. */
-  async maintain(pause: () => Promise<void>): Promise<void> {
-    await this.#removeUnwanted();
+  /** Merges some small files of the current timeline. `pause` rejects to abandon the merge. */
+  async merge(pause: () => Promise<void>): Promise<void> {
     const directory = this.timelines.at(-1)?.directory;
     const periodMsMax = MERGED_PERIOD_SHARE * this.#options.settings.retentionMs;
     const inputs = directory && chooseMerge(directory.files, periodMsMax);
     if (directory && inputs?.[0]) await mergeFiles(directory, inputs, inputs[0].from, pause);
   }
 
-  async #removeUnwanted(): Promise<void> {
+  /** Deletes the files that are too old or exceed the size limit. */
+  async removeUnwanted(): Promise<void> {
     const { settings, clock, log } = this.#options;
     for (const { directory } of this.timelines) await directory.remove(redundantFiles(directory.files));
     const sizeLimitBytes = await this.#readSizeLimit();
