@@ -177,6 +177,11 @@ export const limits = {
   /** Maximum number of watchers on one stream. */
   watchersPerStreamMax: 100_000,
   /**
+   * Number of revisions by which a watch may start beyond the store's revision. A member that lags is never this far behind, so a
+   * later start is a revision of an earlier timeline.
+   */
+  watchRevisionsAheadMax: 10_000_000,
+  /**
    * Bytes of data in each message of a backup stream (Maintenance.Snapshot), as in etcd. The last two
    * messages can be smaller.
    */

@@ -132,6 +132,19 @@ export class HubStream implements WatchStream, WatcherStream {
     this.#host.enter(watcher);
     if (progressNotify) this.#startProgressTimer();
     this.#respond({ watchId: watcher.id, created: true, canceled: false, cancelReason: "" });
+    if (startRevision > this.#host.currentRevision + limits.watchRevisionsAheadMax)
+      this.#cancelUnreachable(watcher);
+  }
+
+  /**
+   * Cancels a watcher whose start the store will not reach, because the cluster's revision has gone back. It is reported as a
+   * compaction, which is the only response that makes every etcd client read its keys again.
+   */
+  #cancelUnreachable(watcher: Watcher): void {
+    this.forget(watcher);
+    this.#host.leave(watcher);
+    const compactRevision = this.#host.currentRevision;
+    this.#respond({ watchId: watcher.id, created: false, canceled: true, cancelReason: "" }, compactRevision);
   }
 
   cancel(watchId: WatchId): void {
@@ -256,9 +269,12 @@ export class HubStream implements WatchStream, WatcherStream {
     return this.#nextId++;
   }
 
-  #respond(response: Pick<WatchDelivery, "watchId" | "created" | "canceled" | "cancelReason">): void {
+  #respond(
+    response: Pick<WatchDelivery, "watchId" | "created" | "canceled" | "cancelReason">,
+    compactRevision = 0,
+  ): void {
     const revision = this.#host.currentRevision;
-    this.deliver({ ...response, revision, compactRevision: 0, events: [], fragment: false });
+    this.deliver({ ...response, revision, compactRevision, events: [], fragment: false });
   }
 
   /**

@@ -57,6 +57,20 @@ describe("Creating a watcher on a watch stream", () => {
     assert.deepEqual(sink.take(), [deliveryOf({ watchId: -1, created: true, canceled: true, cancelReason })]);
   });
 
+  it("cancels a watcher as compacted if it starts far beyond the store's revision", () => {
+    const fixture = new WatchFixture();
+    fixture.put("a");
+    const { stream, sink } = fixture.open();
+    const latest = 2 + limits.watchRevisionsAheadMax;
+    for (const startRevision of [latest, latest + 1])
+      stream.create(createRequest({ key: bytes("a"), startRevision }));
+    assert.deepEqual(sink.take(), [
+      deliveryOf({ watchId: 0, revision: 2, created: true }),
+      deliveryOf({ watchId: 1, revision: 2, created: true }),
+      deliveryOf({ watchId: 1, revision: 2, canceled: true, compactRevision: 2 }),
+    ]);
+  });
+
   it("rejects an empty range but accepts an open-ended one", () => {
     const { stream, sink } = new WatchFixture().open();
     for (const rangeEnd of ["a", "b", "\0"]) {
