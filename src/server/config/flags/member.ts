@@ -60,7 +60,7 @@ export const memberFlags = {
   rejoin: ruleInput("rejoin", "metastore", "CLUSTER", {
     parser: asBoolean,
     default: "false",
-    help: "If the data directory is empty, join the cluster as a new member, in place of the member that had the same peer URLs. This waits until the others have a quorum. With --initial-cluster-state=new, a cluster is created only if every member in --initial-cluster confirms that it is empty. Set this flag on all members. Any host with a peer certificate can then join.",
+    help: "If the data directory is empty, join the cluster as a new member, in place of the member that had the same peer URLs. This waits until the others have a quorum. With --initial-cluster-state=new, a cluster is created only if every member in --initial-cluster confirms that it is empty. A learner that you have added with member add --learner is promoted once it joins with this flag. Set this flag on all members. Any host with a peer certificate can then join.",
   }),
   rejoinInstance: ruleInput("rejoin-instance", "metastore", "CLUSTER", {
     parser: asOptionalText,
