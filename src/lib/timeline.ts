@@ -65,6 +65,15 @@ export function firstRevisionAt(timeMs: number, revisionKnown: number): number {
   return floor > revisionKnown ? floor : revisionKnown + FALLBACK_REVISIONS;
 }
 
+/** No cluster sustains this rate of elections. */
+const MS_PER_TERM = 100;
+
+/**
+ * Returns the lowest Raft term of a cluster that is recovered at `timeMs`. A recovery can keep or repeat a cluster ID, and clients such as
+ * Patroni reject responses whose term is below one that they have seen with that ID.
+ */
+export const termFloorAt = (timeMs: number): number => Math.floor((timeMs - FLOOR_EPOCH_MS) / MS_PER_TERM);
+
 /** A point in a cluster's timeline, from a linearizable response, a backup or an archive. */
 export interface TimelinePoint<Id = bigint> {
   readonly clusterId: Id;

@@ -14,6 +14,7 @@ export {
   backupOfStopped,
   checkDigest,
   describeStoppedMember,
+  findBackups,
   inspectBackup,
   type ListedKey,
   listBackup,

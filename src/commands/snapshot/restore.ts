@@ -6,7 +6,6 @@
 import { Args, Flags } from "@oclif/core";
 import { UsageError } from "../../lib/errors.ts";
 import { NodeFs } from "../../lib/fs/fs.ts";
-import { revisionFloorAt } from "../../lib/timeline.ts";
 import { filesBeside, filesIn, identityFlags, openBackup } from "../../tools/archive/store/index.ts";
 import {
   ifEmptyFlag,
@@ -76,7 +75,7 @@ Clients may have seen revisions newer than the snapshot. When the restored clust
     ...identityFlags,
     ...memberFlags,
     "bump-revision": wholeNumberFlag(
-      "Advance the revision by exactly this amount, as etcdutl does; 0 keeps the revisions. Use the same amount for all members. By default, the cluster chooses a safe revision.",
+      "Advance the revision by at least this amount. The cluster chooses a safe revision anyway, unless the amount is 0, which keeps the revisions. Use the same amount for all members.",
       "<count>",
     ),
     "skip-hash-check": Flags.boolean({
@@ -111,20 +110,17 @@ Clients may have seen revisions newer than the snapshot. When the restored clust
     const file = files ? await server.newestBackup(destination.fs, args.file, files) : args.file;
     if (files) out.notice(`the newest snapshot is ${file}`);
     const skipsHashCheck = flags["skip-hash-check"] === true;
+    const others = await server.findBackups(destination.fs, files ? [] : await filesBeside(file, signal));
+    const revisionKnown = Math.max(0, ...others.map(({ at }) => at.revision));
     const restoring = openBackup(server.BackupFile, file, { identity: flags.identity, out, signal }).then(
       (backup) =>
         server
-          .restoreSnapshot({ ...destination, backup, bumpRevision, skipsHashCheck })
+          .restoreSnapshot({ ...destination, backup, bumpRevision, revisionKnown, skipsHashCheck })
           .finally(() => backup.close()),
     );
     this.#restoring = restoring.catch(() => undefined);
     const restored = await restoring;
-    if (bumpRevision && restored.revision < revisionFloorAt(Date.now()))
-      out.notice(
-        "warning: this --bump-revision may reuse revisions that clients have seen. Omit the flag to avoid that.",
-      );
-    const others = files ? [] : await filesBeside(file, signal);
-    const warning = await server.newerBackupWarning(destination.fs, others, restored.backup);
+    const warning = server.newerBackupWarning(others, restored.backup);
     if (warning !== undefined) out.notice(warning);
     await printRestored(out, dataDir, restored, { file });
   }

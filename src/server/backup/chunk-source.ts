@@ -4,6 +4,7 @@
  */
 
 import { DecodeError, StorageFailure } from "../../lib/errors.ts";
+import type { Origin } from "../backup-format/index.ts";
 import type { BackupMetadata, StateChunk, StateMeta } from "../state/index.ts";
 import type { SnapshotHeader } from "../storage/index.ts";
 
@@ -13,6 +14,8 @@ export interface ChunkSource {
   readonly meta: StateMeta;
   /** The time of the data. Undefined if etcd wrote the backup. */
   readonly takenAtMs: number | undefined;
+  /** The MetaStore backup that this database comes from, also if etcd or etcdutl has changed it since. */
+  readonly lastOrigin: Origin | undefined;
   /**
    * The SHA-256 hash of the database in the backup. It is empty if the source is an etcd data directory
    * instead of a backup file.

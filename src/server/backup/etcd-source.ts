@@ -60,8 +60,9 @@ async function sourceOf(
 ): Promise<ChunkSource> {
   try {
     const reader = await EtcdReader.open(file, databaseBytes, snapshotChunkBytesMax);
-    const { header, meta, origin } = reader.metadata;
-    return { header, meta, takenAtMs: origin?.takenAtMs, sha256, chunks: chunksOf(reader, name, sizeBytes) };
+    const { header, meta, origin, lastOrigin } = reader.metadata;
+    const chunks = chunksOf(reader, name, sizeBytes);
+    return { header, meta, takenAtMs: origin?.takenAtMs, lastOrigin, sha256, chunks };
   } catch (error) {
     throw asCorruptBackupError(name, error);
   }

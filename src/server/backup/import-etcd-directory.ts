@@ -23,6 +23,7 @@ import {
 } from "../storage/index.ts";
 import { createDigest } from "../util/sha256.ts";
 import { BackupFile } from "./backup-file.ts";
+import { findStoppedMembers, highestRevisionOf } from "./newer-data.ts";
 import { BackupReader, type BackupReport, orphanWarning, readToEnd } from "./reader.ts";
 import { initialStateOf, type NewMember, writeLog, writeSnapshot } from "./restore.ts";
 
@@ -36,7 +37,7 @@ export interface ImportOptions {
 }
 
 /**
- * Converts a directory restored by etcdutl into a MetaStore data directory. The peer URLs and revisions are
+ * Converts a directory restored by etcdutl into a MetaStore data directory. The peer URLs are
  * kept, but the cluster and its members get new ids. etcd's files are moved aside or renamed, and are never modified or
  * deleted.
  *
@@ -89,11 +90,20 @@ async function convert(
       "Restore again with a smaller --bump-revision.",
     );
   }
-  const { digest, orphans } = await digestOf(checked);
+  const { digest, orphans, lastWriteRevision } = await digestOf(checked);
   for (const orphan of orphans) log.warn(orphanWarning(orphan));
   const { identity, members } = clusterOf(restored, digest);
   const reader = await BackupReader.ofDatabase(database);
-  const plan: NewMember = { identity, ...initialStateOf(reader, members, { bumpRevision: 0 }) };
+  // etcdutl changes the log index and perhaps the revision, but not the keys.
+  const { lastOrigin, meta } = reader;
+  const parent = lastOrigin && lastWriteRevision <= lastOrigin.revision ? lastOrigin : undefined;
+  // A backup of etcd that was restored without --bump-revision is a move to MetaStore, whose clients resume their watches. Anything
+  // else is a recovery. A bump marks all revisions as compacted.
+  const isRecovery = parent !== undefined || meta.compactRevision === currentRevision;
+  const revisionKnown = isRecovery
+    ? Math.max(parent?.revision ?? 1, highestRevisionOf(await findStoppedMembers(fs, path)))
+    : 0;
+  const plan: NewMember = { identity, ...initialStateOf(reader, members, { revisionKnown, parent }) };
   const populate = async (paths: MemberPaths): Promise<void> => {
     await writeSnapshot(fs, paths, plan, reader);
     await writeLog(fs, paths, plan);
@@ -120,12 +130,18 @@ function clusterOf(
  * Validates the database that etcdutl restored from a backup, and returns a hash of its decoded contents. The
  * file itself is not hashed, because its bytes differ between members restored from the same backup.
  */
-async function digestOf(reader: BackupReader): Promise<{ digest: string; orphans: BackupReport["orphans"] }> {
+async function digestOf(
+  reader: BackupReader,
+): Promise<{ digest: string; orphans: BackupReport["orphans"]; lastWriteRevision: number }> {
   const digest = createDigest();
   const meta = { ...reader.meta, members: [], removed: [] };
   digest.update(encodeStateChunk({ meta, leases: [], records: [] }));
-  const { orphans } = await readToEnd(reader.chunks(), (chunk) => digest.update(chunk));
-  return { digest: Buffer.from(digest.finish()).toString("hex"), orphans };
+  let lastWriteRevision = 0;
+  const chunks = reader.chunks(({ modRevision }) => {
+    lastWriteRevision = modRevision;
+  });
+  const { orphans } = await readToEnd(chunks, (chunk) => digest.update(chunk));
+  return { digest: Buffer.from(digest.finish()).toString("hex"), orphans, lastWriteRevision };
 }
 
 const FIRST_SEGMENT = "0000000000000000-0000000000000000.wal";

@@ -3,7 +3,7 @@ export { BackupFile } from "./backup-file.ts";
 export { checkDigest } from "./digest-check.ts";
 export { importEtcdDirectory } from "./import-etcd-directory.ts";
 export { type ListedKey, listBackup } from "./listing.ts";
-export { newerBackupWarning } from "./newer-data.ts";
+export { findBackups, newerBackupWarning } from "./newer-data.ts";
 export { backupOfStopped, describeStoppedMember, type StoppedMember } from "./offline-backup.ts";
 export { type BackupReport, inspectBackup } from "./reader.ts";
 export {

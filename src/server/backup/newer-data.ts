@@ -1,5 +1,6 @@
 /**
- * Looks for data that is newer than a restored backup or has diverged from it, so that the restore can warn about it.
+ * Looks for data that is newer than a restored backup or has diverged from it, so that the restore can warn about it
+ * and begin above its revisions.
  * The search is best effort. It skips whatever cannot be read, because a restore often follows a failure.
  */
 
@@ -8,7 +9,7 @@ import { getHeapStatistics } from "node:v8";
 import type { Fs } from "../../lib/fs/fs.ts";
 import { compareData, describeFork, isMissedBy, isPreferred } from "../../lib/timeline.ts";
 import { DataDir } from "../storage/index.ts";
-import { describeStoppedMember } from "./offline-backup.ts";
+import { describeStoppedMember, type StoppedMember } from "./offline-backup.ts";
 import { isGeneratedName, type Position, positionOf } from "./rotation.ts";
 
 /** Maximum number of stopped members that are loaded for a comparison. */
@@ -16,59 +17,86 @@ const MEMBERS_MAX = 10;
 /** Maximum size of a member's snapshot files, as a fraction of the heap. A larger member might not fit in memory. */
 const HEAP_SHARE_MAX = 0.1;
 
-/** Returns a warning that names the best backup among those in `paths` that have writes that `restored` lacks. */
-export async function newerBackupWarning(
-  fs: Fs,
-  paths: readonly string[],
-  restored: Position,
-): Promise<string | undefined> {
-  let newest: { readonly path: string; readonly at: Position } | undefined;
+interface FoundBackup {
+  readonly path: string;
+  readonly at: Position;
+}
+
+/** Returns the backups among `paths`. */
+export async function findBackups(fs: Fs, paths: readonly string[]): Promise<FoundBackup[]> {
+  const backups = [];
   for (const path of paths) {
-    const isGenerated = isGeneratedName(basename(path));
-    if (!isGenerated && !/\.(?:snap|db)$/.test(path)) continue;
+    if (!isGeneratedName(basename(path)) && !/\.(?:snap|db)$/.test(path)) continue;
     const at = await positionOf(fs, path).catch(() => undefined);
+    if (at !== undefined) backups.push({ path, at });
+  }
+  return backups;
+}
+
+/** Returns a warning that names the best of the backups that have writes that `restored` lacks. */
+export function newerBackupWarning(backups: readonly FoundBackup[], restored: Position): string | undefined {
+  let newest: FoundBackup | undefined;
+  for (const { path, at } of backups) {
     // A generated name has no ancestors, but each cluster has a directory of its own for such backups.
-    if (at === undefined || !(isGenerated || isRelated(at, restored)) || !isMissedBy(at, restored)) continue;
+    const isOfCluster = isGeneratedName(basename(path)) || isRelated(at, restored);
+    if (!isOfCluster || !isMissedBy(at, restored)) continue;
     if (newest === undefined || isPreferred(at, newest.at)) newest = { path, at };
   }
   return newest && warningOf(`the snapshot ${newest.path}`, newest.at, restored, "restore that file instead");
 }
 
+/** A stopped member on this host. */
+interface FoundMember {
+  readonly path: string;
+  /** Undefined if the member is too large to load. */
+  readonly member: StoppedMember | undefined;
+}
+
 /**
- * Returns a warning for each stopped member with writes that `restored` lacks. It looks in `configuredDir`, in and next to
- * `dataDir`, and in the directory `old`, to which the guides move data directories.
+ * Returns the stopped members in `configuredDir`, in and next to `dataDir`, and in the directory `old`, to which the guides move
+ * data directories.
  */
-export async function newerMemberWarnings(
+export async function findStoppedMembers(
   fs: Fs,
   dataDir: string,
-  configuredDir: string | undefined,
-  restored: Position,
-): Promise<string[]> {
+  configuredDir?: string,
+): Promise<FoundMember[]> {
   const own = resolve(dataDir);
   const paths = new Set([resolve(configuredDir ?? own)]);
   for (const parent of [own, dirname(own), join(dirname(own), "old")])
     for (const name of await fs.readDirectory(parent).catch(() => [])) paths.add(join(parent, name));
   paths.delete(own);
-  const warnings = [];
+  const members: FoundMember[] = [];
   let membersLeft = MEMBERS_MAX;
   for (const path of paths) {
     const found = await DataDir.describe(fs, path).catch(() => undefined);
     if (found === undefined) continue;
     if (membersLeft-- === 0) break;
-    const advice = `copy it with "metastore snapshot save FILE --data-dir ${path}" and restore that file instead`;
     const sizeBytes = await sizeOfFiles(fs, found.paths.snapshots).catch(() => 0);
     if (found.engine === "memory" && sizeBytes > HEAP_SHARE_MAX * getHeapStatistics().heap_size_limit) {
-      warnings.push(
-        `warning: ${path} may have newer data, but is too large to check. If it does, ${advice}.`,
-      );
+      members.push({ path, member: undefined });
       continue;
     }
     const member = await describeStoppedMember(fs, path).catch(() => undefined);
     // A member without a timeline was restored and has not started, so it only has what its backup has.
-    if (member?.timelineId && isRelated(member, restored) && isMissedBy(member, restored))
-      warnings.push(warningOf(`the data directory ${path}`, member, restored, advice));
+    if (member?.timelineId) members.push({ path, member });
   }
-  return warnings;
+  return members;
+}
+
+export function highestRevisionOf(members: readonly FoundMember[]): number {
+  return Math.max(0, ...members.map(({ member }) => member?.revision ?? 0));
+}
+
+/** Returns a warning for each member that has, or may have, writes that `restored` lacks. */
+export function newerMemberWarnings(members: readonly FoundMember[], restored: Position): string[] {
+  return members.flatMap(({ path, member }) => {
+    const advice = `copy it with "metastore snapshot save FILE --data-dir ${path}" and restore that file instead`;
+    if (member === undefined)
+      return `warning: ${path} may have newer data, but is too large to check. If it does, ${advice}.`;
+    const isNewer = isRelated(member, restored) && isMissedBy(member, restored);
+    return isNewer ? warningOf(`the data directory ${path}`, member, restored, advice) : [];
+  });
 }
 
 async function sizeOfFiles(fs: Fs, directory: string): Promise<number> {

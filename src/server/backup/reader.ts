@@ -6,7 +6,7 @@
 import type { AlarmMember, Member } from "../../codec/index.ts";
 import { toUtf8 } from "../../lib/bytes.ts";
 import type { TimelineRecord } from "../../lib/timeline.ts";
-import { metaPageBytes } from "../backup-format/index.ts";
+import { metaPageBytes, type Origin } from "../backup-format/index.ts";
 import type { StateMeta } from "../state/index.ts";
 import type { SnapshotHeader, VersionedRecord } from "../storage/index.ts";
 import { crc32c } from "../util/crc32c.ts";
@@ -57,6 +57,7 @@ export class BackupReader {
   readonly header: SnapshotHeader;
   readonly meta: StateMeta;
   readonly takenAtMs: number | undefined;
+  readonly lastOrigin: Origin | undefined;
   readonly sha256: Buffer;
   readonly #name: string;
   readonly #source: ChunkSource;
@@ -65,6 +66,7 @@ export class BackupReader {
     this.header = source.header;
     this.meta = source.meta;
     this.takenAtMs = source.takenAtMs;
+    this.lastOrigin = source.lastOrigin;
     this.sha256 = source.sha256;
     this.#name = name;
     this.#source = source;

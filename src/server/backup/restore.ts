@@ -11,7 +11,8 @@ import { StorageFailure, UsageError } from "../../lib/errors.ts";
 import { errorCode, type Fs } from "../../lib/fs/fs.ts";
 import { limits } from "../../lib/limits.ts";
 import { silentLogger } from "../../lib/logger.ts";
-import { timelineReason } from "../../lib/timeline.ts";
+import { termFloorAt, timelineReason } from "../../lib/timeline.ts";
+import type { Origin } from "../backup-format/index.ts";
 import { dataFormatOf, type MemberAddress, newClusterOf } from "../bootstrap/index.ts";
 import {
   availableMemory,
@@ -45,7 +46,7 @@ import {
 } from "../storage/index.ts";
 import type { BackupFile } from "./backup-file.ts";
 import type { OrphanedKey } from "./chunk-stats.ts";
-import { newerMemberWarnings } from "./newer-data.ts";
+import { findStoppedMembers, highestRevisionOf, newerMemberWarnings } from "./newer-data.ts";
 import { BackupReader, type BackupReport, orphanWarning } from "./reader.ts";
 
 /** Where a restore creates a member, and with which settings. */
@@ -64,8 +65,8 @@ export interface RestoreOptions extends RestoreDestination {
    */
   readonly backup: BackupFile;
   /**
-   * Amount to add to the backup's revision, as etcdutl does (--bump-revision). If it is greater than 0, all revisions before the
-   * resulting one are compacted. Without it, the cluster derives its first revision from the clock when it starts.
+   * The least amount by which the revision jumps ahead (--bump-revision). The cluster derives its first revision from the clock when
+   * it starts, and compacts all earlier ones. 0 keeps the revisions instead.
    */
   readonly bumpRevision?: number | undefined;
   /** The highest revision that the old cluster is known to have used, if that is beyond the backup. */
@@ -96,10 +97,8 @@ export interface RestoredMember extends MemberIdentity {
    * `metastore serve` would use with it.
    */
   readonly configFile: { readonly path: string; readonly dataDir: string } | undefined;
-  /** Warnings about the flags, the environment and the backup. */
+  /** Warnings about the flags, the environment, the backup, and stopped members on this host that have newer data. */
   readonly warnings: readonly string[];
-  /** Looks for stopped members on this host that have newer data than the backup, and returns a warning for each. */
-  findNewerMembers(): Promise<string[]>;
 }
 
 /**
@@ -134,7 +133,9 @@ export async function restoreSnapshot(options: RestoreOptions): Promise<Restored
     heapBytes: largerHeapBytes(memory) ?? memory.heapBytes,
   });
   const reader = await BackupReader.open(options.backup, skipsHashCheck);
-  const plan = planOf(reader, values, named, options);
+  const stopped = await findStoppedMembers(fs, dataDir, configFile?.dataDir);
+  const revisionKnown = Math.max(options.revisionKnown ?? 0, highestRevisionOf(stopped));
+  const plan = planOf(reader, values, named, { ...options, revisionKnown });
   const backup = await makeDirectory(fs, dataDir, plan, reader);
   return {
     ...plan.identity,
@@ -143,15 +144,15 @@ export async function restoreSnapshot(options: RestoreOptions): Promise<Restored
     members: plan.members,
     revision: plan.meta.currentRevision,
     compactRevision: plan.meta.compactRevision,
-    isJumpPending: options.bumpRevision === undefined,
+    isJumpPending: options.bumpRevision !== 0,
     clearedAlarms: backup.alarms,
     backup,
     configFile,
-    findNewerMembers: () => newerMemberWarnings(fs, dataDir, configFile?.dataDir, backup),
     warnings: [
       ...values.warnings,
       ...backup.orphans.map(orphanWarning),
       ...quotaWarnings(backup.storeBytes, plan.engine, storage),
+      ...newerMemberWarnings(stopped, backup),
     ],
   };
 }
@@ -229,8 +230,20 @@ function planOf(
     identity,
     self: named.self,
     members: named.members,
-    ...initialStateOf({ header, meta }, members, { bumpRevision, revisionKnown }),
+    ...initialStateOf({ header, meta }, members, {
+      bumpRevision,
+      revisionKnown: bumpRevision === 0 ? 0 : Math.max(meta.currentRevision, revisionKnown ?? 0),
+    }),
   };
+}
+
+/** How the timeline of a restored cluster begins. */
+interface TimelineStart {
+  readonly bumpRevision?: number | undefined;
+  /** The timeline begins above this revision and the clock's. With 0, it keeps the revisions. */
+  readonly revisionKnown: number;
+  /** The timelines and the revision that the data comes from. Default: those of the backup. */
+  readonly parent?: Pick<Origin, "timelines" | "revision"> | undefined;
 }
 
 /**
@@ -240,14 +253,14 @@ function planOf(
 export function initialStateOf(
   { header: { metadata }, meta }: Pick<BackupReader, "header" | "meta">,
   members: readonly MemberAddress[],
-  { bumpRevision, revisionKnown = 0 }: Pick<RestoreOptions, "bumpRevision" | "revisionKnown">,
+  { bumpRevision, revisionKnown, parent }: TimelineStart,
 ): Omit<NewMember, "identity"> {
   const currentRevision = meta.currentRevision + (bumpRevision ?? 0);
-  const records = meta.timeline?.records ?? [];
+  const records = [...(parent?.timelines ?? meta.timeline?.records ?? [])];
   const pending = {
     reason: records.length > 0 ? timelineReason.restore : timelineReason.import,
-    forkRevision: meta.currentRevision,
-    revisionKnown: bumpRevision === undefined ? Math.max(currentRevision, revisionKnown) : 0,
+    forkRevision: parent?.revision ?? meta.currentRevision,
+    revisionKnown,
   };
   return {
     metadata: { ...metadata, confState: { ...emptyConfState, voters: members.map(({ id }) => id) } },
@@ -361,7 +374,9 @@ export async function writeLog(fs: Fs, { wal: directory }: MemberPaths, plan: Ne
   const { metadata } = plan;
   try {
     await wal.appendSnapshotRecord(metadata);
-    const hardState = { term: metadata.term, vote: 0n, commit: metadata.index };
+    // Members that are restored at different times start in different terms. Raft continues with the highest.
+    const term = Math.max(metadata.term, termFloorAt(options.clock.wallMs()));
+    const hardState = { term, vote: 0n, commit: metadata.index };
     wal.append({ hardState, entries: [], isCommitAwaited: true }, () => {});
   } finally {
     await wal.close();

@@ -8,7 +8,7 @@ import type { Clock } from "../../lib/clock.ts";
 import { UsageError } from "../../lib/errors.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { Prng } from "../../lib/prng.ts";
-import { newTimelineId, type TimelineRecord, timelineReason } from "../../lib/timeline.ts";
+import { newTimelineId, type TimelineRecord, termFloorAt, timelineReason } from "../../lib/timeline.ts";
 import { replayLog, warnIfClockIsUnusable } from "../node/index.ts";
 import { type ConfChange, confChangeType, type Entry, encodeConfChange, entryType } from "../raft/index.ts";
 import {
@@ -142,7 +142,7 @@ async function writeChanges(
 ): Promise<RecoveredLog> {
   const { wal, hardState, entries, snapshotRecord } = opened;
   const last = entries.at(-1)?.index ?? snapshotRecord?.index ?? 0;
-  const term = hardState.term + 1;
+  const term = Math.max(hardState.term + 1, record ? termFloorAt(record.timeMs) : 0);
   const begin = record && encodeCommand(noCommandId, { kind: "beginTimeline", record });
   const added = [
     ...(begin ? [{ type: entryType.normal, data: begin }] : []),

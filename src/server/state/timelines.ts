@@ -38,8 +38,8 @@ export class Timelines {
   /** Returns the record that ends the pending state. `revision` is the store's current revision. */
   pendingRecord(id: string, timeMs: number, revision: number): TimelineRecord {
     const { reason, forkRevision, revisionKnown } = this.#state.pending!;
-    const firstRevision =
-      revisionKnown > 0 ? firstRevisionAt(timeMs, Math.max(revision, revisionKnown)) : revision;
+    // The store's revision is the higher one only after a large --bump-revision.
+    const firstRevision = Math.max(revision, revisionKnown > 0 ? firstRevisionAt(timeMs, revisionKnown) : 0);
     return this.#childRecord({ id, reason, timeMs, firstRevision, forkRevision });
   }
 

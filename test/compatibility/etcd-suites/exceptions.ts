@@ -25,6 +25,10 @@ export const exceptions: readonly Exception[] = [
     "TestPeriodicCheckDetectsCorruption",
   ),
   ...because(
+    "expects the revision to rise by exactly --bump-revision; MetaStore treats that as a minimum, and derives the revision from the clock",
+    "TestRestoreCompactionRevBump",
+  ),
+  ...because(
     "runs `etcdutl defrag` on a stopped member, which needs a bbolt database file; MetaStore defragments only online",
     "TestCtlV3DefragOffline",
   ),

@@ -1,8 +1,10 @@
 /** The steps that begin a new timeline: restores, forced recoveries and wipes. */
 
 import assert from "node:assert/strict";
-import { mkdirSync, renameSync } from "node:fs";
+import { execFile } from "node:child_process";
+import { mkdirSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
+import { promisify } from "node:util";
 import { appUser } from "./applications.ts";
 import { fixed, type Point } from "./model.ts";
 import { type KeptDirectory, pick, type Scenario, type Turn } from "./scenario.ts";
@@ -31,7 +33,31 @@ export async function restoreBackup(scenario: Scenario, turn: Turn): Promise<voi
   }
   turn.say(`${file}, from timeline ${backup.timeline}`);
   await restoreFile(scenario, turn, file, backup.point);
-  if (!backup.hasOtherPassword) return;
+  if (backup.hasOtherPassword) await repairPassword(scenario);
+}
+
+/** Follows a runbook that was written for etcd, with or without the bump that etcd recommends. */
+export async function restoreWithEtcdutl(scenario: Scenario, turn: Turn): Promise<void> {
+  const { backups, site, model } = scenario;
+  const backup = pick(turn.prng, backups);
+  const bump = pick(turn.prng, [[], ["--bump-revision=1000000000", "--mark-compacted"]]);
+  await loseCluster(scenario, turn);
+  turn.say(`${backup.file}, from timeline ${backup.timeline} ${bump.join(" ")}`);
+  for (const { name, dataDir, peerUrl } of site.hosts) {
+    // etcdutl rejects a directory that contains lost+found.
+    rmSync(dataDir, { recursive: true, force: true });
+    const member = [`--name=${name}`, `--data-dir=${dataDir}`, `--initial-advertise-peer-urls=${peerUrl}`];
+    const cluster = `--initial-cluster=${initialClusterOf(site.hosts)}`;
+    const args = ["snapshot", "restore", site.path(backup.file), ...member, cluster, ...bump];
+    await promisify(execFile)("etcdutl", args);
+  }
+  for (const host of site.hosts) host.start();
+  await adopt(scenario, pick(turn.prng, site.hosts), backup.point);
+  model.log = model.timeline;
+  if (backup.hasOtherPassword) await repairPassword(scenario);
+}
+
+async function repairPassword(scenario: Scenario): Promise<void> {
   await scenario.applications.meetWrongPassword();
   await scenario.setPassword(appUser.name, appUser.password);
 }

@@ -36,6 +36,12 @@ const steps: Record<string, Step> = {
     disturbances: [...offline, killed],
     recovery: "discards",
   },
+  "restore with etcdutl": {
+    weight: 4,
+    run: recoveries.restoreWithEtcdutl,
+    disturbances: offline,
+    recovery: "discards",
+  },
   "restore the archive": {
     weight: 7,
     run: recoveries.restoreArchive,

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { connect, type MetaStoreClient, op, prefix } from "../../../src/client/index.ts";
 import { encodeSnapshotResponse } from "../../../src/codec/index.ts";
@@ -396,7 +396,7 @@ describe("snapshot commands", function () {
     await restored.stop();
   });
 
-  it("say how old the restored data is, and warn about a newer snapshot, a newer member and a small bump", async () => {
+  it("say how old the restored data is, and warn about a newer snapshot and a newer member", async () => {
     const dataDir = temporaryFolder();
     const member = await startTestServer({ dataDir });
     for (const name of ["early.snap", "late.snap"]) {
@@ -410,9 +410,38 @@ describe("snapshot commands", function () {
     assert.match(err, /the snapshot \S+late\.snap is newer\. It has revision 2,/);
     assert.match(err, /the data directory \S+data is newer\. It has revision 3,/);
     const bumped = await run([...restore, join(dataDir, "bumped"), "--bump-revision", "5"]);
-    assert.match(bumped.err, /--bump-revision may reuse revisions/);
+    assert.match(bumped.out, /The revision jumps ahead/);
     assert.equal(bumped.err.match(/the data directory/g)?.length, 1, "the unstarted member is not newer");
   });
+
+  for (const evidence of ["a stopped member", "another snapshot"]) {
+    it(`begin above the revision of ${evidence} on this host that is ahead of the clock`, async () => {
+      const [folder, elsewhere] = [temporaryFolder(), temporaryFolder()];
+      const isMember = evidence === "a stopped member";
+      const file = join(folder, "backup.snap");
+      writeFileSync(file, readFileSync(backup));
+      const bump = String(2 * revisionFloorAt(Date.now()));
+      await succeeds([
+        "snapshot",
+        "restore",
+        file,
+        "--data-dir",
+        join(elsewhere, "data"),
+        "--bump-revision",
+        bump,
+      ]);
+      const ahead = await startTestServer({ dataDir: elsewhere });
+      const seen = (await clientOf(ahead.endpoint).kv.put("k", "v")).header.revision;
+      if (!isMember) await succeeds(["snapshot", "save", join(folder, "later.snap")], ahead.endpoint);
+      await ahead.stop();
+      if (isMember) renameSync(join(elsewhere, "data"), join(folder, "aside"));
+      await succeeds(["snapshot", "restore", file, "--data-dir", join(folder, "data")]);
+      const restored = await startTestServer({ dataDir: folder });
+      const { revision } = (await clientOf(restored.endpoint).kv.range("k")).header;
+      await restored.stop();
+      assert.ok(revision > seen, `${revision} is not above ${seen}`);
+    });
+  }
 
   it("keep the previous snapshot file and leave no temporary file if saving a new one is interrupted", async () => {
     const half = readFileSync(backup).subarray(0, 3_000);

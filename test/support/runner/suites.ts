@@ -213,6 +213,7 @@ export const suites = {
     summary:
       "Random restores, forced recoveries and other procedures under long-lived clients, against a model",
     command: tsx("test/e2e/procedures/run.ts"),
+    needs: ["etcdutl"],
   },
   rotation: {
     summary: "A client's password and certificate change under a lock and a mirror, on MetaStore and etcd",

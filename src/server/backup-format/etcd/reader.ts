@@ -48,6 +48,8 @@ export interface EtcdMetadata {
    * Undefined if etcd wrote the file.
    */
   readonly origin: Origin | undefined;
+  /** The same information, also if etcd or etcdutl has changed the database since MetaStore wrote it. */
+  readonly lastOrigin: Origin | undefined;
 }
 
 /**
@@ -112,7 +114,11 @@ async function readMetadata(bolt: BoltReader): Promise<EtcdMetadata> {
   const lastRevision = last === undefined ? FIRST_REVISION : decodeRevision(last.key).modRevision;
   const currentRevision = Math.max(lastRevision, compactRevision);
   const index = numberAt(metaKey.index);
-  const origin = originOf(found.get(metaKey.origin), index, currentRevision);
+  const originBytes = found.get(metaKey.origin);
+  const lastOrigin = originBytes && decodeOrigin(originBytes);
+  // etcd keeps MetaStore's metadata when it restores a backup and then modifies the database.
+  const isCurrent = lastOrigin?.index === index && lastOrigin.revision === currentRevision;
+  const origin = isCurrent ? lastOrigin : undefined;
   const quotas = found.has(metaKey.quotas) ? decodeQuotaRules(found.get(metaKey.quotas)!) : undefined;
   if (quotas !== undefined) assertStorableQuotas(quotas);
   const members = await membersIn(bolt);
@@ -149,17 +155,8 @@ async function readMetadata(bolt: BoltReader): Promise<EtcdMetadata> {
     },
     storageVersion: textOf(found.get(metaKey.storageVersion) ?? Buffer.alloc(0)),
     origin,
+    lastOrigin,
   };
-}
-
-/**
- * Decodes the metadata that MetaStore adds to its backups. Returns undefined if there is none. Also returns
- * undefined if the metadata is outdated, which happens when etcd has restored the backup and then modified
- * the database.
- */
-function originOf(bytes: Buffer | undefined, index: number, revision: number): Origin | undefined {
-  const origin = bytes === undefined ? undefined : decodeOrigin(bytes);
-  return origin?.index === index && origin.revision === revision ? origin : undefined;
 }
 
 async function membersIn(bolt: BoltReader): Promise<Member[]> {

@@ -50,7 +50,6 @@ interface RestoreSummary {
   readonly backup: SnapshotSummary;
   readonly configFile: { readonly path: string; readonly dataDir: string } | undefined;
   readonly warnings: readonly string[];
-  findNewerMembers(): Promise<string[]>;
 }
 
 /** Returns the input of the server's configuration: the environment, and the values of the flags that `definitions` has. */
@@ -79,7 +78,7 @@ export async function printRestored(
   const { self, members, memberId, clusterId, revision, compactRevision, backup, configFile } = restored;
   const command = startCommand(dataDir, restored);
   const takenAt = backup.note && new Date(backup.note.takenAtMs);
-  for (const warning of [...restored.warnings, ...(await restored.findNewerMembers())]) out.notice(warning);
+  for (const warning of restored.warnings) out.notice(warning);
   if (configFile === undefined && command.includes("https://"))
     out.notice("the member uses TLS, so start it with the cluster's certificate flags");
   if (configFile !== undefined && resolve(configFile.dataDir) !== resolve(dataDir))

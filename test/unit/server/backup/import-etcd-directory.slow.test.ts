@@ -11,11 +11,14 @@ import {
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
+import { allKeys } from "../../../../src/client/index.ts";
+import { OPEN_END } from "../../../../src/lib/bytes.ts";
 import { StorageFailure } from "../../../../src/lib/errors.ts";
 import { readWhole } from "../../../../src/lib/fs/file-operations.ts";
 import { NodeFs } from "../../../../src/lib/fs/fs.ts";
 import { limits } from "../../../../src/lib/limits.ts";
 import { silentLogger } from "../../../../src/lib/logger.ts";
+import { revisionFloorAt } from "../../../../src/lib/timeline.ts";
 import { importEtcdDirectory } from "../../../../src/server/backup/index.ts";
 import { newClusterOf } from "../../../../src/server/bootstrap/cluster-bootstrap.ts";
 import { openMemberStorage } from "../../../../src/server/bootstrap/open-storage.ts";
@@ -27,9 +30,10 @@ import { createState, inMemory } from "../../../simulation/members/state-member.
 import { findProgram, freePorts, ServerProcess } from "../../../support/harness/index.ts";
 import { until } from "../../../support/harness/polling.ts";
 import { skip, skipIf } from "../../../support/harness/skip.ts";
+import { rangeRequest } from "../api/requests.ts";
 import { usageError } from "../config/config-fixture.ts";
 import { ServerFixture } from "../server-fixture.ts";
-import { backupOf, busyState } from "./backup-fixture.ts";
+import { backupOf, busyState, timelineOf, withTimelines } from "./backup-fixture.ts";
 
 const etcdutl = findProgram("etcdutl");
 // Before etcd 3.6, etcdctl could restore snapshots itself.
@@ -146,13 +150,21 @@ describe("Importing a data directory that etcdutl has restored", function () {
         return i === 0 ? { name: own.name, ...place } : { ...own, ...cluster, ...place };
       });
       const first = await Promise.all(members.map((flags) => fixture.start(flags)));
-      const revision = source.store.currentRevision;
-      await fixture.connect(first[0]!).kv.put("later", "1");
+      const { kvs } = await source.store.range(rangeRequest("\0", { rangeEnd: OPEN_END }));
+      const { revision } = (await fixture.connect(first[0]!).kv.put("later", "1")).header;
       await Promise.all(first.map((server) => server.close()));
       for (const server of await Promise.all(members.map((flags) => fixture.start(flags)))) {
-        const { kv, maintenance } = fixture.connect(server);
+        const { kv } = fixture.connect(server);
         assert.equal((await kv.range("later")).kvs[0]?.value.toString(), "1");
-        assert.equal((await maintenance.hashKv(revision)).hash, (await source.store.hashKv(revision)).hash);
+        const restored = await kv.range(allKeys, { revision: revision - 1 });
+        assert.deepEqual(
+          restored.kvs.map(({ key, value, version }) => [
+            key.toString("latin1"),
+            value.toString("latin1"),
+            version,
+          ]),
+          kvs.map(({ key, value, version }) => [key, value, version]),
+        );
       }
     });
   }
@@ -169,6 +181,43 @@ describe("Importing a data directory that etcdutl has restored", function () {
       usageError(/was restored with revision \d+, which exceeds the maximum/),
     );
   });
+
+  for (const [server, isBumped] of [
+    ["MetaStore", false],
+    ["MetaStore", true],
+    ["etcd", true],
+    ["etcd", false],
+  ] as const) {
+    const isMove = server === "etcd" && !isBumped;
+    it(`${isMove ? "keeps the revisions" : "begins at the clock's revision"} for a backup of ${server} ${isBumped ? "with" : "without"} --bump-revision`, async function () {
+      if (etcdutl === undefined) skip(this, "etcdutl is not on the PATH");
+      const state = withTimelines(busyState(3, 60), timelineOf(1));
+      writeFileSync(join(folder, "backup.db"), await backupOf(state));
+      const revision = server === "etcd" ? await continueOnEtcd() : state.store.currentRevision;
+      const flags = isBumped ? { "bump-revision": "1000", "mark-compacted": "true" } : {};
+      const { timelines, store } = (await open(await diskWith(filesOf(restore(flags))))).state;
+      const nowMs = Date.UTC(2027, 0, 1);
+      const record = timelines.pendingRecord("id", nowMs, store.currentRevision);
+      assert.equal(record.firstRevision, isMove ? revision : revisionFloorAt(nowMs));
+      assert.equal(record.parentId, server === "etcd" ? "" : timelineOf(1).id);
+      if (server === "MetaStore") assert.equal(record.forkRevision, revision);
+    });
+  }
+
+  /** Replaces the backup by one of an etcd that was restored from it and has had a write. Returns its revision. */
+  async function continueOnEtcd(): Promise<number> {
+    const flags = [`--data-dir=${restore()}`];
+    const etcd = await ServerProcess.start({ kind: "etcd", folder: join(folder, "etcd"), flags });
+    const etcdctl = (...args: string[]) =>
+      execFileSync("etcdctl", [`--endpoints=${etcd.endpoint}`, ...args], { encoding: "utf8", stdio: "pipe" });
+    try {
+      const { header } = JSON.parse(etcdctl("put", "later", "1", "-w", "json"));
+      etcdctl("snapshot", "save", join(folder, "backup.db"));
+      return header.revision;
+    } finally {
+      await etcd.kill();
+    }
+  }
 
   it("derives a cluster id that depends on the backup and the cluster token, and differs from a new cluster's id", async () => {
     const idOf = async (flags = {}) => (await open(await diskWith(filesOf(restore(flags))))).clusterId;

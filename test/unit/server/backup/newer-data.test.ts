@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { newerBackupWarning } from "../../../../src/server/backup/newer-data.ts";
+import { findBackups, newerBackupWarning } from "../../../../src/server/backup/newer-data.ts";
 import { SimFs } from "../../../simulation/environment/disk.ts";
 import { backupOf, busyState, header, timelineOf, withTimelines } from "./backup-fixture.ts";
 
@@ -9,7 +9,9 @@ describe("newerBackupWarning", () => {
   const restored = { clusterId: header.clusterId, revision: 10, timelines: [timeline] };
   const urlOf = (revision: number, serial: number, hour = 16): string =>
     `s3://bucket/metastore-000001-20260301T${hour}0000Z-c2-r${revision}-tl${timelineOf(serial).id}-${startMs + serial - 2}.snap`;
-  const warningFor = (...paths: string[]) => newerBackupWarning(new SimFs({ seed: 1 }), paths, restored);
+  const warningIn = async (fs: SimFs, paths: string[]) =>
+    newerBackupWarning(await findBackups(fs, paths), restored);
+  const warningFor = (...paths: string[]) => warningIn(new SimFs({ seed: 1 }), paths);
 
   it("names the newest backup of the same timeline", async () => {
     assert.match((await warningFor(urlOf(12, 2), urlOf(11, 2)))!, /-r12-.* is newer\. It has revision 12,/);
@@ -31,8 +33,8 @@ describe("newerBackupWarning", () => {
     const drill = { ...child, firstRevision: state.store.currentRevision };
     fs.place("/drill.snap", await backupOf(withTimelines(state, drill, timeline)));
     fs.place("/clone.snap", await backupOf(withTimelines(state, child, timeline)));
-    assert.equal(await newerBackupWarning(fs, ["/drill.snap"], restored), undefined);
-    const warning = (await newerBackupWarning(fs, ["/clone.snap"], restored))!;
+    assert.equal(await warningIn(fs, ["/drill.snap"]), undefined);
+    const warning = (await warningIn(fs, ["/clone.snap"]))!;
     assert.match(
       warning,
       /has diverged .* revision 7 of timeline 0+2, and each has writes that the other lacks/,
@@ -52,9 +54,6 @@ describe("newerBackupWarning", () => {
       await backupOf(withTimelines(busyState(1, 50), timelineOf(3, timeline, 10), timeline), other),
     );
     fs.place("/staging.snap", await backupOf(withTimelines(busyState(1, 5), timelineOf(4)), other));
-    assert.match(
-      (await newerBackupWarning(fs, ["/child.snap", "/staging.snap"], restored))!,
-      /child\.snap is newer/,
-    );
+    assert.match((await warningIn(fs, ["/child.snap", "/staging.snap"]))!, /child\.snap is newer/);
   });
 });

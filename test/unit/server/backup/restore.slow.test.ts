@@ -6,7 +6,7 @@ import { RequestError, StorageFailure, UsageError } from "../../../../src/lib/er
 import { limits } from "../../../../src/lib/limits.ts";
 import { silentLogger } from "../../../../src/lib/logger.ts";
 import { createPrng } from "../../../../src/lib/prng.ts";
-import { revisionFloorAt } from "../../../../src/lib/timeline.ts";
+import { revisionFloorAt, termFloorAt } from "../../../../src/lib/timeline.ts";
 import { authChange } from "../../../../src/server/auth/index.ts";
 import type { BackupFile } from "../../../../src/server/backup/backup-file.ts";
 import { type RestoredMember, restoreSnapshot } from "../../../../src/server/backup/restore.ts";
@@ -129,7 +129,7 @@ describe("Restoring a backup into a data directory", function () {
     const { storage } = await opened(fs.reboot("dropped", { seed: 2 }));
     const { snapshotRecord, hardState, entries } = storage.opened;
     assert.deepEqual([snapshotRecord?.index, snapshotRecord?.term, entries], [77, 5, []]);
-    assert.deepEqual(hardState, { term: 5, vote: 0n, commit: 77 });
+    assert.deepEqual([hardState.vote, hardState.commit], [0n, 77]);
     const voters = snapshotRecord?.confState.voters ?? [];
     assert.equal(voters.length, 3);
     assert.ok(voters.includes(restored.memberId));
@@ -344,19 +344,34 @@ describe("Restoring a backup into a data directory", function () {
     await storage.close();
   });
 
-  it("leaves a pending timeline that jumps only without --bump-revision", async () => {
+  it("leaves a pending timeline that begins at the clock's revision or a higher bump, unless the bump is 0", async () => {
     const { currentRevision } = source.store;
-    for (const bumpRevision of [undefined, 0, 1_000]) {
+    const nowMs = Date.UTC(2027, 0, 1);
+    const floor = revisionFloorAt(nowMs);
+    const cases = [
+      [undefined, floor],
+      [0, currentRevision],
+      [1_000, floor],
+      [floor, currentRevision + floor],
+    ];
+    for (const [bumpRevision, expected] of cases) {
       const fs = new SimFs({ seed: 1 });
       await restore(fs, backup, { bumpRevision });
       const { storage } = await opened(fs);
       const { timelines, store } = storage.state;
-      const nowMs = Date.UTC(2027, 0, 1);
       const { firstRevision, forkRevision } = timelines.pendingRecord("id", nowMs, store.currentRevision);
-      const expected = bumpRevision === undefined ? revisionFloorAt(nowMs) : currentRevision + bumpRevision;
       assert.deepEqual([firstRevision, forkRevision], [expected, currentRevision]);
       await storage.close();
     }
+  });
+
+  it("starts in a term that follows from the clock, because a second restore of a backup repeats the cluster ID", async () => {
+    const fs = new SimFs({ seed: 1 });
+    const floor = termFloorAt(Date.now());
+    await restore(fs, backup);
+    const { storage } = await opened(fs);
+    assert.ok(storage.opened.hardState.term >= floor, String(storage.opened.hardState.term));
+    await storage.close();
   });
 
   it("uses the storage engine given by --storage, or the memory engine by default", async () => {

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { silentLogger } from "../../../../src/lib/logger.ts";
 import { createPrng } from "../../../../src/lib/prng.ts";
-import { revisionFloorAt } from "../../../../src/lib/timeline.ts";
+import { revisionFloorAt, termFloorAt } from "../../../../src/lib/timeline.ts";
 import type { FetchMembers } from "../../../../src/server/bootstrap/cluster-bootstrap.ts";
 import {
   assertForceable,
@@ -50,7 +50,7 @@ describe("Starting a member with --force-new-cluster", () => {
         2,
         "the write that was not known to be committed is kept",
       );
-      assert.deepEqual(hardState, { term: 3, vote: self, commit: 8 });
+      assert.deepEqual(hardState, { term: termFloorAt(NOW_MS), vote: self, commit: 8 });
       assert.equal(entries.length, 8);
       assert.equal(storage.state.timelines.records[0]?.reason, "forced recovery");
       for (const id of others) assert.ok(storage.state.membership.isRemoved(id));
