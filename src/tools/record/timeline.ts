@@ -15,8 +15,11 @@ import { hexId } from "../../lib/text/format.ts";
 
 /** The name of a folder has the time, the cluster ID and the revision of its start, so creating it records all three atomically. */
 const FOLDER_NAME = /^(\d{13})-([0-9a-f]+)-(\d+)$/;
-/** The last changes that are compared with the cluster. */
-const SAMPLE = { limit: 32, sizeBytesMax: 2 * 1024 * 1024 };
+/** Number of keys whose last changes are compared with the cluster. */
+const SAMPLE_KEYS = 32;
+/** Limits on the search for those keys: the changes that are taken from one file, and the size of all files that are read. */
+const SAMPLE_PAGE = { limit: 1_000, sizeBytesMax: 2 * 1024 * 1024 };
+const SAMPLE_FILE_BYTES_MAX = 16 * 1024 * 1024;
 
 export class Timeline {
   readonly id: string;
@@ -73,22 +76,27 @@ export class Timeline {
     return missing && `the cluster does not have the recorded change of revision ${missing.modRevision}`;
   }
 
+  /**
+   * Returns the last change of each of the keys that were changed last. Clients rewrite a few keys all the time, also after a restore,
+   * so the evidence is in the others.
+   */
   async #lastRecords(key: ByteString): Promise<ChangeRecord[]> {
-    const file = this.directory.files.findLast(({ changeCount }) => changeCount > 0);
-    if (file === undefined) return [];
-    const ranges = [{ key, rangeEnd: prefixEnd(key) }];
-    const page = new ChangePage({ ...file, ...SAMPLE, ranges });
-    try {
-      await this.directory.read(file, (reader) => page.addFrom(reader, file, async () => undefined));
-    } catch (error) {
-      if (this.directory.files.includes(file)) throw error;
-      // The file was merged or is corrupt, and has left the list.
-      return this.#lastRecords(key);
+    const records = new Map<ByteString, ChangeRecord>();
+    let readBytes = 0;
+    for (const file of this.directory.files.toReversed()) {
+      if (records.size >= SAMPLE_KEYS || (records.size > 0 && readBytes >= SAMPLE_FILE_BYTES_MAX)) break;
+      const page = new ChangePage({ ...file, ...SAMPLE_PAGE, ranges: [{ key, rangeEnd: prefixEnd(key) }] });
+      try {
+        await this.directory.read(file, (reader) => page.addFrom(reader, file, async () => undefined));
+      } catch (error) {
+        if (this.directory.files.includes(file)) throw error;
+        // The file was merged or is corrupt, and has left the list.
+        return this.#lastRecords(key);
+      }
+      readBytes += file.rawBytes;
+      for (const { record } of page.settle()) if (!records.has(record.key)) records.set(record.key, record);
     }
-    return page
-      .settle()
-      .slice(0, SAMPLE.limit)
-      .map(({ record }) => record);
+    return [...records.values()].slice(0, SAMPLE_KEYS);
   }
 }
 
