@@ -12,7 +12,7 @@ import { keepProcessSmall } from "../lib/gc-tuning.ts";
 import { createServerLog, MetricsRegistry } from "../server/index.ts";
 import { ConnectedCommand, notifySystemdReady, parseSize, stopRequested } from "../tools/cli/index.ts";
 import { metricsAddressFlag, serveMetrics } from "../tools/cli/metrics-server.ts";
-import { Recorder } from "../tools/record/index.ts";
+import { Recorder, WHOLE_RESPONSE_BYTES_MAX } from "../tools/record/index.ts";
 
 /** The resident memory that the recorder stays within. */
 const MEMORY_BYTES_MAX = 150 * 1024 * 1024;
@@ -67,14 +67,25 @@ The files are as sensitive as etcd's data, and only their owner can read them. T
       throw new UsageError("a retention or size of 0 would record nothing", "use a value such as 7d or 1GiB");
     const { library, options } = await this.connect(flags);
     // The files hold whole keys. The commands that read them apply the namespace of a context.
-    const client = library.connect({ ...options, namespace: "", readOnly: true });
+    const readOptions = { ...options, namespace: "", readOnly: true };
+    const client = library.connect(readOptions);
+    const limitedClient = library.connect({ ...readOptions, maxResponseBytes: WHOLE_RESPONSE_BYTES_MAX });
     const clock = new SystemClock();
     const format = this.outputFor(flags).isJson ? "json" : "console";
     const level = flags.quiet ? "warn" : "info";
     const log = createServerLog({ level, format, outputs: ["stderr"], clock }).forModule("record");
     const metrics = new MetricsRegistry();
     const path = resolve(args.dir);
-    const recorder = new Recorder({ client, path, settings, fs: new NodeFs(), clock, log, metrics });
+    const recorder = new Recorder({
+      client,
+      limitedClient,
+      path,
+      settings,
+      fs: new NodeFs(),
+      clock,
+      log,
+      metrics,
+    });
     const server = await serveMetrics(metrics, flags["metrics-addr"], log);
     const hold = clock.holdProcess();
     // A paused watch would read 16 responses ahead, each of up to 2 MiB. grpc-js has no option for that number.
@@ -96,6 +107,7 @@ The files are as sensitive as etcd's data, and only their owner can read them. T
       resetGc();
       hold.cancel();
       client.destroy();
+      limitedClient.destroy();
       server?.close().closeAllConnections();
     }
   }

@@ -18,6 +18,8 @@ const IDLE_MS = 250;
 /** @internal */
 export interface RawWatchOptions {
   readonly startRevision: number;
+  /** Whether the server divides a large response into fragments. */
+  readonly fragment: boolean;
   /** Called while no response arrives. If it returns true, the watch fails, and the client moves to the next endpoint. */
   readonly isOverdue: (silenceMs: number) => boolean;
 }
@@ -32,9 +34,9 @@ export type RawWatch = AsyncGenerator<WatchResponse | undefined, undefined>;
 export async function* rawWatch(
   clock: ClientClock,
   openStream: (handlers: StreamHandlers) => ResumingStream,
-  { startRevision, isOverdue }: RawWatchOptions,
+  { startRevision, fragment, isOverdue }: RawWatchOptions,
 ): RawWatch {
-  const flags = { prevKv: true, fragment: true, progressNotify: false, filters: [], watchId: 0 };
+  const flags = { prevKv: true, fragment, progressNotify: false, filters: [], watchId: 0 };
   const request = { ...toInterval(allKeys), ...flags, startRevision };
   const messages: Buffer[] = [];
   let failure: Error | undefined;

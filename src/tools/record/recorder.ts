@@ -1,7 +1,7 @@
 /** Keeps one watch of all keys open, and hands its changes to the writer of the current timeline. It sends etcd only reads. */
 
 import { setTimeout as sleep } from "node:timers/promises";
-import { CompactedError, type MetaStoreClient } from "../../client/index.ts";
+import { CompactedError, type MetaStoreClient, type MetaStoreError } from "../../client/index.ts";
 import { gapsIn } from "../../lib/change-log/index.ts";
 import { yieldToEventLoop } from "../../lib/clock.ts";
 import type { Metrics } from "../../lib/metrics/metrics.ts";
@@ -18,9 +18,21 @@ const SILENCE_MS_MAX = 15_000;
 /** Lag from which no merge starts. A recorder that keeps up has a lag of up to 3 s. */
 const MERGE_LAG_MS_MAX = 4_000;
 
+/**
+ * Size up to which a response is received in one piece. Fragments bound the recorder's memory, but etcd takes up to a millisecond per
+ * event to divide a response, so the recorder asks for them only after it has met a larger one.
+ */
+export const WHOLE_RESPONSE_BYTES_MAX = 8 * 1024 * 1024;
+/** Minimum time for which the recorder then keeps asking for fragments, because each change of the mode needs a new watch. */
+const FRAGMENTS_MS_MIN = 10_000;
+/** etcd is silent while it divides a response, and continues with that work if the watch is closed. */
+const FRAGMENT_SILENCE_MS_MAX = 120_000;
+
 export interface RecorderOptions extends RecordingOptions {
   /** A client without a namespace. */
   readonly client: MetaStoreClient;
+  /** A second client, whose `maxResponseBytes` is {@link WHOLE_RESPONSE_BYTES_MAX}. */
+  readonly limitedClient: MetaStoreClient;
   readonly metrics: Metrics;
 }
 
@@ -39,6 +51,8 @@ export class Recorder {
   #silenceMsMax = SILENCE_MS_MAX;
   /** True if a read suggests another timeline. A proxy can keep a watch open during a restore. */
   #isCheckNeeded = false;
+  /** While the watch asks for fragments, the time after which it may stop doing so. */
+  #fragmentsUntilMs: number | undefined;
 
   constructor(options: RecorderOptions) {
     this.#options = options;
@@ -115,6 +129,10 @@ export class Recorder {
     try {
       await this.#receive(writer);
     } catch (error) {
+      if ((error as MetaStoreError).etcdCode === "responseTooLarge") {
+        this.#fragmentsUntilMs = this.#options.clock.nowMs() + FRAGMENTS_MS_MIN;
+        return;
+      }
       if (!(error instanceof CompactedError) || error.compactRevision === 0) throw error;
       // The compaction revision itself has no previous values. A restore can look like a compaction, so the next watch checks that.
       await writer.skipTo(error.compactRevision, "etcd has compacted them");
@@ -124,9 +142,11 @@ export class Recorder {
   }
 
   async #receive(writer: TimelineWriter): Promise<void> {
-    const { client, log } = this.#options;
-    const watch = client.rawWatch({
+    const { client, limitedClient, log } = this.#options;
+    const fragment = this.#fragmentsUntilMs !== undefined;
+    const watch = (fragment ? client : limitedClient).rawWatch({
       startRevision: writer.savedRevision + 1,
+      fragment,
       isOverdue: (silenceMs) => this.#isOverdue(silenceMs),
     });
     const runs = runsOf(watch);
@@ -145,13 +165,23 @@ export class Recorder {
       for await (const run of runs) {
         if (this.#isCheckNeeded || this.#stop.signal.aborted) return;
         await (run === undefined ? writer.flushIfDue() : writer.add(run, runs));
+        if (this.#endFragments(writer)) return;
       }
     } finally {
       await watch.return(undefined);
     }
   }
 
+  /** Stops asking for fragments once the large responses have been received. Returns true if that needs a new watch now. */
+  #endFragments({ receivedRevision }: TimelineWriter): boolean {
+    const untilMs = this.#fragmentsUntilMs ?? Number.POSITIVE_INFINITY;
+    if (this.#options.clock.nowMs() < untilMs || receivedRevision < this.#clusterRevision) return false;
+    this.#fragmentsUntilMs = undefined;
+    return true;
+  }
+
   #isOverdue(silenceMs: number): boolean {
+    if (this.#fragmentsUntilMs !== undefined && silenceMs <= FRAGMENT_SILENCE_MS_MAX) return false;
     const behindMs = this.#options.clock.nowMs() - this.#behindSinceMs;
     if (Math.min(silenceMs, behindMs) <= this.#silenceMsMax) return false;
     this.#silenceMsMax *= 2;
