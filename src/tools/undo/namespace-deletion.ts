@@ -1,6 +1,7 @@
 /** Finds the deletions of a Kubernetes namespace in the changes of its Namespace object, and selects the keys to restore. */
 
 import type { Gap, Span } from "../../lib/change-log/index.ts";
+import { countText } from "../../lib/text/format.ts";
 import {
   isOutsideNamespace,
   isRestoredWithNamespace,
@@ -22,7 +23,12 @@ export interface NamespaceDeletion extends Span {
   readonly stamp: Change["stamp"];
   /** True if the deletion has not ended. `to` is then the end of the searched revisions. */
   readonly isTerminating: boolean;
+  /** For the latest deletion, the later revisions that cannot be read. They may contain another deletion. */
+  readonly laterGaps?: readonly Gap[];
 }
+
+/** How long before the deletion of a namespace the deletion of one of its objects may belong to the same mistake. */
+const EARLIER_MINUTES = 10;
 
 export const keyOfNamespace = (namespace: string): Buffer => Buffer.from(NAMESPACES_PREFIX + namespace);
 
@@ -71,7 +77,8 @@ export async function latestDeletionOf(
 ): Promise<NamespaceDeletion> {
   const period = await pastReader.periodOf(new Selection(namespaceKeySet(namespace), {}));
   const gaps: Gap[] = [];
-  for await (const deletion of deletionsOf(pastReader, namespace, period, gaps)) return deletion;
+  for await (const deletion of deletionsOf(pastReader, namespace, period, gaps))
+    return { ...deletion, laterGaps: gaps };
   const message = `found no deletion of the namespace ${namespace}`;
   const hint = `"metastore log ${NAMESPACES_PREFIX}" lists the deleted namespaces`;
   if (gaps.length === 0)
@@ -100,6 +107,35 @@ export function stepsFor({ namespace, from, stamp, isTerminating }: NamespaceDel
         before: `${start}. Restart kube-controller-manager before this undo, or its garbage collector can delete restored objects again.`,
         after: `If you have not restarted kube-controller-manager since the deletion, do so now and repeat this undo. ${check}`,
       };
+}
+
+/**
+ * Returns a warning if objects were deleted shortly before their namespace. `kubectl delete -f` and `helm uninstall` can do that, and
+ * the deletion of the namespace then has almost nothing left to undo.
+ */
+export async function earlierDeletionsWarning(
+  pastReader: PastReader,
+  { namespace, from, to, stamp, isTerminating }: NamespaceDeletion,
+): Promise<string[]> {
+  if (stamp.time === undefined) return [];
+  const sinceMs = Date.parse(stamp.time) - EARLIER_MINUTES * 60_000;
+  const keys = keysOfNamespace(namespace);
+  const period = await pastReader.periodOf(new Selection(keys, { since: new Date(sinceMs) }));
+  const seen = new Set<string>();
+  const revisions: number[] = [];
+  const query = { keys, from: period.from, to: from - 1, sinceMs, keysOnly: true };
+  for await (const { changes } of pastReader.readChanges(query)) {
+    // Only the last change of a key shows whether it was missing when the namespace's deletion began.
+    for (const { key, revision, after } of changes) {
+      if (!seen.has(key) && after === undefined) revisions.push(revision);
+      seen.add(key);
+    }
+  }
+  if (revisions.length === 0) return [];
+  const command = `metastore undo ${revisions.at(-1)}..${isTerminating ? "" : to} --kubernetes-namespace ${namespace}`;
+  return [
+    `This leaves out ${countText(revisions.length, "object")} of ${namespace} deleted in the ${EARLIER_MINUTES} minutes before the namespace. To include that period, run "${command}".`,
+  ];
 }
 
 const namespaceKeySet = (namespace: string): KeySet => ({

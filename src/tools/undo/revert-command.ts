@@ -14,7 +14,7 @@ import { canPrompt, confirm } from "../cli/terminal/confirm.ts";
 import { PlanCommand, planFlags } from "../plan/index.ts";
 import { findPredecessors, type Predecessors } from "./change-set-bounds.ts";
 import { localTimeText } from "./change-set-text.ts";
-import { stepsFor } from "./namespace-deletion.ts";
+import { earlierDeletionsWarning, stepsFor } from "./namespace-deletion.ts";
 import { gapError, gapText, omissionFields, reportStart, reportUnstamped } from "./omissions.ts";
 import { PastReader } from "./past-reader.ts";
 import { planRevert } from "./revert.ts";
@@ -73,9 +73,14 @@ export abstract class RevertCommand extends PlanCommand {
     ).finally(() => pastReader.progress.clear());
     reportUnstamped(out, selection);
     if (span === undefined) throw gaps.length > 0 ? gapError(gaps) : nothingSelectedError(given);
-    await acceptGaps(out, gaps, selection, flags);
+    const deletion = selection instanceof NamespaceSelection ? selection.deletion : undefined;
+    await acceptGaps(out, [...(deletion?.laterGaps ?? []), ...gaps], selection, flags);
 
-    const steps = selection instanceof NamespaceSelection ? stepsFor(selection.deletion) : undefined;
+    const warnings = deletion
+      ? await earlierDeletionsWarning(pastReader, deletion).finally(() => pastReader.progress.clear())
+      : [];
+    warnings.push(...predecessorLines(given, predecessors));
+    const steps = deletion && stepsFor(deletion);
     if (steps !== undefined) out.notice(steps.before);
     const id = given.changeSet && changeSetId(given.changeSet);
     await this.carryOut(plan, flags, {
@@ -85,7 +90,7 @@ export abstract class RevertCommand extends PlanCommand {
       note: flags.message ?? `${command} ${id ?? spanText(span)}`,
       fields: { fromRevision: span.from, toRevision: span.to, ...(gaps.length > 0 && omissionFields(gaps)) },
       authors,
-      warnings: predecessorLines(given, predecessors).map((line) => withProgramName(this.hintFor(line))),
+      warnings: warnings.map((line) => withProgramName(this.hintFor(line))),
       overwriteCommand: id && `${commandLineFor(given, command, id)} --overwrite`,
     });
     if (steps !== undefined && !flags["dry-run"]) out.notice(steps.after);

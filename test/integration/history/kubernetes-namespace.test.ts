@@ -157,6 +157,20 @@ describe("metastore undo for a Kubernetes namespace", function () {
     assert.equal((await contents())[key], "second");
   });
 
+  it("prints the command that includes the objects that were deleted just before their namespace", async () => {
+    await create("uninstalled");
+    const expected = await contents();
+    for (const key of objectsOf("uninstalled").slice(1)) await client.delete(key);
+    await terminate("uninstalled");
+    await client.delete(namespaceKey("uninstalled"));
+    await compact();
+    const { stdout, stderr } = await run("undo --kubernetes-namespace uninstalled --yes");
+    const command = /leaves out 2 objects.*"metastore (undo [^"]*)"/s.exec(stdout + stderr)?.[1];
+    assert.ok(command, stdout + stderr);
+    await run(`${command} --yes`);
+    assert.deepEqual(await contents(), expected);
+  });
+
   it("undoes an overwritten object by its ID, and fails for an excluded prefix only if the user names it", async () => {
     const key = "/registry/configmaps/single/app-config";
     for (const value of ["good", "bad"]) await client.put(key, value);

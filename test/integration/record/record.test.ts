@@ -6,6 +6,7 @@ import { RecordedPast } from "../../../src/tools/undo/recorded-past.ts";
 import { findProgram, ServerProcess } from "../../support/harness/index.ts";
 import { until } from "../../support/harness/polling.ts";
 import { RecorderProcess } from "../../support/harness/recorder-process.ts";
+import { usageOf } from "../../support/harness/server-process.ts";
 import { skipIf } from "../../support/harness/skip.ts";
 import { buildCli } from "../support/cli-build.ts";
 import { cleanUp, metastore, temporaryFolder } from "../support/cli-process.ts";
@@ -168,6 +169,57 @@ describe("metastore record against etcd", function () {
     await recordAndCompact();
     assert.equal(recorder.folders.length, 2);
     assert.deepEqual(await valuesOf("a"), ["new", "other 2"]);
+  });
+
+  it("finds another past behind later changes that prove nothing, after a compaction", async () => {
+    await put("quiet", "old");
+    await startRecorder();
+    await put("quiet", "lost");
+    await recorder.caughtUp();
+    await put("busy", "1");
+    await recorder.caughtUp();
+    await recorder.program.kill();
+    await etcd.kill();
+    rmSync(join(etcd.folder, "data"), { recursive: true });
+    etcd.spawn();
+    await etcd.ready(60_000);
+    for (const key of ["quiet", "other", "other", "busy", "busy"]) await put(key, "old");
+    await compact();
+    assert.match((await run("log", 1)).stderr, /does not have the recorded change of revision 3/);
+  });
+
+  it("does not undo a namespace's deletion unasked if a later one may be in a gap", async () => {
+    const key = "/registry/namespaces/shop";
+    const createAndDelete = async () => {
+      await put(key, '{"kind":"Namespace","metadata":{}}');
+      await put(key, '{"kind":"Namespace","metadata":{"deletionTimestamp":"2027"}}');
+      await client.delete(key);
+    };
+    await startRecorder();
+    await createAndDelete();
+    await recorder.caughtUp();
+    await recorder.program.kill();
+    await createAndDelete();
+    await put("later", "1").then(compact);
+    assert.match((await run("undo --kubernetes-namespace shop --yes", 8)).stderr, /--skip-gaps/);
+    assert.equal(await client.get(key), undefined);
+    await run("undo --kubernetes-namespace shop --yes --skip-gaps");
+  });
+
+  it("costs etcd little CPU time for a deletion of 25,000 small keys, and stays within 150 MiB", async function () {
+    skipIf(this, process.platform !== "linux" && "the CPU time is read from /proc");
+    for (let first = 0; first < 25_000; first += 125)
+      await client.txn({
+        then: Array.from({ length: 125 }, (_, i) => op.put(`k/${first + i}`, "v".repeat(250))),
+      });
+    await startRecorder();
+    const startCpuMs = usageOf(etcd.pid).cpuMs;
+    await client.kv.delete(prefix("k/"));
+    await recorder.caughtUp();
+    // Dividing this response into fragments takes etcd over 10 s.
+    assert.ok(usageOf(etcd.pid).cpuMs - startCpuMs < 4_000);
+    const peakBytes = recorder.usage().residentBytesMax;
+    assert.ok(peakBytes <= 150 * MIB, `the peak is ${peakBytes / MIB} MiB`);
   });
 
   it("rejects a second recorder in the same directory", async () => {
