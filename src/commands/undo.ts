@@ -95,9 +95,7 @@ async function choose(connected: Connected, out: Output, given: SelectionArgumen
   const selection = await resolveSelection(pastReader, given);
   const reader = new ChangeSetReader(pastReader, selection, await pastReader.periodOf(selection));
   const repetitions = given.flags.by === undefined ? new RepetitionFilter() : undefined;
-  const chosen = await pickChangeSet(out, reader, pastReader.progress, repetitions).finally(() =>
-    reader.close(),
-  );
+  const chosen = await pickChangeSet(out, reader, pastReader, repetitions).finally(() => reader.close());
   if (chosen !== undefined) return chosen.isPartial ? findWholeSet(pastReader, given, chosen) : chosen;
   const hint = `"${commandLineFor(given, "log")} --keys" lists all changes, including those to keys with leases`;
   throw new CommandError("NOT_FOUND", exitCode.notFound, "found no change set to undo", hint);

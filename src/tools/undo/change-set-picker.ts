@@ -5,11 +5,11 @@ import { ExitWith, exitCode } from "../cli/errors/exit-codes.ts";
 import type { Output } from "../cli/output/output.ts";
 import { noteText } from "../cli/output/stamp-text.ts";
 import { withClusterName } from "../cli/terminal/cluster-label.ts";
-import type { ProgressLine } from "../cli/terminal/progress.ts";
 import { reportRepetitions, searchedText } from "./change-set-list.ts";
 import type { ChangeSetReader } from "./change-set-reader.ts";
 import { headlineOf, periodText, sampleText } from "./change-set-text.ts";
 import { gapText } from "./omissions.ts";
+import type { PastReader } from "./past-reader.ts";
 
 /** One search ends at this number of further sets, or after this time. The user can then ask for another. */
 const SEARCH_SETS = 30;
@@ -22,7 +22,7 @@ const SEARCH_MS = 3_000;
 export async function pickChangeSet(
   out: Output,
   reader: ChangeSetReader,
-  progress: ProgressLine,
+  { progress, hasAuthors }: PastReader,
   repetitions: RepetitionFilter | undefined,
 ): Promise<ChangeSet | undefined> {
   const prompts = await import("@clack/prompts");
@@ -38,7 +38,9 @@ export async function pickChangeSet(
 
     reportRepetitions(out, repetitions);
     if (!reader.isDone && knownCount === 0)
-      out.notice("To shorten the list, add a prefix, --by AUTHOR or --note WORDS.");
+      out.notice(
+        `To shorten the list, add a prefix${hasAuthors ? ", --by AUTHOR or --note WORDS" : " or --match"}.`,
+      );
     const options = sets.map(optionOf);
     if (!reader.isDone)
       options.push({

@@ -21,7 +21,7 @@ export function gapError(gaps: readonly Gap[], remedy?: string): CommandError {
   const later = `--rev ${to + 1}..`;
   const hint = isStart
     ? `${remedy ?? `to select only the later ones, use ${later}`}; ${OLDER_HINT}`
-    : `another member may have them, or this one may still fetch them; ${remedy ?? `select the later changes with ${later}, or earlier ones with --rev A..${from - 1}`}`;
+    : `on MetaStore, another member may have them, or this one may still fetch them; ${remedy ?? `select the later changes with ${later}, or earlier ones with --rev A..${from - 1}`}`;
   const message = `the changes ${gaps.map(gapText).join(" and ")} have been compacted, and are not in a change log`;
   return new CommandError("OUT_OF_RANGE", exitCode.compacted, message, hint);
 }

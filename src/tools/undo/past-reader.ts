@@ -43,6 +43,9 @@ export interface ChangePage {
   readonly excluded: readonly ByteString[];
 }
 
+/** The excluded prefixes that a command has mentioned. One command can use several readers. */
+const reportedPrefixes = new WeakMap<Output, Set<ByteString>>();
+
 export class PastReader {
   readonly client: MetaStoreClient;
   readonly stamps: StampReader;
@@ -50,7 +53,6 @@ export class PastReader {
   readonly progress: ProgressLine;
   readonly #out: Output;
   readonly #isSilent: boolean;
-  readonly #reportedPrefixes = new Set<ByteString>();
 
   /** The files of a recorder, which then take the place of the server's change log. */
   #recorded: RecordedPast | undefined;
@@ -60,6 +62,11 @@ export class PastReader {
     const reader = new PastReader(client, out, options);
     if (changesPath !== undefined) reader.#recorded = await RecordedPast.open(changesPath, client);
     return reader;
+  }
+
+  /** False for recorded changes, because etcd reports no authors or notes. */
+  get hasAuthors(): boolean {
+    return this.#recorded === undefined;
   }
 
   /** @param options - With `isSilent`, the caller shows its own progress. */
@@ -254,8 +261,9 @@ export class PastReader {
 
   /** Says once that the changes under a prefix are missing. */
   reportExcluded(prefix: ByteString): void {
-    if (this.#reportedPrefixes.has(prefix)) return;
-    this.#reportedPrefixes.add(prefix);
+    const reported = reportedPrefixes.get(this.#out) ?? new Set();
+    if (reported.has(prefix)) return;
+    reportedPrefixes.set(this.#out, reported.add(prefix));
     this.progress.clear();
     const [kind, owner] = this.#recorded ? ["recorded", "recorder"] : ["compacted", "server"];
     this.#out.notice(
