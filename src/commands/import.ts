@@ -48,15 +48,19 @@ const backupConflicts = {
 };
 
 export default class Import extends PlanCommand {
-  static override summary = "Import keys from an export, writing only those that differ.";
+  static override summary =
+    "Import keys from an export or a configuration file, writing only those that differ.";
   static override description =
     `Reads every format of export, and the output of get -o json, get -o jsonl, etcdctl get -w json and consul kv export. The whole input is validated and compared with the store before the first write.
+
+Nested YAML and JSON become keys such as db/port. Numbers and booleans keep their text, a list is stored as JSON, and null as an empty value. A .env file is read as Node reads it, and an ambiguous line is rejected.
 
 If the input is an export of the same cluster, a key that was changed, deleted or created after the export is a conflict. If the cluster was since created again, or restored to an earlier state, every existing key that differs is a conflict. To restore an old export on purpose, use --force. From export --snapshot in any format but json, missing keys are created, and any other difference from the backup is a conflict in any cluster. The command asks before it deletes keys.
 
 Keys with a lease, such as locks, are skipped and reported. ${planHelp}`;
   static override examples = [
     "<%= config.bin %> <%= command.id %> config.yaml --dry-run",
+    "<%= config.bin %> <%= command.id %> settings.json --prefix app/ --replace-prefix ''",
     "<%= config.bin %> <%= command.id %> config.yaml --prefix config/ --prune --check",
     "<%= config.bin %> export config/ | sed s/old/new/ | <%= config.bin %> <%= command.id %> -",
     "<%= config.bin %> <%= command.id %> --dir config --prefix config/ --prune",
@@ -73,7 +77,7 @@ Keys with a lease, such as locks, are skipped and reported. ${planHelp}`;
     })(),
     dir: Flags.string({
       description:
-        "Read one key from each file under this directory. --prefix must be empty or end with a slash. .git is skipped, and symbolic links are rejected.",
+        "Read one key from each file under this directory. --prefix must be empty or end with a slash. .git is skipped, and symbolic links are rejected, except those of a mounted ConfigMap or Secret.",
       helpValue: "<directory>",
       exclusive: ["format"],
     }),
@@ -82,7 +86,8 @@ Keys with a lease, such as locks, are skipped and reported. ${planHelp}`;
         "Prefix of all imported keys. It is added to the variable names of an env file and to the file names under --dir. In the other formats, every key must already start with it, or with --replace-prefix.",
     }),
     "replace-prefix": keyFlag({
-      description: "Replace this prefix, which every key in the input must have, with --prefix.",
+      description:
+        "Replace this prefix, which every key in the input must have, with --prefix. Pass '' to put --prefix in front of every key.",
       helpValue: "<prefix>",
       dependsOn: ["prefix"],
       exclusive: ["dir"],
@@ -186,7 +191,8 @@ async function read(
   } catch (error) {
     if ((error as NodeJS.ErrnoException).syscall === undefined) throw error;
     const message = `cannot read ${file === "-" ? "stdin" : (file ?? flags.dir)}: ${(error as Error).message}`;
-    throw new UsageError(message, "check the path and its permissions; for a directory, use --dir");
+    const alternative = file === undefined ? "for a file, leave out --dir" : "for a directory, use --dir";
+    throw new UsageError(message, `check the path and its permissions; ${alternative}`);
   }
 }
 

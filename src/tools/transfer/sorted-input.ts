@@ -58,6 +58,7 @@ export class SortedInput implements EntrySink, Iterable<InputKey> {
       throw inputError(
         origin,
         `key ${quotedKey(key)} does not start with --prefix ${quotedKey(this.prefix)}`,
+        "to put the prefix in front of every key, add --replace-prefix ''",
       );
     }
     this.#keys.push({ ...entry, key: fromBytes(key), value: this.spillFile.append(entry.value) });
@@ -96,6 +97,7 @@ export class SortedInput implements EntrySink, Iterable<InputKey> {
         throw inputError(
           each.origin,
           `key ${quotedKey(toBytes(each.key))} appears twice in the input with different values or leases; the other occurrence is in ${other}`,
+          "remove one of them",
         );
       }
       previous = each;

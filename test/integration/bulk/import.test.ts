@@ -115,7 +115,15 @@ describe("metastore import (loads keys from a file)", function () {
     for (const key of ["p", "p/00", "p/old", "p0"]) await store.client.put(key, "v");
     await apply(await plan(numbered(2), { prunes: true }));
     assert.deepEqual(await keys(), ["p", "p/00", "p/01", "p0"]);
-    assert.match(await reportOf(plan([{ key: "q", value: "" }])), /^2 Error: line 1: .* --prefix/);
+    assert.match(
+      await reportOf(plan([{ key: "q", value: "" }])),
+      /^2 Error: line 1: .* --prefix.*add --replace-prefix ''/s,
+    );
+  });
+
+  it("rejects a nested key that collides with a flat key of another value", async () => {
+    const report = await reportOf(plan('{"p/a/b": 1,\n"p/a": {"b": 2}}'));
+    assert.match(report, /^2 Error: line 2: key "p\/a\/b" appears twice.*line 1/);
   });
 
   it("protects later changes from etcdctl's JSON in which jq has rounded the cluster ID", async () => {

@@ -29,6 +29,9 @@ const SOURCE = "%source";
 /** Git's own directory, which an import skips. Some file systems ignore the case of the name. */
 const gitName = /^\.git$/i;
 
+/** The link in a mounted ConfigMap or Secret of Kubernetes that points to the directory with the current files. */
+const VOLUME_LINK = "..data";
+
 /** Number of files that `import --dir` reads before it yields to the event loop, so that Ctrl-C is handled. */
 const FILES_PER_BATCH = 256;
 
@@ -131,7 +134,7 @@ function fromFileName(name: string): string {
 /**
  * Reads the directory of `import --dir`, and adds each file to `sink` as one key. `.git` is skipped. A file's
  * source is the token in the nearest directory above it, so exports can be imported in parts or side by side.
- * @throws UsageError for a symbolic link, a special or oversized file, or the marker file that an unfinished
+ * @throws UsageError for a symbolic link other than those of a mounted ConfigMap, a special or oversized file, or the marker file that an unfinished
  *   `export --dir` leaves behind. It is also thrown if `--prefix` is not empty and does not end with a slash.
  */
 export async function readDirectory(root: string, sink: EntrySink): Promise<void> {
@@ -145,9 +148,8 @@ export async function readDirectory(root: string, sink: EntrySink): Promise<void
   ): Promise<void> => {
     const source = sourceIn(folder) ?? outer;
     if (source !== outer) sink.hasContainer = true;
-    for (const name of fs.readdirSync(folder, "latin1")) {
+    for (const { name, path } of filesIn(folder)) {
       if (gitName.test(name) || name === SOURCE) continue;
-      const path = Buffer.concat([folder, Buffer.from(sep + name, "latin1")]);
       const origin = path.toString();
       if (name === INCOMPLETE)
         throw inputError(origin, "this file marks an export that did not finish", "export the keys again");
@@ -158,15 +160,47 @@ export async function readDirectory(root: string, sink: EntrySink): Promise<void
         assertEntrySize(stats.size, origin);
         const key = Buffer.concat([sink.prefix, Buffer.from(own.join("/"), "latin1")]);
         sink.add({ key, value: readWithoutFollowing(path), origin, ...source });
-      } else throw inputError(origin, "symbolic links and special files are not imported", "remove the file");
+      } else
+        throw inputError(
+          origin,
+          "symbolic links and special files are not imported",
+          "remove it, or replace it with a copy of its target",
+        );
       if (++count % FILES_PER_BATCH === 0) await nextLoopIteration();
     }
   };
   await visit(Buffer.from(root), [], sourceAbove(fs.realpathSync(root)));
 }
 
+/**
+ * Lists a directory. In a mounted ConfigMap, each name is a link to `..data/NAME`, and `..data` is a link to a directory
+ * such as `..2026_01_01`. That link is read once, so that all files are from the same version of the ConfigMap.
+ */
+function filesIn(folder: Buffer): { name: string; path: Buffer }[] {
+  const files = fs.readdirSync(folder, "latin1").map((name) => ({ name, path: childOf(folder, name) }));
+  const version = linkTarget(childOf(folder, VOLUME_LINK));
+  const current = files.find(({ name }) => name === version)?.path;
+  if (current === undefined || !fs.lstatSync(current).isDirectory()) return files;
+  return files
+    .filter(({ name }) => !name.startsWith(".."))
+    .map(({ name, path }) => ({
+      name,
+      path: linkTarget(path) === `${VOLUME_LINK}/${name}` ? childOf(current, name) : path,
+    }));
+}
+
+function childOf(folder: Buffer, name: string): Buffer {
+  return Buffer.concat([folder, Buffer.from(sep + name, "latin1")]);
+}
+
+function linkTarget(path: Buffer): string | undefined {
+  return fs.lstatSync(path, { throwIfNoEntry: false })?.isSymbolicLink()
+    ? fs.readlinkSync(path, "latin1")
+    : undefined;
+}
+
 function sourceIn(folder: Buffer): Source | undefined {
-  const path = Buffer.concat([folder, Buffer.from(sep + SOURCE)]);
+  const path = childOf(folder, SOURCE);
   const stats = fs.lstatSync(path, { throwIfNoEntry: false });
   if (stats === undefined) return undefined;
   assertEntrySize(stats.size, path.toString());

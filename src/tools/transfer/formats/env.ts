@@ -1,4 +1,9 @@
-/** The env format: `NAME='value'` lines that a POSIX shell can source. A name is a key without the prefix. */
+/**
+ * The env format. `export` writes `NAME='value'` lines that a POSIX shell can source. A name is a key without the prefix.
+ *
+ * `import` reads a value as Node's `util.parseEnv` does, and rejects one that other common parsers read differently. It does
+ * not call that function, which skips invalid lines, cuts a value short at an inner quote, and differs between releases of Node.
+ */
 
 import { isUtf8 } from "node:buffer";
 import { inputError } from "../../plan/index.ts";
@@ -14,9 +19,12 @@ import {
 import type { Source } from "./source.ts";
 
 /** Matches the start of an assignment, and captures the name. */
-export const assignment = /^\s*(?:export\s+)?([A-Za-z_]\w*)=/;
+export const assignment = /^\s*(?:export\s+)?([\w.-]+)\s*=/;
 
-const doubleQuoteEscapes: Record<string, string> = { n: "\n", '"': '"', "\\": "\\", $: "$", "`": "`" };
+/** A single quote inside single quotes, as a shell reads it. */
+const ESCAPED_QUOTE = "'\\''";
+
+const quotingHint = `put the exact value in single quotes, and write each single quote in it as ${ESCAPED_QUOTE}`;
 
 export const envFile: Format = {
   opening: openingComments,
@@ -33,17 +41,25 @@ export const envFile: Format = {
       );
     }
     if (!isUtf8(value) || value.includes(0)) throw unrepresentable(key, "the value is binary");
-    return `${name}='${value.toString().replaceAll("'", "'\\''")}'`;
+    return `${name}='${value.toString().replaceAll("'", ESCAPED_QUOTE)}'`;
   },
   async read(chunks, sink) {
     let open: { name: string; line: number; value: QuotedValue } | undefined;
     let source: Source | undefined;
     let hasEntryWithoutSource = false;
-    await forEachLine(chunks, (text, line) => {
-      let rest = text;
+    /** True in an export whose lines end with LF. There, a CR is part of a value. */
+    let keepsCr = false;
+    const add = (name: string, value: string, line: number): void => {
+      const key = Buffer.concat([sink.prefix, Buffer.from(name)]);
+      sink.add({ key, value: Buffer.from(value), origin: line, ...source });
+      hasEntryWithoutSource ||= source === undefined;
+    };
+    await forEachLine(chunks, (raw, line) => {
+      let text = keepsCr ? raw : raw.replace(/\r$/, "");
       if (open === undefined) {
         if (/^\s*(#|$)/.test(text)) {
           source = readComment(text, line, sink) ?? source;
+          keepsCr = sink.isPartial && !raw.endsWith("\r");
           if (source === undefined || !hasEntryWithoutSource) return;
           // An import would overwrite the later changes to the keys that a sort has moved before the token.
           throw inputError(
@@ -52,51 +68,76 @@ export const envFile: Format = {
             "move the comments to the start of the input",
           );
         }
-        const match = assignment.exec(text);
-        if (match === null) throw inputError(line, "expected NAME=VALUE");
-        open = { name: match[1]!, line, value: new QuotedValue() };
-        rest = text.slice(match[0].length);
-        if (!/^['"]/.test(rest)) {
-          open.value.text = rest.replace(/\s#.*/s, "").trim();
-          rest = "";
-        }
+        const [start, name] = assignment.exec(text) ?? [];
+        if (start === undefined || name === undefined)
+          throw inputError(
+            line,
+            "expected NAME=VALUE",
+            "correct the line, or add --format yaml if the input is YAML",
+          );
+        const rest = text.slice(start.length);
+        text = rest.trimStart();
+        if (!/^['"`]/.test(text)) return add(name, unquotedValue(name, rest, line), line);
+        open = { name, line, value: new QuotedValue(name, text[0]!) };
+        text = text.slice(1);
       }
-      const isComplete = open.value.addLine(rest, line);
+      const isComplete = open.value.addLine(text, line);
       assertEntrySize(open.value.text.length, open.line);
       if (!isComplete) return;
-      const key = Buffer.concat([sink.prefix, Buffer.from(open.name)]);
-      sink.add({ key, value: Buffer.from(open.value.text), origin: open.line, ...source });
-      hasEntryWithoutSource ||= source === undefined;
+      add(open.name, open.value.text, open.line);
       open = undefined;
     });
     if (open !== undefined) throw inputError(open.line, `the value of ${open.name} has no closing quote`);
   },
 };
 
-/**
- * Parses a quoted value in an env file, such as `'it'\''s'`. The value may span lines. Shell variables and
- * commands in it are not expanded.
- */
+/** Returns the value in the text after the equals sign, without a comment and surrounding white space. */
+function unquotedValue(name: string, text: string, line: number): string {
+  const value = text.replace(/\s#.*/s, "").trim();
+  if (value.includes("#")) throw ambiguous(name, "a # that may or may not start a comment", line);
+  // A name with a dot suggests a Java properties file, in which every backslash starts an escape sequence.
+  if (value.endsWith("\\") || (name.includes(".") && value.includes("\\")))
+    throw ambiguous(name, "a backslash that may or may not start an escape sequence", line);
+  return value;
+}
+
+function ambiguous(name: string, what: string, line: number): Error {
+  return inputError(
+    line,
+    `the value of ${name} has ${what}, depending on the program that reads it`,
+    quotingHint,
+  );
+}
+
+/** Parses a value in single quotes, double quotes or backticks, which may span lines. Variables in it are not expanded. */
 class QuotedValue {
   text = "";
-  #quote: string | undefined;
+  readonly #name: string;
+  readonly #quote: string;
 
-  /** Parses the next line of a quoted value in an env file. Returns false if a quote is still open. */
+  constructor(name: string, quote: string) {
+    this.#name = name;
+    this.#quote = quote;
+  }
+
+  /** Parses the next line of the value, without the opening quote. Returns false if the value continues. */
   addLine(source: string, line: number): boolean {
     for (let index = 0; index < source.length; index++) {
       const character = source[index]!;
-      const next = source[index + 1] ?? "";
-      if (character === this.#quote) this.#quote = undefined;
-      else if (this.#quote === '"' && character === "\\" && next in doubleQuoteEscapes) {
-        this.text += doubleQuoteEscapes[next];
-        index++;
-      } else if (this.#quote !== undefined) this.text += character;
-      else if (character === "'" || character === '"') this.#quote = character;
-      else if (character === "\\" && next === "'") this.text += source[++index];
-      else if (/^\s+(#|$)/.test(source.slice(index))) break;
-      else throw inputError(line, "unexpected text after the closing quote of the value");
+      if (this.#quote === "'" && source.startsWith(ESCAPED_QUOTE, index)) {
+        this.text += "'";
+        index += ESCAPED_QUOTE.length - 1;
+      } else if (character === this.#quote) {
+        if (/^(\s*$|\s+#)/.test(source.slice(index + 1))) return true;
+        throw inputError(line, `unexpected text after the closing quote of ${this.#name}`, quotingHint);
+      } else if (this.#quote === '"' && character === "\\") {
+        const next = source[++index] ?? "";
+        if (/^["\\$`r]?$/.test(next))
+          throw ambiguous(this.#name, "a backslash that may or may not start an escape sequence", line);
+        this.text += next === "n" ? "\n" : character + next;
+      } else this.text += character;
     }
-    if (this.#quote !== undefined) this.text += "\n";
-    return this.#quote === undefined;
+    this.text += "\n";
+    return false;
   }
 }

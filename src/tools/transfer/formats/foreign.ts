@@ -9,6 +9,7 @@ import { base64Bytes, type EntrySink, textBytes } from "./entry.ts";
 import type { Source } from "./source.ts";
 
 const etcdFields = ["key", "value", "create_revision", "mod_revision", "version", "lease"];
+const etcdHeaderFields = ["cluster_id", "member_id", "revision", "raft_term"];
 const consulFields = ["key", "value", "flags", "namespace", "partition"];
 
 /** Converts the elements of one JSON array to entries. */
@@ -17,6 +18,12 @@ export interface ElementReader {
   add(record: JsonRecord, line: number, text: string): void;
   /** Checks what can be judged only after the last element. */
   end?(): void;
+}
+
+/** Returns true if the field `header` of a JSON document is that of etcd's responses, and not a user's setting. */
+export function isEtcdHeader(header: JsonRecord): boolean {
+  const names = Object.keys(header);
+  return names.length > 0 && names.every((name) => etcdHeaderFields.includes(name));
 }
 
 /**
@@ -64,7 +71,9 @@ export function consulReader(sink: EntrySink): ElementReader {
         throw inputError(
           line,
           'a JSON array is read as the output of consul kv export, but this element has no number in "flags"',
-          "pass Consul's output unchanged, or turn an array of MetaStore's records into lines with jq -c '.[]'",
+          "Flags" in record
+            ? "convert the response of Consul's HTTP API with jq 'map({key: .Key, flags: .Flags, value: .Value})'"
+            : "pass Consul's output unchanged, or turn an array of MetaStore's records into lines with jq -c '.[]'",
         );
       }
       assertFields(record, consulFields, "consul kv export", line);

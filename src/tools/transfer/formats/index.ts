@@ -52,10 +52,10 @@ function recognize(sample: string): TextFormat {
   const first = sample.split("\n").find((line) => !/^\s*(#|$)/.test(line)) ?? "";
   if (!/^\s*[{[]/.test(first)) return assignment.test(first) ? "env" : "yaml";
   if (/^\s*\[/.test(first) || /[{,]\s*"kvs"\s*:\s*\[/.test(sample)) return "json";
-  // A record has a field for the key on its first line. One that jq has spread over several lines differs from
-  // a mapping, whose keys are sorted and whose values are strings.
+  // A record has a field for the key on its first line, and contains no object. One that jq has spread over several
+  // lines is recognized by its other fields.
   const isRecord =
-    /[{,]\s*"key(B64)?"\s*:/.test(first) ||
+    /^\s*\{(?:(?:[^"{]|"[^"\\]*(?:\\.[^"\\]*)*")*,)?\s*"key(B64)?"\s*:/.test(first) ||
     /^\s*("modRevision": \d|"type": "put",\s*"key(B64)?":)/m.test(sample);
   return isRecord ? "jsonl" : "json";
 }

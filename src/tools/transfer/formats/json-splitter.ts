@@ -16,6 +16,8 @@ export interface JsonPieces {
    * `kvs`.
    */
   onField(text: string, line: number): void;
+  /** Is called at the start of the top-level `kvs` array, even if that is empty. */
+  onKvs(line: number): void;
   /**
    * Receives the JSON text of each element of the top-level `kvs` array, which holds the keys of a range
    * response.
@@ -92,6 +94,7 @@ class Splitter {
       this.#endPiece(token);
     } else if (place === "afterArray") throw inputError(this.#line, "invalid JSON: expected , or }");
     else if (place === "object" && token === "[" && /^"kvs"\s*:\s*$/.test(this.#piece)) {
+      this.#pieces.onKvs(this.#line);
       this.#place = "array";
       this.#piece = "";
       this.#isAfterComma = false;

@@ -23,10 +23,12 @@ import {
   type ElementReader,
   etcdReader,
   foreignFieldHint,
+  isEtcdHeader,
   isStrippedEtcdRecord,
 } from "./foreign.ts";
 import { splitJson } from "./json-splitter.ts";
 import { isTokenLike, toSourceToken } from "./source.ts";
+import { entriesOf, parseJsonField } from "./tree.ts";
 
 /**
  * The JSON Lines format of `export` and `import`: one key per line, as `get -o jsonl` prints it, and its
@@ -45,7 +47,7 @@ export const jsonLines: Format = {
 
 /**
  * The JSON format of `export` and `import`: one object that maps each key to its value. `import` also accepts
- * a range response with a `kvs` array, and Consul's export.
+ * nested objects, a range response with a `kvs` array, and Consul's export.
  */
 export const jsonObject: Format = {
   opening: () => "{\n",
@@ -62,18 +64,6 @@ export const jsonObject: Format = {
  */
 export function toMappedValue(value: Buffer): string | JsonRecord {
   return isUtf8(value) ? value.toString() : { valueB64: value.toString("base64") };
-}
-
-/**
- * Converts one field of an imported JSON or YAML object to a key and its value. The field's value is a
- * string, or base64 in `{valueB64}`, as {@link toMappedValue} writes it.
- */
-export function fromMapping(name: unknown, value: unknown, line: number): Entry {
-  const key = textBytes(name, "the key", line);
-  const what = `the value of ${JSON.stringify(name)}`;
-  const isBinary = isObject(value) && Object.keys(value).join() === "valueB64";
-  const bytes = isBinary ? base64Bytes(value["valueB64"], what, line) : textBytes(value, what, line);
-  return { key, value: bytes, origin: line };
 }
 
 async function readRecords(chunks: AsyncIterable<Buffer>, sink: EntrySink): Promise<void> {
@@ -100,17 +90,15 @@ async function readRecords(chunks: AsyncIterable<Buffer>, sink: EntrySink): Prom
 }
 
 async function readDocument(chunks: AsyncIterable<Buffer>, sink: EntrySink): Promise<void> {
-  // The first field determines the kind. No field of a range response is valid in a mapping.
   let kind: "mapping" | "range" | undefined;
   let elements: ElementReader | undefined;
-  await splitJson(chunks, {
-    onField(text, line) {
-      const [name, value] = Object.entries(parse(`{${text}}`, line) as JsonRecord)[0]!;
-      const isHeader = name === "header" && isObject(value) && !("valueB64" in value);
-      const isCount = (name === "revision" || name === "count") && typeof value === "number";
-      kind ??= isHeader || isCount ? "range" : "mapping";
-      if (kind === "mapping") sink.add(fromMapping(name, value, line));
-      else if (isHeader && elements === undefined) elements = etcdReader(text, line, sink);
+  /** The leading fields that both a mapping and a range response can have, such as `"count": 3`. */
+  const undecided: { text: string; line: number; name: string; value: unknown }[] = [];
+  const decide = (decision: typeof kind): void => {
+    kind ??= decision;
+    for (const { text, line, name, value } of undecided.splice(0)) {
+      if (kind === "mapping") for (const entry of entriesOf(parseJsonField(text, line))) sink.add(entry);
+      else if (name === "header" && elements === undefined) elements = etcdReader(text, line, sink);
       else if (name === "more") sink.isPartial = value !== false;
       else if (name !== "revision" && name !== "count") {
         throw inputError(
@@ -118,11 +106,22 @@ async function readDocument(chunks: AsyncIterable<Buffer>, sink: EntrySink): Pro
           `unexpected field ${JSON.stringify(name)} in input that looks like the JSON output of get`,
         );
       }
+    }
+  };
+  await splitJson(chunks, {
+    onField(text, line) {
+      const [name, value] = Object.entries(parse(`{${text}}`, line) as JsonRecord)[0]!;
+      undecided.push({ text, line, name, value });
+      if (name === "header" && isObject(value) && isEtcdHeader(value)) decide("range");
+      else if (kind !== undefined || !["revision", "count", "more"].includes(name)) decide("mapping");
+    },
+    onKvs(line) {
+      decide("range");
+      if (kind === "range") return;
+      const problem = 'a top-level array named "kvs" is allowed only in the JSON output of get';
+      throw inputError(line, problem, "to import it as a key, add --format yaml, which also reads JSON");
     },
     onElement(text, line) {
-      kind ??= "range";
-      if (kind === "mapping")
-        throw inputError(line, 'the key "kvs" has an array as its value, but values must be strings');
       elements ??= recordReader(sink);
       elements.add(parseRecord(text, line), line, text);
     },
@@ -131,6 +130,7 @@ async function readDocument(chunks: AsyncIterable<Buffer>, sink: EntrySink): Pro
       elements.add(parseRecord(text, line), line, text);
     },
   });
+  decide("mapping");
   elements?.end?.();
   sink.hasContainer = true;
 }
@@ -223,7 +223,8 @@ function parse(text: string, line: number): unknown {
   try {
     return parseJson(text);
   } catch (error) {
-    const hint = "correct the input, or check that the command that produced it succeeded";
+    const hint =
+      "correct the input, check that the command that produced it succeeded, or add --format yaml if it is YAML";
     throw inputError(line, `invalid JSON: ${(error as Error).message}`, hint);
   }
 }

@@ -25,7 +25,11 @@ export function replacingPrefix(oldPrefix: Buffer, sink: EntrySink): EntrySink {
     add({ key, value, lease, origin }) {
       if (!key.subarray(0, oldPrefix.length).equals(oldPrefix)) {
         const problem = `key ${quotedKey(key)} does not start with --replace-prefix ${quotedKey(oldPrefix)}`;
-        throw inputError(origin, problem, "export only the keys under that prefix");
+        throw inputError(
+          origin,
+          problem,
+          "export only the keys under that prefix, or use --replace-prefix '' to put --prefix in front of every key",
+        );
       }
       sink.add({ key: Buffer.concat([sink.prefix, key.subarray(oldPrefix.length)]), value, lease, origin });
     },

@@ -80,6 +80,8 @@ const textPieces = [
   "%value",
   "%2E",
   "no",
+  "null",
+  "~",
   "010",
 ];
 const textOf = (pieces: readonly string[]) => fc.string({ unit: fc.constantFrom(...pieces), maxLength: 5 });
@@ -89,7 +91,7 @@ const pairsOf = (key: fc.Arbitrary<string>, value: fc.Arbitrary<string>) =>
 const prefixed = (names: fc.Arbitrary<string>) => names.map((name) => `p/${name}`);
 const textKeys = fc.oneof(
   textOf([...textPieces, "\0"]),
-  fc.constantFrom("kvs", "header", "key", "__proto__"),
+  fc.constantFrom("kvs", "header", "key", "count", "more", "<<", "valueB64", "__proto__"),
 );
 const envPairs = pairsOf(prefixed(fc.stringMatching(/^[A-Z_]\w{0,3}$/)), textOf(textPieces));
 const representable = {
@@ -204,10 +206,10 @@ describe("The file formats of the CLI's export and import commands", function ()
   });
 
   it("import reads hand-written env and YAML files as written", async () => {
-    const env = '\ufeff# note\nexport A=a b # note\r\nB="x\\n\\"$y" # note\nC=\n';
+    const env = '\ufeff# note\nexport A=a b # note\r\nB="x\\n$y" # note\nC=\n';
     assert.deepEqual(await imported(env), [
       ["p/A", "a b"],
-      ["p/B", 'x\n"$y'],
+      ["p/B", "x\n$y"],
       ["p/C", ""],
     ]);
     assert.deepEqual(await imported("a: 010\nb: 1.10\nc: no\n"), [
@@ -224,12 +226,12 @@ describe("The file formats of the CLI's export and import commands", function ()
     ["invalid base64", `${record}{"key":"b","valueB64":"a!"}`, /line 2: .*base64/],
     ["an unpaired surrogate", `${record}{"key":"\\ud800","value":""}`, /line 2: .*surrogate/],
     ["invalid UTF-8", Buffer.from(`${record}{"key":"\xff","value":""}`, "latin1"), /line 2: .*UTF-8/],
-    ["a JSON value that is not a string", '{\n"a": "1",\n"b": 2\n}', /line 3: the value of "b"/],
+    ["invalid base64 in nested JSON", '{\n"a": {\n"b": {"valueB64": "!"}}\n}', /line 3: the value of "a\/b"/],
     ["a missing comma", '{\n"a": "1"\n"b": "2"\n}', /line 2: invalid JSON/],
     ["a trailing comma", '{\n"a": "1",\n}', /line 3: invalid JSON/],
     ["a second JSON document", '{\n"a": "1"\n}\n{}', /line 4: unexpected text after/],
-    ["nested YAML", "a: 1\nb:\n  c: 2\n", /line 2: the value of "b"/],
-    ["a second YAML document", "a: 1\n---\nb: 2\n", /line 2: invalid YAML/],
+    ["a YAML alias without an anchor", "a: 1\nb:\n  c: *d\n", /line 3: the alias \*d/],
+    ["a second YAML document", "a: 1\n---\nb: 2\n", /line 2: a second YAML document/],
     [
       "a YAML error far into the input",
       `${"a: 1234567890\n".repeat(6_000)}b: c: d\n`,
@@ -268,6 +270,44 @@ describe("The file formats of the CLI's export and import commands", function ()
     symlinkSync(tmpdir(), join(folder, "link"));
     await assert.rejects(imported({ dir: folder }), /link: symbolic links/);
     await assert.rejects(writeDirectory(folder, prefix, kvsOf([["p/link/x", ""]]), point), /not empty/);
+  });
+
+  /** Creates the files of a ConfigMap as the kubelet does. */
+  function mountConfigMap(dir: string): void {
+    mkdirSync(join(dir, "..2026_01_01/db"), { recursive: true });
+    writeFileSync(join(dir, "..2026_01_01/color"), "blue");
+    writeFileSync(join(dir, "..2026_01_01/db/host"), "db1");
+    symlinkSync("..2026_01_01", join(dir, "..data"));
+    for (const name of ["color", "db"]) symlinkSync(`..data/${name}`, join(dir, name));
+  }
+
+  it("the directory format reads a mounted ConfigMap, also below the directory or next to other files", async () => {
+    mountConfigMap(join(folder, "map"));
+    writeFileSync(join(folder, "map/other"), "1");
+    for (const [dir, start] of [
+      [folder, "p/map/"],
+      [join(folder, "map"), "p/"],
+    ] as const) {
+      assert.deepEqual(await imported({ dir }), [
+        [`${start}color`, "blue"],
+        [`${start}db/host`, "db1"],
+        [`${start}other`, "1"],
+      ]);
+    }
+  });
+
+  it("the directory format rejects a link that leads out of a mounted ConfigMap", async () => {
+    mountConfigMap(folder);
+    symlinkSync(tmpdir(), join(folder, "link"));
+    await assert.rejects(imported({ dir: folder }), /link: symbolic links/);
+    for (const name of ["link", "..data"]) rmSync(join(folder, name));
+    symlinkSync("..", join(folder, "..data"));
+    await assert.rejects(imported({ dir: folder }), /symbolic links/);
+  });
+
+  it("the env format keeps the values of an export whose line endings were converted to CRLF", async () => {
+    const pairs: Pairs = [["p/A", "one\ntwo"]];
+    assert.deepEqual(await imported((await exported("env", pairs)).join("").replaceAll("\n", "\r\n")), pairs);
   });
 
   it("the directory format rejects a key prefix that does not end with a slash", async () => {

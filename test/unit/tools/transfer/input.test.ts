@@ -120,6 +120,7 @@ describe("The input of the CLI's import command", () => {
       /"version".*--format json/,
     ],
     ["an array without Consul's flags", consul({ key: "a", value: "ZGIx" }), /line 2: .*"flags".*jq -c/],
+    ["the response of Consul's HTTP API", consul({ Key: "a", Flags: 0, Value: "" }), /jq 'map\(\{key: .Key/],
     ["a record of Consul without a value", consul({ key: "a", flags: 0 }), /"value" is not valid base64/],
     ["an unknown field in Consul's export", consul({ ...one, session: "s" }), /field "session"/],
     ["two of Consul's namespaces", consul(one, { ...one, namespace: "b" }), /line 7: .*namespaces/],
