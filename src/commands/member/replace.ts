@@ -31,6 +31,8 @@ const retryMs = 500;
  * seconds.
  */
 const addTimeoutMs = 30_000;
+/** Maximum wait for the read that confirms a quorum. It leaves time for several elections. */
+const quorumReadMsMax = 10_000;
 
 export default class MemberReplace extends ConnectedCommand {
   static override summary = "Replace a failed or retiring member with a new one.";
@@ -117,9 +119,10 @@ Start the new member with an empty data directory while this command is waiting.
     successor: Parameters<typeof assertReplaceable>[2],
   ): Promise<MetaStoreClient> {
     const { running, unknown } = await contactMembers(connected, members, old);
-    assertReplaceable(members, old, successor, ({ id }) =>
-      running.has(id) ? "running" : unknown.has(id) ? "unknown" : "down",
-    );
+    const contactWith = ({ id }: Member): Contact =>
+      running.has(id) ? "running" : unknown.has(id) ? "unknown" : "down";
+    assertReplaceable(members, old, successor, contactWith);
+    await assertQuorumWithout(old, members, contactWith, () => confirmQuorum(connected));
     running.delete(old.id);
     const { library, options } = connected;
     this.#remaining = library.connect({ ...options, endpoints: [...running.values()] });
@@ -164,6 +167,17 @@ async function contactMembers(
   const isSilent = ({ clientUrls: [url] }: Member): boolean =>
     url !== undefined && silentEndpoints.has(library.parseEndpoints(url)[0]!.name);
   return { running, unknown: new Set(members.filter(isSilent).map(({ id }) => id)) };
+}
+
+/**
+ * Returns true if the cluster serves a linearizable request, and false if the connected member knows no leader. Otherwise
+ * the result is undefined, because the request may only have been slow.
+ */
+async function confirmQuorum({ client, timeoutMs }: Connected): Promise<boolean | undefined> {
+  const read = client.cluster.memberList({ timeoutMs: Math.min(timeoutMs, quorumReadMsMax) });
+  if (await read.catch(() => undefined)) return true;
+  const status = await client.maintenance.status().catch(() => undefined);
+  return status?.leader === 0n ? false : undefined;
 }
 
 /**
@@ -246,9 +260,8 @@ interface Successor {
 }
 
 /**
- * Checks that a member can be replaced now. The old member is removed before the new one is added, so the
- * remaining members must form a quorum.
- * @throws CommandError if the cluster has no quorum or would lose it, or if that could not be checked in time.
+ * Checks that the membership allows a replacement.
+ * @throws CommandError if the old member is the only voter.
  * @throws UsageError if another member is a learner or uses the new name or one of the new peer URLs, or if the
  *   replacement appears to have been done already.
  */
@@ -275,9 +288,7 @@ export function assertReplaceable(
     );
   }
   if (haveSameUrls(old, peerUrls) && contactWith(old) === "running") assertNotAlreadyReplaced(old, name);
-  const voters = members.filter(({ isLearner }) => !isLearner);
-  const left = others.filter(({ isLearner }) => !isLearner);
-  if (left.length === 0) {
+  if (others.length === 0) {
     throw new CommandError(
       "FAILED_PRECONDITION",
       exitCode.runtime,
@@ -285,8 +296,6 @@ export function assertReplaceable(
       `run "metastore member add NAME --peer-urls URL --learner", start and promote the new member, then run "metastore member remove ${old.id.toString(16)}"`,
     );
   }
-  assertQuorum(voters, contactWith, "now");
-  assertQuorum(left, contactWith, `without ${memberLabel(old)}`);
 }
 
 /**
@@ -309,30 +318,57 @@ function assertNotAlreadyReplaced(old: Member, name: string): void {
   );
 }
 
-function assertQuorum(
-  voters: readonly Member[],
+/**
+ * Checks that the other voters form a quorum, because the old member is removed before the new one is added. A member
+ * that this host cannot reach may still be running, so only the cluster itself can show that it has lost its quorum.
+ * @param hasQuorum - Asks the cluster, and resolves with undefined if that shows nothing.
+ * @throws CommandError if the cluster has no quorum or might lose it, or if that could not be checked.
+ */
+export async function assertQuorumWithout(
+  old: Member,
+  members: readonly Member[],
   contactWith: (member: Member) => Contact,
-  when: string,
-): void {
-  const needed = Math.floor(voters.length / 2) + 1;
-  const missing = voters.filter((member) => contactWith(member) !== "running");
-  const running = voters.length - missing.length;
-  if (running >= needed) return;
-  const silent = missing.filter((member) => contactWith(member) === "unknown");
-  if (running + silent.length >= needed) {
-    throw new CommandError(
-      "DEADLINE_EXCEEDED",
-      exitCode.unavailable,
-      `the check for a quorum ${when} ran out of time: ${silent.map(memberLabel).join(", ")} did not respond within --timeout, or cannot be reached from this host; nothing was changed`,
-      'increase --timeout, or add addresses at which this host reaches those members to --endpoints; "metastore doctor" shows whether the cluster has a quorum',
-    );
+  hasQuorum: () => Promise<boolean | undefined>,
+): Promise<void> {
+  const count = (voters: readonly Member[]) => {
+    const needed = Math.floor(voters.length / 2) + 1;
+    const missing = voters.filter((member) => contactWith(member) !== "running");
+    const running = voters.length - missing.length;
+    return {
+      isEnough: running >= needed,
+      mayBeEnough: voters.filter((member) => contactWith(member) !== "down").length >= needed,
+      names: missing.map(memberLabel).join(", "),
+      text: `${needed} of ${voters.length} voting members are needed, but ${running} ${running === 1 ? "is" : "are"} reachable from this host`,
+    };
+  };
+  const voters = members.filter(({ isLearner }) => !isLearner);
+  const now = count(voters);
+  if (!now.isEnough) {
+    const isConfirmed = await hasQuorum();
+    if (isConfirmed === false && !now.mayBeEnough) {
+      throw new CommandError(
+        "FAILED_PRECONDITION",
+        exitCode.unavailable,
+        `no quorum now: ${now.text}`,
+        `start ${now.names} first. If a majority is permanently lost, run "metastore serve --force-new-cluster" on a surviving member`,
+      );
+    }
+    if (!isConfirmed) {
+      throw new CommandError(
+        "DEADLINE_EXCEEDED",
+        exitCode.unavailable,
+        `could not check whether the cluster has a quorum: ${now.names} did not respond, and a linearizable read failed; nothing was changed`,
+        'increase --timeout, or add addresses at which this host reaches those members to --endpoints; "metastore doctor" shows whether the cluster has a quorum',
+      );
+    }
   }
-  const names = missing.map(memberLabel).join(", ");
+  const left = count(voters.filter(({ id }) => id !== old.id));
+  if (left.isEnough) return;
   throw new CommandError(
     "FAILED_PRECONDITION",
     exitCode.unavailable,
-    `no quorum ${when}: ${needed} of ${voters.length} voting members are needed, but ${running} ${running === 1 ? "is" : "are"} reachable`,
-    `start ${names} first, or add their client URLs to --endpoints. If a majority is permanently lost, run "metastore serve --force-new-cluster" on a surviving member`,
+    `the cluster has a quorum, but might lose it without ${memberLabel(old)}: ${left.text}; nothing was changed`,
+    `start ${left.names} first. If a member is already running, increase --timeout, or add an address at which this host reaches it to --endpoints`,
   );
 }
 

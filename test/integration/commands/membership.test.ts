@@ -149,6 +149,17 @@ describe("The CLI commands for membership and leadership", function () {
     assert.equal(replaced.exitCode, 0, replaced.err);
   });
 
+  it("report no lost quorum if the other members refuse connections from this host, but a read succeeds", async () => {
+    fake.members.list = fake.members.list.map((member) => ({
+      ...member,
+      clientUrls: ["http://127.0.0.1:1"],
+    }));
+    const { exitCode, err } = await replaceNine();
+    assert.deepEqual([exitCode, fake.members.changes], [4, []]);
+    assert.match(err, /the cluster has a quorum/);
+    assert.doesNotMatch(err, /force-new-cluster/);
+  });
+
   it("resume an interrupted replacement when run again", async () => {
     await startWithMemberNine();
     const { members } = fake;

@@ -196,7 +196,7 @@ async function replaceMembers({ hosts, writers }: IncidentContext): Promise<void
     `metastore member replace n3 --name n4 --peer-urls ${peerUrl(4)}`,
   );
   assert.notEqual(exitCode, 0, output);
-  assert.match(output, /no quorum .*: \d+ of \d+ voting members are needed/);
+  assert.match(output, /might lose it without n3 .*: \d+ of \d+ voting members are needed/);
   await hosts.runBlock(second);
   await hosts.loseDisk("n3");
   await hosts.runBlock(blockOf("One member is permanently lost"));

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import type { Member } from "../../../../../src/client/index.ts";
-import { assertReplaceable } from "../../../../../src/commands/member/replace.ts";
+import { assertQuorumWithout, assertReplaceable } from "../../../../../src/commands/member/replace.ts";
 
 function members(count: number, learner?: bigint): Member[] {
   return Array.from({ length: count }, (_, i) => ({
@@ -19,37 +19,54 @@ function replace(all: readonly Member[], running: readonly bigint[], url = "http
   );
 }
 
+/** Checks the quorum for a replacement of m2. `contacts` has the state of each member, and `hasQuorum` is the cluster's response. */
+function checkQuorum(
+  contacts: readonly ("running" | "down" | "unknown")[],
+  hasQuorum?: boolean,
+): Promise<void> {
+  const all = members(contacts.length);
+  return assertQuorumWithout(
+    all[1]!,
+    all,
+    ({ id }) => contacts[Number(id) - 1]!,
+    async () => hasQuorum,
+  );
+}
+
 describe('The safety check of "metastore member replace"', () => {
-  it("allows replacing a member, even by one at the same address, if the other members form a quorum", () => {
+  it("allows replacing a member, even by one at the same address, if the other members form a quorum", async () => {
     replace(members(3), [1n, 3n]);
     replace(members(3), [1n, 2n, 3n], "http://h:2");
     replace(members(5), [1n, 3n, 4n]);
     replace(members(2, 2n), [1n]);
+    await checkQuorum(["running", "down", "running"]);
+    await checkQuorum(["running", "down", "running", "running", "unknown"]);
+    await checkQuorum(["running", "unknown", "running", "down"], true);
   });
 
-  it("reports how many voters are needed and how many are reachable if there is no quorum", () => {
-    assert.throws(() => replace(members(3), [1n, 2n]), {
-      message: /^no quorum without m2 \(2\): 2 of 2 voting members are needed, but 1 is reachable$/,
-      hint: /^start m3 \(3\) first, or add their client URLs to --endpoints.*--force-new-cluster/,
-    });
-    assert.throws(() => replace(members(2), [1n]), {
+  it("reports how many voters are needed and how many are reachable if there is no quorum", async () => {
+    await assert.rejects(checkQuorum(["running", "down"], false), {
       message: /^no quorum now: 2 of 2 .* 1 is reachable/,
+      hint: /^start m2 \(2\) first.*--force-new-cluster/,
     });
     assert.throws(() => replace(members(1), [1n]), { message: /the only voting member/, hint: /member add/ });
   });
 
-  it("says that the check ran out of time, and suggests no recovery, if the missing members may only be slow", () => {
-    const all = members(3);
-    const next = { name: "new", peerUrls: ["http://h:9"] };
-    const contacts = ["running", "down", "unknown"] as const;
-    assert.throws(
-      () => assertReplaceable(all, all[1]!, next, ({ id }) => contacts[Number(id) - 1]!),
-      ({ message, hint }: Error & { hint: string }) => {
-        assert.match(message, /^the check for a quorum now ran out of time: m3 \(3\) did not respond/);
-        assert.doesNotMatch(hint, /force-new-cluster/);
-        return true;
-      },
-    );
+  const withoutRecovery = /^(?!.*force-new-cluster).*--endpoints/;
+
+  it("suggests no recovery if the cluster has a quorum, but too few of the other members respond", async () => {
+    for (const old of ["running", "down"] as const) {
+      await assert.rejects(checkQuorum(["running", old, "down"], true), {
+        message: /^the cluster has a quorum, but might lose it without m2 \(2\): 2 of 2 .* 1 is reachable/,
+        hint: withoutRecovery,
+      });
+    }
+  });
+
+  it("says that it could not check, and suggests no recovery, if the cluster or the missing members may only be slow", async () => {
+    const error = { message: /^could not check .*m3 \(3\) did not respond/, hint: withoutRecovery };
+    await assert.rejects(checkQuorum(["running", "down", "down"], undefined), error);
+    await assert.rejects(checkQuorum(["running", "down", "unknown"], false), error);
   });
 
   it("rejects the replacement if the command is repeated after the new member has started", () => {
