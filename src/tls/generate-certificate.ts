@@ -18,6 +18,8 @@ export interface CertificateRequest {
   readonly endWallMs: number;
   /** If true, creates a CA certificate, which can sign other certificates. */
   readonly isCa?: boolean;
+  /** If true, the certificate does not allow server authentication. */
+  readonly isClientOnly?: boolean;
   /**
    * The certificate and private key of the CA that signs the new certificate. If undefined, the new certificate
    * is self-signed.
@@ -26,8 +28,8 @@ export interface CertificateRequest {
 }
 
 /**
- * Creates an ECDSA P-256 key and its certificate. Unless it is a CA certificate, it is valid for both server
- * and client authentication, because a member needs both.
+ * Creates an ECDSA P-256 key and its certificate. By default, it is valid for both server and client
+ * authentication, because a member needs both.
  *
  * @throws Error if the CA's key is neither RSA nor ECDSA.
  */
@@ -60,7 +62,7 @@ export async function generateCertificate(request: CertificateRequest): Promise<
 }
 
 /** Returns the extensions that say what the certificate may be used for, and for which hosts. */
-async function usageExtensions({ hosts, isCa = false }: CertificateRequest) {
+async function usageExtensions({ hosts, isCa = false, isClientOnly = false }: CertificateRequest) {
   const x509 = await import("./x509.ts");
   const { digitalSignature, keyCertSign, cRLSign } = x509.KeyUsageFlags;
   const { serverAuth, clientAuth } = x509.ExtendedKeyUsage;
@@ -68,7 +70,9 @@ async function usageExtensions({ hosts, isCa = false }: CertificateRequest) {
   return [
     new x509.BasicConstraintsExtension(isCa, undefined, true),
     new x509.KeyUsagesExtension(digitalSignature | (isCa ? keyCertSign | cRLSign : 0), true),
-    ...(isCa ? [] : [new x509.ExtendedKeyUsageExtension([serverAuth, clientAuth])]),
+    ...(isCa
+      ? []
+      : [new x509.ExtendedKeyUsageExtension(isClientOnly ? [clientAuth] : [serverAuth, clientAuth])]),
     ...(names.length === 0 ? [] : [new x509.SubjectAlternativeNameExtension(names)]),
   ];
 }

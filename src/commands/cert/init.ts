@@ -14,7 +14,7 @@ export default class CertInit extends BaseCommand {
 
 The client CA (ca.pem) signs NAME.pem, and the peer CA (peer-ca.pem) signs NAME-peer.pem, so that a client cannot act as a member. An existing CA is reused and never replaced. Keep ca.key and peer-ca.key away from the members, because they can sign further certificates.
 
-The command also creates ca.crl, an empty revocation list for --client-crl-file and --peer-crl-file, and records each certificate in ca.issued, so that cert revoke finds it later.
+The command also creates ca.crl, an empty revocation list for --client-crl-file and --peer-crl-file, and records each certificate in ca.issued, so that cert revoke finds it later. It adds the keys to the .gitignore file of the directory.
 
 Running members reload their certificates automatically. To renew certificates, run this command again with --overwrite.`;
   static override examples = [

@@ -93,7 +93,7 @@ describe("metastore cert", function () {
       assert.deepEqual(await over, [null, "SIGTERM"]);
       const files = readdirSync(dir);
       assert.deepEqual(
-        files.filter((name) => !/\.(key|pem)$|^ca\.(crl|issued)$/.test(name)),
+        files.filter((name) => !/\.(key|pem|gitignore)$|^ca\.(crl|issued)$/.test(name)),
         [],
       );
       for (const name of files) assert.ok(files.includes(name.replace(/key$/, "pem")), name);

@@ -20,6 +20,8 @@ import { CRL_FILE } from "./certificate-info.ts";
 
 /** The record of all certificates that were issued in a directory. Each line has a serial number and a name. */
 const ISSUED_FILE = "ca.issued";
+/** The lines of `.gitignore` for the files that contain a private key. `cert export` writes the .p12 files. */
+const KEY_PATTERNS = ["/*.key", "/*.p12"];
 const DAY_MS = 86_400_000;
 const CA_VALIDITY_DAYS = 3_650;
 /** How far a new certificate's start time is backdated, in case the clocks of other hosts are behind. */
@@ -114,6 +116,7 @@ export async function makeCertificates(
     const endWallMs = Math.min(Date.now() + days * DAY_MS, ca.files.expiresWallMs);
     const pair = await generateCertificate({
       ...owner,
+      isClientOnly: !members.includes(owner),
       startWallMs: Date.now() - BACKDATED_MS,
       endWallMs,
       issuer: ca.pair,
@@ -127,6 +130,7 @@ export async function makeCertificates(
       issued.push(await issue(owner, `${owner.name}-peer`, peerCa));
   }
   await createDirectory(folder);
+  await ignoreKeysInGit(folder);
   for (const ca of [clientCa, peerCa]) if (ca?.files.isNew) await writePair(ca.files, ca.pair, false);
   if (!(await exists(join(folder, CRL_FILE))))
     await replaceRevocationList(folder, () => generateRevocationList(clientCa.pair));
@@ -198,6 +202,16 @@ async function createDirectory(folder: string): Promise<void> {
   await createDirectoryDurably(new NodeFs(), folder).catch(({ message }: Error) => {
     throw new UsageError(`cannot create the directory: ${message}`, "choose another directory with --dir");
   });
+}
+
+/** Adds the missing patterns to the `.gitignore` of `folder`. The folder is often a project's, so other lines are kept. */
+async function ignoreKeysInGit(folder: string): Promise<void> {
+  const path = join(folder, ".gitignore");
+  const text = (await exists(path)) ? await readFile(path, "utf8") : "";
+  const missing = KEY_PATTERNS.filter((pattern) => !text.split(/\r?\n/).includes(pattern));
+  if (missing.length === 0) return;
+  const separator = text === "" ? "" : "\n";
+  await appendFile(path, `${separator}# Private keys from "metastore cert"\n${missing.join("\n")}\n`);
 }
 
 /**

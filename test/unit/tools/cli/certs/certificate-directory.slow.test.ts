@@ -50,7 +50,7 @@ describe("Certificate creation", () => {
       readdirSync(folder),
       ["admin", "ca", "n1-peer", "n1", "peer-ca"]
         .flatMap((name) => [`${name}.key`, `${name}.pem`])
-        .concat("ca.crl", "ca.issued")
+        .concat(".gitignore", "ca.crl", "ca.issued")
         .sort(),
     );
     for (const name of ["admin", "ca", "n1"]) {
@@ -93,7 +93,7 @@ describe("Certificate creation", () => {
     mkdirSync(folder);
     writeFileSync(join(folder, `ca.pem.new-${process.pid}`), "blocks the write, as a full disk would");
     await assert.rejects(make(["n1"]), /EEXIST/);
-    assert.deepEqual(readdirSync(folder), []);
+    assert.deepEqual(readdirSync(folder), [".gitignore"]);
     await make(["n1"]);
     writeFileSync(join(folder, `n1.pem.new-${process.pid}`), "");
     const key = read("n1.key");
@@ -111,6 +111,7 @@ describe("Certificate creation", () => {
     for (const name of ["n1", "n2"]) await assert.rejects(make([name], true), /EISDIR/);
     assert.equal(read("n1.key"), key);
     assert.deepEqual(readdirSync(folder), [
+      ".gitignore",
       "ca.crl",
       "ca.issued",
       "ca.key",
@@ -119,6 +120,24 @@ describe("Certificate creation", () => {
       "n1.pem",
       "n2.pem",
     ]);
+  });
+
+  it("allows server authentication only in the certificates of members", async () => {
+    await make(["n1=a", "admin"]);
+    const [server, client] = ["1.3.6.1.5.5.7.3.1", "1.3.6.1.5.5.7.3.2"];
+    assert.deepEqual(
+      ["admin", "n1", "n1-peer"].map((name) => new X509Certificate(read(`${name}.pem`)).keyUsage),
+      [[client], [server, client], [server, client]],
+    );
+  });
+
+  it("adds the private keys to an existing .gitignore once, and keeps its lines", async () => {
+    mkdirSync(folder);
+    writeFileSync(join(folder, ".gitignore"), "node_modules");
+    await make(["n1=a"]);
+    await make(["admin"]);
+    const patterns = read(".gitignore").match(/^[^#\n].*/gm);
+    assert.deepEqual(patterns, ["node_modules", "/*.key", "/*.p12"]);
   });
 
   it("reuses an existing CA to sign later certificates", async () => {
@@ -133,10 +152,10 @@ describe("Certificate creation", () => {
     await make(["n1=a"]);
     const before = read("n1.pem");
     await assert.rejects(make(["n2=b", "n1=a"]), usageError(/n1\.pem already exists/));
-    assert.equal(readdirSync(folder).length, 10);
+    assert.equal(readdirSync(folder).length, 11);
     await make(["n1=a"], true);
     assert.notEqual(read("n1.pem"), before);
-    assert.equal(readdirSync(folder).length, 10);
+    assert.equal(readdirSync(folder).length, 11);
   });
 
   it("lets only one of several concurrent runs create the CA", async () => {
@@ -148,7 +167,7 @@ describe("Certificate creation", () => {
     const certs = readdirSync(folder).filter((name) => name.endsWith(".pem"));
     for (const name of certs)
       assert.ok(isSignedBy(name, read(name.includes("peer") ? "peer-ca.pem" : "ca.pem")), name);
-    assert.equal(readdirSync(folder).length, 10);
+    assert.equal(readdirSync(folder).length, 11);
   });
 
   it("fails instead of creating a new CA if the existing CA files cannot be read", async () => {
