@@ -673,6 +673,44 @@ tests:
               runbook_url: docs/operations/troubleshooting.md#a-certificate-expires-soon
       - { alertname: MetaStoreCertificateExpiring, eval_time: 20m, exp_alerts: [] }
 
+  - name: MetaStoreTlsReloadFailed fires after five minutes, until the file is corrected
+    interval: 1m
+    input_series:
+      - series: 'metastore_tls_reload_failed{job="metastore", instance="n1", side="client", file="cert"}'
+        values: 0 1x9 0x5
+    alert_rule_test:
+      - { alertname: MetaStoreTlsReloadFailed, eval_time: 5m, exp_alerts: [] }
+      - alertname: MetaStoreTlsReloadFailed
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: metastore, instance: n1, side: client, file: cert }
+            exp_annotations:
+              summary: "n1 could not reload its cert file for client connections. Read its log."
+              runbook_url: docs/operations/troubleshooting.md#a-tls-file-was-not-reloaded
+      - { alertname: MetaStoreTlsReloadFailed, eval_time: 11m, exp_alerts: [] }
+
+  - name: MetaStoreRevocationListsDiffer fires while a member has no list or another list, and compares each side separately
+    interval: 1m
+    input_series:
+      - series: 'metastore_tls_revocation_list_hash{job="metastore", instance="n1", side="client"}'
+        values: 250348346448124x30
+      - series: 'metastore_tls_revocation_list_hash{job="metastore", instance="n2", side="client"}'
+        values: 0x11 250348346448125x7 250348346448124x10
+      - series: 'metastore_tls_revocation_list_hash{job="metastore", instance="n1", side="peer"}'
+        values: 0x30
+      - series: 'metastore_tls_revocation_list_hash{job="metastore", instance="n2", side="peer"}'
+        values: 0x30
+    alert_rule_test:
+      - { alertname: MetaStoreRevocationListsDiffer, eval_time: 9m, exp_alerts: [] }
+      - alertname: MetaStoreRevocationListsDiffer
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: metastore, side: client }
+            exp_annotations:
+              summary: "The members use different revocation lists for client connections. Copy the current list to all of them."
+              runbook_url: docs/operations/troubleshooting.md#the-revocation-lists-differ
+      - { alertname: MetaStoreRevocationListsDiffer, eval_time: 20m, exp_alerts: [] }
+
   - name: MetaStoreCertificateExpiring waits for the last fifth of a certificate of one hour, and keeps firing after it has expired
     interval: 1m
     input_series:

@@ -175,6 +175,25 @@ groups:
         annotations:
           summary: "The {{ $labels.file }} file of {{ $labels.instance }} for {{ $labels.side }} connections expires soon or has expired. Renew it."
           runbook_url: docs/operations/troubleshooting.md#a-certificate-expires-soon
+      - alert: MetaStoreTlsReloadFailed
+        expr: metastore_tls_reload_failed{job="metastore"} == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} could not reload its {{ $labels.file }} file for {{ $labels.side }} connections. Read its log."
+          runbook_url: docs/operations/troubleshooting.md#a-tls-file-was-not-reloaded
+      # A member without a list reports the hash 0. The delay leaves time to copy a new list to every host.
+      - alert: MetaStoreRevocationListsDiffer
+        expr: |-
+          min by (job, side) (metastore_tls_revocation_list_hash{job="metastore"})
+          != max by (job, side) (metastore_tls_revocation_list_hash{job="metastore"})
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The members use different revocation lists for {{ $labels.side }} connections. Copy the current list to all of them."
+          runbook_url: docs/operations/troubleshooting.md#the-revocation-lists-differ
   # These rules select a job of their own, because the archiver must not count as a member. Without that job they never fire.
   - name: metastore-archiver
     rules:

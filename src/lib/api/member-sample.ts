@@ -57,6 +57,17 @@ export const exposures = [
 
 export type Exposure = (typeof exposures)[number];
 
+/** The state of a member's TLS files for one kind of connection. */
+export interface TlsState {
+  /** "client" or "peer". */
+  readonly side: string;
+  /** The files that the member could not reload: "cert", "ca" or "crl". */
+  readonly failedFiles: readonly string[];
+  /** A hash of the revocation list in use, or 0 without a list. */
+  readonly revocationListHash: number;
+  readonly revokedCount: number;
+}
+
 /**
  * Values from a member's /metrics, each undefined if it is missing. Counters start at zero when the member's
  * process starts.
@@ -103,6 +114,8 @@ export interface MemberMetrics {
   readonly metastoreVersion: string | undefined;
   /** The exposures that the member reports. A newer release may report others. Undefined for etcd. */
   readonly exposures: readonly string[] | undefined;
+  /** One element for each kind of connection that has a certificate. Undefined without TLS, and for etcd. */
+  readonly tls: readonly TlsState[] | undefined;
   readonly fsync: Histogram | undefined;
   readonly peerRoundTrip: Histogram | undefined;
 }

@@ -1,6 +1,6 @@
 /** Extracts the metrics that the dashboards and `doctor` use from a member's /metrics response. */
 
-import type { Histogram, MemberMetrics } from "../api/member-sample.ts";
+import type { Histogram, MemberMetrics, TlsState } from "../api/member-sample.ts";
 
 /**
  * The Prometheus names of the counters and gauges that are extracted. The name in etcd 3.4 and later
@@ -39,6 +39,12 @@ const histograms = {
   peerRoundTrip: "etcd_network_peer_round_trip_time_seconds",
 } as const;
 
+const tlsFamilies = {
+  reloadFailed: "metastore_tls_reload_failed",
+  listHash: "metastore_tls_revocation_list_hash",
+  revoked: "metastore_tls_revoked_certificates",
+} as const;
+
 const scalarNames = new Set<string>(Object.values(families).flat());
 const bucketNames = new Set<string>(Object.values(histograms).map((name) => `${name}_bucket`));
 
@@ -46,6 +52,7 @@ const bucketNames = new Set<string>(Object.values(histograms).map((name) => `${n
 export const parsedFamilies: readonly string[] = [
   ...scalarNames,
   ...Object.values(histograms),
+  ...Object.values(tlsFamilies),
   "metastore_build_info",
   "metastore_exposed",
 ];
@@ -101,9 +108,31 @@ export function parseMetrics(text: string): MemberMetrics {
     metastoreVersion: versionPattern.exec(text)?.[1],
     exposures:
       risks.length === 0 ? undefined : risks.flatMap(([, risk, value]) => (value === "1" ? risk! : [])),
+    tls: tlsStatesOf(text),
     fsync: toHistogram(buckets.get(`${histograms.fsync}_bucket`)),
     peerRoundTrip: toHistogram(buckets.get(`${histograms.peerRoundTrip}_bucket`)),
   };
+}
+
+function tlsStatesOf(text: string): TlsState[] | undefined {
+  const samplesOf = (name: string, side: string) =>
+    [...text.matchAll(new RegExp(`^${name}\\{(.*side="${side}".*)\\} (\\d+)$`, "gm"))].map(
+      ([, labels, value]) => ({
+        file: /file="([\w-]{1,64})"/.exec(labels!)?.[1],
+        value: Number(value),
+      }),
+    );
+  const states = ["client", "peer"].flatMap((side) =>
+    samplesOf(tlsFamilies.listHash, side).map((hash) => ({
+      side,
+      failedFiles: samplesOf(tlsFamilies.reloadFailed, side).flatMap(({ file, value }) =>
+        file && value ? file : [],
+      ),
+      revocationListHash: hash.value,
+      revokedCount: samplesOf(tlsFamilies.revoked, side)[0]?.value ?? 0,
+    })),
+  );
+  return states.length === 0 ? undefined : states;
 }
 
 function addBucket(

@@ -4,18 +4,17 @@ import { join } from "node:path";
 import type { Clock } from "../../lib/clock.ts";
 import type { Fs } from "../../lib/fs/fs.ts";
 import type { Logger } from "../../lib/logger.ts";
-import type { TlsSource } from "../../tls/index.ts";
 import type { Config, ListenAddress, PairFiles, TlsConfig } from "../config/index.ts";
 import { type SelfSignedPair, selfSignedPair } from "./self-signed.ts";
-import { TlsReloader } from "./tls-reloader.ts";
+import { type ReloadedTlsSource, TlsReloader } from "./tls-reloader.ts";
 
 /**
  * The sources of TLS certificates for a member's client and peer connections. A source is undefined if no
  * certificate is configured for it.
  */
 export interface MemberTls {
-  readonly client: TlsSource | undefined;
-  readonly peer: TlsSource | undefined;
+  readonly client: ReloadedTlsSource | undefined;
+  readonly peer: ReloadedTlsSource | undefined;
   /** Writes newly generated certificates to the data directory, which must be locked. Throws StorageFailure. */
   saveGenerated(): Promise<void>;
   /** Starts reloading the certificates when their files change. */

@@ -5,6 +5,7 @@
 
 import { createPrivateKey, X509Certificate } from "node:crypto";
 import { createSecureContext, type SecureContextOptions } from "node:tls";
+import { isDeepStrictEqual } from "node:util";
 import type { Clock, Timer } from "../../lib/clock.ts";
 import { UsageError } from "../../lib/errors.ts";
 import { readWhole } from "../../lib/fs/file-operations.ts";
@@ -33,12 +34,23 @@ export interface TlsReloaderOptions {
   readonly log: Logger;
 }
 
+/** The parts of a TLS source that are reloaded independently: the member's certificates with their keys, the CA file and the CRL. */
+export const tlsParts = ["cert", "ca", "crl"] as const;
+export type TlsPart = (typeof tlsParts)[number];
+
+/** A TLS source that reports whether it could load its current files. */
+export interface ReloadedTlsSource extends TlsSource {
+  /** The parts whose files are unusable, and whose previous contents are therefore still in use. */
+  readonly failedParts: ReadonlySet<TlsPart>;
+}
+
 /**
  * Provides the current certificate, key, CA and CRL, and reloads them within about two seconds of a change.
- * If the files are invalid or do not match, for example halfway through a rotation, the previous ones stay in
- * use.
+ * If the files of a part are invalid or do not match, for example halfway through a rotation, its previous ones stay in
+ * use. The other parts are still reloaded, so that a failed renewal cannot prevent a revocation.
  */
-export class TlsReloader implements TlsSource {
+export class TlsReloader implements ReloadedTlsSource {
+  readonly failedParts = new Set<TlsPart>();
   readonly #options: TlsReloaderOptions;
   #material: TlsMaterial;
   /**
@@ -114,37 +126,54 @@ export class TlsReloader implements TlsSource {
   }
 
   async #poll(): Promise<void> {
-    const { fs, files, clock, log } = this.#options;
+    const { fs, files } = this.#options;
     this.#warnIfExpiring();
     const contents = await loadTlsFiles(fs, files);
     // The files may be half written, so wait until two consecutive polls find the same contents.
-    const isSettled = isSame(contents, this.#lastPolled);
+    const isSettled = isSame(pathsOf(files, tlsParts), contents, this.#lastPolled);
     this.#lastPolled = contents;
-    if (!isSettled || isSame(contents, this.#lastProcessed)) return;
+    if (!isSettled) return;
+    const changed = tlsParts.filter((part) => !isSame(pathsOf(files, [part]), contents, this.#lastProcessed));
     this.#lastProcessed = contents;
-    const paths = [...contents.keys()].join(",");
+    if (changed.length > 0) await this.#reload(changed, contents);
+  }
+
+  async #reload(parts: readonly TlsPart[], contents: TlsContents): Promise<void> {
+    const { files, clock, log } = this.#options;
     const previous = this.#material;
-    try {
-      this.#material = await tlsMaterialOf(files, contents);
-      this.#nextWarningWallMs = this.#expiryWallMs - EXPIRY_WARNING_MS;
-      log.info("reloaded the TLS certificates; new connections use them", { files: paths });
-    } catch (error) {
-      log.warn("failed to reload the changed TLS files; keeping the previous certificates", {
-        files: paths,
-        error,
-      });
+    let material = previous;
+    for (const part of parts) {
+      try {
+        material = { ...material, ...(await parsers[part](files, contents)) };
+        this.failedParts.delete(part);
+      } catch (error) {
+        this.failedParts.add(part);
+        log.warn("failed to reload the changed TLS files; keeping their previous contents", {
+          files: pathsOf(files, [part]).join(","),
+          error,
+        });
+      }
     }
+    const loaded = parts.filter((part) => !this.failedParts.has(part));
+    if (loaded.length === 0) return;
+    this.#material = material;
+    if (loaded.includes("cert")) this.#nextWarningWallMs = this.#expiryWallMs - EXPIRY_WARNING_MS;
+    const paths = pathsOf(files, loaded).join(",");
+    log.info("reloaded the TLS certificates; new connections use them", { files: paths });
     const connections = await closeRejectedConnections(this, previous, clock);
     if (connections > 0)
       log.warn("closed connections that the new CA or CRL rejects", { files: paths, connections });
   }
 }
 
-function isSame(left: TlsContents, right: TlsContents): boolean {
-  return [...left].every(([path, content]) => {
-    const other = right.get(path);
-    return content instanceof Buffer && other instanceof Buffer ? content.equals(other) : content === other;
-  });
+function isSame(paths: readonly string[], left: TlsContents, right: TlsContents): boolean {
+  return paths.every((path) => isDeepStrictEqual(left.get(path), right.get(path)));
+}
+
+/** Returns the paths of the files that are configured for the given parts. */
+function pathsOf({ pair, diallingPair, ca, crl }: GivenTlsFiles, parts: readonly TlsPart[]): string[] {
+  const files = { cert: [pair.cert, pair.key, diallingPair?.cert, diallingPair?.key], ca: [ca], crl: [crl] };
+  return [...new Set(parts.flatMap((part) => files[part]).flatMap((file) => file?.path ?? []))];
 }
 
 const pemHint = "Use a PEM certificate and its matching PEM private key, without a passphrase.";
@@ -166,11 +195,8 @@ type TlsContents = ReadonlyMap<string, Buffer | string>;
  * result instead.
  */
 export async function loadTlsFiles(fs: Fs, files: GivenTlsFiles): Promise<TlsContents> {
-  const { pair, diallingPair, ca, crl } = files;
-  const all = [pair.cert, pair.key, diallingPair?.cert, diallingPair?.key, ca, crl];
-  const paths = new Set(all.flatMap((file) => (file === undefined ? [] : [file.path])));
   const contents = new Map<string, Buffer | string>();
-  for (const path of paths) {
+  for (const path of pathsOf(files, tlsParts)) {
     const content = readWhole(fs, path).catch((error: unknown) =>
       error instanceof Error ? error.message : String(error),
     );
@@ -184,14 +210,24 @@ export async function loadTlsFiles(fs: Fs, files: GivenTlsFiles): Promise<TlsCon
  * key does not match its certificate. The error names the flag that specified the file.
  */
 export async function tlsMaterialOf(files: GivenTlsFiles, contents: TlsContents): Promise<TlsMaterial> {
-  const { pair, diallingPair, ca, crl } = files;
   return {
-    ...pairOf(pair, contents),
-    dialling: diallingPair === undefined ? undefined : pairOf(diallingPair, contents),
-    ca: ca === undefined ? undefined : certificatesOf(ca, contents),
-    revoked: crl === undefined ? undefined : await revokedOf(crl, contents),
+    ...parsers.cert(files, contents),
+    ...parsers.ca(files, contents),
+    ...(await parsers.crl(files, contents)),
   };
 }
+
+/** For each part, the function that parses its files into its fields of the material. */
+const parsers = {
+  cert: ({ pair, diallingPair }: GivenTlsFiles, contents: TlsContents) => ({
+    ...pairOf(pair, contents),
+    dialling: diallingPair && pairOf(diallingPair, contents),
+  }),
+  ca: ({ ca }: GivenTlsFiles, contents: TlsContents) => ({ ca: ca && certificatesOf(ca, contents) }),
+  crl: async ({ crl }: GivenTlsFiles, contents: TlsContents) => ({
+    revoked: crl && (await revokedOf(crl, contents)),
+  }),
+};
 
 function pairOf({ cert: certFile, key: keyFile }: PairFiles, contents: TlsContents): KeyPair {
   const cert = certificatesOf(certFile, contents);

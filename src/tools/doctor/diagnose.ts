@@ -37,6 +37,7 @@ import { checkRecovery, newestData, type Source } from "./recovery.ts";
 import { type Report, toReport } from "./report.ts";
 import { checkFsync, checkHeap } from "./resources.ts";
 import { checkAlarms, checkCompaction, checkQuota } from "./storage.ts";
+import { checkTlsFiles } from "./tls-files.ts";
 
 const checks: Record<string, (examination: Examination) => Outcome[] | Promise<Outcome[]>> = {
   quorum: checkQuorum,
@@ -48,7 +49,10 @@ const checks: Record<string, (examination: Examination) => Outcome[] | Promise<O
   heap: checkHeap,
   fsync: checkFsync,
   clocks: checkClocks,
-  certificates: (examination) => checkCertificates(examination, examination.members),
+  certificates: async (examination) => [
+    ...(await checkCertificates(examination, examination.members)),
+    ...checkTlsFiles(examination),
+  ],
   exposure: checkExposure,
   versions: checkVersions,
   hashes: checkHashes,

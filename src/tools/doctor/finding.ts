@@ -28,6 +28,8 @@ export const severities = {
   "slow-leader": "warning",
   "slow-fsync": "warning",
   "certificate-expiring": "warning",
+  "tls-reload-failed": "warning",
+  "revocation-lists-differ": "warning",
   "clock-skew": "warning",
   "commit-time-ahead": "warning",
   "mixed-versions": "warning",

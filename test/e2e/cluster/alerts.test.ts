@@ -137,6 +137,18 @@ describe("The alerts on members, backups and certificates, in Prometheus with se
     await untilResult([], rule("CertificateExpiring"));
   });
 
+  it("select a certificate that could not be reloaded, until its key matches", async () => {
+    writeFileSync(join(folder, "cert"), (await certificate("member")).cert);
+    await untilResult(["cert", "cert", "cert"], rule("TlsReloadFailed"), "file");
+    await writeCertificate(300);
+    await untilResult([], rule("TlsReloadFailed"));
+  });
+
+  it("find that the members have the same revocation list", async () => {
+    await untilResult(["client"], rule("RevocationListsDiffer").replace("!=", "=="), "side");
+    assert.deepEqual(await query(rule("RevocationListsDiffer")), []);
+  });
+
   it("select a member that has no target, until it is removed", async () => {
     const missing = cluster.members[2]!;
     await missing.kill();

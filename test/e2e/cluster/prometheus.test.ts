@@ -155,6 +155,8 @@ describe("Prometheus scraping a three-member cluster under load", function () {
       if (alert.endsWith("Alarm")) continue;
       // These queries find data only if something is wrong. alerts.test.ts causes that.
       if (/(MemberMissing|RejoinWaiting|BackupStale|CertificateExpiring)$/.test(alert)) continue;
+      // This cluster has no TLS. That of alerts.test.ts has.
+      if (/(TlsReloadFailed|RevocationListsDiffer)$/.test(alert)) continue;
       // This cluster has no archiver. test/e2e/deploy/kubernetes/scenario.test.ts stops one.
       if (alert.endsWith("ArchiveStale")) continue;
       // The load causes only the error NotFound, so that code stands in for the server errors.

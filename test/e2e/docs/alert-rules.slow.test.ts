@@ -49,6 +49,8 @@ const untriggered = [
   "RejoinWaiting",
   "BackupStale",
   "CertificateExpiring",
+  "TlsReloadFailed",
+  "RevocationListsDiffer",
 ];
 /** The rules for members. operations.slow.test.ts checks the metrics of the archiver's rule, and record.test.ts the recorder's. */
 const rules = allRules.filter(

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
-import { readFileSync, rmSync, writeFileSync } from "node:fs";
+import { cpSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type ClusterOptions, startCluster, type TestCluster } from "../../../src/testing/index.ts";
 import { generateCertificate } from "../../../src/tls/index.ts";
@@ -228,6 +228,18 @@ describe("The diagnostic command 'metastore doctor'", function () {
         await runFix(finding);
       }
       await cleared(flags, "certificate-expiring", "certificate-unusable");
+    });
+
+    it("reports a certificate that was renewed without its key, until the key arrives", async () => {
+      const [folder, renewed] = [temporaryFolder(), temporaryFolder()];
+      await makeCertificates([server, admin], { folder, days: 365, isOverwriting: false });
+      const flags = await startWithTls(folder);
+      cpSync(folder, renewed, { recursive: true });
+      await makeCertificates([server], { folder: renewed, days: 365, isOverwriting: true });
+      cpSync(join(renewed, "m1.pem"), join(folder, "m1.pem"));
+      assert.equal((await reported(flags, "tls-reload-failed", "m1")).result.exitCode, 9);
+      cpSync(join(renewed, "m1.key"), join(folder, "m1.key"));
+      await cleared(flags, "tls-reload-failed");
     });
 
     it("reports an expired certificate, and suggests renewing it only if the CA's key is present", async () => {

@@ -12,7 +12,7 @@ const caEndingOnDay = (day: number) => endingOnDay(day, { isCa: true });
 /** Declares the metrics for a peer source. `days` returns the day of each file's series. */
 function expose(material: TlsMaterial) {
   const registry = new MetricsRegistry();
-  const peer = { rules: { isClientCertRequired: false }, material };
+  const peer = { rules: { isClientCertRequired: false }, material, failedParts: new Set<never>() };
   declareCertificateMetrics(registry, { client: undefined, peer });
   const days = async (bound: "after" | "before"): Promise<Record<string, number>> => {
     const pattern = new RegExp(`^\\w+_not_${bound}_\\w+\\{file="(.*)",side="peer"\\} (.*)$`, "gm");

@@ -1,10 +1,11 @@
 import assert from "node:assert/strict";
 import { setImmediate as nextIteration } from "node:timers/promises";
 import { TlsReloader } from "../../../../src/server/secrets/tls-reloader.ts";
-import type { CertifiedKey } from "../../../../src/tls/index.ts";
+import { type CertifiedKey, generateRevocationList } from "../../../../src/tls/index.ts";
 import { SimClock } from "../../../simulation/environment/clock.ts";
 import { SimFs } from "../../../simulation/environment/disk.ts";
-import { certificate } from "../../tls/tls-fixture.ts";
+import { untilSucceeds } from "../../../support/harness/polling.ts";
+import { certificate, createCa } from "../../tls/tls-fixture.ts";
 import { RecordingLog } from "../peer/peer-fixture.ts";
 
 describe("TlsReloader", () => {
@@ -103,6 +104,48 @@ describe("TlsReloader", () => {
     clock.moveBy(86_400_000);
     await seconds(5);
     assert.equal(log.lines.length, 3);
+  });
+
+  describe("with a CA file and a revocation list", () => {
+    let ca: CertifiedKey;
+
+    /** Lets time pass until `check` succeeds. The parser of the list is imported on demand, which takes real time. */
+    const eventually = (check: () => void): Promise<void> => untilSucceeds(() => seconds(1).then(check));
+
+    beforeEach(async () => {
+      ca = await createCa("CA");
+      fs.place("/ca", Buffer.from(ca.cert));
+      fs.place("/crl", await generateRevocationList(ca, ["0A"]));
+      const trust = {
+        ca: { flag: "--trusted-ca-file", path: "/ca" },
+        crl: { flag: "--client-crl-file", path: "/crl" },
+      };
+      tls.close();
+      tls = await TlsReloader.open({ files: { ...files, ...trust }, rules, fs, clock, log });
+      tls.watch();
+    });
+
+    it("reloads both while the certificate does not match its key, and keeps reporting that failure", async () => {
+      place({ cert: (await certificate("new")).cert });
+      await eventually(() => assert.deepEqual(tls.failedParts, new Set(["cert"])));
+      const next = await createCa("next");
+      fs.place("/ca", Buffer.from(next.cert));
+      fs.place("/crl", await generateRevocationList(ca, ["0B"]));
+      await eventually(() => assert.deepEqual(tls.material.revoked, new Set(["0B"])));
+      assert.equal(String(tls.material.ca), next.cert);
+      assert.deepEqual(tls.failedParts, new Set(["cert"]));
+    });
+
+    it("reloads the certificate while the list is corrupt, and reports the list until it is restored", async () => {
+      const now = await certificate("new");
+      place(now);
+      fs.place("/crl", Buffer.from("corrupt"));
+      await eventually(() => assert.equal(currentCert(), now.cert));
+      assert.deepEqual(tls.material.revoked, new Set(["0A"]));
+      assert.deepEqual(tls.failedParts, new Set(["crl"]));
+      fs.place("/crl", await generateRevocationList(ca, ["0A"]));
+      await eventually(() => assert.equal(tls.failedParts.size, 0));
+    });
   });
 
   it("stops polling after close()", async () => {

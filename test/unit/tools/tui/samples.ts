@@ -65,6 +65,7 @@ export function metrics(change: Partial<MemberMetrics> = {}): MemberMetrics {
     hasLeader: undefined,
     autoCompaction: undefined,
     exposures: undefined,
+    tls: undefined,
     compactedAtSeconds: undefined,
     changeLogRetentionSeconds: undefined,
     changeLogBytes: undefined,

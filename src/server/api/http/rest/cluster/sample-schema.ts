@@ -10,6 +10,13 @@ const histogram = z.object({
   counts: z.array(z.number()).describe("The cumulative count for each bound, followed by the total count."),
 });
 
+const tlsState = z.object({
+  side: z.string().describe("The kind of connection: client or peer."),
+  failedFiles: z.array(z.string()).describe("The files that the member could not reload: cert, ca or crl."),
+  revocationListHash: z.number().describe("A hash of the revocation list in use, or 0 without a list."),
+  revokedCount: z.number().describe("Number of certificates in that list."),
+});
+
 const reading = (description: string) => z.number().optional().describe(description);
 
 const metrics = z.object({
@@ -43,6 +50,7 @@ const metrics = z.object({
     .array(z.string())
     .optional()
     .describe("The ways in which untrusted clients can use the member's ports."),
+  tls: z.array(tlsState).optional().describe("The state of the member's TLS files."),
   fsync: histogram.optional().describe("The durations of the write-ahead log's fsync calls."),
   peerRoundTrip: histogram.optional().describe("The round-trip times to the other members."),
 });
