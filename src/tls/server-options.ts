@@ -9,6 +9,7 @@ import type { SecureContextOptions, Server, TLSSocket, TlsOptions } from "node:t
 import type { Clock } from "../lib/clock.ts";
 import type { LogFields, Logger } from "../lib/logger.ts";
 import { acceptedSocketOf, allowPartialChains } from "../lib/node-internals.ts";
+import { remoteAddressOf } from "../lib/remote-address.ts";
 import { queueHandshakes } from "./handshake-queue.ts";
 import { protocolOptions, type TlsSource, type Trust } from "./source.ts";
 import { admitConnection } from "./verify-peer.ts";
@@ -138,10 +139,11 @@ function reasonOf({ code, reason, message }: NodeJS.ErrnoException & { readonly 
 /** Returns the log fields that describe a connection, with the same names as in etcd's log. */
 function fieldsOf(socket: TLSSocket & { readonly servername?: string | false | null }): LogFields {
   // The TCP socket keeps the remote address after the connection has closed.
-  const { remoteAddress = "", remotePort } = acceptedSocketOf(socket);
+  const accepted = acceptedSocketOf(socket);
+  const remoteAddress = remoteAddressOf(accepted) ?? "";
   const { servername } = socket;
   const host = remoteAddress.includes(":") ? `[${remoteAddress}]` : remoteAddress;
-  const fields = { "remote-addr": `${host}:${remotePort ?? ""}`, "server-name": servername || "" };
+  const fields = { "remote-addr": `${host}:${accepted.remotePort ?? ""}`, "server-name": servername || "" };
   const names = socket.getPeerCertificate()?.subjectaltname?.split(", ");
   if (names === undefined) return fields;
   const of = (kind: string): string[] =>

@@ -6,6 +6,7 @@
 import type { Clock } from "../clock.ts";
 import { errorCode, StorageFailure } from "../errors.ts";
 import type { Logger } from "../logger.ts";
+import { remoteAddressOf } from "../remote-address.ts";
 import { hasStoppedMember } from "./fatal-origin.ts";
 
 /** The part of Node's EventEmitter that a boundary uses. */
@@ -146,7 +147,7 @@ export class ConnectionBoundary {
    */
   fail(error: unknown): void {
     const connection = this.#connection;
-    const remoteAddress = connection?.remoteAddress;
+    const remoteAddress = connection && remoteAddressOf(connection);
     connection?.destroy();
     if (hasStoppedMember(error)) return;
     if (error instanceof StorageFailure) throw error;

@@ -15,7 +15,6 @@ export { Operations, type OperationsOptions } from "./operations.ts";
 export { dbSizeOf } from "./services/maintenance/maintenance-service.ts";
 export { createStatusReport } from "./services/maintenance/status-report.ts";
 export { SpillFiles } from "./services/shared/spill-files.ts";
-export { addressOf } from "./transport/bind-address.ts";
 export {
   ConnectionLimiter,
   clientConnectionsMax,

@@ -13,9 +13,6 @@ import type { Caller } from "../auth/index.ts";
 import { authorKind, type Origin, toAuthor } from "../state/index.ts";
 import type { CallContext } from "./transport/transport.ts";
 
-/** The prefix with which a dual-stack socket reports an IPv4 address. */
-const MAPPED_IPV4_PREFIX = "::ffff:";
-
 /** The limit of a header with percent-encoded text, and the words for that text in an error. */
 interface HeaderFormat {
   readonly subject: string;
@@ -36,8 +33,7 @@ export function originOf(call: CallContext, caller: Caller | undefined): Origin 
   if (caller !== undefined) return note === EMPTY ? undefined : { authorKind: 0, author: EMPTY, note };
   const { commonName, peer } = call;
   if (commonName) return { authorKind: authorKind.certificate, author: toAuthor(commonName), note };
-  const start = peer.startsWith(MAPPED_IPV4_PREFIX) ? MAPPED_IPV4_PREFIX.length : 0;
-  const address = peer.slice(start, peer.lastIndexOf(":"));
+  const address = peer.slice(0, peer.lastIndexOf(":"));
   const author = joinAuthor(address, unverifiedNameOf(call)) as ByteString;
   return { authorKind: authorKind.address, author, note };
 }

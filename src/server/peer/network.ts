@@ -6,6 +6,7 @@
 import type { IncomingMessage } from "node:http";
 import { assert } from "../../lib/assert.ts";
 import { RequestError } from "../../lib/errors.ts";
+import { remoteAddressOf } from "../../lib/remote-address.ts";
 import { hexId } from "../../lib/text/format.ts";
 import { certificateOf } from "../../tls/index.ts";
 import type { Peer, PeerHandler, PeerNetwork, StopReason } from "../node/index.ts";
@@ -277,7 +278,7 @@ class Network implements SocketPeerNetwork {
     this.#options.log.warn("rejected a peer connection", {
       peer: hexId(from),
       peerUrls: peerUrls.join(","),
-      remoteAddress: request.socket.remoteAddress ?? "",
+      remoteAddress: remoteAddressOf(request.socket) ?? "",
       rule,
       reason: message,
     });

@@ -17,7 +17,6 @@ import { clusterVersionText } from "../state/index.ts";
 import { descriptorsMax } from "../util/fd-limit.ts";
 import { freeSocketPath } from "../util/socket-path.ts";
 import { encodeMembers } from "./admission/members-json.ts";
-import { DnsCache } from "./http/dns-cache.ts";
 import {
   CHANNEL_HEADER,
   CLUSTER_HEADER,
@@ -155,9 +154,8 @@ export class PeerServer {
   }
 
   async #listenAt(address: ListenAddress): Promise<number> {
-    const { port, path } = address;
+    const { host, port, path } = address;
     if (path !== undefined) await freeSocketPath(path);
-    const host = path === undefined ? await new DnsCache().bindAddress(address.host) : "";
     const server = this.#create(address);
     const onError = (error: Error): void => this.#options.log.error("a peer listener failed", { error });
     await bind(server, path === undefined ? { port, host } : { path }, onError);

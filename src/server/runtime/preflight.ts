@@ -3,11 +3,12 @@
  * that directory, which is too late to reject a start.
  */
 
-import { createServer, type ListenOptions, type Server } from "node:net";
+import { createServer, type Server } from "node:net";
 import { dirname, join, resolve, sep } from "node:path";
 import { bind } from "../../lib/bind.ts";
-import { addressOf, assertJwtKeys } from "../api/index.ts";
+import { assertJwtKeys } from "../api/index.ts";
 import type { StartContext } from "../bootstrap/index.ts";
+import type { ListenAddress } from "../config/index.ts";
 import { AuditLog } from "../logging/index.ts";
 import { readJwtKeys } from "../secrets/index.ts";
 import { freeSocketPath } from "../util/socket-path.ts";
@@ -48,26 +49,18 @@ async function isCreatedLater({ config, fs }: StartContext, path: string): Promi
 async function assertBindable(context: StartContext, earlyPorts: EarlyPorts): Promise<void> {
   const { config } = context;
   const servers: Server[] = [];
-  const tryBind = async (at: {
-    host?: string | undefined;
-    port: number;
-    path?: string | undefined;
-  }): Promise<void> => {
-    const { host, port, path } = at;
+  const tryBind = async ({ host, port, path }: ListenAddress): Promise<void> => {
     if (path !== undefined) {
       if (await isCreatedLater(context, dirname(path))) return;
       await freeSocketPath(path);
     }
     const server = createServer((socket) => socket.destroy());
-    const address: ListenOptions = path === undefined ? { host, port } : { path };
-    await bind(server, address);
+    await bind(server, path === undefined ? { host, port } : { path });
     servers.push(server);
   };
   try {
     const clientListeners = config.clientListeners.filter((_, i) => earlyPorts[i] === undefined);
-    // These listeners prefer the IPv4 address of a host name, whereas the HTTP listeners leave the choice to Node.
-    for (const at of [...clientListeners, ...config.peers.listeners])
-      await tryBind(at.path === undefined ? { port: at.port, ...(await addressOf(at.host)) } : at);
+    for (const at of [...clientListeners, ...config.peers.listeners]) await tryBind(at);
     for (const { at } of separateHttpListeners(config)) await tryBind(at);
   } finally {
     await Promise.all(servers.map((server) => new Promise((done) => server.close(done))));

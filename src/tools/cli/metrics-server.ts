@@ -50,13 +50,13 @@ export async function serveMetrics(
 }
 
 /**
- * Parses HOST:PORT, with an IPv6 address in brackets.
+ * Parses HOST:PORT, with an IPv6 address in brackets. An empty host means all interfaces.
  * @throws UsageError if the text has another form.
  */
 function parseListenAddress(text: string): { readonly host: string; readonly port: number } {
-  const [, host, port] = /^(\[[^\]]+\]|[^:]+):(\d{1,5})$/.exec(text) ?? [];
+  const [, host, port] = /^(\[[^\]]+\]|[^:]*):(\d{1,5})$/.exec(text) ?? [];
   if (host === undefined || Number(port) > 65_535) {
     throw new UsageError(`invalid address ${JSON.stringify(text)}`, "use HOST:PORT, such as 127.0.0.1:23790");
   }
-  return { host: host.replace(/^\[|\]$/g, ""), port: Number(port) };
+  return { host, port: Number(port) };
 }

@@ -9,6 +9,7 @@ import type { Timer } from "../../../lib/clock.ts";
 import { IntMap } from "../../../lib/collections/int-map.ts";
 import { grpcCode } from "../../../lib/errors.ts";
 import { limits } from "../../../lib/limits.ts";
+import { remoteAddressOf } from "../../../lib/remote-address.ts";
 import { timelineHeader } from "../../../lib/timeline.ts";
 import { Listeners } from "../transport/listener.ts";
 import type {
@@ -64,7 +65,7 @@ export class GrpcServer implements Transport, ConnectionHooks {
     this.#services = new Set([...methods.keys()].map((path) => path.slice(1, path.lastIndexOf("/"))));
     this.#listeners = new Listeners(
       options,
-      (socket) => this.connect(socket, `${socket.remoteAddress ?? "unknown"}:${socket.remotePort ?? 0}`),
+      (socket) => this.connect(socket, `${remoteAddressOf(socket) ?? "unknown"}:${socket.remotePort ?? 0}`),
       () => this.#notifyIfAllClosed(),
     );
     this.scheduler = new FairScheduler(options.clock, this.#listeners, () => this.#flush());

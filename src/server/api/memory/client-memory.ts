@@ -7,6 +7,7 @@ import { IntMap } from "../../../lib/collections/int-map.ts";
 import type { Logger } from "../../../lib/logger.ts";
 import { type Metrics, noMetrics } from "../../../lib/metrics/metrics.ts";
 import { acceptedSocketOf } from "../../../lib/node-internals.ts";
+import { remoteAddressOf } from "../../../lib/remote-address.ts";
 import { BoundedCache } from "../../util/bounded-cache.ts";
 import { ByteSemaphore } from "../../util/byte-semaphore.ts";
 import { ClientAccount, costBytes, type Pools } from "./client-account.ts";
@@ -197,7 +198,7 @@ export class ClientMemory implements Pools {
     ];
   }
 
-  #open(socket: Duplex, host = (socket as Socket).remoteAddress ?? "unknown"): ClientAccount {
+  #open(socket: Duplex, host = remoteAddressOf(socket as Socket) ?? "unknown"): ClientAccount {
     const account = new ClientAccount(socket, host, this);
     if (socket.destroyed) {
       account.close();

@@ -15,7 +15,6 @@ import { limits } from "../../../lib/limits.ts";
 import { abortHandshakes, listeningOptions, secureServer, type TlsSource } from "../../../tls/index.ts";
 import { freeSocketPath } from "../../util/socket-path.ts";
 import { costBytes } from "../memory/client-account.ts";
-import { addressOf } from "./bind-address.ts";
 import type { ListenAddress, TransportOptions } from "./transport.ts";
 
 const HTTP2_PREFACE = Buffer.from("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", "latin1");
@@ -88,7 +87,7 @@ class Listener {
       return 0;
     }
     if (startupListener !== undefined) await startupListener.transferTo(this.#server, onError);
-    else await bind(this.#server, { port, ...(await addressOf(host)) }, onError);
+    else await bind(this.#server, { host, port }, onError);
     return (this.#server.address() as AddressInfo).port;
   }
 

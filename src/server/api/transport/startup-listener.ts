@@ -10,7 +10,6 @@ import { errorCode } from "../../../lib/errors.ts";
 import { guardServer } from "../../../lib/exceptions/guard-server.ts";
 import { limits } from "../../../lib/limits.ts";
 import type { Logger } from "../../../lib/logger.ts";
-import { addressOf } from "./bind-address.ts";
 import type { ConnectionLimiter } from "./connection-limiter.ts";
 
 /**
@@ -48,7 +47,7 @@ export class StartupListener {
   ): Promise<StartupListener | undefined> {
     const listener = new StartupListener(limiter, clock, log);
     try {
-      await bind(listener.#server, { port, ...(await addressOf(host)) }, ignore);
+      await bind(listener.#server, { host, port }, ignore);
       return listener;
     } catch {
       return undefined;

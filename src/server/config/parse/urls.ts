@@ -6,7 +6,7 @@ import { isIP } from "node:net";
 import { UsageError } from "../../../lib/errors.ts";
 import { parseList, type RawValue } from "./values.ts";
 
-/** An address to listen on. `host` is an IP address or "localhost"; "0.0.0.0" means all IPv4 interfaces. */
+/** An address to listen on. `host` is an IP address or "localhost"; "0.0.0.0" and "::" both mean all interfaces. */
 export interface ListenAddress {
   readonly host: string;
   /** TCP port. 0 lets the operating system choose a free port. */
@@ -88,7 +88,7 @@ export function parseAdvertiseUrls(value: RawValue): string[] {
 
 /**
  * Derives listen addresses from advertised URLs. For a host name other than localhost, the member listens on
- * all IPv4 interfaces, because the name may resolve to a different address on other hosts.
+ * all interfaces, because the name may resolve to a different address on other hosts.
  */
 export function parseAdvertisedListeners(advertised: readonly string[]): ListenAddress[] {
   const addresses = advertised.map((url) => {
@@ -189,7 +189,7 @@ function parseUrl(url: string, source: string): UrlParts {
   if (match === null || (scheme !== "http" && scheme !== "https")) {
     throw new UsageError(
       `${source}: ${JSON.stringify(url)} is not a URL of the form http://HOST:PORT`,
-      "Start the URL with http:// or https://, include a host and a port, and omit any path.",
+      "Start the URL with http:// or https://, include a host and a port, and omit any path. Put an IPv6 address in brackets, as in http://[::1]:2379.",
     );
   }
   const host = (match[2] ?? "").replace(/^\[|\]$/g, "");

@@ -8,7 +8,7 @@
  */
 
 import { type LookupAddress, type LookupOptions, lookup } from "node:dns";
-import { isIP, type LookupFunction } from "node:net";
+import type { LookupFunction } from "node:net";
 import { type Clock, SystemClock, type Timer } from "../../../lib/clock.ts";
 
 type LookupDone = (error: NodeJS.ErrnoException | null, addresses: LookupAddress[]) => void;
@@ -74,22 +74,6 @@ export class DnsCache {
       else done(null, first.address, first.family);
     });
   };
-
-  /**
-   * Resolves the address to listen on. Like Go's listeners, it prefers IPv4 if the host has several
-   * addresses.
-   */
-  bindAddress(host: string): Promise<string> {
-    if (isIP(host) !== 0) return Promise.resolve(host);
-    return new Promise((resolve, reject) => {
-      this.#resolve(host, (error, addresses) => {
-        const chosen = addresses.find(({ family }) => family === 4) ?? addresses[0];
-        if (error !== null || chosen === undefined)
-          reject(error ?? new Error(`no address found for ${host}`));
-        else resolve(chosen.address);
-      });
-    });
-  }
 
   #resolve(hostname: string, done: LookupDone): void {
     let pending = this.#running.get(hostname) ?? this.#queue.get(hostname);

@@ -156,7 +156,7 @@ describe("The origin of a client's write", () => {
       return [kind, author];
     };
     assert.deepEqual(authorOf({ commonName: "zoë" }), [authorKind.certificate, fromUtf8("zoë")]);
-    assert.deepEqual(authorOf({ peer: "::ffff:10.0.0.1:4711" }), [authorKind.address, "10.0.0.1"]);
+    assert.deepEqual(authorOf({ peer: "10.0.0.1:4711" }), [authorKind.address, "10.0.0.1"]);
     assert.deepEqual(authorOf({ peer: "fd00::1:4711" }), [authorKind.address, "fd00::1"]);
   });
 

@@ -8,6 +8,7 @@ import type { Clock } from "../../../../lib/clock.ts";
 import { DecodeError, type GrpcCode, grpcCode } from "../../../../lib/errors.ts";
 import { limits } from "../../../../lib/limits.ts";
 import type { Logger } from "../../../../lib/logger.ts";
+import { remoteAddressOf } from "../../../../lib/remote-address.ts";
 import type { ClientAccount } from "../../memory/client-account.ts";
 import type { ClientMemory } from "../../memory/client-memory.ts";
 import { type CallStatus, deadlineExceeded, toStatus } from "../../transport/status.ts";
@@ -81,7 +82,7 @@ export class GatewayCall implements CallContext {
     this.#observer = observer;
     this.onTimeout = () => sendStatus(res, deadlineExceeded);
     observer.started(path, this.metadata);
-    this.peer = `${req.socket.remoteAddress ?? "unknown"}:${req.socket.remotePort ?? 0}`;
+    this.peer = `${remoteAddressOf(req.socket) ?? "unknown"}:${req.socket.remotePort ?? 0}`;
     const { socket } = req;
     this.#socket = socket;
     this.#clock = clock;

@@ -71,14 +71,6 @@ describe("DnsCache", () => {
     assert.equal(lookUp(new DnsCache(none), "a", {})[0], "ENOTFOUND");
   });
 
-  it("prefers IPv4 for a listen address, and returns IP addresses unchanged", async () => {
-    const names: LookupAll = (_hostname, _options, done) => done(null, both);
-    const cache = new DnsCache(names);
-    assert.equal(await cache.bindAddress("localhost"), "10.0.0.1");
-    assert.equal(await cache.bindAddress("::1"), "::1");
-    const none: LookupAll = (_hostname, _options, done) => done(new Error("broken"), []);
-    await assert.rejects(new DnsCache(none).bindAddress("x"), /broken/);
-  });
   it("keeps resolving other host names while lookups hang, and allows only one lookup at a time for names known to be slow", () => {
     const clock = new SimClock();
     const names = new FakeResolver();
