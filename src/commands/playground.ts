@@ -5,6 +5,7 @@ import { createInterface } from "node:readline";
 import type { ReadStream, WriteStream } from "node:tty";
 import { Flags } from "@oclif/core";
 import { UsageError } from "../lib/errors.ts";
+import { exitSignals } from "../tools/cli/errors/exit-codes.ts";
 import {
   BaseCommand,
   CommandError,
@@ -96,12 +97,10 @@ On a terminal, you can type these commands: kill n1, start n1, pause n1, continu
   }
 }
 
-/** Resolves on SIGINT, SIGTERM or SIGHUP, or when a write to stdout fails. */
+/** Resolves on a signal that stops a command, or when a write to stdout fails. */
 function stopRequested(): Promise<undefined> {
   return new Promise((resolve) => {
-    for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) {
-      process.on(signal, () => resolve(undefined));
-    }
+    for (const [signal] of exitSignals) process.on(signal, () => resolve(undefined));
     process.stdout.on("error", () => resolve(undefined));
   });
 }

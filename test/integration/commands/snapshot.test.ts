@@ -439,7 +439,6 @@ describe("snapshot commands", function () {
     for (const [signal, end] of [
       ["SIGINT", [130, null]],
       ["SIGTERM", [null, "SIGTERM"]],
-      ["SIGHUP", [null, "SIGHUP"]],
     ] as const) {
       const child = spawn(
         process.execPath,

@@ -1,5 +1,7 @@
 /** The CLI's exit codes, and the errors that commands throw to select one. */
 
+import { isHeeded } from "../signals.ts";
+
 /** Process exit codes. `metastore help exit-codes` prints them with their meanings. */
 export const exitCode = {
   ok: 0,
@@ -52,11 +54,13 @@ export const exitCodeMeanings: readonly (readonly [ExitCode, string])[] = [
 ];
 
 /** Signals that stop a command, and the exit code for each. The command cleans up before it exits. */
-export const exitSignals = [
-  ["SIGHUP", exitCode.hungUp],
-  ["SIGINT", exitCode.interrupted],
-  ["SIGTERM", exitCode.terminated],
-] as const;
+export const exitSignals = (
+  [
+    ["SIGHUP", exitCode.hungUp],
+    ["SIGINT", exitCode.interrupted],
+    ["SIGTERM", exitCode.terminated],
+  ] as const
+).filter(([signal]) => isHeeded(signal));
 
 /**
  * Thrown to exit with a given code without printing an error, for example after the command has reported the

@@ -6,6 +6,7 @@ import type { Lock } from "../../../client/index.ts";
 import { CommandError, exitCode } from "../errors/exit-codes.ts";
 import { openedStdin } from "../input/stdin.ts";
 import type { Output } from "../output/output.ts";
+import { isHeeded } from "../signals.ts";
 import { type CommandExit, describeExit, Job, monotonicMs } from "./job.ts";
 import type { CommandLine } from "./split-command.ts";
 import type { Watchdog, WatchdogReport } from "./watchdog.ts";
@@ -18,15 +19,9 @@ import type { Watchdog, WatchdogReport } from "./watchdog.ts";
  */
 export const ttlLeftAt = { sigterm: 1 / 3, watchdogSigterm: 1 / 4, sigkill: 1 / 10 } as const;
 
-const forwardedSignals = [
-  "SIGHUP",
-  "SIGINT",
-  "SIGQUIT",
-  "SIGTERM",
-  "SIGUSR1",
-  "SIGUSR2",
-  "SIGWINCH",
-] as const;
+const forwardedSignals = (
+  ["SIGHUP", "SIGINT", "SIGQUIT", "SIGTERM", "SIGUSR1", "SIGUSR2", "SIGWINCH"] as const
+).filter(isHeeded);
 const reportIntervalMs = 100;
 
 /**
