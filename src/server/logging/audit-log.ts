@@ -57,7 +57,7 @@ export class AuditLog {
       for (const output of new Set(outputs)) this.#files.set(output, this.#open(output));
     } catch (error) {
       this.close();
-      const hint = "Set --audit-log to a file that this user owns, or can create.";
+      const hint = "Set --audit-log to a file that this user can write or create.";
       throw new UsageError(`cannot open the audit log: ${(error as Error).message}`, hint);
     }
     if (reopensOnSignal) process.on("SIGHUP", this.#reopen);
@@ -81,6 +81,11 @@ export class AuditLog {
         this.writeErrors.value++;
         this.#report("failed to write the audit log; requests are still served", { output, error });
       },
+      restrictionFailed: ({ message: reason }) =>
+        this.#logger.warn("cannot restrict the permissions of the audit log to its owner", {
+          output,
+          reason,
+        }),
       dropped: (lineCount) => {
         this.linesDropped.value += lineCount;
         this.#report("dropped audit log lines that could not be written", {

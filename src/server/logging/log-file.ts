@@ -17,6 +17,8 @@ export interface LogFileObserver {
    * file is open, an unwritten line stays in memory and the write is retried later.
    */
   writeFailed(error: Error): void;
+  /** Called if the file cannot be made private, for example because another user owns it. The file is used anyway. */
+  restrictionFailed(error: Error): void;
   /**
    * Called when log lines are discarded, either because the buffer of unwritten lines is full or because the
    * log file is closed.
@@ -25,8 +27,8 @@ export interface LogFileObserver {
 }
 
 /**
- * An append-only output of lines: stdout, stderr or a file. A regular file that is opened by path is readable
- * only by its owner.
+ * An append-only output of lines: stdout, stderr or a file. A regular file that is opened by path is made
+ * readable only by its owner, if possible.
  *
  * Lines are written synchronously, so they survive a crash of the process. While the file accepts no data (a
  * full disk, a slow pipe), up to `limits.auditBufferBytesMax` wait in memory and further lines are dropped.
@@ -50,13 +52,13 @@ export class LogFile {
    * Opens the log file.
    *
    * @param output - "stdout", "stderr" or a path.
-   * @throws Node's error if the file cannot be opened or made private.
+   * @throws Node's error if the file cannot be opened.
    */
   constructor(output: string, clock: Clock, observer: LogFileObserver) {
     this.#output = output;
     this.#clock = clock;
     this.#observer = observer;
-    this.#fd = standardStreams.get(output) ?? openPrivate(output);
+    this.#fd = standardStreams.get(output) ?? openPrivate(output, observer);
   }
 
   /** Appends a line, which must end with a newline. */
@@ -77,7 +79,7 @@ export class LogFile {
   reopen(): void {
     if (this.#fd === undefined || standardStreams.has(this.#output)) return;
     const previous = this.#fd;
-    this.#fd = openPrivate(this.#output);
+    this.#fd = openPrivate(this.#output, this.#observer);
     // A line that is partly in the previous file is repeated in full, unless the path still names that file.
     if (fstatSync(previous).ino !== fstatSync(this.#fd).ino) this.#writtenBytes = 0;
     this.#flush();
@@ -131,16 +133,15 @@ export class LogFile {
  * Opens a file for appending and, if it is a regular file, restricts it to mode 0600. O_NONBLOCK keeps a
  * named pipe from blocking the process.
  */
-function openPrivate(path: string): number {
+function openPrivate(path: string, observer: LogFileObserver): number {
   mkdirSync(dirname(path), { recursive: true });
   const { O_WRONLY, O_CREAT, O_APPEND, O_NONBLOCK } = constants;
   const fd = openSync(path, O_WRONLY | O_CREAT | O_APPEND | O_NONBLOCK, 0o600);
   try {
     const stats = fstatSync(fd);
     if (stats.isFile() && (stats.mode & 0o777) !== 0o600) fchmodSync(fd, 0o600);
-    return fd;
   } catch (error) {
-    closeSync(fd);
-    throw error;
+    observer.restrictionFailed(error as Error);
   }
+  return fd;
 }

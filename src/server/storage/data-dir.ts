@@ -211,18 +211,32 @@ export class DataDir {
   }
 
   /**
-   * Removes what an interrupted update of the metadata has left, and restricts the directory to its owner. Call
-   * this once the start has passed its checks. Throws StorageFailure.
+   * Removes what an interrupted update of the metadata has left, and restricts the directory to its owner if
+   * possible. Call this once the start has passed its checks. Throws StorageFailure.
    */
   async tidy(log: Logger): Promise<void> {
     const { member } = this.paths;
     await guard(this.path, async () => {
       await this.#fs.removeTree(join(member, "metadata.tmp"));
       if ((((await this.#fs.stat(member))?.mode ?? 0) & 0o077) === 0) return;
-      log.warn("the data directory was accessible to other users; restricting its permissions to the owner", {
-        path: member,
-      });
-      await this.#fs.restrictMode(member);
+      try {
+        await this.#fs.restrictMode(member);
+        log.warn(
+          "the data directory was accessible to other users; restricted its permissions to the owner",
+          {
+            path: member,
+          },
+        );
+      } catch (error) {
+        // Only the owner may change the mode. Kubernetes' fsGroup gives access through the group instead.
+        log.warn(
+          "the data directory is accessible to other users, and its permissions cannot be restricted",
+          {
+            path: member,
+            reason: (error as Error).message,
+          },
+        );
+      }
     });
   }
 
@@ -463,6 +477,8 @@ function asFailure(path: string, error: unknown): unknown {
   const reason = error instanceof Error ? error.message : String(error);
   const hint = isDiskFull(error)
     ? "The disk is full. Free space outside the data directory or enlarge the disk, then restart the member. Acknowledged writes are safe."
-    : "Check that the path is a directory that this user can read and write, and that the disk is healthy and has free space.";
+    : errorCode(error) === "EACCES"
+      ? `Check that this user can read and write the directory and all its files. If another user has created or restored them, change their owner with "chown -R ${process.getuid?.() ?? "USER"} ${path}".`
+      : "Check that the path is a directory that this user can read and write, and that the disk is healthy and has free space.";
   return new StorageFailure(`cannot use the data directory ${path}: ${reason}`, hint, { cause: error });
 }

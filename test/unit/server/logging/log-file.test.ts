@@ -26,6 +26,7 @@ describe("The writer of a log file", () => {
   const open = (): LogFile =>
     new LogFile(path, new SystemClock(), {
       writeFailed: assert.ifError,
+      restrictionFailed: assert.ifError,
       dropped: (lineCount) => {
         dropped += lineCount;
       },
