@@ -8,6 +8,7 @@ import { getHeapStatistics } from "node:v8";
 import { resourceLimits } from "node:worker_threads";
 import { limits } from "../../lib/limits.ts";
 import type { EngineKind } from "../storage/index.ts";
+import { cgroupLimitBytes } from "./cgroup-limit.ts";
 
 const MIB = 1_048_576;
 /**
@@ -58,7 +59,7 @@ const YOUNG_GENERATION_BYTES_MAX = 192 * MIB;
 /** The memory that a process may use. */
 export interface AvailableMemory {
   /**
-   * Total memory available to the process: the container's memory limit or the host's memory, whichever is
+   * Total memory available to the process: the lowest limit of its cgroups or the host's memory, whichever is
    * less.
    */
   readonly totalBytes: number;
@@ -116,7 +117,11 @@ export function availableMemory(): AvailableMemory {
   const workerHeapMib = resourceLimits.maxOldGenerationSizeMb;
   return {
     // Without a limit, Node returns undefined, 0 or a huge number, depending on its version and the system.
-    totalBytes: Math.min(totalmem(), process.constrainedMemory() || Number.POSITIVE_INFINITY),
+    totalBytes: Math.min(
+      totalmem(),
+      process.constrainedMemory() || Number.POSITIVE_INFINITY,
+      cgroupLimitBytes(),
+    ),
     heapBytes:
       workerHeapMib === undefined || isHeapLimitSet
         ? oldGenerationBytes(getHeapStatistics().heap_size_limit, nodeOptions)
