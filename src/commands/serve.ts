@@ -56,6 +56,8 @@ export default class Serve extends BaseCommand {
 
 To form a cluster, start each member with the same --initial-cluster and its own --name. To add a member later, run \`member add\`, which prints the command that starts it. With --rejoin on all members, a member with an empty data directory adds or replaces itself.
 
+ETCD_ROOT_PASSWORD, or a file in ETCD_ROOT_PASSWORD_FILE, creates a new cluster with the user root and with authentication enabled. Set it on all members. A member that has it does not start in a cluster without authentication.
+
 When run through a link named etcd, the program starts a server directly and accepts etcd's flags, so existing systemd units and scripts keep working.
 
 SIGTERM and Ctrl-C shut the server down gracefully: it stops accepting requests and finishes those in flight. Exits with code 74 on a disk failure, and with code 77 if the member was removed from its cluster.`;

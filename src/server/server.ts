@@ -35,6 +35,8 @@ import { ClusterVersionMonitor, CorruptionCheck, type MemberNode } from "./node/
 import type { SocketPeerNetwork } from "./peer/index.ts";
 import {
   assertCanServe,
+  assertNoOverlookedData,
+  assertRootPasswordInEffect,
   type BackgroundTasks,
   type EarlyPorts,
   type Listeners,
@@ -107,6 +109,7 @@ export async function startServer(
   const hold = new SystemClock().holdProcess();
   const earlyPorts = await openEarlyPorts(config, clock, log.forModule("api"));
   try {
+    await assertNoOverlookedData(config, fs, log);
     const resolvedConfig = await withDiscoveredMembers(config, fs, log, findMembers, signal);
     const startOnce = async (): Promise<RunningServer> => {
       const startedMs = clock.nowMs();
@@ -241,6 +244,7 @@ async function serve(
     const recheck = begin?.kind === "join" ? undefined : bootstrapCheck.repeatWhileWaiting(node, clock);
     await node.start().finally(() => recheck?.cancel());
     await onCaughtUp();
+    await assertRootPasswordInEffect(node, log);
     logDataDirOpened(log, config.dataDir, storage, clock.nowMs() - startedMs);
     reportExposure(config, () => node.authorizer.users.isEnabled, metrics, log);
     parts.versions = versions;

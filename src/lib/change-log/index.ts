@@ -12,6 +12,7 @@ export { chooseMerge, MERGED_PERIOD_SHARE, mergeFiles } from "./merge.ts";
 export { ChangePage, type ChangeQuery, mayBeInPeriod, type Position } from "./page.ts";
 export {
   type ChangeLogSettings,
+  DEFAULT_BYTES_MAX,
   DEFAULT_RETENTION,
   filesOverLimit,
   isExpired,

@@ -31,7 +31,7 @@ export function parseRetention(text: string, source: string): number {
 }
 
 const GIB = 1024 ** 3;
-const DEFAULT_BYTES_MAX = 4 * GIB;
+export const DEFAULT_BYTES_MAX = 4 * GIB;
 /** The share of the file system that the log may take by default, and also the share that it leaves free. */
 const FILE_SYSTEM_SHARE = 0.1;
 const SPARE_BYTES_MAX = GIB;

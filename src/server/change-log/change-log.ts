@@ -6,6 +6,7 @@ import {
   type ChangeFile,
   type ChangeLogSettings,
   fileCovering,
+  DEFAULT_BYTES_MAX,
   filesOverLimit,
   type Gap,
   gapAround,
@@ -177,7 +178,11 @@ export class ChangeLog implements ChangeSaver {
       logBytes: directory.sizeBytes,
       neededBytes: this.state.contentBytes,
     };
-    this.sizeLimitBytes = sizeLimitOf(settings, space);
+    const sizeLimitBytes = sizeLimitOf(settings, space);
+    const isLowered = settings.sizeBytesMax === undefined && sizeLimitBytes < DEFAULT_BYTES_MAX;
+    if (isLowered && this.sizeLimitBytes === 0 && sizeLimitBytes > 0)
+      log.info("lowered the default of --change-log-max-size to fit the disk", { sizeLimitBytes });
+    this.sizeLimitBytes = sizeLimitBytes;
     const oldest = filesOverLimit(directory.files, this.sizeLimitBytes);
     if (oldest.length === 0) return;
     if (!this.isCutShort) {

@@ -13,6 +13,7 @@ import { atLeastMs } from "./flags/parsers.ts";
 import { availableMemory } from "./memory-budget.ts";
 import { FlagValues } from "./parse/flag-values.ts";
 import type { ConfigInput } from "./parse/sources.ts";
+import { assertNoRestoreRequested, type RootPassword, rootPasswordOf } from "./sections/bitnami.ts";
 import { type Discovery, discoveryOf, type SrvDiscovery, srvDiscoveryOf } from "./sections/discovery.ts";
 import {
   type AutoCompaction,
@@ -21,8 +22,11 @@ import {
   changeLogOf,
   corruptionChecksOf,
   dataDirOf,
+  type EtcdLocations,
+  etcdLocationsOf,
   type StorageLimits,
   storageLimitsOf,
+  warnAboutLoweredDefaults,
 } from "./sections/storage.ts";
 import { type TlsConfig, tlsConfigOf } from "./sections/tls.ts";
 import { memberHostsOf, type Topology, topologyLogFields, topologyOf } from "./sections/topology.ts";
@@ -33,6 +37,9 @@ import { memberHostsOf, type Topology, topologyLogFields, topologyOf } from "./s
  */
 export interface Config extends Settings, Topology, StorageLimits {
   readonly dataDir: string;
+  readonly etcdLocations: EtcdLocations;
+  /** The password from ETCD_ROOT_PASSWORD or its variants. With it, the member serves clients only with authentication. */
+  readonly rootPassword: RootPassword | undefined;
   /** Settings for discovery through another cluster. Undefined without --discovery-endpoints. */
   readonly discovery: Discovery | undefined;
   /** Settings for discovery through DNS. Undefined without --discovery-srv. */
@@ -114,15 +121,21 @@ export function loadConfig(input: ConfigInput): Config {
   const changeLog = changeLogOf(values, isEtcd);
   const settings = values.settings();
   assertConsistent(settings, topology);
+  assertNoRestoreRequested(input);
   const dataDir = dataDirOf(values, topology.name);
+  const storageLimits = storageLimitsOf(values, input.memory ?? availableMemory());
+  const autoCompaction = autoCompactionOf(values, isEtcd);
+  warnAboutLoweredDefaults(values, storageLimits, autoCompaction);
   return {
     ...settings,
     ...topology,
     dataDir,
+    etcdLocations: etcdLocationsOf(values, topology.name, isImageDefault),
+    rootPassword: rootPasswordOf(input, settings),
     discovery: discoveryOf(values),
     srvDiscovery: srvDiscoveryOf(values),
-    ...storageLimitsOf(values, input.memory ?? availableMemory()),
-    autoCompaction: autoCompactionOf(values, isEtcd),
+    ...storageLimits,
+    autoCompaction,
     changeLog,
     corruptionChecks: corruptionChecksOf(values),
     messageBytesMax: settings.requestSizeBytesMax + limits.grpcOverheadBytes,

@@ -76,17 +76,18 @@ export async function catchUp(node: MemberNode): Promise<void> {
 
 /**
  * Waits until the timeline is no longer pending. Every member of a new cluster waits here, so the one that leads proposes the
- * record. With --initial-admin, the leader enables authentication first, so that no member ever serves a client without it.
+ * record. With --initial-admin or a password for root, the leader enables authentication first, so that no member ever serves a
+ * client without it.
  */
 async function awaitTimeline(node: MemberNode): Promise<void> {
   const { raft, raftLoop, state, prng, log } = node;
-  const { initialAdmin } = node.settings;
+  const needsAuthentication = (node.settings.initialAdmin ?? node.settings.rootPassword) !== undefined;
   let proposedTerm = 0;
   while (state.timelines.isPending) {
     if (node.isEnded) throw new RequestError("stopped");
     const isNew = state.timelines.stored.pending?.reason === timelineReason.bootstrap;
-    if (raft.isLeader && isNew && initialAdmin !== undefined && !node.authorizer.users.isEnabled) {
-      await tryEnablingAuthentication(node, initialAdmin);
+    if (raft.isLeader && isNew && needsAuthentication && !node.authorizer.users.isEnabled) {
+      await tryEnablingAuthentication(node);
     } else if (raft.isLeader && raft.term !== proposedTerm) {
       const timeMs = node.commitTimeProposer.clusterTimeMs();
       const record = state.timelines.pendingRecord(newTimelineId(prng), timeMs, state.store.currentRevision);
@@ -100,12 +101,18 @@ async function awaitTimeline(node: MemberNode): Promise<void> {
 }
 
 /**
- * Adds the users root and `admin` with the root role and without passwords, and enables authentication. If a change is
- * rejected or lost, this or the next leader repeats the call. The first login with a password adds the key that signs tokens.
+ * Adds root and the user of --initial-admin with the root role, and enables authentication. Only root can have a password.
+ * If a change is rejected or lost, this or the next leader repeats the call. The first login with a password adds the key
+ * that signs tokens.
  */
-async function tryEnablingAuthentication({ proposer, log }: MemberNode, admin: string): Promise<void> {
-  const changes = [ROOT, admin].flatMap((name) => [
-    authChange("userAdd", { name, hasNoPassword: true }),
+async function tryEnablingAuthentication({ proposer, settings, log }: MemberNode): Promise<void> {
+  const { initialAdmin: admin = ROOT, rootPassword } = settings;
+  const passwordHash = rootPassword && (await rootPassword.hash());
+  const changes = [...new Set([ROOT, admin])].flatMap((name) => [
+    authChange(
+      "userAdd",
+      name === ROOT && passwordHash ? { name, passwordHash } : { name, hasNoPassword: true },
+    ),
     authChange("userGrantRole", { name, role: ROOT }),
   ]);
   for (const change of [...changes, authChange("enable")]) {

@@ -26,7 +26,7 @@ const BCRYPT_COST_DEFAULT = 10;
 /** Highest allowed bcrypt cost. Hashing one password takes about five seconds at this cost. */
 const BCRYPT_COST_MAX = 16;
 /** bcrypt ignores everything after the first 72 bytes of a password. */
-const PASSWORD_LENGTH_MAX = 72;
+export const PASSWORD_LENGTH_MAX = 72;
 const SIGN_METHOD = /^(?:(?:RS|PS|ES|HS)(?:256|384|512)|EdDSA)$/;
 const JWT_OPTIONS = ["pub-key", "priv-key", "sign-method", "ttl"];
 const jwtHint =

@@ -20,7 +20,7 @@ export interface ConfigInput {
   /** Flags that were given on the command line, by name without the leading dashes. */
   readonly flags: Readonly<Record<string, string | number | boolean | undefined>>;
   readonly env: Readonly<Record<string, string | undefined>>;
-  /** Returns the contents of the config file. Throws if the file cannot be read. */
+  /** Returns the contents of the config file or a password file. Throws if the file cannot be read. */
   readonly readFile: (path: string) => string;
   /** Whether stderr is a terminal. */
   readonly isTerminal?: boolean;
@@ -38,11 +38,11 @@ export interface ResolvedValues {
 }
 
 /**
- * Matches ETCD_* variables that are not flags but need no warning: etcd's own, and those that Kubernetes sets
- * for a service named etcd.
+ * Matches ETCD_* variables that are not flags but need no warning: etcd's own, those that sections/bitnami.ts
+ * reads, and those that Kubernetes sets for a service named etcd.
  */
 const unrelatedVariable =
-  /^ETCD_(?:VERSION|UNSUPPORTED_ARCH|SERVICE_(?:HOST|PORT(?:_\w+)?)|PORT(?:_\d+_(?:TCP|UDP)(?:_\w+)?)?)$/;
+  /^ETCD_(?:VERSION|UNSUPPORTED_ARCH|ROOT_PASSWORD(?:_FILE)?|START_FROM_SNAPSHOT|DISASTER_RECOVERY|SERVICE_(?:HOST|PORT(?:_\w+)?)|PORT(?:_\d+_(?:TCP|UDP)(?:_\w+)?)?)$/;
 
 /**
  * Resolves the value of each flag. The precedence is: command line, METASTORE_* variable, ETCD_* variable,

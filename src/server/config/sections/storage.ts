@@ -78,6 +78,42 @@ export function dataDirOf(values: FlagValues, name: string): string {
   return `${name}.metastore`;
 }
 
+/** The places in which etcd would keep its data. Both are empty if --data-dir is set. */
+export interface EtcdLocations {
+  /** The default data directories of etcd and of Bitnami's image. */
+  readonly dataDirs: readonly string[];
+  /** Paths that exist in the image only if a volume is mounted there. */
+  readonly volumes: readonly string[];
+}
+
+export function etcdLocationsOf(values: FlagValues, name: string, isInContainer: boolean): EtcdLocations {
+  if (values.isSet(flags.dataDir)) return { dataDirs: [], volumes: [] };
+  return { dataDirs: [`${name}.etcd`, "/bitnami/etcd/data"], volumes: isInContainer ? ["/bitnami"] : [] };
+}
+
+/** Adds a warning for each default that the available memory has lowered. */
+export function warnAboutLoweredDefaults(
+  values: FlagValues,
+  { memory, quotaBytes, cacheSizeBytes }: StorageLimits,
+  compaction: AutoCompaction,
+): void {
+  if (values.get(flags.quotaBackendBytes) === 0 && quotaBytes < limits.quotaBytes) {
+    values.warnings.push(
+      `the default storage quota does not fit in memory, so the quota is ${quotaBytes} bytes. ` +
+        `${memory.adviceFor(limits.quotaBytes)} Alternatively, use --storage rocksdb, or accept this quota with --quota-backend-bytes=${quotaBytes}.` +
+        (compaction.kind === "off"
+          ? " Automatic compaction is off, so the history will fill the quota unless you set --auto-compaction-retention."
+          : ""),
+    );
+  }
+  const isCacheDefault = values.get(flags.engine) === "rocksdb" && !values.isSet(flags.storageCacheBytes);
+  if (isCacheDefault && cacheSizeBytes < values.get(flags.storageCacheBytes)) {
+    values.warnings.push(
+      `the default of --storage-cache-bytes does not fit in memory, so the cache is limited to ${cacheSizeBytes} bytes.`,
+    );
+  }
+}
+
 export function storageLimitsOf(values: FlagValues, available: AvailableMemory): StorageLimits {
   const engine = values.get(flags.engine);
   const memory = memoryBudgetOf(engine, available);

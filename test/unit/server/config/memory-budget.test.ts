@@ -82,6 +82,16 @@ describe("Memory budget", () => {
     assert.deepEqual(enlarged.warnings, []);
   });
 
+  it("warns if the memory lowers a default, and says if compaction is off", () => {
+    const warningsWith = (flags: Record<string, string>) =>
+      configWith(memoryOf(192, 128), flags).warnings.join();
+    assert.match(warningsWith({}), /the quota is 4194304 bytes.*at least \d+ MiB.*--storage rocksdb/);
+    assert.doesNotMatch(warningsWith({}), /compaction/);
+    assert.match(warningsWith({ "auto-compaction-retention": "0" }), /compaction is off/);
+    assert.match(warningsWith({ storage: "rocksdb" }), /^the default of --storage-cache-bytes/);
+    assert.equal(warningsWith({ "quota-backend-bytes": "4194304" }), "");
+  });
+
   it("limits the stored data even with --quota-backend-bytes=-1, unless the storage engine is RocksDB", () => {
     const flags = { "quota-backend-bytes": "-1" };
     const capped = configWith(memoryOf(2_048, 256), flags);

@@ -23,6 +23,16 @@ describe("A member with --initial-admin", () => {
     });
   }
 
+  it("gives only root a password if one is set too", async () => {
+    const rootPassword = { source: "", hash: async () => "the hash", matches: async () => true };
+    await fixture.start({ settings: { initialAdmin: "admin", rootPassword } });
+    const { users } = fixture.node.authorizer;
+    assert.deepEqual(
+      [users.user("root")?.passwordHash, users.user("admin")?.hasNoPassword],
+      ["the hash", true],
+    );
+  });
+
   it("leaves authentication disabled after a restart, if an operator has disabled it", async () => {
     await fixture.start({ settings: { initialAdmin: "admin" } });
     const change = authChange("disable");
