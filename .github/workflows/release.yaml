@@ -75,9 +75,7 @@ jobs:
       - name: Build the image
         run: >-
           docker build --file deploy/docker/Dockerfile --tag "metastore:$ARCH"
-          --label "org.opencontainers.image.source=$GITHUB_SERVER_URL/$GITHUB_REPOSITORY"
-          --label "org.opencontainers.image.revision=$GITHUB_SHA"
-          --label "org.opencontainers.image.version=${GITHUB_REF_NAME#v}" .
+          --build-arg "SOURCE=$GITHUB_SERVER_URL/$GITHUB_REPOSITORY" --build-arg "REVISION=$GITHUB_SHA" .
       - name: Check that the image becomes healthy with RocksDB
         run: |
           docker run --detach --name member --read-only "metastore:$ARCH" --storage rocksdb

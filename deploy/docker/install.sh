@@ -15,9 +15,12 @@ npm query '#rocksdb-native, #rocksdb-native *' |
   xargs cp -r --parents -t "$package"
 # The packages contain binaries for every platform. Keep only those for this one.
 find "$package/node_modules" -path '*/prebuilds/*' -prune ! -name "linux-$(node -p process.arch)" -exec rm -r {} +
+# These binaries are for the Bare runtime.
+find "$package/node_modules" -name '*.bare' -delete
 
 ln -s ../lib/node_modules/metastore-kv/bin/run.js "$prefix/bin/metastore"
 ln -s ../lib/node_modules/metastore-kv/bin/run.js "$prefix/bin/etcd"
+install deploy/docker/etcdctl.sh "$prefix/bin/etcdctl"
 install deploy/docker/entrypoint.sh "$prefix/bin/metastore-entrypoint"
 install deploy/docker/healthcheck.sh "$prefix/bin/metastore-healthcheck"
 

@@ -8,13 +8,15 @@ const read = (...path) => readFileSync(join(...path), "utf8");
 const filesIn = (folder) =>
   readdirSync(folder, { recursive: true }).map((path) => path.replaceAll("\\", "/"));
 
-/** Checks that the lockfile, the changelog and the Helm chart have the version of package.json. */
+/** Checks that the lockfile, the changelog, the image and the Helm chart have the version of package.json. */
 export function checkVersions(repository, version) {
   const chart = read(repository, "deploy/kubernetes/Chart.yaml");
+  const dockerfile = read(repository, "deploy/docker/Dockerfile");
   const found = {
     "package-lock.json": JSON.parse(read(repository, "package-lock.json")).version,
     "the first section of CHANGELOG.md": /^## (\S+)/m.exec(read(repository, "CHANGELOG.md"))?.[1],
     "the chart's version": /^version: "?([^"\s]+)/m.exec(chart)?.[1],
+    "the Dockerfile's VERSION": /^ARG VERSION=(\S+)/m.exec(dockerfile)?.[1],
     "the chart's appVersion": /^appVersion: "?([^"\s]+)/m.exec(chart)?.[1],
   };
   for (const [place, other] of Object.entries(found)) {

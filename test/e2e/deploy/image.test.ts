@@ -1,6 +1,6 @@
 /** Tests the container image and the Compose file of deploy/docker. */
 import assert from "node:assert/strict";
-import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parse } from "yaml";
@@ -11,6 +11,7 @@ import { Network } from "./network.ts";
 import { missingPrograms, run, waitUntil } from "./tools.ts";
 
 const MIB = 2 ** 20;
+const TIMEOUT = "--command-timeout=30s";
 const VOLUME = "/var/lib/metastore";
 
 interface ComposeService {
@@ -70,22 +71,31 @@ describe("The container image, run as user 54321 with a read-only root file syst
     for (const container of containers) await container.stop("KILL");
     if (this.currentTest?.state === "failed") for (const { output } of containers) console.log(output);
     await network.close();
+    // runc leaves the mount points that it has created in the image.
+    rmSync(join(image.root, "bitnami"), { recursive: true, force: true });
     rmSync(folder, { recursive: true });
   });
 
   /** Creates a host and a volume. Returns a function that starts a container with them, as `docker run` would. */
-  async function prepare(name: string, args: string[], options: Partial<ContainerOptions> = {}) {
-    const host = await network.add(name);
+  async function prepare(
+    name: string,
+    args: string[],
+    options: Partial<ContainerOptions> = {},
+    family: 4 | 6 = 4,
+  ) {
+    const host = await network.add(name, family);
     // Like Docker, initialize the volume with the permissions that the directory has in the image.
     await run("cp", "-a", join(image.root, VOLUME), join(folder, name));
     const command = [...image.config.Entrypoint, ...(args.length > 0 ? args : (image.config.Cmd ?? []))];
     const mounts = [{ source: join(folder, name), destination: VOLUME }];
-    const start = (): Container => {
+    const start = (changes: Partial<ContainerOptions> = {}): Container => {
       const defaults = { env: {}, uid: 54_321, memoryBytes: 256 * MIB };
-      containers.push(new Container({ image, network, host, command, mounts, ...defaults, ...options }));
+      containers.push(
+        new Container({ image, network, host, command, mounts, ...defaults, ...options, ...changes }),
+      );
       return containers.at(-1)!;
     };
-    return { start, address: host.address };
+    return { start, address: host.address, mounts };
   }
 
   const checkHealth = (container: Container) => container.exec(...image.config.Healthcheck.Test.slice(1));
@@ -162,6 +172,122 @@ describe("The container image, run as user 54321 with a read-only root file syst
       container.exec("env", "HEALTHCHECK_HOST=127.0.0.1", "metastore-healthcheck").then(() => true),
     );
     await assert.rejects(checkHealth(container), new RegExp(`no member listens on port 2379 of ${address}`));
+  });
+
+  it("forms a cluster with its default listen addresses on an IPv6-only network, and passes the probes", async () => {
+    const names = ["n1", "n2", "n3"];
+    const members = [];
+    for (const name of names) {
+      const flags = [
+        `--name=${name}`,
+        `--initial-cluster=${names.map((each) => `${each}=http://${each}:2380`).join()}`,
+        `--initial-advertise-peer-urls=http://${name}:2380`,
+        `--advertise-client-urls=http://${name}:2379`,
+        // The chart's probes use this address.
+        "--listen-metrics-urls=http://0.0.0.0:2381",
+      ];
+      members.push(await prepare(name, flags, { memoryBytes: 512 * MIB }, 6));
+    }
+    const started = members.map(({ start }) => start());
+    for (const container of started) await healthy(container);
+    const first = started[0]!;
+    assert.equal((await first.exec("hostname", "--all-ip-addresses")).trim(), members[0]!.address);
+    const probes = members.flatMap(({ address }) =>
+      ["livez", "readyz"].map((path) => `http://[${address}]:2381/${path}`),
+    );
+    const script =
+      "for (const url of process.argv.slice(1)) fetch(url).then(({ status }) => console.log(String(status)))";
+    assert.equal(await first.exec("node", "-e", script, ...probes), "200\n".repeat(probes.length));
+    await first.exec(
+      "etcdctl",
+      "--endpoints=http://localhost:2379",
+      "endpoint",
+      "health",
+      "--cluster",
+      TIMEOUT,
+    );
+  });
+
+  it("runs the commands that need temporary files, saved state or contexts", async () => {
+    const container = await healthy((await prepare("member", [], { memoryBytes: 1_024 * MIB })).start());
+    const script = `set -euo pipefail
+      export METASTORE_TIMEOUT=30s
+      metastore context add local --endpoints 127.0.0.1:2379
+      node -e 'for (let i = 0; i < 12; i++) console.log("K" + i + "=" + "x".repeat(1e6))' > large.env
+      metastore import large.env --format env --yes
+      metastore archive keygen key.txt > key.pub
+      metastore snapshot save backup.age --encrypt-to "$(cat key.pub)"
+      metastore snapshot restore - --identity key.txt --data-dir restored < backup.age
+      metastore archive run archive --plaintext &
+      until metastore archive verify archive; do kill -0 $!; sleep 1; done
+      kill $!`;
+    await container.exec("bash", "-c", script);
+  });
+
+  it("has the standard labels, and neither npm nor binaries for other runtimes", async () => {
+    const label = (name: string) => image.config.Labels[`org.opencontainers.image.${name}`];
+    assert.equal(label("version"), JSON.parse(readFileSync("package.json", "utf8")).version);
+    for (const name of ["source", "revision"]) assert.notEqual(label(name), undefined);
+    const unwanted = ["-name", "npm", "-o", "-name", "npx", "-o", "-name", "*.bare"];
+    assert.equal(await run("find", join(image.root, "usr/local"), ...unwanted), "");
+  });
+
+  it("starts on the data and the audit log of another user, if its group can write them", async () => {
+    const { start, mounts } = await prepare("member", ["--audit-log=audit.log"]);
+    await (await healthy(start())).stop("TERM");
+    await run("chgrp", "-R", "54322", mounts[0]!.source);
+    await run("chmod", "-R", "g+rwX,-t", mounts[0]!.source);
+    const { output } = await healthy(start({ uid: 54_322 }));
+    assert.match(output, /cannot restrict the permissions of the audit log/);
+    assert.match(output, /its permissions cannot be restricted/);
+  });
+
+  it("does not start empty with the volume of Bitnami's image", async () => {
+    const { start, mounts } = await prepare("member", []);
+    const source = mkdtempSync(join(folder, "bitnami-"));
+    await run("chmod", "755", source);
+    for (const message of [
+      /a volume is mounted under \/bitnami/,
+      /etcd would use the data in \/bitnami\/etcd\/data/,
+    ]) {
+      const container = start({ mounts: [...mounts, { source, destination: "/bitnami/etcd" }] });
+      assert.equal(await container.exited, 2);
+      assert.match(container.output, message);
+      await run("mkdir", "-p", "-m", "700", join(source, "data"));
+    }
+  });
+
+  it("requires root's password with the Compose file of the migration guide, and passes its etcdctl health check", async function () {
+    skipIf(this, missingPrograms("docker-compose"));
+    const guide = readFileSync("docs/operations/migrate-from-etcd.md", "utf8");
+    const file = join(folder, "compose.yaml");
+    writeFileSync(file, /```yaml\n(.*?)```/s.exec(guide)![1]!);
+    const config = await run(
+      "env",
+      "ETCD_ROOT_PASSWORD=secret",
+      "docker-compose",
+      `--file=${file}`,
+      "config",
+      "--format=json",
+    );
+    const { environment, healthcheck, volumes } = JSON.parse(config).services.etcd;
+    assert.equal(volumes[0].target, VOLUME);
+    const { start, address } = await prepare("etcd", [], { env: environment, memoryBytes: 512 * MIB });
+    const container = await healthy(start());
+    // The output of "config" is a Compose file again, so it still escapes the dollar sign.
+    await container.exec("sh", "-c", `${healthcheck.test[1].replaceAll("$$", "$")} ${TIMEOUT}`);
+    const check = [
+      "etcdctl",
+      "endpoint",
+      "health",
+      "--dial-timeout=3s",
+      TIMEOUT,
+      "--user=root",
+      "--password",
+    ];
+    await container.exec(...check, "secret");
+    await assert.rejects(container.exec(...check, "wrong"), /authentication failed/);
+    assert.equal((await fetch(`http://${address}:2379/v1/keys/a`)).status, 401);
   });
 
   it("forms a cluster from the members of the Compose file, which are unhealthy without a quorum", async function () {

@@ -22,6 +22,7 @@ export interface Image {
   readonly config: {
     readonly User: string;
     readonly Env: readonly string[];
+    readonly Labels: Readonly<Record<string, string>>;
     readonly WorkingDir: string;
     readonly Entrypoint: readonly string[];
     readonly Cmd: readonly string[] | null;
@@ -86,7 +87,9 @@ async function createBaseImage(): Promise<string> {
 
 /** Builds the image, unless an earlier run has built it from the same sources. */
 export async function buildImage(): Promise<Image> {
-  const inputs = ["Dockerfile", "install.sh", "entrypoint.sh", "healthcheck.sh"].map(readDockerFile);
+  const inputs = ["Dockerfile", "install.sh", "entrypoint.sh", "healthcheck.sh", "etcdctl.sh"].map(
+    readDockerFile,
+  );
   const hash = createHash("sha256").update([hashSources(repositoryRoot), givenBase, ...inputs].join());
   const record = join(cache, `${hash.digest("hex")}.json`);
   if (existsSync(record)) {

@@ -12,7 +12,7 @@ export interface Host {
 
 export class Network {
   readonly hostsFile: string;
-  /** The addresses come from the range that RFC 2544 reserves for tests. */
+  /** The addresses come from the ranges that RFC 2544 and RFC 5180 reserve for tests. */
   readonly #subnet = `198.18.${process.pid % 256}`;
   readonly #bridge = `ms${process.pid}`;
   readonly #hosts = new Map<string, Host>();
@@ -36,16 +36,20 @@ export class Network {
     await run("ip", "address", "add", `${this.gateway}/24`, "dev", this.#bridge);
   }
 
-  /** Adds a host. As in Kubernetes, a name that is added again gets a new address. */
-  async add(name: string): Promise<Host> {
+  /**
+   * Adds a host with one address, so that it reaches only the hosts of the same family. As in Kubernetes, a name that is
+   * added again gets a new address.
+   */
+  async add(name: string, family: 4 | 6 = 4): Promise<Host> {
     const number = ++this.#lastNumber;
-    const host = { address: `${this.#subnet}.${number}`, namespace: `${this.#bridge}-${number}` };
-    const { address, namespace } = host;
+    const address = family === 4 ? `${this.#subnet}.${number}` : `2001:2::${number}`;
+    const namespace = `${this.#bridge}-${number}`;
+    const host = { address, namespace };
     await run("ip", "netns", "add", namespace);
     this.#hosts.set(name, host);
     for (const command of [
       `link add ${namespace} up master ${this.#bridge} type veth peer name eth0 netns ${namespace}`,
-      `-n ${namespace} address add ${address}/24 dev eth0`,
+      `-n ${namespace} address add ${address}${family === 4 ? "/24" : "/64 nodad"} dev eth0`,
       `-n ${namespace} link set eth0 up`,
       `-n ${namespace} link set lo up`,
     ])
@@ -71,6 +75,7 @@ export class Network {
   #writeHostsFile(): void {
     const lines = [
       "127.0.0.1 localhost",
+      "::1 localhost",
       ...this.#gatewayNames.map((name) => `${this.gateway} ${name}`),
       ...[...this.#hosts].map(([name, { address }]) => `${address} ${name}`),
     ];
