@@ -479,3 +479,12 @@ function refill(): void {
     refilling = setTimeout(refill, REFILL_MS).unref();
   }
 }
+
+/** Returns the text of a file in /proc or /sys, or an empty string if it cannot be read. */
+export function readKernelFile(path: string): string {
+  try {
+    return nodeFs.readFileSync(path, "utf8");
+  } catch {
+    return "";
+  }
+}

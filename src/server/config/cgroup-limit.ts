@@ -3,11 +3,11 @@
  * but the limit of a systemd slice or of an ECS task is set on a parent.
  */
 
-import { readFileSync } from "node:fs";
 import { posix } from "node:path";
+import { readKernelFile } from "../../lib/fs/fs.ts";
 
 /** Returns the lowest memory limit of this process's cgroup and its visible ancestors, in bytes, or infinity. */
-export function cgroupLimitBytes(read: (path: string) => string = readIfPresent): number {
+export function cgroupLimitBytes(read: (path: string) => string = readKernelFile): number {
   const groups = read("/proc/self/cgroup");
   const v1 = /^\d+:(?:[^:]*,)?memory(?:,[^:]*)?:(.*)$/m.exec(groups)?.[1];
   const v2 = /^0::(.*)$/m.exec(groups)?.[1];
@@ -30,12 +30,4 @@ export function cgroupLimitBytes(read: (path: string) => string = readIfPresent)
 function directoriesOf(root: string, group: string | undefined): string[] {
   const names = group?.split("/") ?? [];
   return names.map((_, i) => posix.join(root, ...names.slice(0, i + 1)));
-}
-
-function readIfPresent(path: string): string {
-  try {
-    return readFileSync(path, "utf8");
-  } catch {
-    return "";
-  }
 }
