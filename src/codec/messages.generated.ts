@@ -631,6 +631,8 @@ export type FollowResponse =
       readonly sizeBytes: number;
       /** The timeline that the base and all later entries of this stream belong to. */
       readonly timeline: TimelineRecord;
+      /** See TimelineState.secret. */
+      readonly timelineSecret: string;
     }
   | {
       readonly kind: "baseData";
@@ -694,9 +696,12 @@ export interface BaseStart {
   readonly sizeBytes: number;
   /** The timeline that the base and all later entries of this stream belong to. */
   readonly timeline: TimelineRecord;
+  /** See TimelineState.secret. */
+  readonly timelineSecret: string;
 }
 
 export function writeBaseStart(writer: Writer, message: BaseStart): void {
+  writer.text(58, message.timelineSecret);
   writer.message(50, message.timeline, writeTimelineRecord);
   writer.int64(40, message.sizeBytes);
   writer.int64(32, message.timeMs);
@@ -712,6 +717,7 @@ export function readBaseStart(reader: Reader): BaseStart {
   let timeMs = 0;
   let sizeBytes = 0;
   let timeline: TimelineRecord | undefined;
+  let timelineSecret = "";
   while (reader.hasMore) {
     const tag = reader.tag();
     if (tag === 8) clusterId = reader.bigUint64();
@@ -720,6 +726,7 @@ export function readBaseStart(reader: Reader): BaseStart {
     else if (tag === 32) timeMs = reader.int64();
     else if (tag === 40) sizeBytes = reader.uint64();
     else if (tag === 50) timeline = reader.message(readTimelineRecord);
+    else if (tag === 58) timelineSecret = reader.text();
     else reader.skip(tag);
   }
   return {
@@ -728,7 +735,16 @@ export function readBaseStart(reader: Reader): BaseStart {
     revision,
     timeMs,
     sizeBytes,
-    timeline: timeline ?? { id: "", reason: "", timeMs: 0, firstRevision: 0, parentId: "", forkRevision: 0 },
+    timeline: timeline ?? {
+      id: "",
+      reason: "",
+      timeMs: 0,
+      firstRevision: 0,
+      parentId: "",
+      forkRevision: 0,
+      secret: "",
+    },
+    timelineSecret,
   };
 }
 
@@ -1056,9 +1072,12 @@ export interface TimelineRecord {
   readonly parentId: string;
   /** The revision up to which this timeline is known to contain its parent's changes, or 0 after a bootstrap. */
   readonly forkRevision: number;
+  /** The value for TimelineState.secret. It is set only in the command that ends a pending timeline. */
+  readonly secret?: string;
 }
 
 export function writeTimelineRecord(writer: Writer, message: TimelineRecord): void {
+  writer.text(58, message.secret ?? "");
   writer.int64(48, message.forkRevision);
   writer.text(42, message.parentId);
   writer.int64(32, message.firstRevision);
@@ -1074,6 +1093,7 @@ export function readTimelineRecord(reader: Reader): TimelineRecord {
   let firstRevision = 0;
   let parentId = "";
   let forkRevision = 0;
+  let secret = "";
   while (reader.hasMore) {
     const tag = reader.tag();
     if (tag === 10) id = reader.text();
@@ -1082,9 +1102,12 @@ export function readTimelineRecord(reader: Reader): TimelineRecord {
     else if (tag === 32) firstRevision = reader.int64();
     else if (tag === 42) parentId = reader.text();
     else if (tag === 48) forkRevision = reader.int64();
+    else if (tag === 58) secret = reader.text();
     else throw new UnknownFieldError("a timeline", tag >>> 3);
   }
-  return { id, reason, timeMs, firstRevision, parentId, forkRevision };
+  return secret === ""
+    ? { id, reason, timeMs, firstRevision, parentId, forkRevision }
+    : { id, reason, timeMs, firstRevision, parentId, forkRevision, secret };
 }
 
 export const encodeTimelineRecord = /* @__PURE__ */ encoder(writeTimelineRecord);
@@ -3578,9 +3601,12 @@ export interface TimelineState {
   readonly pending: PendingTimeline | undefined;
   /** The ID of the timeline that began this Raft log. Empty while that timeline is pending. */
   readonly fingerprint: string;
+  /** A random value that only members and archivers know. With it, an archiver can extend the chain of another. */
+  readonly secret?: string;
 }
 
 export function writeTimelineState(writer: Writer, message: TimelineState): void {
+  writer.text(34, message.secret ?? "");
   writer.text(26, message.fingerprint);
   writer.message(18, message.pending, writePendingTimeline);
   writer.messages(10, message.records, writeTimelineRecord);
@@ -3590,14 +3616,16 @@ export function readTimelineState(reader: Reader): TimelineState {
   const records: TimelineRecord[] = [];
   let pending: PendingTimeline | undefined;
   let fingerprint = "";
+  let secret = "";
   while (reader.hasMore) {
     const tag = reader.tag();
     if (tag === 10) records.push(reader.message(readTimelineRecord));
     else if (tag === 18) pending = reader.message(readPendingTimeline);
     else if (tag === 26) fingerprint = reader.text();
+    else if (tag === 34) secret = reader.text();
     else reader.skip(tag);
   }
-  return { records, pending, fingerprint };
+  return secret === "" ? { records, pending, fingerprint } : { records, pending, fingerprint, secret };
 }
 
 export const encodeTimelineState = /* @__PURE__ */ encoder(writeTimelineState);

@@ -2,6 +2,7 @@
 
 import type { Member } from "../../codec/index.ts";
 import type { Logger } from "../../lib/logger.ts";
+import { secretBytes } from "../../lib/secure-random.ts";
 import { createStatusReport, ETCD_API_VERSION } from "../api/index.ts";
 import { MemberNode, unknownIdentityInfo } from "../node/index.ts";
 import { createPeerNetwork, createRejoinClient, PeerMetrics, type SocketPeerNetwork } from "../peer/index.ts";
@@ -94,6 +95,7 @@ export function createNode(
     {
       clock,
       prng,
+      timelineSecret: secretBytes(16).toString("hex"),
       log: log.forModule("node"),
       raftLog: config.log.format === "console" ? demoteInfoToDebug(log.forModule("raft")) : undefined,
       network,

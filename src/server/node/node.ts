@@ -82,6 +82,7 @@ export class MemberNode {
 
   readonly clock: Clock;
   readonly prng: Prng;
+  readonly timelineSecret: string;
   readonly log: Logger;
   readonly network: PeerNetwork;
   readonly watchHub: WatchHub;
@@ -159,6 +160,7 @@ export class MemberNode {
     this.requestTimeoutMs = 5_000 + 2 * settings.electionTimeoutMs;
     this.clock = environment.clock;
     this.prng = environment.prng;
+    this.timelineSecret = environment.timelineSecret ?? "";
     this.log = environment.log;
     this.network = environment.network;
     this.watchHub = environment.watchHub;

@@ -90,7 +90,8 @@ async function awaitTimeline(node: MemberNode): Promise<void> {
     } else if (raft.isLeader && raft.term !== proposedTerm) {
       const timeMs = node.commitTimeProposer.clusterTimeMs();
       const record = state.timelines.pendingRecord(newTimelineId(prng), timeMs, state.store.currentRevision);
-      if (raft.propose(encodeCommand(noCommandId, { kind: "beginTimeline", record })))
+      const secret = node.timelineSecret;
+      if (raft.propose(encodeCommand(noCommandId, { kind: "beginTimeline", record: { ...record, secret } })))
         proposedTerm = raft.term;
       raftLoop.wake();
       if (record.firstRevision > state.store.currentRevision) warnIfClockIsUnusable(log, record, timeMs);

@@ -32,6 +32,8 @@ export interface NodeSettings extends Config {
 export interface NodeEnvironment {
   readonly clock: Clock;
   readonly prng: Prng;
+  /** The secret for a timeline that this member begins. A simulation has none, so that it stays deterministic. */
+  readonly timelineSecret?: string;
   readonly log: Logger;
   /** The logger for Raft's own messages, such as the steps of an election. Defaults to `log`. */
   readonly raftLog?: Logger | undefined;

@@ -35,6 +35,11 @@ export class Timelines {
     return this.#state.fingerprint;
   }
 
+  /** A random value with which an archiver proves that it has read this cluster's log. A forced recovery keeps it. */
+  get secret(): string {
+    return this.#state.secret ?? "";
+  }
+
   /** Returns the record that ends the pending state. `revision` is the store's current revision. */
   pendingRecord(id: string, timeMs: number, revision: number): TimelineRecord {
     const { reason, forkRevision, revisionKnown } = this.#state.pending!;
@@ -66,10 +71,18 @@ export class Timelines {
   }
 
   /** Makes `record` the current timeline. Returns false for the record of a later leader that found the timeline still pending. */
-  begin(record: TimelineRecord): boolean {
+  begin({
+    secret = this.#state.secret,
+    ...record
+  }: TimelineRecord & { readonly secret?: string | undefined }): boolean {
     if (!this.isPending && record.reason !== timelineReason.forced) return false;
     const records = [record, ...this.records].slice(0, limits.timelineRecordsMax);
-    this.#state = { records, pending: undefined, fingerprint: this.fingerprint || record.id };
+    this.#state = {
+      records,
+      pending: undefined,
+      fingerprint: this.fingerprint || record.id,
+      ...(secret && { secret }),
+    };
     return true;
   }
 

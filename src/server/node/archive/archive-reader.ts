@@ -176,6 +176,7 @@ export class ArchiveReader {
       timeMs: commitTimeProposer.clusterTimeMs(),
       sizeBytes: state.sizeBytes,
       timeline: state.timelines.records[0]!,
+      timelineSecret: state.timelines.secret,
     };
     return {
       start,

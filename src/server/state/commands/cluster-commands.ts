@@ -116,5 +116,5 @@ export const beginTimeline: CommandSpec<"beginTimeline", undefined> = {
     if (record.reason === timelineReason.restore) state.forget(store.compactRevision, record.timeMs);
     return undefined;
   },
-  describe: ({ record }) => ({ ...record }),
+  describe: ({ record: { secret: _, ...record } }) => record,
 };

@@ -83,6 +83,7 @@ const ownCommands: fc.Arbitrary<Sample>[] = [
         firstRevision: revision,
         parentId: "a",
         forkRevision: 3,
+        secret: "s",
       },
     },
     wire: {
@@ -93,6 +94,7 @@ const ownCommands: fc.Arbitrary<Sample>[] = [
         first_revision: String(revision),
         parent_id: "a",
         fork_revision: "3",
+        secret: "s",
       },
     },
   })),

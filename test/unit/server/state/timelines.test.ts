@@ -32,6 +32,15 @@ describe("The replicated record of timelines", () => {
     assert.deepEqual(state.timelines.records, records.slice(0, 1));
   });
 
+  it("keeps the secret out of its records, and through a forced recovery", () => {
+    const state = createState();
+    const record = { ...state.timelines.pendingRecord(idOf(1), NOW_MS, 1), secret: "random" };
+    begin(state, record);
+    force(state, 2, NOW_MS);
+    assert.equal(state.timelines.secret, "random");
+    assert.doesNotMatch(JSON.stringify(state.timelines.records), /random/);
+  });
+
   it("jumps to the clock's revision and compacts when a restored cluster begins its timeline", () => {
     const state = createState();
     const pending = { reason: timelineReason.restore, forkRevision: 1, revisionKnown: 1 };
