@@ -9,7 +9,7 @@ import { StorageFailure, UsageError } from "../../lib/errors.ts";
 import { createDirectoryDurably } from "../../lib/fs/file-operations.ts";
 import { DirectoryLocked, errorCode, type Fs, type FsLock } from "../../lib/fs/fs.ts";
 import { hexId } from "../../lib/text/format.ts";
-import { type DataEnd, findDiscontinuity, type TimelinePoint } from "../../lib/timeline.ts";
+import { type DataEnd, findDiscontinuity, type TimelinePoint, timelineStartMs } from "../../lib/timeline.ts";
 import { BackupFile } from "./backup-file.ts";
 import { BackupReader, type BackupReport } from "./reader.ts";
 import { cannotCreate, saveBackup, saveValidated } from "./save.ts";
@@ -133,9 +133,9 @@ export async function uploadAndRotate(
 /**
  * Returns the backup that was saved last among `paths`, the files of `directory`. A recovery raises the revision. An earlier backup with
  * a higher revision therefore shows that the cluster was wiped, that a member lagged or that a recovery was abandoned, and the choice is
- * then left to the operator.
+ * then left to the operator. So it is if an earlier timeline was saved after the newest had begun, because the newest may be a copy.
  *
- * @throws UsageError if there is no backup with a generated name, or if another one has a higher revision than the newest.
+ * @throws UsageError if there is no backup with a generated name, or if the choice is left to the operator.
  */
 export async function newestBackup(fs: Fs, directory: string, paths: readonly string[]): Promise<string> {
   const backups = backupsAmong(paths);
@@ -148,13 +148,23 @@ export async function newestBackup(fs: Fs, directory: string, paths: readonly st
   const readable = [];
   for (const path of backups.toReversed()) {
     const at = await positionOf(fs, path).catch(() => undefined);
-    if (at !== undefined) readable.push({ path, revision: at.revision });
+    if (at !== undefined) readable.push({ path, ...at });
     // The restore reports it if the last backup is unreadable.
     else if (readable.length === 0) return path;
   }
   const newest = readable[0]!;
   const ahead = readable.find(({ revision }) => revision > newest.revision);
-  if (ahead === undefined) return newest.path;
+  if (ahead === undefined) {
+    const { timeMs: startMs = Number.POSITIVE_INFINITY } = newest.timelines[0] ?? {};
+    const original = readable.find(
+      (other) => timelineStartMs(other) < startMs && (other.timeMs ?? 0) > startMs,
+    );
+    if (original === undefined) return newest.path;
+    throw new UsageError(
+      `the newest snapshot, ${newest.path}, is from a timeline that began before ${original.path} was saved from an earlier one`,
+      'The newest one may be from a copy of the cluster, such as a drill. Compare them with "metastore snapshot ls", and pass the file to restore.',
+    );
+  }
   throw new UsageError(
     `the newest snapshot, ${newest.path}, has revision ${newest.revision}, but the earlier ${ahead.path} has revision ${ahead.revision}`,
     'The newest one may be from a cluster that had lost its data, or that a recovery has replaced. Compare them with "metastore snapshot ls", and pass the file to restore.',

@@ -285,6 +285,13 @@ describe("Choosing the backup to restore from a directory (newestBackup)", () =>
     await assert.rejects(newestBackup(fs, directory, paths), /000004\S+ has revision 950, but .*000003/);
   });
 
+  it("rejects the choice only if an earlier timeline was saved after the newest had begun", async () => {
+    const copyFrom = (startMs: number) => urlOf(2, 1e12, 2).replace("-2.snap", `-${startMs}.snap`);
+    const [before, after] = [copyFrom(now.getTime() - 60_000), copyFrom(now.getTime() + 60_000)];
+    await assert.rejects(newestBackup(fs, directory, [urlOf(1, 900), before]), /began before \S+000001/);
+    assert.equal(await newestBackup(fs, directory, [urlOf(1, 900), after]), after);
+  });
+
   it("does not fall back to an earlier backup if the newest is unreadable", async () => {
     assert.equal(await newestBackup(fs, directory, [urlOf(1, 900), pathOf(2)]), pathOf(2));
   });
