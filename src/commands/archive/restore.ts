@@ -11,10 +11,12 @@ import type { ReplayPoint } from "../../server/index.ts";
 import {
   chainSource,
   chooseChain,
+  findTimeline,
   highestRevision,
   newerDataWarnings,
   pointText,
   readCatalog,
+  spoolWarning,
   type Target,
 } from "../../tools/archive/index.ts";
 import { identitiesOf, identityFlags, openStore } from "../../tools/archive/store/index.ts";
@@ -61,7 +63,7 @@ interface Replayed<Stored> {
 export default class ArchiveRestore extends BaseCommand {
   static override summary = "Restore a point of an archive to a snapshot file or a data directory.";
   static override description =
-    `With --output, the result is an ordinary snapshot with keys, history, leases, users and quotas. Start a cluster from it with snapshot restore, or read keys from it with export --snapshot. Without --at or --rev, the latest point of the newest timeline is restored. A warning names any newer data in the archive.
+    `With --output, the result is an ordinary snapshot with keys, history, leases, users and quotas. Start a cluster from it with snapshot restore, or read keys from it with export --snapshot. Without --at or --rev, the latest point of the newest timeline is restored. If another timeline was in use at the same time, you must choose with --chain. A warning names any newer data in the archive, or in the archiver's spool on this host.
 
 With --data-dir, the result is the data directory of a new cluster with one member, which others can join with serve --rejoin. The member flags and their environment variables are those of serve. When the member starts, its revision jumps past every earlier one, as described in snapshot restore. Temporary files are written to TMPDIR. If the restore is interrupted, run it again before you start the member.
 
@@ -211,6 +213,10 @@ The file appears only once it is complete, verified and synced to disk; an exist
     this.#restoring = replaying.catch(() => undefined);
     const { point, stored } = await replaying.finally(() => out.progress(undefined));
     for (const warning of newerDataWarnings(catalog, chain, point)) out.notice(`warning: ${warning}`);
+    const { spoolPath } = source.manifest();
+    const spooled =
+      spoolPath && (await spoolWarning(new NodeFs(), spoolPath, findTimeline(catalog, chain.timeline.id)!));
+    if (spooled) out.notice(`warning: ${spooled}`);
     return { chain: chain.id, point, revisionKnown, stored };
   }
 

@@ -27,7 +27,9 @@ export default class ArchiveRun extends ConnectedCommand {
   static override description =
     `Stores a base, which is a snapshot of the cluster, and then the writes that follow it. A base and its writes are called a chain. The user needs the root role. List all members in --endpoints, so that the archiver can move to another. For S3, set the usual AWS_* variables.
 
-While the cluster or the destination is unreachable, the archiver keeps trying. Encrypted segments wait in the spool, which also lets a restarted archiver continue its chain. If the members no longer have the writes that it missed, it starts a new chain, and the archive has a gap. After a restore or a forced recovery, it archives the new timeline under the same URL. SIGTERM uploads what is left; if that fails, the exit code is 4.
+While the cluster or the destination is unreachable, the archiver keeps trying. Encrypted segments wait in the spool, which also lets a restarted archiver continue its chain. An archiver without that spool starts a new chain, and fetches the writes since the archive's end. The archive has a gap only if the members no longer have them. SIGTERM uploads what is left; if that fails, the exit code is 4.
+
+After a restore or a forced recovery, it archives the new timeline under the same URL. It exits with code 6 if the archive belongs to another cluster: if this cluster is a copy whose original has archived there since the copy began, or if it was created empty and the archive has data.
 
 The log goes to stderr, as JSON with --json.`;
   static override examples = [
@@ -73,7 +75,7 @@ The log goes to stderr, as JSON with --json.`;
     const location = parseLocation(args.url);
     const store = await openStore(location, { access: "write", retryDelaysMs: [] });
     const destination = location.bucket === undefined ? resolve(location.path) : store.url;
-    const spoolPath = flags.spool ?? defaultSpoolPath(destination);
+    const spoolPath = resolve(flags.spool ?? defaultSpoolPath(destination));
     const clock = new SystemClock();
     const format = this.outputFor(flags).isJson ? "json" : "console";
     const level = flags.quiet ? "warn" : "info";

@@ -46,12 +46,14 @@ More than 64 MiB of data is replayed in a temporary directory in TMPDIR if Rocks
     const { client, timeoutMs } = await this.connect(flags);
     // This call needs the root role and reads little, so that a missing permission is reported before the replay.
     await client.auth.roleList({ signal });
+    const { timelineId } = (await client.kv.range("\0", { signal })).header;
     const onProgress = byteProgress(out, "replaying");
     const scratch = { clock: new SystemClock(), scratchParent: tmpdir(), signal };
     signal.throwIfAborted();
     const verifying = verifyArchive({
       store,
       signal,
+      timelineId,
       replay: ({ chain, target }, use) => {
         const source = chainSource({ store, chain, identities, signal, onProgress });
         return server.replayArchive({ ...scratch, source, target }, use);

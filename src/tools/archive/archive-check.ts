@@ -1,10 +1,19 @@
 /** The check of `metastore doctor` that an archive is readable, intact and fresh, and belongs to the cluster. */
 
 import { StorageFailure, UsageError } from "../../lib/errors.ts";
+import { countText } from "../../lib/text/format.ts";
 import { describeTimeline, type TimelineRecord } from "../../lib/timeline.ts";
 import type { ArchiveLocation } from "../cli/contexts/selection.ts";
 import type { CommandLines, Finding, Outcome } from "../doctor/index.ts";
-import { type Catalog, newestPoint, readCatalog } from "./catalog.ts";
+import {
+  type Catalog,
+  concurrentWith,
+  findTimeline,
+  foldersOf,
+  gapsOf,
+  newestPoint,
+  readCatalog,
+} from "./catalog.ts";
 import { pointText } from "./choose-chain.ts";
 import { openObject } from "./format.ts";
 import { identitiesOf, type ObjectStore, ObjectStoreError, openStore } from "./store/index.ts";
@@ -85,11 +94,29 @@ function listingFindings(
         hint: `Put the original objects back. To give up the chain instead, delete ${url}/${folder}/.`,
       }),
     );
-  const newest = newestPoint(catalog);
   const fix = [
     { text: "Check that the URL is right and that metastore archive run is running, and read its log." },
     { text: "See what can be restored.", command: commands.local(["archive", "status", url]) },
   ];
+  const own = findTimeline(catalog, timeline?.id);
+  const concurrent = own === undefined ? [] : concurrentWith(catalog.timelines, own);
+  for (const other of concurrent) {
+    const message = `The archive ${url} also contains the timeline ${describeTimeline(other[0]!.timeline)}, which was in use at the same time as this cluster. A restore will ask which data you want.`;
+    const text = `Stop the archiver of the cluster that is a copy, or give it another path. If the other timeline is the copy, delete its folders ${foldersOf(catalog, other)}.`;
+    findings.push({ id: "archive-shared", message, fix: [{ text }, fix[1]!] });
+  }
+  const newest = newestPoint({
+    ...catalog,
+    timelines: catalog.timelines.filter((each) => !concurrent.includes(each)),
+  });
+  const gaps = gapsOf(catalog);
+  if (gaps.length > 0) {
+    const { before, after } = gaps.at(-1)!;
+    const message = `The archive ${url} has ${countText(gaps.length, "gap")}. The newest is between ${pointText(before)} and ${pointText(after)}. The states in a gap cannot be restored, but later ones can.`;
+    const text =
+      "Find out from the archiver's log why it fell behind. The gap expires with the chain before it.";
+    findings.push({ id: "archive-gap", message, fix: [{ text }, fix[1]!] });
+  }
   // After a restore, the archive ends with the parent timeline until the archiver has stored a new base.
   if (newest && timeline && ![timeline.id, timeline.parentId].includes(newest.timeline.id)) {
     const message = `The archive ${url} ends with the timeline ${describeTimeline(newest.timeline)}, but this cluster has the timeline ${describeTimeline(timeline)}. A restore would not return this cluster's data.`;

@@ -32,6 +32,7 @@ export interface ArchiverOptions {
   /** Identifies the store independently of the working directory. */
   readonly destination: string;
   readonly encryption: Encryption;
+  /** An absolute path, because each manifest names it. */
   readonly spoolPath: string;
   readonly spoolBytesMax: number;
   /** The interval between two segments. */
@@ -144,6 +145,7 @@ export class ArchiverContext {
   }
 
   #isFatal(error: unknown): boolean {
+    if (errorCode(error) === "ARCHIVE_IN_USE") return true;
     if (error instanceof ObjectStoreError) return !this.hasWorked.store && error.reason !== "unavailable";
     return !this.hasWorked.cluster && PERMANENT_CODES.includes(errorCode(error));
   }

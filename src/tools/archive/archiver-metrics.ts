@@ -3,7 +3,7 @@
 import type { Metrics, Series } from "../../lib/metrics/metrics.ts";
 
 /** What an archiver was doing when an error occurred. */
-const activities = ["follow", "base", "spool", "upload", "check", "retention"] as const;
+const activities = ["follow", "base", "spool", "upload", "check", "bridge", "retention"] as const;
 export type Activity = (typeof activities)[number];
 
 /** The values that a scrape reads. */
@@ -11,12 +11,12 @@ export interface ArchiverReadings {
   readonly ageMs: number;
   readonly revision: number;
   readonly spoolBytes: number;
+  readonly gaps: number;
 }
 
 export interface ArchiverCounters {
   readonly uploadedBytes: Series;
   readonly bases: Series;
-  readonly gaps: Series;
   readonly errors: ReadonlyMap<Activity, Series>;
 }
 
@@ -36,16 +36,17 @@ export function declareMetrics(metrics: Metrics, readings: ArchiverReadings): Ar
     "Size of the segments that wait for their upload.",
     () => readings.spoolBytes,
   );
+  metrics.gaugeFrom(
+    "metastore_archive_gaps",
+    "Number of gaps in the archive at the last listing, including those that an earlier archiver has left.",
+    () => readings.gaps,
+  );
   const errors = metrics.counterFamily("metastore_archive_errors_total", "Number of failed attempts.", [
     "activity",
   ]);
   return {
     uploadedBytes: metrics.counter("metastore_archive_uploaded_bytes_total", "Size of the objects uploaded."),
     bases: metrics.counter("metastore_archive_bases_total", "Number of bases stored."),
-    gaps: metrics.counter(
-      "metastore_archive_gaps_total",
-      "Number of chains that were lost or could not be continued.",
-    ),
     errors: new Map(activities.map((activity) => [activity, errors({ activity })])),
   };
 }

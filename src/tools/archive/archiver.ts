@@ -3,13 +3,16 @@
 import { setMaxListeners } from "node:events";
 import { assert } from "../../lib/assert.ts";
 import { secretBytes } from "../../lib/secure-random.ts";
+import type { TimelineRecord } from "../../lib/timeline.ts";
+import { findObjection } from "./admission.ts";
 import { ArchiverContext, type ArchiverOptions } from "./archiver-context.ts";
 import { declareMetrics } from "./archiver-metrics.ts";
-import { readCatalog } from "./catalog.ts";
+import { bridgeGap } from "./bridge.ts";
+import { type Catalog, gapsOf, readCatalog } from "./catalog.ts";
 import { ChainWriter } from "./chain-writer.ts";
 import { newChainFolder, parseChainFolder } from "./format.ts";
 import { expiredChains, removeChain } from "./retention.ts";
-import { Spool, type SpooledChain } from "./spool.ts";
+import { type ChainState, Spool, type SpooledChain } from "./spool.ts";
 
 /** Number of intervals between two checks that the store still has a chain. */
 const CHECK_EVERY_INTERVALS = 12;
@@ -25,6 +28,8 @@ const STOP_CHECKPOINT_TIMEOUT_MS = 3_000;
 const STOP_UPLOAD_TIMEOUT_MS = 15_000;
 
 export class Archiver {
+  /** The number of gaps at the last listing of the archive. */
+  gaps = 0;
   readonly #options: ArchiverOptions;
   readonly #context: ArchiverContext;
   readonly #spool: Spool;
@@ -64,7 +69,7 @@ export class Archiver {
    * received.
    *
    * @throws UsageError if the spool cannot be used, and the error of the cluster or the store if one of them rejects the
-   *   archiver before it has worked.
+   *   archiver before it has worked. Throws CommandError if the archive belongs to another cluster.
    */
   async run(stop: Promise<unknown>, onStarted: () => void = () => {}): Promise<boolean> {
     const { clock, intervalMs } = this.#options;
@@ -83,7 +88,7 @@ export class Archiver {
         this.#probeStore(),
         this.#startChains(),
         this.#retireChains(),
-        this.#removeChains(),
+        this.#maintainArchive(),
       ])
         this.#spawn(task);
       onStarted();
@@ -186,30 +191,25 @@ export class Archiver {
       assert(event?.kind === "baseStart", "the member has not started the stream with a base");
       attempt.hasStarted = true;
       this.#context.hasWorked.cluster = true;
-      const { position, revision, timeMs, timeline } = event;
+      const { position, revision, timeMs, timeline, timelineSecret } = event;
+      await this.#assertAdmitted(timeline, timeMs);
       const point = { index: position.index, term: position.term, revision, timeMs };
       const chain = newChainFolder(timeline, timeMs);
       // The base and the log both start with this value, which the public key does not reveal.
       const secret = secretBytes(32).toString("hex");
-      const previous = this.#current;
       writer = this.#addWriter(
-        await this.#spool.create(chain, { position, point, previous: secret, replayBytes: 0 }),
+        await this.#spool.create(chain, {
+          position,
+          point,
+          previous: secret,
+          replayBytes: 0,
+          timelineSecret,
+        }),
       );
       log.info("starting a chain", { chain, reason, revision });
       await writer.writeBase(point, secret, events, signal);
       this.#context.counters.bases.value++;
       log.info("stored the base", { chain, revision, sizeBytes: writer.chain.baseBytes });
-      const end = previous?.follower?.received;
-      if (
-        previous?.isLost === false &&
-        !previous.isLive &&
-        end !== undefined &&
-        end.position.timelineId === timeline.id &&
-        end.position.index < point.index
-      ) {
-        this.#context.counters.gaps.value++;
-        log.warn("the archive has a gap", { afterRevision: end.point.revision, beforeRevision: revision });
-      }
     } catch (error) {
       writer?.abandon();
       writer?.retire();
@@ -217,6 +217,19 @@ export class Archiver {
     } finally {
       await events.return?.();
     }
+  }
+
+  /** Ends the archiver if the archive belongs to another cluster. The segments of earlier timelines are uploaded first. */
+  async #assertAdmitted(timeline: TimelineRecord, nowMs: number): Promise<void> {
+    const context = this.#context;
+    const { signal } = this.#ended;
+    const current = this.#current;
+    if (current?.isLive && current.chain.state?.position.timelineId === timeline.id) return;
+    const objection = await findObjection(context, timeline, nowMs, signal);
+    if (objection === undefined) return;
+    const isUploaded = () => this.#writers.every(({ isLost, isUploaded }) => isLost || isUploaded);
+    await context.until(isUploaded, signal, STOP_UPLOAD_TIMEOUT_MS);
+    throw objection;
   }
 
   /** Ends each chain once a newer one has caught up with the log, or has its base while the older one cannot grow. */
@@ -235,7 +248,8 @@ export class Archiver {
     }
   }
 
-  async #removeChains(): Promise<void> {
+  /** Lists the archive after each base and at intervals, closes and counts its gaps, and removes expired chains. */
+  async #maintainArchive(): Promise<void> {
     const context = this.#context;
     const { store, keepMs, baseEveryMs, intervalMs, clock, log } = this.#options;
     const { signal } = this.#ended;
@@ -243,9 +257,14 @@ export class Archiver {
     for (;;) {
       await context.until(() => this.#current?.stored !== undefined, signal);
       const current = this.#current;
+      let catalog!: Catalog;
+      await context.retry("retention", signal, async () => {
+        catalog = await readCatalog(store, { signal });
+      });
+      await this.#closeGaps(catalog, current?.chain.state);
       await context.attempt("retention", signal, async () => {
         const policy = { folder: current?.chain.folder ?? "", keepMs, baseEveryMs, nowMs: clock.wallMs() };
-        for (const { folder, objects } of expiredChains(await readCatalog(store, { signal }), policy)) {
+        for (const { folder, objects } of expiredChains(catalog, policy)) {
           if (this.#writers.some(({ chain }) => chain.folder === folder)) continue;
           await removeChain(store, objects, signal);
           log.info("removed an expired chain", { chain: folder });
@@ -253,6 +272,29 @@ export class Archiver {
       });
       await context.until(() => this.#current !== current, signal, periodMs);
     }
+  }
+
+  /** Closes the newest gaps in the timeline of `state`, as far back as the members have the log, and counts the others. */
+  async #closeGaps(catalog: Catalog, state: ChainState | undefined): Promise<void> {
+    const { log } = this.#options;
+    const { signal } = this.#ended;
+    const gaps = gapsOf(catalog);
+    let open = gaps.length;
+    for (const gap of gaps.toReversed()) {
+      if (gap.timeline[0]!.timeline.id !== state?.position.timelineId) continue;
+      let isClosed = false;
+      await this.#context.retry("bridge", signal, async () => {
+        isClosed = await bridgeGap(this.#context, gap, state.timelineSecret, signal);
+      });
+      const fields = { afterRevision: gap.before.revision, beforeRevision: gap.after.revision };
+      if (!isClosed) {
+        if (open > this.gaps) log.warn("the archive has a gap", fields);
+        break;
+      }
+      log.info("closed a gap with the members' log", fields);
+      open--;
+    }
+    this.gaps = open;
   }
 
   async #drain(): Promise<boolean> {

@@ -21,7 +21,8 @@ export interface Period {
 export interface Restorable extends Period {
   readonly manifest: ChainObject<"manifest">;
   readonly parts: readonly ChainObject<"part">[];
-  readonly segments: readonly ChainObject<"segment">[];
+  /** The segments, followed by the bridges that extend them. A bridge can repeat entries of its predecessor. */
+  readonly segments: readonly ChainObject<"segment" | "bridge">[];
   /** The head, if it follows the last of `segments`. */
   readonly head: ChainObject<"head"> | undefined;
   /** The index of the last entry. It exceeds `end.index` if entries follow the last checkpoint. */
@@ -139,6 +140,59 @@ export function periodsOf(timeline: Timeline): Period[] {
   return periods;
 }
 
+/** A part of a timeline that cannot be restored, between two parts that can. */
+export interface Gap {
+  readonly timeline: Timeline;
+  /** The last point before the gap, and the first one after it. */
+  readonly before: Point;
+  readonly after: Point;
+}
+
+/** Returns the gaps of all timelines, oldest first. */
+export function gapsOf({ timelines }: Pick<Catalog, "timelines">): Gap[] {
+  return timelines.flatMap((timeline) => {
+    const periods = periodsOf(timeline);
+    return periods.slice(1).map(({ start }, at) => ({ timeline, before: periods[at]!.end, after: start }));
+  });
+}
+
+/** Returns the last time at which a timeline is known to have been in use. */
+export function lastUseMs(timeline: Timeline): number {
+  return Math.max(...timeline.map(({ points }) => points.at(-1)!.timeMs));
+}
+
+/**
+ * Returns the timelines that were in use at the same time as `timeline`, as an original and its copy are. A timeline that a
+ * recovery has replaced is not among them, because it ended before the recovery began.
+ */
+export function concurrentWith(timelines: readonly Timeline[], timeline: Timeline): Timeline[] {
+  const outlasts = (left: Timeline, right: Timeline) => lastUseMs(left) > right[0]!.timeline.timeMs;
+  return timelines.filter(
+    (other) => other !== timeline && outlasts(other, timeline) && outlasts(timeline, other),
+  );
+}
+
+/** Returns the timeline with the ID, or undefined if the archive has no base of it. */
+export function findTimeline(
+  { timelines }: Pick<Catalog, "timelines">,
+  id: string | undefined,
+): Timeline | undefined {
+  return timelines.find(([first]) => first!.timeline.id === id);
+}
+
+/** Returns a pattern for the folders of a timeline's chains, for messages. */
+export function foldersOf({ url }: Catalog, [first]: Timeline): string {
+  return `${url}/*-tl${first!.timeline.id}-*`;
+}
+
+/** Returns a chain as its own archiver has written it. */
+export function withoutBridges(chain: Chain): Chain {
+  return toChain(
+    chain,
+    chain.objects.filter(({ kind }) => kind !== "bridge"),
+  );
+}
+
 /** Returns whether nothing is missing between two points. That includes a time in which the log did not grow. */
 export function isContinuedBy(end: Point, start: Point): boolean {
   return start.index <= end.index;
@@ -185,13 +239,13 @@ function damageOfBase(manifest: ChainObject<"manifest">, parts: ChainObject<"par
   return resized && wrongSize(resized);
 }
 
-/** Follows the segments from the base up to the first defect. */
+/** Follows the segments and then the bridges from the base up to the first defect. */
 function followLog(
   manifest: ChainObject<"manifest">,
   parts: ChainObject<"part">[],
   objects: readonly ChainObject[],
 ): Pick<Chain, "restorable" | "damage"> {
-  const segments: ChainObject<"segment">[] = [];
+  const segments: ChainObject<"segment" | "bridge">[] = [];
   let lastIndex = manifest.point.index;
   let damage: string | undefined;
   const missing = (index: number) => `the entries ${lastIndex + 1} to ${index} are missing`;
@@ -208,6 +262,14 @@ function followLog(
     .at(-1);
   if (newest !== undefined && newest.lastIndex > lastIndex) damage ??= missing(newest.lastIndex);
   if (newest?.hasRightSize === false) damage ??= wrongSize(newest);
+  for (const bridge of objectsOf(objects, "bridge").sort((a, b) => a.firstIndex - b.firstIndex)) {
+    if (bridge.lastIndex <= lastIndex) continue;
+    if (bridge.firstIndex > lastIndex + 1) damage ??= missing(bridge.firstIndex - 1);
+    else if (!bridge.hasRightSize) damage ??= wrongSize(bridge);
+    if (damage !== undefined) break;
+    segments.push(bridge);
+    lastIndex = bridge.lastIndex;
+  }
   const head = newest?.lastIndex === lastIndex && newest.hasRightSize ? newest : undefined;
   const end = (head ?? segments.at(-1) ?? manifest).point;
   return { damage, restorable: { start: manifest.point, end, manifest, parts, segments, head, lastIndex } };

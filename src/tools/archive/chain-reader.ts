@@ -9,6 +9,8 @@ import {
   type ChainObject,
   damaged,
   decodeEntries,
+  decodeManifest,
+  type Manifest,
   type OpenedObject,
   openObject,
   type Point,
@@ -45,9 +47,15 @@ export class ChainReader {
   #doneBytes = 0;
   /** The value that the first part of the base has instead of a predecessor. The log must start with it too. */
   #secret: string | undefined;
+  #manifest: Partial<Manifest> = {};
 
   constructor(options: ChainReaderOptions) {
     this.#options = options;
+  }
+
+  /** The content of the manifest, once `base` has ended. */
+  get manifest(): Partial<Manifest> {
+    return this.#manifest;
   }
 
   /** Yields the bytes of the base. */
@@ -55,26 +63,30 @@ export class ChainReader {
     const { parts, manifest } = this.#options.chain.restorable;
     for await (const { object, body } of this.#linked([...parts, manifest]))
       if (object.kind === "part") yield body;
+      else this.#manifest = decodeManifest(body);
   }
 
   /** Yields the entries and checkpoints after the base, as far as the catalog found the chain intact. Call `base` first. */
   async *log(): AsyncGenerator<LogEvent> {
     assert(this.#secret !== undefined, "the log of a chain is read before its base");
-    const { segments, head } = this.#options.chain.restorable;
+    const { start, segments, head } = this.#options.chain.restorable;
+    let nextIndex = start.index + 1;
     for await (const { object, body } of this.#linked(head === undefined ? segments : [...segments, head])) {
-      const firstIndex = object.kind === "segment" ? object.firstIndex : object.lastIndex + 1;
+      const firstIndex = object.kind === "head" ? object.lastIndex + 1 : object.firstIndex;
       const entries = decodeEntries(body, firstIndex);
       if (entries?.length !== object.lastIndex - firstIndex + 1)
         throw damaged(`${this.#locationOf(object)} does not contain the entries that its name states`);
+      entries.splice(0, nextIndex - firstIndex);
       // The number of entries that precede the checkpoint. It is negative if an earlier object had the checkpoint.
-      const count = object.point.index - firstIndex + 1;
+      const count = object.point.index - nextIndex + 1;
+      nextIndex = object.lastIndex + 1;
       if (count > 0) yield { kind: "entries", entries: entries.splice(0, count) };
       if (count >= 0) yield { kind: "checkpoint", ...object.point };
       if (entries.length > 0) yield { kind: "entries", entries };
     }
   }
 
-  /** Yields the contents of objects, each of which must refer to the one before it. */
+  /** Yields the contents of objects, each of which must refer to the one before it. A bridge has the timeline's secret instead. */
   async *#linked<T extends ChainObject>(objects: readonly T[]): AsyncGenerator<{ object: T; body: Buffer }> {
     const { chain, onProgress } = this.#options;
     const ahead: Promise<OpenedObject | undefined>[] = [];
@@ -88,7 +100,8 @@ export class ChainReader {
       }
       const opened = await ahead.shift();
       this.#secret ??= opened?.previous;
-      if (opened !== undefined && opened.previous !== (previous ?? this.#secret))
+      const expected = object.kind === "bridge" ? this.#manifest.timelineSecret : (previous ?? this.#secret);
+      if (opened !== undefined && opened.previous !== expected)
         throw damaged(
           `${this.#locationOf(object)} does not follow the object before it, so one of them is foreign`,
         );

@@ -11,5 +11,6 @@ export function chainSource(options: ChainReaderOptions) {
     base: reader.base(),
     baseTimeMs: chain.restorable.start.timeMs,
     records: reader.log(),
+    manifest: () => reader.manifest,
   };
 }

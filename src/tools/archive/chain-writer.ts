@@ -3,8 +3,8 @@
 import type { FollowResponse } from "../../codec/index.ts";
 import { assert } from "../../lib/assert.ts";
 import type { ArchiverContext } from "./archiver-context.ts";
-import { type Chain, objectsOf, readCatalog } from "./catalog.ts";
-import { type ObjectName, type Point, sealObject } from "./format.ts";
+import { type Chain, objectsOf, readCatalog, withoutBridges } from "./catalog.ts";
+import { encodeManifest, type ObjectName, type Point, sealObject } from "./format.ts";
 import { LogFollower } from "./log-follower.ts";
 import { removeChain } from "./retention.ts";
 import type { ChainState, Spool, SpooledChain } from "./spool.ts";
@@ -102,7 +102,9 @@ export class ChainWriter {
       held = [];
       heldBytes = 0;
     }
-    await put({ kind: "manifest", parts, point: start }, []);
+    const { timelineSecret } = this.chain.state!;
+    const { spoolPath } = context.options;
+    await put({ kind: "manifest", parts, point: start }, encodeManifest({ timelineSecret, spoolPath }));
     this.baseIndex = start.index;
     this.#storedIndex = start.index;
     await this.chain.markBaseStored(sizeBytes);
@@ -183,7 +185,7 @@ export class ChainWriter {
 
   /** Compares the chain in the store with what this writer has uploaded. */
   async #check(signal: AbortSignal): Promise<void> {
-    const listed = await this.#list(signal);
+    const listed = await this.#list(signal).then((chain) => chain && withoutBridges(chain));
     if (listed?.restorable === undefined || listed.damage !== undefined)
       return this.#lose(listed?.damage ?? "its manifest is missing");
     const { lastIndex, segments, start, end } = listed.restorable;
@@ -229,7 +231,6 @@ export class ChainWriter {
 
   #lose(reason: string): void {
     this.#context.options.log.error("the chain cannot be continued", { chain: this.chain.folder, reason });
-    this.#context.counters.gaps.value++;
     this.abandon();
   }
 }

@@ -13,6 +13,7 @@ import {
   ancestryOf,
   type Catalog,
   type Chain,
+  concurrentWith,
   furthestChain,
   isContinuedBy,
   isRestorable,
@@ -123,7 +124,13 @@ export function startTimeText(timeMs: number): string {
 function candidatesFor(target: Target, timelines: readonly Timeline[]): readonly Timeline[] {
   if (target.kind === "latest") return doubtAboutNewest(timelines) ? timelines : timelines.slice(-1);
   const covering = timelines.filter((timeline) => timeline.some((chain) => namesTarget(chain, target)));
-  if (target.kind === "time") return covering;
+  if (target.kind === "time") {
+    // A copy is not the obvious choice for a time at which its original has a gap, or had ended.
+    const originals = covering.flatMap((timeline) =>
+      concurrentWith(timelines.slice(0, timelines.indexOf(timeline)), timeline),
+    );
+    return timelines.filter((timeline) => covering.includes(timeline) || originals.includes(timeline));
+  }
   // Up to the fork, a revision means the same in a timeline and in its parent.
   const isInherited = ({ timeline: { parentId, forkRevision } }: Chain) =>
     target.revision <= forkRevision && covering.some(([other]) => other!.timeline.id === parentId);
@@ -138,10 +145,9 @@ function doubtAboutNewest(timelines: readonly Timeline[]): string | undefined {
   // Recovering that cluster does not bring the data back.
   if (origin.reason === timelineReason.bootstrap && origin.id !== timelines[0]![0]!.timeline.id)
     return "the newest descends from an empty cluster";
-  // The operator has abandoned a recovery, and returned to the earlier data directories.
-  const endMs = (timeline: Timeline) => Math.max(...timeline.map(({ points }) => points.at(-1)!.timeMs));
-  if (timelines.some((timeline) => endMs(timeline) > endMs(newest)))
-    return "an earlier one was still in use after the newest had ended";
+  // The newest is a copy that ran beside its original, or a recovery that the operator has abandoned.
+  if (concurrentWith(timelines, newest).length > 0)
+    return "an earlier one was still in use after the newest had begun";
   return undefined;
 }
 
@@ -237,10 +243,13 @@ function ambiguous({ url }: Catalog, timelines: readonly Timeline[], target: Tar
     const { id, timeline, points } = chooseIn(chains, target)?.chain ?? chains.at(-1)!;
     return `--chain ${id} for timeline ${describeTimeline(timeline)}, up to ${pointText(points.at(-1)!)}`;
   });
+  const isInAll = timelines.every((chains) => chains.some((chain) => namesTarget(chain, target)));
   return new UsageError(
     target.kind === "latest"
       ? `${url} contains ${timelines.length} timelines, and ${doubtAboutNewest(timelines)}, so the newest may lack the data that you want`
-      : `${url} contains ${targetText(target)} in ${timelines.length} timelines`,
+      : isInAll
+        ? `${url} contains ${targetText(target)} in ${timelines.length} timelines`
+        : `${url} contains ${targetText(target)} only in a timeline that began while another was still in use, so it may be from a copy`,
     `Choose one with ${options.join(", or ")}.`,
   );
 }

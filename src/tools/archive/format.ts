@@ -42,7 +42,7 @@ export interface ChainName {
 }
 
 /**
- * What the name of an object says. In a segment and a head, `point` is the latest checkpoint, which can precede
+ * What the name of an object says. In a segment, a bridge and a head, `point` is the latest checkpoint, which can precede
  * `lastIndex`.
  */
 export type ObjectName =
@@ -54,7 +54,21 @@ export type ObjectName =
       readonly lastIndex: number;
       readonly point: Point;
     }
+  | {
+      readonly kind: "bridge";
+      readonly firstIndex: number;
+      readonly lastIndex: number;
+      readonly point: Point;
+    }
   | { readonly kind: "head"; readonly lastIndex: number; readonly point: Point };
+
+/** The content of a manifest. */
+export interface Manifest {
+  /** The timeline's secret, with which each bridge of the chain must start. */
+  readonly timelineSecret: string;
+  /** The absolute path of the spool on the archiver's host. */
+  readonly spoolPath: string;
+}
 
 /** An object in a listing. */
 export type ChainObject<Kind extends ObjectName["kind"] = ObjectName["kind"]> = StoredObject &
@@ -73,7 +87,7 @@ const FOLDER = new RegExp(
 );
 const SUFFIX = /-(\d+)b\.gz(?:\.age)?$/;
 const STEM = new RegExp(
-  `^(part|manifest|segment|head)-${NUMBER}(?:-${NUMBER})?(?:-(${TIME})-r${NUMBER}-i${NUMBER}-t${NUMBER})?$`,
+  `^(part|manifest|segment|bridge|head)-${NUMBER}(?:-${NUMBER})?(?:-(${TIME})-r${NUMBER}-i${NUMBER}-t${NUMBER})?$`,
 );
 
 /** Returns the folder of a new chain. */
@@ -108,8 +122,8 @@ export function parseObject(object: StoredObject): ChainObject | undefined {
   const size = SUFFIX.exec(file)?.[1];
   const [, kind, first, second, time, revision, index, term] = STEM.exec(file.replace(SUFFIX, "")) ?? [];
   if (size === undefined || kind === undefined) return undefined;
-  if ((kind === "part") !== (time === undefined) || (kind === "segment") !== (second !== undefined))
-    return undefined;
+  const hasEntries = kind === "segment" || kind === "bridge";
+  if ((kind === "part") !== (time === undefined) || hasEntries !== (second !== undefined)) return undefined;
   // A week's listing has over 100,000 objects, and spreading a common part into each would be several times slower.
   const { key, sizeBytes } = object;
   const hasRightSize = sizeBytes === Number(size);
@@ -119,8 +133,8 @@ export function parseObject(object: StoredObject): ChainObject | undefined {
   const point = { index: Number(index), term: Number(term), revision: Number(revision), timeMs };
   if (kind === "manifest") return { key, sizeBytes, hasRightSize, kind, parts: Number(first), point };
   const lastIndex = Number(second ?? first);
-  if (kind === "head") return { key, sizeBytes, hasRightSize, kind, lastIndex, point };
-  return { key, sizeBytes, hasRightSize, kind: "segment", firstIndex: Number(first), lastIndex, point };
+  if (!hasEntries) return { key, sizeBytes, hasRightSize, kind: "head", lastIndex, point };
+  return { key, sizeBytes, hasRightSize, kind, firstIndex: Number(first), lastIndex, point };
 }
 
 /** An object that is ready to be stored. */
@@ -182,7 +196,7 @@ export function damaged(message: string): StorageFailure {
   );
 }
 
-/** Returns the body of a segment. The indexes of the entries follow from the segment's name. */
+/** Returns the body of a segment or a bridge. The indexes of the entries follow from the segment's name. */
 export function encodeEntries(entries: readonly ArchivedEntry[]): Uint8Array[] {
   return entries.flatMap(({ term, timeMs, type, data }) => {
     const header = Buffer.allocUnsafe(ENTRY_HEADER_BYTES);
@@ -192,6 +206,15 @@ export function encodeEntries(entries: readonly ArchivedEntry[]): Uint8Array[] {
     header.writeUInt32BE(data.length, 13);
     return [header, data];
   });
+}
+
+export function encodeManifest(manifest: Manifest): Uint8Array[] {
+  return [Buffer.from(JSON.stringify(manifest))];
+}
+
+/** Reverses {@link encodeManifest}. A manifest without content has none of the fields. */
+export function decodeManifest(body: Buffer): Partial<Manifest> {
+  return body.length === 0 ? {} : JSON.parse(body.toString());
 }
 
 /** Reverses {@link encodeEntries}. Returns undefined if the body ends within an entry. */
@@ -225,7 +248,7 @@ function stemOf(name: ObjectName): string {
   const point = `${timeInName(timeMs)}-r${revision}-i${index}-t${term}`;
   if (name.kind === "manifest") return `manifest-${name.parts}-${point}`;
   if (name.kind === "head") return `head-${padded(name.lastIndex, 12)}-${point}`;
-  return `segment-${padded(name.firstIndex, 12)}-${name.lastIndex}-${point}`;
+  return `${name.kind}-${padded(name.firstIndex, 12)}-${name.lastIndex}-${point}`;
 }
 
 function padded(value: number, digits: number): string {

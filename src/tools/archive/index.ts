@@ -6,6 +6,8 @@ export {
   ancestryOf,
   type Catalog,
   type Chain,
+  concurrentWith,
+  findTimeline,
   isRestorable,
   newestPoint,
   periodsOf,
@@ -25,6 +27,6 @@ export {
   type Target,
 } from "./choose-chain.ts";
 export type { Point } from "./format.ts";
-export { defaultSpoolPath } from "./spool.ts";
+export { defaultSpoolPath, spoolWarning } from "./spool.ts";
 export { printStatus } from "./status.ts";
 export { verifyArchive } from "./verify.ts";

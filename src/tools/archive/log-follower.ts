@@ -14,7 +14,7 @@ const CHECKPOINT_INTERVAL_MS_MAX = 1_000;
 const SILENCE_MS_MIN = 2_000;
 const SILENCE_MS_MAX = 32_000;
 /** The cost of an entry besides its data, in memory and during a replay. */
-const ENTRY_OVERHEAD_BYTES = 256;
+export const ENTRY_OVERHEAD_BYTES = 256;
 
 export class LogFollower {
   /** True while the members reject the position. A member that is unreachable at the moment may still accept it. */

@@ -1,7 +1,14 @@
 /** Decides which chains an archiver removes, and removes them in an order that is safe to interrupt. */
 
 import { timelineReason } from "../../lib/timeline.ts";
-import { type Catalog, type Chain, furthestChain, isRestorable } from "./catalog.ts";
+import {
+  type Catalog,
+  type Chain,
+  concurrentWith,
+  findTimeline,
+  furthestChain,
+  isRestorable,
+} from "./catalog.ts";
 import type { ChainObject } from "./format.ts";
 import type { ObjectStore } from "./store/index.ts";
 
@@ -20,7 +27,7 @@ export interface RetentionPolicy {
 
 /**
  * Returns the chains to remove, oldest first. They precede the archiver's own chain in its timeline or in an earlier
- * one, and there are none unless that chain is intact.
+ * one that was not in use at the same time. There are none unless that chain is intact.
  */
 export function expiredChains(catalog: Catalog, policy: RetentionPolicy): Chain[] {
   const own = catalog.chains.find(({ folder }) => folder === policy.folder);
@@ -38,9 +45,10 @@ export function expiredChains(catalog: Catalog, policy: RetentionPolicy): Chain[
         timelines[at + 1]?.[0]?.timeline.reason === timelineReason.bootstrap,
     )
     .map((timeline): Chain | undefined => furthestChain(timeline));
+  const foreign = concurrentWith(timelines, findTimeline(catalog, own.timeline.id)!).flat();
   const expired = chains
     .slice(0, oldestNeeded === undefined ? 0 : chains.indexOf(oldestNeeded))
-    .filter((chain) => !ends.includes(chain))
+    .filter((chain) => !ends.includes(chain) && !foreign.includes(chain))
     .filter(({ points }) => points.every(({ timeMs }) => timeMs < nowMs - policy.keepMs));
   const abandoned = catalog.chains.filter(
     ({ version, points, startMs }) =>
@@ -75,7 +83,7 @@ function newestBaseOlderThan(
 }
 
 /** The order of removal. Without its heads and its manifest, a chain counts as incomplete instead of damaged. */
-const removalOrder: readonly ChainObject["kind"][] = ["head", "manifest", "part", "segment"];
+const removalOrder: readonly ChainObject["kind"][] = ["head", "manifest", "part", "segment", "bridge"];
 
 export async function removeChain(
   store: ObjectStore,

@@ -10,6 +10,8 @@ import { createDirectoryDurably, readWhole, writeAtomically } from "../../lib/fs
 import { DirectoryLocked, errorCode, type Fs, type FsLock } from "../../lib/fs/fs.ts";
 import { stateDirectory } from "../cli/index.ts";
 import type { ArchiverOptions } from "./archiver-context.ts";
+import type { Timeline } from "./catalog.ts";
+import { pointText } from "./choose-chain.ts";
 import {
   type ChainObject,
   digestOf,
@@ -36,6 +38,8 @@ export interface ChainState {
   readonly previous: string;
   /** The size of all entries, with an allowance for each, as a measure of the time that a replay takes. */
   readonly replayBytes: number;
+  /** The timeline's secret, which a bridge needs. */
+  readonly timelineSecret: string;
 }
 
 export type SpooledSegment = ChainObject<"segment"> & { readonly file: string };
@@ -47,6 +51,37 @@ export function defaultSpoolPath(destination: string): string {
   throw new UsageError(
     "there is no default for --spool, because neither XDG_STATE_HOME nor HOME is set",
     "Pass --spool with a directory that survives a restart.",
+  );
+}
+
+/**
+ * Returns a warning if the spool at `spoolPath` has segments of `timeline` that the archive lacks, or if it cannot be read.
+ * Returns undefined if this host has no such directory. The spool is only listed, so its archiver may be running.
+ */
+export async function spoolWarning(
+  fs: Fs,
+  spoolPath: string,
+  timeline: Timeline,
+): Promise<string | undefined> {
+  const storedIndex = Math.max(...timeline.map(({ lastIndex }) => lastIndex));
+  const advice = `start metastore archive run as before, with --spool ${spoolPath}. It uploads them even without a cluster. Then repeat this restore`;
+  let newest: SpooledSegment | undefined;
+  try {
+    for (const name of await fs.readDirectory(spoolPath)) {
+      const folder = CHAIN_DIRECTORY.exec(name)?.[3];
+      if (folder === undefined || !timeline.some((chain) => chain.folder === folder)) continue;
+      for (const file of await fs.readDirectory(join(spoolPath, name))) {
+        const segment = segmentIn(folder, file, 0);
+        if (segment !== undefined && segment.lastIndex > (newest?.lastIndex ?? storedIndex)) newest = segment;
+      }
+    }
+  } catch (error) {
+    if (errorCode(error) === "ENOENT") return undefined;
+    return `cannot check whether the archiver's spool has newer writes: ${(error as Error).message}. If it contains segment files, ${advice}`;
+  }
+  return (
+    newest &&
+    `the archiver's spool on this host has writes that the archive lacks, up to ${pointText(newest.point)}. To keep them, ${advice}`
   );
 }
 
@@ -160,7 +195,7 @@ export class SpooledChain {
     this.baseBytes = await this.#read<number>(BASE_FILE);
     for (const file of await this.#fs.readDirectory(this.path)) {
       const path = join(this.path, file);
-      const segment = this.#segmentIn(file, (await this.#fs.stat(path))?.sizeBytes ?? 0);
+      const segment = segmentIn(this.folder, file, (await this.#fs.stat(path))?.sizeBytes ?? 0);
       if (segment === undefined) continue;
       // A segment that the state does not include was never uploaded, and its entries will be received again.
       if (state !== undefined && segment.lastIndex > state.position.index) await this.#fs.unlink(path);
@@ -176,7 +211,7 @@ export class SpooledChain {
     if (object !== undefined) await writeAtomically(this.#fs, join(this.path, file!), object.bytes);
     await this.#write(STATE_FILE, state);
     this.state = state;
-    if (object !== undefined) this.#enqueue(this.#segmentIn(file!, object.bytes.length)!);
+    if (object !== undefined) this.#enqueue(segmentIn(this.folder, file!, object.bytes.length)!);
   }
 
   async markBaseStored(sizeBytes: number): Promise<void> {
@@ -201,11 +236,6 @@ export class SpooledChain {
     this.sizeBytes += segment.sizeBytes;
   }
 
-  #segmentIn(file: string, sizeBytes: number): SpooledSegment | undefined {
-    const object = parseObject({ key: `${this.folder}/${SEGMENT_FILE.exec(file)?.[1]}`, sizeBytes });
-    return object?.kind === "segment" ? { ...object, file } : undefined;
-  }
-
   #write(file: string, value: unknown): Promise<void> {
     const json = JSON.stringify(value);
     return writeAtomically(this.#fs, join(this.path, file), Buffer.from(`${shortHash(json)}\n${json}\n`));
@@ -223,6 +253,11 @@ export class SpooledChain {
       return undefined;
     });
   }
+}
+
+function segmentIn(folder: string, file: string, sizeBytes: number): SpooledSegment | undefined {
+  const object = parseObject({ key: `${folder}/${SEGMENT_FILE.exec(file)?.[1]}`, sizeBytes });
+  return object?.kind === "segment" ? { ...object, file } : undefined;
 }
 
 function shortHash(content: string | Uint8Array): string {

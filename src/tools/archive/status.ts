@@ -2,7 +2,7 @@
 
 import { describeTimeline, type TimelineRecord } from "../../lib/timeline.ts";
 import { CommandError, exitCode, formatSize, type Output } from "../cli/index.ts";
-import { type Catalog, type Chain, newestPoint, type Period, periodsOf } from "./catalog.ts";
+import { type Catalog, type Chain, gapsOf, type Period, periodsOf, timelineEnds } from "./catalog.ts";
 import { pointText, startTimeText, timeText } from "./choose-chain.ts";
 import type { Point } from "./format.ts";
 
@@ -17,7 +17,11 @@ export async function printStatus(
   catalog: Catalog,
   { nowMs, ageMsMax }: { readonly nowMs: number; readonly ageMsMax: number },
 ): Promise<void> {
-  const newest = newestPoint(catalog);
+  // The timeline that began last is not the one in use if it is from a copy that has ended.
+  const distanceMs = ({ timeMs }: Point) => Math.abs(nowMs - timeMs);
+  const newest = timelineEnds(catalog)
+    .sort((left, right) => distanceMs(right) - distanceMs(left))
+    .at(-1);
   const problem = problemOf(catalog, newest, nowMs, ageMsMax);
   if (out.isJson) {
     await out.json({
@@ -89,8 +93,9 @@ async function printTimelines(out: Output, { timelines, chains }: Catalog, nowMs
     const periods = periodsOf(timeline);
     await out.line(`Timeline ${describeTimeline(timeline[0]!.timeline)}`);
     await out.line(`${startTimeText(startMs)} ${bar(periods, startMs, nowMs)} now`);
-    for (const [number, { start, end }] of periods.entries()) {
-      const before = periods[number - 1]?.end;
+    const gaps = gapsOf({ timelines: [timeline] });
+    for (const { start, end } of periods) {
+      const before = gaps.find(({ after }) => after === start)?.before;
       if (before !== undefined) await out.line(`  gap of ${spanText(start.timeMs - before.timeMs)}`);
       await out.line(`  ${periodText(start, end)}  revisions ${start.revision} to ${end.revision}`);
     }

@@ -4,7 +4,7 @@ import type { HashKvResponse, MetaStoreError } from "../../client/index.ts";
 import { hexId } from "../../lib/text/format.ts";
 import { findDiscontinuity } from "../../lib/timeline.ts";
 import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
-import { type Chain, readCatalog } from "./catalog.ts";
+import { type Catalog, type Chain, findTimeline, readCatalog } from "./catalog.ts";
 import { type Choice, chooseChain, chooseNewest } from "./choose-chain.ts";
 import type { ObjectStore } from "./store/index.ts";
 
@@ -23,6 +23,8 @@ interface Restored {
 export interface VerifyOptions {
   readonly store: ObjectStore;
   readonly signal?: AbortSignal | undefined;
+  /** The cluster's timeline. If the archive lacks it, the newest timeline is compared. */
+  readonly timelineId?: string | undefined;
   /** Restores a point, and passes it to `use`. */
   replay<Result>(choice: Choice, use: (restored: Restored) => Promise<Result>): Promise<Result>;
   /** Returns the cluster's hash at a revision, or at the current one for 0, from a member that is up to date. */
@@ -45,8 +47,8 @@ export interface Verified {
  * @throws CommandError if the hashes differ or cannot be compared, and whatever a restore throws.
  */
 export async function verifyArchive(options: VerifyOptions): Promise<Verified> {
-  const { store, signal } = options;
-  let choice = chooseNewest(await readCatalog(store, { signal }));
+  const { store } = options;
+  let choice = chooseNewest(await readOwnCatalog(options));
   let kept: HashKvResponse | undefined;
   for (let replays = 1; ; replays++) {
     const { chain } = choice;
@@ -64,6 +66,12 @@ export async function verifyArchive(options: VerifyOptions): Promise<Verified> {
     }
     choice = next;
   }
+}
+
+async function readOwnCatalog({ store, signal, timelineId }: VerifyOptions): Promise<Catalog> {
+  const catalog = await readCatalog(store, { signal });
+  const own = findTimeline(catalog, timelineId);
+  return own === undefined ? catalog : { ...catalog, timelines: [own] };
 }
 
 /** Returns the match, or the cluster's current hash if the restored revision is too old for a comparison. */
@@ -112,18 +120,15 @@ async function compare(
 }
 
 /** Returns undefined if the archive does not reach the revision in time. */
-async function waitForRevision(
-  { store, signal, pause }: VerifyOptions,
-  revision: number,
-): Promise<Choice | undefined> {
+async function waitForRevision(options: VerifyOptions, revision: number): Promise<Choice | undefined> {
   for (let pauses = 0; pauses < PAUSES_MAX; pauses++) {
-    const catalog = await readCatalog(store, { signal });
+    const catalog = await readOwnCatalog(options);
     if (chooseNewest(catalog).chain.restorable.end.revision >= revision)
       return chooseChain(
         { ...catalog, timelines: catalog.timelines.slice(-1) },
         { kind: "revision", revision },
       );
-    await pause();
+    await options.pause();
   }
   return undefined;
 }

@@ -16,6 +16,7 @@ import {
   chainSource,
   chooseChain,
   chooseNewest,
+  concurrentWith,
   isRestorable,
   pointText,
   type RestorableChain,
@@ -103,11 +104,18 @@ function pastPointOf({ rev, at }: Point): PastPoint | undefined {
  * compacted.
  */
 function chooseFor(catalog: Catalog, point: PastPoint | undefined, hint: string): Choice {
-  if (point === undefined) return chooseNewest(catalog);
+  const { timelines } = catalog;
+  const isShared = timelines.slice(-1).some((newest) => concurrentWith(timelines, newest).length > 0);
+  if (point === undefined && !isShared) return chooseNewest(catalog);
   try {
-    return chooseChain(catalog, point);
+    return chooseChain(catalog, point ?? { kind: "latest" });
   } catch (cause) {
-    if (!(cause instanceof CommandError)) throw cause;
+    if (cause instanceof UsageError && cause.hint?.includes("--chain"))
+      throw new UsageError(
+        cause.message,
+        `Use "metastore archive restore --output FILE", and then export with --snapshot FILE. ${cause.hint}`,
+      );
+    if (point === undefined || !(cause instanceof CommandError)) throw cause;
     const message = cause.message.replace(/^cannot restore/, "cannot read");
     const error = new CommandError("OUT_OF_RANGE", exitCode.compacted, message, hint);
     const chain = catalog.timelines

@@ -283,7 +283,7 @@ class Scenario {
     await cluster.remove(cluster.members[this.#prng.below(3)]!, LIMIT_MS);
     await (await cluster.add(false, LIMIT_MS)).ready(LIMIT_MS);
     delaysMs.push(await delayMs());
-    assert.deepEqual([await metric("bases_total"), await metric("gaps_total")], [1, 0]);
+    assert.deepEqual([await metric("bases_total"), await metric("gaps")], [1, 0]);
     assert.ok(Math.max(...delaysMs) <= LOSS_MS_MAX, `writes were archived after ${delaysMs.join(", ")} ms`);
     await this.#archiver!.kill();
     return `writes were archived after ${delaysMs.join(", ")} ms`;

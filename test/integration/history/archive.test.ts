@@ -1,9 +1,10 @@
 /** Runs `export` against a member that has forgotten its past, with an encrypted archive of several chains. */
 
 import assert from "node:assert/strict";
+import { cpSync, renameSync } from "node:fs";
 import { join } from "node:path";
 import { connect, type MetaStoreClient } from "../../../src/client/index.ts";
-import { newestPoint, readCatalog } from "../../../src/tools/archive/index.ts";
+import { newestPoint, periodsOf, readCatalog } from "../../../src/tools/archive/index.ts";
 import { createKeyFile, openStore } from "../../../src/tools/archive/store/index.ts";
 import { until } from "../../support/harness/polling.ts";
 import type { Program } from "../../support/harness/program.ts";
@@ -100,6 +101,21 @@ describe("export with an archive", function () {
     assert.deepEqual(await exported("--rev 5"), { "c/a": "bad" });
   });
 
+  it("reads a state from between two archivers", async () => {
+    await archiver?.kill();
+    const { revision } = await client.put("d/a", "between");
+    await client.put("d/a", "after");
+    await forget();
+    await restartArchiver();
+    await until(
+      async () => periodsOf((await catalog()).timelines[0]!).length === 1,
+      "the gap is closed",
+      60_000,
+    );
+    const { stdout } = await run([`export d/ --format json --rev ${revision}`]);
+    assert.deepEqual(JSON.parse(stdout), { "d/a": "between" });
+  });
+
   it("is named by the other commands, which do not read the archive", async () => {
     for (const command of ["revert c/ --since 1d --yes", "get c/a --rev 2"])
       assert.match((await run([command], 8)).stderr, /"metastore export" with --archive/);
@@ -142,7 +158,10 @@ describe("export with an archive", function () {
     await server.stop();
     server = await startTestServer();
     await run(["put c/a new", "put c/a newer", "compact now --forget"]);
+    // The archiver of a new cluster rejects an archive with data.
+    renameSync(path("archive"), path("replaced"));
     await restartArchiver();
+    cpSync(path("replaced"), path("archive"), { recursive: true });
     assert.match((await run(["export c/ --rev 2"], 8)).stderr, /cannot read revision 2/);
   });
 });

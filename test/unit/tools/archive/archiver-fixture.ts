@@ -5,7 +5,13 @@ import type { ArchivedEntry, FollowRequest, FollowResponse } from "../../../../s
 import { createDeferred } from "../../../../src/lib/async/deferred.ts";
 import { MetricsRegistry } from "../../../../src/server/index.ts";
 import type { ArchiverOptions } from "../../../../src/tools/archive/archiver-context.ts";
-import { Archiver, ChainReader, chooseNewest, readCatalog } from "../../../../src/tools/archive/index.ts";
+import {
+  Archiver,
+  ChainReader,
+  chooseNewest,
+  type RestorableChain,
+  readCatalog,
+} from "../../../../src/tools/archive/index.ts";
 import { collect, type ObjectStore } from "../../../../src/tools/archive/store/index.ts";
 import { SimClock } from "../../../simulation/environment/clock.ts";
 import { SimFs } from "../../../simulation/environment/disk.ts";
@@ -75,6 +81,7 @@ export class ScriptedCluster {
         revision: index,
         sizeBytes: base.length,
         timeline: this.timeline,
+        timelineSecret: `known to members of ${this.timeline.id}`,
       };
       yield { kind: "baseStart", ...start, timeMs: this.#clock.wallMs() };
       for (let at = 0; at < base.length; at += 1_000)
@@ -138,9 +145,11 @@ export class Fixture {
   identities: string[] = [];
 
   /** Starts an archiver. After a crash of its disk, it can no longer reach the cluster or the store, like a killed process. */
-  start(options: Partial<ArchiverOptions> & { readonly fs?: SimFs } = {}): Process {
-    const { fs = new SimFs({ seed: 1 }) } = options;
-    const { clock, cluster, store } = this;
+  start(
+    options: Partial<ArchiverOptions> & { readonly fs?: SimFs; readonly cluster?: ScriptedCluster } = {},
+  ): Process {
+    const { fs = new SimFs({ seed: 1 }), cluster = this.cluster } = options;
+    const { clock, store } = this;
     const reachable: ObjectStore = {
       url: store.url,
       put: (...args) => (fs.isCrashed ? forever : store.put(...args)),
@@ -210,7 +219,11 @@ export class Fixture {
 
   /** Throws unless the latest point consists of a base and of exactly the cluster's later entries. */
   async assertArchived(): Promise<void> {
-    const { chain } = chooseNewest(await readCatalog(this.store));
+    await this.assertReachesEnd(chooseNewest(await readCatalog(this.store)).chain);
+  }
+
+  /** Throws unless a chain consists of a base and of exactly the cluster's later entries. */
+  async assertReachesEnd(chain: RestorableChain): Promise<void> {
     const { index } = chain.restorable.start;
     const reader = new ChainReader({ store: this.store, chain, identities: this.identities });
     assert.deepEqual(await collect(reader.base()), this.cluster.baseAt(index));

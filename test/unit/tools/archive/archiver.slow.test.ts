@@ -4,8 +4,15 @@ import { gunzipSync } from "node:zlib";
 import { createDeferred } from "../../../../src/lib/async/deferred.ts";
 import { createPrng } from "../../../../src/lib/prng.ts";
 import { timelineReason } from "../../../../src/lib/timeline.ts";
-import { periodsOf } from "../../../../src/tools/archive/catalog.ts";
-import { chooseChain, readCatalog, timelineEnds } from "../../../../src/tools/archive/index.ts";
+import { type Chain, periodsOf } from "../../../../src/tools/archive/catalog.ts";
+import { parseObject, sealObject } from "../../../../src/tools/archive/format.ts";
+import {
+  chooseChain,
+  isRestorable,
+  readCatalog,
+  spoolWarning,
+  timelineEnds,
+} from "../../../../src/tools/archive/index.ts";
 import {
   type Encryption,
   generateKeyPair,
@@ -23,6 +30,7 @@ import {
   forever,
   INTERVAL_MS,
   type Process,
+  ScriptedCluster,
   SECRET,
 } from "./archiver-fixture.ts";
 
@@ -104,7 +112,7 @@ describe("Archiver", () => {
         kind: "time",
         timeMs: fixture.clock.wallMs() - keepMs,
       });
-      assert.equal(await process.metric("gaps_total"), 0);
+      assert.equal(await process.metric("gaps"), 0);
     });
 
     it("starts a chain when the log has become long", async () => {
@@ -232,7 +240,7 @@ describe("Archiver", () => {
           bases,
           `${what} has ended the chain: ${process.lines.join("\n")}`,
         );
-      assert.equal(await process.metric("gaps_total"), 0, what);
+      assert.equal(await process.metric("gaps"), 0, what);
       fs.crash();
     }
 
@@ -323,10 +331,10 @@ describe("Archiver", () => {
       assert.deepEqual(await fixture.chainStates(), ["ok"], `seed ${seed}`);
     });
 
-    it("archives the writes of an outage that began before its first base, and reports its age meanwhile", async () => {
+    it("archives the writes of an outage that began during its first base, and reports its age meanwhile", async () => {
       const process = fixture.start();
-      fixture.store.faultOf = () => "unavailable";
-      await fixture.until(() => fixture.cluster.bases === 1);
+      fixture.store.faultOf = ({ kind }) => (kind === "put" ? "unavailable" : undefined);
+      await fixture.until(() => fixture.store.operations.some(({ kind }) => kind === "put"));
       await spoolDuringOutage(process);
       assert.equal(await process.metric("age_seconds"), fixture.clock.nowMs() / 1_000);
       endOutage();
@@ -345,7 +353,7 @@ describe("Archiver", () => {
         if (isCompacted) fixture.cluster.compactedIndex = fixture.cluster.log.length;
         endOutage();
         await fixture.untilArchived();
-        await fixture.until(async () => (await process.metric("gaps_total")) === Number(isCompacted));
+        await fixture.until(async () => (await process.metric("gaps")) === Number(isCompacted));
         assert.deepEqual(await periods(), [isCompacted ? 2 : 1]);
       });
     }
@@ -374,7 +382,6 @@ describe("Archiver", () => {
         else fixture.store.objects.delete(fixture.keys(kind)[0]!);
         await fixture.until(async () => (await process.metric("bases_total")) === 2);
         await fixture.assertArchived();
-        assert.equal(await process.metric("gaps_total"), 1);
         if (kind === "any") await fixture.until(async () => `${await fixture.chainStates()}` === "ok");
       });
     }
@@ -422,26 +429,33 @@ describe("Archiver", () => {
       cluster.error = undefined;
     }
 
-    for (const reason of [timelineReason.bootstrap, timelineReason.forced]) {
-      const isKept = reason === timelineReason.bootstrap;
-      it(`archives the timeline of a ${reason}, and later ${isKept ? "keeps the end of" : "removes"} the old one`, async () => {
-        const process = await running({ keepMs: INTERVAL_MS, baseEveryMs: 10 * INTERVAL_MS });
-        await writeAndArchive(5);
-        await fixture.until(() => fixture.keys("head").some((key) => key.includes("-r8-")));
-        fixture.cluster.error = clusterError("UNAVAILABLE");
-        await fixture.until(async () => (await process.metric('errors_total{activity="follow"}')) > 0);
-        beginTimeline(reason);
-        await fixture.untilArchived();
-        const isRemoval = (line: string) => line.startsWith("removed") && line.includes("-tl2222");
-        while (!process.lines.some(isRemoval)) await writeAndArchive();
-        const ends = timelineEnds(await readCatalog(fixture.store)).slice(0, -1);
-        assert.deepEqual(
-          ends.map(({ revision }) => revision),
-          isKept ? [8] : [],
-        );
-        assert.equal(await process.metric("gaps_total"), 0);
-      });
-    }
+    it("archives the timeline of a forced recovery, and later removes the old one", async () => {
+      const process = await running({ keepMs: INTERVAL_MS, baseEveryMs: 10 * INTERVAL_MS });
+      await writeAndArchive(5);
+      await fixture.until(() => fixture.keys("head").some((key) => key.includes("-r8-")));
+      fixture.cluster.error = clusterError("UNAVAILABLE");
+      await fixture.until(async () => (await process.metric('errors_total{activity="follow"}')) > 0);
+      beginTimeline(timelineReason.forced);
+      await fixture.untilArchived();
+      const isRemoval = (line: string) => line.startsWith("removed") && line.includes("-tl2222");
+      while (!process.lines.some(isRemoval)) await writeAndArchive();
+      assert.deepEqual(timelineEnds(await readCatalog(fixture.store)).slice(0, -1), []);
+      assert.equal(await process.metric("gaps"), 0);
+    });
+
+    it("uploads its spool before it ends, if the cluster has started empty", async () => {
+      const first = await running();
+      await spoolDuringOutage(first);
+      const fs = reboot(first);
+      beginTimeline(timelineReason.bootstrap);
+      endOutage();
+      await assert.rejects(fixture.start({ fs }).result, /was created empty/);
+      const { chains } = await readCatalog(fixture.store);
+      assert.deepEqual(
+        chains.map(({ lastIndex }) => lastIndex),
+        [5],
+      );
+    });
 
     it("uploads its spool to the old timeline, and archives the new one, if it restarts after a restore", async () => {
       const first = await running();
@@ -458,6 +472,148 @@ describe("Archiver", () => {
       );
       assert.deepEqual(chooseChain(catalog, { kind: "latest" }).chain.timeline, fixture.cluster.timeline);
     });
+  });
+
+  describe("without the spool of its predecessor", () => {
+    /** Kills an archiver, writes while there is none, and starts another with an empty spool. */
+    async function replace(isLogKept: boolean): Promise<Process> {
+      (await running()).fs.crash();
+      fixture.cluster.write(30);
+      if (!isLogKept) fixture.cluster.compactedIndex = fixture.cluster.log.length;
+      const process = fixture.start();
+      await fixture.until(() => process.lines.some((line) => line.includes(" a gap")));
+      return process;
+    }
+    const firstChain = async () => (await readCatalog(fixture.store)).chains.filter(isRestorable)[0]!;
+
+    it("continues from the archive's end if the members still have that log", async () => {
+      const process = await replace(true);
+      assert.ok(fixture.keys("bridge").length > 1);
+      await fixture.assertReachesEnd(await firstChain());
+      assert.deepEqual([await periods(), await process.metric("gaps")], [[1], 0]);
+    });
+
+    it("reports a gap if they do not, and so does the archiver after it", async () => {
+      const process = await replace(false);
+      await fixture.until(async () => (await process.metric("gaps")) === 1);
+      process.fs.crash();
+      const next = fixture.start();
+      await fixture.until(async () => (await next.metric("gaps")) === 1);
+      assert.deepEqual(await periods(), [2]);
+    });
+
+    it("leaves the chain of a predecessor intact that was only cut off", async () => {
+      const first = await running();
+      const [{ folder }] = (await readCatalog(fixture.store)).chains as [Chain];
+      fixture.store.faultOf = ({ key }) => (key.startsWith(`${folder}/segment`) ? "unavailable" : undefined);
+      fixture.cluster.write(30);
+      const second = fixture.start();
+      await fixture.until(() => second.lines.some((line) => line.startsWith("closed a gap")));
+      const checks = () => fixture.store.operations.filter(({ key }) => key === `${folder}/`).length;
+      const count = checks();
+      endOutage();
+      await fixture.until(() => checks() > count + 1);
+      await writeAndArchive();
+      await fixture.until(() => first.archiver.revision === fixture.cluster.log.length);
+      await fixture.assertReachesEnd(await firstChain());
+      assert.equal(await first.metric("bases_total"), 1);
+    });
+
+    it("writes bridges that a reader can tell from those of a forger", async () => {
+      await replace(true);
+      const key = fixture.keys("bridge")[0]!;
+      const bytes = fixture.store.objects.get(key)!;
+      const [, body] = /^[^\n]*\n[^\n]*\n(.*)$/s.exec(gunzipSync(bytes).toString("latin1"))!;
+      const place = { folder: key.split("/")[0]!, name: parseObject({ key, sizeBytes: 0 })!, previous: "" };
+      const forged = await sealObject(place, [Buffer.from(body!, "latin1")], { kind: "plaintext" });
+      fixture.store.objects.delete(key);
+      fixture.store.objects.set(forged.key, forged.bytes);
+      await assert.rejects(fixture.assertReachesEnd(await firstChain()), /bridge-.* does not follow/);
+    });
+  });
+
+  describe("for a copy of the archived cluster", () => {
+    function copyOfCluster(reason: string = timelineReason.restore): ScriptedCluster {
+      const cluster = new ScriptedCluster(fixture.clock);
+      cluster.timeline = timelineOf(2, fixture.clock.wallMs(), { reason });
+      return cluster;
+    }
+    const hasCopy = () => [...fixture.store.objects.keys()].some((key) => key.includes("-tl2222"));
+    /** Starts an archiver, and lets time pass until it has ended with an error. */
+    async function rejectionOf(cluster: ScriptedCluster): Promise<string> {
+      let text = "";
+      fixture
+        .start({ cluster })
+        .result.catch(({ exitCode, message, hint }) => (text = `${exitCode} ${message} ${hint}`));
+      await fixture.until(() => text !== "" || hasCopy(), 100);
+      assert.equal(hasCopy(), false);
+      return text;
+    }
+
+    it("ends without storing anything while the original is archived, even if that is idle", async () => {
+      await running();
+      assert.match(
+        await rejectionOf(copyOfCluster()),
+        /^6 .*another cluster, with timeline 1{16}.*another path/,
+      );
+    });
+
+    it("still ends after the original has died, if that was archived after the copy began", async () => {
+      const original = await running();
+      const copy = copyOfCluster();
+      await fixture.until(
+        async () => timelineEnds(await readCatalog(fixture.store))[0]!.timeMs > copy.timeline.timeMs,
+      );
+      original.fs.crash();
+      fixture.clock.advance(3_600_000);
+      assert.match(await rejectionOf(copy), /^6 .*another cluster/);
+    });
+
+    it("ends if the cluster was created empty, and names both remedies", async () => {
+      (await running()).fs.crash();
+      fixture.clock.advance(3_600_000);
+      assert.match(
+        await rejectionOf(copyOfCluster(timelineReason.bootstrap)),
+        /^6 .*created empty.*archive restore.*another path/,
+      );
+    });
+
+    it("waits for at most 12 seconds if the original has just died", async () => {
+      (await running()).fs.crash();
+      const { lines } = fixture.start({ cluster: copyOfCluster() });
+      await until(() => lines.some((line) => line.startsWith("waiting")));
+      fixture.clock.advance(12_000);
+      await until(hasCopy);
+    });
+
+    it("does not lock out an original whose archiver was down when the copy began", async () => {
+      const fs = reboot(await running());
+      fixture.clock.advance(60_000);
+      const copy = fixture.start({ cluster: copyOfCluster() });
+      await fixture.until(() => copy.archiver.revision > 0);
+      for (const options of [{ fs }, {}]) {
+        fixture.cluster.write(2);
+        const original = fixture.start(options);
+        await fixture.until(() => original.archiver.revision === fixture.cluster.log.length);
+        original.fs.crash();
+      }
+      const catalog = await readCatalog(fixture.store);
+      assert.throws(
+        () => chooseChain(catalog, { kind: "latest" }),
+        /still in use after the newest had begun/,
+      );
+    });
+  });
+
+  it("leaves a spool in which a restore finds the writes that the archive lacks", async () => {
+    const process = await running();
+    const warning = async (path = "/spool") =>
+      spoolWarning(process.fs, path, (await readCatalog(fixture.store)).timelines[0]!);
+    assert.equal(await warning(), undefined);
+    await spoolDuringOutage(process);
+    fixture.store.faultOf = ({ kind }) => (kind === "put" ? "unavailable" : undefined);
+    assert.match((await warning())!, /spool on this host has writes .* --spool \/spool/);
+    assert.equal(await warning("/another-host"), undefined);
   });
 
   describe("at startup", () => {

@@ -497,11 +497,19 @@ describe("An archive", () => {
         [7, 60],
       ]);
       await assert.rejects(choose(latest), {
-        message: /an earlier one was still in use after the newest had ended/,
+        message: /an earlier one was still in use after the newest had begun/,
         hint: new RegExp(`--chain ${resumed} .*--chain ${abandoned} `),
       });
       const restored = await addHour(8, 60, restoredAt(8, 6));
       assert.equal(await chosenId(latest), restored);
+    });
+
+    it("needs --chain for the latest point and for a later time if a copy has outlasted its original", async () => {
+      const old = await addUsualChain();
+      const copy = await addHour(2.5, 20, restoredAt(2.5, 2));
+      for (const target of [latest, atHour(2.75), atHour(3.25)])
+        await assert.rejects(choose(target), { hint: new RegExp(`--chain ${old} .*--chain ${copy} `) });
+      assert.deepEqual([await chosenId(atHour(2)), await chosenId(latest, old)], [old, old]);
     });
 
     it("calls another timeline newer only if it contains the restored point", async () => {
@@ -596,6 +604,12 @@ describe("An archive", () => {
       assert.deepEqual(await expiredIds(ids[3]!, 19), [ids[0]]);
     });
 
+    it("loses no chain of an original to the archiver of its copy", async () => {
+      await addChains([-12, -6, 0]);
+      const ids = await addChains([0, 6, 12, 18, 24], restoredAt(0, 2));
+      assert.deepEqual(await expiredIds(ids[4]!, 25), ids.slice(0, 2));
+    });
+
     it("loses an unfinished base after a day", async () => {
       const folders = [-30, -1].map((hours) => newChainFolder(original, timeAt(hours)));
       for (const folder of folders) await put(folder, { kind: "part", number: 1 }, "");
@@ -667,6 +681,12 @@ describe("An archive", () => {
       const { newest, timelines } = JSON.parse((await status(5, "json")).text);
       assert.deepEqual([newest.revision, newest.index, newest.term], [2_030, 30, 2]);
       assert.deepEqual([timelines[1].parentId, timelines[1].forkRevision], [original.id, 20]);
+    });
+
+    it("judges its age by the original once a copy has ended", async () => {
+      await addUsualChain();
+      await addHour(1, 20, restoredAt(1, 2));
+      assert.equal((await status(3)).exitCode, 0);
     });
 
     it("rounds a start up to a time that can be restored, as does the error for an earlier time", async () => {
