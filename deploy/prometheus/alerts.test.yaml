@@ -339,7 +339,7 @@ tests:
       - alertname: MetaStoreArchiveStale
         eval_time: 4m
         exp_alerts:
-          - exp_labels: { severity: critical, job: metastore-archiver, instance: a }
+          - exp_labels: { severity: critical, job: metastore-archiver }
             exp_annotations:
               summary: "The archive is more than a minute behind, or its archiver is down. A disaster would lose the latest writes."
               runbook_url: docs/operations/troubleshooting.md#the-archive-is-stale
@@ -359,7 +359,7 @@ tests:
       - alertname: MetaStoreArchiveStale
         eval_time: 4m
         exp_alerts:
-          - exp_labels: { severity: critical, job: metastore-archiver, instance: a }
+          - exp_labels: { severity: critical, job: metastore-archiver }
             exp_annotations:
               summary: "The archive is more than a minute behind, or its archiver is down. A disaster would lose the latest writes."
               runbook_url: docs/operations/troubleshooting.md#the-archive-is-stale
@@ -377,14 +377,14 @@ tests:
       - alertname: MetaStoreArchiveStale
         eval_time: 4m
         exp_alerts:
-          - exp_labels: { severity: critical, job: metastore-archiver, instance: a }
+          - exp_labels: { severity: critical, job: metastore-archiver }
             exp_annotations:
               summary: "The archive is more than a minute behind, or its archiver is down. A disaster would lose the latest writes."
               runbook_url: docs/operations/troubleshooting.md#the-archive-is-stale
       - alertname: MetaStoreArchiveStale
         eval_time: 5m
         exp_alerts:
-          - exp_labels: { severity: critical, job: metastore-archiver, instance: a }
+          - exp_labels: { severity: critical, job: metastore-archiver }
             exp_annotations:
               summary: "The archive is more than a minute behind, or its archiver is down. A disaster would lose the latest writes."
               runbook_url: docs/operations/troubleshooting.md#the-archive-is-stale
@@ -423,31 +423,147 @@ tests:
     alert_rule_test:
       - { alertname: MetaStoreArchiveStale, eval_time: 6m, exp_alerts: [] }
 
-  - name: MetaStoreRecorderBehind fires for a recorder that lags or is down, until it has caught up
+  - name: MetaStoreArchiveStale does not fire for a replaced archiver that is still a target
+    interval: 1m
+    input_series:
+      - series: 'up{job="metastore-archiver", instance="old"}'
+        values: 1 0x9
+      - series: 'up{job="metastore-archiver", instance="new"}'
+        values: _ 1x9
+      - series: 'metastore_archive_age_seconds{job="metastore-archiver", instance="new"}'
+        values: _ 5x9
+      - series: 'metastore_archive_revision{job="metastore-archiver", instance="new"}'
+        values: _ 7x9
+    alert_rule_test:
+      - { alertname: MetaStoreArchiveStale, eval_time: 8m, exp_alerts: [] }
+
+  - name: MetaStoreArchiveGap fires until the gap has expired, also while the archiver is replaced
+    interval: 1m
+    input_series:
+      - series: 'metastore_archive_gaps{job="metastore-archiver", instance="old"}'
+        values: 0 0 1 1 stale
+      - series: 'metastore_archive_gaps{job="metastore-archiver", instance="new"}'
+        values: _x5 0 1x9 0x20
+    alert_rule_test:
+      - { alertname: MetaStoreArchiveGap, eval_time: 1m, exp_alerts: [] }
+      - alertname: MetaStoreArchiveGap
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: metastore-archiver }
+            exp_annotations:
+              summary: "The archive has a gap, whose states cannot be restored. Run metastore archive status."
+              runbook_url: docs/operations/troubleshooting.md#the-archive-has-a-gap
+      - alertname: MetaStoreArchiveGap
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: metastore-archiver }
+            exp_annotations:
+              summary: "The archive has a gap, whose states cannot be restored. Run metastore archive status."
+              runbook_url: docs/operations/troubleshooting.md#the-archive-has-a-gap
+      - { alertname: MetaStoreArchiveGap, eval_time: 35m, exp_alerts: [] }
+
+  - name: MetaStoreUnprotected fires after an hour without an archiver or a backup, until a backup is saved
+    interval: 5m
+    input_series:
+      - series: 'metastore_archiver_seen_timestamp_seconds{job="metastore", instance="n1"}'
+        values: 0x20
+      - series: 'metastore_backup_saved_timestamp_seconds{job="metastore", instance="n1"}'
+        values: 0x15 4800x4
+    alert_rule_test:
+      - { alertname: MetaStoreUnprotected, eval_time: 55m, exp_alerts: [] }
+      - alertname: MetaStoreUnprotected
+        eval_time: 65m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: metastore }
+            exp_annotations:
+              summary: "The cluster has neither an archiver nor backups. Nothing can be restored if the members lose their disks."
+              runbook_url: docs/operations/troubleshooting.md#the-cluster-has-no-archive-and-no-backups
+      - { alertname: MetaStoreUnprotected, eval_time: 85m, exp_alerts: [] }
+
+  - name: MetaStoreUnprotected fires an hour after the archiver has left, even if its member restarts meanwhile
+    interval: 5m
+    input_series:
+      - series: 'metastore_archiver_seen_timestamp_seconds{job="metastore", instance="n1"}'
+        values: 0+300x12 0x20
+      - series: 'metastore_archiver_seen_timestamp_seconds{job="metastore", instance="n2"}'
+        values: 0x32
+      - series: 'metastore_backup_saved_timestamp_seconds{job="metastore", instance="n1"}'
+        values: 0x32
+    alert_rule_test:
+      - { alertname: MetaStoreUnprotected, eval_time: 110m, exp_alerts: [] }
+      - alertname: MetaStoreUnprotected
+        eval_time: 125m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: metastore }
+            exp_annotations:
+              summary: "The cluster has neither an archiver nor backups. Nothing can be restored if the members lose their disks."
+              runbook_url: docs/operations/troubleshooting.md#the-cluster-has-no-archive-and-no-backups
+
+  - name: MetaStoreUnprotected counts a backup from before the members restarted
+    interval: 5m
+    input_series:
+      - series: 'metastore_archiver_seen_timestamp_seconds{job="metastore", instance="n1"}'
+        values: 0x30
+      - series: 'metastore_backup_saved_timestamp_seconds{job="metastore", instance="n1"}'
+        values: 0 300 0x28
+    alert_rule_test:
+      - { alertname: MetaStoreUnprotected, eval_time: 140m, exp_alerts: [] }
+
+  - name: MetaStoreUnprotected leaves a cluster with --backup-max-age to MetaStoreBackupStale
+    interval: 5m
+    input_series:
+      - series: 'metastore_archiver_seen_timestamp_seconds{job="metastore", instance="n1"}'
+        values: 0x20
+      - series: 'metastore_backup_max_age_seconds{job="metastore", instance="n1"}'
+        values: 90000x20
+    alert_rule_test:
+      - { alertname: MetaStoreUnprotected, eval_time: 90m, exp_alerts: [] }
+
+  - name: MetaStoreRecorderBehind fires for a recorder that lags, until it has caught up
     interval: 1m
     input_series:
       - series: 'up{job="metastore-recorder", instance="a"}'
         values: 1x3
       - series: 'metastore_record_lag_seconds{job="metastore-recorder", instance="a"}'
         values: 2 62 122 2
-      - series: 'up{job="metastore-recorder", instance="b"}'
-        values: 1 0 0 1
-      - series: 'metastore_record_lag_seconds{job="metastore-recorder", instance="b"}'
-        values: 2 stale _ 2
     alert_rule_test:
       - { alertname: MetaStoreRecorderBehind, eval_time: 1m, exp_alerts: [] }
       - alertname: MetaStoreRecorderBehind
         eval_time: 2m
         exp_alerts:
-          - exp_labels: { severity: warning, job: metastore-recorder, instance: a }
-            exp_annotations:
-              summary: "The recorder is more than a minute behind, or is down. The changes that etcd compacts meanwhile cannot be undone."
-              runbook_url: docs/operations/troubleshooting.md#the-recorder-is-behind
-          - exp_labels: { severity: warning, job: metastore-recorder, instance: b }
+          - exp_labels: { severity: warning, job: metastore-recorder }
             exp_annotations:
               summary: "The recorder is more than a minute behind, or is down. The changes that etcd compacts meanwhile cannot be undone."
               runbook_url: docs/operations/troubleshooting.md#the-recorder-is-behind
       - { alertname: MetaStoreRecorderBehind, eval_time: 3m, exp_alerts: [] }
+
+  - name: MetaStoreRecorderBehind fires if the recorder is down or no longer a target, until another has replaced it
+    interval: 1m
+    input_series:
+      - series: 'up{job="metastore-recorder", instance="old"}'
+        values: 1 0 0 stale _ 0 0 0
+      - series: 'metastore_record_lag_seconds{job="metastore-recorder", instance="old"}'
+        values: 2 stale
+      - series: 'up{job="metastore-recorder", instance="new"}'
+        values: _x5 1x2
+      - series: 'metastore_record_lag_seconds{job="metastore-recorder", instance="new"}'
+        values: _x5 2x2
+    alert_rule_test:
+      - alertname: MetaStoreRecorderBehind
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: metastore-recorder }
+            exp_annotations:
+              summary: "The recorder is more than a minute behind, or is down. The changes that etcd compacts meanwhile cannot be undone."
+              runbook_url: docs/operations/troubleshooting.md#the-recorder-is-behind
+      - alertname: MetaStoreRecorderBehind
+        eval_time: 4m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: metastore-recorder }
+            exp_annotations:
+              summary: "The recorder is more than a minute behind, or is down. The changes that etcd compacts meanwhile cannot be undone."
+              runbook_url: docs/operations/troubleshooting.md#the-recorder-is-behind
+      - { alertname: MetaStoreRecorderBehind, eval_time: 7m, exp_alerts: [] }
 
   - name: MetaStoreMemberMissing fires once for a member that has lost its scrape target
     interval: 1m

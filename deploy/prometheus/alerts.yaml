@@ -161,6 +161,19 @@ groups:
         annotations:
           summary: "No backup has been saved for {{ $value | humanizeDuration }}. Read the log of the backup job."
           runbook_url: docs/operations/troubleshooting.md#the-last-backup-is-too-old
+      # The rule waits until the cluster has been scraped for an hour. With --backup-max-age, MetaStoreBackupStale applies instead.
+      - alert: MetaStoreUnprotected
+        expr: |-
+          count by (job) (metastore_archiver_seen_timestamp_seconds{job="metastore"})
+          and count by (job) (metastore_archiver_seen_timestamp_seconds{job="metastore"} offset 1h)
+          unless time() - max by (job) (max_over_time(metastore_archiver_seen_timestamp_seconds{job="metastore"}[1h])) < 3600
+          unless time() - max by (job) (max_over_time(metastore_backup_saved_timestamp_seconds{job="metastore"}[8d]) > 0) < 8 * 86400
+          unless count by (job) (metastore_backup_max_age_seconds{job="metastore"})
+        labels:
+          severity: warning
+        annotations:
+          summary: "The cluster has neither an archiver nor backups. Nothing can be restored if the members lose their disks."
+          runbook_url: docs/operations/troubleshooting.md#the-cluster-has-no-archive-and-no-backups
       # The second condition keeps the rule silent for a short-lived certificate that is renewed automatically.
       - alert: MetaStoreCertificateExpiring
         expr: |-
@@ -178,15 +191,13 @@ groups:
   # These rules select a job of their own, because the archiver must not count as a member. Without that job they never fire.
   - name: metastore-archiver
     rules:
-      # The first part selects each archiver that does not prove a recent upload. One that keeps restarting reports a low age,
-      # but no revision. The second part notices, for a day, that service discovery no longer finds any archiver.
+      # One archiver with a recent upload is enough, so a replaced one that is still a target does not count. One that keeps
+      # restarting reports a low age, but no revision. The range notices, for a day, that there is no longer any target.
       - alert: MetaStoreArchiveStale
         expr: |-
-          (
-            up{job="metastore-archiver"}
-            unless (metastore_archive_age_seconds{job="metastore-archiver"} <= 60 and metastore_archive_revision{job="metastore-archiver"} > 0)
-          ) or (
-            count by (job) (max_over_time(up{job="metastore-archiver"}[1d])) unless count by (job) (up{job="metastore-archiver"})
+          count by (job) (max_over_time(up{job="metastore-archiver"}[1d]))
+          unless count by (job) (
+            metastore_archive_age_seconds{job="metastore-archiver"} <= 60 and metastore_archive_revision{job="metastore-archiver"} > 0
           )
         for: 2m
         labels:
@@ -194,13 +205,23 @@ groups:
         annotations:
           summary: "The archive is more than a minute behind, or its archiver is down. A disaster would lose the latest writes."
           runbook_url: docs/operations/troubleshooting.md#the-archive-is-stale
+      # The range keeps the alert firing while an archiver is replaced, and until the new one has listed the archive.
+      - alert: MetaStoreArchiveGap
+        expr: max by (job) (max_over_time(metastore_archive_gaps{job="metastore-archiver"}[15m])) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "The archive has a gap, whose states cannot be restored. Run metastore archive status."
+          runbook_url: docs/operations/troubleshooting.md#the-archive-has-a-gap
 
   # Like the archiver, the recorder of an etcd cluster has a job of its own.
   - name: metastore-recorder
     rules:
       # Kubernetes compacts changes that are five minutes old, so this fires before they are lost.
       - alert: MetaStoreRecorderBehind
-        expr: up{job="metastore-recorder"} unless metastore_record_lag_seconds{job="metastore-recorder"} <= 60
+        expr: |-
+          count by (job) (max_over_time(up{job="metastore-recorder"}[1d]))
+          unless count by (job) (metastore_record_lag_seconds{job="metastore-recorder"} <= 60)
         for: 1m
         labels:
           severity: warning

@@ -29,9 +29,9 @@ const columnsMax = 100;
 export default class Doctor extends ConnectedCommand {
   static override summary = "Find problems in the cluster, and print how to fix them.";
   static override description =
-    `Checks first that all endpoints belong to one cluster and timeline. Then checks the quorum and fault tolerance, members that are down or lagging, alarms, the storage quota, compaction, the change log, the heap, fsync latency, clocks, certificates, versions, the hashes of the members' data, and authentication. Prints the most severe finding first, and then the checks that could not run. Works with etcd too.
+    `Checks first that all endpoints belong to one cluster and timeline. Then checks the quorum and fault tolerance, members that are down or lagging, alarms, the storage quota, compaction, the change log, that an archiver or backups exist, the heap, fsync latency, clocks, certificates, versions, the hashes of the members' data, and authentication. Prints the most severe finding first, and then the checks that could not run. Works with etcd too.
 
-If the context or --archive names an archive, it checks that the archive is readable, intact and fresh, that it belongs to this cluster, and that the secret key decrypts it.
+If the context or --archive names an archive, it checks that the archive is readable, intact, fresh and without gaps, that it belongs to this cluster alone, and that the secret key decrypts it.
 
 Without a quorum, it compares the members that respond with the archive, --data-dir and --snapshot, names the newest data, and prints the commands that recover from it.
 

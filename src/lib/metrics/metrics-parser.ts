@@ -31,6 +31,8 @@ const families = {
   changeLogGaps: ["metastore_change_log_gaps"],
   undoOldestRevision: ["metastore_undo_oldest_revision"],
   undoOldestSeconds: ["metastore_undo_oldest_timestamp_seconds"],
+  archiverSeenSeconds: ["metastore_archiver_seen_timestamp_seconds"],
+  backupSavedSeconds: ["metastore_backup_saved_timestamp_seconds"],
   startedAtSeconds: ["process_start_time_seconds"],
 } as const;
 
@@ -97,6 +99,8 @@ export function parseMetrics(text: string): MemberMetrics {
     changeLogGaps: scalar(families.changeLogGaps),
     undoOldestRevision: scalar(families.undoOldestRevision),
     undoOldestSeconds: scalar(families.undoOldestSeconds),
+    archiverSeenSeconds: scalar(families.archiverSeenSeconds),
+    backupSavedSeconds: scalar(families.backupSavedSeconds),
     startedAtSeconds: scalar(families.startedAtSeconds),
     metastoreVersion: versionPattern.exec(text)?.[1],
     exposures:

@@ -33,6 +33,7 @@ import { type Finding, listText, type Outcome } from "./finding.ts";
 import { checkIdentity } from "./identity.ts";
 import { checkLag, checkMembers, checkQuorum, noQuorumFix } from "./members.ts";
 import { checkPrefixQuotas } from "./prefix-quotas.ts";
+import { checkProtection } from "./protection.ts";
 import { checkRecovery, newestData, type Source } from "./recovery.ts";
 import { type Report, toReport } from "./report.ts";
 import { checkFsync, checkHeap } from "./resources.ts";
@@ -45,6 +46,7 @@ const checks: Record<string, (examination: Examination) => Outcome[] | Promise<O
   alarms: checkAlarms,
   quota: async (examination) => [...checkQuota(examination), ...(await checkPrefixQuotas(examination))],
   compaction: (examination) => [...checkCompaction(examination), ...checkChangeLog(examination)],
+  protection: checkProtection,
   heap: checkHeap,
   fsync: checkFsync,
   clocks: checkClocks,

@@ -103,7 +103,11 @@ describe("The diagnostic command 'metastore doctor' on a real cluster", function
           const { findings, checks } = await doctor({ ...flags, timeout: "30s" });
           // Other tests can really slow down the disk of this host.
           const ids = findings.map(({ id }) => id).filter((id) => !id.startsWith("slow-"));
-          assert.deepEqual(ids, ["auth-disabled"], JSON.stringify(findings));
+          assert.deepEqual(
+            ids,
+            [...(kind === "etcd" ? [] : ["unprotected"]), "auth-disabled"],
+            JSON.stringify(findings),
+          );
           if (checks.some(({ name, result }) => name === "hashes" && result === "passed")) comparisons++;
         }
         isLoaded = false;

@@ -157,6 +157,8 @@ describe("Prometheus scraping a three-member cluster under load", function () {
       if (/(MemberMissing|RejoinWaiting|BackupStale|CertificateExpiring)$/.test(alert)) continue;
       // This cluster has no archiver. test/e2e/deploy/kubernetes/scenario.test.ts stops one.
       if (alert.endsWith("ArchiveStale")) continue;
+      // This query needs an hour of samples.
+      if (alert.endsWith("Unprotected")) continue;
       // The load causes only the error NotFound, so that code stands in for the server errors.
       const measured = expr
         .replace(/^absent/, "")

@@ -48,6 +48,7 @@ const untriggered = [
   "MemberMissing",
   "RejoinWaiting",
   "BackupStale",
+  "Unprotected",
   "CertificateExpiring",
 ];
 /** The rules for members. operations.slow.test.ts checks the metrics of the archiver's rule, and record.test.ts the recorder's. */

@@ -63,6 +63,11 @@ describe("The check of the archive in 'metastore doctor'", function () {
     assert.deepEqual(await doctor(), [0, ""]);
   });
 
+  it("counts the archiver as protection, even without the archive's location", async () => {
+    const { stdout } = await cli(`doctor --endpoints ${cluster.endpoints} --timeout 30s`);
+    assert.match(stdout, /^Passed: .*protection/m);
+  });
+
   it("reports a key that is wrong or whose file is missing", async () => {
     await assertReports("--identity @other.txt", "archive-key-unusable", /the key is wrong/);
     await assertReports("--identity @lost.txt", "archive-key-unusable", /cannot read the identity file/);
@@ -86,6 +91,32 @@ describe("The check of the archive in 'metastore doctor'", function () {
     const other = join(copy, chain!.replace(/\w{16}$/, "0".repeat(16)));
     cpSync(join(copy, chain!), other, { recursive: true, filter: (path) => !path.includes("/part-") });
     await assertReports("--archive @damaged", "archive-damaged", /part 1 of its base is missing/);
+  });
+
+  /** Copies the archive, and adds its first base as another chain, whose names `rename` has changed. */
+  function copyWithChain(name: string, rename: (text: string) => string): void {
+    const copy = join(folder, name);
+    cpSync(join(folder, "archive"), copy, { recursive: true });
+    const chain = readdirSync(copy)[0]!;
+    const other = join(copy, rename(chain).replace(/\w{16}$/, "0".repeat(16)));
+    for (const file of readdirSync(join(copy, chain)).filter((each) => /^(part|manifest)/.test(each)))
+      cpSync(join(copy, chain, file), join(other, rename(file)));
+  }
+
+  it("gives notice of a gap", async () => {
+    copyWithChain("gap", (text) => text.replace(/-i\d+-t/, "-i0-t"));
+    const [exitCode, findings] = await doctor("--archive @gap --identity @key.txt");
+    assert.match(findings, /^archive-gap: .* has 1 gap\./);
+    assert.equal(exitCode, 0);
+  });
+
+  it("reports a timeline that was in use at the same time as the cluster's", async () => {
+    copyWithChain("shared", (text) => text.replace(/-tl\w{16}/, `-tl${"0".repeat(16)}`));
+    await assertReports(
+      "--archive @shared --identity @key.txt",
+      "archive-shared",
+      /also contains the timeline 0{16}/,
+    );
   });
 
   it("reports the archive of another cluster", async () => {

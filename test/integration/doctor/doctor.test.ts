@@ -126,7 +126,7 @@ describe("The diagnostic command 'metastore doctor'", function () {
     const finding = await reported(flags, "auth-disabled");
     assert.deepEqual(
       finding.result.findings.map(({ id }) => id),
-      ["too-few-voters", "auth-disabled"],
+      ["unprotected", "too-few-voters", "auth-disabled"],
     );
     assert.equal(finding.result.exitCode, 0);
     const folder = temporaryFolder();

@@ -73,6 +73,8 @@ export function metrics(change: Partial<MemberMetrics> = {}): MemberMetrics {
     changeLogGaps: undefined,
     undoOldestRevision: undefined,
     undoOldestSeconds: undefined,
+    archiverSeenSeconds: undefined,
+    backupSavedSeconds: undefined,
     startedAtSeconds: undefined,
     metastoreVersion: undefined,
     fsync: histogram(100, 0, 0, 0),

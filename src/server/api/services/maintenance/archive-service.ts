@@ -3,6 +3,7 @@
 import { encodeFollowResponse, type FollowRequest, type FollowResponse } from "../../../../codec/index.ts";
 import { yieldToEventLoop } from "../../../../lib/clock.ts";
 import { grpcCode, StatusError } from "../../../../lib/errors.ts";
+import type { Series } from "../../../../lib/metrics/metrics.ts";
 import type { ArchiveBase, ArchiveReader } from "../../../node/index.ts";
 import type { Handlers } from "../../dispatch/rpc-table.ts";
 import type { ServerStream } from "../../transport/transport.ts";
@@ -12,9 +13,13 @@ import { BackupBuffer } from "./backup-buffer.ts";
 import { rootCheck, withStallTimeout } from "./snapshot-stream.ts";
 
 export function createArchiveService(context: ServiceContext): Handlers<"metastorepb.Archive"> {
+  const seen = context.operations.metrics.gauge(
+    "metastore_archiver_seen_timestamp_seconds",
+    "Unix time at which an archiver last followed the log of this member, in seconds, or 0 if none has since startup.",
+  );
   return {
     Follow: (request, stream) => {
-      const following = follow(request, stream, context).catch((error: Error) => {
+      const following = follow(request, stream, context, seen).catch((error: Error) => {
         // Ending the call would make a stopping member wait until the client has read the queued messages. The
         // transport resets a call that has not ended.
         if (!context.node.archiveFeed.isStopped || stream.queuedBytes === 0) stream.end(error);
@@ -24,7 +29,12 @@ export function createArchiveService(context: ServiceContext): Handlers<"metasto
   };
 }
 
-async function follow(request: FollowRequest, stream: ServerStream, context: ServiceContext): Promise<never> {
+async function follow(
+  request: FollowRequest,
+  stream: ServerStream,
+  context: ServiceContext,
+  seen: Series,
+): Promise<never> {
   const reader = context.node.archiveFeed.open(request);
   const sender = new EventSender(reader, stream, context);
   const to = stream.context.peer;
@@ -38,7 +48,12 @@ async function follow(request: FollowRequest, stream: ServerStream, context: Ser
       hasBase: base !== undefined,
     });
     if (base !== undefined) await sendBase(base, sender, context);
-    for (;;) await sender.send(await reader.next());
+    for (;;) {
+      const event = await reader.next();
+      await sender.send(event);
+      // An archiver that the archive rejects has only requested a base.
+      if (base === undefined && event.kind === "checkpoint") seen.value = event.timeMs / 1e3;
+    }
   } catch (error) {
     context.log.info("ended an archive stream", { to, reason: (error as Error).message });
     throw error;

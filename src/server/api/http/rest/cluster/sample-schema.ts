@@ -37,6 +37,12 @@ const metrics = z.object({
   changeLogGaps: reading("Number of spans of revisions that the change log has lost."),
   undoOldestRevision: reading("The revision after which every change can be undone."),
   undoOldestSeconds: reading("Unix time from which on every change can be undone, or 0 if it is unknown."),
+  archiverSeenSeconds: reading(
+    "Unix time at which an archiver last followed the member's log, or 0 if none has since the process started.",
+  ),
+  backupSavedSeconds: reading(
+    "Unix time at which a backup was last reported to the member, or 0 if none was since the process started.",
+  ),
   startedAtSeconds: reading("Unix time at which the process started."),
   metastoreVersion: z.string().optional().describe("The MetaStore release that the member runs."),
   exposures: z
