@@ -12,8 +12,6 @@ export interface Point {
   readonly certain: Keys;
   /** Keys of the writer that may exist too, in the order of their writes. */
   readonly possible: ReadonlySet<string>;
-  /** True if the data descends from the empty cluster of a wipe. */
-  readonly isFromWipe?: boolean | undefined;
 }
 
 export class Model {
@@ -28,7 +26,6 @@ export class Model {
   /** The highest revision that was seen in the current timeline, and in any. */
   revision = 0;
   revisionMax = 0;
-  #isFromWipe: boolean | undefined;
   readonly #acknowledged = new Set<string>();
 
   acknowledge(key: string, value: string, revision: number): void {
@@ -44,8 +41,7 @@ export class Model {
 
   /** Returns the bounds of a copy that begins now. They include later writes until `fixed` is applied to them. */
   point(): Point {
-    const isFromWipe = this.#isFromWipe || this.wipes.has(this.timeline);
-    return { certain: new Map(this.certain), possible: this.possible, isFromWipe };
+    return { certain: new Map(this.certain), possible: this.possible };
   }
 
   /** Begins a timeline. `found` is what the recovered cluster contains, and `source` is what it was recovered from. */
@@ -60,7 +56,6 @@ export class Model {
     this.certain = new Map(found);
     this.possible = new Set();
     this.timeline++;
-    this.#isFromWipe = source.isFromWipe;
     this.revision = 0;
   }
 }

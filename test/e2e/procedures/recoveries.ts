@@ -37,23 +37,20 @@ export async function restoreBackup(scenario: Scenario, turn: Turn): Promise<voi
 }
 
 export async function restoreArchive(scenario: Scenario, turn: Turn): Promise<void> {
-  const { archive, site, model } = scenario;
+  const { archive, site } = scenario;
   const { prng } = turn;
   const mark = pick(prng, archive.marks);
-  // A wipe repeats revisions, so they no longer identify a point.
-  const byRevision = model.wipes.size > 0 ? [] : [[`--rev=${mark.revision}`]];
-  const target = pick(prng, [[], [], [`--at=${mark.time}`], [`--at=${mark.time}`], ...byRevision]);
+  const target = pick(prng, [
+    [],
+    [],
+    [`--at=${mark.time}`],
+    [`--at=${mark.time}`],
+    [`--rev=${mark.revision}`],
+  ]);
   const point = target.length === 0 ? archive.latest : mark.point;
   turn.say(target.length === 0 ? "the latest point" : `point ${archive.marks.indexOf(mark)} with ${target}`);
   await loseCluster(scenario, turn);
   const restore = ["archive", "restore", "archive", "--identity=key.txt", ...target];
-  const last = archive.marks.at(-1)!;
-  if (target.length === 0 && last.point.isFromWipe) {
-    // The wipe may have been an accident, so the operator has to choose. The archive shows the descent only if it has every timeline.
-    const hasAll = new Set(archive.marks.map(({ timeline }) => timeline)).size === last.timeline + 1;
-    if (hasAll || model.wipes.has(last.timeline)) await site.expect(2, ...restore, "--output=kept/rejected");
-    restore.push(`--at=${last.time}`);
-  }
   if (prng.below(3) === 0) {
     const file = scenario.newName("kept/replayed");
     await site.expect(0, ...restore, "--output", file);

@@ -11,6 +11,8 @@ import { copyDirectory, NAMESPACE, rootUser, type Site } from "./site.ts";
 
 /** `archive restore --at` may omit the writes of this period before its time. */
 const AT_MARGIN_MS = 1_100;
+/** The exit code of an archiver whose archive belongs to another cluster. */
+export const ARCHIVE_IN_USE = 6;
 
 export async function readKeys(site: Site, client: MetaStoreClient): Promise<Keys> {
   const range = () => client.namespace(NAMESPACE).kv.range(site.options.library.prefix("data/"));
@@ -18,7 +20,7 @@ export async function readKeys(site: Site, client: MetaStoreClient): Promise<Key
   return new Map(kvs.map((kv) => [kv.keyString(), kv.string()]));
 }
 
-/** The archiver, which writes to one directory through all recoveries. */
+/** The archiver, which writes to one directory through all recoveries. After a wipe, it gets an empty one. */
 export class Archive {
   /** The points that the archiver has reported as stored. */
   readonly marks: {
@@ -29,12 +31,15 @@ export class Archive {
   }[] = [];
   /** Bounds on the latest point. */
   latest!: Point;
+  /** The archiver's command, without its spool and its addresses. */
+  command: readonly string[] = [];
   readonly #site: Site;
   readonly #spools: string[] = [];
-  #args: string[] = [];
   #metricsAddress = "";
   #program: Program | undefined;
   #checksToSkip = 0;
+  /** The timeline of the wipe with which the directory began, or 0. */
+  #firstTimeline = 0;
 
   constructor(site: Site) {
     this.#site = site;
@@ -47,8 +52,7 @@ export class Archive {
     mkdirSync(site.path("bucket"));
     this.setReachable(true);
     this.#metricsAddress = `127.0.0.1:${await freePort()}`;
-    this.#args = ["--encrypt-to", keygen.stdout.trim(), "--interval=300ms", "--spool=spool"];
-    this.#args.push(`--metrics-addr=${this.#metricsAddress}`, ...site.connection(site.hosts));
+    this.command = ["archive", "run", "archive", "--encrypt-to", keygen.stdout.trim(), "--interval=300ms"];
   }
 
   /** Points the archive's path to its directory, or to a file, in which every operation fails. */
@@ -75,16 +79,11 @@ export class Archive {
 
   /** Waits until the archive has the current state, and records that point. The writer is stopped. */
   async check(model: Model): Promise<void> {
-    const site = this.#site;
     this.setReachable(true);
     if (this.#checksToSkip-- > 0) return;
-    if (this.#program === undefined) {
-      const program = site.spawn(["archive", "run", "archive", ...this.#args], "archiver");
-      this.#program = program;
-      void program.exited.then(
-        (status) => this.#program === program && site.fail(`the archiver exited with ${status}`),
-      );
-    }
+    if (model.wipes.has(model.timeline) && this.#firstTimeline !== model.timeline)
+      await this.#beginDirectory(model.timeline);
+    this.#start();
     const writtenMs = Date.now();
     await this.#reaches(writtenMs);
     // The time must also lie after the start of the chain.
@@ -99,9 +98,48 @@ export class Archive {
     });
   }
 
+  /** Ends an interruption early, and records a point. */
+  resume(model: Model): Promise<void> {
+    this.#checksToSkip = 0;
+    return this.check(model);
+  }
+
+  /** Starts the archiver unless it has been started, and returns it. */
+  #start(): Program {
+    if (this.#program !== undefined) return this.#program;
+    const site = this.#site;
+    const own = ["--spool=spool", `--metrics-addr=${this.#metricsAddress}`, ...site.connection(site.hosts)];
+    const program = site.spawn([...this.command, ...own], "archiver");
+    this.#program = program;
+    // A wipe causes that exit code. `#reaches` fails the run if anything else has.
+    void program.exited.then(
+      (status) =>
+        this.#program === program &&
+        status !== ARCHIVE_IN_USE &&
+        site.fail(`the archiver exited with ${status}`),
+    );
+    return program;
+  }
+
+  /** Checks that the archiver rejects the empty cluster of a wipe, and then moves the old archive away. */
+  async #beginDirectory(timeline: number): Promise<void> {
+    const site = this.#site;
+    const program = this.#start();
+    await site.eventually("the archiver rejects an empty cluster", () =>
+      assert.ok(program.status === ARCHIVE_IN_USE, "it has not"),
+    );
+    renameSync(site.path("bucket"), site.path(`kept/bucket-${timeline}`));
+    mkdirSync(site.path("bucket"));
+    this.#program = undefined;
+    this.#firstTimeline = timeline;
+    this.marks.length = 0;
+  }
+
   /** Waits until the archiver has stored a point from `timeMs` or later, and returns its revision. */
   #reaches(timeMs: number): Promise<number> {
     return this.#site.eventually("the archive has the latest write", async () => {
+      if (this.#program?.status === ARCHIVE_IN_USE)
+        this.#site.fail("the archive has rejected its own cluster");
       const askedMs = Date.now();
       const response = await fetch(`http://${this.#metricsAddress}/metrics`, {
         signal: AbortSignal.timeout(10_000),

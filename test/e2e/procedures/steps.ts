@@ -1,6 +1,7 @@
 /** The table of steps and disturbances, and the loop that draws from it. */
 
 import { createPrng, type Prng } from "../../../src/lib/prng.ts";
+import { drill } from "./drill.ts";
 import * as recoveries from "./recoveries.ts";
 import * as routines from "./routines.ts";
 import { pick, type Scenario, type Turn } from "./scenario.ts";
@@ -84,6 +85,7 @@ const steps: Record<string, Step> = {
     disturbances: online,
     isPossible: ({ directories, model }) => directories.some(({ log }) => log !== model.log),
   },
+  "run a drill": { weight: 4, run: drill, disturbances: always },
   "advertise a wrong address": { weight: 2, run: routines.advertiseWrongly, disturbances: online },
 };
 
