@@ -183,6 +183,7 @@ describe("The archive guide", function () {
           );
       }
       assert.match(outputs.get("Export an earlier state")!, /1 created.*^db1$/ms);
+      assert.match(outputs.get("Run a restore drill")!, /^a later write$/m);
       assert.match(outputs.get("Recover a lost cluster")!, /^a later write$/m);
     });
   }
