@@ -48,6 +48,7 @@ const untriggered = [
   "MemberMissing",
   "RejoinWaiting",
   "BackupStale",
+  "Unprotected",
   "CertificateExpiring",
   "TlsReloadFailed",
   "RevocationListsDiffer",
