@@ -4,9 +4,9 @@ import { isatty } from "node:tty";
 
 /**
  * Whether SIGHUP is ignored. `nohup` asks for that, but Node resets ignored signals before any script runs. `nohup` also
- * redirects each standard stream that is a terminal, which remains visible.
+ * redirects stdout and stderr if they are a terminal, which remains visible. Only GNU's `nohup` redirects stdin.
  */
-const isHangupIgnored = ![0, 1, 2].some((fd) => isatty(fd));
+const isHangupIgnored = !isatty(1) && !isatty(2);
 
 /** Returns whether a command may react to a signal, or pass it on. */
 export function isHeeded(signal: NodeJS.Signals): boolean {
