@@ -59,7 +59,7 @@ ${keptHelp}`;
       description:
         "Undo the latest deletion of this Kubernetes namespace. If Namespace objects are encrypted, also pass the revisions of the deletion as FIRST..LAST.",
       helpValue: "<name>",
-      exclusive: ["since", "by", "note", "match", "deleted"],
+      exclusive: ["since", "by", "note", "match"],
     }),
     ...revertFlags,
   };
@@ -74,6 +74,11 @@ ${keptHelp}`;
       throw new UsageError(
         "--kubernetes-namespace takes no ID or prefix",
         "to undo an earlier deletion, pass only its ID",
+      );
+    if (hasNamespace && flags.deleted && given.flags.rev === undefined)
+      throw new UsageError(
+        "--deleted would restore the namespace as terminating",
+        "omit --deleted, or pass the revisions FIRST..LAST in which objects were deleted before the namespace",
       );
     const isChosen = hasNamespace || given.changeSet !== undefined;
     if (!isChosen && (flags.yes || !canPrompt())) {

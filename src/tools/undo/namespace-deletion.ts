@@ -115,7 +115,7 @@ export function stepsFor({ namespace, from, stamp, isTerminating }: NamespaceDel
  */
 export async function earlierDeletionsWarning(
   pastReader: PastReader,
-  { namespace, from, to, stamp, isTerminating }: NamespaceDeletion,
+  { namespace, from, stamp }: NamespaceDeletion,
 ): Promise<string[]> {
   if (stamp.time === undefined) return [];
   const sinceMs = Date.parse(stamp.time) - EARLIER_MINUTES * 60_000;
@@ -132,9 +132,9 @@ export async function earlierDeletionsWarning(
     }
   }
   if (revisions.length === 0) return [];
-  const command = `metastore undo ${revisions.at(-1)}..${isTerminating ? "" : to} --kubernetes-namespace ${namespace}`;
+  const command = `metastore undo ${revisions.at(-1)}..${revisions[0]} --kubernetes-namespace ${namespace} --deleted`;
   return [
-    `This leaves out ${countText(revisions.length, "object")} of ${namespace} deleted in the ${EARLIER_MINUTES} minutes before the namespace. To include that period, run "${command}".`,
+    `This leaves out ${countText(revisions.length, "object")} of ${namespace} deleted in the ${EARLIER_MINUTES} minutes before the namespace. To restore those too, then run "${command}".`,
   ];
 }
 

@@ -41,7 +41,8 @@ export class NamespaceSelection extends Selection {
     const given = keySetOf(prefixes, flags);
     const isWhole = given.has(fromBytes(keyOfNamespace(namespace)));
     const within = isWhole ? keySetOf([], { exclude: flags.exclude }) : given;
-    super(keysOfNamespace(namespace, within), { rev: `${from}..${to}` });
+    const deleted = flags["kubernetes-namespace"] !== undefined && flags.deleted === true;
+    super(keysOfNamespace(namespace, within), { rev: `${from}..${to}`, deleted });
     this.deletion = deletion;
   }
 }

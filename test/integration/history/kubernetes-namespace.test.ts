@@ -157,10 +157,14 @@ describe("metastore undo for a Kubernetes namespace", function () {
     assert.equal((await contents())[key], "second");
   });
 
-  it("prints the command that includes the objects that were deleted just before their namespace", async () => {
+  it("prints a command that restores only the objects that were deleted just before their namespace", async () => {
     await create("uninstalled");
-    const expected = await contents();
-    for (const key of objectsOf("uninstalled").slice(1)) await client.delete(key);
+    const [rotated = "", ...deleted] = objectsOf("uninstalled");
+    const expected = { ...(await contents()), [rotated]: "rotated" };
+    for (const key of deleted) {
+      await client.delete(key);
+      await client.put(rotated, "rotated");
+    }
     await terminate("uninstalled");
     await client.delete(namespaceKey("uninstalled"));
     await compact();
