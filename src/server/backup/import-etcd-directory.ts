@@ -97,12 +97,12 @@ async function convert(
   // etcdutl changes the log index and perhaps the revision, but not the keys.
   const { lastOrigin, meta } = reader;
   const parent = lastOrigin && lastWriteRevision <= lastOrigin.revision ? lastOrigin : undefined;
-  // A backup of etcd that was restored without --bump-revision is a move to MetaStore, whose clients resume their watches. Anything
-  // else is a recovery. A bump marks all revisions as compacted.
-  const isRecovery = parent !== undefined || meta.compactRevision === currentRevision;
-  const revisionKnown = isRecovery
-    ? Math.max(parent?.revision ?? 1, highestRevisionOf(await findStoppedMembers(fs, path)))
-    : 0;
+  // A backup of etcd that was restored without --bump-revision is a move to MetaStore, whose clients resume their watches, unless a
+  // member on this host has already gone further. Anything else is a recovery. A bump marks all revisions as compacted.
+  const revisionSeen = highestRevisionOf(await findStoppedMembers(fs, path));
+  const isMove =
+    parent === undefined && meta.compactRevision < currentRevision && revisionSeen <= currentRevision;
+  const revisionKnown = isMove ? 0 : Math.max(parent?.revision ?? 1, revisionSeen);
   const plan: NewMember = { identity, ...initialStateOf(reader, members, { revisionKnown, parent }) };
   const populate = async (paths: MemberPaths): Promise<void> => {
     await writeSnapshot(fs, paths, plan, reader);
