@@ -74,7 +74,26 @@ export function chooseChain(catalog: Catalog, target: Target, chainId?: string):
   if (found === undefined) throw unreachable(catalog, covering[0], timelines, target);
   if (target.kind === "time" && found.target.kind === "time")
     assertNotBehind(timeline!, found.chain, target.timeMs);
+  assertNotCloned(catalog, timeline!);
   return found;
+}
+
+/**
+ * Throws if two chains of a timeline are from different logs. A clone of a host or a volume keeps the timeline of its original, but
+ * elects its own leader. In one log, a later entry never has an earlier term.
+ */
+function assertNotCloned({ url }: Catalog, timeline: Timeline): void {
+  for (const chain of timeline.filter(isRestorable)) {
+    const { start } = chain.restorable;
+    const other = timeline.find(({ points }) =>
+      points.some(({ index, term }) => index >= start.index && term < start.term),
+    );
+    if (other === undefined) continue;
+    throw new UsageError(
+      `the chains ${other.id} and ${chain.id} in ${url} are from two clusters with one timeline, such as a member and its clone`,
+      `Stop the clone's archiver, and choose a chain of the original with --chain. ${STATUS_HINT}`,
+    );
+  }
 }
 
 /** Chooses the latest point of the newest timeline, even if that began with a bootstrap. Throws like {@link chooseChain}. */

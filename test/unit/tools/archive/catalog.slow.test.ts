@@ -419,6 +419,16 @@ describe("An archive", () => {
       assert.deepEqual((await choose(atHour(12), last)).target, atHour(12));
     });
 
+    it("needs --chain if a clone of a member has written the same timeline", async () => {
+      const id = await addUsualChain();
+      await addChain([
+        [1, 21, 3],
+        [2, 90, 3],
+      ]);
+      await assert.rejects(choose(latest), /two clusters with one timeline/);
+      assert.equal(await chosenId(latest, id), id);
+    });
+
     it("remains one timeline if the clock jumps back", async () => {
       await addChain([
         [100, 10],
