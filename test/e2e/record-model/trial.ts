@@ -111,7 +111,8 @@ export class Trial {
   async #round(fault: () => Promise<void>): Promise<void> {
     const { client, path } = this.#site;
     const before = await untilSucceeds(() => client.kv.range(allKeys));
-    const folderCount = this.#site.recorder.folders.length;
+    // On a full disk, the recorder deletes the folders of earlier timelines, so only the last one is compared.
+    const folder = this.#site.recorder.folders.at(-1);
     await this.#whileWriting(async () => {
       await fault();
       // This reader competes with the recorder's merges, and takes the last seconds from etcd.
@@ -120,7 +121,7 @@ export class Trial {
       await this.#model.checkReader(path, true);
     });
     await this.#site.recorder.caughtUp();
-    assert.equal(this.#site.recorder.folders.length, folderCount, "a timeline has begun without a restore");
+    assert.equal(this.#site.recorder.folders.at(-1), folder, "a timeline has begun without a restore");
     await this.#model.update();
     this.#safeRevision = this.#model.revision;
     // After this compaction, whatever the reader finds is from the files.
