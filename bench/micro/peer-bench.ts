@@ -82,6 +82,7 @@ const plain: Message = {
   commit: 123_456,
   reject: false,
   rejectHint: 0,
+  readTerm: 0,
   context: Buffer.alloc(0),
   hardState: undefined,
   snapshot: undefined,

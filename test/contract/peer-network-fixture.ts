@@ -92,6 +92,7 @@ export function messageOf(
     commit: 0,
     reject: false,
     rejectHint: 0,
+    readTerm: 0,
     context: nothing,
     hardState: undefined,
     snapshot: undefined,

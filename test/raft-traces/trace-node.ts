@@ -64,6 +64,7 @@ export class TraceNode {
       uncommittedBytesMax: NO_LIMIT,
       asyncStorageWrites: false,
       coalesceAppends: false,
+      shortReadRounds: false,
       prng: createPrng(id),
       log: silentLogger,
       ...config,

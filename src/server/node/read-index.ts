@@ -35,6 +35,8 @@ interface Round {
 }
 
 const RETRY_MS = 500;
+/** Time after which a leader no longer waits for the followers that it has asked, and asks all of them. */
+const ASK_ALL_MS = 5;
 const CONTEXT_BYTES = 12;
 
 /**
@@ -153,8 +155,19 @@ export class ReadIndexQueue {
   #attempt(round: Round): void {
     const context = ++this.#contextLast;
     round.contexts.add(context);
-    round.isRequested = this.#node.raft.readIndex(encodeReadContext(this.#nonce, context));
-    this.#retry = this.#node.clock.after(RETRY_MS, () => this.#overdue(round));
+    const { raft, clock } = this.#node;
+    round.isRequested = raft.readIndex(encodeReadContext(this.#nonce, context));
+    this.#retry = raft.isLeader
+      ? clock.after(ASK_ALL_MS, () => this.#askAll(round))
+      : clock.after(RETRY_MS, () => this.#overdue(round));
+  }
+
+  #askAll(round: Round): void {
+    const { raft, raftLoop, clock } = this.#node;
+    this.#retry = clock.after(RETRY_MS - ASK_ALL_MS, () => this.#overdue(round));
+    if (round.index !== undefined) return;
+    raft.heartbeat();
+    raftLoop.wake();
   }
 
   #overdue(round: Round): void {

@@ -90,6 +90,11 @@ export interface RaftConfig {
    * exactly the messages that etcd-io/raft sends.
    */
   readonly coalesceAppends?: boolean;
+  /**
+   * Confirms linearizable reads with fewer messages than etcd-io/raft, as DESIGN.md explains. Default: true. The trace tests turn
+   * this off.
+   */
+  readonly shortReadRounds?: boolean;
 }
 
 /** A RaftConfig with all defaults filled in. */
@@ -111,6 +116,7 @@ export function resolveConfig(config: RaftConfig): RaftSettings {
     disableConfChangeValidation: false,
     asyncStorageWrites: true,
     coalesceAppends: true,
+    shortReadRounds: true,
     ...config,
   };
   assert(settings.id !== NONE, "a member id must not be 0");

@@ -13,6 +13,7 @@ const blank: Message = {
   commit: 0,
   reject: false,
   rejectHint: 0,
+  readTerm: 0,
   context: new Uint8Array(0),
   hardState: undefined,
   snapshot: undefined,

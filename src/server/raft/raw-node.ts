@@ -196,10 +196,15 @@ export class RawNode {
   /**
    * Requests a read index for a linearizable read, and returns false if no leader is known. The request can
    * be lost silently through a leader change or a lost message, so the caller should retry after a timeout
-   * with a new context.
+   * with a new context. A leader asks only a quorum, so the caller should call `heartbeat` if that takes long.
    */
   readIndex(context: Uint8Array): boolean {
     return this.#raft.readIndex(context);
+  }
+
+  /** Makes a leader send a heartbeat to all peers now, whose responses also confirm the pending reads. */
+  heartbeat(): void {
+    this.#raft.step(makeMessage({ type: messageType.beat }));
   }
 
   /**

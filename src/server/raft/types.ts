@@ -131,6 +131,8 @@ export interface Message {
   readonly commit: number;
   readonly reject: boolean;
   readonly rejectHint: number;
+  /** On a read index request, the term that its sender was in after the read began. It is 0 if another member passed the request on. */
+  readonly readTerm: number;
   /**
    * Extra data of a Raft message, usually empty. Vote requests caused by a leadership transfer carry the text
    * "CampaignTransfer". Heartbeats and their responses carry the sequence number of the newest ReadIndex

@@ -72,6 +72,7 @@ export function readCallFrame(reader: Reader): CallFrame {
 }
 
 export function writePeerMessage(writer: Writer, message: raft.Message): void {
+  writer.int64(104, message.readTerm);
   writer.rawBytes(98, message.context);
   writer.int64(88, message.rejectHint);
   writer.bool(80, message.reject);
@@ -99,6 +100,7 @@ export function readPeerMessage(reader: Reader): raft.Message {
   let reject = false;
   let rejectHint = 0;
   let context: Uint8Array = NO_BYTES;
+  let readTerm = 0;
   while (reader.hasMore) {
     const tag = reader.tag();
     if (tag === 8) type = reader.int32();
@@ -115,6 +117,7 @@ export function readPeerMessage(reader: Reader): raft.Message {
     else if (tag === 80) reject = reader.bool();
     else if (tag === 88) rejectHint = reader.uint64();
     else if (tag === 98) context = reader.view();
+    else if (tag === 104) readTerm = reader.uint64();
     else reader.skip(tag);
   }
   return custom.toRaftMessage({
@@ -130,6 +133,7 @@ export function readPeerMessage(reader: Reader): raft.Message {
     reject,
     rejectHint,
     context,
+    readTerm,
   });
 }
 

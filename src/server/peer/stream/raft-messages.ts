@@ -61,6 +61,7 @@ export function toRaftMessage(
     commit: sent.commit,
     reject: sent.reject,
     rejectHint: sent.rejectHint,
+    readTerm: sent.readTerm,
     context: sent.context,
     hardState: undefined,
     snapshot: sent.snapshot,

@@ -113,7 +113,10 @@ function coalesceForwarded({ settings, messages, leader }: RaftState, { from, en
  */
 function forward(raft: RaftState, message: Message): void {
   if (raft.leader === NONE) return;
-  raft.send({ type: message.type, to: raft.leader, from: message.from, entries: message.entries });
+  const { type, from, entries } = message;
+  const isOwnRead = type === messageType.readIndex && from === NONE;
+  const readTerm = isOwnRead && raft.settings.shortReadRounds ? raft.term : 0;
+  raft.send({ type, to: raft.leader, from, entries, readTerm });
 }
 
 /**

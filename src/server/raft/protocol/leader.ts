@@ -5,9 +5,16 @@
 
 import type { RaftState } from "../state.ts";
 import { type Progress, progressState } from "../tracker/progress.ts";
+import { jointVote } from "../tracker/quorum.ts";
 import { type Message, messageType, NONE } from "../types.ts";
 import { propose } from "./proposals.ts";
-import { broadcastAppend, broadcastHeartbeat, maybeSendAppend, sendAppends } from "./replication.ts";
+import {
+  broadcastAppend,
+  broadcastHeartbeat,
+  maybeSendAppend,
+  sendAppends,
+  sendHeartbeats,
+} from "./replication.ts";
 import { becomeFollower } from "./roles.ts";
 
 /** Handles a message in the leader role. Returns false if a proposal was dropped. */
@@ -39,6 +46,7 @@ export function stepLeader(raft: RaftState, message: Message): boolean {
       if (peer.match < raft.log.lastIndex() || peer.state === progressState.probe) {
         maybeSendAppend(raft, peer, true);
       }
+      raft.reads.responders.add(peer.id);
       acknowledgeReads(raft, peer.id, message.context);
       return true;
     case messageType.snapStatus:
@@ -162,20 +170,40 @@ function requestRead(raft: RaftState, request: Message): void {
 }
 
 /**
- * Confirms leadership with a round of heartbeats before responding to a read index request. A sole voter, or
- * a leader using lease-based reads, responds immediately.
+ * Confirms leadership with a round of heartbeats before responding to a read index request. No round is needed for a sole voter,
+ * for a request whose sender completes a quorum, or with lease-based reads.
  */
 function confirmRead(raft: RaftState, request: Message): void {
   const { reads, tracker, log } = raft;
   // After the leader is removed, the only remaining voter may be a different member.
   const isSoleVoter = tracker.isSingleton && tracker.isVoter(raft.id);
-  if (isSoleVoter || !reads.isSafe) {
+  const isConfirmedBySender = request.readTerm === raft.term && isQuorumWith(raft, [request.from]);
+  if (isSoleVoter || isConfirmedBySender || !reads.isSafe) {
     respondToRead(raft, request, log.committed);
     return;
   }
   reads.add({ request, index: log.committed });
   reads.acknowledge(raft.id, reads.heartbeatContext());
-  broadcastHeartbeat(raft);
+  // Only for its own reads does a member notice that the chosen voters are slow.
+  const chosen = request.from === NONE && raft.settings.shortReadRounds ? fastestQuorum(raft) : undefined;
+  if (chosen === undefined) broadcastHeartbeat(raft);
+  else sendHeartbeats(raft, chosen);
+}
+
+function isQuorumWith(raft: RaftState, others: readonly bigint[]): boolean {
+  const { incoming, outgoing } = raft.tracker.config;
+  return jointVote(incoming, outgoing, (id) => id === raft.id || others.includes(id)) === "won";
+}
+
+/** Returns the first voters to respond to the last broadcast that form a quorum with the leader, if enough have responded. */
+function fastestQuorum(raft: RaftState): bigint[] | undefined {
+  const voters: bigint[] = [];
+  for (const id of raft.reads.responders) {
+    if (!raft.tracker.isVoter(id)) continue;
+    voters.push(id);
+    if (isQuorumWith(raft, voters)) return voters;
+  }
+  return undefined;
 }
 
 /**

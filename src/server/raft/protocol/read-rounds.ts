@@ -26,6 +26,8 @@ const POSITION_BYTES = 8;
  */
 export class ReadRounds {
   readonly option: ReadOnlyOption;
+  /** The peers that have responded to a heartbeat since the last broadcast, fastest first. */
+  readonly responders = new Set<bigint>();
   readonly #acks = new Map<bigint, number>();
   #unconfirmed: PendingRead[] = [];
   /** Number of ReadIndex requests for which a quorum has confirmed this member's leadership. */

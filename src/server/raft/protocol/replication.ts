@@ -99,9 +99,15 @@ export function sendAppends(raft: RaftState, peer: Progress): void {
  * never pauses heartbeats.
  */
 export function broadcastHeartbeat(raft: RaftState): void {
+  raft.reads.responders.clear();
+  sendHeartbeats(raft);
+}
+
+/** Sends a heartbeat to the peers in `ids`, or to all. */
+export function sendHeartbeats(raft: RaftState, ids?: readonly bigint[]): void {
   const context = raft.reads.heartbeatContext();
   for (const peer of raft.tracker.peers) {
-    if (peer.id === raft.id) continue;
+    if (peer.id === raft.id || ids?.includes(peer.id) === false) continue;
     // Cap the commit index at the peer's match index, because the peer must not commit entries that it may
     // not have.
     const commit = Math.min(peer.match, raft.log.committed);

@@ -6,14 +6,16 @@ import { partialNode } from "../../../support/partial-node.ts";
 const NONCE = 77;
 const contextOf = (request: number): Uint8Array => encodeReadContext(NONCE, request);
 
-function setUp() {
+function setUp(isLeader = false) {
   const clock = new SimClock();
-  const fixture = { hasLeader: true, appliedIndex: 5, requested: [] as Uint8Array[] };
+  const fixture = { hasLeader: true, appliedIndex: 5, requested: [] as Uint8Array[], heartbeats: 0 };
   const node = partialNode({
     clock,
     prng: { below: () => NONCE },
     state: fixture,
     raft: {
+      isLeader,
+      heartbeat: () => void fixture.heartbeats++,
       readIndex: (context) => {
         fixture.requested.push(context);
         return fixture.hasLeader;
@@ -120,6 +122,20 @@ describe("The queue of linearizable reads that wait for a Raft ReadIndex", () =>
     reads.leaderChanged();
     reads.onReadIndexConfirmed([{ index: 5, context: fixture.requested[fixture.requested.length - 1]! }]);
     assert.equal(await outcome(early), "done");
+  });
+
+  it("makes a leader ask all followers if its read is not confirmed within 5 ms", () => {
+    const { clock, fixture, reads } = setUp(true);
+    void reads.waitForReadIndex();
+    clock.runDeferred();
+    clock.advance(4);
+    reads.onReadIndexConfirmed([{ index: 5, context: fixture.requested[0]! }]);
+    void reads.waitForReadIndex();
+    clock.runDeferred();
+    clock.advance(4);
+    assert.equal(fixture.heartbeats, 0);
+    clock.advance(1);
+    assert.equal(fixture.heartbeats, 1);
   });
 
   it("rejects pending and later reads after stop()", async () => {

@@ -17,6 +17,7 @@ export function message(fields: Partial<Message> & Pick<Message, "type">): Messa
     commit: 0,
     reject: false,
     rejectHint: 0,
+    readTerm: 0,
     context: new Uint8Array(0),
     hardState: undefined,
     snapshot: undefined,

@@ -54,6 +54,7 @@ const noMessage: Omit<Message, "type" | "from" | "to"> = {
   commit: 0,
   reject: false,
   rejectHint: 0,
+  readTerm: 0,
   context: Buffer.alloc(0),
   hardState: undefined,
   snapshot: undefined,

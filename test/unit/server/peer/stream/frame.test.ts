@@ -29,6 +29,7 @@ describe("Peer frame encoding", () => {
       commit: 8,
       reject: true,
       rejectHint: 9,
+      readTerm: 4,
       context: Buffer.from("c"),
       hardState: undefined,
       snapshot: { metadata: { confState, index: 10, term: 11 }, data: Buffer.from("s") },
@@ -37,8 +38,8 @@ describe("Peer frame encoding", () => {
     const call = { id: 12, method: "m", body: Buffer.from("b"), error: "e" };
     const frame = { messages: [full], ping: 13, pong: 14, call };
     const bytes = Buffer.from(
-      "570000009345189c0a440803100118022003280430053a0908011006180722016440084a220a0173121d0a170a0affff" +
-        "ffffffffffffff011201021a01032201042801100a180b50015809620163100d180e220b080c12016d1a0162220165",
+      "5900000086f660c40a460803100118022003280430053a0908011006180722016440084a220a0173121d0a170a0affff" +
+        "ffffffffffffff011201021a01032201042801100a180b500158096201636804100d180e220b080c12016d1a0162220165",
       "hex",
     );
     assert.deepEqual(encodeFrame(frame), bytes);

@@ -57,6 +57,7 @@ const messages: fc.Arbitrary<Message> = fc.record(
     commit: position,
     reject: fc.boolean(),
     rejectHint: position,
+    readTerm: position,
     context: bytes,
     hardState: fc.constant(undefined),
     snapshot: fc.option(
@@ -124,6 +125,7 @@ function wireOf(each: Message): WireObject {
           },
     reject: each.reject,
     reject_hint: String(each.rejectHint),
+    read_term: String(each.readTerm),
     context: Buffer.from(each.context),
   };
 }
