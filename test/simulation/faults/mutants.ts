@@ -288,6 +288,18 @@ export const mutants: Readonly<Record<number, Mutant>> = {
     from: "entries.filter(({ index }) => index <= hardState.commit)",
     to: "entries",
   },
+  621: {
+    rule: "a learner's read request does not confirm the leader",
+    file: "src/server/raft/protocol/leader.ts",
+    from: "isQuorumWith(raft, [request.from])",
+    to: "(isQuorumWith(raft, [request.from]) || tracker.get(request.from)?.isLearner === true)",
+  },
+  622: {
+    rule: "a voter's read request confirms the leader only if the two form a quorum",
+    file: "src/server/raft/protocol/leader.ts",
+    from: "isQuorumWith(raft, [request.from])",
+    to: "tracker.isVoter(request.from)",
+  },
   701: {
     rule: "a peer that is missing from a replayed membership is not treated as departed",
     file: "src/server/peer/admission/admission.ts",

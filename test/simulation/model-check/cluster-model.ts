@@ -1,5 +1,5 @@
 /**
- * The model that the explorer searches: three members, their pending messages and writes, and the events that
+ * The model that the explorer searches: a few members, their pending messages and writes, and the events that
  * can occur next.
  */
 
@@ -31,10 +31,18 @@ export interface Bounds {
   readonly proposals: number;
   readonly removals: number;
   readonly snapshots: number;
+  readonly reads: number;
+  readonly transfers: number;
+  /** A partition lasts, and separates a leader and at most one other member from the rest. */
+  readonly partitions: number;
 }
 
 export interface ModelSettings extends MemberSettings {
   readonly bounds: Bounds;
+  readonly voterCount: number;
+  readonly learnerCount: number;
+  /** Whether the search starts after member 1 has been elected, which leaves more states for what follows. */
+  readonly hasLeader: boolean;
 }
 
 const kinds = [
@@ -48,6 +56,9 @@ const kinds = [
   "propose",
   "remove",
   "snapshot",
+  "read",
+  "transfer",
+  "partition",
 ] as const;
 type Kind = (typeof kinds)[number];
 
@@ -60,15 +71,18 @@ const bounded: Readonly<Partial<Record<Kind, keyof Bounds>>> = {
   propose: "proposals",
   remove: "removals",
   snapshot: "snapshots",
+  read: "reads",
+  transfer: "transfers",
+  partition: "partitions",
 };
 
 /** An event, encoded as a small integer from its kind, the member it affects, and a second member (or 0). */
 export type Event = number;
 
 const eventOf = (kind: Kind, member: bigint, other = 0n): Event =>
-  kinds.indexOf(kind) * 16 + Number(member) * 4 + Number(other);
+  kinds.indexOf(kind) * 64 + Number(member) * 8 + Number(other);
 
-const kindOf = (event: Event): Kind => kinds[event >> 4]!;
+const kindOf = (event: Event): Kind => kinds[event >> 6]!;
 
 const texts: Readonly<Record<Kind, (member: number, other: number) => string>> = {
   deliver: (member, other) => `the next message from ${other} reaches ${member}`,
@@ -81,10 +95,14 @@ const texts: Readonly<Record<Kind, (member: number, other: number) => string>> =
   propose: (member) => `${member} proposes a write`,
   remove: (member, other) => `${member} proposes to remove ${other}`,
   snapshot: (member) => `${member} takes a snapshot`,
+  read: (member) => `${member} begins a linearizable read`,
+  transfer: (member, other) => `${member} hands its leadership to ${other}`,
+  partition: (member, other) =>
+    `${member === other ? member : `${member} and ${other}`} cannot reach the others any more`,
 };
 
 export function describeEvent(event: Event): string {
-  return texts[kindOf(event)]((event >> 2) & 3, event & 3);
+  return texts[kindOf(event)]((event >> 3) & 7, event & 7);
 }
 
 interface Sent {
@@ -97,19 +115,7 @@ interface Pending {
   readonly order: StartOrder;
 }
 
-const ids: readonly bigint[] = [1n, 2n, 3n];
-
-/** The initial disk of every member: a bootstrapped cluster with no data. */
-const beginning = {
-  hardState: { term: 1, vote: 0n, commit: 1 },
-  entries: [],
-  snapshot: {
-    metadata: { index: 1, term: 1, confState: { ...emptyConfState, voters: ids } },
-    data: Buffer.from("0"),
-  },
-};
-
-/** A deterministic cluster of three members, with the messages in flight between them. */
+/** A deterministic cluster of up to seven members, with the messages in flight between them. */
 export class ClusterModel {
   readonly #settings: ModelSettings;
   readonly #violationRecorder = new ViolationRecorder();
@@ -119,22 +125,43 @@ export class ClusterModel {
   readonly #links = new Map<number, Sent[]>();
   #operationsStarted = 0;
   readonly #left: Record<keyof Bounds, number>;
+  readonly #ids: readonly bigint[];
+  /** The members on the leader's side of the partition, if there is one. */
+  #minority: readonly bigint[] = [];
   #proposed = 0;
   #failure: Error | undefined;
 
-  /** Creates a bootstrapped cluster that has no leader yet. */
+  /** Creates a bootstrapped cluster with no data. */
   constructor(settings: ModelSettings) {
+    const { voterCount, learnerCount, bounds, hasLeader } = settings;
     this.#settings = settings;
-    this.#left = { ...settings.bounds };
-    this.#invariants.begins(beginning.snapshot.metadata);
-    for (const id of ids) this.#start(id, { ...beginning });
+    this.#left = { ...bounds };
+    this.#ids = Array.from({ length: voterCount + learnerCount }, (_, i) => BigInt(i + 1));
+    const [voters, learners] = [this.#ids.slice(0, voterCount), this.#ids.slice(voterCount)];
+    const metadata = { index: 1, term: 1, confState: { ...emptyConfState, voters, learners } };
+    const snapshot = { metadata, data: Buffer.from("0") };
+    this.#invariants.begins(metadata);
+    for (const id of this.#ids)
+      this.#start(id, { hardState: { term: 1, vote: 0n, commit: 1 }, entries: [], snapshot });
     this.#settle();
+    if (hasLeader) this.#electFirstMember();
+  }
+
+  #electFirstMember(): void {
+    let next: Event | undefined = eventOf("timeOut", 1n);
+    for (; next !== undefined; next = this.#pending()[0]?.event) {
+      this.#do(next);
+      this.#settle();
+    }
   }
 
   #start(id: bigint, disk: ModelDisk): void {
+    const ids = this.#ids;
     const send = (messages: readonly Message[]): void => {
-      for (const message of messages)
+      for (const message of messages) {
+        if (this.#minority.includes(id) !== this.#minority.includes(message.to)) continue;
         this.#links.get(linkOf(id, message.to))?.push({ message, order: nextOrder() });
+      }
     };
     const nextOrder = (): StartOrder => ({ number: ++this.#operationsStarted, isLate: false });
     for (const other of ids) this.#links.set(linkOf(other, id), []);
@@ -154,6 +181,7 @@ export class ClusterModel {
 
   /** Returns the enabled events, starting with the oldest pending operation. */
   events(): Event[] {
+    const ids = this.#ids;
     const pending = this.#pending();
     const events = pending
       .filter((each) => overtakenBy(each, pending).length <= this.#left.delays)
@@ -169,9 +197,14 @@ export class ClusterModel {
       add("crash", id);
       if (member.writeOrders.length > 0) add("crashWritten", id);
       if (member.canTakeSnapshot) add("snapshot", id);
+      if (member.raw.leader !== 0n) add("read", id);
       if (!member.raw.isLeader) continue;
       add("propose", id);
-      for (const other of ids) add("remove", id, other);
+      for (const other of ids) {
+        add("remove", id, other);
+        add("partition", id, other);
+        if (other !== id) add("transfer", id, other);
+      }
     }
     return events;
   }
@@ -186,7 +219,7 @@ export class ClusterModel {
       const { writeOrders, applyOrder } = member;
       if (writeOrders[0] !== undefined) pending.push({ event: eventOf("write", id), order: writeOrders[0] });
       if (applyOrder !== undefined) pending.push({ event: eventOf("apply", id), order: applyOrder });
-      for (const other of ids) {
+      for (const other of this.#ids) {
         const sent = this.#link(other, id)[0];
         if (sent !== undefined) pending.push({ event: eventOf("deliver", id, other), order: sent.order });
       }
@@ -200,14 +233,12 @@ export class ClusterModel {
 
   /** Performs an event, and resolves when all the work that it triggers has finished. */
   async perform(event: Event): Promise<void> {
-    const id = BigInt((event >> 2) & 3);
-    const other = BigInt(event & 3);
-    const kind = kindOf(event);
-    const bound = bounded[kind];
+    const id = BigInt((event >> 3) & 7);
+    const bound = bounded[kindOf(event)];
     if (bound !== undefined) this.#left[bound]--;
     else this.#overtake(event);
     try {
-      this.#do(kind, id, other);
+      this.#do(event);
       this.#settle();
       if (this.#members.get(id)?.hasPromises === true) {
         await new Promise((resolve) => setImmediate(resolve));
@@ -227,7 +258,8 @@ export class ClusterModel {
     }
   }
 
-  #do(kind: Kind, id: bigint, other: bigint): void {
+  #do(event: Event): void {
+    const [kind, id, other] = [kindOf(event), BigInt((event >> 3) & 7), BigInt(event & 7)];
     const member = this.#members.get(id) as ExploredMember;
     const link = this.#link(other, id);
     switch (kind) {
@@ -258,6 +290,15 @@ export class ClusterModel {
         break;
       case "snapshot":
         member.takeSnapshot();
+        break;
+      case "read":
+        member.read();
+        break;
+      case "transfer":
+        member.transferTo(other);
+        break;
+      case "partition":
+        this.#minority = [id, other];
         break;
     }
   }
@@ -297,6 +338,7 @@ export class ClusterModel {
       ...members,
       ...links,
       order,
+      this.#minority,
       ...Object.values(this.#left),
       this.#invariants.committedMax,
     ].join("|");
@@ -311,5 +353,5 @@ function overtakenBy({ order }: Pending, pending: readonly Pending[]): Pending[]
 }
 
 function linkOf(from: bigint, to: bigint): number {
-  return Number(from) * 4 + Number(to);
+  return Number(from) * 8 + Number(to);
 }

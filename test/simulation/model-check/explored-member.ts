@@ -17,12 +17,14 @@ import {
   type Message,
   messageType,
   RawNode,
+  type ReadState,
   type Ready,
   type Snapshot,
   type SnapshotMetadata,
 } from "../../../src/server/raft/index.ts";
 import { partialNode } from "../../support/partial-node.ts";
 import type { RaftInvariants } from "../invariants/raft-invariants.ts";
+import { InvariantViolation } from "../invariants/violation.ts";
 import { hashText } from "../random.ts";
 
 const ELECTION_TICKS = 3;
@@ -101,6 +103,8 @@ export class ExploredMember {
   /** The most recently received snapshot. */
   #received: Snapshot | undefined;
   #applied: { index: number; term: number; hash: number; confState: ConfState };
+  /** The events that have changed the pending reads, which Raft keeps private. They are part of the state's identity. */
+  readonly #readEvents: string[] = [];
   failure: Error | undefined;
 
   constructor(options: {
@@ -174,7 +178,7 @@ export class ExploredMember {
         install: (metadata) => this.#install(metadata),
       },
       proposer: { proposeQueued: none },
-      reads: { startNextRound: none, onReadIndexConfirmed: none },
+      reads: { startNextRound: none, onReadIndexConfirmed: (states) => this.#checkReads(states) },
       commitTimeProposer: { beforeWrite: none },
       applyCommitted: (entries) => this.#begin(entries),
       leaderChanged: none,
@@ -213,6 +217,8 @@ export class ExploredMember {
 
   receive(message: Message): void {
     if (message.snapshot !== undefined) this.#received = message.snapshot;
+    if (message.type === messageType.readIndex || message.context.length > 0)
+      this.#readEvents.push(`${messageText(message)}@${this.raw.committed}`);
     this.#consensus.receive([message]);
   }
 
@@ -224,6 +230,28 @@ export class ExploredMember {
 
   propose(text: string): void {
     this.raw.propose(Buffer.from(text));
+    this.#consensus.wake();
+  }
+
+  /** Begins a read. Its context is the highest index that any member has committed, which the result must reach. */
+  read(): void {
+    const { committedMax } = this.#invariants;
+    this.#readEvents.push(`${committedMax}@${this.raw.committed}`);
+    this.raw.readIndex(Buffer.from(String(committedMax)));
+    this.#consensus.wake();
+  }
+
+  #checkReads(states: readonly ReadState[]): void {
+    for (const { index, context } of states) {
+      const committed = Number(Buffer.from(context).toString());
+      if (index >= committed) continue;
+      const detail = `${this.id} may read at index ${index}, but ${committed} was committed before the read began`;
+      this.failure ??= new InvariantViolation("a read is not stale", detail);
+    }
+  }
+
+  transferTo(successor: bigint): void {
+    this.raw.transferLeader(successor);
     this.#consensus.wake();
   }
 
@@ -336,7 +364,8 @@ export class ExploredMember {
 
   /** Serializes all the state that determines the member's future behaviour. */
   describe(): string {
-    const { log, term, vote, leader, role, tracker, pendingConfIndex } = this.raw.state;
+    const { log, term, vote, leader, role, tracker, pendingConfIndex, reads, pendingReads, leadTransferee } =
+      this.raw.state;
     const first = log.firstIndex();
     const entries = log.entriesFrom(first, Number.POSITIVE_INFINITY);
     const { granted, rejected } = tracker.tallyVotes();
@@ -360,7 +389,15 @@ export class ExploredMember {
       ...peers.map(
         (peer) => `${peer.match}.${peer.next}.${peer.state}.${peer.isPaused}.${peer.pendingSnapshot}`,
       ),
-      ...(this.raw.isLeader ? [pendingConfIndex] : []),
+      ...(this.raw.isLeader
+        ? [
+            pendingConfIndex,
+            leadTransferee,
+            pendingReads.map(messageText),
+            [...reads.responders],
+            this.#readEvents,
+          ]
+        : []),
       hardState.term,
       hardState.vote,
       hardState.commit,
@@ -388,7 +425,34 @@ const entriesText = (entries: readonly Entry[]): string =>
 
 /** Serializes a message compactly. */
 export function messageText(message: Message): string {
-  const { type, to, term, index, logTerm, commit, reject, rejectHint, entries, snapshot } = message;
-  const parts = [type, to, term, index, logTerm, commit, reject, rejectHint, snapshot?.metadata.index];
+  const {
+    type,
+    from,
+    to,
+    term,
+    index,
+    logTerm,
+    commit,
+    reject,
+    rejectHint,
+    readTerm,
+    context,
+    entries,
+    snapshot,
+  } = message;
+  const parts = [
+    type,
+    from,
+    to,
+    term,
+    index,
+    logTerm,
+    commit,
+    reject,
+    rejectHint,
+    readTerm,
+    context[0],
+    snapshot?.metadata.index,
+  ];
   return `${parts.join(".")}[${entriesText(entries)}]`;
 }

@@ -10,6 +10,9 @@ const none: Bounds = {
   proposals: 0,
   removals: 0,
   snapshots: 0,
+  reads: 0,
+  transfers: 0,
+  partitions: 0,
 };
 
 export interface Scene {
@@ -23,10 +26,16 @@ export const sceneOf = (name: string, bounds: Partial<Bounds>, rest: Partial<Mod
     isPreVote: false,
     isQuorumChecked: false,
     isApplySlow: false,
+    voterCount: 3,
+    learnerCount: 0,
+    hasLeader: false,
     ...rest,
     bounds: { ...none, ...bounds },
   },
 });
+
+/** Enough for a read at a leader that the majority has replaced. */
+const partitionedReads = { reads: 1, partitions: 1, timeOuts: 1 };
 
 /**
  * Each scene combines a few kinds of events. All kinds together would give too many states, and most bugs
@@ -46,5 +55,24 @@ export const scenes: readonly Scene[] = [
     "production settings",
     { timeOuts: 3, proposals: 1, crashes: 1 },
     { isPreVote: true, isQuorumChecked: true },
+  ),
+  sceneOf("reads, delays and elections", { reads: 1, timeOuts: 2, delays: 2 }, { hasLeader: true }),
+  sceneOf(
+    "reads and a leader transfer",
+    { reads: 1, transfers: 1, partitions: 1, delays: 1 },
+    { hasLeader: true },
+  ),
+  sceneOf("reads by a learner", partitionedReads, { hasLeader: true, learnerCount: 1 }),
+  sceneOf("reads with five voters", partitionedReads, { hasLeader: true, voterCount: 5 }),
+  sceneOf("reads while three voters become two", { ...partitionedReads, removals: 1 }, { hasLeader: true }),
+  sceneOf(
+    "reads while four voters become three",
+    { ...partitionedReads, removals: 1 },
+    { hasLeader: true, voterCount: 4 },
+  ),
+  sceneOf(
+    "reads while five voters become four",
+    { ...partitionedReads, removals: 1 },
+    { hasLeader: true, voterCount: 5 },
   ),
 ];
