@@ -8,6 +8,7 @@ on:
     paths:
       - deploy/**
       - docs/operations/kubernetes.md
+      - docs/reference/helm-chart.md
       - src/tools/cli/cluster/**
       - src/server/bootstrap/**
       - test/e2e/deploy/**
@@ -35,9 +36,9 @@ jobs:
           node-version: 26
           cache: npm
       # The runner already has Docker, kind, kubectl, buildah and conda.
-      - name: Install Prometheus, Helm and SeaweedFS
+      - name: Install Prometheus, Helm, SeaweedFS and Argo CD
         run: |
-          conda create --yes --prefix "$RUNNER_TEMP/tools" --override-channels --channel conda-forge kubernetes-helm=4 seaweedfs prometheus
+          conda create --yes --prefix "$RUNNER_TEMP/tools" --override-channels --channel conda-forge kubernetes-helm=4 seaweedfs prometheus argocd-cli=3 redis-server
           echo "$RUNNER_TEMP/tools/bin" >> "$GITHUB_PATH"
       - name: Allow enough inotify instances for six nodes
         run: sudo sysctl fs.inotify.max_user_instances=1024

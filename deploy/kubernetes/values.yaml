@@ -1,10 +1,23 @@
 # The values of the MetaStore chart. docs/operations/kubernetes.md shows how to use them.
 
+# NAME, which the objects' names start with, is RELEASE-metastore, or RELEASE if that contains "metastore". nameOverride
+# replaces "metastore" in it, and fullnameOverride replaces all of it. Neither can be changed later.
+nameOverride: ""
+fullnameOverride: ""
+# Labels for all objects and pods. podLabels are for the pods only.
+commonLabels: {}
+
+global:
+  # A registry to put in front of image.repository.
+  imageRegistry: ""
+
 image:
   # The repository to which you pushed the image of deploy/docker/Dockerfile.
   repository: metastore
   # Defaults to the chart's appVersion.
   tag: ""
+  # A digest such as sha256:..., which takes the place of the tag.
+  digest: ""
   pullPolicy: IfNotPresent
   # Names of the secrets for pulling the image.
   pullSecrets: []
@@ -12,8 +25,8 @@ image:
 # Number of members: 1, or 3 to 9. An upgrade or a rollback adds and removes members to match it.
 replicas: 3
 
-# The number of the revision whose upgrade proceeds although a member is down, which can end the quorum. Later upgrades
-# have other numbers, so they are checked even if they reuse this value.
+# A new number other than 0 lets one change proceed although members are down, which can end the quorum. Later changes
+# with the same number are checked again.
 force: 0
 
 # The name of the pod whose volume has the newest data after the loss of a majority. The cluster is rebuilt from it.
@@ -41,14 +54,13 @@ resources:
     # Kubernetes also uses this limit as the request. With the memory engine, 2Gi gives a quota of about 790 MiB.
     memory: 2Gi
 
-# Mutual TLS between the members, which is always on. By default, the chart issues the certificate. The choice between
-# the chart, a secret and cert-manager cannot be changed later.
+# Mutual TLS between the members, which is always on.
 peerTls:
-  # Raise this number by one to replace the chart's certificate and its CA. The certificate is valid for ten years.
-  generation: 1
-  # Name of your own secret with the keys tls.crt, tls.key and ca.crt, for *.NAME-headless.NAMESPACE.svc.CLUSTERDOMAIN.
+  # Name of a secret with the keys tls.crt, tls.key and ca.crt, for *.NAME-headless.NAMESPACE.svc.CLUSTERDOMAIN. It
+  # defaults to NAME-peer-tls.
   secret: ""
   certManager:
+    # Makes cert-manager create and renew the secret.
     enabled: false
     # An issuer, such as {name: my-ca, kind: ClusterIssuer}. If it is empty, the chart creates a CA. Do not use the
     # clients' CA, because a certificate from this one can act as a member.
@@ -112,18 +124,22 @@ archive:
     limits:
       memory: 512Mi
 
-# Fills a new release with data. Only `helm install` uses these values.
+# Fills a new cluster with data. These values have no effect once the cluster has been created.
 restore:
-  # archive or backup. The latest state is restored, by default from the location in the values of that name.
+  # archive or backup. By default, the latest state is restored.
   from: ""
-  # Another location: an s3:// URL with a secret that holds the AWS_* variables, or a PersistentVolumeClaim.
+  # The source is either an s3:// URL or a PersistentVolumeClaim. For a backup, it defaults to backup.existingClaim.
+  # It never defaults to the archive's destination, so that a copy of a cluster can read one archive and write another.
   url: ""
-  envSecret: ""
   existingClaim: ""
+  # Name of a secret with the AWS_* variables. Defaults to archive.envSecret.
+  envSecret: ""
   # A path within the claim, such as the file name of an earlier backup.
   path: ""
   # Name of a secret whose key "key.txt" decrypts the source.
   identitySecret: ""
+  # The chain to restore, if the restore asks for one because the archive has several timelines.
+  chain: ""
   # Further flags of `archive restore` or `snapshot restore`, such as [--at, "2026-12-24T09:30:00Z"].
   extraArgs: []
 
@@ -141,18 +157,22 @@ networkPolicy:
   # Who can reach the metrics port. An empty list admits everyone.
   metrics: []
 
-# The account of all pods. To give it an IAM role that a restore can use too, create it yourself, and set create to false.
+# The account of all pods. To give it an IAM role that the check and a restore can use too, create it yourself, and set
+# create to false.
 serviceAccount:
   create: true
   # Defaults to NAME if the chart creates the account, and otherwise to the namespace's default account.
   name: ""
   annotations: {}
 
-# The Jobs that run before and after an upgrade or a rollback.
+# The Jobs that run before and after a change.
 hooks:
+  # Requires that the secrets exist, and that the archive of an empty cluster has no data. Turn this off if a parent
+  # chart or the same sync creates the secrets or the archive's claim, because they do not exist yet during the check.
+  checkInstallation: true
   # Time after which the check before a change fails, in seconds. It includes pulling the image.
   checkTimeoutSeconds: 180
-  # Use these to keep a service mesh from adding a sidecar that never exits. The backup Job has them too.
+  # Use these to keep a service mesh from adding a sidecar that never exits. The other Jobs have them too.
   podAnnotations: {}
   resources:
     requests:
@@ -176,6 +196,8 @@ prometheusRule:
 antiAffinity: required
 # The members are spread over the values of this node label. Use topology.kubernetes.io/zone for zones.
 topologyKey: kubernetes.io/hostname
+# All pods get the nodeAffinity, and only the members get the rest. A podAntiAffinity replaces the one above.
+affinity: {}
 # A constraint without a labelSelector applies to the members.
 topologySpreadConstraints: []
 nodeSelector: {}
@@ -189,7 +211,7 @@ startupTimeoutSeconds: 600
 
 # Further server flags as environment variables, such as {name: ETCD_LOG_LEVEL, value: debug}.
 extraEnv: []
-# Further volumes of the members, for example for JWT keys or an audit log.
+# Further volumes of all pods, for example for JWT keys, or for the CA of an S3 server that AWS_CA_BUNDLE names.
 extraVolumes: []
 extraVolumeMounts: []
 

@@ -1,45 +1,32 @@
 {{/* The name of the release's objects. Kubernetes limits the names of CronJobs and StatefulSets to 52 characters. */}}
 {{- define "metastore.name" -}}
-{{- $name := contains "metastore" .Release.Name | ternary .Release.Name (printf "%s-metastore" .Release.Name) -}}
-{{- if gt (len $name) 45 }}{{ fail (printf "the name %s is longer than 45 characters; use a shorter release name" $name) }}{{ end -}}
+{{- $chart := .Values.nameOverride | default .Chart.Name -}}
+{{- $name := .Values.fullnameOverride | default (contains $chart .Release.Name | ternary .Release.Name (print .Release.Name "-" $chart)) -}}
+{{- if gt (len $name) 45 }}{{ fail (printf "the name %s is longer than 45 characters. Set fullnameOverride to a shorter one." $name) }}{{ end -}}
 {{- $name -}}
 {{- end }}
 
-{{/* The labels that select the members' pods. */}}
+{{/* The labels that select pods. The argument is a list of the root context and a component, such as "member". */}}
 {{- define "metastore.selector" -}}
-app.kubernetes.io/name: metastore
-app.kubernetes.io/instance: {{ .Release.Name | quote }}
-app.kubernetes.io/component: member
+app.kubernetes.io/name: {{ (first .).Values.nameOverride | default (first .).Chart.Name | quote }}
+app.kubernetes.io/instance: {{ (first .).Release.Name | quote }}
+app.kubernetes.io/component: {{ last . }}
 {{- end }}
 
-{{- define "metastore.labels" -}}
-app.kubernetes.io/name: metastore
-app.kubernetes.io/instance: {{ .Release.Name | quote }}
-app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
-app.kubernetes.io/managed-by: {{ .Release.Service }}
-{{- end }}
-
-{{/* The metadata of an object. The argument is a list of the root context and the suffix of the object's name. */}}
+{{/* The metadata of an object. The argument is a list of the root context, the name's suffix, and optionally more labels. */}}
 {{- define "metastore.metadata" -}}
-name: {{ include "metastore.name" (first .) }}{{ last . }}
-namespace: {{ (first .).Release.Namespace | quote }}
-labels: {{- include "metastore.labels" (first .) | nindent 2 }}
-{{- end }}
-
-{{/* "true" if the value force names this revision, and otherwise empty. */}}
-{{- define "metastore.isForced" -}}
-{{ if eq (toJson .Values.force) (toString .Release.Revision) }}true{{ end }}
-{{- end }}
-
-{{/* Whether clients use TLS: "off", "optional" or "required". */}}
-{{- define "metastore.clientTls" -}}
-{{ .Values.tls.enabled | ternary (.Values.tls.allowPlaintext | ternary "optional" "required") "off" }}
+{{- $root := first . -}}
+{{- $own := omit (include "metastore.selector" (list $root "") | fromYaml) "app.kubernetes.io/component" -}}
+{{- $standard := dict "app.kubernetes.io/version" $root.Chart.AppVersion "app.kubernetes.io/managed-by" $root.Release.Service -}}
+name: {{ include "metastore.name" $root }}{{ index . 1 }}
+namespace: {{ quote $root.Release.Namespace }}
+labels: {{ merge $own $standard (slice . 2 | first | default dict) $root.Values.commonLabels | toJson }}
 {{- end }}
 
 {{/* The comma-separated client URLs of a host. The argument is a list of the root context and the host. */}}
 {{- define "metastore.clientUrls" -}}
-{{- $schemes := dict "off" (list "http") "optional" (list "https" "http") "required" (list "https") -}}
-{{- range $i, $scheme := get $schemes (include "metastore.clientTls" (first .)) }}{{ if $i }},{{ end }}{{ $scheme }}://{{ last $ }}:2379{{ end -}}
+{{- $tls := (first .).Values.tls -}}
+{{ $tls.enabled | ternary "https" "http" }}://{{ last . }}:2379{{ if and $tls.enabled $tls.allowPlaintext }},http://{{ last . }}:2379{{ end }}
 {{- end }}
 
 {{/* The host name of the client service. */}}
@@ -47,35 +34,67 @@ labels: {{- include "metastore.labels" (first .) | nindent 2 }}
 {{ include "metastore.name" . }}.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
 {{- end }}
 
-{{/* The DNS domain in which each pod has its host name. */}}
+{{/* The DNS domain in which each member has its host name. */}}
 {{- define "metastore.podDomain" -}}
 {{ include "metastore.name" . }}-headless.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
 {{- end }}
 
-{{/* The name of a secret for client TLS. The argument is a list of the root context and "server" or "client". */}}
+{{/* The comma-separated host names for which the members' certificates are valid. */}}
+{{- define "metastore.certificateHosts" -}}
+{{- $name := include "metastore.name" . -}}
+*.{{ include "metastore.podDomain" . }},{{ include "metastore.clientHost" . }},{{ $name }}.{{ .Release.Namespace }}.svc,{{ $name }}.{{ .Release.Namespace }},{{ $name }},localhost
+{{- end }}
+
+{{/* The name of a certificate's secret. The argument is a list of the root context and "peer", "server" or "client". */}}
 {{- define "metastore.tlsSecret" -}}
+{{- $values := (first .).Values -}}
+{{- $given := dict "peer" $values.peerTls.secret "server" $values.tls.serverSecret "client" $values.tls.clientSecret -}}
+{{ get $given (last .) | default (printf "%s-%s-tls" (include "metastore.name" (first .)) (last .)) }}
+{{- end }}
+
+{{/* Maps each secret that the user must create to the arguments with which `kubectl create secret generic` creates it. */}}
+{{- define "metastore.requiredSecrets" -}}
+{{- $files := "--from-file=tls.crt=%[1]s.pem --from-file=tls.key=%[1]s.key --from-file=ca.crt=%[2]s" }}
+{{- if and .Values.hooks.checkInstallation (not .Values.peerTls.certManager.enabled) }}
+{{ include "metastore.tlsSecret" (list . "peer") }}: {{ printf $files "member-peer" "peer-ca.pem" }}
+{{- end }}
+{{- if and .Values.hooks.checkInstallation .Values.tls.enabled (not .Values.tls.certManager.enabled) }}
+{{ include "metastore.tlsSecret" (list . "server") }}: {{ printf $files "member" "ca.pem --from-file=ca.crl" }}
+{{ include "metastore.tlsSecret" (list . "client") }}: {{ printf $files .Values.tls.admin "ca.pem" }}
+{{- end }}
+{{- if and .Values.hooks.checkInstallation .Values.archive.enabled .Values.archive.envSecret }}
+{{ .Values.archive.envSecret }}: --from-env-file=s3.env
+{{- end }}
+{{- end }}
+
+{{/* The message for missing secrets. The argument is a list of the root context and a part of requiredSecrets. */}}
+{{- define "metastore.secretsHelp" -}}
 {{- $root := first . -}}
-{{ get $root.Values.tls (printf "%sSecret" (last .)) | default (printf "%s-%s-tls" (include "metastore.name" $root) (last .)) }}
+Run these commands outside any Git repository:
+{{- if contains "tls.crt" (toJson (last .)) }}
+  metastore cert init "member={{ include "metastore.certificateHosts" $root }},127.0.0.1" {{ $root.Values.tls.admin }} --overwrite
+{{- end }}
+{{- range $secret, $arguments := last . }}
+  kubectl -n {{ $root.Release.Namespace }} create secret generic {{ $secret }} {{ $arguments }}
+{{- end }}
+To get the certificates from cert-manager instead, set tls.certManager.enabled and peerTls.certManager.enabled.
+If this release creates the secrets itself, set hooks.checkInstallation=false.
 {{- end }}
 
-{{/* What issues the peer certificate: "chart", "cert-manager" or "secret". */}}
-{{- define "metastore.peerIssuer" -}}
-{{ if .Values.peerTls.certManager.enabled }}cert-manager{{ else if .Values.peerTls.secret }}secret{{ else }}chart{{ end }}
+{{/* The values that files/check.sh compares with those of the previous change, which the ConfigMap records. */}}
+{{- define "metastore.comparedValues" -}}
+REPLICAS: {{ int .Values.replicas | quote }}
+FORCE: {{ int64 .Values.force | quote }}
+CLIENT_TLS: {{ .Values.tls.enabled | ternary (.Values.tls.allowPlaintext | ternary "optional" "required") "off" | quote }}
+STORAGE_SIZE: {{ quote .Values.storage.size }}
+RESTORE_FROM: {{ quote .Values.restore.from }}
+STATEFULSET_HASH: {{ include (print .Template.BasePath "/statefulset.yaml") . | sha256sum | quote }}
 {{- end }}
 
-{{- define "metastore.peerSecret" -}}
-{{- if eq (include "metastore.peerIssuer" .) "chart" -}}
-{{ include "metastore.name" . }}-peer-tls-{{ int .Values.peerTls.generation }}
-{{- else -}}
-{{ .Values.peerTls.secret | default (printf "%s-peer-tls" (include "metastore.name" .)) }}
-{{- end -}}
-{{- end }}
-
-{{/* The settings that no upgrade can change, by the annotation of the volume claims that records them. */}}
-{{- define "metastore.fixedSettings" -}}
-metastore/storage.engine: {{ .Values.storage.engine }}
-metastore/clusterDomain: {{ quote .Values.clusterDomain }}
-metastore/peerTls: {{ include "metastore.peerIssuer" . }}
+{{/* The variable CREATED, which is set once the cluster has been created. See configmap.yaml. */}}
+{{- define "metastore.createdEnv" -}}
+- name: CREATED
+  valueFrom: { configMapKeyRef: { name: {{ include "metastore.name" . }}-created, key: ETCD_INITIAL_CLUSTER_STATE, optional: true } }
 {{- end }}
 
 {{/* A member's volume claim. The argument is a list of the root context, the claim's name and further annotations. */}}
@@ -83,8 +102,8 @@ metastore/peerTls: {{ include "metastore.peerIssuer" . }}
 {{- $root := first . -}}
 metadata:
   name: {{ index . 1 }}
-  labels: {{- include "metastore.selector" $root | nindent 4 }}
-  annotations: {{ merge (include "metastore.fixedSettings" $root | fromYaml) (last .) | toJson }}
+  labels: {{- include "metastore.selector" (list $root "member") | nindent 4 }}
+  annotations: {{ merge (dict "metastore/storage.engine" $root.Values.storage.engine "metastore/clusterDomain" $root.Values.clusterDomain) (last .) | toJson }}
 spec: {{- include "metastore.claimSpec" (list $root $root.Values.storage.size) | nindent 2 }}
 {{- end }}
 
@@ -94,100 +113,76 @@ accessModes: [ReadWriteOnce]
 {{- with (first .).Values.storage.className }}
 storageClassName: {{ quote . }}
 {{- end }}
-resources:
-  requests:
-    storage: {{ last . }}
+resources: { requests: { storage: {{ last . }} } }
 {{- end }}
 
 {{/*
-The settings that all pods share. No pod has an emptyDir volume, because `kubectl drain` would then refuse to evict it.
+The start of a pod template, up to the volumes that all pods have. No pod has an emptyDir volume, because `kubectl drain`
+would then refuse to evict it. The argument has the keys root and component, and optionally these:
+- affinity, which replaces the node affinity in the values, and further tolerations
+- near, the labels of a pod on whose node this one should run, because they share a volume
+- isEarly, which is true if the pod runs before the service account and cert-manager's secrets exist
 */}}
-{{- define "metastore.podSettings" -}}
-automountServiceAccountToken: false
-# A service named "metastore" would otherwise set METASTORE_PORT, which is a server flag.
-enableServiceLinks: false
-securityContext: {{ toJson .Values.podSecurityContext }}
-nodeSelector: {{ toJson .Values.nodeSelector }}
-{{- with .Values.priorityClassName }}
-priorityClassName: {{ quote . }}
+{{- define "metastore.pod" -}}
+{{- $values := .root.Values -}}
+{{- $isJob := not (has .component (list "member" "archiver")) -}}
+{{- $affinity := .affinity | default (pick $values.affinity "nodeAffinity") -}}
+{{- with .near }}
+{{- $term := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" (dict "matchLabels" .) }}
+{{- $_ := set $affinity "podAffinity" (dict "preferredDuringSchedulingIgnoredDuringExecution" (list (dict "weight" 100 "podAffinityTerm" $term))) }}
+{{- end -}}
+metadata:
+  labels: {{ merge (include "metastore.selector" (list .root .component) | fromYaml) $values.podLabels $values.commonLabels | toJson }}
+  annotations: {{ $isJob | ternary $values.hooks.podAnnotations $values.podAnnotations | toJson }}
+spec:
+  restartPolicy: {{ $isJob | ternary "Never" "Always" }}
+  automountServiceAccountToken: false
+  # A service named "metastore" would otherwise set METASTORE_PORT, which is a server flag.
+  enableServiceLinks: false
+  securityContext: {{ toJson $values.podSecurityContext }}
+  nodeSelector: {{ toJson $values.nodeSelector }}
+  affinity: {{ toJson $affinity }}
+  tolerations: {{ concat $values.tolerations (.tolerations | default list) | default list | toJson }}
+  {{- with $values.priorityClassName }}
+  priorityClassName: {{ quote . }}
+  {{- end }}
+  {{- if $values.serviceAccount.create | ternary (not .isEarly) $values.serviceAccount.name }}
+  serviceAccountName: {{ $values.serviceAccount.name | default (include "metastore.name" .root) | quote }}
+  {{- end }}
+  imagePullSecrets: [{{ range $values.image.pullSecrets }}{ name: {{ quote . }} },{{ end }}]
+  volumes:
+    {{- if $values.tls.enabled }}
+    - name: client-tls
+      secret: { secretName: {{ include "metastore.tlsSecret" (list .root "client") | quote }}, optional: {{ .isEarly | default false }} }
+    {{- end }}
+    {{- range $values.extraVolumes }}
+    - {{ toJson . }}
+    {{- end }}
 {{- end }}
-{{- with .Values.serviceAccount.name | default (.Values.serviceAccount.create | ternary (include "metastore.name" .) "") }}
-serviceAccountName: {{ quote . }}
-{{- end }}
-{{- with .Values.image.pullSecrets }}
-imagePullSecrets:
-  {{- range . }}
-  - name: {{ quote . }}
+
+{{/* The settings that all containers share, up to their volume mounts. */}}
+{{- define "metastore.container" -}}
+{{- $image := .Values.image -}}
+image: "{{ with .Values.global.imageRegistry }}{{ . }}/{{ end }}{{ $image.repository }}{{ with $image.digest }}@{{ . }}{{ else }}:{{ $image.tag | default .Chart.AppVersion }}{{ end }}"
+imagePullPolicy: {{ $image.pullPolicy }}
+securityContext: {{ toJson .Values.securityContext }}
+terminationMessagePolicy: FallbackToLogsOnError
+volumeMounts:
+  {{- if .Values.tls.enabled }}
+  - { name: client-tls, mountPath: /etc/metastore/client, readOnly: true }
+  {{- end }}
+  {{- range .Values.extraVolumeMounts }}
+  - {{ toJson . }}
   {{- end }}
 {{- end }}
-tolerations: {{ toJson .Values.tolerations }}
-{{- end }}
 
-{{- define "metastore.containerSettings" -}}
-image: "{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
-imagePullPolicy: {{ .Values.image.pullPolicy }}
-securityContext: {{ toJson .Values.securityContext }}
-{{- end }}
-
-{{/* The environment with which the CLI connects through the client service. */}}
+{{/* The environment with which the CLI connects. The argument is a list of the root context and optionally a host. */}}
 {{- define "metastore.cliEnv" -}}
-- { name: METASTORE_ENDPOINTS, value: "{{ include "metastore.clientUrls" (list . (include "metastore.clientHost" .)) }}" }
-{{- include "metastore.cliCredentials" . }}
-{{- end }}
-
-{{/* The CLI's credentials as environment variables. The next two templates provide their files. */}}
-{{- define "metastore.cliCredentials" -}}
-{{- if .Values.tls.enabled }}
+{{- $host := rest . | first | default (include "metastore.clientHost" (first .)) -}}
+- { name: METASTORE_ENDPOINTS, value: "{{ include "metastore.clientUrls" (list (first .) $host) }}" }
+{{- if (first .).Values.tls.enabled }}
 - { name: METASTORE_CACERT, value: /etc/metastore/client/ca.crt }
 - { name: METASTORE_CERT, value: /etc/metastore/client/tls.crt }
 - { name: METASTORE_KEY, value: /etc/metastore/client/tls.key }
 {{- end }}
-{{- end }}
-
-{{- define "metastore.cliMounts" -}}
-{{- if .Values.tls.enabled -}}
-- { name: client-tls, mountPath: /etc/metastore/client, readOnly: true }
-{{- end }}
-{{- end }}
-
-{{- define "metastore.cliVolumes" -}}
-{{- if .Values.tls.enabled -}}
-- name: client-tls
-  secret: { secretName: {{ include "metastore.tlsSecret" (list . "client") | quote }} }
-{{- end }}
-{{- end }}
-
-{{/*
-The start of a hook's Job, up to the containers of its pod. The argument has the keys root, name, events and weight,
-and optionally deadlineSeconds and retries.
-*/}}
-{{- define "metastore.hookJob" -}}
-{{- $root := .root -}}
-{{- /* Helm runs the first hooks before it creates the chart's service account. */ -}}
-{{- $values := deepCopy $root.Values -}}
-{{- if and $values.serviceAccount.create (hasPrefix "pre-" .events) }}{{ $_ := set $values "serviceAccount" (dict "create" false) }}{{ end -}}
-apiVersion: batch/v1
-kind: Job
-metadata:
-  {{- include "metastore.metadata" (list $root (print "-" .name)) | nindent 2 }}
-  annotations:
-    helm.sh/hook: {{ .events }}
-    helm.sh/hook-weight: {{ quote .weight }}
-    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
-    helm.sh/hook-output-log-policy: hook-failed
-spec:
-  backoffLimit: {{ .retries | default 0 }}
-  ttlSecondsAfterFinished: 86400
-  {{- with .deadlineSeconds }}
-  activeDeadlineSeconds: {{ int . }}
-  {{- end }}
-  template:
-    metadata:
-      labels:
-        {{- include "metastore.labels" $root | nindent 8 }}
-        app.kubernetes.io/component: hook
-      annotations: {{ toJson $values.hooks.podAnnotations }}
-    spec:
-      {{- include "metastore.podSettings" (dict "Values" $values "Release" $root.Release) | nindent 6 }}
-      restartPolicy: Never
 {{- end }}

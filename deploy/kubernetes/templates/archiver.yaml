@@ -1,15 +1,14 @@
 {{- if .Values.archive.enabled }}
 {{- $archive := .Values.archive }}
-{{- $selector := set (include "metastore.selector" . | fromYaml) "app.kubernetes.io/component" "archiver" }}
+{{- $selector := include "metastore.selector" (list . "archiver") | fromYaml }}
 {{- $command := list "metastore" "archive" "run" ($archive.url | default "/archive") "--json" "--spool" "/spool/data" "--metrics-addr" "0.0.0.0:2381" }}
 {{- $command = concat $command (list "--interval" $archive.interval "--keep" $archive.keep) }}
 {{- range $archive.encryptTo }}{{ $command = concat $command (list "--encrypt-to" .) }}{{ end }}
 {{- if $archive.plaintext }}{{ $command = append $command "--plaintext" }}{{ end }}
 {{- /* By default, Kubernetes leaves a pod on a failed node for five minutes. No write would be archived meanwhile. */}}
-{{- $values := deepCopy .Values }}
+{{- $tolerations := list }}
 {{- range list "not-ready" "unreachable" }}
-{{- $toleration := dict "key" (print "node.kubernetes.io/" .) "operator" "Exists" "effect" "NoExecute" "tolerationSeconds" 10 }}
-{{- $_ := set $values "tolerations" (append $values.tolerations $toleration) }}
+{{- $tolerations = append $tolerations (dict "key" (print "node.kubernetes.io/" .) "operator" "Exists" "effect" "NoExecute" "tolerationSeconds" 10) }}
 {{- end }}
 apiVersion: apps/v1
 kind: Deployment
@@ -20,14 +19,22 @@ spec:
   strategy: { type: RollingUpdate, rollingUpdate: { maxSurge: 0, maxUnavailable: 1 } }
   selector: { matchLabels: {{ toJson $selector }} }
   template:
-    metadata:
-      labels: {{ merge (deepCopy $selector) .Values.podLabels | toJson }}
-      annotations: {{ toJson .Values.podAnnotations }}
-    spec:
-      {{- include "metastore.podSettings" (dict "Values" $values "Release" .Release) | nindent 6 }}
+    {{- include "metastore.pod" (dict "root" . "component" "archiver" "tolerations" $tolerations) | nindent 4 }}
+        # This volume is deleted with the pod, so it ties the archiver to no node.
+        - name: spool
+          ephemeral:
+            volumeClaimTemplate:
+              spec: {{- include "metastore.claimSpec" (list . $archive.spoolSize) | nindent 16 }}
+        {{- with $archive.existingClaim }}
+        - { name: archive, persistentVolumeClaim: { claimName: {{ quote . }} } }
+        {{- end }}
       containers:
         - name: archiver
-          {{- include "metastore.containerSettings" . | nindent 10 }}
+          {{- include "metastore.container" . | nindent 10 }}
+            - { name: spool, mountPath: /spool }
+            {{- if $archive.existingClaim }}
+            - { name: archive, mountPath: /archive }
+            {{- end }}
           command: {{ toJson $command }}
           resources: {{ toJson $archive.resources }}
           ports:
@@ -44,31 +51,12 @@ spec:
           {{- end }}
           env:
             - { name: TMPDIR, value: /spool }
-            {{- include "metastore.cliEnv" . | nindent 12 }}
-          volumeMounts:
-            - { name: spool, mountPath: /spool }
-            {{- if $archive.existingClaim }}
-            - { name: archive, mountPath: /archive }
-            {{- end }}
-            {{- include "metastore.cliMounts" . | nindent 12 }}
-      volumes:
-        # This volume is deleted with the pod, so it ties the archiver to no node. A new pod starts a new chain.
-        - name: spool
-          ephemeral:
-            volumeClaimTemplate:
-              spec: {{- include "metastore.claimSpec" (list . $archive.spoolSize) | nindent 16 }}
-        {{- with $archive.existingClaim }}
-        - name: archive
-          persistentVolumeClaim: { claimName: {{ quote . }} }
-        {{- end }}
-        {{- include "metastore.cliVolumes" . | nindent 8 }}
+            {{- include "metastore.cliEnv" (list .) | nindent 12 }}
 ---
 # Prometheus finds the archiver through this service.
 apiVersion: v1
 kind: Service
-metadata:
-  {{- include "metastore.metadata" (list . "-archiver") | nindent 2 }}
-    app.kubernetes.io/component: archiver
+metadata: {{- include "metastore.metadata" (list . "-archiver" $selector) | nindent 2 }}
 spec:
   clusterIP: None
   publishNotReadyAddresses: true

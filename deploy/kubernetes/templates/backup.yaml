@@ -1,10 +1,7 @@
 {{- if .Values.backup.enabled }}
 apiVersion: batch/v1
 kind: CronJob
-metadata:
-  name: {{ include "metastore.name" . }}-backup
-  namespace: {{ .Release.Namespace | quote }}
-  labels: {{- include "metastore.labels" . | nindent 4 }}
+metadata: {{- include "metastore.metadata" (list . "-backup") | nindent 2 }}
 spec:
   schedule: {{ quote .Values.backup.schedule }}
   # Forbid would wait indefinitely for a Job whose pod is on a dead node. The command locks the directory itself.
@@ -15,27 +12,15 @@ spec:
       # A job that hangs would otherwise block all later backups.
       activeDeadlineSeconds: 3600
       template:
-        metadata:
-          labels:
-            {{- include "metastore.labels" . | nindent 12 }}
-            app.kubernetes.io/component: backup
-          annotations: {{ toJson .Values.hooks.podAnnotations }}
-        spec:
-          {{- include "metastore.podSettings" . | nindent 10 }}
-          restartPolicy: Never
+        {{- include "metastore.pod" (dict "root" . "component" "backup") | nindent 8 }}
+            - { name: backups, persistentVolumeClaim: { claimName: {{ quote .Values.backup.existingClaim }} } }
           containers:
             - name: backup
-              {{- include "metastore.containerSettings" . | nindent 14 }}
+              {{- include "metastore.container" . | nindent 14 }}
+                - { name: backups, mountPath: /backups }
               command: [metastore, snapshot, save, --dir, /backups, --keep, {{ int .Values.backup.keep | quote }}]
               resources: {{ toJson .Values.backup.resources }}
               env:
                 - { name: TMPDIR, value: /backups }
-                {{- include "metastore.cliEnv" . | nindent 16 }}
-              volumeMounts:
-                - { name: backups, mountPath: /backups }
-                {{- include "metastore.cliMounts" . | nindent 16 }}
-          volumes:
-            - name: backups
-              persistentVolumeClaim: { claimName: {{ quote .Values.backup.existingClaim }} }
-            {{- include "metastore.cliVolumes" . | nindent 12 }}
+                {{- include "metastore.cliEnv" (list .) | nindent 16 }}
 {{- end }}

@@ -8,15 +8,12 @@
 {{- end }}
 {{- if .Values.peerTls.certManager.enabled }}
 {{- $_ := set $issuers "peer" .Values.peerTls.certManager.issuerRef }}
-{{- $_ := set $secrets "peer" (include "metastore.peerSecret" .) }}
+{{- $_ := set $secrets "peer" (include "metastore.tlsSecret" (list . "peer")) }}
 {{- end }}
 {{- if has dict (values $issuers) }}
 apiVersion: cert-manager.io/v1
 kind: Issuer
-metadata:
-  name: {{ $name }}-self-signed
-  namespace: {{ .Release.Namespace | quote }}
-  labels: {{- include "metastore.labels" . | nindent 4 }}
+metadata: {{- include "metastore.metadata" (list . "-self-signed") | nindent 2 }}
 spec:
   selfSigned: {}
 {{- end }}
@@ -28,10 +25,7 @@ spec:
 ---
 apiVersion: cert-manager.io/v1
 kind: Certificate
-metadata:
-  name: {{ $ca }}
-  namespace: {{ $.Release.Namespace | quote }}
-  labels: {{- include "metastore.labels" $ | nindent 4 }}
+metadata: {{- include "metastore.metadata" (list $ (printf "-%s-ca" $role)) | nindent 2 }}
 spec:
   isCA: true
   commonName: {{ $ca }}
@@ -43,10 +37,7 @@ spec:
 ---
 apiVersion: cert-manager.io/v1
 kind: Issuer
-metadata:
-  name: {{ $ca }}
-  namespace: {{ $.Release.Namespace | quote }}
-  labels: {{- include "metastore.labels" $ | nindent 4 }}
+metadata: {{- include "metastore.metadata" (list $ (printf "-%s-ca" $role)) | nindent 2 }}
 spec:
   ca: { secretName: {{ $ca }} }
 {{- end }}
@@ -56,10 +47,7 @@ spec:
 ---
 apiVersion: cert-manager.io/v1
 kind: Certificate
-metadata:
-  name: {{ $name }}-{{ $role }}
-  namespace: {{ $.Release.Namespace | quote }}
-  labels: {{- include "metastore.labels" $ | nindent 4 }}
+metadata: {{- include "metastore.metadata" (list $ (print "-" $role)) | nindent 2 }}
 spec:
   commonName: {{ eq $role "client" | ternary $.Values.tls.admin (print $name "-" $role) | quote }}
   secretName: {{ quote $secret }}
@@ -72,12 +60,7 @@ spec:
   dnsNames: ["*.{{ include "metastore.podDomain" $ }}"]
   {{- else }}
   usages: [digital signature, server auth]
-  dnsNames:
-    - "*.{{ include "metastore.podDomain" $ }}"
-    - {{ include "metastore.clientHost" $ }}
-    - {{ $name }}.{{ $.Release.Namespace }}.svc
-    - {{ $name }}.{{ $.Release.Namespace }}
-    - {{ $name }}
-    - localhost
+  dnsNames: {{ include "metastore.certificateHosts" $ | splitList "," | toJson }}
+  ipAddresses: [127.0.0.1]
   {{- end }}
 {{- end }}

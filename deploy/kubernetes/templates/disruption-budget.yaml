@@ -2,13 +2,10 @@
 {{- if ge (int .Values.replicas) 3 }}
 apiVersion: policy/v1
 kind: PodDisruptionBudget
-metadata:
-  name: {{ include "metastore.name" . }}
-  namespace: {{ .Release.Namespace | quote }}
-  labels: {{- include "metastore.labels" . | nindent 4 }}
+metadata: {{- include "metastore.metadata" (list . "") | nindent 2 }}
 spec:
   # maxUnavailable would follow `kubectl scale`, which deletes pods without removing their members.
   minAvailable: {{ sub .Values.replicas 1 }}
   selector:
-    matchLabels: {{- include "metastore.selector" . | nindent 6 }}
+    matchLabels: {{- include "metastore.selector" (list . "member") | nindent 6 }}
 {{- end }}

@@ -1,23 +1,20 @@
 {{- $name := include "metastore.name" . }}
 {{- if .Values.serviceMonitor.enabled }}
-{{- $jobs := dict "member" $name }}
-{{- if .Values.archive.enabled }}{{ $_ := set $jobs "archiver" (print $name "-archiver") }}{{ end }}
-{{- range $component, $job := $jobs }}
+{{- $jobs := dict "member" "" }}
+{{- if .Values.archive.enabled }}{{ $_ := set $jobs "archiver" "-archiver" }}{{ end }}
+{{- range $component, $suffix := $jobs }}
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
-metadata:
-  name: {{ $job }}
-  namespace: {{ $.Release.Namespace | quote }}
-  labels: {{ merge (include "metastore.labels" $ | fromYaml) $.Values.serviceMonitor.labels | toJson }}
+metadata: {{- include "metastore.metadata" (list $ $suffix $.Values.serviceMonitor.labels) | nindent 2 }}
 spec:
   selector:
-    matchLabels: {{ set (include "metastore.selector" $ | fromYaml) "app.kubernetes.io/component" $component | toJson }}
+    matchLabels: {{- include "metastore.selector" (list $ $component) | nindent 6 }}
   endpoints:
     - port: metrics
       interval: {{ $.Values.serviceMonitor.interval }}
       relabelings:
-        - { action: replace, targetLabel: job, replacement: "{{ $.Release.Namespace }}/{{ $job }}" }
+        - { action: replace, targetLabel: job, replacement: "{{ $.Release.Namespace }}/{{ $name }}{{ $suffix }}" }
         # A member's pod keeps its name when it is re-created, but not its address.
         - { action: replace, targetLabel: instance, sourceLabels: [__meta_kubernetes_pod_name] }
 {{- end }}
@@ -26,10 +23,7 @@ spec:
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
-metadata:
-  name: {{ $name }}
-  namespace: {{ .Release.Namespace | quote }}
-  labels: {{ merge (include "metastore.labels" . | fromYaml) .Values.prometheusRule.labels | toJson }}
+metadata: {{- include "metastore.metadata" (list . "" .Values.prometheusRule.labels) | nindent 2 }}
 {{- /* files/alerts.yaml is a link to deploy/prometheus/alerts.yaml. Each release has a job label of its own. */}}
 {{- $rules := .Files.Get "files/alerts.yaml" | replace `job="metastore` (printf `job="%s/%s` .Release.Namespace $name) }}
 spec: {{- $rules | replace "runbook_url: " (print "runbook_url: " .Values.prometheusRule.runbookBaseUrl) | nindent 2 }}

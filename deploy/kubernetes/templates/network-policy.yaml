@@ -1,5 +1,5 @@
 {{- if .Values.networkPolicy.enabled }}
-{{- $members := include "metastore.selector" . | fromYaml }}
+{{- $members := include "metastore.selector" (list . "member") | fromYaml }}
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata: {{- include "metastore.metadata" (list . "") | nindent 2 }}

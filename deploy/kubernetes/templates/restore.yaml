@@ -1,68 +1,88 @@
-{{- /*
-Restores the first member's volume before an installation creates the pods. The other members then join that one.
-These hooks run at no other time, so values that stay set cannot bring old data back after a volume is lost.
-*/}}
-{{- if and .Values.restore.from .Release.IsInstall }}
+{{- /* Restores the first member's volume, unless the cluster has been created. The other members then join that one. */}}
 {{- $name := include "metastore.name" . }}
 {{- $restore := .Values.restore }}
-
-{{- $claims := lookup "v1" "PersistentVolumeClaim" .Release.Namespace "" }}
-{{- if not $claims }}
-{{- fail "restore.from needs `helm install`. Tools that use `helm template` repeat the hooks, which would replace the first member's volume." }}
-{{- end }}
-{{- range $claims.items }}
-{{- if regexMatch (printf "^data-%s-[0-9]+$" $name) .metadata.name }}
-{{- fail (printf "cannot restore: the volume claim %s exists, and may hold newer data. To use the existing volumes, remove restore.from. Otherwise delete the claims of all members." .metadata.name) }}
-{{- end }}
-{{- end }}
-
-{{- /* Unless restore names a location, the source is where this release writes its archive or backups. */}}
+{{- if and $restore.from (not (lookup "v1" "ConfigMap" .Release.Namespace (print $name "-created"))) }}
 {{- $isArchive := eq $restore.from "archive" }}
-{{- $source := or $restore.url $restore.existingClaim | empty | ternary (get .Values $restore.from) $restore }}
-{{- if not (or $source.url $source.existingClaim) }}
-{{- fail (printf "restore.from is %s, but no location is set. Set restore.url or restore.existingClaim." $restore.from) }}
+{{- $claim := $restore.existingClaim | default (or $isArchive $restore.url | empty | ternary .Values.backup.existingClaim "") }}
+{{- if not (or $restore.url $claim) }}
+{{- fail (printf "restore.from is %s, but its source is not set. Set restore.url or restore.existingClaim. The archive values say only where this release writes, so a copy of another cluster needs archive.enabled=false or an archive of its own." $restore.from) }}
 {{- end }}
-{{- $location := $source.url | default (print "/source/" $restore.path) }}
-{{- $command := list "metastore" ($isArchive | ternary "archive" "snapshot") "restore" $location "--data-dir" "/var/lib/metastore/data" }}
-{{- $command = concat $command (list "--name" (print $name "-0") "--storage" .Values.storage.engine) }}
+{{- $command := list "metastore" ($isArchive | ternary "archive" "snapshot") "restore" ($restore.url | default (print "/source/" $restore.path)) }}
+{{- $command = concat $command (list "--data-dir" "/var/lib/metastore/data" "--if-empty" "--name" (print $name "-0") "--storage" .Values.storage.engine) }}
 {{- $command = concat $command (list "--initial-advertise-peer-urls" (printf "https://%s-0.%s:2380" $name (include "metastore.podDomain" .))) }}
 {{- if $restore.identitySecret }}{{ $command = concat $command (list "--identity" "/etc/metastore/identity/key.txt") }}{{ end }}
-{{- /* Without a delete policy, Helm would delete a claim of this name before it creates the hook. */}}
-{{- $hook := dict "helm.sh/hook" "pre-install" "helm.sh/hook-weight" "0" "helm.sh/hook-delete-policy" "hook-failed" }}
-apiVersion: v1
-kind: PersistentVolumeClaim
-{{ include "metastore.dataClaim" (list . (printf "data-%s-0" $name) $hook) }}
+{{- with $restore.chain }}{{ $command = concat $command (list "--chain" .) }}{{ end }}
+
+{{- /*
+Helm runs the Job as a hook, and creates the claim first if it is missing. Without a delete policy, Helm would delete it.
+Tools that cannot see the claims would delete such a hook with its data, so they get ordinary objects in an early wave.
+*/}}
+{{- $isHelm := lookup "v1" "PersistentVolumeClaim" .Release.Namespace "" | empty | not }}
+{{- $hook := dict "helm.sh/hook" "pre-install,pre-upgrade" "helm.sh/hook-weight" "1" "helm.sh/hook-delete-policy" "hook-failed" }}
+{{- $kept := dict "argocd.argoproj.io/sync-wave" "-1" "argocd.argoproj.io/sync-options" "Prune=false,Delete=false" "argocd.argoproj.io/compare-options" "IgnoreExtraneous" }}
+{{- if not (lookup "v1" "PersistentVolumeClaim" .Release.Namespace (printf "data-%s-0" $name)) }}
+{{- $object := include "metastore.dataClaim" (list . (printf "data-%s-0" $name) ($isHelm | ternary $hook $kept)) | fromYaml }}
+{{ merge $object (dict "apiVersion" "v1" "kind" "PersistentVolumeClaim" "metadata" (dict "namespace" .Release.Namespace)) | toYaml }}
+{{- end }}
 ---
-{{ include "metastore.hookJob" (dict "root" . "name" "restore" "events" "pre-install" "weight" 1) }}
+apiVersion: batch/v1
+kind: Job
+metadata:
+  {{- include "metastore.metadata" (list . "-restore") | nindent 2 }}
+  annotations:
+    {{- if $isHelm }}
+    helm.sh/hook: pre-install,pre-upgrade
+    helm.sh/hook-weight: "2"
+    helm.sh/hook-output-log-policy: hook-succeeded,hook-failed
+    {{- else }}
+    argocd.argoproj.io/hook: Sync
+    argocd.argoproj.io/sync-wave: "-1"
+    {{- end }}
+spec:
+  backoffLimit: 0
+  # The finished pod keeps its claims from being deleted. Its log also stays on the volume.
+  ttlSecondsAfterFinished: 86400
+  template:
+    {{- include "metastore.pod" (dict "root" . "component" "restore" "isEarly" true "near" (dict "statefulset.kubernetes.io/pod-name" (print $name "-0"))) | nindent 4 }}
+        - { name: data, persistentVolumeClaim: { claimName: data-{{ $name }}-0 } }
+        {{- with $claim }}
+        - { name: source, persistentVolumeClaim: { claimName: {{ quote . }} } }
+        {{- end }}
+        {{- with $restore.identitySecret }}
+        - { name: identity, secret: { secretName: {{ quote . }}, optional: true } }
+        {{- end }}
       containers:
         - name: restore
-          {{- include "metastore.containerSettings" . | nindent 10 }}
-          command: {{ concat $command $restore.extraArgs | toJson }}
-          resources: {{ toJson .Values.resources }}
-          terminationMessagePolicy: FallbackToLogsOnError
-          {{- with $restore.envSecret | default $source.envSecret }}
-          envFrom:
-            - secretRef: { name: {{ quote . }} }
-          {{- end }}
-          env:
-            - { name: TMPDIR, value: /var/lib/metastore }
-          volumeMounts:
+          {{- include "metastore.container" . | nindent 10 }}
             - { name: data, mountPath: /var/lib/metastore }
-            {{- if $source.existingClaim }}
+            {{- if $claim }}
             - { name: source, mountPath: /source, readOnly: true }
             {{- end }}
             {{- if $restore.identitySecret }}
             - { name: identity, mountPath: /etc/metastore/identity, readOnly: true }
             {{- end }}
-      volumes:
-        - name: data
-          persistentVolumeClaim: { claimName: data-{{ $name }}-0 }
-        {{- with $source.existingClaim }}
-        - name: source
-          persistentVolumeClaim: { claimName: {{ quote . }} }
-        {{- end }}
-        {{- with $restore.identitySecret }}
-        - name: identity
-          secret: { secretName: {{ quote . }} }
-        {{- end }}
+          workingDir: /var/lib/metastore
+          command:
+            - bash
+            - -euo
+            - pipefail
+            - -c
+            - |
+              if [ "${CREATED-}" ]; then echo "Nothing was restored, because the cluster exists."; cat restore.log || true; exit; fi
+              {{- with $restore.identitySecret }}
+              [ -e /etc/metastore/identity/key.txt ] ||
+                { echo "the secret {{ . }} is missing. Run: kubectl -n {{ $.Release.Namespace }} create secret generic {{ . }} --from-file=key.txt"; exit 1; }
+              {{- end }}
+              "$@" 2>&1 | tee -a restore.log
+              touch restored
+            - bash
+          args: {{ concat $command $restore.extraArgs | toJson }}
+          resources: {{ toJson .Values.resources }}
+          {{- with $restore.envSecret | default .Values.archive.envSecret }}
+          envFrom:
+            - secretRef: { name: {{ quote . }}, optional: true }
+          {{- end }}
+          env:
+            - { name: TMPDIR, value: /var/lib/metastore }
+            {{- include "metastore.createdEnv" . | nindent 12 }}
 {{- end }}

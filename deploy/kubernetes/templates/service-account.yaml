@@ -3,9 +3,8 @@
 apiVersion: v1
 kind: ServiceAccount
 metadata:
-  name: {{ .Values.serviceAccount.name | default (include "metastore.name" .) | quote }}
-  namespace: {{ .Release.Namespace | quote }}
-  labels: {{- include "metastore.labels" . | nindent 4 }}
+  {{- $metadata := include "metastore.metadata" (list . "") | fromYaml }}
+  {{- set $metadata "name" (.Values.serviceAccount.name | default $metadata.name) | toYaml | nindent 2 }}
   annotations: {{ toJson .Values.serviceAccount.annotations }}
 automountServiceAccountToken: false
 {{- end }}

@@ -1,35 +1,36 @@
 {{- $name := include "metastore.name" . -}}
 {{- $host := printf "$(ETCD_NAME).%s" (include "metastore.podDomain" .) -}}
-{{- $term := dict "topologyKey" .Values.topologyKey "labelSelector" (dict "matchLabels" (include "metastore.selector" . | fromYaml)) -}}
+{{- $selector := include "metastore.selector" (list . "member") | fromYaml -}}
+{{- $term := dict "topologyKey" .Values.topologyKey "labelSelector" (dict "matchLabels" $selector) -}}
+{{- $spread := dict "requiredDuringSchedulingIgnoredDuringExecution" (list $term) -}}
+{{- if eq .Values.antiAffinity "preferred" }}
+{{- $spread = dict "preferredDuringSchedulingIgnoredDuringExecution" (list (dict "weight" 100 "podAffinityTerm" $term)) }}
+{{- end -}}
+{{- $affinity := set (deepCopy .Values.affinity) "podAntiAffinity" (.Values.affinity.podAntiAffinity | default $spread) -}}
 apiVersion: apps/v1
 kind: StatefulSet
-metadata:
-  {{- include "metastore.metadata" (list . "") | nindent 2 }}
-  # checks.yaml compares the next upgrade's values with these.
-  annotations:
-    metastore/clientTls: {{ include "metastore.clientTls" . | quote }}
-    metastore/peerTls.generation: {{ int .Values.peerTls.generation | quote }}
-    metastore/storage.size: {{ quote .Values.storage.size }}
-    metastore/recoverFrom: {{ quote .Values.recoverFrom }}
+metadata: {{- include "metastore.metadata" (list . "") | nindent 2 }}
 spec:
   serviceName: {{ $name }}-headless
   replicas: {{ .Values.replicas }}
   # A member becomes ready only with a quorum, so no pod may wait for another to be ready. With this policy, an update
-  # restarts a pod even if one with a lower number is down. The check in hooks.yaml prevents such an update.
+  # restarts a pod even if one with a lower number is down. files/check.sh prevents such an update.
   podManagementPolicy: Parallel
   # Without a rollingUpdate field, a pod that the update has not reached yet is recreated with its previous template.
   updateStrategy:
     type: RollingUpdate
-  # The option --steady in hooks.yaml must be longer than this pause between two restarts.
+  # The option --steady in files/check.sh must be longer than this pause between two restarts.
   minReadySeconds: 8
-  selector:
-    matchLabels: {{- include "metastore.selector" . | nindent 6 }}
+  selector: { matchLabels: {{ toJson $selector }} }
   template:
-    metadata:
-      labels: {{ merge (include "metastore.selector" . | fromYaml) .Values.podLabels | toJson }}
-      annotations: {{ toJson .Values.podAnnotations }}
-    spec:
-      {{- include "metastore.podSettings" . | nindent 6 }}
+    {{- include "metastore.pod" (dict "root" . "component" "member" "affinity" $affinity) | nindent 4 }}
+        - name: peer-tls
+          secret:
+            secretName: {{ include "metastore.tlsSecret" (list . "peer") | quote }}
+            items: [{ key: tls.crt, path: tls.crt }, { key: tls.key, path: tls.key }, { key: ca.crt, path: ca.crt }]
+        {{- if .Values.tls.enabled }}
+        - { name: server-tls, secret: { secretName: {{ include "metastore.tlsSecret" (list . "server") | quote }} } }
+        {{- end }}
       terminationGracePeriodSeconds: 30
       {{- with .Values.topologySpreadConstraints }}
       topologySpreadConstraints:
@@ -37,18 +38,24 @@ spec:
         - {{ merge (deepCopy .) (pick $term "labelSelector") | toJson }}
         {{- end }}
       {{- end }}
-      affinity:
-        podAntiAffinity:
-          {{- if eq .Values.antiAffinity "required" }}
-          requiredDuringSchedulingIgnoredDuringExecution:
-            - {{ toJson $term }}
-          {{- else }}
-          preferredDuringSchedulingIgnoredDuringExecution:
-            - { weight: 100, podAffinityTerm: {{ toJson $term }} }
-          {{- end }}
+      {{- if .Values.restore.from }}
+      # Some tools start the pods together with the Job in restore.yaml. The first member would then lock its directory.
+      initContainers:
+        - name: wait-for-restore
+          {{- include "metastore.container" . | nindent 10 }}
+            - { name: data, mountPath: /var/lib/metastore }
+          command: [bash, -c, 'until [[ $CREATED || $HOSTNAME != *-0 || -e /var/lib/metastore/restored ]]; do sleep 1; done']
+          resources: {{ toJson .Values.hooks.resources }}
+          env: {{- include "metastore.createdEnv" . | nindent 12 }}
+      {{- end }}
       containers:
         - name: metastore
-          {{- include "metastore.containerSettings" . | nindent 10 }}
+          {{- include "metastore.container" . | nindent 10 }}
+            - { name: data, mountPath: /var/lib/metastore }
+            - { name: peer-tls, mountPath: /etc/metastore/peer, readOnly: true }
+            {{- if .Values.tls.enabled }}
+            - { name: server-tls, mountPath: /etc/metastore/server, readOnly: true }
+            {{- end }}
           command: [metastore, serve, --rejoin]
           resources: {{ toJson .Values.resources }}
           ports:
@@ -116,34 +123,10 @@ spec:
             - { name: METASTORE_RECOVER_FROM, value: {{ quote . }} }
             {{- end }}
             # Without a quorum the client service leads nowhere, so the CLI uses the pod's own member.
-            - { name: METASTORE_ENDPOINTS, value: "{{ include "metastore.clientUrls" (list . $host) }}" }
-            {{- include "metastore.cliCredentials" . | nindent 12 }}
+            {{- include "metastore.cliEnv" (list . $host) | nindent 12 }}
             {{- range .Values.extraEnv }}
             - {{ toJson . }}
             {{- end }}
-          volumeMounts:
-            - { name: data, mountPath: /var/lib/metastore }
-            - { name: peer-tls, mountPath: /etc/metastore/peer, readOnly: true }
-            {{- if .Values.tls.enabled }}
-            - { name: server-tls, mountPath: /etc/metastore/server, readOnly: true }
-            {{- end }}
-            {{- include "metastore.cliMounts" . | nindent 12 }}
-            {{- range .Values.extraVolumeMounts }}
-            - {{ toJson . }}
-            {{- end }}
-      volumes:
-        - name: peer-tls
-          secret:
-            secretName: {{ include "metastore.peerSecret" . | quote }}
-            items: [{ key: tls.crt, path: tls.crt }, { key: tls.key, path: tls.key }, { key: ca.crt, path: ca.crt }]
-        {{- if .Values.tls.enabled }}
-        - name: server-tls
-          secret: { secretName: {{ include "metastore.tlsSecret" (list . "server") | quote }} }
-        {{- end }}
-        {{- include "metastore.cliVolumes" . | nindent 8 }}
-        {{- range .Values.extraVolumes }}
-        - {{ toJson . }}
-        {{- end }}
   # Kubernetes rejects any change of this field, and therefore of the settings in the claims' annotations.
   volumeClaimTemplates:
     - {{- include "metastore.dataClaim" (list . "data" dict) | nindent 6 }}

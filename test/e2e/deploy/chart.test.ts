@@ -1,7 +1,6 @@
 /** Checks the Helm chart with Helm and with a real kube-apiserver. No container runs. */
 import assert from "node:assert/strict";
-import { X509Certificate } from "node:crypto";
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parse, parseAllDocuments } from "yaml";
@@ -9,8 +8,15 @@ import { ApiServer } from "../../compatibility/clients/kubernetes/api-server.ts"
 import { Store } from "../../compatibility/clients/kubernetes/store.ts";
 import { findProgram, repositoryRoot } from "../../support/harness/index.ts";
 import { skipIf } from "../../support/harness/skip.ts";
-import { CHART, commandOf, helmArguments, NAMESPACE, objectOf, render } from "./chart.ts";
-import { blockOf } from "./kubernetes/guide.ts";
+import {
+  CHART,
+  helmArguments,
+  NAMESPACE,
+  objectOf,
+  type PodTemplate,
+  permissiveDefinition,
+  render,
+} from "./chart.ts";
 import { missingPrograms, run } from "./tools.ts";
 
 const allFeatures = [
@@ -22,10 +28,11 @@ const allFeatures = [
   "archive.envSecret=s3",
   "archive.encryptTo={age1a,age1b}",
 ];
+const restore = ["restore.from=archive", "restore.url=s3://bucket/source", "restore.identitySecret=key"];
 const variants: Record<string, readonly string[]> = {
   "the default values": [],
   "no client TLS": ["tls.enabled=false"],
-  "all features": allFeatures,
+  "all features": [...allFeatures, ...restore],
   "one member and custom settings": [
     ...allFeatures,
     "replicas=1",
@@ -58,23 +65,6 @@ const variants: Record<string, readonly string[]> = {
   ],
 };
 
-/** Returns a definition of a custom resource that accepts any fields. */
-function permissiveDefinition(group: string, kind: string): string {
-  const plural = `${kind.toLowerCase()}s`;
-  const schema = { openAPIV3Schema: { type: "object", "x-kubernetes-preserve-unknown-fields": true } };
-  return JSON.stringify({
-    apiVersion: "apiextensions.k8s.io/v1",
-    kind: "CustomResourceDefinition",
-    metadata: { name: `${plural}.${group}` },
-    spec: {
-      group,
-      scope: "Namespaced",
-      names: { kind, plural },
-      versions: [{ name: "v1", served: true, storage: true, schema }],
-    },
-  });
-}
-
 describe("The Helm chart", function () {
   this.timeout(600_000);
 
@@ -95,6 +85,7 @@ describe("The Helm chart", function () {
     "replica=5": "replica",
     "storage.engine=bolt": "engine",
     "resources.limits.memory=null": "memory",
+    "force=true": "force",
     "tls.admin=": "admin",
     "backup.enabled=true": "existingClaim",
     "tls.certManager.enabled=true,tls.enabled=false": "enabled",
@@ -107,13 +98,64 @@ describe("The Helm chart", function () {
   for (const [setting, message] of Object.entries({
     "recoverFrom=metastore-3": /not a pod of this release/,
     "resources.limits.memory=256Mi": /at least 384Mi/,
-    "force=true": /--set force=1 /,
-    "force=2": /--set force=1 /,
     "service.type=LoadBalancer": /network policy admits only pods/,
-    "restore.from=backup,backup.existingClaim=backups": /needs `helm install`/,
+    "restore.from=archive,archive.url=s3://bucket": /its source is not set/,
   })) {
     it(`rejects ${setting} under helm template`, () => assert.rejects(render([setting]), message));
   }
+
+  it("renders the same objects each time, for an installation and for an upgrade", async () => {
+    for (const settings of [[], [...allFeatures, ...restore]])
+      assert.equal(await render(settings), await render(settings, "--is-upgrade"));
+  });
+
+  it("applies the usual overrides to every object and pod", async () => {
+    const digest = `sha256:${"a".repeat(64)}`;
+    const manifests = await render([
+      ...[...allFeatures, ...restore, "fullnameOverride=store", "commonLabels.team=a", "podLabels.tier=b"],
+      ...["global.imageRegistry=mirror", `image.digest=${digest}`, "extraVolumes[0].name=ca"],
+      "affinity.nodeAffinity.preferredDuringSchedulingIgnoredDuringExecution[0].weight=1",
+    ]);
+    const objects = parseAllDocuments(manifests).map((each) => each.toJS());
+    for (const { kind, metadata } of objects.filter(({ kind }) => kind !== "PersistentVolumeClaim"))
+      assert.deepEqual([kind, metadata.name.split("-")[0], metadata.labels.team], [kind, "store", "a"]);
+    const pods: PodTemplate[] = objects.flatMap(
+      ({ spec }) => (spec?.jobTemplate?.spec ?? spec)?.template ?? [],
+    );
+    assert.equal(pods.length, 7);
+    for (const { metadata, spec } of pods) {
+      assert.deepEqual([metadata.labels["team"], metadata.labels["tier"]], ["a", "b"]);
+      assert.equal(spec.containers[0].image, `mirror/metastore@${digest}`);
+      assert.ok("nodeAffinity" in spec.affinity);
+      assert.ok(spec.volumes.some(({ name }) => name === "ca"));
+    }
+    assert.match(manifests, /podAntiAffinity/);
+  });
+
+  it("mounts no required secret in a Job that runs before cert-manager has issued it", async () => {
+    const manifests = await render([...allFeatures, ...restore, "peerTls.certManager.enabled=true"]);
+    for (const job of ["-check", "-restore"])
+      for (const volume of objectOf(manifests, "Job", job).spec.template.spec.volumes)
+        assert.doesNotMatch(JSON.stringify(volume), /^(?!.*"optional":true).*secretName/);
+  });
+
+  it("restores the chosen chain from one archive, and writes to another", async () => {
+    const manifests = await render([...allFeatures, ...restore, "restore.chain=second"]);
+    assert.match(
+      objectOf(manifests, "Job", "-restore").spec.template.spec.containers[0].args!.join(" "),
+      /^metastore archive restore s3:\/\/bucket\/source .*--name metastore-0 .*--identity .*--chain second$/,
+    );
+    const [archiver] = objectOf(manifests, "Deployment", "-archiver").spec.template.spec.containers;
+    assert.equal(archiver.command[3], "s3://bucket/path");
+  });
+
+  it("renders no volume claim as a hook under helm template, because Argo CD would delete it", async () => {
+    const claim = parseAllDocuments(await render(restore)).find(
+      (each) => each.get("kind") === "PersistentVolumeClaim",
+    );
+    assert.doesNotMatch(String(claim), /hook/);
+    assert.match(String(claim), /Prune=false,Delete=false/);
+  });
 
   it("has no emptyDir volume, which would stop a plain kubectl drain", async () => {
     assert.doesNotMatch(await render(allFeatures), /emptyDir/);
@@ -142,23 +184,11 @@ describe("The Helm chart", function () {
     assert.equal(objectOf(await render(["replicas=5"]), "PodDisruptionBudget").spec.minAvailable, 4);
   });
 
-  it("requires the member list for a forced shrink under helm template, but not for the first sync", async () => {
-    const [forced, larger] = await Promise.all([render(["force=1"]), render(["replicas=5"])]);
-    assert.equal(commandOf(forced, "upgrade-check", larger), "metastore cluster resize 3 --force");
-    for (const installed of [forced, undefined])
-      assert.match(commandOf(forced, "upgrade-check", installed), /resize 3 --force --if-reachable$/);
-  });
-
-  it("rejects a rollback to another volume size before it removes a member", async () => {
-    const [first, grown] = await Promise.all([render(["replicas=1"]), render(["storage.size=16Gi"])]);
-    assert.throws(() => commandOf(first, "rollback-check", grown), /10Gi, but the volumes now have 16Gi/);
-    assert.match(commandOf(first, "rollback-check", first), /^metastore cluster resize 1 /);
-  });
-
-  it("lets the pods create a cluster only in an installation", async () => {
-    const state = async (...flags: string[]) =>
-      objectOf(await render([], ...flags), "ConfigMap").data["ETCD_INITIAL_CLUSTER_STATE"];
-    assert.deepEqual([await state(), await state("--is-upgrade")], ["new", "existing"]);
+  it("lets the pods create an empty cluster only if the values name no source of data", async () => {
+    const state = async (settings: readonly string[]) =>
+      objectOf(await render(settings), "ConfigMap").data["ETCD_INITIAL_CLUSTER_STATE"];
+    const states = await Promise.all([[], restore, ["recoverFrom=metastore-0"]].map(state));
+    assert.deepEqual(states, ["new", "existing", "existing"]);
   });
 
   it("creates the cluster with authentication by default, for the certificate of its own pods", async () => {
@@ -178,7 +208,7 @@ describe("The Helm chart", function () {
     const manifests = await render([...allFeatures, "networkPolicy.clients[0].ipBlock.cidr=10.0.0.0/8"]);
     const pods = {
       member: objectOf(manifests, "StatefulSet").spec.template,
-      hook: objectOf(manifests, "Job", "-upgrade-check").spec.template,
+      hook: objectOf(manifests, "Job", "-check").spec.template,
       backup: objectOf(manifests, "CronJob", "-backup").spec.jobTemplate.spec.template,
       archiver: objectOf(manifests, "Deployment", "-archiver").spec.template,
       other: { metadata: { labels: {} as Record<string, string> } },
@@ -240,15 +270,16 @@ describe("The Helm chart", function () {
       await kubectl("create", "namespace", NAMESPACE);
       await kubectl("label", "namespace", NAMESPACE, "pod-security.kubernetes.io/warn=restricted");
       const definitions = [
-        ...["Certificate", "Issuer"].map((kind) => permissiveDefinition("cert-manager.io", kind)),
+        ...["Certificate", "Issuer"].map((kind) => permissiveDefinition("cert-manager.io/v1", kind)),
         ...["ServiceMonitor", "PrometheusRule"].map((kind) =>
-          permissiveDefinition("monitoring.coreos.com", kind),
+          permissiveDefinition("monitoring.coreos.com/v1", kind),
         ),
       ];
       await kubectl(
         "create",
         "-f",
-        process.env["METASTORE_CRDS"] ?? write("definitions.json", definitions.join("\n")),
+        process.env["METASTORE_CRDS"] ??
+          write("definitions.json", definitions.map((each) => JSON.stringify(each)).join("\n")),
       );
       await kubectl("wait", "--for=condition=Established", "--timeout=5m", "crd", "--all");
     });
@@ -289,31 +320,17 @@ describe("The Helm chart", function () {
       const apply = async (...settings: string[]) =>
         kubectl("apply", "-f", write("manifests.yaml", await render(settings, "--no-hooks")));
 
-      const setStatus = (fields: object) => {
-        const status = { replicas: 3, readyReplicas: 3, updatedReplicas: 3, ...fields };
-        const patch = JSON.stringify({ status });
-        return kubectl("patch", "statefulset", "metastore", "--subresource=status", "-p", patch);
-      };
       const createClaim = (annotations = {}) => {
         const spec = { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: "1Gi" } } };
-        const metadata = { name: "data-metastore-2", annotations };
+        const metadata = { name: "data-metastore-0", annotations };
         const claim = { apiVersion: "v1", kind: "PersistentVolumeClaim", metadata, spec };
         return kubectl("create", "-f", write("claim.json", JSON.stringify(claim)));
       };
 
-      async function peerSecret(generation: number): Promise<Record<string, string>> {
-        const suffix = `-peer-tls-${generation}`;
-        return objectOf(await kubectl("get", "secret", `metastore${suffix}`, "-o=yaml"), "Secret", suffix)
-          .data;
-      }
-
-      /** Returns whether a member with the first secret accepts the certificate in the second. */
-      function trusts(own: Record<string, string>, other: Record<string, string>): boolean {
-        const certificate = new X509Certificate(atob(other["tls.crt"]!));
-        return atob(own["ca.crt"]!)
-          .split(/(?=-----BEGIN)/)
-          .some((authority) => certificate.verify(new X509Certificate(authority).publicKey));
-      }
+      beforeEach(async () => {
+        for (const name of ["metastore-peer-tls", "metastore-server-tls", "metastore-client-tls", "s3"])
+          await kubectl("create", "secret", "generic", name);
+      });
 
       afterEach(async () => {
         await helm("uninstall", "metastore", "--no-hooks", "--ignore-not-found");
@@ -334,7 +351,6 @@ describe("The Helm chart", function () {
         await upgrade("image.tag=next", "replicas=5");
         const fields = "jsonpath={.spec.replicas} {.spec.template.spec.containers[0].image}";
         assert.equal(await kubectl("get", "statefulset", "metastore", "-o", fields), "5 metastore:next");
-        assert.equal(commandOf(await hooks(), "upgrade-check"), "metastore cluster resize 5");
       });
 
       it("rejects each unsafe change before it changes an object", async () => {
@@ -344,152 +360,70 @@ describe("The Helm chart", function () {
         for (const [setting, message] of Object.entries({
           "storage.engine=rocksdb": /storage.engine cannot change from memory to rocksdb/,
           "clusterDomain=other": /clusterDomain cannot change/,
-          "peerTls.secret=own": /peerTls cannot change from chart to secret/,
+          "peerTls.secret=own": /secrets are missing: own/,
           "storage.size=16Gi": /Grow the volumes/,
           "storage.className=fast": /className cannot change/,
-          "tls.enabled=false": /client TLS cannot change from required to off/,
-          "peerTls.generation=3": /generation cannot change from 1 to 3/,
-          "recoverFrom=metastore-0": /kubectl delete statefulset metastore/,
         })) {
           await assert.rejects(upgrade(setting, "force=2"), message);
         }
         assert.equal(await objects(), installed);
       });
 
-      it("turns client TLS on and off only through allowPlaintext", async () => {
-        await install("tls.enabled=false");
-        await assert.rejects(upgrade("tls.enabled=true"), /from off to required/);
-        await upgrade("tls.enabled=true", "tls.allowPlaintext=true");
-        await setStatus({ currentRevision: "a", updateRevision: "b" });
-        await assert.rejects(upgrade("tls.allowPlaintext=false", "force=3"), /TLS cannot take its next step/);
-        await setStatus({ updateRevision: "a" });
-        await upgrade("tls.allowPlaintext=false");
-        await assert.rejects(upgrade("tls.enabled=false"), /from required to off/);
-      });
-
-      it("rejects an upgrade until an update or a rollback has reached all pods, unless it is forced", async () => {
-        await install();
-        for (const status of [{ updateRevision: "b" }, { updateRevision: "a", updatedReplicas: 2 }]) {
-          await setStatus({ currentRevision: "a", ...status });
-          await assert.rejects(upgrade("image.tag=next"), /has not reached all pods.*--set force=2/);
-        }
-        await upgrade("force=2");
-      });
-
-      it("rejects even a forced upgrade while no pod is ready", async () => {
-        await install();
-        await setStatus({ readyReplicas: 0 });
-        await assert.rejects(upgrade("force=2"), /installation has not finished/);
-        await kubectl("create", "configmap", "metastore-created");
-        await assert.rejects(upgrade("force=2"), /kubectl delete statefulset metastore.*--set force=2/);
-      });
-
-      it("lowers replicas only through a check that removes the members, even if the upgrade is forced", async () => {
-        await install("replicas=5");
-        const installed = await helm("get", "manifest", "metastore");
-        await upgrade("force=2", "replicas=3");
-        assert.equal(
-          commandOf(await hooks(), "upgrade-check", installed),
-          "metastore cluster resize 3 --force",
+      it("fails at once with the commands for the secrets that are missing", async () => {
+        await kubectl("delete", "secret", "metastore-peer-tls");
+        await assert.rejects(
+          install(),
+          /missing: metastore-peer-tls\n.*metastore cert init "member=.*create secret generic metastore-peer-tls --from-file/s,
         );
-        await kubectl("delete", "statefulset", "metastore");
-        await assert.rejects(upgrade("force=3", "replicas=1"), /Add --set replicas=3/);
+        await install("hooks.checkInstallation=false");
       });
 
-      it("forces only the revision that force names, and no rollback", async () => {
-        await install();
-        await upgrade("force=2");
-        assert.equal(
-          commandOf(await hooks(), "upgrade-check"),
-          "metastore cluster resize 3 --force --if-reachable",
+      it("may create a cluster if an upgrade enables it as a subchart", async () => {
+        const parent = join(folder, "parent");
+        mkdirSync(join(parent, "charts"), { recursive: true });
+        cpSync(join(repositoryRoot, CHART), join(parent, "charts/metastore"), {
+          recursive: true,
+          dereference: true,
+        });
+        const dependencies = [{ name: "metastore", version: "*", condition: "metastore.enabled" }];
+        write(
+          "parent/Chart.yaml",
+          JSON.stringify({ apiVersion: "v2", name: "shop", version: "1.0.0", dependencies }),
         );
-        assert.doesNotMatch(commandOf(await hooks(), "rollback-check"), /--force/);
-        await upgrade();
-        assert.equal(commandOf(await hooks(), "upgrade-check"), "metastore cluster resize 3");
-        await kubectl("delete", "statefulset", "metastore");
-        await upgrade();
-        assert.doesNotMatch(commandOf(await hooks(), "upgrade-check"), /--force/);
+        for (const isEnabled of [false, true])
+          await helm(
+            "upgrade",
+            "--install",
+            "metastore",
+            parent,
+            "--no-hooks",
+            `--set=metastore.enabled=${isEnabled}`,
+          );
+        const state = "-o=jsonpath={.data.ETCD_INITIAL_CLUSTER_STATE}";
+        assert.equal(await kubectl("get", "configmap", "metastore", state), "new");
       });
 
-      it("skips the check of a recovery only while the StatefulSet is deleted, also after a failed scale-up", async () => {
-        await install("replicas=5");
-        const installed = await helm("get", "manifest", "metastore");
-        await kubectl("delete", "statefulset", "metastore");
-        await upgrade("recoverFrom=metastore-1", "replicas=3");
-        assert.equal(
-          commandOf(await hooks(), "upgrade-check", installed),
-          "metastore cluster resize 3 --force --if-reachable",
-        );
-        await upgrade();
-        assert.equal(commandOf(await hooks(), "upgrade-check"), "metastore cluster resize 3");
-      });
-
-      it("keeps the peer certificate in upgrades and rollbacks", async () => {
-        await install();
-        const installed = await peerSecret(1);
-        await upgrade("replicas=9");
-        await helm("rollback", "metastore", "--no-hooks");
-        assert.deepEqual(await peerSecret(1), installed);
-        const host = `metastore-8.metastore-headless.${NAMESPACE}.svc.cluster.local`;
-        assert.ok(new X509Certificate(atob(installed["tls.crt"]!)).checkHost(host));
-      });
-
-      it("lets only consecutive generations of the peer certificate trust each other", async () => {
-        await install();
-        const secrets = [await peerSecret(1)];
-        for (const generation of [2, 3]) {
-          await upgrade(`peerTls.generation=${generation}`);
-          secrets.push(await peerSecret(generation));
-        }
-        assert.deepEqual(
-          secrets.map((own) => secrets.map((other) => trusts(own, other))),
-          [
-            [true, true, false],
-            [true, true, true],
-            [false, true, true],
-          ],
-        );
-      });
-
-      it("rejects an upgrade that would replace a deleted peer certificate", async () => {
-        await install();
-        await kubectl("delete", "secret", "metastore-peer-tls-1");
-        await assert.rejects(upgrade(), /metastore-peer-tls-1 is missing/);
-      });
-
-      it("has Kubernetes reject another engine and another peer certificate from helm template", async () => {
+      it("has Kubernetes accept the output of helm template twice, but not with another engine", async () => {
         await apply();
-        const applied = await peerSecret(1);
+        await apply("replicas=5");
         await assert.rejects(apply("storage.engine=rocksdb"), /updates to statefulset spec .* are forbidden/);
-        assert.deepEqual(await peerSecret(1), applied);
       });
 
-      it("restores the first member from the release's archive, and forbids an empty cluster", async () => {
-        await install(...allFeatures, "restore.from=archive", "restore.identitySecret=key");
+      it("restores in an installation or an upgrade until the cluster has been created, and keeps the Job", async () => {
+        await install(...restore);
         const manifests = await hooks();
-        assert.match(
-          commandOf(manifests, "restore"),
-          /^metastore archive restore s3:\/\/bucket\/path .*--name metastore-0 .*--identity /,
-        );
+        assert.match(manifests, /kind: PersistentVolumeClaim/);
+        const { annotations } = objectOf(manifests, "Job", "-restore").metadata;
+        assert.equal(annotations["helm.sh/hook"], "pre-install,pre-upgrade");
+        assert.equal(annotations["helm.sh/hook-delete-policy"], undefined);
         const options = ["--dry-run=server", "--validate=strict", "--warnings-as-errors"];
         await kubectl("apply", ...options, "-f", write("hooks.yaml", manifests));
-        const state = "-o=jsonpath={.data.ETCD_INITIAL_CLUSTER_STATE}";
-        assert.equal(await kubectl("get", "configmap", "metastore", state), "existing");
-      });
-
-      it("has the guide save the values of the last successful change, and keep the file if there is none", async () => {
-        const variables = [`KUBECONFIG=${join(folder, "kubeconfig")}`, `HELM_NAMESPACE=${NAMESPACE}`];
-        const save = () => run("env", `--chdir=${folder}`, ...variables, "sh", "-c", blockOf("save-values"));
-        const saved = () => parse(readFileSync(join(folder, "metastore-values.yaml"), "utf8"));
-        await install();
-        await upgrade("replicas=5", "force=2");
-        await assert.rejects(helm("rollback", "metastore", "1", "--timeout=1ms"));
-        assert.match(await helm("get", "values", "metastore"), /null/);
-        await save();
-        assert.deepEqual(saved(), { replicas: 5 });
-        await helm("uninstall", "metastore", "--no-hooks");
-        await assert.rejects(save(), /not found/);
-        assert.deepEqual(saved(), { replicas: 5 });
+        await createClaim();
+        await upgrade();
+        assert.doesNotMatch(await hooks(), /kind: PersistentVolumeClaim/);
+        await kubectl("create", "configmap", "metastore-created");
+        await upgrade();
+        assert.doesNotMatch(await hooks(), /name: metastore-restore/);
       });
 
       it("rejects an installation with another engine than that of the remaining claims", async () => {
@@ -497,12 +431,9 @@ describe("The Helm chart", function () {
         await assert.rejects(install(), /storage.engine cannot change from rocksdb to memory/);
       });
 
-      it("rejects a restore while a member's volume claim exists", async () => {
-        await createClaim();
-        await assert.rejects(
-          install("restore.from=backup", "restore.existingClaim=backups"),
-          /data-metastore-2 exists/,
-        );
+      it("rejects an installation if the volume claims of an earlier cluster are gone", async () => {
+        await kubectl("create", "configmap", "metastore-created");
+        await assert.rejects(install(), /delete configmap metastore-created/);
       });
     });
   });

@@ -1,6 +1,5 @@
 /** Renders the Helm chart, and describes the parts of Kubernetes' objects that the tests read. */
 import assert from "node:assert/strict";
-import { execFileSync } from "node:child_process";
 import { parseAllDocuments } from "yaml";
 import { run } from "./tools.ts";
 
@@ -10,16 +9,15 @@ export const NAMESPACE = "test";
 interface Container {
   readonly command: readonly [string, ...string[]];
   readonly args?: readonly string[];
-  readonly env: readonly {
-    name: string;
-    value?: string;
-    valueFrom?: { configMapKeyRef?: { name: string; key: string } };
-  }[];
+  readonly image: string;
+  readonly env: readonly { name: string; value?: string }[];
 }
 
-interface PodTemplate {
+export interface PodTemplate {
   readonly metadata: { readonly labels: Record<string, string> };
   readonly spec: {
+    readonly affinity: object;
+    readonly volumes: readonly { name: string }[];
     readonly containers: readonly [Container];
   };
 }
@@ -29,7 +27,7 @@ interface Kinds {
   ConfigMap: { data: Record<string, string> };
   CronJob: { spec: { concurrencyPolicy: string; jobTemplate: { spec: { template: PodTemplate } } } };
   Deployment: { spec: { strategy: { type: string }; template: PodTemplate } };
-  Job: { spec: { template: PodTemplate } };
+  Job: { metadata: { annotations: Record<string, string> }; spec: { template: PodTemplate } };
   NetworkPolicy: {
     spec: {
       ingress: { ports: [{ port: number }]; from?: { podSelector?: { matchLabels?: object } }[] }[];
@@ -37,7 +35,6 @@ interface Kinds {
   };
   PodDisruptionBudget: { spec: { minAvailable?: number } };
   PrometheusRule: { spec: object };
-  Secret: { data: Record<string, string> };
   ServiceMonitor: { spec: { endpoints: { relabelings: { replacement?: string }[] }[] } };
   StatefulSet: { spec: { template: PodTemplate } };
 }
@@ -61,22 +58,20 @@ export function objectOf<Kind extends keyof Kinds>(manifests: string, kind: Kind
   return document?.toJS() ?? assert.fail(`the chart rendered no ${kind} named ${name}`);
 }
 
-/**
- * Returns the `metastore` command that a hook's Job runs. If a script precedes the command, this runs the script, and
- * throws if it fails.
- *
- * @param installed - The manifests of the release at the time of the hook. By default, no release exists.
- */
-export function commandOf(manifests: string, hook: string, installed?: string): string {
-  const [{ command, args, env }] = objectOf(manifests, "Job", `-${hook}`).spec.template.spec.containers;
-  if (args === undefined) return command.join(" ");
-  const variables: Record<string, string | undefined> = { PATH: process.env["PATH"] };
-  for (const { name, valueFrom } of env) {
-    const source = valueFrom?.configMapKeyRef;
-    if (source === undefined || installed === undefined) continue;
-    variables[name] = objectOf(installed, "ConfigMap", source.name.replace("metastore", "")).data[source.key];
-  }
-  const [program, ...script] = command;
-  const options = { env: variables, encoding: "utf8", stdio: "pipe" } as const;
-  return execFileSync(program, [...script, "echo", ...args], options).trim();
+/** Returns a definition of a custom resource that accepts any fields. */
+export function permissiveDefinition(apiVersion: string, kind: string): object {
+  const [group, version] = apiVersion.split("/");
+  const plural = `${kind.toLowerCase()}s`;
+  const schema = { openAPIV3Schema: { type: "object", "x-kubernetes-preserve-unknown-fields": true } };
+  return {
+    apiVersion: "apiextensions.k8s.io/v1",
+    kind: "CustomResourceDefinition",
+    metadata: { name: `${plural}.${group}` },
+    spec: {
+      group,
+      scope: "Namespaced",
+      names: { kind, plural },
+      versions: [{ name: version, served: true, storage: true, schema }],
+    },
+  };
 }

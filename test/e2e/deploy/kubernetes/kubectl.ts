@@ -27,8 +27,8 @@ export async function apply(items: readonly object[]): Promise<void> {
  * Calls `attempt` until it does not throw, and returns its result. It polls less often than the helpers of polling.ts,
  * because most attempts start a process, which takes CPU time from the cluster.
  */
-export async function eventually<T>(attempt: () => T | Promise<T>): Promise<T> {
-  for (const deadlineMs = performance.now() + WAIT_TIMEOUT_MS; ; await sleep(WAIT_INTERVAL_MS)) {
+export async function eventually<T>(attempt: () => T | Promise<T>, timeoutMs = WAIT_TIMEOUT_MS): Promise<T> {
+  for (const deadlineMs = performance.now() + timeoutMs; ; await sleep(WAIT_INTERVAL_MS)) {
     try {
       return await attempt();
     } catch (error) {

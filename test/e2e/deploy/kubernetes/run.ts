@@ -95,7 +95,7 @@ const action = new Map(Object.entries({ up, load, down, test })).get(positionals
 const missing =
   missingContainerSupport() ||
   cluster.missingSupport() ||
-  missingPrograms("helm", "kubectl", "nsenter", "prometheus", "weed");
+  missingPrograms("helm", "kubectl", "nsenter", "prometheus", "weed", "argocd", "redis-server", "git");
 if (action === undefined || !["memory", "rocksdb"].includes(values.engine)) {
   console.error(USAGE);
   process.exitCode = EXIT_USAGE;

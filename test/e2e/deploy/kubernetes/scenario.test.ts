@@ -1,6 +1,6 @@
 /**
- * Follows docs/operations/kubernetes.md on a real cluster while a client writes. run.ts starts this file inside the
- * cluster's network. The steps build on each other, and each one starts and ends with three healthy members.
+ * Follows docs/operations/kubernetes.md on a real cluster while a client writes, first with Helm and then with Argo CD.
+ * run.ts starts this file inside the cluster's network. The steps build on each other, and each one starts and ends with three healthy members.
  */
 import assert from "node:assert/strict";
 import { X509Certificate } from "node:crypto";
@@ -13,7 +13,16 @@ import { connect } from "../../../../src/client/index.ts";
 import { generateCertificate } from "../../../../src/tls/index.ts";
 import { CHART } from "../chart.ts";
 import { run } from "../tools.ts";
-import { follow, resetWorkFolder, workFolder } from "./guide.ts";
+import { ArgoCd } from "./argo-cd.ts";
+import {
+  blockOf,
+  editValues,
+  follow,
+  resetWorkFolder,
+  runCommands,
+  valuesPath,
+  workFolder,
+} from "./guide.ts";
 import { IMAGE_TAGS } from "./images.ts";
 import { kindCluster } from "./kind-cluster.ts";
 import { apply, eventually, kubectl, list } from "./kubectl.ts";
@@ -137,10 +146,29 @@ async function otherTag(): Promise<string> {
   return IMAGE_TAGS.find((tag) => !template.includes(`"metastore:${tag}"`))!;
 }
 
+/** Edits the values and applies them with Helm. */
+function change(values: Readonly<Record<string, unknown>>): Promise<string> {
+  editValues(values);
+  return follow("apply");
+}
+
+/** Applies values for one upgrade, without writing them to the file. */
+const tryChange = (...settings: string[]): Promise<string> => follow("apply", {}, settings);
+
+const rollBack = (revision: number): Promise<string> =>
+  run("helm", "rollback", "metastore", `${revision}`, "--wait", "--timeout=10m");
+
 /** Starts an upgrade, and returns without waiting for the pods. */
 function startUpgrade(...settings: string[]): Promise<string> {
-  const flags = ["--reset-then-reuse-values", "--no-hooks", `--set=${settings}`];
-  return run("helm", "upgrade", "metastore", CHART, ...flags);
+  return run(
+    "helm",
+    "upgrade",
+    "metastore",
+    CHART,
+    `--values=${valuesPath}`,
+    "--no-hooks",
+    `--set=${settings}`,
+  );
 }
 
 async function leaderName(): Promise<string> {
@@ -197,25 +225,40 @@ async function repairNodes(): Promise<void> {
 const runCert = (...args: string[]): Promise<string> =>
   run(process.execPath, "bin/run.js", "cert", ...args, "--dir", workFolder);
 
-/** Replaces the namespace with one that has only the guide's secrets, and stops the workload. */
+/** Replaces the namespace with an empty one, resets the values, and stops the workload. */
 async function resetNamespace(): Promise<void> {
   await workload.stop();
   await kubectl("delete", "namespace", NAMESPACE, "--ignore-not-found");
   resetWorkFolder();
+  // The scenario's clients run on a node, so the network policy must admit their addresses.
+  editValues({ "storage.engine": engine, "networkPolicy.clients": [{ ipBlock: { cidr: "0.0.0.0/0" } }] });
   const labels = { "pod-security.kubernetes.io/enforce": "restricted" };
   await apply([{ apiVersion: "v1", kind: "Namespace", metadata: { name: NAMESPACE, labels } }]);
-  await follow("client-certificates", { NAMESPACE });
 }
 
-/** Installs the release, adds the guide's application, and starts a new workload as that application. */
-async function install(...settings: string[]): Promise<void> {
-  // The scenario's clients run on a node, so the network policy must admit their addresses.
-  const policy = "networkPolicy.clients[0].ipBlock.cidr=0.0.0.0/0";
-  await follow("install", { IMAGE: "metastore" }, [`storage.engine=${engine}`, policy, ...settings]);
+/** Adds the guide's application, and starts a new workload as that application. */
+async function startApplication(): Promise<void> {
   await follow("application");
   workload = new Workload();
   await workload.start();
   await untilWritesSucceed();
+}
+
+/** Adds a new archive to the values, as the guide does. */
+async function addArchive(url: string): Promise<void> {
+  await kubectl("delete", "secret/metastore-s3", "--ignore-not-found");
+  rmSync(join(workFolder, "key.txt"), { force: true });
+  writeFileSync(join(workFolder, "s3.env"), storage.envFile);
+  editValues({ archive: undefined });
+  await follow("archive", { ARCHIVE_URL: url });
+}
+
+/** Accepts the loss of the writes that a restored cluster lacks, if they are from the last seconds before `failureMs`. */
+async function assertSmallLoss(failureMs: number): Promise<void> {
+  const lostMs = acceptLoss(await keysOf("metastore-0"), failureMs);
+  const lossMs = failureMs - (lostMs[0] ?? failureMs);
+  note(`the archive lacked ${lostMs.length} acknowledged writes, of the last ${seconds(lossMs)}`);
+  assert.ok(lossMs <= ARCHIVE_LOSS_MS_MAX);
 }
 
 describe(`The Helm chart on Kubernetes, with the ${engine} engine`, function () {
@@ -246,11 +289,14 @@ describe(`The Helm chart on Kubernetes, with the ${engine} engine`, function () 
 
   step("adds client TLS in two upgrades and then authentication, if the release had neither", async () => {
     await resetNamespace();
-    await install("tls.enabled=false");
-    await assertRejected(() => follow("allow-tls", {}, ["tls.allowPlaintext=false"]), /tls\.allowPlaintext/);
-    await follow("allow-tls");
+    await follow("certificates", { NAMESPACE });
+    await change({ "tls.enabled": false });
+    await startApplication();
+    await assertRejected(() => tryChange("tls.enabled=true"), /tls\.allowPlaintext/);
+    await change({ "tls.enabled": true, "tls.allowPlaintext": true });
     await workload.reconnect();
-    await follow("require-tls");
+    await change({ "tls.allowPlaintext": false });
+    await follow("enable-authentication");
     const plain = connect({ endpoints: `http://${SERVICE_HOST}:2379`, maxRetryRounds: 1 });
     await assert.rejects(storedKeys(plain), { code: "UNAVAILABLE" }).finally(() => plain.destroy());
     await assert.rejects(workload.client.auth.userList(), { etcdCode: "permissionDenied" });
@@ -258,13 +304,16 @@ describe(`The Helm chart on Kubernetes, with the ${engine} engine`, function () 
 
   step("installs three members, and never lets another certificate of the CA add a user", async () => {
     await resetNamespace();
+    await follow("certificates", { NAMESPACE });
     await runCert("init", "stranger");
     const stranger = connectAs("stranger");
     const addUser = () => stranger.auth.userAdd("stranger", undefined, { timeoutMs: 5_000 });
     let isInstalling = true;
-    const installed = install().finally(() => {
-      isInstalling = false;
-    });
+    const installed = follow("apply")
+      .then(startApplication)
+      .finally(() => {
+        isInstalling = false;
+      });
     const attack = async () => {
       for (; isInstalling; await sleep(100)) await addUser().catch(() => undefined);
     };
@@ -275,20 +324,28 @@ describe(`The Helm chart on Kubernetes, with the ${engine} engine`, function () 
     assert.equal(users, "admin\nroot\nwebapp\n");
   });
 
+  step("undoes a deletion", async () => {
+    const key = `${KEY_PREFIX}deleted`;
+    await workload.client.put(key, "value");
+    await kubectl("exec", "metastore-0", "--", "metastore", "del", key);
+    const log = await kubectl("exec", "metastore-0", "--", "metastore", "log", key, "--by=admin");
+    await follow("undo", { ID: /^\s*(\d+)/m.exec(log)![1]! });
+    assert.ok((await keysOf("metastore-0")).has(key));
+  });
+
   step("upgrades every member to another image", async () => {
     const tag = await otherTag();
-    await follow("upgrade", { VERSION: tag });
+    await change({ "image.tag": tag });
     for (const { spec } of await podsOf("member")) assert.equal(spec.containers[0].image, `metastore:${tag}`);
   });
 
-  step("rejects an upgrade during a rolling restart, and delays a rollback until its end", async () => {
+  step("delays a rollback until the end of a rolling restart", async () => {
     const [tag, revision] = [await otherTag(), await latestRevision()];
     await startUpgrade(`image.tag=${tag}`);
     await eventually(async () =>
       assert.equal((await memberPod("metastore-2")).spec.containers[0].image, `metastore:${tag}`),
     );
-    await assert.rejects(follow("upgrade", { VERSION: await otherTag() }), /has not reached all pods/);
-    await follow("rollback", { REVISION: revision });
+    await rollBack(revision);
     assert.equal(await otherTag(), tag);
   });
 
@@ -301,10 +358,10 @@ describe(`The Helm chart on Kubernetes, with the ${engine} engine`, function () 
       );
     };
     await breakLastMember();
-    await follow("rollback", { REVISION: revision });
+    await rollBack(revision);
     await assertIntact();
     await breakLastMember();
-    await follow("force", {}, ["extraEnv[0].name=ETCD_LOG_LEVEL", "extraEnv[0].value=info"]);
+    await follow("force");
   });
 
   step(
@@ -316,48 +373,50 @@ describe(`The Helm chart on Kubernetes, with the ${engine} engine`, function () 
       await prometheus.untilFiring("MetaStoreMemberMissing");
       assert.equal((await memberPod("metastore-0")).status.phase, "Pending");
       const tag = await otherTag();
-      await assertRejected(() => follow("upgrade", { VERSION: tag }), /metastore-0/);
-      await assertRejected(() => follow("rollback", { REVISION: 1 }), /metastore-0/);
+      await assertRejected(() => tryChange(`image.tag=${tag}`), /metastore-0/);
+      await assertRejected(() => rollBack(1), /metastore-0/);
       await follow("clear-pending");
       await kubectl("uncordon", nodeName);
     },
   );
 
   step("rejects an upgrade to a mistyped image", async () => {
-    const upgrade = () => follow("upgrade", { VERSION: "mistyped" }, ["hooks.checkTimeoutSeconds=10"]);
-    await assertRejected(upgrade, /metastore-upgrade-check/);
+    const upgrade = () => tryChange("image.tag=mistyped", "hooks.checkTimeoutSeconds=10");
+    await assertRejected(upgrade, /metastore-check/);
     assert.match(await kubectl("events", "--types=Warning"), /Failed to pull image "metastore:mistyped"/);
   });
 
   step("scales from three members to five and back", () =>
     withoutRestarts(async () => {
-      await follow("scale", { REPLICAS: 5 });
+      await change({ replicas: 5 });
       await assertIntact(5);
       await untilNoAlerts(5);
-      await follow("scale", { REPLICAS: 3 });
+      await change({ replicas: 3 });
     }),
   );
 
   step("rolls back across a change of size, although the removed members' volumes remain", () =>
     withoutRestarts(async () => {
       const revision = await latestRevision();
-      await follow("scale", { REPLICAS: 5 });
+      await tryChange("replicas=5");
       await assertIntact(5);
-      await follow("rollback", { REVISION: revision });
+      await rollBack(revision);
     }),
   );
 
   step("accepts larger volumes without a restart, and rejects a rollback to the old size", async () => {
     const revision = await latestRevision();
-    await withoutRestarts(() => follow("grow-volumes", { SIZE: "16Gi" }));
-    await assertRejected(() => follow("rollback", { REVISION: revision }), /the volumes now have 16Gi/);
+    await withoutRestarts(() =>
+      follow("grow-volumes", { SIZE: "16Gi" }).then(() => change({ "storage.size": "16Gi" })),
+    );
+    await assertRejected(() => rollBack(revision), /the volumes now have 16Gi/);
     await follow("clear-pending");
   });
 
   step("drains the leader's node, and blocks a second drain", async () => {
     const leader = await leaderName();
     const { nodeName } = (await memberPod(leader)).spec;
-    await follow("drain", { NODE: nodeName });
+    await kubectl("drain", nodeName, "--ignore-daemonsets");
     await prometheus.untilFiring("MetaStoreMemberMissing");
     const second = (await podsOf("member")).find(isReady)!.spec.nodeName;
     await assert.rejects(
@@ -372,7 +431,7 @@ describe(`The Helm chart on Kubernetes, with the ${engine} engine`, function () 
     const [node] = await destroyDisks([leader]);
     await prometheus.untilFiring("MetaStoreMemberDown", "MetaStoreMemberMissing");
     await kubectl("wait", `node/${node}`, "--for=condition=Ready=Unknown", "--timeout=5m");
-    await follow("replace-volume-of-dead-node", { POD: leader });
+    await runCommands(`${blockOf("replace-volume").trim()} --force --grace-period=0`, { POD: leader });
     await assertIntact();
     await cluster.powerOn(node!);
   });
@@ -396,32 +455,38 @@ describe(`The Helm chart on Kubernetes, with the ${engine} engine`, function () 
       await prometheus.untilFiring("MetaStoreCertificateExpiring");
       await runCert("init", "leaked", "--overwrite");
       await runCert("revoke", "leaked");
-      await follow("client-certificates", { NAMESPACE });
-      const { serialNumber } = new X509Certificate(readWorkFile("member.pem"));
-      for (const name of memberNames(3))
-        await eventually(async () =>
-          assert.equal((await servedCertificate(name, 2379)).serialNumber, serialNumber),
-        );
+      await follow("certificates", { NAMESPACE });
+      for (const [file, port] of Object.entries({ "member.pem": 2379, "member-peer.pem": 2380 })) {
+        const { serialNumber } = new X509Certificate(readWorkFile(file));
+        for (const name of memberNames(3))
+          await eventually(async () =>
+            assert.equal((await servedCertificate(name, port)).serialNumber, serialNumber),
+          );
+      }
       const revoked = connectAs("leaked");
       await assert.rejects(storedKeys(revoked), { code: "UNAVAILABLE" }).finally(() => revoked.destroy());
     }),
   );
 
-  step("rotates the peer certificate and its CA", async () => {
-    const previous = await servedCertificate("metastore-0", 2380);
-    const { peerTls } = JSON.parse(await run("helm", "get", "values", "metastore", "--all", "--output=json"));
-    await follow("rotate-peer-certificate", { GENERATION: peerTls.generation + 1 });
-    for (const name of memberNames(3))
-      assert.notEqual((await servedCertificate(name, 2380)).serialNumber, previous.serialNumber);
-  });
-
   step("starts an archiver", async () => {
-    await kubectl("delete", "secret/metastore-s3", "--ignore-not-found");
-    rmSync(join(workFolder, "key.txt"), { force: true });
-    writeFileSync(join(workFolder, "s3.env"), storage.envFile);
-    await withoutRestarts(() => follow("archive", { ARCHIVE_URL: storage.url }));
+    await addArchive(storage.url);
+    await withoutRestarts(() => follow("apply"));
     assert.equal((await podsOf("archiver")).length, 1);
     await eventually(() => follow("archive-status", { ARCHIVE_URL: storage.url }));
+  });
+
+  step("restores a copy for a drill, and leaves the archive as it was", async () => {
+    const variables = { NAMESPACE: "drill", ARCHIVE_URL: storage.url };
+    await kubectl("delete", "namespace", "drill", "--ignore-not-found");
+    const preparation =
+      "cd $(mktemp -d -p .); cp ../{values.yaml,s3.env,key.txt} .; kubectl create namespace drill";
+    const output = await runCommands(
+      [preparation, blockOf("certificates"), blockOf("drill")].join("\n"),
+      variables,
+    );
+    assert.match(output, /Restored revision \d+ with \d+ keys/);
+    await kubectl("delete", "namespace", "drill");
+    assert.equal((await follow("archive-status", variables)).match(/^Timeline /gm)?.length, 1);
   });
 
   step(
@@ -437,14 +502,10 @@ describe(`The Helm chart on Kubernetes, with the ${engine} engine`, function () 
       for (const node of repairedNodes) await cluster.powerOn(node);
       await prometheus.untilFiring("MetaStoreRejoinWaiting");
       await kubectl("wait", `node/${deadNode}`, "--for=condition=Ready=Unknown", "--timeout=5m");
-      await follow("save-values");
-      await follow("remove-release");
-      await follow("restore-archive");
+      await follow("remove-cluster");
+      await follow("restore-archive", { ARCHIVE_URL: storage.url });
       await cluster.powerOn(deadNode!);
-      const lostMs = acceptLoss(await keysOf("metastore-0"), failureMs);
-      const lossMs = failureMs - (lostMs[0] ?? failureMs);
-      note(`the archive lacked ${lostMs.length} acknowledged writes, of the last ${seconds(lossMs)}`);
-      assert.ok(lossMs <= ARCHIVE_LOSS_MS_MAX);
+      await assertSmallLoss(failureMs);
     },
     { losesQuorum: true },
   );
@@ -488,15 +549,14 @@ describe(`The Helm chart on Kubernetes, with the ${engine} engine`, function () 
     async () => {
       await untilNoAlerts();
       await untilWritesSucceed();
-      await follow("save-values");
-      await follow("remove-release");
+      await follow("remove-cluster");
       const removalMs = performance.now();
+      await assert.rejects(follow("apply"), /cannot create an empty cluster: the archive .* has data/);
       await assert.rejects(
-        follow("restore-archive", {}, ["restore.extraArgs={--chain,none}"]),
+        follow("restore-archive", { ARCHIVE_URL: storage.url }, ["restore.chain=none"]),
         /no chain none/,
       );
-      await follow("remove-failed-restore");
-      await follow("restore-archive");
+      await follow("restore-archive", { ARCHIVE_URL: storage.url });
       const lostMs = acceptLoss(await keysOf("metastore-0"), removalMs);
       assert.ok((lostMs.at(-1) ?? 0) - (lostMs[0] ?? 0) <= ARCHIVE_LOSS_MS_MAX);
     },
@@ -504,26 +564,26 @@ describe(`The Helm chart on Kubernetes, with the ${engine} engine`, function () 
   );
 
   step("reports missing backups until a scheduled one succeeds", async () => {
-    await kubectl("delete", "cronjob/metastore-backup", "job/first-backup", "--ignore-not-found");
+    await kubectl("delete", "cronjob/metastore-backup", "--ignore-not-found");
     await kubectl("delete", "pvc/backups", "--ignore-not-found");
     // No backup can succeed until the claim exists.
-    await follow("backup", { CLAIM: "backups" }, ["backup.schedule=* * * * *", "backup.maxAge=75s"]);
-    await kubectl("delete", "job/first-backup");
+    await change({
+      backup: { enabled: true, existingClaim: "backups", schedule: "* * * * *", maxAge: "75s" },
+    });
     await prometheus.untilFiring("MetaStoreBackupStale");
     const spec = { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: "1Gi" } } };
     await apply([{ apiVersion: "v1", kind: "PersistentVolumeClaim", metadata: { name: "backups" }, spec }]);
   });
 
   step(
-    "restores a new release from the latest backup",
+    "restores the cluster from the latest backup",
     async () => {
       await untilWritesSucceed();
       const startMs = performance.now();
       const job = `last-backup-${Date.now()}`;
       await kubectl("create", "job", job, "--from=cronjob/metastore-backup");
       await kubectl("wait", `job/${job}`, "--for=condition=Complete", "--timeout=5m");
-      await follow("save-values");
-      await follow("remove-release");
+      await follow("remove-cluster");
       const removalMs = performance.now();
       await follow("restore-backup");
       const lostMs = acceptLoss(await keysOf("metastore-0"), removalMs);
@@ -534,4 +594,78 @@ describe(`The Helm chart on Kubernetes, with the ${engine} engine`, function () 
     },
     { losesQuorum: true },
   );
+
+  describe("with Argo CD instead of a Helm release", () => {
+    let argo: ArgoCd;
+    const archiveUrl = () => `${storage.url}-of-argo-cd`;
+    const sync = (values: Readonly<Record<string, unknown>> = {}): Promise<void> => {
+      editValues(values);
+      return argo.sync();
+    };
+
+    async function assertCheckFails(message: RegExp): Promise<void> {
+      await assert.rejects(sync(), /the sync failed/);
+      assert.match(await kubectl("logs", "job/metastore-check"), message);
+      assert.equal(await podTemplate(), "");
+    }
+
+    before(async () => {
+      await resetNamespace();
+      argo = new ArgoCd();
+      await argo.start();
+    });
+
+    after(() => argo?.stop());
+
+    step("names the missing secrets, and installs the cluster once they exist", async () => {
+      await assertCheckFails(/secrets are missing: metastore-client-tls .*kubectl -n \w+ create secret/s);
+      await follow("certificates", { NAMESPACE });
+      await addArchive(archiveUrl());
+      await sync();
+      await startApplication();
+    });
+
+    step("changes a value", async () => {
+      await sync({ "storage.autoCompactionRetention": "2h" });
+      assert.match(await podTemplate(), /"2h"/);
+    });
+
+    it("grows to five members", async () => {
+      await withoutRestarts(() => sync({ replicas: 5 }));
+      await assertIntact(5);
+    });
+
+    it("starts no empty cluster beside the archive after all volumes are lost, and restores it", async () => {
+      const nodes = await destroyDisks(memberNames(5));
+      const failureMs = [...workload.acknowledged.values()].at(-1)!;
+      for (const node of nodes) await cluster.powerOn(node);
+      await prometheus.untilFiring("MetaStoreRejoinWaiting");
+      await follow("remove-cluster");
+      await assertCheckFails(/cannot create an empty cluster: the archive .* has data/);
+      await runCommands("kubectl create secret generic metastore-archive-key --from-file=key.txt");
+      await sync({
+        restore: { from: "archive", url: archiveUrl(), identitySecret: "metastore-archive-key" },
+      });
+      await assertSmallLoss(failureMs);
+      await assertIntact(5);
+      workload.takeObservations();
+    });
+
+    step("restores nothing in a later sync with the same values, and keeps the restore's log", async () => {
+      await withoutRestarts(() => sync({ replicas: 3 }));
+      assert.match(
+        await kubectl("logs", "job/metastore-restore"),
+        /Nothing was restored.*Restored revision/s,
+      );
+    });
+
+    step("keeps the restored volume once the restore's values are removed", async () => {
+      await sync({ restore: undefined });
+      assert.match(await kubectl("exec", "metastore-0", "--", "cat", "restore.log"), /Restored revision/);
+      assert.equal(
+        await kubectl("get", "pvc/data-metastore-0", "--output=jsonpath={.metadata.deletionTimestamp}"),
+        "",
+      );
+    });
+  });
 });
