@@ -16,7 +16,7 @@ done
 
 if [ -z "$CREATED" ] && ! { has_pods && metastore member list &>/dev/null; }; then
   # No cluster exists. Unless the values name a source of data, the pods will create an empty one.
-  [ -z "$ARCHIVE" ] || [ "$RESTORE_FROM$RECOVER_FROM" ] && exit 0
+  [ -z "$ARCHIVE" ] || [ "$RESTORE_HASH$RECOVER_FROM" ] && exit 0
   metastore archive status "$ARCHIVE"
   case $? in
     3) echo "That is expected before the first start."; exit 0 ;;
@@ -33,7 +33,7 @@ if [ "$JOB" = rollback-check ]; then
   # Kubernetes would reject another volume size only after members have been removed.
   [ "$STORAGE_SIZE" = "$INSTALLED_STORAGE_SIZE" ] ||
     fail "cannot roll back: that revision has storage.size $STORAGE_SIZE, but the volumes now have $INSTALLED_STORAGE_SIZE" "Choose a later revision."
-elif [ "$CREATED" ] && [ "$RESTORE_FROM" ] && [ "$RESTORE_FROM" != "$INSTALLED_RESTORE_FROM" ]; then
+elif [ "$CREATED" ] && [ "$RESTORE_HASH" ] && [ "$RESTORE_HASH" != "$INSTALLED_RESTORE_HASH" ]; then
   fail "cannot restore: a cluster has been created here, and its volumes may hold newer data" \
     "To keep that data, remove restore.from. Otherwise delete the StatefulSet, its volume claims and the ConfigMap $NAME-created."
 fi

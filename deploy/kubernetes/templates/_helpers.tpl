@@ -87,7 +87,7 @@ REPLICAS: {{ int .Values.replicas | quote }}
 FORCE: {{ int64 .Values.force | quote }}
 CLIENT_TLS: {{ .Values.tls.enabled | ternary (.Values.tls.allowPlaintext | ternary "optional" "required") "off" | quote }}
 STORAGE_SIZE: {{ quote .Values.storage.size }}
-RESTORE_FROM: {{ quote .Values.restore.from }}
+RESTORE_HASH: "{{ if .Values.restore.from }}{{ toJson .Values.restore | sha256sum }}{{ end }}"
 STATEFULSET_HASH: {{ include (print .Template.BasePath "/statefulset.yaml") . | sha256sum | quote }}
 {{- end }}
 
