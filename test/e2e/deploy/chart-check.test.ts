@@ -102,7 +102,10 @@ describe("The Helm chart's check before a change", function () {
 
   it("rejects a new restore over a cluster that has been created, but not values that have stayed", async () => {
     await assert.rejects(check(restore, { installed: [] }), /cannot restore/);
-    await assert.rejects(check([...restore, "restore.chain=other"], { installed: restore }), /cannot restore/);
+    await assert.rejects(
+      check([...restore, "restore.chain=other"], { installed: restore }),
+      /cannot restore/,
+    );
     await check(restore, { installed: restore });
   });
 
