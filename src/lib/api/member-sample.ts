@@ -57,6 +57,17 @@ export const exposures = [
 
 export type Exposure = (typeof exposures)[number];
 
+/** The state of a member's TLS files for one kind of connection. */
+export interface TlsState {
+  /** "client" or "peer". */
+  readonly side: string;
+  /** The files that the member could not reload: "cert", "ca" or "crl". */
+  readonly failedFiles: readonly string[];
+  /** A hash of the revocation list in use, or 0 without a list. */
+  readonly revocationListHash: number;
+  readonly revokedCount: number;
+}
+
 /**
  * Values from a member's /metrics, each undefined if it is missing. Counters start at zero when the member's
  * process starts.
@@ -97,12 +108,18 @@ export interface MemberMetrics {
   readonly undoOldestRevision: number | undefined;
   /** Unix time from which on every change can be undone, or 0 if it is unknown. */
   readonly undoOldestSeconds: number | undefined;
+  /** Unix time at which an archiver last followed the member's log, or 0 if none has since the process started. */
+  readonly archiverSeenSeconds: number | undefined;
+  /** Unix time at which a backup was last reported to the member, or 0 if none was since the process started. */
+  readonly backupSavedSeconds: number | undefined;
   /** Unix time at which the process started. */
   readonly startedAtSeconds: number | undefined;
   /** The MetaStore release that the member runs. Undefined for etcd. */
   readonly metastoreVersion: string | undefined;
   /** The exposures that the member reports. A newer release may report others. Undefined for etcd. */
   readonly exposures: readonly string[] | undefined;
+  /** One element for each kind of connection that has a certificate. Undefined without TLS, and for etcd. */
+  readonly tls: readonly TlsState[] | undefined;
   readonly fsync: Histogram | undefined;
   readonly peerRoundTrip: Histogram | undefined;
 }

@@ -33,10 +33,12 @@ import { type Finding, listText, type Outcome } from "./finding.ts";
 import { checkIdentity } from "./identity.ts";
 import { checkLag, checkMembers, checkQuorum, noQuorumFix } from "./members.ts";
 import { checkPrefixQuotas } from "./prefix-quotas.ts";
+import { checkProtection } from "./protection.ts";
 import { checkRecovery, newestData, type Source } from "./recovery.ts";
 import { type Report, toReport } from "./report.ts";
 import { checkFsync, checkHeap } from "./resources.ts";
 import { checkAlarms, checkCompaction, checkQuota } from "./storage.ts";
+import { checkTlsFiles } from "./tls-files.ts";
 
 const checks: Record<string, (examination: Examination) => Outcome[] | Promise<Outcome[]>> = {
   quorum: checkQuorum,
@@ -45,10 +47,14 @@ const checks: Record<string, (examination: Examination) => Outcome[] | Promise<O
   alarms: checkAlarms,
   quota: async (examination) => [...checkQuota(examination), ...(await checkPrefixQuotas(examination))],
   compaction: (examination) => [...checkCompaction(examination), ...checkChangeLog(examination)],
+  protection: checkProtection,
   heap: checkHeap,
   fsync: checkFsync,
   clocks: checkClocks,
-  certificates: (examination) => checkCertificates(examination, examination.members),
+  certificates: async (examination) => [
+    ...(await checkCertificates(examination, examination.members)),
+    ...checkTlsFiles(examination),
+  ],
   exposure: checkExposure,
   versions: checkVersions,
   hashes: checkHashes,

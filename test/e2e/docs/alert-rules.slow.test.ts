@@ -48,7 +48,10 @@ const untriggered = [
   "MemberMissing",
   "RejoinWaiting",
   "BackupStale",
+  "Unprotected",
   "CertificateExpiring",
+  "TlsReloadFailed",
+  "RevocationListsDiffer",
 ];
 /** The rules for members. operations.slow.test.ts checks the metrics of the archiver's rule, and record.test.ts the recorder's. */
 const rules = allRules.filter(

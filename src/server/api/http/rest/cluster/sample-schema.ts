@@ -10,6 +10,13 @@ const histogram = z.object({
   counts: z.array(z.number()).describe("The cumulative count for each bound, followed by the total count."),
 });
 
+const tlsState = z.object({
+  side: z.string().describe("The kind of connection: client or peer."),
+  failedFiles: z.array(z.string()).describe("The files that the member could not reload: cert, ca or crl."),
+  revocationListHash: z.number().describe("A hash of the revocation list in use, or 0 without a list."),
+  revokedCount: z.number().describe("Number of certificates in that list."),
+});
+
 const reading = (description: string) => z.number().optional().describe(description);
 
 const metrics = z.object({
@@ -37,12 +44,19 @@ const metrics = z.object({
   changeLogGaps: reading("Number of spans of revisions that the change log has lost."),
   undoOldestRevision: reading("The revision after which every change can be undone."),
   undoOldestSeconds: reading("Unix time from which on every change can be undone, or 0 if it is unknown."),
+  archiverSeenSeconds: reading(
+    "Unix time at which an archiver last followed the member's log, or 0 if none has since the process started.",
+  ),
+  backupSavedSeconds: reading(
+    "Unix time at which a backup was last reported to the member, or 0 if none was since the process started.",
+  ),
   startedAtSeconds: reading("Unix time at which the process started."),
   metastoreVersion: z.string().optional().describe("The MetaStore release that the member runs."),
   exposures: z
     .array(z.string())
     .optional()
     .describe("The ways in which untrusted clients can use the member's ports."),
+  tls: z.array(tlsState).optional().describe("The state of the member's TLS files."),
   fsync: histogram.optional().describe("The durations of the write-ahead log's fsync calls."),
   peerRoundTrip: histogram.optional().describe("The round-trip times to the other members."),
 });
