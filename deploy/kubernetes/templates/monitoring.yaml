@@ -24,7 +24,7 @@ spec:
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata: {{- include "metastore.metadata" (list . "" .Values.prometheusRule.labels) | nindent 2 }}
-{{- /* files/alerts.yaml is a link to deploy/prometheus/alerts.yaml. Each release has a job label of its own. */}}
+{{- /* Each release has a job label of its own. */}}
 {{- $rules := .Files.Get "files/alerts.yaml" | replace `job="metastore` (printf `job="%s/%s` .Release.Namespace $name) }}
 spec: {{- $rules | replace "runbook_url: " (print "runbook_url: " .Values.prometheusRule.runbookBaseUrl) | nindent 2 }}
 {{- end }}

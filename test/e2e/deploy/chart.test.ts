@@ -157,6 +157,10 @@ describe("The Helm chart", function () {
     assert.match(String(claim), /Prune=false,Delete=false/);
   });
 
+  it("has no symbolic link, which a copy would break and npm would leave out", async () => {
+    assert.equal(await run("find", CHART, "-type", "l"), "");
+  });
+
   it("has no emptyDir volume, which would stop a plain kubectl drain", async () => {
     assert.doesNotMatch(await render(allFeatures), /emptyDir/);
   });
@@ -383,7 +387,6 @@ describe("The Helm chart", function () {
         mkdirSync(join(parent, "charts"), { recursive: true });
         cpSync(join(repositoryRoot, CHART), join(parent, "charts/metastore"), {
           recursive: true,
-          dereference: true,
         });
         const dependencies = [{ name: "metastore", version: "*", condition: "metastore.enabled" }];
         write(

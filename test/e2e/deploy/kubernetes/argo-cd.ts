@@ -30,7 +30,7 @@ export class ArgoCd {
   readonly #programs: Program[] = [];
 
   async start(): Promise<void> {
-    cpSync(join(repositoryRoot, CHART), this.#repository, { recursive: true, dereference: true });
+    cpSync(join(repositoryRoot, CHART), this.#repository, { recursive: true });
     await this.#git("init", "--initial-branch=main");
     await this.#commit();
     await kubectl("delete", "namespace", OWN_NAMESPACE, "--ignore-not-found");
