@@ -171,7 +171,7 @@ hooks:
   # chart or the same sync creates the secrets or the archive's claim, because they do not exist yet during the check.
   checkInstallation: true
   # Time after which the check before a change fails, in seconds. It includes pulling the image.
-  checkTimeoutSeconds: 180
+  checkTimeoutSeconds: 240
   # Use these to keep a service mesh from adding a sidecar that never exits. The other Jobs have them too.
   podAnnotations: {}
   resources:

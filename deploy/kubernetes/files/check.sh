@@ -52,7 +52,7 @@ if has_pods; then
   else
     # Without --steady, the check could pass between two restarts of an unfinished update. The last member may be down,
     # because Kubernetes restarts it first. An update with bad values stops there, and the next change can repair it.
-    resize --steady 15s --wait 1m --except-last
+    resize --steady 15s --wait 2m --except-last
   fi && exit 0
   # DNS can list pods for some seconds after their deletion.
   has_pods && exit 1

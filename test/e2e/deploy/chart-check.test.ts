@@ -7,7 +7,7 @@ import { missingPrograms } from "./tools.ts";
 
 const archive = ["archive.enabled=true", "archive.url=s3://bucket", "archive.plaintext=true"];
 const restore = ["restore.from=archive", "restore.url=s3://bucket"];
-const USUAL_CHECK = "cluster resize 3 --steady 15s --wait 1m --except-last";
+const USUAL_CHECK = "cluster resize 3 --steady 15s --wait 2m --except-last";
 
 interface Situation {
   /** The values of the previous change. If they are given, the cluster has been created unless `isCreated` is false. */
