@@ -95,7 +95,7 @@ async function awaitTimeline(node: MemberNode): Promise<void> {
       if (raft.propose(encodeCommand(noCommandId, { kind: "beginTimeline", record: { ...record, secret } })))
         proposedTerm = raft.term;
       raftLoop.wake();
-      if (record.firstRevision > state.store.currentRevision) warnIfClockIsUnusable(log, record, timeMs);
+      if (state.timelines.stored.pending?.revisionKnown) warnIfClockIsUnusable(log, record, timeMs);
     }
     await delay(node, TIMELINE_POLL_MS);
   }
@@ -131,7 +131,7 @@ async function tryEnablingAuthentication({ proposer, settings, log }: MemberNode
 export function warnIfClockIsUnusable(log: Logger, { firstRevision }: TimelineRecord, timeMs: number): void {
   if (firstRevision === revisionFloorAt(timeMs)) return;
   log.warn(
-    "the revision is ahead of the clock, so the recovered cluster may reuse revisions that clients have seen; check the clock, and restart the clients",
+    "the revision is ahead of the clock, so this or the next recovery may reuse revisions that clients have seen; check the clock and --bump-revision, and restart the clients",
     { firstRevision, time: new Date(timeMs).toISOString() },
   );
 }

@@ -40,7 +40,10 @@ export async function restoreBackup(scenario: Scenario, turn: Turn): Promise<voi
 export async function restoreWithEtcdutl(scenario: Scenario, turn: Turn): Promise<void> {
   const { backups, site, model } = scenario;
   const backup = pick(turn.prng, backups);
-  const bump = pick(turn.prng, [[], ["--bump-revision=1000000000", "--mark-compacted"]]);
+  // etcd's amount would take a cluster that was recovered minutes ago ahead of the clock. That is a known limit, because a later restore
+  // without the old data directories then reuses revisions.
+  const amount = backup.timeline === 0 ? 1_000_000_000 : 1_000;
+  const bump = pick(turn.prng, [[], [`--bump-revision=${amount}`, "--mark-compacted"]]);
   await loseCluster(scenario, turn);
   turn.say(`${backup.file}, from timeline ${backup.timeline} ${bump.join(" ")}`);
   for (const { name, dataDir, peerUrl } of site.hosts) {
