@@ -41,7 +41,9 @@ function hashSources(root) {
  */
 function writeBuildStamp(root, sourcesHash, hashedAt) {
   writeFileSync(stampPath(root), sourcesHash);
-  utimesSync(stampPath(root), hashedAt, hashedAt);
+  // File times come from a coarse clock, so a change just after the hashing can have a slightly earlier time.
+  const time = new Date(hashedAt.getTime() - 50);
+  utimesSync(stampPath(root), time, time);
 }
 
 /** Returns true if `root` has a complete build of its current sources. */
