@@ -144,6 +144,8 @@ export interface ConnectOptions {
    * @defaultValue No limit
    */
   readonly maxResponseBytes?: number | undefined;
+  /** @internal Bytes that a server may send before the client reads them. Default: 64 KiB, as in HTTP/2. */
+  readonly receiveWindowBytes?: number | undefined;
   /**
    * Sends concurrent calls of `get()` together in read-only transactions, which takes far less CPU time. A lone
    * call is not delayed, and each call keeps its own result, error, timeout, signal and consistency. If false,
@@ -232,6 +234,7 @@ const connectOptionKinds: OptionKinds<ConnectOptions> = {
   namespace: kinds.bytes,
   readOnly: kinds.flag,
   maxResponseBytes: kinds.count,
+  receiveWindowBytes: kinds.count,
   combineGets: kinds.flag,
   note: kinds.note,
   author: kinds.author,
@@ -255,6 +258,7 @@ export interface ResolvedOptions {
   readonly user: User | undefined;
   readonly readOnly?: boolean;
   readonly maxResponseBytes?: number | undefined;
+  readonly receiveWindowBytes?: number | undefined;
   readonly combineGets?: boolean | undefined;
   readonly note?: string | undefined;
   readonly author?: string | undefined;
@@ -287,6 +291,7 @@ export function resolveOptions(options: ConnectOptions, clock: ClientClock): Res
     user: options.user,
     readOnly: options.readOnly === true,
     maxResponseBytes: options.maxResponseBytes,
+    receiveWindowBytes: options.receiveWindowBytes,
     combineGets: options.combineGets,
     note: options.note,
     author: options.author,

@@ -153,6 +153,7 @@ export class Connection {
   readonly #livenessProbe: LivenessProbe;
   readonly #readyMsMax: number;
   readonly #maxResponseBytes: number | undefined;
+  readonly #receiveWindowBytes: number | undefined;
   readonly #onEvent: ((event: ConnectionEvent) => void) | undefined;
   #lastEvent: ConnectionEvent["type"] | undefined;
   #client: Client | undefined;
@@ -179,7 +180,7 @@ export class Connection {
    */
   constructor(
     destination: Destination,
-    { clock, connectTimeoutMs, maxResponseBytes, onEvent }: ResolvedOptions,
+    { clock, connectTimeoutMs, maxResponseBytes, receiveWindowBytes, onEvent }: ResolvedOptions,
   ) {
     this.endpoint = destination.endpoint;
     this.destination = destination;
@@ -189,6 +190,7 @@ export class Connection {
     );
     this.#onEvent = onEvent;
     this.#maxResponseBytes = maxResponseBytes;
+    this.#receiveWindowBytes = receiveWindowBytes;
     this.#readyMsMax = Math.max(readyMsMin, connectTimeoutMs);
   }
 
@@ -436,6 +438,7 @@ export class Connection {
       ...channelOptions,
       ...dialOptions,
       "grpc.max_receive_message_length": this.#maxResponseBytes ?? -1,
+      ...(this.#receiveWindowBytes && { "grpc-node.flow_control_window": this.#receiveWindowBytes }),
     });
     this.#observe(this.#client);
     return this.#client;
