@@ -19,7 +19,7 @@ const SILENCE_MS_MAX = 45_000;
  *
  * @param nowMs - The cluster's time.
  */
-export async function findObjection(
+export async function findAdmissionError(
   context: ArchiverContext,
   timeline: TimelineRecord,
   nowMs: number,

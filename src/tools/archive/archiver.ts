@@ -4,7 +4,7 @@ import { setMaxListeners } from "node:events";
 import { assert } from "../../lib/assert.ts";
 import { secretBytes } from "../../lib/secure-random.ts";
 import type { TimelineRecord } from "../../lib/timeline.ts";
-import { findObjection } from "./admission.ts";
+import { findAdmissionError } from "./admission.ts";
 import { ArchiverContext, type ArchiverOptions } from "./archiver-context.ts";
 import { declareMetrics } from "./archiver-metrics.ts";
 import { bridgeGap } from "./bridge.ts";
@@ -225,11 +225,11 @@ export class Archiver {
     const { signal } = this.#ended;
     const current = this.#current;
     if (current?.isLive && current.chain.state?.position.timelineId === timeline.id) return;
-    const objection = await findObjection(context, timeline, nowMs, signal);
-    if (objection === undefined) return;
+    const admissionError = await findAdmissionError(context, timeline, nowMs, signal);
+    if (admissionError === undefined) return;
     const isUploaded = () => this.#writers.every(({ isLost, isUploaded }) => isLost || isUploaded);
     await context.until(isUploaded, signal, STOP_UPLOAD_TIMEOUT_MS);
-    throw objection;
+    throw admissionError;
   }
 
   /** Ends each chain once a newer one has caught up with the log, or has its base while the older one cannot grow. */

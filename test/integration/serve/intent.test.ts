@@ -76,7 +76,7 @@ describe("A member without --data-dir", function () {
   this.timeout(120_000);
   afterEach(cleanUp);
 
-  it("does not start empty beside NAME.etcd, and only warns once it has data of its own", async () => {
+  it("does not start empty next to NAME.etcd, and only warns once it has data of its own", async () => {
     const cwd = temporaryFolder();
     mkdirSync(join(cwd, "n1.etcd", "member"), { recursive: true });
     const root = await buildCli();
