@@ -3,13 +3,18 @@
 import { Flags, type Interfaces } from "@oclif/core";
 import { containUncaughtExceptions } from "../lib/exceptions/uncaught-exceptions.ts";
 import {
+  allocatorVariables,
   collectNearLimit,
-  disableHeapShrinking,
   disableMarkingTasks,
+  largeHeapFlags,
   limitHeapGrowth,
   restoreGcDefaults,
+  youngGenerationFlags,
 } from "../lib/gc-tuning.ts";
+import { userNodeOptions } from "../lib/node-options.ts";
 import {
+  type Config,
+  type ConfigInput,
   ETCD_API_VERSION,
   largerHeapBytes,
   loadConfig,
@@ -22,7 +27,8 @@ import {
   BaseCommand,
   notifySystemdReady,
   readFileOnce,
-  restartWithHeap,
+  replaceProcess,
+  restartInWorker,
   stopRequested,
 } from "../tools/cli/index.ts";
 
@@ -89,17 +95,7 @@ SIGTERM and Ctrl-C shut the server down gracefully: it stops accepting requests 
       isTerminal: process.stderr.isTTY === true,
     };
     const config = loadConfig(input);
-    if (config.engine === "memory") {
-      const largerBytes = largerHeapBytes();
-      const { totalBytes, heapBytes } = config.memory;
-      const { quotaBytes } =
-        largerBytes === undefined
-          ? config
-          : loadConfig({ ...input, memory: { totalBytes, heapBytes: largerBytes } });
-      const needsNewHeap = disableHeapShrinking(process.execArgv, quotaBytes);
-      if (needsNewHeap || quotaBytes > config.quotaBytes)
-        restartWithHeap(this.config, largerBytes ?? heapBytes);
-    }
+    this.#restartWithServerHeap(config, input);
     this.#isGcTuned = true;
     disableMarkingTasks(process.execArgv);
     // SIGHUP from log rotation must not kill a member that has not opened its audit log yet.
@@ -130,6 +126,28 @@ SIGTERM and Ctrl-C shut the server down gracefully: it stops accepting requests 
     // The notification writes to the log, so wait for it before the log is closed.
     await notified;
     await server.close();
+  }
+
+  /** Starts the command again with a heap and an allocator that fit the memory limit. Returns if they stay as they are. */
+  #restartWithServerHeap(config: Config, input: ConfigInput): void {
+    const { totalBytes, heapBytes, isHeapLimitSet } = config.memory;
+    const isInMemory = config.engine === "memory";
+    const largerBytes = (isInMemory ? largerHeapBytes() : undefined) ?? heapBytes;
+    const { quotaBytes } =
+      largerBytes === heapBytes
+        ? config
+        : loadConfig({ ...input, memory: { totalBytes, heapBytes: largerBytes } });
+    const given = userNodeOptions();
+    const largeFlags = isInMemory ? largeHeapFlags(given, quotaBytes) : [];
+    const isRequired = largeFlags.length > 0 || quotaBytes > config.quotaBytes;
+    const settings = {
+      heapBytes: isHeapLimitSet ? undefined : isRequired ? largerBytes : heapBytes,
+      v8Flags: largeFlags.length > 0 ? largeFlags : youngGenerationFlags(given, totalBytes),
+      env: allocatorVariables(process.env, totalBytes),
+    };
+    replaceProcess(this.config, settings);
+    // A worker thread costs more memory than the other settings save, so only the quota justifies one.
+    if (isRequired) restartInWorker(this.config, settings);
   }
 
   protected override async dispose(): Promise<void> {

@@ -1,9 +1,10 @@
-/** Tunes V8's garbage collector for a server process. Flags given on Node's command line take precedence. */
+/** Tunes V8's garbage collector and the C allocator for a server process. The user's own settings take precedence. */
 
 import { setMaxIdleHTTPParsers } from "node:http";
 import { getHeapStatistics, setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 
+const MIB = 1_048_576;
 const GROWTH_FLAG = "--heap-growing-percent";
 const TASK_FLAG = "--incremental-marking-task";
 
@@ -41,25 +42,54 @@ export function limitHeapGrowth(execArgv: readonly string[], memoryShare = 1): v
 }
 
 /** Amount of data on the heap above which a collection of the young generation takes more than about 10 ms. */
-const LARGE_HEAP_BYTES = 2 * 1_073_741_824;
+const LARGE_HEAP_BYTES = 2_048 * MIB;
 const REDUCER_FLAG = "--memory-reducer";
+const SEMI_SPACE_FLAGS = { min: "--min-semi-space-size", max: "--max-semi-space-size" } as const;
+/**
+ * Size of each half of the young generation. A request's garbage dies within milliseconds, so a larger one saves little
+ * time. V8's default takes about 45 MiB more under a memory limit of 2 GiB.
+ */
+const SEMI_SPACE = { memoryShare: 1 / 512, mibMin: 2, mibMax: 16 } as const;
 
 /**
- * Keeps V8 from shrinking a heap that may hold more than 2 GiB of data. V8 mistakes such a heap for an idle one, even
- * under load. It then shrinks the young generation and compacts the old one, which paused a member with 6.4 GiB of
- * data for 900 ms. Does nothing if `execArgv` sets --memory-reducer.
- *
- * @returns Whether it has set the flags. They affect only heaps that are created later.
+ * Returns the flags that keep V8 from shrinking a heap that may hold more than 2 GiB of data, and none for a smaller heap.
+ * V8 mistakes such a heap for an idle one, even under load. It then shrinks the young generation and compacts the old
+ * one, which paused a member with 6.4 GiB of data for 900 ms. The flags affect only heaps that are created later.
  */
-export function disableHeapShrinking(execArgv: readonly string[], dataBytesMax: number): boolean {
-  if (dataBytesMax <= LARGE_HEAP_BYTES || isGiven(REDUCER_FLAG, execArgv)) return false;
-  setFlagsFromString(REDUCER_FLAG.replace("--", "--no-"));
-  setFlagsFromString("--min-semi-space-size=16");
-  return true;
+export function largeHeapFlags(nodeOptions: readonly string[], dataBytesMax: number): string[] {
+  if (dataBytesMax <= LARGE_HEAP_BYTES || isGiven(REDUCER_FLAG, nodeOptions)) return [];
+  return [REDUCER_FLAG.replace("--", "--no-"), ...semiSpaceFlags(nodeOptions, "min", SEMI_SPACE.mibMax)];
+}
+
+/** Returns the flags that fit the young generation of a new heap to a memory limit. */
+export function youngGenerationFlags(nodeOptions: readonly string[], totalBytes: number): string[] {
+  const { memoryShare, mibMin, mibMax } = SEMI_SPACE;
+  const mib = Math.min(mibMax, Math.max(mibMin, Math.floor((totalBytes * memoryShare) / MIB)));
+  return semiSpaceFlags(nodeOptions, "max", mib);
+}
+
+function semiSpaceFlags(nodeOptions: readonly string[], bound: "min" | "max", mib: number): string[] {
+  const isChosen = Object.values(SEMI_SPACE_FLAGS).some((flag) => isGiven(flag, nodeOptions));
+  return isChosen ? [] : [`${SEMI_SPACE_FLAGS[bound]}=${mib}`];
+}
+
+/** Memory limit up to which the free memory that glibc keeps is a noticeable share. */
+const TUNED_ALLOCATOR_BYTES_MAX = 4_096 * MIB;
+
+/**
+ * Returns the environment variables with which glibc keeps less free memory (mallopt(3)). It reads them only when a process
+ * starts. Returns none if `env` already configures the allocator, because the settings work only together.
+ */
+export function allocatorVariables(env: NodeJS.ProcessEnv, totalBytes: number): Record<string, string> {
+  const isChosen =
+    Object.keys(env).some((name) => name.startsWith("MALLOC_")) ||
+    env["GLIBC_TUNABLES"]?.includes("glibc.malloc.");
+  if (isChosen || totalBytes > TUNED_ALLOCATOR_BYTES_MAX) return {};
+  return { MALLOC_ARENA_MAX: "1", MALLOC_MMAP_THRESHOLD_: "65536", MALLOC_TRIM_THRESHOLD_: "131072" };
 }
 
 /** Memory limit up to which V8's own thresholds for garbage are too high. Such a heap is collected in milliseconds. */
-const SMALL_PROCESS_BYTES_MAX = 512 * 1_048_576;
+const SMALL_PROCESS_BYTES_MAX = 512 * MIB;
 /**
  * The growth since the last collection that causes the next one, for each level of resident memory. Both are shares of the
  * limit. Resident memory includes about 50 MiB of program pages, which the kernel can evict.

@@ -7,6 +7,7 @@ import { totalmem } from "node:os";
 import { getHeapStatistics } from "node:v8";
 import { resourceLimits } from "node:worker_threads";
 import { limits } from "../../lib/limits.ts";
+import { nodeOptions, userNodeOptions } from "../../lib/node-options.ts";
 import type { EngineKind } from "../storage/index.ts";
 import { cgroupLimitBytes } from "./cgroup-limit.ts";
 
@@ -65,7 +66,7 @@ export interface AvailableMemory {
   readonly totalBytes: number;
   /** Maximum size of the V8 heap for long-lived objects, in bytes. */
   readonly heapBytes: number;
-  /** True if Node was started with a heap limit, which the member then keeps. */
+  /** True if the user has started Node with a heap limit, which the member then keeps. */
   readonly isHeapLimitSet?: boolean;
 }
 
@@ -112,8 +113,9 @@ export interface MemoryBudget extends AvailableMemory {
 
 /** Returns the memory that this process may use. */
 export function availableMemory(): AvailableMemory {
-  const nodeOptions = [process.env["NODE_OPTIONS"] ?? "", ...process.execArgv].join(" ");
-  const isHeapLimitSet = /--max[-_](?:old[-_]space|heap)[-_]size/.test(nodeOptions);
+  const isHeapLimitSet = userNodeOptions().some((flag) =>
+    /--max[-_](?:old[-_]space|heap)[-_]size/.test(flag),
+  );
   const workerHeapMib = resourceLimits.maxOldGenerationSizeMb;
   return {
     // Without a limit, Node returns undefined, 0 or a huge number, depending on its version and the system.
@@ -124,7 +126,7 @@ export function availableMemory(): AvailableMemory {
     ),
     heapBytes:
       workerHeapMib === undefined || isHeapLimitSet
-        ? oldGenerationBytes(getHeapStatistics().heap_size_limit, nodeOptions)
+        ? oldGenerationBytes(getHeapStatistics().heap_size_limit, nodeOptions().join(" "))
         : workerHeapMib * MIB,
     isHeapLimitSet,
   };
@@ -135,10 +137,8 @@ export function availableMemory(): AvailableMemory {
  * only one limit for the old and young generations together, so the result is taken from
  * `--max-old-space-size` if that is set.
  */
-export function oldGenerationBytes(heapLimitBytes: number, nodeOptions: string): number {
-  const mebibytes = Number(
-    [...nodeOptions.matchAll(/--max[-_]old[-_]space[-_]size=(\d+)/g)].at(-1)?.[1] ?? 0,
-  );
+export function oldGenerationBytes(heapLimitBytes: number, flags: string): number {
+  const mebibytes = Number([...flags.matchAll(/--max[-_]old[-_]space[-_]size=(\d+)/g)].at(-1)?.[1] ?? 0);
   return mebibytes > 0
     ? Math.min(heapLimitBytes, mebibytes * MIB)
     : Math.max(

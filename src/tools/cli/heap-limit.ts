@@ -1,50 +1,110 @@
 /**
- * Gives a command a larger JavaScript heap than Node's default. V8 fixes a heap's limit when it creates the heap, so the
- * command starts again in a worker thread. Unlike a child process, a thread shares the process id, which signals, systemd
- * and container runtimes rely on.
+ * Starts a command again with other settings for its JavaScript heap, which V8 fixes when it creates the heap. The process
+ * replaces itself if it can, and otherwise runs the command in a worker thread. Unlike a child process, both keep the
+ * process id, which signals, systemd and container runtimes rely on.
  */
 
-import { readFileSync } from "node:fs";
+import { readFileSync, statSync } from "node:fs";
+import { setFlagsFromString } from "node:v8";
+import { restoreBlockingMode } from "../../lib/node-internals.ts";
+import { ADDED_FLAGS_VARIABLE } from "../../lib/node-options.ts";
 import type { PackageConfig } from "./dispatch/package-config.ts";
+
+export interface HeapSettings {
+  /** Limit of the old generation, in bytes. Undefined keeps the limit that the user has given to Node. */
+  readonly heapBytes: number | undefined;
+  readonly v8Flags?: readonly string[];
+  /** Variables to add to the environment of the new process. They have no effect on a worker thread. */
+  readonly env?: Readonly<Record<string, string>>;
+}
 
 /** The text of each file that the command has read, by path. */
 const filesRead = new Map<string, string>();
 
-/** Reads a text file that a command needs before `restartWithHeap`. The file may be a pipe, which can be read only once. */
+/** Reads a text file that a command needs before it starts again. The file may be a pipe, which can be read only once. */
 export function readFileOnce(config: object, path: string): string {
   const text = ((config as PackageConfig).filesRead ?? filesRead).get(path) ?? readFileSync(path, "utf8");
   filesRead.set(path, text);
   return text;
 }
 
-/** Stops a command so that `main()` can start it again with a larger heap. */
+/** Stops a command so that `main()` can start it again in a worker thread. */
 export class LargerHeapNeeded extends Error {
   readonly workerPath: string;
-  readonly heapBytes: number;
+  readonly settings: HeapSettings;
 
-  constructor(workerPath: string, heapBytes: number) {
-    super(`the command needs a heap of ${heapBytes} bytes`);
+  constructor(workerPath: string, settings: HeapSettings) {
+    super("the command needs a new heap");
     this.workerPath = workerPath;
-    this.heapBytes = heapBytes;
+    this.settings = settings;
   }
 }
 
 /**
  * Starts the running command again with a heap of `heapBytes`. Call this before the command has any side effect. Returns
- * if `heapBytes` is undefined, or if the program cannot be started in a worker thread.
+ * if `heapBytes` is undefined, or if the command cannot be started again.
  */
 export function restartWithHeap(config: object, heapBytes: number | undefined): void {
-  const { workerPath } = config as PackageConfig;
-  if (workerPath !== undefined && heapBytes !== undefined) throw new LargerHeapNeeded(workerPath, heapBytes);
+  if (heapBytes === undefined) return;
+  replaceProcess(config, { heapBytes });
+  restartInWorker(config, { heapBytes });
+}
+
+/** Replaces the process with one that runs the same command line. Returns if that is impossible or has been done. */
+export function replaceProcess(config: object, { heapBytes, v8Flags = [], env }: HeapSettings): void {
+  // Node has this function since 22.15. It throws on Windows.
+  const { execve } = process as { execve?: (file: string, args: string[], env: object) => never };
+  if (execve === undefined || process.platform === "win32") return;
+  if (workerPathOf(config) === undefined || wouldLoseInput()) return;
+  const flags = [
+    ...(heapBytes === undefined ? [] : [`--max-old-space-size=${toMib(heapBytes)}`]),
+    ...v8Flags,
+  ];
+  for (const stream of [process.stdout, process.stderr]) restoreBlockingMode(stream);
+  execve(process.execPath, [process.argv0, ...flags, ...process.execArgv, ...process.argv.slice(1)], {
+    ...process.env,
+    ...env,
+    [ADDED_FLAGS_VARIABLE]: flags.join(" "),
+  });
+}
+
+/** Starts the running command again in a worker thread, which costs 30 to 50 MiB. Returns if that is impossible. */
+export function restartInWorker(config: object, settings: HeapSettings): void {
+  const workerPath = workerPathOf(config);
+  if (workerPath !== undefined) throw new LargerHeapNeeded(workerPath, settings);
+}
+
+/** Returns undefined if the program runs from its source, or has already been started again. */
+function workerPathOf(config: object): string | undefined {
+  return process.env[ADDED_FLAGS_VARIABLE] === undefined ? (config as PackageConfig).workerPath : undefined;
+}
+
+/**
+ * Returns whether the command depends on something that a new process would not have. A pipe can be read only once. Node
+ * also closes the inherited descriptors, such as those of a shell's `<(command)` and the channel to a process manager.
+ */
+function wouldLoseInput(): boolean {
+  const namesDescriptor = (text = ""): boolean => /\/(?:dev|proc\/self)\/fd\//.test(text);
+  return (
+    process.send !== undefined ||
+    [...process.argv, ...Object.values(process.env)].some(namesDescriptor) ||
+    [...filesRead.keys()].some((path) => !statSync(path, { throwIfNoEntry: false })?.isFile())
+  );
+}
+
+function toMib(bytes: number): number {
+  return Math.ceil(bytes / 1_048_576);
 }
 
 /** Runs a command line in a worker thread, forwards the signals that it handles, and resolves with its exit code. */
 export async function runInWorker(argv: readonly string[], need: LargerHeapNeeded): Promise<number> {
   const { Worker } = await import("node:worker_threads");
+  const { heapBytes, v8Flags = [] } = need.settings;
+  for (const flag of v8Flags) setFlagsFromString(flag);
   const worker = new Worker(need.workerPath, {
     argv: [...argv],
     workerData: filesRead,
-    resourceLimits: { maxOldGenerationSizeMb: Math.ceil(need.heapBytes / 1_048_576) },
+    resourceLimits: heapBytes === undefined ? {} : { maxOldGenerationSizeMb: toMib(heapBytes) },
     trackUnmanagedFds: false,
   });
   const forwarded = new Set<NodeJS.Signals>();

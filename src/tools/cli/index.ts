@@ -38,7 +38,7 @@ export { ExplainedError } from "./errors/explained-error.ts";
 export { type KeyUse, keyNotFound, looksLikePrefix, noticePrefix } from "./errors/prefix-hint.ts";
 export { tooLargeHint } from "./errors/request-errors.ts";
 export { changesFlag, noteFlag, toConnectOptionsFor } from "./flags.ts";
-export { readFileOnce, restartWithHeap } from "./heap-limit.ts";
+export { readFileOnce, replaceProcess, restartInWorker, restartWithHeap } from "./heap-limit.ts";
 export {
   parseWholeNumber,
   type TargetFlags,

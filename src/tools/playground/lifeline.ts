@@ -9,7 +9,8 @@ import { Socket } from "node:net";
 import { dirname } from "node:path";
 import { isMainThread } from "node:worker_threads";
 
-const lifelineDescriptor = 3;
+/** Standard input, because only the standard streams stay open when a member replaces its process. */
+const lifelineDescriptor = 0;
 const stopMs = 5_000;
 const dataDirFlag = "--data-dir=";
 

@@ -102,7 +102,7 @@ export class MemberProcess {
       detached: true,
       windowsHide: true,
       env: environmentOf(process.env),
-      stdio: ["ignore", "ignore", "pipe", "pipe"],
+      stdio: ["pipe", "ignore", "pipe"],
     });
     this.#child = child;
     this.#isPaused = false;
@@ -194,7 +194,7 @@ export class MemberProcess {
         if (this.#logTail.includes(readyText)) resolve(undefined);
       });
       // Ignore errors on the lifeline pipe. The process's exit event already reports that it is gone.
-      (child.stdio[3] as NodeJS.ReadableStream).on("error", () => {});
+      child.stdin!.on("error", () => {});
     });
   }
 }

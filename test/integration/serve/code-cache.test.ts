@@ -39,8 +39,11 @@ describe("V8 code cache", () => {
     };
     await run();
     const first = cacheFiles(folder);
-    // If its quota needs a larger heap, the server runs in a worker thread, which has a cache of its own.
-    const isInWorker = defaultQuotaBytes("memory") < limits.quotaBytes && largerHeapBytes() !== undefined;
+    // If Node cannot replace the process, a larger heap needs a worker thread, which has a cache of its own.
+    const isInWorker =
+      !("execve" in process) &&
+      defaultQuotaBytes("memory") < limits.quotaBytes &&
+      largerHeapBytes() !== undefined;
     assert.equal(first.size, isInWorker ? 3 : 2);
     await run();
     assert.deepEqual(cacheFiles(folder), first, "a cache that V8 rejected would have been rewritten");

@@ -4,7 +4,13 @@ import { syncBuiltinESMExports } from "node:module";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import v8 from "node:v8";
-import { disableHeapShrinking, disableMarkingTasks, limitHeapGrowth } from "../../../src/lib/gc-tuning.ts";
+import {
+  allocatorVariables,
+  disableMarkingTasks,
+  largeHeapFlags,
+  limitHeapGrowth,
+  youngGenerationFlags,
+} from "../../../src/lib/gc-tuning.ts";
 
 const run = promisify(execFile);
 const churn = fileURLToPath(new URL("heap-marking-churn.ts", import.meta.url));
@@ -55,17 +61,32 @@ describe("Limiting the growth of the V8 heap", () => {
   });
 });
 
-describe("Disabling the shrinking of the V8 heap", () => {
-  const flagsFor = (dataBytes: number, execArgv: readonly string[] = []): string[] =>
-    flagsGiven(execArgv, () => disableHeapShrinking(execArgv, dataBytes));
+describe("The settings of a new heap", () => {
+  const GIB = 2 ** 30;
 
-  it("applies only to a heap that may hold more than 2 GiB", () => {
-    assert.deepEqual(flagsFor(2 ** 31), []);
-    assert.deepEqual(flagsFor(2 ** 31 + 1), ["--no-memory-reducer", "--min-semi-space-size=16"]);
+  it("prevent shrinking only if the heap may hold more than 2 GiB", () => {
+    assert.deepEqual(largeHeapFlags([], 2 * GIB), []);
+    assert.deepEqual(largeHeapFlags([], 2 * GIB + 1), ["--no-memory-reducer", "--min-semi-space-size=16"]);
   });
 
-  it("sets no V8 flag if Node was started with --memory-reducer", () => {
-    assert.deepEqual(flagsFor(2 ** 33, ["--memory-reducer"]), []);
+  it("give a larger memory limit a larger young generation", () => {
+    assert.deepEqual(
+      [0.25, 2, 4, 64].flatMap((gib) => youngGenerationFlags([], gib * GIB)),
+      [2, 4, 8, 16].map((mib) => `--max-semi-space-size=${mib}`),
+    );
+  });
+
+  it("do not override a flag that the user has given to Node", () => {
+    assert.deepEqual(largeHeapFlags(["--memory-reducer"], 8 * GIB), []);
+    assert.deepEqual(largeHeapFlags(["--max-semi-space-size=8"], 8 * GIB), ["--no-memory-reducer"]);
+    assert.deepEqual(youngGenerationFlags(["--max_semi_space_size=64"], GIB), []);
+  });
+
+  it("leave the allocator alone if the user has configured it, or if memory is plentiful", () => {
+    assert.notDeepEqual(allocatorVariables({}, 2 * GIB), {});
+    assert.deepEqual(allocatorVariables({}, 16 * GIB), {});
+    assert.deepEqual(allocatorVariables({ MALLOC_ARENA_MAX: "4" }, 2 * GIB), {});
+    assert.deepEqual(allocatorVariables({ GLIBC_TUNABLES: "glibc.malloc.arena_max=4" }, 2 * GIB), {});
   });
 });
 

@@ -11,7 +11,7 @@ import { Config, type Interfaces, Plugin } from "@oclif/core";
 export interface PackageOptions {
   readonly root: string;
   readonly pjson?: Interfaces.PJSON;
-  /** The script that runs the program in a worker thread. Without it, every command keeps Node's heap limit. */
+  /** The script that runs the program in a worker thread. Without it, no command starts again with another heap. */
   readonly workerPath?: string;
   /** True in that worker thread. */
   readonly isWorker?: boolean;
