@@ -300,6 +300,18 @@ export const mutants: Readonly<Record<number, Mutant>> = {
     from: "isQuorumWith(raft, [request.from])",
     to: "tracker.isVoter(request.from)",
   },
+  623: {
+    rule: "a read request of an older term does not confirm the leader",
+    file: "src/server/raft/protocol/leader.ts",
+    from: "request.readTerm === raft.term",
+    to: "request.readTerm <= raft.term",
+  },
+  624: {
+    rule: "a follower's read does not get a commit index that an older term has left",
+    file: "src/server/raft/protocol/leader.ts",
+    from: "if (raft.hasCommittedInTerm()) confirmRead(raft, request);",
+    to: "if (raft.hasCommittedInTerm() || request.readTerm === raft.term) confirmRead(raft, request);",
+  },
   701: {
     rule: "a peer that is missing from a replayed membership is not treated as departed",
     file: "src/server/peer/admission/admission.ts",

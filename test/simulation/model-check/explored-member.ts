@@ -219,7 +219,21 @@ export class ExploredMember {
     if (message.snapshot !== undefined) this.#received = message.snapshot;
     if (message.type === messageType.readIndex || message.context.length > 0)
       this.#readEvents.push(`${messageText(message)}@${this.raw.committed}`);
+    const queuedCount = this.raw.state.messages.length;
     this.#consensus.receive([message]);
+    if (message.type === messageType.readIndex) this.#checkConfirmation(message, queuedCount);
+  }
+
+  /**
+   * Checks that only a request of the leader's own term gets an immediate response. This rule of the design is stricter
+   * than linearizability, so a violation need not cause a stale read.
+   */
+  #checkConfirmation({ from, readTerm }: Message, queuedCount: number): void {
+    const { messages, term, tracker } = this.raw.state;
+    const hasResponded = messages.slice(queuedCount).some(({ type }) => type === messageType.readIndexResp);
+    if (!hasResponded || readTerm === term || tracker.isSingleton) return;
+    const detail = `${this.id} in term ${term} confirmed a read of ${from} with the term ${readTerm}`;
+    this.failure ??= new InvariantViolation("only a request of the leader's term confirms a read", detail);
   }
 
   /** Advances time by an election timeout or, on a leader, by a heartbeat interval. */

@@ -62,6 +62,11 @@ export const scenes: readonly Scene[] = [
     { reads: 1, transfers: 1, partitions: 1, delays: 1 },
     { hasLeader: true },
   ),
+  sceneOf(
+    "reads after a write and a leader transfer",
+    { reads: 1, proposals: 1, transfers: 1 },
+    { hasLeader: true },
+  ),
   sceneOf("reads by a learner", partitionedReads, { hasLeader: true, learnerCount: 1 }),
   sceneOf("reads with five voters", partitionedReads, { hasLeader: true, voterCount: 5 }),
   sceneOf("reads while three voters become two", { ...partitionedReads, removals: 1 }, { hasLeader: true }),
