@@ -16,7 +16,7 @@ import { type ComparisonSettings, measureGroup, type Result } from "./harness/co
 import { EtcdBenchmark } from "./harness/etcd-benchmark.ts";
 import { readFlags } from "./harness/flags.ts";
 import { LoadGenerator } from "./harness/generator.ts";
-import { defaultEnginesOf, groupsOf, type Point, planOf, titleOf } from "./harness/plan.ts";
+import { groupsOf, type Point, planOf, titleOf, workloads } from "./harness/plan.ts";
 import {
   bareBuiltIn,
   bareGrpcJs,
@@ -62,14 +62,14 @@ async function attempt(measure: () => Promise<void>): Promise<void> {
 
 async function measurePoints(
   points: readonly Point[],
-  serversOf: (group: readonly Point[]) => readonly ServerUnderTest[],
+  serversOf: (point: Point) => readonly ServerUnderTest[],
   settings: ComparisonSettings,
   onResult?: (result: Result) => void,
 ): Promise<Result[]> {
   const results: Result[] = [];
   for (const group of groupsOf(points)) {
     await attempt(async () => {
-      for await (const result of measureGroup(serversOf(group), group, settings)) {
+      for await (const result of measureGroup(serversOf, group, settings)) {
         results.push(result);
         onResult?.(result);
         console.log(progressLine(result));
@@ -83,9 +83,8 @@ async function compareWithEtcd(settings: ComparisonSettings): Promise<void> {
   const etcdProgram = findEtcd(flags.against);
   if (etcdProgram === undefined && flags.isWritten) throw new Error("--write needs etcd: add it to the PATH");
   if (etcdProgram === undefined) console.log("no reference etcd: measuring MetaStore only");
-  // etcd comes last, because the last server's throughput determines the rate of the fixed-rate workload.
   const serversWith = (engines: readonly Engine[]): ServerUnderTest[] => [
-    ...(flags.engines ?? [...new Set(engines)]).map((engine) => metaStore({ engine })),
+    ...(flags.engines ?? engines).map((engine) => metaStore({ engine })),
     ...(etcdProgram === undefined ? [] : [etcd(etcdProgram)]),
   ];
   const plan = planOf(flags);
@@ -99,7 +98,12 @@ async function compareWithEtcd(settings: ComparisonSettings): Promise<void> {
     if (flags.isWritten) resultsFile.append(outcome);
   };
   const missing = plan.filter((point) => isMissing(titleOf(point)));
-  await measurePoints(missing, (group) => serversWith(group.flatMap(defaultEnginesOf)), settings, save);
+  await measurePoints(
+    missing,
+    ({ workload }) => serversWith(workloads[workload].engines ?? ["memory"]),
+    settings,
+    save,
+  );
   for (const keys of flags.storeKeys.filter((count) => isMissing(titleOfStore(count)))) {
     console.log(`measuring: ${titleOfStore(keys)}`);
     await attempt(async () => save(await measureStore(serversWith(BOTH_ENGINES), keys, settings)));
@@ -140,7 +144,7 @@ async function compareServers(
   settings: ComparisonSettings,
 ): Promise<void> {
   const results: Result[] = [];
-  for await (const result of measureGroup(servers, points, settings)) results.push(result);
+  for await (const result of measureGroup(() => servers, points, settings)) results.push(result);
   print(workloadTable(rowsOf(results, pairings)));
 }
 
@@ -168,17 +172,22 @@ function measureGrowth(engine: Engine, settings: ComparisonSettings): Promise<vo
     subject,
     base,
   }));
-  // Reads run first, because puts add history to the store.
   const points = (["range", "put"] as const).map((workload) => ({ workload, clients: 100, members: 1 }));
   return compareServers(servers, points, pairings, settings);
 }
 
 async function main(folder: string): Promise<void> {
   if (flags.isRendered) return render();
-  const { seconds, repeat, keys, to, isTls, rate } = flags;
-  const generator = flags.generator === "etcd" ? new EtcdBenchmark(folder) : new LoadGenerator(folder);
-  const settings: ComparisonSettings = { seconds, repeat, keys, to, isTls, rate, generator, folder };
-  console.log(`${generator.title}, ${seconds} s per run, ${repeat} interleaved repetitions`);
+  const generator = new LoadGenerator(folder);
+  const settings: ComparisonSettings = {
+    ...flags,
+    generator,
+    etcdBenchmark: new EtcdBenchmark(folder),
+    folder,
+  };
+  console.log(
+    `Node ${process.version}, ${generator.title}, ${flags.warmUpSeconds} s of warm-up, ${flags.groups} groups of slices or ${flags.repeat} runs of ${flags.seconds} s`,
+  );
   if (flags.revision !== undefined) return compareWithRevision(flags.revision, settings);
   checkBuild();
   if (flags.baseFlag !== undefined)

@@ -16,7 +16,7 @@ import { checkBuild, ServerProcess } from "../test/support/harness/index.ts";
 import { repositoryRoot } from "../test/support/harness/programs.ts";
 import { cpuMsOf } from "../test/support/harness/test-clock.ts";
 import { printResult } from "./harness/disk-load.ts";
-import { medianOf, ratioOf, spreadText } from "./harness/statistics.ts";
+import { meanOf, ratioOf, ratioText } from "./harness/statistics.ts";
 
 const { values: flags } = parseArgs({
   options: {
@@ -71,8 +71,8 @@ async function compare(title: string, ours: Get, theirs: Get, loops: number): Pr
     ["gets per CPU second of the client", (run: Run) => (1_000 * run.count) / run.cpuMs],
     ["gets per second", (run: Run) => (1_000 * run.count) / run.elapsedMs],
   ] as const) {
-    const [own, other] = sides.map(({ runs }) => Math.round(medianOf(runs.map(pick))));
-    const ratio = spreadText(ratioOf(sides[0]!.runs, sides[1]!.runs, pick));
+    const [own, other] = sides.map(({ runs }) => Math.round(meanOf(runs.map(pick))));
+    const ratio = ratioText(ratioOf(sides[0]!.runs.map(pick), sides[1]!.runs.map(pick)));
     printResult(`  ${label}`, `${own}, etcd3 ${other}, ratio ${ratio}`);
   }
 }

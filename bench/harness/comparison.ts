@@ -1,33 +1,47 @@
 /**
- * Runs the same workloads against several servers and collects the measurements. The runs are interleaved, so
- * that a change in the machine's speed affects all servers alike.
+ * Runs the same workloads against several servers and collects the measurements. The servers take turns in short
+ * slices, so that a change in the machine's speed affects all of them alike.
  */
 
+import { randomInt } from "node:crypto";
 import { mkdtempSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { type Deployment, startDeployment } from "./deployment.ts";
-import type { Load, LoadGenerator, Measurement } from "./generator.ts";
-import { hasOwnConnections, type Point, titleOf, workloads } from "./plan.ts";
+import type { EtcdBenchmark } from "./etcd-benchmark.ts";
+import type { Load, LoadGenerator, Measurement, SlicedLoad } from "./generator.ts";
+import { hasOwnConnections, isProduction, type Point, titleOf, workloads } from "./plan.ts";
 import type { ServerUnderTest } from "./server-under-test.ts";
 
 export interface ComparisonSettings {
+  /** Duration of one server's load in a run or in a group of slices. */
   readonly seconds: number;
+  /** Number of uninterrupted runs per server and point. */
   readonly repeat: number;
+  /** Number of groups of slices per point. */
+  readonly groups: number;
+  /** Duration of the unmeasured load on each new server. */
+  readonly warmUpSeconds: number;
   /** Number of keys to preload, unless the workload or the server under test specifies its own. */
   readonly keys: number;
   readonly to: "all" | "leader";
   readonly isTls: boolean;
-  /** Requests per second of the fixed-rate workload. Defaults to half of the last server's throughput. */
-  readonly rate: number | undefined;
   readonly generator: LoadGenerator;
+  readonly etcdBenchmark: EtcdBenchmark;
   /** Parent directory of all servers' data. */
   readonly folder: string;
-  readonly isProfiled?: boolean;
 }
+
+/** The settings that starting a server and describing its load need. */
+export type LoadSettings = Pick<
+  ComparisonSettings,
+  "seconds" | "keys" | "to" | "isTls" | "generator" | "folder"
+> & {
+  readonly isProfiled?: boolean;
+};
 
 /**
  * The measurements at one point of the plan, by the title of the server. Runs with the same index belong to
- * the same repetition.
+ * the same repetition, which is a group of slices or one run of each server.
  */
 export interface Result {
   readonly point: Point;
@@ -40,31 +54,41 @@ interface Server {
 }
 
 const WARM_UP_CLIENTS_MAX = 100;
-const WARM_UP_SECONDS_MAX = 2;
-/** The members of the production cluster and its archiver compile on the same cores, which takes this many times longer. */
-const PRODUCTION_WARM_UP_FACTOR = 3;
-/** Time for a thousand new TLS connections to complete their first requests, which are slower than later ones. */
-const OWN_CONNECTIONS_RAMP_UP_SECONDS = 2;
+const SLICE_SECONDS = 0.1;
+/** A slice is extended to this many requests per client, so that it does not consist only of its start and its end. */
+const SLICE_REQUESTS_PER_CLIENT_MIN = 5;
 
 /** Starts new servers, and yields the result of each point of a group as soon as it is complete. */
 export async function* measureGroup(
-  serversUnderTest: readonly ServerUnderTest[],
+  serversOf: (point: Point) => readonly ServerUnderTest[],
   points: readonly Point[],
   settings: ComparisonSettings,
 ): AsyncGenerator<Result> {
   const folder = mkdtempSync(join(settings.folder, "group-"));
-  const servers: Server[] = [];
+  const servers = new Map<string, Server>();
+  const serversAt = (point: Point): Server[] => serversOf(point).map(({ title }) => servers.get(title)!);
+  const warmPoints = points.filter(({ workload }) => workloads[workload].firstRequests === undefined);
   try {
-    for (const [index, point] of points.entries()) {
-      for (const serverUnderTest of serversUnderTest.slice(servers.length)) {
-        const own = { ...settings, folder: join(folder, String(servers.length)) };
-        servers.push({ serverUnderTest, deployment: await deployFor(serverUnderTest, point, own) });
+    for (const point of points) {
+      for (const serverUnderTest of serversOf(point).filter(({ title }) => !servers.has(title))) {
+        const own = { ...settings, folder: join(folder, String(servers.size)) };
+        const deployment = await deployFor(serverUnderTest, point, own);
+        servers.set(serverUnderTest.title, { serverUnderTest, deployment });
       }
-      if (point.workload !== points[index - 1]?.workload) await warmUp(servers, point, settings);
-      yield await measurePoint(servers, point, settings);
+    }
+    for (const point of points) {
+      if (point === warmPoints[0]) {
+        for (const server of servers.values())
+          await warmUp(
+            server,
+            warmPoints.filter((each) => serversAt(each).includes(server)),
+            settings,
+          );
+      }
+      yield await measurePoint(serversAt(point), point, settings);
     }
   } finally {
-    await Promise.all(servers.map(({ deployment }) => deployment.kill()));
+    await Promise.all([...servers.values()].map(({ deployment }) => deployment.kill()));
     // Each group can leave gigabytes of WAL behind.
     rmSync(folder, { recursive: true, force: true });
   }
@@ -74,17 +98,23 @@ export async function* measureGroup(
 export async function deployFor(
   serverUnderTest: ServerUnderTest,
   point: Point,
-  settings: ComparisonSettings,
+  settings: LoadSettings,
 ): Promise<Deployment> {
-  const { folder, to, generator, isTls, isProfiled = false } = settings;
-  const security = workloads[point.workload].security ?? (isTls ? "TLS" : "plaintext");
-  const options = { folder, to, security, isProfiled, members: point.members };
-  const deployment = await startDeployment(serverUnderTest, options);
+  const { folder, generator, isTls, isProfiled = false } = settings;
+  const { section, peerDelayMs, to = settings.to, isRoot = false } = workloads[point.workload];
+  const deployment = await startDeployment(serverUnderTest, {
+    folder,
+    to,
+    security: isProduction(section) ? "mutual TLS" : isTls ? "TLS" : "plaintext",
+    isProfiled,
+    members: point.members,
+    startRelay: peerDelayMs === undefined ? undefined : (port) => generator.startRelay(port, peerDelayMs),
+  });
   try {
-    // A bare transport sends canned responses and stores nothing.
-    if (serverUnderTest.kind !== "transport")
+    // A bare transport stores nothing, and the footprint is that of the measured puts alone.
+    if (serverUnderTest.kind !== "transport" && section !== "footprint")
       await generator.preload(deployment, loadOf(serverUnderTest, point, settings));
-    if (security === "mutual TLS") await generator.enableAuthentication(deployment);
+    if (isProduction(section)) await generator.enableAuthentication(deployment, isRoot);
     return deployment;
   } catch (error) {
     await deployment.kill();
@@ -93,29 +123,34 @@ export async function deployFor(
 }
 
 /** Returns the load generator's parameters for a point, without a fixed rate. */
-export function loadOf(serverUnderTest: ServerUnderTest, point: Point, settings: ComparisonSettings): Load {
+export function loadOf(serverUnderTest: ServerUnderTest, point: Point, settings: LoadSettings): Load {
   const { generatorName, keys, valueBytes } = workloads[point.workload];
   return {
     workload: generatorName ?? point.workload,
     clients: point.clients,
-    ...(hasOwnConnections(point)
-      ? { connections: point.clients, rampUpSeconds: OWN_CONNECTIONS_RAMP_UP_SECONDS }
-      : {}),
+    ...(hasOwnConnections(point) ? { connections: point.clients } : {}),
     seconds: settings.seconds,
     keys: keys ?? serverUnderTest.keys ?? settings.keys,
     ...(valueBytes === undefined ? {} : { valueBytes }),
   };
 }
 
-/** Performs one unmeasured run on each server, so that the JIT compiles the hot code. */
-async function warmUp(servers: readonly Server[], point: Point, settings: ComparisonSettings): Promise<void> {
-  const factor = workloads[point.workload].section === "production" ? PRODUCTION_WARM_UP_FACTOR : 1;
-  const seconds = factor * Math.min(WARM_UP_SECONDS_MAX, settings.seconds);
-  const clients = Math.min(WARM_UP_CLIENTS_MAX, Math.max(...workloads[point.workload].clients));
-  for (const { serverUnderTest, deployment } of servers) {
-    const load = { ...loadOf(serverUnderTest, { ...point, clients }, settings), seconds };
-    await settings.generator.measure(deployment, load);
+/** Divides the warm-up between the workloads of the points, so that the JIT compiles the hot code of each. */
+async function warmUp(
+  { serverUnderTest, deployment }: Server,
+  points: readonly Point[],
+  settings: ComparisonSettings,
+): Promise<void> {
+  const loads = new Map<string, Load>();
+  for (const point of points) {
+    // Few clients would send too few requests to warm a server up.
+    const { section, clients: counts } = workloads[point.workload];
+    const clients = Math.min(WARM_UP_CLIENTS_MAX, section === "zones" ? Infinity : Math.max(...counts));
+    const load = loadOf(serverUnderTest, { ...point, clients }, settings);
+    loads.set(load.workload, load);
   }
+  for (const load of loads.values())
+    await settings.generator.measure(deployment, { ...load, seconds: settings.warmUpSeconds / loads.size });
 }
 
 async function measurePoint(
@@ -123,26 +158,78 @@ async function measurePoint(
   point: Point,
   settings: ComparisonSettings,
 ): Promise<Result> {
-  const run = async ({ serverUnderTest, deployment }: Server, rate?: number): Promise<Measurement> => {
-    await deployment.settle();
-    const load = loadOf(serverUnderTest, point, settings);
-    return settings.generator.measure(deployment, rate === undefined ? load : { ...load, rate });
-  };
-  const last = servers.at(-1);
-  const rate =
-    point.workload === "put-paced" && last !== undefined
-      ? (settings.rate ?? (await run(last)).perSecond / 2)
-      : undefined;
-  const runs: Record<string, Measurement[]> = {};
+  for (const { deployment } of servers) await deployment.settle();
+  const measure = workloads[point.workload].hasWholeRuns ? measureWholeRuns : measureSlices;
+  const repetitions = await measure(servers, point, settings);
+  const runs = servers.map(({ serverUnderTest: { title } }, index) => {
+    const own = repetitions.map((repetition) => repetition[index]!);
+    if (own.some(({ count }) => count === 0))
+      throw new Error(`${title} completed no request in "${titleOf(point)}"`);
+    return [title, own] as const;
+  });
+  return { point, runs: Object.fromEntries(runs) };
+}
+
+/** Returns a measurement of each server for each repetition. */
+async function measureWholeRuns(
+  servers: readonly Server[],
+  point: Point,
+  settings: ComparisonSettings,
+): Promise<Measurement[][]> {
+  const generator =
+    workloads[point.workload].section === "etcd-tool" ? settings.etcdBenchmark : settings.generator;
+  const repetitions: Measurement[][] = [];
   for (let round = 0; round < settings.repeat; round++) {
-    for (const server of inOrderOf(round, servers)) {
-      const { title } = server.serverUnderTest;
-      const measured = await run(server, rate);
-      if (measured.count === 0) throw new Error(`${title} completed no request in "${titleOf(point)}"`);
-      runs[title] = [...(runs[title] ?? []), measured];
-    }
+    const runs: Measurement[] = [];
+    for (const [index, { serverUnderTest, deployment }] of inOrderOf(round, [...servers.entries()]))
+      runs[index] = await generator.measure(deployment, loadOf(serverUnderTest, point, settings));
+    repetitions.push(runs);
   }
-  return { point, runs };
+  return repetitions;
+}
+
+/** Returns a measurement of each server for each group of slices. */
+async function measureSlices(
+  servers: readonly Server[],
+  point: Point,
+  settings: ComparisonSettings,
+): Promise<Measurement[][]> {
+  const loads: SlicedLoad[] = [];
+  try {
+    for (const { serverUnderTest, deployment } of servers)
+      loads.push(await settings.generator.connect(deployment, loadOf(serverUnderTest, point, settings)));
+    const { firstRequests } = workloads[point.workload];
+    if (firstRequests !== undefined) {
+      const { total, perSlice } = firstRequests;
+      return [await interleave(loads, 0, perSlice, (rounds) => rounds * perSlice >= total)];
+    }
+    const groups: Measurement[][] = [];
+    while (groups.length <= settings.groups) {
+      const endMs = performance.now() + 1_000 * settings.seconds * loads.length;
+      const requests = SLICE_REQUESTS_PER_CLIENT_MIN * point.clients;
+      groups.push(await interleave(loads, SLICE_SECONDS, requests, () => performance.now() >= endMs));
+    }
+    // The first group warms up the new connections, and the code that only this load reaches.
+    return groups.slice(1);
+  } finally {
+    await Promise.all(loads.map((load) => load.close()));
+  }
+}
+
+/** Measures one group of slices. In each round, every load gets one slice, in random order. */
+export async function interleave(
+  loads: readonly SlicedLoad[],
+  seconds: number,
+  requests: number,
+  isDone: (rounds: number) => boolean,
+): Promise<Measurement[]> {
+  for (const load of loads) await load.begin();
+  for (let rounds = 0; rounds === 0 || !isDone(rounds); rounds++) {
+    const waiting = [...loads];
+    while (waiting.length > 0)
+      await waiting.splice(randomInt(waiting.length), 1)[0]!.slice(seconds, requests);
+  }
+  return Promise.all(loads.map((load) => load.end()));
 }
 
 /** Reverses the servers in odd rounds, so that no server always runs in the aftermath of the same other one. */

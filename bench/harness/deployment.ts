@@ -2,29 +2,34 @@
 
 import { mkdirSync } from "node:fs";
 import { Cluster, type Member } from "../../test/e2e/cluster/harness/index.ts";
+import type { MemoryCgroup } from "../../test/e2e/memory/cgroup.ts";
 import { type ProcessUsage, ServerProcess } from "../../test/support/harness/index.ts";
 import { until } from "../../test/support/harness/polling.ts";
 import type { Program } from "../../test/support/harness/program.ts";
 import { usageOf } from "../../test/support/harness/server-process.ts";
+import type { Relay } from "./generator.ts";
 import { mergeStats, Probe, probeFlags, type RuntimeStats } from "./probe-client.ts";
-import { Certificates, startArchiver } from "./production.ts";
+import { Certificates, createMemberCgroup, startArchiver } from "./production.ts";
 import {
   certificateFile,
   commandLine,
   etcdHttpFlags,
-  keyFile,
   launchPorts,
   QUOTA_FLAGS,
   type Security,
   type ServerUnderTest,
 } from "./server-under-test.ts";
+import { meanOf } from "./statistics.ts";
 
-/** The total CPU time and resident memory of all server processes. */
+/** The total CPU time of all members, and the resident memory of the largest. */
 export interface Usage extends ProcessUsage {
   /** In a cluster, the peak resident memory of the largest member. */
   readonly residentBytesMax?: number;
   readonly archiverCpuMs?: number | undefined;
 }
+
+/** The members that clients connect to. With "all", the leader comes first. */
+export type Target = "all" | "leader" | "follower";
 
 /** A running server or cluster that the load generator sends requests to. */
 export interface Deployment {
@@ -32,6 +37,8 @@ export interface Deployment {
   readonly endpoint: string;
   /** The load generator's flags for TLS and for the address of the JSON gateway. */
   readonly clientFlags: readonly string[];
+  /** The one-way delay that the relays between the members achieve, if there are any. */
+  readonly peerDelayUs?: number | undefined;
   usage(): Usage;
   /** Prepares for a measurement. A cluster waits until it has a leader. */
   settle(): Promise<void>;
@@ -44,8 +51,9 @@ export interface Deployment {
 export interface DeploymentOptions {
   readonly folder: string;
   readonly members: number;
-  /** With "all", connections are distributed round-robin over all members, starting with the leader. */
-  readonly to: "all" | "leader";
+  readonly to: Target;
+  /** Starts a relay that delays the traffic to and from a peer port. */
+  readonly startRelay?: ((port: number) => Promise<Relay>) | undefined;
   readonly security: Security;
   readonly isProfiled?: boolean;
 }
@@ -123,6 +131,7 @@ class SingleDeployment extends ProbedDeployment implements Deployment {
     options: DeploymentOptions,
   ): Promise<SingleDeployment> {
     const { folder, security, isProfiled = false } = options;
+    if (security === "mutual TLS") throw new Error("the production workloads need more than one member");
     const ports = await launchPorts();
     const server = await ServerProcess.start({
       kind: "bare",
@@ -138,11 +147,10 @@ class SingleDeployment extends ProbedDeployment implements Deployment {
     });
     const httpPort = serverUnderTest.kind === "etcd" ? ports.httpPort : server.clientPort;
     const endpoint = security === "plaintext" ? server.endpoint : `127.0.0.1:${ports.tlsPort}`;
-    const clientFlags = {
-      plaintext: ["--gateway", `http://127.0.0.1:${httpPort}`],
-      TLS: ["--cacert", certificateFile],
-      "mutual TLS": ["--cacert", certificateFile, "--cert", certificateFile, "--key", keyFile],
-    }[security];
+    const clientFlags =
+      security === "plaintext"
+        ? ["--gateway", `http://127.0.0.1:${httpPort}`]
+        : ["--cacert", certificateFile];
     return new SingleDeployment(
       server,
       { endpoint, clientFlags },
@@ -165,27 +173,42 @@ class SingleDeployment extends ProbedDeployment implements Deployment {
   }
 }
 
+/** The cgroups and relays of a cluster's members. */
+class Surroundings {
+  readonly cgroups: MemoryCgroup[] = [];
+  readonly relays: Relay[] = [];
+
+  /** Must be called after the members have exited. */
+  async close(): Promise<void> {
+    await Promise.all(this.relays.map((relay) => relay.close()));
+    for (const cgroup of this.cgroups) cgroup.remove();
+  }
+}
+
 /**
  * A cluster whose members connect directly, without the fault-injection proxies that tests use. With mutual TLS it is the
- * production cluster, in which the peers use certificates too, the quota is the default, and MetaStore has an archiver.
+ * production cluster, in which the peers use certificates too, the quota is the default, each member has the Helm
+ * chart's memory limit, and MetaStore has an archiver.
  */
 class ClusterDeployment extends ProbedDeployment implements Deployment {
   readonly clientFlags: readonly string[];
   readonly #cluster: Cluster;
   readonly #certificates: Certificates | undefined;
   #archiver: Program | undefined;
-  readonly #to: "all" | "leader";
+  readonly #to: Target;
+  readonly #surroundings: Surroundings;
   #leader: Member | undefined;
-  #endpoints: readonly string[] = [];
 
   private constructor(
     cluster: Cluster,
+    surroundings: Surroundings,
     certificates: Certificates | undefined,
     probes: readonly Probe[],
     options: DeploymentOptions,
   ) {
     super(probes, options.isProfiled ?? false);
     this.#cluster = cluster;
+    this.#surroundings = surroundings;
     this.#certificates = certificates;
     this.clientFlags = certificates?.clientFlags("localhost") ?? [];
     this.#to = options.to;
@@ -209,6 +232,7 @@ class ClusterDeployment extends ProbedDeployment implements Deployment {
           ];
     // The probe wakes each member 500 times per second, which is more often than a single client does.
     const isProbed = certificates === undefined || options.isProfiled === true;
+    const surroundings = new Surroundings();
     const cluster = await Cluster.start({
       kind,
       folder,
@@ -220,32 +244,51 @@ class ClusterDeployment extends ProbedDeployment implements Deployment {
       hasTlsPort: certificates !== undefined,
       hasPeerTls: certificates !== undefined,
       nodeFlags: isProbed ? nodeFlagsOf(serverUnderTest, folder) : [],
+      createWrapper: () => {
+        if (certificates === undefined) return [];
+        const cgroup = createMemberCgroup();
+        surroundings.cgroups.push(cgroup);
+        return cgroup.wrapper;
+      },
+      startRelay: async (peerPort) => {
+        const relay = await options.startRelay?.(peerPort);
+        if (relay !== undefined) surroundings.relays.push(relay);
+        return relay?.port ?? peerPort;
+      },
+    }).catch(async (error: unknown) => {
+      await surroundings.close();
+      throw error;
     });
     const servers = isProbed ? cluster.members.map(({ process }) => process) : [];
-    const deployment = new ClusterDeployment(
-      cluster,
-      certificates,
-      await probesOf(serverUnderTest, folder, servers),
-      options,
-    );
-    await deployment.settle();
-    if (certificates !== undefined && kind === "metastore")
-      deployment.#archiver = await startArchiver(folder, deployment.#endpoints, certificates);
-    return deployment;
+    const probes = await probesOf(serverUnderTest, folder, servers);
+    const deployment = new ClusterDeployment(cluster, surroundings, certificates, probes, options);
+    try {
+      await deployment.settle();
+      if (certificates !== undefined && kind === "metastore")
+        deployment.#archiver = await startArchiver(folder, deployment.#endpointsOf("all"), certificates);
+      return deployment;
+    } catch (error) {
+      await deployment.kill();
+      throw error;
+    }
+  }
+
+  get peerDelayUs(): number | undefined {
+    const { relays } = this.#surroundings;
+    return relays.length === 0 ? undefined : meanOf(relays.map(({ delayUs }) => delayUs));
   }
 
   get endpoint(): string {
-    return this.#endpoints.join(",");
+    return this.#endpointsOf(this.#to).join(",");
   }
 
   usage(): Usage {
     const parts = this.#cluster.members.map(({ process }) => usageOf(process.pid));
     if (this.#archiver?.isRunning === false)
       throw new Error(`the archiver has exited: ${this.#archiver.describe()}`);
-    const total = (key: keyof ProcessUsage): number => parts.reduce((sum, part) => sum + part[key], 0);
     return {
-      cpuMs: total("cpuMs"),
-      residentBytes: total("residentBytes"),
+      cpuMs: parts.reduce((sum, part) => sum + part.cpuMs, 0),
+      residentBytes: Math.max(...parts.map((part) => part.residentBytes)),
       residentBytesMax: Math.max(...parts.map((part) => part.residentBytesMax)),
       archiverCpuMs: this.#archiver && usageOf(this.#archiver.process.pid!).cpuMs,
     };
@@ -253,11 +296,14 @@ class ClusterDeployment extends ProbedDeployment implements Deployment {
 
   /** Finds the current leader, which may have changed since the last measurement. */
   async settle(): Promise<void> {
-    const leader = await until(() => this.#findLeader(), "the cluster has a leader");
-    const others = this.#cluster.members.filter((member) => member !== leader);
-    const chosen = this.#to === "leader" ? [leader] : [leader, ...others];
-    this.#leader = leader;
-    this.#endpoints = chosen.map((member) => this.#endpointOf(member));
+    this.#leader = await until(() => this.#findLeader(), "the cluster has a leader");
+  }
+
+  #endpointsOf(target: Target): string[] {
+    const leader = this.#cluster.members.filter((member) => member === this.#leader);
+    const followers = this.#cluster.members.filter((member) => member !== this.#leader);
+    const chosen = { all: [...leader, ...followers], leader, follower: followers.slice(0, 1) }[target];
+    return chosen.map((member) => this.#endpointOf(member));
   }
 
   async #findLeader(): Promise<Member | undefined> {
@@ -278,5 +324,6 @@ class ClusterDeployment extends ProbedDeployment implements Deployment {
   async kill(): Promise<void> {
     this.closeProbes();
     await Promise.all([this.#archiver?.kill(), this.#cluster.close()]);
+    await this.#surroundings.close();
   }
 }

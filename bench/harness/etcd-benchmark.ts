@@ -1,55 +1,36 @@
 /**
- * Measures puts and gets with etcd's own `tools/benchmark`. It uses etcd's Go client, so it needs more CPU time than the
+ * Measures gets with etcd's own `tools/benchmark`. It uses etcd's Go client, so it needs more CPU time than the
  * generator in loadgen/. It sends a fixed number of requests, and its time includes connecting.
  */
 
 import { readFileSync } from "node:fs";
 import { Program } from "../../test/support/harness/program.ts";
-import {
-  buildGoProgram,
-  costsOf,
-  type Load,
-  LoadGenerator,
-  type MeasuredServer,
-  type Measurement,
-} from "./generator.ts";
+import { buildGoProgram, costsOf, type Load, type MeasuredServer, type Measurement } from "./generator.ts";
 
 /** Requests per second of `--seconds`, for up to 1, up to 10 and more clients. etcd serves about these on two cores. */
-const NOMINAL_RATES: Readonly<Record<string, readonly [number, number, number]>> = {
-  put: [400, 1_500, 4_000],
-  range: [1_000, 4_000, 8_000],
-};
+const NOMINAL_RATES = [600, 2_000, 5_000] as const;
 const CLIENTS_PER_CONNECTION = 20;
 const CLOCK_TICK_US = 10_000;
 
-/** Prepares a server with the generator in loadgen/, and measures it with etcd's. */
-export class EtcdBenchmark extends LoadGenerator {
-  override readonly title = "etcd's tools/benchmark";
-  readonly #program: string;
+/** etcd's load generator. It is built on first use. */
+export class EtcdBenchmark {
+  readonly #folder: string;
+  #program: string | undefined;
 
   constructor(folder: string) {
-    super(folder);
-    this.#program = buildGoProgram("etcd-benchmark", "go.etcd.io/etcd/v3/tools/benchmark", folder);
+    this.#folder = folder;
   }
 
-  /** Permits all keys, because the keys that etcd's benchmark puts have no common prefix. */
-  override enableAuthentication(server: MeasuredServer): Promise<void> {
-    return super.enableAuthentication(server, true);
-  }
-
-  override async measure(server: MeasuredServer, load: Load): Promise<Measurement> {
-    const { workload, clients, keys, valueBytes = 256 } = load;
-    const rate = NOMINAL_RATES[workload]?.[clients <= 1 ? 0 : clients <= 10 ? 1 : 2];
-    if (rate === undefined) throw new Error(`--generator etcd supports only puts and gets, got ${workload}`);
-    const total = Math.ceil(rate * load.seconds);
+  async measure(server: MeasuredServer, load: Load): Promise<Measurement> {
+    this.#program ??= buildGoProgram("etcd-benchmark", "go.etcd.io/etcd/v3/tools/benchmark", this.#folder);
+    const { clients } = load;
+    const total = Math.ceil(NOMINAL_RATES[clients <= 1 ? 0 : clients <= 10 ? 1 : 2] * load.seconds);
     const endpoints = server.endpoint.split(",");
     // Each of the benchmark's "conns" connects to every endpoint, and sends to them in turn.
     const conns = Math.ceil((load.connections ?? clients / CLIENTS_PER_CONNECTION) / endpoints.length);
     const command = [
       this.#program,
-      ...(workload === "put"
-        ? ["put", `--key-space-size=${keys}`, `--val-size=${valueBytes}`]
-        : ["range", "bench/00000000"]),
+      ...["range", "bench/00000000"],
       ...[`--endpoints=${endpoints}`, `--clients=${clients}`, `--conns=${conns}`, `--total=${total}`],
       ...["--precise", ...server.clientFlags],
     ];

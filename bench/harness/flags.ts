@@ -11,13 +11,16 @@ export interface BenchFlags {
   readonly hasGrowth: boolean;
   readonly clients: readonly number[] | undefined;
   readonly seconds: number;
+  /** Number of uninterrupted runs per server and row. */
   readonly repeat: number;
+  /** Number of groups of slices per row. */
+  readonly groups: number;
+  readonly warmUpSeconds: number;
   /** Number of keys that the workloads with small values access. */
   readonly keys: number;
   /** Numbers of keys in the `store` section. Empty if the section does not run. */
   readonly storeKeys: readonly number[];
   readonly against: string;
-  readonly generator: "loadgen" | "etcd";
   /** Git revision to compare the working tree with, instead of etcd. */
   readonly revision: string | undefined;
   /** Flag of a second MetaStore server to compare the default one with, instead of etcd. */
@@ -27,7 +30,6 @@ export interface BenchFlags {
   /** Undefined selects each workload's default engines. */
   readonly engines: readonly Engine[] | undefined;
   readonly isTls: boolean;
-  readonly rate: number | undefined;
   readonly isHuge: boolean;
   readonly isWritten: boolean;
   /** Whether to keep the saved results and measure only the missing rows. */
@@ -49,8 +51,6 @@ const RESTRICTING_OPTIONS = [
   "to",
   "tls",
   "storage",
-  "rate",
-  "generator",
 ] as const;
 
 export function readFlags(args: readonly string[]): BenchFlags {
@@ -64,14 +64,12 @@ export function readFlags(args: readonly string[]): BenchFlags {
       repeat: { type: "string" },
       keys: { type: "string" },
       against: { type: "string", default: "etcd" },
-      generator: { type: "string" },
       compare: { type: "string" },
       "compare-flag": { type: "string" },
       members: { type: "string" },
       to: { type: "string" },
       storage: { type: "string" },
       tls: { type: "boolean" },
-      rate: { type: "string" },
       huge: { type: "boolean", default: false },
       write: { type: "boolean", default: false },
       resume: { type: "boolean", default: false },
@@ -90,19 +88,19 @@ export function readFlags(args: readonly string[]): BenchFlags {
     hasBare: named?.includes("bare") ?? false,
     hasGrowth: named?.includes("growth") ?? false,
     clients: values.clients?.split(",").map(numberOf),
-    seconds: number(values.seconds) ?? (values.quick ? 0.5 : 2.5),
+    seconds: number(values.seconds) ?? (values.quick ? 0.5 : 2),
     repeat: number(values.repeat) ?? (values.quick ? 1 : 3),
+    groups: number(values.repeat) ?? (values.quick ? 1 : 5),
+    warmUpSeconds: values.quick ? 1 : 20,
     keys: number(values.keys) ?? 10_000,
     storeKeys: hasStore ? [0, number(values.keys) ?? (values.quick ? 20_000 : 1_000_000)] : [],
     against: values.against,
-    generator: generatorOf(values.generator ?? "loadgen"),
     revision: values.compare,
     baseFlag: values["compare-flag"],
     members: number(values.members) ?? (values.tls ? 1 : undefined),
     to: values.to === "leader" ? "leader" : "all",
     engines: values.storage === undefined ? undefined : enginesOf(values.storage),
     isTls: values.tls ?? false,
-    rate: number(values.rate),
     isHuge: values.huge,
     isWritten: values.write,
     isResumed: values.resume,
@@ -125,11 +123,6 @@ function check(flags: BenchFlags): void {
   }
   if (flags.isResumed && !flags.isWritten) throw new Error("--resume needs --write");
   if (flags.isTls && members > 1) throw new Error("--tls supports only a single member");
-}
-
-function generatorOf(text: string): BenchFlags["generator"] {
-  if (text === "loadgen" || text === "etcd") return text;
-  throw new Error(`--generator must be loadgen or etcd, got ${text}`);
 }
 
 function enginesOf(text: string): readonly Engine[] {

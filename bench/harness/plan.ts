@@ -1,9 +1,22 @@
 /** Defines the workloads, and turns the command-line options into the list of points to measure. */
 
-import type { Engine, Security } from "./server-under-test.ts";
+import type { Target } from "./deployment.ts";
+import type { Engine } from "./server-under-test.ts";
+
+/** The report's tables of workloads that run on the production cluster. */
+const PRODUCTION_SECTIONS = ["production", "zones", "footprint", "cold", "etcd-tool"] as const;
 
 /** The report's tables of workloads. */
-export type Section = "production" | "kubernetes" | "small" | "large" | "during" | "bulk";
+export type Section =
+  | (typeof PRODUCTION_SECTIONS)[number]
+  | "kubernetes"
+  | "small"
+  | "large"
+  | "during"
+  | "bulk";
+
+export const isProduction = (section: string): boolean =>
+  PRODUCTION_SECTIONS.some((name) => name === section);
 
 /** Returns whether a section reports the time and CPU of one long operation instead of a throughput. */
 export const isLongOperation = (section: Section): boolean => section === "during" || section === "bulk";
@@ -15,8 +28,12 @@ export interface Workload {
   readonly clients: readonly number[];
   /** The load generator's name for the workload, if it differs. */
   readonly generatorName?: string;
-  /** Whether a single member is measured with RocksDB as well as with the memory engine by default. */
-  readonly hasRocksDb?: true;
+  /** The engines that are measured unless `--storage` is set. Defaults to the memory engine. */
+  readonly engines?: readonly Engine[];
+  /** Whether each server gets uninterrupted runs, because the work cannot be cut into slices. */
+  readonly hasWholeRuns?: true;
+  /** A fixed number of requests to a cluster that has had no warm-up, and the number in each slice. */
+  readonly firstRequests?: { readonly total: number; readonly perSlice: number };
   /** Whether the workload runs only if `--only` names it. */
   readonly isOptional?: true;
   /** Whether the workload is omitted by default if `--members` or `--tls` is set, because it has its own transport. */
@@ -25,9 +42,12 @@ export interface Workload {
   readonly keys?: number;
   /** Size of a value. Defaults to 256. */
   readonly valueBytes?: number;
-  readonly security?: Security;
-  /** Default size of the cluster, if it is not 1. */
-  readonly members?: number;
+  /** Whether the client has the root role, which a compaction needs. */
+  readonly isRoot?: true;
+  /** One-way delay between the members. */
+  readonly peerDelayMs?: number;
+  /** The members that clients connect to, instead of `--to`. */
+  readonly to?: Target;
   /** Workloads of the same group run on the same servers, in order. Other workloads get new servers. */
   readonly group?: string;
 }
@@ -36,58 +56,116 @@ const CLUSTER_MEMBERS = 3;
 /** From this number of clients, each client of the production cluster has its own connection. */
 const OWN_CONNECTION_CLIENTS_MIN = 1_000;
 
-const production = {
-  section: "production",
-  clients: [1, 10, 100, 1_000],
-  security: "mutual TLS",
-  members: CLUSTER_MEMBERS,
-  group: "production",
-} as const;
-const small = { section: "small", clients: [100] } as const;
-const large = { section: "large", clients: [10], hasRocksDb: true } as const;
-const values50Kb = { ...large, keys: 1_000, valueBytes: 50_000, group: "50 KB" };
-const values1Mb = { ...large, keys: 50, valueBytes: 1_000_000, group: "1 MB" };
-const mutualTls = { ...small, hasOwnTransport: true, security: "mutual TLS", group: "TLS" } as const;
-const gateway = { ...small, hasOwnTransport: true, group: "gateway" } as const;
-const during = { section: "during", clients: [1], hasRocksDb: true, keys: 100_000, group: "during" } as const;
-const bulk = { section: "bulk", clients: [1], hasRocksDb: true } as const;
+const BOTH_ENGINES = ["memory", "rocksdb"] as const;
 
-// Within a group, reads come first, because puts add history to the store.
+const get = { generatorName: "range" } as const;
+const put = { generatorName: "put" } as const;
+const production = { section: "production", clients: [1, 10, 100, 1_000], group: "production" } as const;
+const cold = {
+  ...production,
+  section: "cold",
+  clients: [1],
+  firstRequests: { total: 500, perSlice: 25 },
+} as const;
+const zones = { section: "zones", clients: [1], peerDelayMs: 1, to: "follower", group: "zones" } as const;
+const small = { section: "small", clients: [100] } as const;
+const large = { section: "large", clients: [10] } as const;
+const values50Kb = { ...large, keys: 1_000, valueBytes: 50_000, group: "50 KB", isOptional: true } as const;
+const values1Mb = { ...large, keys: 50, valueBytes: 1_000_000, group: "1 MB" };
+// Much of the work for large puts is deferred, and would slow down the next server's slice.
+const largePuts = { generatorName: "put-compacting", engines: BOTH_ENGINES, hasWholeRuns: true } as const;
+const gateway = { ...small, hasOwnTransport: true, group: "gateway" } as const;
+const during = {
+  section: "during",
+  clients: [1],
+  hasWholeRuns: true,
+  keys: 100_000,
+  group: "during",
+} as const;
+const bulk = { section: "bulk", clients: [1], hasWholeRuns: true } as const;
+
 const definitions = {
-  "production-range": { ...production, title: "get, production", generatorName: "range" },
-  "production-put": { ...production, title: "put, production", generatorName: "put" },
+  "cold-range": { ...cold, ...get, title: "get, cold" },
+  "cold-put": { ...cold, ...put, title: "put, cold" },
+  "production-range": { ...production, ...get, title: "get, production" },
+  "production-put": { ...production, ...put, title: "put, production" },
+  "etcd-tool-range": {
+    ...production,
+    ...get,
+    title: "get, etcd's generator",
+    section: "etcd-tool",
+    clients: [1, 10, 1_000],
+    hasWholeRuns: true,
+  },
+  "production-put-50kb": {
+    ...values50Kb,
+    title: "put of 50 KB, production",
+    section: "production",
+    generatorName: "put-compacting",
+    isRoot: true,
+    group: "production, 50 KB",
+  },
+  "zones-range": { ...zones, ...get, title: "get on a follower, 1 ms delay" },
+  "zones-put": { ...zones, ...put, title: "put on a follower, 1 ms delay" },
+  footprint: {
+    ...put,
+    title: "100,000 puts",
+    section: "footprint",
+    clients: [100],
+    firstRequests: { total: 100_000, perSlice: 100_000 },
+  },
   // The load generator creates this workload's objects itself.
-  kubernetes: { title: "Kubernetes mix", section: "kubernetes", clients: [50], hasRocksDb: true, keys: 0 },
-  put: { ...small, title: "put", clients: [1, 100, 1_000], hasRocksDb: true },
-  "put-paced": { ...small, title: "put, fixed rate", clients: [1_000], generatorName: "put" },
-  "put-rounds": { ...small, title: "put with compactions", isOptional: true },
-  txn: { ...small, title: "txn" },
-  range: { ...small, title: "get", hasRocksDb: true, group: "reads" },
+  kubernetes: {
+    title: "Kubernetes mix",
+    section: "kubernetes",
+    clients: [50],
+    engines: BOTH_ENGINES,
+    hasWholeRuns: true,
+    keys: 0,
+  },
+  "keep-alive": { ...small, title: "lease keep-alive", group: "small" },
+  put: { ...small, title: "put", engines: BOTH_ENGINES, group: "small" },
+  "put-rounds": { ...small, title: "put with compactions", hasWholeRuns: true, isOptional: true },
+  txn: { ...small, title: "txn", isOptional: true },
+  range: { ...small, title: "get", isOptional: true, group: "reads" },
   "range-serializable": { ...small, title: "serializable get", isOptional: true, group: "reads" },
-  list: { ...small, title: "list of 1,000 keys", hasRocksDb: true, group: "reads" },
-  lease: { ...small, title: "lease grant" },
-  "keep-alive": { ...small, title: "lease keep-alive" },
-  watch: { ...small, title: "watch events", clients: [100, 10_000] },
-  "range-50kb": { ...values50Kb, title: "get of 50 KB", generatorName: "range" },
-  "put-50kb": { ...values50Kb, title: "put of 50 KB", generatorName: "put-compacting" },
-  "range-1mb": { ...values1Mb, title: "get of 1 MB", generatorName: "range" },
-  "put-1mb": { ...values1Mb, title: "put of 1 MB", generatorName: "put-compacting" },
-  "mtls-range": { ...mutualTls, title: "get, mutual TLS", generatorName: "range" },
-  "mtls-put": { ...mutualTls, title: "put, mutual TLS", generatorName: "put" },
-  "gateway-range": { ...gateway, title: "get, JSON gateway" },
+  list: { ...small, title: "list of 1,000 keys", isOptional: true, group: "reads" },
+  lease: { ...small, title: "lease grant", isOptional: true },
+  watch: { ...small, title: "watch events", clients: [10_000], hasWholeRuns: true },
+  "gateway-range": { ...gateway, title: "get, JSON gateway", isOptional: true },
   "gateway-put": { ...gateway, title: "put, JSON gateway" },
+  "range-50kb": { ...values50Kb, ...get, title: "get of 50 KB" },
+  "put-50kb": { ...values50Kb, ...largePuts, title: "put of 50 KB" },
+  "range-1mb": { ...values1Mb, ...get, title: "get of 1 MB" },
+  "put-1mb": { ...values1Mb, ...largePuts, title: "put of 1 MB" },
   "during-list": { ...during, title: "gets during a large list" },
   "during-backup": { ...during, title: "gets during a backup" },
-  "during-compaction": { ...during, title: "gets during a compaction" },
-  "filtered-scan": { ...bulk, title: "filtered scan in pages", keys: 30_000, valueBytes: 80 },
+  "during-compaction": { ...during, title: "gets during a compaction", engines: ["rocksdb"] },
+  "filtered-scan": {
+    ...bulk,
+    title: "filtered scan in pages",
+    keys: 30_000,
+    valueBytes: 80,
+    isOptional: true,
+  },
   // The load generator writes the keys again before each delete.
-  "delete-prefix": { ...bulk, title: "delete of 50,000 keys", keys: 50_000, valueBytes: 16 },
+  "delete-prefix": {
+    ...bulk,
+    title: "delete of 50,000 keys",
+    keys: 50_000,
+    valueBytes: 16,
+    engines: ["rocksdb"],
+  },
 } satisfies Record<string, Workload>;
 
 export type WorkloadName = keyof typeof definitions;
 export const workloads: Readonly<Record<WorkloadName, Workload>> = definitions;
 /** All workloads, in the order in which they run. */
 export const workloadNames = Object.keys(definitions) as readonly WorkloadName[];
+
+/** Returns the size of a workload's cluster unless `--members` is set. */
+export const defaultMembersOf = (workload: WorkloadName): number =>
+  isProduction(workloads[workload].section) ? CLUSTER_MEMBERS : 1;
 
 /** A workload with its client count and cluster size. For `watch`, `clients` is the number of watchers. */
 export interface Point {
@@ -98,22 +176,17 @@ export interface Point {
 
 /** Returns whether each client has its own connection. Otherwise 20 or more clients share one. */
 export const hasOwnConnections = ({ workload, clients }: Point): boolean =>
-  workloads[workload].section === "production" && clients >= OWN_CONNECTION_CLIENTS_MIN;
+  isProduction(workloads[workload].section) && clients >= OWN_CONNECTION_CLIENTS_MIN;
 
 /** Returns a label that identifies a point, such as "put, 3 members, 100 clients". */
 export function titleOf(point: Point): string {
   const { workload, clients, members } = point;
-  const { title, section, members: defaultMembers = 1 } = workloads[workload];
-  const parts = members === defaultMembers ? [title] : [title, `${members} members`];
+  const { title, section } = workloads[workload];
+  const parts = members === defaultMembersOf(workload) ? [title] : [title, `${members} members`];
   if (isLongOperation(section)) return parts.join(", ");
   const noun = workload === "watch" ? "watcher" : hasOwnConnections(point) ? "connection" : "client";
   const unit = `${noun}${clients === 1 ? "" : "s"}`;
   return [...parts, `${clients.toLocaleString("en-US")} ${unit}`].join(", ");
-}
-
-/** Returns the engines that measure a point unless `--storage` is set. */
-export function defaultEnginesOf({ workload, members }: Point): readonly Engine[] {
-  return workloads[workload].hasRocksDb && members === 1 ? ["memory", "rocksdb"] : ["memory"];
 }
 
 export interface PlanOptions {
@@ -123,11 +196,9 @@ export interface PlanOptions {
   readonly isTls: boolean;
 }
 
-const CLUSTER_CLIENTS = [1, 100];
-
 /**
- * Returns the points to measure. If `members` is not set, the production workloads run on three members, the others on
- * one, and plain puts on both. `members` and `isTls` omit by default the workloads that they do not apply to.
+ * Returns the points to measure. If `members` is not set, the production workloads run on three members, and the others on
+ * one. `members` and `isTls` omit by default the workloads that they do not apply to.
  *
  * @throws Error if `only` names an unknown workload.
  */
@@ -139,17 +210,19 @@ export function planOf({ only, clients, members, isTls }: PlanOptions): Point[] 
     );
   }
   const isDefault = ({ isOptional, hasOwnTransport, section }: Workload): boolean =>
-    section === "production"
+    !isOptional &&
+    (isProduction(section)
       ? (members ?? CLUSTER_MEMBERS) === CLUSTER_MEMBERS && !isTls
-      : !isOptional && (((members ?? 1) === 1 && !isTls) || !hasOwnTransport);
-  const pointsOf = (workload: WorkloadName, counts: readonly number[], size: number): Point[] =>
-    (clients ?? counts).map((count) => ({ workload, clients: count, members: size }));
+      : ((members ?? 1) === 1 && !isTls) || !hasOwnTransport);
   return workloadNames
     .filter((name) => only?.includes(name) ?? isDefault(workloads[name]))
-    .flatMap((name) => [
-      ...pointsOf(name, workloads[name].clients, members ?? workloads[name].members ?? 1),
-      ...(name === "put" && members === undefined ? pointsOf(name, CLUSTER_CLIENTS, CLUSTER_MEMBERS) : []),
-    ]);
+    .flatMap((workload) =>
+      (clients ?? workloads[workload].clients).map((count) => ({
+        workload,
+        clients: count,
+        members: members ?? defaultMembersOf(workload),
+      })),
+    );
 }
 
 /** Groups the points that run on the same servers. */

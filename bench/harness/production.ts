@@ -1,12 +1,37 @@
-/** The certificates, flags and archiver that turn a cluster into the one that docs/operations/deployment.md builds. */
+/** The certificates, memory limit and archiver that turn a cluster into the one that docs/operations/deployment.md builds. */
 
-import { writeFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { parse } from "yaml";
 import { connect } from "../../src/client/index.ts";
 import { type CertifiedKey, generateCertificate } from "../../src/tls/index.ts";
+import { MemoryCgroup } from "../../test/e2e/memory/cgroup.ts";
+import { repositoryRoot } from "../../test/support/harness/index.ts";
 import { metastoreCommand, Program } from "../../test/support/harness/program.ts";
 
 const VALIDITY_MS = 86_400_000;
+
+/** Returns the memory limit of a member in the Helm chart. */
+export function chartMemoryLimitBytes(): number {
+  const values = parse(readFileSync(join(repositoryRoot, "deploy/kubernetes/values.yaml"), "utf8"));
+  const limit: string = values.resources.limits.memory;
+  const [, count, unit] = /^(\d+)(Mi|Gi)$/.exec(limit) ?? [];
+  if (unit === undefined) throw new Error(`expected the chart's memory limit in Mi or Gi, got ${limit}`);
+  return Number(count) * 2 ** (unit === "Gi" ? 30 : 20);
+}
+
+/** Creates a cgroup with the chart's memory limit. */
+export function createMemberCgroup(): MemoryCgroup {
+  const limitBytes = chartMemoryLimitBytes();
+  try {
+    return new MemoryCgroup(limitBytes);
+  } catch (cause) {
+    throw new Error(
+      "cannot limit the memory of the production cluster\nRun as root, on a host that lets this process create memory cgroups.",
+      { cause },
+    );
+  }
+}
 
 /** The certificates of one cluster, which are files in its folder. */
 export class Certificates {
@@ -89,7 +114,7 @@ export async function startArchiver(
       join(folder, "archive"),
       `--encrypt-to=${keygen.stdout.trim()}`,
       `--spool=${join(folder, "spool")}`,
-      // With the default of 5 s, the work for one run would fall into the next, which is the other server's.
+      // With the default of 5 s, the work for one group of slices would fall into the next.
       "--interval=1s",
       `--endpoints=${endpoints.map((endpoint) => `https://${endpoint}`).join(",")}`,
       ...certificates.clientFlags("root"),

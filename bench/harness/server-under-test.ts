@@ -99,14 +99,9 @@ export async function launchPorts(): Promise<Pick<LaunchOptions, "peerPort" | "t
 
 const tlsFile = (name: string): string => join(repositoryRoot, "test/support/fixtures/tls", name);
 export const certificateFile = tlsFile("localhost.cert.pem");
-export const keyFile = tlsFile("localhost.key.pem");
+const keyFile = tlsFile("localhost.key.pem");
 
 const tlsFlags = ["--cert-file", certificateFile, "--key-file", keyFile];
-const securityFlags: Readonly<Record<Security, readonly string[]>> = {
-  plaintext: [],
-  TLS: tlsFlags,
-  "mutual TLS": [...tlsFlags, "--trusted-ca-file", certificateFile, "--client-cert-auth"],
-};
 
 /** Returns the command line of a single-member server. */
 export function commandLine(serverUnderTest: ServerUnderTest, launch: LaunchOptions): string[] {
@@ -132,7 +127,7 @@ export function commandLine(serverUnderTest: ServerUnderTest, launch: LaunchOpti
     peerUrl,
     "--initial-cluster",
     `default=${peerUrl}`,
-    ...securityFlags[launch.security],
+    ...(launch.security === "plaintext" ? [] : tlsFlags),
     ...serverUnderTest.flags,
   ];
   if (serverUnderTest.kind === "etcd")

@@ -1,4 +1,14 @@
-/** Medians, quantiles and ratios of repeated measurements. */
+/** Means, quantiles and ratios of repeated measurements. */
+
+/** The ratio of two servers' means, and the range of the ratios within single repetitions. */
+export interface Ratio {
+  readonly value: number;
+  readonly min: number;
+  readonly max: number;
+}
+
+export const meanOf = (values: readonly number[]): number =>
+  values.reduce((sum, value) => sum + value, 0) / values.length;
 
 /** The median and the range of a set of measurements. */
 export interface Spread {
@@ -18,34 +28,31 @@ export function spreadOf(values: readonly number[]): Spread {
   };
 }
 
+export const medianOf = (values: readonly number[]): number => spreadOf(values).median;
+
 /** Returns the `fraction` quantile (0 to 1) of values sorted in ascending order. */
 export function quantile(sorted: readonly number[], fraction: number): number {
   return sorted[Math.min(sorted.length - 1, Math.floor(fraction * sorted.length))] ?? Number.NaN;
 }
 
-export const medianOf = (values: readonly number[]): number => spreadOf(values).median;
-
 /**
- * Returns the spread of the per-repetition ratios. Each ratio compares two adjacent runs, so noise that
- * slowed both cancels out.
+ * Compares values of which those with the same index were measured at the same time. It divides means, because two
+ * medians can come from repetitions in which the machine had different speeds.
  */
-export function ratioOf<T>(runs: readonly T[], baseRuns: readonly T[], pick: (run: T) => number): Spread {
-  return spreadOf(runs.map((run, index) => pick(run) / baseline(baseRuns[index], pick)));
-}
-
-function baseline<T>(run: T | undefined, pick: (run: T) => number): number {
-  return run === undefined ? Number.NaN : pick(run);
+export function ratioOf(values: readonly number[], baseValues: readonly number[]): Ratio {
+  const ratios = values.map((value, index) => value / (baseValues[index] ?? Number.NaN));
+  return { value: meanOf(values) / meanOf(baseValues), min: Math.min(...ratios), max: Math.max(...ratios) };
 }
 
 /**
  * Returns whether a ratio was above 1 in every repetition, below 1 in every repetition, or neither ("same").
  */
-export function sideOf({ min, max }: Spread): "above" | "below" | "same" {
+export function sideOf({ min, max }: Ratio): "above" | "below" | "same" {
   if (min > 1) return "above";
   return max < 1 ? "below" : "same";
 }
 
-export function spreadText({ median, min, max }: Spread): string {
-  if (min === max) return median.toFixed(2);
-  return `${median.toFixed(2)} (${min.toFixed(2)}..${max.toFixed(2)})`;
+export function ratioText({ value, min, max }: Ratio): string {
+  if (min === max) return value.toFixed(2);
+  return `${value.toFixed(2)} (${min.toFixed(2)}..${max.toFixed(2)})`;
 }

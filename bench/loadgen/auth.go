@@ -41,14 +41,15 @@ func transportOf(s settings) (credentials.TransportCredentials, error) {
 	return credentials.NewTLS(&tls.Config{RootCAs: roots, Certificates: []tls.Certificate{certificate}}), nil
 }
 
-// enableAuth enables authentication and grants certificateUser access to the benchmark's keys, or to all keys. The user is
-// not root, so the server checks the permissions of every request.
-func enableAuth(connection *grpc.ClientConn, allKeys bool) error {
+// enableAuth enables authentication and grants certificateUser access to the benchmark's keys. Unless isRoot is set, the
+// user is not root, so the server checks the permissions of every request.
+func enableAuth(connection *grpc.ClientConn, isRoot bool) error {
 	ctx := context.Background()
 	noPassword := &authpb.UserAddOptions{NoPassword: true}
 	permission := &authpb.Permission{PermType: authpb.Permission_READWRITE, Key: []byte(keyPrefix), RangeEnd: []byte(prefixEnd)}
-	if allKeys {
-		permission.Key, permission.RangeEnd = []byte{0}, []byte{0}
+	role := "bench"
+	if isRoot {
+		role = "root"
 	}
 	for _, step := range []struct {
 		method  string
@@ -60,7 +61,7 @@ func enableAuth(connection *grpc.ClientConn, allKeys bool) error {
 		{"UserAdd", &pb.AuthUserAddRequest{Name: certificateUser, Options: noPassword}},
 		{"RoleAdd", &pb.AuthRoleAddRequest{Name: "bench"}},
 		{"RoleGrantPermission", &pb.AuthRoleGrantPermissionRequest{Name: "bench", Perm: permission}},
-		{"UserGrantRole", &pb.AuthUserGrantRoleRequest{User: certificateUser, Role: "bench"}},
+		{"UserGrantRole", &pb.AuthUserGrantRoleRequest{User: certificateUser, Role: role}},
 		{"AuthEnable", &pb.AuthEnableRequest{}},
 	} {
 		if err := invoke(ctx, connection, "/etcdserverpb.Auth/"+step.method, step.request, discard{}); err != nil {
@@ -68,7 +69,7 @@ func enableAuth(connection *grpc.ClientConn, allKeys bool) error {
 		}
 	}
 	err := invoke(ctx, connection, "/etcdserverpb.Auth/UserList", &pb.AuthUserListRequest{}, discard{})
-	if status.Code(err) != codes.PermissionDenied {
+	if !isRoot && status.Code(err) != codes.PermissionDenied {
 		return fmt.Errorf("expected PermissionDenied for a request that needs the root role, got %v", err)
 	}
 	return nil

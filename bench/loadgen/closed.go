@@ -2,20 +2,30 @@ package main
 
 import (
 	"context"
+	"fmt"
+	"io"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
 )
 
 // makeCallers prepares all clients concurrently, because opening ten thousand streams in sequence would be slow.
+// A single client uses the connections in turn.
 func makeCallers(ctx context.Context, s settings, connections []*grpc.ClientConn, prepare makeCaller) ([]caller, error) {
 	callers := make([]caller, s.clients)
-	err := inParallel(s.clients, len(connections), func(worker int) error {
+	if s.clients == 1 {
+		callers = make([]caller, len(connections))
+	}
+	err := inParallel(len(callers), len(connections), func(worker int) error {
 		var err error
 		callers[worker], err = prepare(ctx, connections[worker%len(connections)], worker)
 		return err
 	})
+	if s.clients == 1 {
+		return []caller{func(serial int) error { return callers[serial%len(callers)](serial) }}, err
+	}
 	return callers, err
 }
 
@@ -42,41 +52,90 @@ func inParallel(count, lanes int, work func(index int) error) error {
 	}
 }
 
-// closedLoop lets each client send its next request when the previous one has completed, after an optional pause. It counts
-// the requests that complete in the measured period. Requiring them to start in it too would penalise a slower server.
-func closedLoop(s settings, connections []*grpc.ClientConn, prepare makeCaller) (result, error) {
-	ctx, cancel := context.WithCancel(context.Background())
-	defer cancel()
+// loop is a set of clients, each of which sends its next request when the previous one has completed.
+type loop struct {
+	s       settings
+	callers []caller
+	// serials and latencies have an element for each client.
+	serials   []int
+	latencies [][]int64
+	measured  period
+	failed    failures
+}
+
+func newLoop(ctx context.Context, s settings, connections []*grpc.ClientConn, prepare makeCaller) (*loop, error) {
 	callers, err := makeCallers(ctx, s, connections, prepare)
-	if err != nil {
-		return result{}, err
-	}
-	var measured period
-	var failed failures
-	latencies := make([][]int64, s.clients)
+	return &loop{s: s, callers: callers, serials: make([]int, s.clients), latencies: make([][]int64, s.clients)}, err
+}
+
+// run sends requests until the duration has passed and requestsMin requests have started, and waits for their responses.
+func (l *loop) run(duration time.Duration, requestsMin int64) {
+	var started atomic.Int64
 	var group sync.WaitGroup
-	for worker, call := range callers {
+	beganCPU, began := ownCPU(), time.Now()
+	for worker, call := range l.callers {
 		group.Go(func() {
-			for serial := 0; !measured.stopped.Load(); serial++ {
+			for started.Add(1) <= requestsMin || time.Since(began) < duration {
 				begin := time.Now()
-				err := call(serial)
-				if measured.stopped.Load() {
-					return
+				if err := call(l.serials[worker]); err != nil {
+					l.failed.add(err)
+				} else {
+					l.latencies[worker] = append(l.latencies[worker], time.Since(begin).Microseconds())
 				}
-				if err != nil {
-					failed.add(err)
-				} else if measured.measuring.Load() {
-					latencies[worker] = append(latencies[worker], time.Since(begin).Microseconds())
-				}
-				time.Sleep(seconds(s.pause))
+				l.serials[worker]++
+				time.Sleep(seconds(l.s.pause))
 			}
 		})
 	}
-	time.Sleep(seconds(s.warmup))
-	measured.begin()
-	time.Sleep(seconds(s.seconds))
-	measured.end()
-	cancel()
 	group.Wait()
-	return failed.addTo(measured.result(s, latencies)), nil
+	l.measured.elapsed += time.Since(began)
+	l.measured.ownCPU += ownCPU() - beganCPU
+}
+
+// takeResult returns the result of the runs since the last call. Errors count from the start, so that none is discarded.
+func (l *loop) takeResult() result {
+	r := l.failed.addTo(l.measured.result(l.s, l.latencies))
+	l.measured.elapsed, l.measured.ownCPU = 0, 0
+	clear(l.latencies)
+	return r
+}
+
+// closedLoop measures one uninterrupted run.
+func closedLoop(s settings, connections []*grpc.ClientConn, prepare makeCaller) (result, error) {
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	l, err := newLoop(ctx, s, connections, prepare)
+	if err != nil {
+		return result{}, err
+	}
+	defer time.AfterFunc(seconds(s.warmup+s.seconds)+overdueTime, cancel).Stop()
+	l.run(seconds(s.warmup), 0)
+	l.takeResult()
+	fmt.Println("begin")
+	l.run(seconds(s.seconds), 0)
+	fmt.Println("end")
+	return l.takeResult(), nil
+}
+
+// serveSlices keeps the connections open and runs one slice of load for each line "SECONDS REQUESTS" on stdin, so that
+// the parent process can alternate between servers. It prints "done" after a slice. The line "0 0" asks for the result.
+func serveSlices(s settings, connections []*grpc.ClientConn, prepare makeCaller) error {
+	l, err := newLoop(context.Background(), s, connections, prepare)
+	for err == nil {
+		var duration float64
+		var requestsMin int64
+		if _, err = fmt.Scanln(&duration, &requestsMin); err != nil {
+			break
+		}
+		if duration == 0 && requestsMin == 0 {
+			err = report(l.takeResult(), nil)
+		} else {
+			l.run(seconds(duration), requestsMin)
+			fmt.Println("done")
+		}
+	}
+	if err == io.EOF {
+		return nil
+	}
+	return err
 }

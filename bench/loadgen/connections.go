@@ -25,8 +25,8 @@ func dial(s settings) ([]*grpc.ClientConn, error) {
 	if count == 0 {
 		count = min(defaultConnectionsMax, (callers+callersPerConnection-1)/callersPerConnection)
 	}
-	// Endpoints are used round-robin. Each one gets a connection if there are enough callers.
-	count = max(count, min(callers, len(endpoints)))
+	// Endpoints are used round-robin. Each one gets a connection.
+	count = max(count, len(endpoints))
 	transport, err := transportOf(s)
 	if err != nil {
 		return nil, err

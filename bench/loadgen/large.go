@@ -35,39 +35,29 @@ func compact(ctx context.Context, connection *grpc.ClientConn, isPhysical bool) 
 	return invoke(ctx, connection, compactMethod, &pb.CompactionRequest{Revision: current.revision, Physical: isPhysical}, discard{})
 }
 
-// putAndCompact runs puts in a closed loop and compacts after every bytesPerCompaction bytes. Without compaction, large
-// values would fill the storage quota within seconds.
-func putAndCompact(s settings, connections []*grpc.ClientConn) (result, error) {
-	s.workload = "put"
-	prepare, err := workload(s)
-	if err != nil {
-		return result{}, err
-	}
-	due := make(chan struct{}, 1)
-	compacted := make(chan error)
+// compacting makes the callers of puts start a compaction after every bytesPerCompaction bytes. Without compaction, large
+// values would fill the storage quota within seconds. The next put reports a compaction that has failed.
+func compacting(s settings, prepare makeCaller) makeCaller {
+	var puts atomic.Int64
+	var failure atomic.Pointer[error]
+	due := make(chan *grpc.ClientConn, 1)
 	go func() {
-		var err error
-		for range due {
-			if err == nil {
-				err = compact(context.Background(), connections[0], false)
+		for connection := range due {
+			if err := compact(context.Background(), connection, false); err != nil {
+				failure.Store(&err)
 			}
 		}
-		compacted <- err
 	}()
-	var puts atomic.Int64
-	r, err := closedLoop(s, connections, func(ctx context.Context, connection *grpc.ClientConn, worker int) (caller, error) {
+	return func(ctx context.Context, connection *grpc.ClientConn, worker int) (caller, error) {
 		put, err := prepare(ctx, connection, worker)
 		return func(serial int) error {
-			err := put(serial)
-			if err == nil && puts.Add(1)%int64(bytesPerCompaction/s.valueSize) == 0 {
-				due <- struct{}{}
+			if err := failure.Swap(nil); err != nil {
+				return *err
 			}
-			return err
+			if puts.Add(1)%int64(bytesPerCompaction/s.valueSize) == 0 {
+				due <- connection
+			}
+			return put(serial)
 		}, err
-	})
-	close(due)
-	if err == nil {
-		err = <-compacted
 	}
-	return r, err
 }

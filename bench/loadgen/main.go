@@ -22,7 +22,9 @@ type settings struct {
 	ca          string
 	cert        string
 	key         string
-	allKeys     bool
+	isRoot      bool
+	isSliced    bool
+	delay       float64
 	gateway     string
 	workload    string
 	clients     int
@@ -42,7 +44,9 @@ func main() {
 	flag.StringVar(&s.ca, "cacert", "", "PEM file of the certificate to trust; enables TLS")
 	flag.StringVar(&s.cert, "cert", "", "PEM file of the client certificate; enables mutual TLS")
 	flag.StringVar(&s.key, "key", "", "PEM file of the key of --cert")
-	flag.BoolVar(&s.allKeys, "all-keys", false, "makes enable-auth permit all keys instead of one prefix")
+	flag.BoolVar(&s.isRoot, "root", false, "makes enable-auth grant the root role instead of access to one prefix")
+	flag.BoolVar(&s.isSliced, "slices", false, "runs a closed loop in the slices that stdin asks for; see serveSlices")
+	flag.Float64Var(&s.delay, "delay", 0, "seconds by which to delay traffic; runs a relay to --endpoint instead of a workload")
 	flag.StringVar(&s.gateway, "gateway", "", "URL of the JSON gateway")
 	flag.StringVar(&s.workload, "workload", "put", "a name from run in main.go or from workload in workloads.go")
 	flag.IntVar(&s.clients, "clients", 100, "concurrent clients, each with at most one request in flight")
@@ -68,6 +72,9 @@ func run(s settings) error {
 	if keyDigits < 1 || keyDigits > keyDigitsMax {
 		return fmt.Errorf("--key-digits must be between 1 and %d", keyDigitsMax)
 	}
+	if s.delay > 0 {
+		return runRelay(s.endpoint, seconds(s.delay))
+	}
 	connections, err := dial(s)
 	if err != nil {
 		return err
@@ -81,13 +88,11 @@ func run(s settings) error {
 	case "preload":
 		return preload(s, connections)
 	case "enable-auth":
-		return enableAuth(connections[0], s.allKeys)
+		return enableAuth(connections[0], s.isRoot)
 	case "watch":
 		return report(watchFanOut(s, connections))
 	case "kubernetes":
 		return report(kubernetes(s, connections))
-	case "put-compacting":
-		return report(putAndCompact(s, connections))
 	case "put-rounds":
 		return report(putRounds(s, connections))
 	case "delete-prefix":
@@ -100,6 +105,9 @@ func run(s settings) error {
 	prepare, err := workload(s)
 	if err != nil {
 		return err
+	}
+	if s.isSliced {
+		return serveSlices(s, connections, prepare)
 	}
 	if s.rate > 0 {
 		return report(openLoop(s, connections, prepare))

@@ -32,6 +32,10 @@ func workload(s settings) (makeCaller, error) {
 	switch s.workload {
 	case "put":
 		return unary("/etcdserverpb.KV/Put", &pb.PutRequest{Key: key, Value: value}, 1, one, occurrences{})
+	case "put-compacting":
+		s.workload = "put"
+		prepare, err := workload(s)
+		return compacting(s, prepare), err
 	case "txn":
 		return unary("/etcdserverpb.KV/Txn", compareAndPut(key, value), 1, one, occurrences{field: 3, count: 2})
 	case "range", "range-serializable":

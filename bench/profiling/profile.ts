@@ -13,9 +13,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { checkBuild } from "../../test/support/harness/build.ts";
-import { type ComparisonSettings, deployFor, loadOf } from "../harness/comparison.ts";
+import { deployFor, type LoadSettings, loadOf } from "../harness/comparison.ts";
 import { LoadGenerator, type Measurement, withoutProbe } from "../harness/generator.ts";
-import { type WorkloadName, workloadNames, workloads } from "../harness/plan.ts";
+import { defaultMembersOf, type WorkloadName, workloadNames, workloads } from "../harness/plan.ts";
 import { metaStore } from "../harness/server-under-test.ts";
 import { formatNumber, markdownTable } from "../report/table.ts";
 import { type Frame, readProfile, selfTimes } from "./cpu-profile.ts";
@@ -43,10 +43,9 @@ const { values: flags, positionals } = parseArgs({
 });
 
 function workloadOf(name: string | undefined): WorkloadName {
-  const workload = workloadNames.find((known) => known === name && known !== "put-paced");
+  const workload = workloadNames.find((known) => known === name);
   if (workload !== undefined) return workload;
-  const known = workloadNames.filter((each) => each !== "put-paced");
-  throw new Error(`specify a workload to profile: npm run bench -- profile ${known.join(" | ")}`);
+  throw new Error(`specify a workload to profile: npm run bench -- profile ${workloadNames.join(" | ")}`);
 }
 
 /** Runs the workload. The paths of the CPU profiles are in the result's `runtimeStats`. */
@@ -55,8 +54,8 @@ async function run(workload: WorkloadName, folder: string): Promise<Measurement>
     engine: flags.storage === "rocksdb" ? "rocksdb" : "memory",
   });
   const generator = new LoadGenerator(folder);
-  const point = { workload, clients, members: Number(flags.members ?? workloads[workload].members ?? 1) };
-  const settings: ComparisonSettings = {
+  const point = { workload, clients, members: Number(flags.members ?? defaultMembersOf(workload)) };
+  const settings: LoadSettings = {
     generator,
     folder: join(folder, "server"),
     to: "all",
@@ -64,8 +63,6 @@ async function run(workload: WorkloadName, folder: string): Promise<Measurement>
     isProfiled: true,
     seconds: Number(flags.seconds),
     keys: Number(flags.keys),
-    repeat: 1,
-    rate: undefined,
   };
   const deployment = await deployFor(server, point, settings);
   try {

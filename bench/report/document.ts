@@ -1,18 +1,24 @@
 /** Generates the text of docs/reports/benchmarks.md from the results of one run. */
 
+import { isProduction } from "../harness/plan.ts";
 import { QUOTA_FLAGS } from "../harness/server-under-test.ts";
 import { workloadTable } from "./report.ts";
-import type { Run } from "./results.ts";
+import type { Conditions, Run } from "./results.ts";
 import { etcdRowsOf, type Row } from "./rows.ts";
 import { conditionLines, lossLines } from "./summary.ts";
 
-const method = `## Method
+const methodOf = ({ warmUpSeconds, groups, repeat, seconds }: Conditions): string => `## Method
 
 \`npm run bench -- --write\` generates this file from the [raw results](benchmarks.jsonl) of one run. [bench/README.md](../../bench/README.md) has the details.
 
-- The servers take turns. A **ratio** divides the two medians to its left. The range of the single repetitions is in parentheses.
-- **CPU** is user and system time per request. **Memory** is the resident size after a run, and grows with the number of completed writes.
-  Both are summed over the members.
+- Each new server gets ${warmUpSeconds} s of load as a warm-up, except in the rows about a new cluster and in the last two tables.
+- The servers then take turns in slices of about 100 ms, in random order, on connections that stay open. A row has ${groups} groups of slices,
+  with ${seconds} s per server in each. Work that cannot be sliced has ${repeat} alternating runs instead: etcd's generator, the Kubernetes mix,
+  watches, large puts and long operations.
+- Values are means over the groups or runs. A **ratio** divides the two values to its left, and its range over the groups or runs is in
+  parentheses. The range does not include the difference between two starts of the same server, which can reach 10 %.
+- **CPU** is user and system time per request, summed over the members. It includes the time between a server's slices.
+  **Memory** is the resident size of the largest member, and grows with the number of completed writes.
 - Unless stated otherwise, a row uses one member, MetaStore's default memory engine, gRPC without TLS, linearizable reads, and 10,000 keys with
   256-byte values. Both servers sync their log before they acknowledge a write.
 - Outside the production cluster, both servers get \`${QUOTA_FLAGS.join(" ")}\`, and MetaStore runs with a probe that samples its event loop
@@ -23,12 +29,31 @@ const sections: Readonly<Record<Row["section"], readonly [title: string, descrip
   production: [
     "The production cluster",
     `Three members with the memory engine, mutual TLS for clients and peers, and authentication by certificate as a user without the root role.
-MetaStore also runs its archiver, which encrypts to a directory every second. etcd has no archiver. There are 10,000 keys with 256-byte values, and gets
-are linearizable. Each client has one request in flight. A single client sends to the leader, and more clients are spread over all members.
-Up to 20 clients share a connection, except in the rows of 1,000 connections. Connecting and the first requests are not measured.
+Each member of both servers runs in a cgroup with the Helm chart's memory limit. MetaStore has its change log on, as by default, and runs
+its archiver, which encrypts to a directory every second. etcd has neither. There are 10,000 keys with 256-byte values, and gets are linearizable.
 
-CPU is per request and summed over the members, without the archiver. Peak memory is that of the largest member since its start, so it includes
-the warm-up and the rows above. The archiver's memory is not counted. Nothing compacts, so the server that completes more puts stores more history.`,
+Each client has one request in flight. Clients are spread over all members, and a single client sends to each member in turn. Up to 20 clients
+share a connection, except in the rows of 1,000 connections. Connecting is not measured. CPU and memory exclude the archiver. Peak memory
+includes the warm-up and the rows above. Nothing compacts, so the server that completes more puts stores more history.`,
+  ],
+  zones: [
+    "With 1 ms between the members",
+    `The production cluster, with a relay that delays traffic between the members by 1 ms in each direction, as between availability zones. A round
+trip therefore takes 2 ms. The client sends to one follower, without delay. The relay measures the one-way delay that it achieves when it starts.`,
+  ],
+  footprint: [
+    "Memory after 100,000 puts",
+    "A new production cluster receives exactly 100,000 puts of 256 bytes to 10,000 keys, without compaction. Memory is read immediately afterwards.",
+  ],
+  cold: [
+    "A cold cluster",
+    `The first 500 gets, and then the first 500 puts, on a new production cluster that has only loaded its keys. Node has not yet optimized
+MetaStore's code.`,
+  ],
+  "etcd-tool": [
+    "With etcd's load generator",
+    `etcd's \`tools/benchmark\` reads one key from the warm production cluster. It needs more CPU time than our generator, and its figures include
+connecting. The row of 1,000 connections therefore mostly measures TLS handshakes, which cost MetaStore more than etcd.`,
   ],
   kubernetes: [
     "Kubernetes mix",
@@ -38,21 +63,20 @@ of rounds. Throughput and latency are those of the updates, and CPU is that of t
   ],
   small: [
     "Small values",
-    `A txn compares, puts and gets one key. The fixed rate is half of etcd's throughput, and its latency counts from the scheduled send time.
-All watchers watch one key, and each delivered event counts as a request. With mutual TLS, the client's certificate also authenticates it, and
-handshakes are not measured. The JSON gateway uses persistent HTTP/1.1 connections.`,
+    `All watchers watch one key, and each delivered event counts as a request. The JSON gateway uses persistent HTTP/1.1 connections.`,
   ],
   large: ["Large values", "50 MB of incompressible values. The put workloads compact after every 64 MiB."],
   during: [
     "Small reads during long operations",
     `A client sends 1,000 gets per second while another lists all 100,000 keys in one request, downloads a backup, or compacts away 30,000
 old versions. The latencies are those of the gets. Time and CPU are per long operation, and CPU includes the gets. A
-short compaction overlaps few gets, so its p99 is close to the maximum.`,
+short compaction overlaps few gets, so its p99 is close to the maximum.
+
+On RocksDB, a compaction is slow by design. It pauses nine times as long as it works, to leave the time to requests.`,
   ],
   bulk: [
     "Operations on many keys",
-    `The scan reads 30,000 keys with 80-byte values in serializable pages of 1,024, with a \`max_mod_revision\` that every key passes. The delete
-removes 50,000 keys with 16-byte values in one request. Its CPU time includes the following second, because a server may defer work.`,
+    "The delete removes 50,000 keys with 16-byte values in one request. Its CPU time includes the following second, because a server may defer work.",
   ],
   store: [
     "Loading, startup and memory",
@@ -75,9 +99,9 @@ export function reportOf(run: Run): string {
     "# Benchmarks",
     "",
     ...conditionLines(run),
-    ...sectionLines(rows.filter(({ section }) => section === "production")),
+    ...sectionLines(rows.filter(({ section }) => isProduction(section))),
     ...lossLines(run),
-    method,
-    ...sectionLines(rows.filter(({ section }) => section !== "production")),
+    methodOf(run.conditions),
+    ...sectionLines(rows.filter(({ section }) => !isProduction(section))),
   ].join("\n");
 }

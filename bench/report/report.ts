@@ -4,7 +4,7 @@ import type { Result } from "../harness/comparison.ts";
 import type { Measurement } from "../harness/generator.ts";
 import { titleOf } from "../harness/plan.ts";
 import type { RuntimeStats } from "../harness/probe-client.ts";
-import { medianOf, sideOf, spreadText } from "../harness/statistics.ts";
+import { meanOf, ratioText, sideOf } from "../harness/statistics.ts";
 import { type Measure, type MeasureName, measureOf, pairText, type Row } from "./rows.ts";
 import { formatNumber, markdownTable } from "./table.ts";
 
@@ -31,42 +31,42 @@ function measureColumn(head: string, name: MeasureName, text: (measure: Measure)
   ];
 }
 
-/** Returns the column with both servers' medians of a measure. */
+/** Returns the column with both servers' means of a measure. */
 function valueColumn(rows: readonly Row[], name: MeasureName): Column {
   const unit = rows.map((row) => measureOf(row, name)).find((each) => each !== undefined)?.unit;
   return measureColumn(name === "throughput" ? "ops/s" : `${name} ${unit}`, name, pairText);
 }
 
 const ratioColumn = (name: MeasureName): Column =>
-  measureColumn("ratio", name, ({ ratio }) => (Number.isNaN(ratio.median) ? "-" : spreadText(ratio)));
+  measureColumn("ratio", name, ({ ratio }) => (Number.isNaN(ratio.value) ? "-" : ratioText(ratio)));
 
-const archiverColumn: Column = [
-  "archiver CPU µs",
-  ({ workload }) => {
-    const values = workload?.runs.flatMap((run) => run.archiverCpuUs ?? []);
-    return values?.length ? formatNumber(medianOf(values)) : undefined;
-  },
-];
-
-/** Returns the results of the rows. Rows of different kinds get separate tables, because their measures differ. */
-export function workloadTable(rows: readonly Row[]): string[] {
-  const table = (part: readonly Row[], withRatio: MeasureName, others: MeasureName[]): string[] =>
-    tableOf(part, [
-      valueColumn(part, withRatio),
-      ratioColumn(withRatio),
-      ...others.map((name) => valueColumn(part, name)),
-      archiverColumn,
-    ]);
-  const during = rows.filter(({ section }) => section === "during");
-  const bulk = rows.filter(({ section }) => section === "bulk");
-  const store = rows.filter(({ section }) => section === "store");
-  const requests = rows.filter((row) => ![...during, ...bulk, ...store].includes(row));
+/** Returns a column with the mean of a value that only some of the subject's runs have. */
+function ownColumn(
+  head: string,
+  section: Row["section"],
+  pick: (run: Measurement) => number | undefined,
+): Column {
   return [
-    ...table(requests, "throughput", ["p50", "p99", "CPU", "memory", "peak memory"]),
-    ...table(during, "p99", ["p50", "time", "CPU", "memory"]),
-    ...table(bulk, "time", ["CPU", "memory"]),
-    ...table(store, "time", ["memory"]),
+    head,
+    (row) => {
+      const values = row.workload?.runs.flatMap((run) => pick(run) ?? []);
+      return row.section === section && values?.length ? formatNumber(meanOf(values)) : undefined;
+    },
   ];
+}
+
+/** Returns the results of the rows. Each section gets its own table, because their measures differ. */
+export function workloadTable(rows: readonly Row[]): string[] {
+  return [...new Set(rows.map(({ section }) => section))].flatMap((section) => {
+    const part = rows.filter((row) => row.section === section);
+    return tableOf(part, [
+      ...part[0]!.measures.flatMap(({ name }, index) =>
+        index === 0 ? [valueColumn(part, name), ratioColumn(name)] : [valueColumn(part, name)],
+      ),
+      ownColumn("archiver CPU µs", "production", (run) => run.archiverCpuUs),
+      ownColumn("achieved delay µs", "zones", (run) => run.peerDelayUs),
+    ]);
+  });
 }
 
 /** Returns the ratio of each measure in a comparison of two revisions, and whether it changed in all repetitions. */
@@ -76,7 +76,7 @@ export function revisionTable(rows: readonly Row[]): string[] {
   return tableOf(
     rows,
     names.map((name) =>
-      measureColumn(name, name, ({ ratio }) => `${spreadText(ratio)}: ${labels[sideOf(ratio)]}`),
+      measureColumn(name, name, ({ ratio }) => `${ratioText(ratio)}: ${labels[sideOf(ratio)]}`),
     ),
   );
 }
@@ -96,19 +96,19 @@ export function runtimeTable(rows: readonly Row[]): string[] {
   ];
   const max = (values: number[]): number => Math.max(...values);
   return tableOf(rows, [
-    column("main thread µs", medianOf, (stats, run) => (stats.mainThreadMs * 1_000) / run.count),
+    column("main thread µs", meanOf, (stats, run) => (stats.mainThreadMs * 1_000) / run.count),
     column("max lag ms", max, (stats) => stats.lagMaxMs),
-    column("GC %", medianOf, (stats, run) => stats.gcMs / (10 * run.seconds)),
+    column("GC %", meanOf, (stats, run) => stats.gcMs / (10 * run.seconds)),
     column("max GC ms", max, (stats) => stats.gcMaxMs),
-    column("generator µs", medianOf, (_, run) => run.generatorCpuUs),
+    column("generator µs", meanOf, (_, run) => run.generatorCpuUs),
   ]);
 }
 
-/** Returns a line with each server's median throughput and CPU time per request. */
+/** Returns a line with each server's mean throughput and CPU time per request. */
 export function progressLine({ point, runs }: Result): string {
   const parts = Object.entries(runs).map(([title, own]) => {
-    const median = (pick: (run: Measurement) => number): string => formatNumber(medianOf(own.map(pick)));
-    return `${title} ${median((run) => run.perSecond)}/s, ${median((run) => run.cpuUs)} µs`;
+    const mean = (pick: (run: Measurement) => number): string => formatNumber(meanOf(own.map(pick)));
+    return `${title} ${mean((run) => run.perSecond)}/s, ${mean((run) => run.cpuUs)} µs`;
   });
   return `[${Math.round(process.uptime())} s] ${titleOf(point)}: ${parts.join("; ")}`;
 }

@@ -7,6 +7,7 @@ import { isDeepStrictEqual } from "node:util";
 import { repositoryRoot, versionOf } from "../../test/support/harness/index.ts";
 import type { ComparisonSettings, Result } from "../harness/comparison.ts";
 import { titleOf } from "../harness/plan.ts";
+import { chartMemoryLimitBytes } from "../harness/production.ts";
 import type { StoreResult } from "../harness/store.ts";
 
 /** The circumstances and the plan of a run. */
@@ -18,6 +19,10 @@ export interface Conditions {
   readonly versions: string;
   readonly seconds: number;
   readonly repeat: number;
+  readonly groups: number;
+  readonly warmUpSeconds: number;
+  /** The memory limit of each member of the production cluster. */
+  readonly memoryLimitMib: number;
   /** Titles of all planned outcomes, in the order of the report. */
   readonly planned: readonly string[];
 }
@@ -40,7 +45,7 @@ const outputOf = (command: string, ...args: string[]): string =>
   spawnSync(command, args, { cwd: repositoryRoot, encoding: "utf8" }).stdout?.trim() ?? "";
 
 export function conditionsOf(
-  { seconds, repeat, generator, folder }: ComparisonSettings,
+  { seconds, repeat, groups, warmUpSeconds, generator, folder }: ComparisonSettings,
   etcdProgram: string | undefined,
   planned: readonly string[],
 ): Conditions {
@@ -57,6 +62,9 @@ export function conditionsOf(
     versions: [...etcd, `Node ${process.version}`, generator.title].join(", "),
     seconds,
     repeat,
+    groups,
+    warmUpSeconds,
+    memoryLimitMib: chartMemoryLimitBytes() / 2 ** 20,
     planned,
   };
 }

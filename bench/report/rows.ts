@@ -4,7 +4,7 @@ import type { Result } from "../harness/comparison.ts";
 import type { Measurement } from "../harness/generator.ts";
 import { isLongOperation, type Section, titleOf, workloads } from "../harness/plan.ts";
 import { serverTitles } from "../harness/server-under-test.ts";
-import { medianOf, ratioOf, type Spread } from "../harness/statistics.ts";
+import { meanOf, type Ratio, ratioOf } from "../harness/statistics.ts";
 import type { StoreCost, StoreResult } from "../harness/store.ts";
 import { type Outcome, type Run, titleOfOutcome, titleOfStore } from "./results.ts";
 import { formatNumber } from "./table.ts";
@@ -24,16 +24,31 @@ const etcdPairings: readonly Pairing[] = [
 
 export type MeasureName = "throughput" | "CPU" | "p50" | "p99" | "time" | "memory" | "peak memory";
 
+const ofRequests = ["throughput", "p50", "p99", "CPU"] as const;
+
+/** The measures of each section. A table shows the ratio of the first one. */
+const measureNames: Readonly<Record<Section, readonly MeasureName[]>> = {
+  production: [...ofRequests, "peak memory"],
+  zones: ["p50", "p99"],
+  footprint: ["memory", "peak memory"],
+  cold: ["p50", "p99"],
+  "etcd-tool": ofRequests,
+  kubernetes: [...ofRequests, "memory"],
+  small: [...ofRequests, "memory"],
+  large: [...ofRequests, "memory"],
+  during: ["p99", "p50", "time", "CPU", "memory"],
+  bulk: ["time", "CPU", "memory"],
+};
+
 /** One quantity, measured on both servers of a pairing. Only for throughput is a higher value better. */
 export interface Measure {
   readonly name: MeasureName;
   readonly unit: string;
-  /** The subject's median. */
+  /** The subject's mean. */
   readonly own: number;
-  /** The baseline's median, or NaN if the baseline did not run. */
+  /** The baseline's mean, or NaN if the baseline did not run. */
   readonly base: number;
-  /** `own` divided by `base`, and the range of the ratios within single repetitions. */
-  readonly ratio: Spread;
+  readonly ratio: Ratio;
 }
 
 export interface Row {
@@ -53,9 +68,9 @@ export const measureOf = (row: Row, name: MeasureName): Measure | undefined =>
 
 /** Returns how many times better the subject is than the baseline. A value below 1 is a loss. */
 export const advantageOf = ({ name, ratio }: Measure): number =>
-  name === "throughput" ? ratio.median : 1 / ratio.median;
+  name === "throughput" ? ratio.value : 1 / ratio.value;
 
-/** Returns both medians, as in "120 / 310". */
+/** Returns both means, as in "120 / 310". */
 export const pairText = ({ own, base }: Measure): string =>
   Number.isNaN(base) ? formatNumber(own) : `${formatNumber(own)} / ${formatNumber(base)}`;
 
@@ -79,30 +94,27 @@ export function rowsOf(outcomes: readonly Outcome[], pairings: readonly Pairing[
 
 function measurer<T>(runs: readonly T[], baseRuns: readonly T[]) {
   return (name: MeasureName, unit: string, pick: (run: T) => number): Measure => {
-    const own = medianOf(runs.map(pick));
-    const base = medianOf(baseRuns.map(pick));
-    // The median of the repetitions' ratios could show a win next to two medians that show a loss.
-    return { name, unit, own, base, ratio: { ...ratioOf(runs, baseRuns, pick), median: own / base } };
+    const [own, base] = [runs.map(pick), baseRuns.map(pick)];
+    return { name, unit, own: meanOf(own), base: meanOf(base), ratio: ratioOf(own, base) };
   };
 }
 
-function workloadRows({ point, runs: all }: Result, pairing: Pairing): Row[] {
-  const [runs, baseRuns = []] = [all[pairing.subject], all[pairing.base]];
+function workloadRows({ point, runs: byServer }: Result, pairing: Pairing): Row[] {
+  const [runs, baseRuns = []] = [byServer[pairing.subject], byServer[pairing.base]];
   if (runs === undefined) return [];
   const { section } = workloads[point.workload];
   const measure = measurer(runs, baseRuns);
   const isLong = isLongOperation(section);
-  const measures = [
-    // At a fixed rate, both servers have the same throughput by design.
-    !isLong && point.workload !== "put-paced" && measure("throughput", "ops/s", (run) => run.perSecond),
-    isLong && measure("time", "ms", (run) => 1_000 / run.perSecond),
-    isLong ? measure("CPU", "ms", (run) => run.cpuUs / 1_000) : measure("CPU", "µs", (run) => run.cpuUs),
-    section !== "bulk" && measure("p50", "ms", (run) => run.p50Us / 1_000),
-    section !== "bulk" && measure("p99", "ms", (run) => run.p99Us / 1_000),
-    section === "production"
-      ? measure("peak memory", "MiB", (run) => (run.residentBytesMax ?? Number.NaN) / 2 ** 20)
-      : measure("memory", "MiB", (run) => run.residentBytes / 2 ** 20),
-  ].filter((each) => each !== false);
+  const all: Record<MeasureName, Measure> = {
+    throughput: measure("throughput", "ops/s", (run) => run.perSecond),
+    time: measure("time", "ms", (run) => 1_000 / run.perSecond),
+    CPU: isLong ? measure("CPU", "ms", (run) => run.cpuUs / 1_000) : measure("CPU", "µs", (run) => run.cpuUs),
+    p50: measure("p50", "ms", (run) => run.p50Us / 1_000),
+    p99: measure("p99", "ms", (run) => run.p99Us / 1_000),
+    memory: measure("memory", "MiB", (run) => run.residentBytes / 2 ** 20),
+    "peak memory": measure("peak memory", "MiB", (run) => (run.residentBytesMax ?? Number.NaN) / 2 ** 20),
+  };
+  const measures = measureNames[section].map((name) => all[name]);
   return [{ title: titleOf(point), section, pairing, measures, workload: { runs, baseRuns } }];
 }
 

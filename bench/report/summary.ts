@@ -4,8 +4,9 @@ import { serverTitles } from "../harness/server-under-test.ts";
 import { sideOf } from "../harness/statistics.ts";
 import { type Run, titleOfOutcome } from "./results.ts";
 import { advantageOf, etcdRowsOf, type Measure, pairText, type Row } from "./rows.ts";
+import { formatNumber } from "./table.ts";
 
-/** Returns the measures on which the row's median is worse than the baseline's, by any margin. */
+/** Returns the measures on which the row's mean is worse than the baseline's, by any margin. */
 const lossesOf = (row: Row): Measure[] => row.measures.filter((measure) => advantageOf(measure) < 1);
 
 const nameOf = ({ title, pairing }: Row): string =>
@@ -13,14 +14,14 @@ const nameOf = ({ title, pairing }: Row): string =>
 
 /** Returns the circumstances of the run, and warnings about missing rows and failed requests. */
 export function conditionLines(run: Run): string[] {
-  const { date, commit, cores, machine, versions, repeat, seconds } = run.conditions;
+  const { date, commit, cores, machine, versions, memoryLimitMib } = run.conditions;
   return [
     `Measured on ${date} at commit ${commit}, with ${versions}.`,
     `All servers and the load generator shared one host with ${cores} cores (${machine}).`,
-    `Values are medians of ${repeat} × ${seconds} s. Each pair of numbers is **MetaStore / etcd**.`,
+    `Each member of the production cluster had the Helm chart's memory limit of ${formatNumber(memoryLimitMib)} MiB. Each pair of numbers is **MetaStore / etcd**.`,
     "",
     "Sharing cores favours the server that uses less CPU per request. MetaStore does most of its work on one thread, whereas etcd can use",
-    "every core. These results therefore do not predict those of larger hosts, or of members with a network between them.",
+    "every core. These results therefore do not predict those of larger hosts, or of members on separate hosts.",
     "",
     ...warningLines(run),
   ];
@@ -30,13 +31,12 @@ export function conditionLines(run: Run): string[] {
 export function lossLines(run: Run): string[] {
   const rows = etcdRowsOf(run);
   const losing = rows.filter((row) => lossesOf(row).length > 0);
-  const memoryOnly = losing.filter((row) => lossesOf(row).every(({ name }) => name === "memory"));
-  const slower = losing.filter((row) => lossesOf(row).some(({ unit }) => unit !== "MiB"));
+  const memoryOnly = losing.filter((row) => lossesOf(row).every(({ unit }) => unit === "MiB"));
   const others = losing.filter((row) => !memoryOnly.includes(row));
   return [
     "## Where MetaStore loses",
     "",
-    `MetaStore is worse than etcd on at least one measure in ${losing.length} of the ${rows.length} rows of this report, and in ${slower.length} of them on a measure other than memory.`,
+    `MetaStore is worse than etcd on at least one measure in ${losing.length} of the ${rows.length} rows of this report, and in ${others.length} of them on a measure other than memory.`,
     "All of them are listed here, however small the margin. A dagger (†) marks a loss that did not occur in every repetition.",
     "",
     ...others.map((row) => `- **${nameOf(row)}**: ${lossesOf(row).map(lossText).join(", ")}`),

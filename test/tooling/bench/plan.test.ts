@@ -1,32 +1,34 @@
 import assert from "node:assert/strict";
-import { planOf, titleOf } from "../../../bench/harness/plan.ts";
+import { readFlags } from "../../../bench/harness/flags.ts";
+import { groupsOf, planOf, titleOf } from "../../../bench/harness/plan.ts";
 
 describe("The benchmark's selection of workloads", () => {
   const all = { only: undefined, clients: undefined, members: undefined, isTls: false };
 
-  it("includes put workloads on a three-member cluster by default, but not if the flags select other workloads or another cluster size", () => {
-    const onThree = (plan: readonly { readonly members: number }[]): number =>
-      plan.filter(({ members }) => members === 3).length;
-    assert.equal(onThree(planOf(all).filter(({ workload }) => workload === "put")), 2);
-    assert.equal(onThree(planOf({ ...all, only: ["range"] })), 0);
-    assert.equal(onThree(planOf({ ...all, only: ["put"], members: 1 })), 0);
-    assert.equal(onThree(planOf({ ...all, only: ["range", "txn"], members: 3 })), 2);
-  });
-
-  it("begins with the production cluster", () => {
-    const first = planOf(all).slice(0, 8);
+  it("measures the cold rows first, on the production cluster that the warm rows then use", () => {
+    const first = groupsOf(planOf(all))[0]!;
     const loads = ["1 client", "10 clients", "100 clients", "1,000 connections"];
-    assert.deepEqual(
-      first.map(titleOf),
-      ["get", "put"].flatMap((request) => loads.map((load) => `${request}, production, ${load}`)),
-    );
+    assert.deepEqual(first.slice(0, 10).map(titleOf), [
+      "get, cold, 1 client",
+      "put, cold, 1 client",
+      ...["get", "put"].flatMap((request) => loads.map((load) => `${request}, production, ${load}`)),
+    ]);
     assert.ok(first.every((point) => point.members === 3));
   });
 
-  it("omits the mutual TLS and gateway workloads if --members or --tls is set", () => {
+  it("measures the memory after 100,000 puts on a cluster that serves no other row", () => {
+    const group = groupsOf(planOf(all)).find((each) => each.some(({ workload }) => workload === "footprint"));
+    assert.deepEqual(group, [{ workload: "footprint", clients: 100, members: 3 }]);
+  });
+
+  it("warms up for 20 s unless --quick is set", () => {
+    assert.deepEqual([readFlags([]).warmUpSeconds, readFlags(["--quick"]).warmUpSeconds], [20, 1]);
+  });
+
+  it("omits the gateway workload if --members or --tls is set", () => {
     const countOf = (changes: object): number =>
-      planOf({ ...all, ...changes }).filter(({ workload }) => /^(mtls|gateway)-/.test(workload)).length;
-    assert.deepEqual([{}, { members: 3 }, { members: 1, isTls: true }].map(countOf), [4, 0, 0]);
+      planOf({ ...all, ...changes }).filter(({ workload }) => workload.startsWith("gateway-")).length;
+    assert.deepEqual([{}, { members: 3 }, { members: 1, isTls: true }].map(countOf), [1, 0, 0]);
   });
 
   it("uses the client count from --clients for the put and watch workloads", () => {
@@ -41,6 +43,6 @@ describe("The benchmark's selection of workloads", () => {
   });
 
   it("rejects an unknown workload name", () => {
-    assert.throws(() => planOf({ ...all, only: ["put", "puts"] }), /accepts .*kubernetes, put, .*; got puts/);
+    assert.throws(() => planOf({ ...all, only: ["put", "puts"] }), /accepts .*kubernetes, .*; got puts/);
   });
 });

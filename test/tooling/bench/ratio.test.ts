@@ -1,8 +1,6 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { medianOf, ratioOf, sideOf, spreadOf, spreadText } from "../../../bench/harness/statistics.ts";
-
-const same = (run: number): number => run;
+import { medianOf, ratioOf, ratioText, sideOf, spreadOf } from "../../../bench/harness/statistics.ts";
 
 describe("Benchmark statistics", () => {
   it("computes the median as the middle value, or the mean of the two middle values", () => {
@@ -21,21 +19,23 @@ describe("Benchmark statistics", () => {
     );
   });
 
-  it("compares two servers by the median of their ratios in each repetition, not by the ratio of their medians", () => {
-    // In the second repetition, the machine ran both servers at half speed.
-    assert.deepEqual(ratioOf([100, 50], [50, 25], same), { median: 2, min: 2, max: 2 });
-    assert.deepEqual(ratioOf([100, 30], [50, 30], same), { median: 1.5, min: 1, max: 2 });
+  it("gives the same ratio if the machine slows down both servers in one repetition", () => {
+    assert.deepEqual(ratioOf([100, 50], [50, 25]), { value: 2, min: 2, max: 2 });
+  });
+
+  it("divides the means, and takes the range from single repetitions", () => {
+    assert.deepEqual(ratioOf([100, 20], [40, 20]), { value: 2, min: 1, max: 2.5 });
   });
 
   it("classifies the ratio between two servers as above or below 1 only if all repetitions agree", () => {
-    assert.equal(sideOf(spreadOf([1.1, 1.2])), "above");
-    assert.equal(sideOf(spreadOf([0.8, 0.9])), "below");
-    assert.equal(sideOf(spreadOf([0.9, 1.3])), "same");
-    assert.equal(sideOf(spreadOf([1, 1.3])), "same");
+    assert.equal(sideOf(ratioOf([11, 12], [10, 10])), "above");
+    assert.equal(sideOf(ratioOf([8, 9], [10, 10])), "below");
+    assert.equal(sideOf(ratioOf([9, 13], [10, 10])), "same");
+    assert.equal(sideOf(ratioOf([10, 13], [10, 10])), "same");
   });
 
-  it("prints a median ratio with its minimum and maximum, unless those two are equal", () => {
-    assert.equal(spreadText(spreadOf([1.234, 2, 3])), "2.00 (1.23..3.00)");
-    assert.equal(spreadText(spreadOf([2])), "2.00");
+  it("prints a ratio with its minimum and maximum, unless those two are equal", () => {
+    assert.equal(ratioText({ value: 2, min: 1.234, max: 3 }), "2.00 (1.23..3.00)");
+    assert.equal(ratioText(ratioOf([2], [1])), "2.00");
   });
 });

@@ -42,6 +42,9 @@ const runOf = (...outcomes: Outcome[]): Run => ({
     versions: "etcd 3",
     seconds: 1,
     repeat: 1,
+    groups: 1,
+    warmUpSeconds: 20,
+    memoryLimitMib: 2_048,
     planned: outcomes.map(titleOfOutcome),
   },
   outcomes,
@@ -58,7 +61,7 @@ describe("The benchmark report", () => {
       resultOf({ workload: "put" }, { perSecond: 990, cpuUs: 50, p99Us: 3_000 }),
       resultOf({ workload: "kubernetes" }, { cpuUs: 150, p50Us: 1_500, residentBytes: 2 ** 21 }),
       resultOf({ workload: "during-backup" }, { perSecond: 500 }),
-      resultOf({ workload: "put-paced" }, { perSecond: 999 }),
+      resultOf({ workload: "zones-range", clients: 1, members: 3 }, { p50Us: 1_100, cpuUs: 200 }),
       {
         keys: 0,
         loads: {},
@@ -69,33 +72,32 @@ describe("The benchmark report", () => {
       },
     );
     assert.deepEqual(lossesIn(run), [
-      "- **put, production, 100 clients**: peak memory 2.00 / 1.00 MiB",
       "- **put, 100 clients**: 990 / 1,000 ops/s, p99 3.00 / 2.00 ms",
-      "- **Kubernetes mix, 100 clients**: CPU 150 / 100 µs, p50 1.50 / 1.00 ms, memory 2.00 / 1.00 MiB",
+      "- **Kubernetes mix, 100 clients**: p50 1.50 / 1.00 ms, CPU 150 / 100 µs, memory 2.00 / 1.00 MiB",
       "- **gets during a backup**: time 2.00 / 1.00 ms",
+      "- **get on a follower, 1 ms delay, 1 client**: p50 1.10 / 1.00 ms",
       "- **restart, empty store (RocksDB)**: time 2.00 / 1.00 s, memory 2.00 / 1.00 MiB",
-      "- **Only in memory use**: txn, 100 clients",
+      "- **Only in memory use**: put, production, 100 clients; txn, 100 clients",
     ]);
   });
 
   it("marks a loss that did not occur in every repetition", () => {
     const run = runOf(resultOf({}, { cpuUs: 90 }, { cpuUs: 110 }, { cpuUs: 120 }));
-    assert.deepEqual(lossesIn(run), ["- **put, 100 clients**: CPU 110 / 100 µs†"]);
+    assert.deepEqual(lossesIn(run), ["- **put, 100 clients**: CPU 107 / 100 µs†"]);
   });
 
-  it("lists a loss if MetaStore's median is worse, even if MetaStore won most repetitions", () => {
+  it("lists a loss if MetaStore's mean is worse, even if MetaStore won most repetitions", () => {
     const runsOf = (...values: number[]): Measurement[] => values.map((cpuUs) => measurement({ cpuUs }));
     const runs = { MetaStore: runsOf(100, 200, 300), etcd: runsOf(110, 150, 310) };
     assert.deepEqual(lossesIn(runOf({ ...resultOf({}), runs })), [
-      "- **put, 100 clients**: CPU 200 / 150 µs†",
+      "- **put, 100 clients**: CPU 200 / 190 µs†",
     ]);
   });
 
-  it("starts with the production cluster, as does its chart", () => {
+  it("starts with the production cluster", () => {
     const run = runOf(resultOf({}, {}), resultOf({ workload: "production-put", members: 3 }, {}));
     const headings = reportOf(run).match(/^## .*/gm);
     assert.deepEqual(headings?.slice(0, 2), ["## The production cluster", "## Where MetaStore loses"]);
-    assert.match(chartOf(run), />put, production, 100 clients<.*>put, 100 clients</s);
   });
 
   it("names the rows that are missing and the rows in which requests failed", () => {
@@ -105,15 +107,14 @@ describe("The benchmark report", () => {
     assert.match(report, /requests failed\*\* in: put, 100 clients \(MetaStore\)\./);
   });
 
-  it("has a chart in which half of etcd's throughput gets a bar as long as double, in the opposite direction", () => {
-    const barOf = (perSecond: number): { x: number; width: number } => {
-      const chart = chartOf(runOf(resultOf({}, { perSecond })));
-      const [, x, width] = /<rect x="(\d+)" y="\d+" width="(\d+)" height="10"/.exec(chart) ?? [];
-      return { x: Number(x), width: Number(width) };
-    };
-    const gain = barOf(2_000);
-    assert.ok(gain.width > 0);
-    assert.deepEqual(barOf(500), { x: gain.x - gain.width, width: gain.width });
+  it("has a chart of production figures only, whose bars are proportional to the values", () => {
+    const production = resultOf({ workload: "production-put", members: 3 }, { perSecond: 2_000 });
+    const chart = chartOf(runOf(production, resultOf({}, { perSecond: 3_000 })));
+    const bars = [...chart.matchAll(/ width="(\d+)".*\n.*>(\S+) ops\/s</g)];
+    assert.deepEqual(
+      bars.map(([, width, value]) => `${value}: ${width}`),
+      ["2,000: 260", "1,000: 130"],
+    );
   });
 
   it("cannot be written from a partial run", () => {

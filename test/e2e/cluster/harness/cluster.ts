@@ -35,6 +35,10 @@ export interface ClusterOptions {
   readonly program?: string;
   /** If false, members connect to each other directly and link faults have no effect. Defaults to true. */
   readonly isProxied?: boolean;
+  /** Starts a relay to a member's peer port and returns the relay's port. Used only if `isProxied` is false. */
+  readonly startRelay?: (peerPort: number) => Promise<number>;
+  /** Returns the command prefix of a new member, such as that of a cgroup. */
+  readonly createWrapper?: () => readonly string[];
   /** If true, each member also serves clients with TLS on `tlsPort`. `flags` must name the certificate and its key. */
   readonly hasTlsPort?: boolean;
   /** If true, the peer URLs use TLS. `flags` must name the certificate and its key. Link faults then need Linux. */
@@ -227,9 +231,10 @@ export class Cluster {
     this.#created += 1;
     const name = `m${this.#created}`;
     const peerPort = await freePort();
-    const { hasPeerTls, isProxied } = this.#options;
+    const { hasPeerTls, isProxied, startRelay } = this.#options;
     const urlOf = (port: number) => `${hasPeerTls ? "https" : "http"}://127.0.0.1:${port}`;
-    if (isProxied === false) return { name, peerPort, url: urlOf(peerPort) };
+    if (isProxied === false)
+      return { name, peerPort, url: urlOf((await startRelay?.(peerPort)) ?? peerPort) };
     const proxy = await PeerProxy.listen({
       name,
       targetPort: peerPort,
@@ -258,7 +263,7 @@ export class Cluster {
     mkdirSync(memberFolder, { recursive: true });
     const flag = (name: string, value: number | undefined): string[] =>
       value === undefined ? [] : [`--${name}`, String(value)];
-    return Member.prepare({
+    const member = await Member.prepare({
       kind: this.kind,
       name: address.name,
       folder: memberFolder,
@@ -279,6 +284,8 @@ export class Cluster {
       nodeFlags: this.#options.nodeFlags ?? [],
       program: this.#options.program,
     });
+    member.process.wrapper = this.#options.createWrapper?.() ?? [];
+    return member;
   }
 
   #storageFlags({ name }: PeerAddress): string[] {
