@@ -101,7 +101,13 @@ export async function deployFor(
   settings: LoadSettings,
 ): Promise<Deployment> {
   const { folder, generator, isTls, isProfiled = false } = settings;
-  const { section, peerDelayMs, to = settings.to, isRoot = false } = workloads[point.workload];
+  const {
+    section,
+    peerDelayMs,
+    to = settings.to,
+    isRoot = false,
+    isInitiallyEmpty,
+  } = workloads[point.workload];
   const deployment = await startDeployment(serverUnderTest, {
     folder,
     to,
@@ -111,8 +117,8 @@ export async function deployFor(
     startRelay: peerDelayMs === undefined ? undefined : (port) => generator.startRelay(port, peerDelayMs),
   });
   try {
-    // A bare transport stores nothing, and the footprint is that of the measured puts alone.
-    if (serverUnderTest.kind !== "transport" && section !== "footprint")
+    // A bare transport sends canned responses and stores nothing.
+    if (serverUnderTest.kind !== "transport" && !isInitiallyEmpty)
       await generator.preload(deployment, loadOf(serverUnderTest, point, settings));
     if (isProduction(section)) await generator.enableAuthentication(deployment, isRoot);
     return deployment;

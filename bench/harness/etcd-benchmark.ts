@@ -8,7 +8,7 @@ import { Program } from "../../test/support/harness/program.ts";
 import { buildGoProgram, costsOf, type Load, type MeasuredServer, type Measurement } from "./generator.ts";
 
 /** Requests per second of `--seconds`, for up to 1, up to 10 and more clients. etcd serves about these on two cores. */
-const NOMINAL_RATES = [600, 2_000, 5_000] as const;
+const NOMINAL_RATES = [1_000, 4_000, 8_000] as const;
 const CLIENTS_PER_CONNECTION = 20;
 const CLOCK_TICK_US = 10_000;
 

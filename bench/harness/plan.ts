@@ -42,6 +42,8 @@ export interface Workload {
   readonly keys?: number;
   /** Size of a value. Defaults to 256. */
   readonly valueBytes?: number;
+  /** Whether the store starts without the keys. */
+  readonly isInitiallyEmpty?: true;
   /** Whether the client has the root role, which a compaction needs. */
   readonly isRoot?: true;
   /** One-way delay between the members. */
@@ -103,6 +105,7 @@ const definitions = {
     section: "production",
     generatorName: "put-compacting",
     isRoot: true,
+    isInitiallyEmpty: true,
     group: "production, 50 KB",
   },
   "zones-range": { ...zones, ...get, title: "get on a follower, 1 ms delay" },
@@ -111,6 +114,7 @@ const definitions = {
     ...put,
     title: "100,000 puts",
     section: "footprint",
+    isInitiallyEmpty: true,
     clients: [100],
     firstRequests: { total: 100_000, perSlice: 100_000 },
   },
