@@ -27,16 +27,6 @@ import {
 } from "../../../../src/server/raft/index.ts";
 import { validateMessage } from "../../../../src/server/raft/message-validation.ts";
 
-/** Returns undefined for a malformed membership change, which the server's applier skips too. */
-function wellFormedChangeOf(entry: Entry): ReturnType<typeof confChangeOf> | undefined {
-  try {
-    return confChangeOf(entry);
-  } catch (error) {
-    if (error instanceof DecodeError) return undefined;
-    throw error;
-  }
-}
-
 /** The durable state of a test member, which survives a crash. */
 interface Disk {
   hardState: HardState;
@@ -67,6 +57,8 @@ export class TestMember {
   reads: ReadState[] = [];
   /** If true, storage reports that no snapshot is available. */
   isSnapshotUnavailable = false;
+  /** If true, a malformed membership change is skipped, as in the server. Otherwise it shows a bug in Raft, and throws. */
+  skipsMalformedChanges = false;
 
   constructor(id: bigint, config: Partial<RaftConfig>) {
     this.id = id;
@@ -138,14 +130,21 @@ export class TestMember {
     return out;
   }
 
+  #applyConfChange(entry: Entry): void {
+    try {
+      this.confState = this.raw.applyConfChange(confChangeOf(entry));
+    } catch (error) {
+      if (!(this.skipsMalformedChanges && error instanceof DecodeError)) throw error;
+    }
+  }
+
   #apply(message: Message): void {
     for (const entry of message.entries) {
       assert.equal(entry.index, this.appliedIndex + 1, "entries must be applied in order and exactly once");
       this.appliedIndex = entry.index;
       this.appliedTerm = entry.term;
       if (entry.type !== entryType.normal) {
-        const change = wellFormedChangeOf(entry);
-        if (change !== undefined) this.confState = this.raw.applyConfChange(change);
+        this.#applyConfChange(entry);
       } else if (entry.data.length > 0) {
         this.texts.push(Buffer.from(entry.data).toString());
       }

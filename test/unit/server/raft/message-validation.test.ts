@@ -60,6 +60,8 @@ describe("Raft message validation", () => {
         const cluster = new TestCluster(3);
         for (const text of ["a", "b", "c"]) cluster.propose(text);
         const target = cluster.member(1);
+        // A random append can contain a malformed membership change, which a later message commits.
+        target.skipsMalformedChanges = true;
         for (const step of steps) {
           if (typeof step === "number") {
             for (let i = 0; i < step; i++) target.raw.tick();
@@ -190,6 +192,24 @@ describe("Raft message validation", () => {
         `its entry ${commit} has term ${term}, .* that entry with term ${term + 1} to leader ${leader.id}$`,
       ),
     });
+  });
+
+  it("delivers a committed membership change that is malformed, so that the applier can skip it", () => {
+    const cluster = new TestCluster(3);
+    cluster.propose("a");
+    const follower = [...cluster.members.values()].find(({ raw }) => !raw.isLeader)!;
+    follower.skipsMalformedChanges = true;
+    const { term, leader: from, log } = follower.raw.state;
+    const index = log.lastIndex();
+    const entries = [{ index: index + 1, term, type: entryType.confChange, data: Buffer.of(0xff) }];
+    const append = { type: messageType.app, from, to: follower.id, term, index, logTerm: term, entries };
+    follower.raw.receive(makeMessage({ ...append, commit: index + 1 }));
+    for (let i = 0; i < 3; i++) {
+      follower.collect();
+      follower.sync();
+    }
+    assert.equal(follower.appliedIndex, index + 1);
+    assert.deepEqual(follower.confState.voters, [1n, 2n, 3n]);
   });
 
   it("validates a snapshot that lists 40,000 members without comparing all pairs", () => {
