@@ -1,10 +1,18 @@
-# Runs each step of the nightly tier as a job, the release check on other platforms, and an audit of the dependencies.
+# Runs each step of the nightly or the weekly tier as a job, the release check on other platforms, and an audit of the dependencies.
 name: Nightly
 
 on:
   schedule:
     - cron: "17 3 * * *"
+    - cron: "17 9 * * 0"
   workflow_dispatch:
+    inputs:
+      tier:
+        type: choice
+        options: [nightly, weekly]
+
+env:
+  TIER: ${{ inputs.tier || github.event.schedule == '17 9 * * 0' && 'weekly' || 'nightly' }}
 
 permissions:
   contents: read
@@ -30,7 +38,7 @@ jobs:
         id: list
         run: |
           seed=$(shuf --input-range 1-999999 --head-count 1)
-          steps=$(METASTORE_SEED=$seed npm test --silent -- nightly --list | sed 's/.* min  //' | grep -v '^deploy-kubernetes')
+          steps=$(METASTORE_SEED=$seed npm test --silent -- "$TIER" --list | sed 's/.* min  //' | grep -v '^deploy-kubernetes')
           echo "seed=$seed" >> "$GITHUB_OUTPUT"
           echo "steps=$(jq --raw-input --null-input --compact-output '[inputs]' <<< "$steps")" >> "$GITHUB_OUTPUT"
 
@@ -69,7 +77,7 @@ jobs:
       - name: Run the step as root
         run: |
           echo $$ | sudo tee /sys/fs/cgroup/cgroup.procs
-          sudo --preserve-env env "PATH=$PATH" npm test -- nightly --only "^$STEP\$"
+          sudo --preserve-env env "PATH=$PATH" npm test -- "$TIER" --only "^$STEP\$"
       - name: Make the logs readable
         if: failure()
         run: sudo chmod -R a+rX /tmp/metastore-test-logs-*

@@ -1,4 +1,4 @@
-/** What the release gate adds to its steps: it ties one run to one commit, and writes the page that the Release workflow reads. */
+/** What the release gate adds to its steps: it ties one run to one commit, and writes a page about it. */
 import { execFileSync } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { availableParallelism, totalmem } from "node:os";
@@ -13,15 +13,25 @@ export const GATE_PAGE = "docs/reports/release.md";
 /** A mistake in the options, or a host or checkout on which the tier cannot run. */
 export class SetupError extends Error {}
 
+export interface Checkout {
+  readonly commit: string;
+  /** The files that differ from the commit, as `git status` lists them. Reports do not count, because runs write them. */
+  readonly changes: string;
+}
+
+export function checkoutOf(root: string): Checkout {
+  const git = (...args: string[]) => execFileSync("git", args, { cwd: root, encoding: "utf8" }).trimEnd();
+  const changes = git("status", "--porcelain", "--untracked-files=all", "--", ":!docs/reports");
+  return { commit: git("rev-parse", "HEAD"), changes };
+}
+
 /**
  * Returns the commit that is checked out in `root`.
  *
- * @throws SetupError if any file other than the gate's page differs from that commit.
+ * @throws SetupError if any file other than a report differs from that commit.
  */
 export function cleanCommitOf(root: string): string {
-  const git = (...args: string[]) => execFileSync("git", args, { cwd: root, encoding: "utf8" }).trimEnd();
-  const commit = git("rev-parse", "HEAD");
-  const changes = git("status", "--porcelain", "--untracked-files=all", "--", `:!${GATE_PAGE}`);
+  const { commit, changes } = checkoutOf(root);
   if (changes === "") return commit;
   throw new SetupError(
     `these files differ from commit ${commit}:\n${changes}\nCommit or remove the changes.`,
@@ -60,7 +70,7 @@ export function writeGatePage(root: string, { commit, seed, stepCount, minutes, 
     "",
     `The run used Node ${nodeVersion()} and seed ${seed}, on ${host}, and ended on ${new Date().toISOString().slice(0, 10)}.`,
     "The gate runs samples of the long suites. It does not include the soak test, other versions of Node or a real Kubernetes cluster,",
-    "which belong to the [nightly tier](../../test/README.md).",
+    "which belong to the [nightly and weekly tiers](nightly.md).",
     "",
     "| `npm test --` | Passed | Failed | Skipped | Minutes |",
     "|---|---:|---:|---:|---:|",

@@ -1,7 +1,7 @@
 /**
  * Entry point of `npm test`.
  *
- * `npm test -- [ci|nightly] [--only REGEX]` runs a tier of `tiers.ts`, or those of its steps whose names match, and `npm test -- release`
+ * `npm test -- [ci|nightly|weekly] [--only REGEX]` runs a tier of `tiers.ts`, or those of its steps whose names match, and `npm test -- release`
  * runs the gate. They print one line for each step, and end with the reasons for skips, the failures, and the line "N passed, N failed,
  * N skipped". `npm test -- SUITE [ARGUMENT...]` runs one suite of `suites.ts` with all its output. `--list` lists the suites, or the
  * steps of a tier.
@@ -15,15 +15,16 @@ import { isBuildCurrent } from "../../../scripts/build-stamp.cjs";
 import { buildEtcd } from "../../compatibility/etcd-suites/programs.ts";
 import { missingCgroupSupport } from "../../e2e/memory/cgroup.ts";
 import { findProgram, repositoryRoot } from "../harness/programs.ts";
-import { cleanCommitOf, GATE_NODE_MAJOR, GATE_PAGE, SetupError, writeGatePage } from "./gate.ts";
+import { checkoutOf, cleanCommitOf, GATE_NODE_MAJOR, GATE_PAGE, SetupError, writeGatePage } from "./gate.ts";
 import { switchToNode } from "./install-node.ts";
+import { recordResults } from "./long-suites-page.ts";
 import type { Counts } from "./output.ts";
 import { hasFailed, type Result, runStages } from "./step.ts";
 import { type Suite, suites } from "./suites.ts";
 import { minutesOf, type Step, stagesOf, type Tier, tiers } from "./tiers.ts";
 
 const EXIT_USAGE = 2;
-const USAGE = `Usage: npm test -- [ci|nightly] [--only REGEX] [--list]
+const USAGE = `Usage: npm test -- [ci|nightly|weekly] [--only REGEX] [--list]
        npm test -- release [--list]
        npm test -- SUITE [ARGUMENT...]`;
 
@@ -92,7 +93,8 @@ async function runTier(tier: Tier, args: string[]): Promise<number> {
     throw new SetupError("dist/ was not built from the current sources\nRun npm run build.");
   const startMs = performance.now();
   const commit = tier === "release" ? cleanCommitOf(repositoryRoot) : undefined;
-  const isStrict = tier === "release" || tier === "nightly";
+  const isLong = tier === "nightly" || tier === "weekly";
+  const isStrict = tier === "release" || isLong;
   const results = tier === "default" ? [] : addReferenceEtcd();
   if (isStrict) {
     if (results.length > 0) throw new SetupError(results[0]!.failure);
@@ -102,6 +104,7 @@ async function runTier(tier: Tier, args: string[]): Promise<number> {
     console.log(`To repeat this run, set METASTORE_SEED=${seed}`);
   }
   if (commit !== undefined) switchToNode(GATE_NODE_MAJOR);
+  const checkout = isLong ? checkoutOf(repositoryRoot) : undefined;
 
   const interruption = new AbortController();
   const { signal } = interruption;
@@ -131,6 +134,8 @@ async function runTier(tier: Tier, args: string[]): Promise<number> {
     };
     notes.push(`${writeGatePage(repositoryRoot, run)} See ${GATE_PAGE}.`);
   }
+  if (checkout !== undefined && !signal.aborted)
+    notes.push(recordResults(repositoryRoot, { checkout, seed, results }));
   printSummary(results, notes);
   return hasPassed ? 0 : 1;
 }
@@ -171,6 +176,11 @@ async function main(args: string[]): Promise<number> {
     `unknown suite "${name}"\nChoose one of ${names.join(", ")}. npm test -- --list describes them.`,
   );
 }
+
+// A reader such as `head` may close the pipe early.
+process.stdout.on("error", (error: NodeJS.ErrnoException) => {
+  if (error.code !== "EPIPE") throw error;
+});
 
 process.exitCode = await main(process.argv.slice(2)).catch((error: unknown) => {
   if (!(error instanceof SetupError)) throw error;

@@ -1,4 +1,4 @@
-/** The table that assigns the suites of `suites.ts` to the four tiers. `test/README.md` says when to run each tier. */
+/** The table that assigns the suites of `suites.ts` to the tiers. `test/README.md` says when to run each tier. */
 import { type Suite, suites } from "./suites.ts";
 
 /**
@@ -68,22 +68,7 @@ const table = {
   ],
   nightly: [
     [17, "on-node 20 npm test -- ci"],
-    [17, "on-node 22 npm test -- ci"],
-    [17, "on-node 24 npm test -- ci"],
-    [1, "on-node 20 npm test -- package"],
-    [1, "on-node 22 npm test -- package"],
-    [1, "on-node 24 npm test -- package"],
-    [5, "coverage"],
-    [20, "simulation --seeds 1000 --seed SEED --storage memory"],
     [38, "simulation --seeds 1000 --seed SEED --storage mixed"],
-    [25, "simulation --regressions"],
-    [1, "simulation --injected-bugs --time 15s"],
-    [70, "model-check"],
-    [5, "model-check --injected-bugs --states 30000"],
-    [42, "full-storage"],
-    [44, "full-raft"],
-    [4, "full-client"],
-    [8, "full-scale"],
     [13, "cluster --seed SEED"],
     [9, "cluster-tests"],
     [20, "chaos --minutes 20 --storage mixed --quiet --seed SEED"],
@@ -97,12 +82,39 @@ const table = {
     [1, "client"],
     [6, "cancellation"],
     [11, "client-faults --minutes 10 --seed SEED"],
-    [1, "client-faults --control --server metastore --seed SEED"],
     [6, "locks --minutes 5 --seed SEED"],
+    [9, "robustness --runs 100 --jobs 2 --seed SEED"],
+    [12, "attack --minutes 10 --seed SEED"],
+    [11, "client-memory"],
+    [1, "request-sizes --rounds 5 --seed SEED"],
+    [15, "memory"],
+    [12, "memory --engine rocksdb --quota 300 --size 1000,100000,1000000 --scenario restart,backup,delete"],
+    [2, "capacity --quota 1024 --minutes 1 --restore"],
+    [26, "deploy-kubernetes --engine memory"],
+    [25, "deploy-kubernetes --engine rocksdb"],
+    [61, "procedures --minutes 60 --seed SEED"],
+  ],
+  // These steps check code that rarely changes, other projects' programs, or the tests themselves.
+  weekly: [
+    [17, "on-node 22 npm test -- ci"],
+    [17, "on-node 24 npm test -- ci"],
+    [1, "on-node 20 npm test -- package"],
+    [1, "on-node 22 npm test -- package"],
+    [1, "on-node 24 npm test -- package"],
+    [5, "coverage"],
+    [20, "simulation --seeds 1000 --seed SEED --storage memory"],
+    [25, "simulation --regressions"],
+    [1, "simulation --injected-bugs --time 15s"],
+    [70, "model-check"],
+    [5, "model-check --injected-bugs --states 30000"],
+    [42, "full-storage"],
+    [44, "full-raft"],
+    [4, "full-client"],
+    [8, "full-scale"],
+    [1, "client-faults --control --server metastore --seed SEED"],
     [1, "locks --minutes 15 --seed SEED --control"],
     [3, "cron"],
     [44, "etcd-suites"],
-    [9, "robustness --runs 100 --jobs 2 --seed SEED"],
     [2, "robustness --controls"],
     [2, "conformance-3.6"],
     [7, "flags"],
@@ -114,16 +126,7 @@ const table = {
     [12, "kubernetes-controllers"],
     [6, "prometheus"],
     [14, "etcd-alerts"],
-    [12, "attack --minutes 10 --seed SEED"],
     [4, "hostile-frames"],
-    [11, "client-memory"],
-    [1, "request-sizes --rounds 5 --seed SEED"],
-    [15, "memory"],
-    [12, "memory --engine rocksdb --quota 300 --size 1000,100000,1000000 --scenario restart,backup,delete"],
-    [2, "capacity --quota 1024 --minutes 1 --restore"],
-    [26, "deploy-kubernetes --engine memory"],
-    [25, "deploy-kubernetes --engine rocksdb"],
-    [61, "procedures --minutes 60 --seed SEED"],
     [120, "soak --seed SEED"],
   ],
 } satisfies Record<string, readonly Row[]>;
@@ -136,6 +139,7 @@ const parts: Record<Tier, readonly Tier[]> = {
   ci: ["default", "ci"],
   release: ["default", "ci", "release"],
   nightly: ["nightly"],
+  weekly: ["weekly"],
 };
 
 export const tiers = Object.keys(table) as Tier[];
@@ -143,6 +147,8 @@ export const tiers = Object.keys(table) as Tier[];
 export interface Step extends Suite {
   /** The arguments of `npm test --` that repeat the step. */
   readonly name: string;
+  /** The name with its placeholders for the seed, which identifies the step across runs. */
+  readonly line: string;
   readonly minutes: number;
   readonly isBackground: boolean;
 }
@@ -166,6 +172,7 @@ function stepOf([minutes, line, priority]: Row, seed: number): Step {
     ...suite,
     command: [...suite.command, ...args],
     name,
+    line,
     minutes,
     isBackground: priority !== undefined,
   };
