@@ -1,4 +1,5 @@
-# Publishes the npm package, the image and the Helm chart for a tag such as v1.2.3. See docs/internals/releasing.md.
+# Publishes the npm package, the image and the Helm chart for a tag such as v1.2.3, if its commit passes the release gate
+# and the dependency audit. See docs/internals/releasing.md.
 name: Release
 
 on:
@@ -10,10 +11,10 @@ permissions: {}
 concurrency: release
 
 jobs:
-  # This job runs the dependencies' code, so it has no permission to publish.
-  package:
+  # The first four jobs run the dependencies' code, so they have no permission to publish.
+  gate:
     runs-on: ubuntu-24.04
-    timeout-minutes: 60
+    timeout-minutes: 240
     permissions:
       contents: read
     steps:
@@ -21,8 +22,6 @@ jobs:
         with:
           persist-credentials: false
           fetch-depth: 0
-      - name: Check that the release gate passed on this code
-        run: bash .ci/check-gate
       # A release uses no caches, because other workflow runs can write to them.
       - uses: actions/setup-node@v6
         with:
@@ -32,6 +31,58 @@ jobs:
         with:
           go-version-file: test/compatibility/etcd-suites/go.mod
           cache: false
+      - name: Install the programs that the suites need
+        run: |
+          sudo --preserve-env env "PATH=$PATH" .ci/install-tools "$RUNNER_TEMP/tools"
+          echo "$RUNNER_TEMP/tools/bin" >> "$GITHUB_PATH"
+      - run: npm ci --ignore-scripts
+      # With cgroup v2, only a process in the root cgroup can create child cgroups that have a memory limit.
+      - name: Run the gate as root
+        run: |
+          echo $$ | sudo tee /sys/fs/cgroup/cgroup.procs
+          sudo git config --system --add safe.directory "$GITHUB_WORKSPACE"
+          sudo --preserve-env env "PATH=$PATH" npm test -- release
+      - name: Show the gate's report
+        run: cat docs/reports/release.md >> "$GITHUB_STEP_SUMMARY"
+      - name: Make the logs readable
+        if: failure()
+        run: sudo chmod -R a+rX /tmp/metastore-test-logs-*
+      - uses: actions/upload-artifact@v4
+        if: failure()
+        with:
+          name: gate-logs-${{ github.run_attempt }}
+          path: /tmp/metastore-test-logs-*
+
+  # The gate skips its audit if the registry offers none. This job cannot skip it.
+  audit:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 10
+    permissions:
+      contents: read
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v6
+        with:
+          node-version: 26
+          package-manager-cache: false
+      # The bundled packages are development dependencies, so those must be audited too.
+      - run: npm audit --include=dev
+
+  package:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    permissions:
+      contents: read
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v6
+        with:
+          node-version: 26
+          package-manager-cache: false
       - name: Check that the tag and the changelog match the version
         run: |
           version=$(node -p 'require("./package.json").version')
@@ -44,7 +95,6 @@ jobs:
             exit 1
           fi
       - run: npm ci --ignore-scripts
-      - run: bash .ci/run
       # npm accepts a provenance statement only if the package names the repository that built it.
       - run: npm pkg set repository.type=git "repository.url=git+$GITHUB_SERVER_URL/$GITHUB_REPOSITORY.git"
       - run: node scripts/release/link-to-repository.js "$GITHUB_SERVER_URL/$GITHUB_REPOSITORY/blob/$GITHUB_REF_NAME"
@@ -89,7 +139,7 @@ jobs:
           if-no-files-found: error
 
   publish-package:
-    needs: [package, image]
+    needs: [gate, audit, package, image]
     runs-on: ubuntu-24.04
     timeout-minutes: 10
     environment: release
@@ -112,7 +162,7 @@ jobs:
           NODE_AUTH_TOKEN: ${{ secrets.NPM_TOKEN }}
 
   publish-image-and-chart:
-    needs: [package, image]
+    needs: [gate, audit, package, image]
     runs-on: ubuntu-24.04
     timeout-minutes: 20
     environment: release

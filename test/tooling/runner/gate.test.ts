@@ -1,9 +1,8 @@
 import assert from "node:assert/strict";
-import { execFileSync, spawnSync } from "node:child_process";
+import { execFileSync } from "node:child_process";
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { repositoryRoot } from "../../support/harness/programs.ts";
 import { cleanCommitOf, GATE_PAGE, writeGatePage } from "../../support/runner/gate.ts";
 import type { Result } from "../../support/runner/step.ts";
 
@@ -33,8 +32,6 @@ describe("The release gate", () => {
   }
   const writePage = (results: Result[], stepCount = results.length) =>
     writeGatePage(root, { commit, seed: 7, stepCount, minutes: 3, results });
-  const isPublishable = () =>
-    spawnSync("bash", [join(repositoryRoot, ".ci/check-gate")], { cwd: root }).status === 0;
 
   beforeEach(() => {
     root = mkdtempSync(join(tmpdir(), "metastore-gate-"));
@@ -69,18 +66,9 @@ describe("The release gate", () => {
       assert.ok(page.includes(text), `${text} is not in:\n${page}`);
   });
 
-  it("permits a release only while nothing but its page has changed since it passed", () => {
-    writePage([passed]);
-    commitAll();
-    assert.ok(isPublishable());
-    commitFile("fix.ts");
-    assert.ok(!isPublishable());
-  });
-
-  it("permits no release if a step failed or did not run", () => {
+  it("does not report a pass if a step failed or did not run", () => {
     for (const results of [[passed, failed], [passed]]) {
       assert.match(writePage(results, 2), /did not pass/);
-      assert.ok(!isPublishable());
     }
   });
 });
