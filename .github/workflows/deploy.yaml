@@ -25,13 +25,11 @@ jobs:
       fail-fast: false
       matrix:
         engine: [memory, rocksdb]
-    env:
-      METASTORE_BASE_IMAGE: docker.io/library/node:26-slim
     steps:
-      - uses: actions/checkout@v6
+      - uses: actions/checkout@d23441a48e516b6c34aea4fa41551a30e30af803 # v6.1.0
         with:
           persist-credentials: false
-      - uses: actions/setup-node@v6
+      - uses: actions/setup-node@249970729cb0ef3589644e2896645e5dc5ba9c38 # v6.5.0
         with:
           node-version: 26
           cache: npm
@@ -42,5 +40,7 @@ jobs:
           echo "$RUNNER_TEMP/tools/bin" >> "$GITHUB_PATH"
       - name: Allow enough inotify instances for six nodes
         run: sudo sysctl fs.inotify.max_user_instances=1024
+      - name: Use the Dockerfile's own base image
+        run: sed -n 's/^ARG BASE_IMAGE=/METASTORE_BASE_IMAGE=/p' deploy/docker/Dockerfile >> "$GITHUB_ENV"
       - run: npm ci --ignore-scripts
       - run: sudo --preserve-env env "PATH=$PATH" npm test -- deploy-kubernetes --kind --engine ${{ matrix.engine }}

@@ -3,7 +3,7 @@
 #   docker build -f deploy/docker/Dockerfile -t metastore:0.1.0 .
 
 # The base image needs Node, npm, bash and glibc. The RocksDB binding has no build for musl, which Alpine uses.
-ARG BASE_IMAGE=docker.io/library/node:26-slim
+ARG BASE_IMAGE=docker.io/library/node:26-slim@sha256:ffc78385a788964bb3cbab5e434ff79a10bdc25b8ae6db03fe5fe6cb14053c09
 
 FROM ${BASE_IMAGE} AS build
 WORKDIR /source
