@@ -8,7 +8,11 @@ describe("The README", () => {
     skipIf(this, findProgram("bash") === undefined && "bash is not installed");
     this.timeout(120_000);
     const output = await runPage("README.md");
-    for (const pattern of [/^config\/color\tblue$/m, /^deploying$/m, /^put config\/color green$/m])
+    for (const pattern of [
+      /^To undo this: metastore undo 4$/m,
+      /^config\/color\tblue\nconfig\/size\tlarge$/m,
+      /^The color is green$/m,
+    ])
       assert.match(output, pattern);
   });
 });
