@@ -8,10 +8,11 @@ import { runPage } from "./run-page.ts";
 const expectedOutput: Record<string, readonly RegExp[]> = {
   "docs/getting-started.md": [
     /^config\/size\tlarge$/m,
+    /^Restored 2 keys at revision 6\.$/m,
+    /^config\/color\tblue\nconfig\/size\tlarge\nconfig\/timeout\t30s$/m,
     /^PUT\tconfig\/color\tgreen$/m,
     /^config\/color is green$/m,
     /^put config\/color red$/m,
-    /^still available/m,
   ],
   "docs/guides/scripting.md": [/^blue$/m, /"code":"NOT_FOUND"/, /^using the default$/m, /^already claimed$/m],
   "docs/guides/bulk-editing.md": [
@@ -30,6 +31,7 @@ const expectedOutput: Record<string, readonly RegExp[]> = {
   "docs/guides/contexts.md": [/^shop\/color\tblue$/m, /^rejected with exit code 5$/m, /^green$/m],
   "docs/operations/undo-changes.md": [
     /^4\t\S+Z\t\S+ \(unverified, 127.0.0.1\)\tremove old keys\tdeleted config\/db\/host, deleted config\/db\/pool$/m,
+    /^Restored 2 keys at revision 6\.$/m,
     /^config\/db\/host\tdb1\nconfig\/db\/pool\t20\nconfig\/timeout\t30s$/m,
     /^4\t\S+Z\tDELETE\t\t\S+ \(unverified, 127.0.0.1\)\tremove old keys$/m,
     /^REMOVED\tconfig\/db\/host$/m,
