@@ -1,7 +1,9 @@
 /** Runs the programs in examples/ with the commands of their README, against the built package. */
 
 import assert from "node:assert/strict";
+import { once } from "node:events";
 import { readFileSync } from "node:fs";
+import { createConnection } from "node:net";
 import { join } from "node:path";
 import { type MetaStoreClient, prefix } from "../../src/index.ts";
 import { startCluster, type TestCluster } from "../../src/testing/index.ts";
@@ -109,18 +111,47 @@ describe("The example programs", function () {
     assert.equal(await client.election("reporter").leader(), undefined);
   });
 
-  it("feature-flags.ts applies valid feature flags and reports invalid ones", async () => {
-    const flags = start("feature-flags.ts");
-    await flags.prints("on for: no users\n");
+  /** Starts web-service.ts on a free port, and waits until it listens. */
+  async function startWebService(): Promise<{ service: Example; port: number }> {
+    const service = start("web-service.ts", "0");
+    await service.prints("listening on port ");
+    await service.prints("\n");
+    return { service, port: Number(/listening on port (\d+)/.exec(service.output)?.[1]) };
+  }
+
+  it("web-service.ts serves the stored flags from its first request, follows valid changes and reports invalid ones", async () => {
     await client.put("flags/dark-mode", '{"percent": 100}');
-    await flags.prints("on for: alice, bob, carol, dave\n");
+    const { service, port } = await startWebService();
+    const features = async () => (await fetch(`http://127.0.0.1:${port}/alice`)).json();
+    assert.deepEqual(await features(), { darkMode: true });
+
     await client.put("flags/dark-mode", '{"percent": "all"}');
-    await flags.prints("percent must be a number");
-    await client.put("flags/other", '{"percent": 0}');
-    await flags.prints("on for: alice, bob, carol, dave\n");
+    await service.prints("percent must be a number");
+    assert.deepEqual(await features(), { darkMode: true });
+
     await client.delete("flags/dark-mode");
-    await flags.prints("on for: no users\n");
-    await flags.exits("SIGINT");
+    await service.prints("dark-mode has changed");
+    assert.deepEqual(await features(), { darkMode: false });
+    await service.exits("SIGINT");
+  });
+
+  it("web-service.ts finishes a request that is in flight when it receives SIGTERM", async () => {
+    const { service, port } = await startWebService();
+    const socket = createConnection(port, "127.0.0.1");
+    let received = "";
+    socket.on("data", (chunk) => {
+      received += chunk;
+    });
+    // Both requests are in one write, so the first response shows that the service has begun to read the second.
+    const head = "GET /alice HTTP/1.1\r\nHost: test\r\n";
+    socket.write(`${head}\r\n${head}`);
+    await once(socket, "data");
+
+    const exited = service.exits("SIGTERM");
+    await service.prints("shutting down");
+    socket.write("Connection: close\r\n\r\n");
+    await Promise.all([once(socket, "close"), exited]);
+    assert.equal(received.match(/200 OK/g)?.length, 2);
   });
 
   it("plain-grpc.ts writes and reads a key with grpc-js and the exported proto files", async () => {
