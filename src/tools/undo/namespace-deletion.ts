@@ -121,21 +121,36 @@ export async function earlierDeletionsWarning(
   const sinceMs = Date.parse(stamp.time) - EARLIER_MINUTES * 60_000;
   const keys = keysOfNamespace(namespace);
   const period = await pastReader.periodOf(new Selection(keys, { since: new Date(sinceMs) }));
-  const seen = new Set<string>();
+  const finished = new Set<string>();
+  const deleted = new Set<string>();
   const revisions: number[] = [];
-  const query = { keys, from: period.from, to: from - 1, sinceMs, keysOnly: true };
-  for await (const { changes } of pastReader.readChanges(query)) {
-    // Only the last change of a key shows whether it was missing when the namespace's deletion began.
+  for await (const { changes } of pastReader.readChanges({
+    keys,
+    from: period.from,
+    to: from - 1,
+    sinceMs,
+  })) {
+    // The changes arrive newest first, so a key's deletion began after the first change that is no step of it.
     for (const { key, revision, after } of changes) {
-      if (!seen.has(key) && after === undefined) revisions.push(revision);
-      seen.add(key);
+      if (!isDeletionStep(after)) finished.add(key);
+      if (finished.has(key)) continue;
+      deleted.add(key);
+      revisions.push(revision);
     }
   }
-  if (revisions.length === 0) return [];
+  if (deleted.size === 0) return [];
   const command = `metastore undo ${revisions.at(-1)}..${revisions[0]} --kubernetes-namespace ${namespace} --deleted`;
   return [
-    `This leaves out ${countText(revisions.length, "object")} of ${namespace} deleted in the ${EARLIER_MINUTES} minutes before the namespace. To restore those too, then run "${command}".`,
+    `This leaves out ${countText(deleted.size, "object")} of ${namespace} deleted in the ${EARLIER_MINUTES} minutes before the namespace. To restore those too, then run "${command}".`,
   ];
+}
+
+/**
+ * Returns whether a change with this result is part of an object's deletion. Kubernetes first marks an object that has
+ * finalizers, and would delete it again if the marked version were restored.
+ */
+export function isDeletionStep(after: Pick<Version, "value"> | undefined): boolean {
+  return after === undefined || hasDeletionTimestamp(after.value) === true;
 }
 
 const namespaceKeySet = (namespace: string): KeySet => ({

@@ -1,5 +1,5 @@
 /**
- * Reads `metadata.deletionTimestamp` from a stored Namespace, which is the only Kubernetes value that undo decodes. The protobuf
+ * Reads `metadata.deletionTimestamp` from a stored object, which is the only part of a Kubernetes value that undo decodes. The protobuf
  * envelope is described at https://kubernetes.io/docs/reference/using-api/api-concepts/#protobuf-encoding.
  */
 
@@ -7,7 +7,7 @@ import { Reader } from "../../codec/index.ts";
 import { type ByteString, toBytes } from "../../lib/bytes.ts";
 
 const PROTOBUF_MAGIC = "k8s\0";
-/** The numbers of the fields `Unknown.raw`, `Namespace.metadata` and `ObjectMeta.deletionTimestamp`. */
+/** The numbers of the fields `Unknown.raw`, the object's `metadata` and `ObjectMeta.deletionTimestamp`. */
 const FIELD_PATH = [2, 1, 9];
 const LENGTH_DELIMITED = 2;
 

@@ -16,6 +16,7 @@ import type { Change } from "./change.ts";
 import { type KeySet, keySetOf } from "./key-set.ts";
 import {
   deletionsOf,
+  isDeletionStep,
   keyOfNamespace,
   keysOfNamespace,
   latestDeletionOf,
@@ -23,7 +24,7 @@ import {
 } from "./namespace-deletion.ts";
 import { gapError } from "./omissions.ts";
 import type { PastReader } from "./past-reader.ts";
-import { Selection, type SelectionFlagValues } from "./selection.ts";
+import { Selection, type SelectionFlagValues, type TimeLimits } from "./selection.ts";
 
 export interface SelectionArguments {
   readonly prefixes: readonly Buffer[];
@@ -34,6 +35,7 @@ export interface SelectionArguments {
 /** The selection of the changes that deleted a Kubernetes namespace. */
 export class NamespaceSelection extends Selection {
   readonly deletion: NamespaceDeletion;
+  readonly #hasOnlyDeletions: boolean;
 
   constructor(deletion: NamespaceDeletion, { prefixes, flags }: SelectionArguments) {
     const { namespace, from, to } = deletion;
@@ -41,9 +43,13 @@ export class NamespaceSelection extends Selection {
     const given = keySetOf(prefixes, flags);
     const isWhole = given.has(fromBytes(keyOfNamespace(namespace)));
     const within = isWhole ? keySetOf([], { exclude: flags.exclude }) : given;
-    const deleted = flags["kubernetes-namespace"] !== undefined && flags.deleted === true;
-    super(keysOfNamespace(namespace, within), { rev: `${from}..${to}`, deleted });
+    super(keysOfNamespace(namespace, within), { rev: `${from}..${to}` });
     this.deletion = deletion;
+    this.#hasOnlyDeletions = flags["kubernetes-namespace"] !== undefined && flags.deleted === true;
+  }
+
+  override includes(change: Pick<Change, "stamp" | "after">, limits: TimeLimits): boolean {
+    return (!this.#hasOnlyDeletions || isDeletionStep(change.after)) && super.includes(change, limits);
   }
 }
 

@@ -28,7 +28,7 @@ export interface Period extends Span {
   readonly untilMs: number | undefined;
 }
 
-type TimeLimits = Pick<Period, "sinceMs" | "untilMs">;
+export type TimeLimits = Pick<Period, "sinceMs" | "untilMs">;
 
 export class Selection {
   readonly keys: KeySet;

@@ -162,6 +162,8 @@ describe("metastore undo for a Kubernetes namespace", function () {
     const [rotated = "", ...deleted] = objectsOf("uninstalled");
     const expected = { ...(await contents()), [rotated]: "rotated" };
     for (const key of deleted) {
+      // Kubernetes marks an object that has a finalizer before it removes the object.
+      await client.put(key, terminating(1));
       await client.delete(key);
       await client.put(rotated, "rotated");
     }
