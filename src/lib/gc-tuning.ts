@@ -75,6 +75,11 @@ function semiSpaceFlags(nodeOptions: readonly string[], bound: "min" | "max", mi
 
 /** Memory limit up to which the free memory that glibc keeps is a noticeable share. */
 const TUNED_ALLOCATOR_BYTES_MAX = 4_096 * MIB;
+/**
+ * Share of the memory limit from which a block gets its own mapping, so that freeing it returns the memory. Each use of such
+ * a block causes page faults, so a low threshold slows down requests with large values.
+ */
+const MAPPED_BLOCK_SHARE = 1 / 512;
 
 /**
  * Returns the environment variables with which glibc keeps less free memory (mallopt(3)). It reads them only when a process
@@ -85,7 +90,12 @@ export function allocatorVariables(env: NodeJS.ProcessEnv, totalBytes: number): 
     Object.keys(env).some((name) => name.startsWith("MALLOC_")) ||
     env["GLIBC_TUNABLES"]?.includes("glibc.malloc.");
   if (isChosen || totalBytes > TUNED_ALLOCATOR_BYTES_MAX) return {};
-  return { MALLOC_ARENA_MAX: "1", MALLOC_MMAP_THRESHOLD_: "65536", MALLOC_TRIM_THRESHOLD_: "131072" };
+  const mappedBytesMin = Math.floor(totalBytes * MAPPED_BLOCK_SHARE);
+  return {
+    MALLOC_ARENA_MAX: "1",
+    MALLOC_MMAP_THRESHOLD_: String(mappedBytesMin),
+    MALLOC_TRIM_THRESHOLD_: String(4 * mappedBytesMin),
+  };
 }
 
 /** Memory limit up to which V8's own thresholds for garbage are too high. Such a heap is collected in milliseconds. */
