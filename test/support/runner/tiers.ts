@@ -90,8 +90,8 @@ const table = {
     [15, "memory"],
     [12, "memory --engine rocksdb --quota 300 --size 1000,100000,1000000 --scenario restart,backup,delete"],
     [2, "capacity --quota 1024 --minutes 1 --restore"],
-    [26, "deploy-kubernetes --engine memory"],
-    [25, "deploy-kubernetes --engine rocksdb"],
+    [53, "deploy-kubernetes --engine memory"],
+    [53, "deploy-kubernetes --engine rocksdb"],
     [61, "procedures --minutes 60 --seed SEED"],
   ],
   // These steps check code that rarely changes, other projects' programs, or the tests themselves.
