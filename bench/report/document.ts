@@ -15,7 +15,7 @@ const methodOf = ({ warmUpSeconds, groups, repeat, seconds }: Conditions): strin
 - The servers then take turns in slices of about 100 ms, in random order, on connections that stay open. A row has ${groups} groups of slices,
   with ${seconds} s per server in each. Work that cannot be sliced has ${repeat} alternating runs instead: etcd's generator, the Kubernetes mix,
   watches, large puts to one member, and long operations. Work that a server defers, such as the archiver's, can fall into the other's slice.
-- Workloads that repeat another row's finding are left out, including some that MetaStore loses. `--only` runs them.
+- Workloads that repeat another row's finding are left out, including some that MetaStore loses. \`--only\` runs them.
 - Values are means over the groups or runs. A **ratio** divides the two values to its left, and its range over the groups or runs is in
   parentheses. The range does not include the difference between two starts of the same server, which can reach 10 %.
 - **CPU** is user and system time per request, summed over the members. It includes the time between a server's slices.
