@@ -7,6 +7,7 @@ import type { Step } from "../../support/runner/tiers.ts";
 
 const printing = (name: string, output: string, rest: Partial<Step> = {}): Step => ({
   name,
+  line: name,
   summary: "",
   minutes: 0,
   isBackground: false,

@@ -3,6 +3,7 @@ import fc from "fast-check";
 import { StorageFailure } from "../../../../src/lib/errors.ts";
 import {
   emptyConfState,
+  entryType,
   LOCAL_APPEND,
   type Message,
   type MessageType,
