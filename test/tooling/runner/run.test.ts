@@ -72,7 +72,7 @@ describe("npm test", () => {
   });
 
   it("names the missing programs of a strict tier before it runs a step", () => {
-    const { status, stderr } = npmTestOnBareHost(false, "nightly", "--only", "^(patroni|vitess)");
+    const { status, stderr } = npmTestOnBareHost(false, "weekly", "--only", "^(patroni|vitess)");
     assert.equal(status, 2);
     assert.match(stderr, /the host lacks: go, .*patroni/);
   });
