@@ -1,4 +1,4 @@
-/** Tells the flags that the user has given to Node from those that the program has added. */
+/** Distinguishes the flags that the user has given to Node from those that the program has added. */
 
 /** The environment variable in which a process that replaces itself lists the flags that it adds, separated by spaces. */
 export const ADDED_FLAGS_VARIABLE = "METASTORE_ADDED_NODE_FLAGS";
