@@ -54,6 +54,7 @@ interface Server {
 }
 
 const WARM_UP_CLIENTS_MAX = 100;
+const WARM_UP_TURN_SECONDS = 2.5;
 const SLICE_SECONDS = 0.1;
 /** A slice is extended to this many requests per client, so that it does not consist only of its start and its end. */
 const SLICE_REQUESTS_PER_CLIENT_MIN = 5;
@@ -77,14 +78,7 @@ export async function* measureGroup(
       }
     }
     for (const point of points) {
-      if (point === warmPoints[0]) {
-        for (const server of servers.values())
-          await warmUp(
-            server,
-            warmPoints.filter((each) => serversAt(each).includes(server)),
-            settings,
-          );
-      }
+      if (point === warmPoints[0]) await warmUp(warmPoints, serversAt, settings);
       yield await measurePoint(serversAt(point), point, settings);
     }
   } finally {
@@ -141,22 +135,32 @@ export function loadOf(serverUnderTest: ServerUnderTest, point: Point, settings:
   };
 }
 
-/** Divides the warm-up between the workloads of the points, so that the JIT compiles the hot code of each. */
+/**
+ * Divides the warm-up between the workloads of the points, so that the JIT compiles the hot code of each. The servers take
+ * turns here too: of two equal servers, the one that was idle during the other's whole warm-up measured 10 % slower.
+ */
 async function warmUp(
-  { serverUnderTest, deployment }: Server,
   points: readonly Point[],
+  serversAt: (point: Point) => readonly Server[],
   settings: ComparisonSettings,
 ): Promise<void> {
-  const loads = new Map<string, Load>();
+  const loads = new Map<Server, Map<string, Load>>();
   for (const point of points) {
     // Few clients would send too few requests to warm a server up.
     const { section, clients: counts } = workloads[point.workload];
     const clients = Math.min(WARM_UP_CLIENTS_MAX, section === "zones" ? Infinity : Math.max(...counts));
-    const load = loadOf(serverUnderTest, { ...point, clients }, settings);
-    loads.set(load.workload, load);
+    for (const server of serversAt(point)) {
+      const load = loadOf(server.serverUnderTest, { ...point, clients }, settings);
+      loads.set(server, (loads.get(server) ?? new Map<string, Load>()).set(load.workload, load));
+    }
   }
-  for (const load of loads.values())
-    await settings.generator.measure(deployment, { ...load, seconds: settings.warmUpSeconds / loads.size });
+  const turns = Math.ceil(settings.warmUpSeconds / WARM_UP_TURN_SECONDS);
+  for (let turn = 0; turn < turns; turn++) {
+    for (const [{ deployment }, own] of loads) {
+      const seconds = settings.warmUpSeconds / turns / own.size;
+      for (const load of own.values()) await settings.generator.measure(deployment, { ...load, seconds });
+    }
+  }
 }
 
 async function measurePoint(
