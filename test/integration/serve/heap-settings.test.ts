@@ -42,7 +42,7 @@ describe("A member with 2 GiB of memory, on a Node that can replace its process"
 
   it("keeps its process id, and runs on the main thread with a small young generation", async () => {
     const { heapFlags, environment, log } = await start();
-    assert.match(heapFlags.join(" "), /^--max-old-space-size=\d+ --max-semi-space-size=4$/);
+    assert.match(heapFlags.join(" "), /^--max-old-space-size=\d+ --max-semi-space-size=8$/);
     assert.ok(environment.some((variable) => variable.startsWith("MALLOC_ARENA_MAX=")));
     assert.doesNotMatch(log, /in a worker/);
   });

@@ -71,7 +71,7 @@ describe("The settings of a new heap", () => {
 
   it("give a larger memory limit a larger young generation", () => {
     assert.deepEqual(
-      [0.25, 2, 4, 64].flatMap((gib) => youngGenerationFlags([], gib * GIB)),
+      [0.25, 1, 2, 64].flatMap((gib) => youngGenerationFlags([], gib * GIB)),
       [2, 4, 8, 16].map((mib) => `--max-semi-space-size=${mib}`),
     );
   });
