@@ -28,16 +28,13 @@ export type HistoryCall = Pick<ServiceContext, "operations" | "memory" | "config
   readonly call: CallContext;
 };
 
-/**
- * Calls `read` after a read barrier, if the caller may read all of the ranges. It reserves memory for a page, so that only a few
- * such reads run at a time.
- */
+/** Calls `read` after a read barrier and within {@link withHistoryBudget}, if the caller may read all of the ranges. */
 export async function withHistory<T>(
   request: HistoryCall,
   ranges: readonly Interval[],
   read: () => Promise<T>,
 ): Promise<T> {
-  const { operations, call, memory, config } = request;
+  const { operations, call } = request;
   const { node, credentials } = operations;
   if (ranges.some(({ key }) => key === EMPTY)) throw new RequestError("emptyKey");
   const ifPermitted = <Result>(work: () => Result | Promise<Result>) =>
@@ -51,12 +48,23 @@ export async function withHistory<T>(
   await node.reads.waitForReadIndex();
   return await ifPermitted(async () => {
     await waitForResponseTurn(request);
-    // A page grows to twice its limit before it is cut, and the changes that it is chosen from take as much again.
-    const reservedBytes = 4 * (limits.changePageBytesMax + config.requestSizeBytesMax);
-    const result = await withDiskReadBudget(memory.diskReads.scans, call, reservedBytes, read);
+    const result = await withHistoryBudget(request, read);
     // The user may have lost the permission meanwhile.
     return await ifPermitted(() => result);
   });
+}
+
+/**
+ * Calls `read` once memory for a page is reserved, so that only a few such reads run at a time. Every read of the change log for a
+ * client needs this, because it holds an open file and that file's index. The calls must not be nested.
+ */
+export function withHistoryBudget<T>(
+  { call, memory, config }: HistoryCall,
+  read: () => Promise<T>,
+): Promise<T> {
+  // A page grows to twice its limit before it is cut, and the changes that it is chosen from take as much again.
+  const reservedBytes = 4 * (limits.changePageBytesMax + config.requestSizeBytesMax);
+  return withDiskReadBudget(memory.diskReads.scans, call, reservedBytes, read);
 }
 
 /**
@@ -157,14 +165,19 @@ async function pause({ memory, call }: HistoryCall): Promise<void> {
 
 /**
  * Returns the latest revision that was committed at or before a time, or undefined if the history does not reach back to it.
+ *
+ * @param options - Set `hasBudget` inside {@link withHistory}.
  * @throws StatusError if the time is ambiguous.
  */
 export async function revisionAt(
-  { node }: HistoryCall["operations"],
+  request: HistoryCall,
   timeMs: number,
+  { hasBudget = false } = {},
 ): Promise<number | undefined> {
+  const { node } = request.operations;
+  const read = () => node.changeLog.revisionAt(timeMs);
   return (
     node.commitTimes.revisionAt(timeMs, node.commitTimeProposer.clusterTimeMs()) ??
-    (await node.changeLog.revisionAt(timeMs))
+    (await (hasBudget ? read() : withHistoryBudget(request, read)))
   );
 }

@@ -32,6 +32,7 @@ import {
   readRangeAt,
   revisionAt,
   withHistory,
+  withHistoryBudget,
 } from "./history-reads.ts";
 import { withDiskReadBudget } from "./kv/disk-reads.ts";
 import { waitForResponseTurn } from "./shared/response-turn.ts";
@@ -62,7 +63,7 @@ export function createHistoryService(context: ServiceContext): Handlers<"metasto
     PastRange: (request, call) => respondToPastRange(context, request, call),
     AuthChanges: (_request, call) => respondToAuthChanges(context, call),
     Forget: (request, call) => respondToForget(context, request, call),
-    CommitTimes: (request) => respondToCommitTimes(context, request),
+    CommitTimes: (request, call) => respondToCommitTimes({ ...context, call }, request),
     Stamps: (request, call) => respondToStamps(context, request, call),
   };
 }
@@ -174,9 +175,10 @@ async function respondToForget(
 }
 
 async function respondToCommitTimes(
-  { node, operations }: ServiceContext,
+  history: HistoryCall,
   { revisions, timeMs }: CommitTimesRequest,
 ): Promise<Buffer> {
+  const { node } = history.operations;
   if (revisions.length > limits.commitTimesPerRequestMax) {
     throw new StatusError(
       grpcCode.invalidArgument,
@@ -192,8 +194,10 @@ async function respondToCommitTimes(
     oldestRevision,
     oldestTimeMs: table.timeOf(oldestRevision) ?? 0,
   };
-  const revision = timeMs === 0 ? 0 : ((await revisionAt(operations, timeMs)) ?? 0);
-  const loggedMs = revisions.some((each) => each < oldestRevision) ? await changeLog.timesOf(revisions) : [];
+  const revision = timeMs === 0 ? 0 : ((await revisionAt(history, timeMs)) ?? 0);
+  const loggedMs = revisions.some((each) => each < oldestRevision)
+    ? await withHistoryBudget(history, () => changeLog.timesOf(revisions))
+    : [];
   const { reach } = changeLog;
   return encodeCommitTimesResponse({
     ...known,
@@ -232,11 +236,7 @@ async function respondToStamps(
   const stamps: Stamp[] = [];
   for (const version of versions) {
     if (call.isCancelled) throw new StatusError(grpcCode.canceled, "context canceled");
-    // The disk engine loads the value with the stamp, so it looks up one version at a time.
-    const read = () => recordOf({ operations, memory, config, call }, version);
-    const record = await (kv.isInMemory
-      ? read()
-      : withDiskReadBudget(memory.diskReads.lists, call, config.requestSizeBytesMax, read));
+    const record = await recordOf({ operations, memory, config, call }, version);
     stamps.push(record?.modRevision === version.revision ? stampOf(record) : noStamp);
   }
   return encodeStampsResponse({ header: headerAt(kv.currentRevision, node), stamps });
@@ -247,17 +247,20 @@ async function recordOf(
   history: HistoryCall,
   { key, revision }: KeyVersion,
 ): Promise<VersionedRecord | undefined> {
-  const { kv } = history.operations.node;
+  const { operations, memory, config, call } = history;
+  const { kv } = operations.node;
   if (revision < FIRST_REVISION || revision > kv.currentRevision) return undefined;
   // A version from before the compact revision is kept if it was still the key's newest at that revision.
-  const record = await kv.changeAt(key, Math.max(revision, kv.compactRevision));
+  const read = async () => await kv.changeAt(key, Math.max(revision, kv.compactRevision));
+  // The disk engine loads the value with the stamp, so it looks up one version at a time.
+  const record = await (kv.isInMemory
+    ? read()
+    : withDiskReadBudget(memory.diskReads.lists, call, config.requestSizeBytesMax, read));
   if (record?.modRevision === revision || revision > kv.compactRevision) return record;
   const query = { ranges: [{ key, rangeEnd: EMPTY }], from: revision, to: revision, keysOnly: true };
-  const { changes } = await readChanges(history, {
-    ...query,
-    limit: 1,
-    sizeBytesMax: limits.changePageBytesMax,
-  });
+  const { changes } = await withHistoryBudget(history, () =>
+    readChanges(history, { ...query, limit: 1, sizeBytesMax: limits.changePageBytesMax }),
+  );
   return changes.at(-1)?.record;
 }
 

@@ -7,6 +7,7 @@ import { join } from "node:path";
 import { decodePastRangeResponse } from "../../../../src/codec/index.ts";
 import type { Position } from "../../../../src/lib/change-log/index.ts";
 import { NodeFs } from "../../../../src/lib/fs/fs.ts";
+import { limits } from "../../../../src/lib/limits.ts";
 import { restoreSnapshot } from "../../../../src/server/backup/index.ts";
 import { queryChanges } from "../../../../src/server/change-log/index.ts";
 import type { RunningServer } from "../../../../src/server/server.ts";
@@ -112,6 +113,39 @@ describe("A server with the default change log", () => {
     } while (position !== undefined);
     assert.deepEqual(listed, keys);
   });
+
+  const history = "/metastorepb.History";
+  const lookups: Record<string, (url: string) => Promise<unknown>> = {
+    "the stamp of a compacted version": () =>
+      client.call(`${history}/Stamps`, new Message().nested(1, new Message().bytes(1, "key").integer(2, 2))),
+    "the time of a compacted revision": () =>
+      client.call(`${history}/CommitTimes`, new Message().integer(1, 2)),
+    "the revision of an old time": () => client.call(`${history}/CommitTimes`, new Message().integer(2, 1)),
+    "a key at an old time": async (url) => (await fetch(`${url}/v1/keys/key?at=2001-01-01T00:00:00Z`)).text(),
+  };
+
+  for (const [subject, lookUp] of Object.entries(lookups)) {
+    it(`reserves memory before it reads the change log for ${subject}`, async () => {
+      const { node, addresses } = await start();
+      const url = `http://${addresses.client[0]}`;
+      await client.put("key", "old");
+      await client.compact(await client.put("key", "new"));
+      const { changeLog } = node;
+      await changeLog.waitUntilSaved();
+      let reservedBytes = 0;
+      // Each of these reads begins by opening the log.
+      const open = changeLog.open.bind(changeLog);
+      changeLog.open = async () => {
+        const metrics = await (await fetch(`${url}/metrics`)).text();
+        const [, bytes] = /^metastore_client_memory_bytes\{use="disk_reads"\} (\S+)/m.exec(metrics) ?? [];
+        reservedBytes = Math.max(reservedBytes, Number(bytes));
+        await open();
+      };
+      await lookUp(url);
+      changeLog.open = open;
+      assert.ok(reservedBytes >= limits.changePageBytesMax, `${reservedBytes} bytes were reserved`);
+    });
+  }
 
   it("has erased its files when it responds to Forget", async () => {
     const { node } = await start();

@@ -75,12 +75,13 @@ export async function searchChangeSets(
 }
 
 /** Returns the revisions and the times to search. The revisions only save work, so an unknown one is no error. */
-async function periodOf({ operations, query }: SearchRequest, latest: number) {
+async function periodOf(request: SearchRequest, latest: number) {
+  const { query } = request;
   const sinceMs = query.since === undefined ? 0 : Date.parse(query.since) - PERIOD_MARGIN_MS;
   const untilMs = query.until === undefined ? 0 : Date.parse(query.until) + PERIOD_MARGIN_MS;
   const revisionOr = async (fallback: number, timeMs: number) => {
     try {
-      return (timeMs > 0 && (await revisionAt(operations, timeMs))) || fallback;
+      return (timeMs > 0 && (await revisionAt(request, timeMs, { hasBudget: true }))) || fallback;
     } catch (error) {
       if (error instanceof StatusError) return fallback;
       throw error;

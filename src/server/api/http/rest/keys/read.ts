@@ -11,7 +11,6 @@ import { type ByteString, EMPTY, keyAfter, OPEN_END, prefixEnd } from "../../../
 import { RequestError, StatusError } from "../../../../../lib/errors.ts";
 import { limits } from "../../../../../lib/limits.ts";
 import { MissingChangesError } from "../../../../change-log/index.ts";
-import type { Operations } from "../../../operations.ts";
 import { headerAt } from "../../../response-header.ts";
 import { readRangeAt, revisionAt, withHistory } from "../../../services/history-reads.ts";
 import { readChunk } from "../../../services/kv/range-stream.ts";
@@ -61,7 +60,7 @@ export async function readKey(request: RestRequest<ReadOptions>) {
   const { operations, call, key, query } = request;
   const range = rangeRequest({ key, rangeEnd: EMPTY }, query);
   return await operations.range(range, call, async () => {
-    const selected = await selectedRevision(operations, query);
+    const selected = await selectedRevision(request, query);
     const { header, kvs } = await readBatch(request, { ...range, revision: selected, limit: 1 }, true);
     // A value from disk must not wait, because no budget would count it. The reads from disk are limited instead.
     if (operations.node.kv.isInMemory && (kvs[0]?.value.length ?? 0) >= LARGE_BYTES)
@@ -84,7 +83,7 @@ export async function listKeys(request: RestRequest<ListOptions>): Promise<KeyLi
   };
   const range = { ...rangeRequest(whole, query), limit, keysOnly: query.keysOnly };
   const read = async (): Promise<KeyList> => {
-    const first = { ...range, revision: await selectedRevision(operations, query) };
+    const first = { ...range, revision: await selectedRevision(request, query) };
     if (query.after === undefined || query.after < whole.key) return readPage(request, first, groupOf);
     const group = groupOf(query.after);
     const key = group === undefined ? keyAfter(query.after) : prefixEnd(group);
@@ -198,16 +197,16 @@ function rangeRequest(range: Pick<RangeRequest, "key" | "rangeEnd">, options: Re
 }
 
 /** Returns the revision that `revision` or `at` selects, or 0 for the current one. */
-async function selectedRevision(operations: Operations, { revision = 0, at }: ReadOptions): Promise<number> {
+async function selectedRevision(request: RestRequest, { revision = 0, at }: ReadOptions): Promise<number> {
   if (at === undefined) return revision;
   try {
-    const found = await revisionAt(operations, Date.parse(at));
+    const found = await revisionAt(request, Date.parse(at));
     if (found !== undefined) return found;
   } catch (error) {
-    if (!(error instanceof StatusError)) throw error;
+    if (!(error instanceof StatusError) || request.call.isCancelled) throw error;
     throw new ProblemError(400, "ambiguous-time", error.message, "replace ?at= with ?revision=");
   }
-  const earliestTimeMs = operations.node.changeLog.reach.timeMs;
+  const earliestTimeMs = request.operations.node.changeLog.reach.timeMs;
   const hint =
     earliestTimeMs === 0
       ? "the cluster has not recorded the time of any revision yet; use ?revision="
