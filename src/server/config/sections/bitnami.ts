@@ -22,16 +22,27 @@ const isYes = (text = ""): boolean => /^(?:yes|true|1)$/i.test(text);
 /**
  * Returns the password for root, if a variable sets one. As in Bitnami's image, a file takes precedence.
  *
- * @throws UsageError if the password is unusable, or if ALLOW_NONE_AUTHENTICATION requires one that is missing.
+ * @throws UsageError if the password is unusable, or if it is empty or missing and ALLOW_NONE_AUTHENTICATION does not allow that.
  */
 export function rootPasswordOf(input: ConfigInput, settings: Settings): RootPassword | undefined {
   const { env } = input;
-  const source = ["METASTORE", "ETCD"]
-    .flatMap((prefix) => [`${prefix}_ROOT_PASSWORD_FILE`, `${prefix}_ROOT_PASSWORD`])
-    .find((name) => env[name]);
+  const names = ["METASTORE", "ETCD"].flatMap((prefix) => [
+    `${prefix}_ROOT_PASSWORD_FILE`,
+    `${prefix}_ROOT_PASSWORD`,
+  ]);
+  const source = names.find((name) => env[name]);
   if (source === undefined) {
     const allowsNone = env["ALLOW_NONE_AUTHENTICATION"];
-    if (!allowsNone || isYes(allowsNone) || settings.initialAdmin !== undefined) return undefined;
+    if (isYes(allowsNone) || settings.initialAdmin !== undefined) return undefined;
+    // A shell or Compose turns a secret that is missing into an empty value.
+    const empty = names.find((name) => env[name] === "");
+    if (empty !== undefined) {
+      throw new UsageError(
+        `${empty} is set but empty, so root would have no password`,
+        `Give ${empty} a value. To start without a password, remove the variable or set ALLOW_NONE_AUTHENTICATION=yes.`,
+      );
+    }
+    if (!allowsNone) return undefined;
     throw new UsageError(
       `ALLOW_NONE_AUTHENTICATION=${allowsNone} requires authentication, but root has no password`,
       "Set ETCD_ROOT_PASSWORD or ETCD_ROOT_PASSWORD_FILE, or remove ALLOW_NONE_AUTHENTICATION.",

@@ -27,6 +27,7 @@ describe("The variables of Bitnami's image", () => {
   for (const [condition, env, message] of [
     ["the password file is missing", { ETCD_ROOT_PASSWORD_FILE: "missing" }, /cannot read the password/],
     ["the password file is empty", { ETCD_ROOT_PASSWORD_FILE: "empty" }, /too short/],
+    ["the password variable is empty", { ETCD_ROOT_PASSWORD: "" }, /ETCD_ROOT_PASSWORD is set but empty/],
     ["the password has more than 72 bytes", { ETCD_ROOT_PASSWORD: "é".repeat(37) }, /too long/],
     [
       "the password is below the minimum",
