@@ -49,9 +49,8 @@ export class Recording {
   /** @throws DirectoryLocked if another recorder uses the directory. */
   async open(): Promise<void> {
     const { fs, path, log } = this.#options;
+    // An existing directory keeps its mode, because others may use it. The folders of the timelines are private in any case.
     await createDirectoryDurably(fs, path);
-    // A volume can belong to another user. The folders of the timelines are private in any case.
-    await fs.restrictMode(path).catch(() => undefined);
     this.#lock = await fs.lock(join(path, "lock"));
     this.timelines = await Timeline.list(path, this.#disk, log);
     for (const timeline of this.timelines) await timeline.load();

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { chmodSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { connect, type MetaStoreClient, op, prefix } from "../../../src/client/index.ts";
 import { RecordedPast } from "../../../src/tools/undo/recorded-past.ts";
@@ -99,6 +99,16 @@ describe("metastore record against etcd", function () {
       [0o700, 0o600],
     );
     assert.equal(await recorder.program.kill("SIGTERM"), 0);
+  });
+
+  it("keeps the mode of an existing directory, which other users may need, and makes its own folder private", async () => {
+    mkdirSync(path);
+    chmodSync(path, 0o755);
+    await startRecorder();
+    assert.deepEqual(
+      [path, ...recorder.folders].map((each) => statSync(each).mode & 0o777),
+      [0o755, 0o700],
+    );
   });
 
   it("marks the times of a catch-up, and reports a gap only for what etcd has compacted", async () => {
