@@ -438,6 +438,11 @@ export class MaintenanceClient {
     await this.#caller.callWithRetries(methods.backupSaved, {}, this.#at(options));
   }
 
+  /** @internal Tells a member that an archive is up to date, which its metrics then show. */
+  async reportArchived(options: MemberCallOptions = {}): Promise<void> {
+    await this.#caller.callWithRetries(methods.archived, {}, this.#at(options));
+  }
+
   /**
    * @internal Yields the events of `metastorepb.Archive/Follow`, which proto/metastore.proto describes. The iteration
    * ends only with a MetaStoreError, or when the caller leaves it.

@@ -6396,6 +6396,12 @@ export const unaryMethods = {
     encode: encodeEmptyMessage,
     decode: decodeQuotaListResponse,
   },
+  archived: {
+    path: "/metastorepb.Archive/Archived",
+    isRead: true,
+    encode: encodeEmptyMessage,
+    decode: decodeHeaderOnlyResponse,
+  },
   backupSaved: {
     path: "/metastorepb.Backup/BackupSaved",
     isRead: false,

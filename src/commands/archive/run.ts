@@ -85,6 +85,7 @@ The log goes to stderr, as JSON with --json.`;
     const archiver = new Archiver({
       ...settings,
       follow,
+      reportArchived: (options) => client.maintenance.reportArchived(options),
       store,
       destination,
       spoolPath,

@@ -108,7 +108,7 @@ export interface MemberMetrics {
   readonly undoOldestRevision: number | undefined;
   /** Unix time from which on every change can be undone, or 0 if it is unknown. */
   readonly undoOldestSeconds: number | undefined;
-  /** Unix time at which an archiver last followed the member's log, or 0 if none has since the process started. */
+  /** Unix time at which an archiver last reported an up-to-date archive to the member, or 0 if none has since the process started. */
   readonly archiverSeenSeconds: number | undefined;
   /** Unix time at which a backup was last reported to the member, or 0 if none was since the process started. */
   readonly backupSavedSeconds: number | undefined;

@@ -18,6 +18,8 @@ import { type ChainState, Spool, type SpooledChain } from "./spool.ts";
 const CHECK_EVERY_INTERVALS = 12;
 /** Longest interval between two runs of retention, each of which lists the whole archive. */
 const RETENTION_INTERVAL_MS_MAX = 3_600_000;
+/** Interval between the reports to the cluster, and the delay of an upload from which they stop. */
+const REPORT_INTERVAL_MS = 60_000;
 const REPLAY_BYTES_MIN_DEFAULT = 512 * 1024 * 1024;
 /** Maximum time that a member may be silent while it sends a base. */
 const BASE_SILENCE_MS = 10_000;
@@ -89,6 +91,7 @@ export class Archiver {
         this.#startChains(),
         this.#retireChains(),
         this.#maintainArchive(),
+        this.#reportWhileUpToDate(),
       ])
         this.#spawn(task);
       onStarted();
@@ -148,6 +151,20 @@ export class Archiver {
     await this.#context.attempt("check", signal, async () => {
       await readCatalog(this.#options.store, { folder: "v0", signal });
     });
+  }
+
+  /** Lets `doctor` and the alert MetaStoreUnprotected count this archiver, but only while its uploads succeed. */
+  async #reportWhileUpToDate(): Promise<void> {
+    const { reportArchived, intervalMs } = this.#options;
+    const { signal } = this.#ended;
+    const isUpToDate = () =>
+      this.#newestStored !== undefined && this.ageMs <= intervalMs + REPORT_INTERVAL_MS;
+    for (;;) {
+      await this.#context.until(isUpToDate, signal);
+      // The follower already logs the errors of the cluster.
+      await reportArchived({ signal }).catch(() => undefined);
+      await this.#context.until(() => false, signal, REPORT_INTERVAL_MS);
+    }
   }
 
   /** Returns why a new base is due, or undefined if none is. */

@@ -32,9 +32,11 @@ export function checkProtection(examination: Examination): Outcome[] {
   return [
     {
       id: "unprotected",
-      message: `No archiver follows this cluster, and snapshot save has reported no backup ${period}. Without an archive or a backup, nothing can be restored if the members lose their disks.`,
+      message: `No archiver is storing this cluster's writes, and snapshot save has reported no backup ${period}. Without an archive or a backup, nothing can be restored if the members lose their disks.`,
       fix: [
-        { text: `Run an archiver. See ${docsPointer("operations/archive.md")}.` },
+        {
+          text: `Run an archiver. If one is running, read its log. See ${docsPointer("operations/archive.md")}.`,
+        },
         {
           text: `Alternatively, schedule backups. Those from etcdctl are not counted. See ${docsPointer("operations/backup-restore.md", "Schedule backups")}.`,
         },

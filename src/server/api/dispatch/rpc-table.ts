@@ -126,7 +126,10 @@ const services = {
     QuotaRemove: unary("root", codec.decodeQuotaRemoveRequest),
     QuotaList: unary("user", noFields),
   },
-  "metastorepb.Archive": { Follow: serverStream("root", codec.decodeFollowRequest) },
+  "metastorepb.Archive": {
+    Follow: serverStream("root", codec.decodeFollowRequest),
+    Archived: unary("root", noFields),
+  },
   "metastorepb.Backup": { BackupSaved: unary("root", noFields) },
   "grpc.health.v1.Health": {
     Check: unary("anyone", codec.decodeHealthCheckRequest, "always"),

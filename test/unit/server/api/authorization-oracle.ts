@@ -220,6 +220,7 @@ export const casesOf: Readonly<Record<string, (cluster: ClusterState) => Case[]>
   "Maintenance/HashKV": () => rootOnly(),
   "Maintenance/Snapshot": () => [{ request: {}, access: "root", returnsData: true }],
   "Archive/Follow": () => rootOnly({ position: { timeline_id: "other" } }, /another timeline/),
+  "Archive/Archived": () => rootOnly(),
   "Backup/BackupSaved": () => rootOnly(),
   "Maintenance/MoveLeader": ({ memberId }) => rootOnly({ targetID: memberId }),
   "Maintenance/Downgrade": () => rootOnly({ action: "VALIDATE", version: "1.0" }, /downgrade/i),

@@ -39,6 +39,8 @@ export class ScriptedCluster {
   error: Error | undefined;
   /** Number of streams that have been opened for a base. */
   bases = 0;
+  /** The times at which an archiver has reported that its archive is up to date. */
+  readonly reportsMs: number[] = [];
   readonly #clock: SimClock;
   #changed = createDeferred<void>();
 
@@ -164,6 +166,10 @@ export class Fixture {
       async *follow(request, { signal }) {
         if (fs.isCrashed) await forever;
         yield* cluster.follow(request, signal);
+      },
+      async reportArchived() {
+        if (cluster.error !== undefined) throw cluster.error;
+        cluster.reportsMs.push(clock.nowMs());
       },
       store: reachable,
       destination: store.url,

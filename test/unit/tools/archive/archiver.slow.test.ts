@@ -79,6 +79,33 @@ describe("Archiver", () => {
   const periods = async () =>
     (await readCatalog(fixture.store)).timelines.map((each) => periodsOf(each).length);
 
+  describe("in its reports to the cluster", () => {
+    const passMinutes = (minutes: number): Promise<void> => {
+      const endMs = fixture.clock.nowMs() + minutes * 60_000;
+      return fixture.until(() => fixture.clock.nowMs() >= endMs);
+    };
+
+    it("reports nothing until it has stored a base", async () => {
+      fixture.store.faultOf = ({ kind }) => (kind === "put" ? "unavailable" : undefined);
+      fixture.start();
+      await passMinutes(2);
+      assert.deepEqual(fixture.cluster.reportsMs, []);
+      endOutage();
+      await fixture.until(() => fixture.cluster.reportsMs.length > 0);
+    });
+
+    it("stops reporting while its uploads fail", async () => {
+      const { reportsMs } = fixture.cluster;
+      await spoolDuringOutage(await running());
+      await passMinutes(2);
+      const count = reportsMs.length;
+      await passMinutes(2);
+      assert.equal(reportsMs.length, count);
+      endOutage();
+      await fixture.until(() => reportsMs.length > count + 1);
+    });
+  });
+
   describe("in normal operation", () => {
     it("stores a base in parts with its manifest last, and then every entry", async () => {
       await running();

@@ -1,11 +1,16 @@
 /** Implements the `metastorepb.Archive` service: it sends the events of an `ArchiveReader` to a caller with the root role. */
 
-import { encodeFollowResponse, type FollowRequest, type FollowResponse } from "../../../../codec/index.ts";
+import {
+  encodeFollowResponse,
+  encodeHeaderOnlyResponse,
+  type FollowRequest,
+  type FollowResponse,
+} from "../../../../codec/index.ts";
 import { yieldToEventLoop } from "../../../../lib/clock.ts";
 import { grpcCode, StatusError } from "../../../../lib/errors.ts";
-import type { Series } from "../../../../lib/metrics/metrics.ts";
 import type { ArchiveBase, ArchiveReader } from "../../../node/index.ts";
 import type { Handlers } from "../../dispatch/rpc-table.ts";
+import { headerAt } from "../../response-header.ts";
 import type { ServerStream } from "../../transport/transport.ts";
 import type { ServiceContext } from "../shared/service-context.ts";
 import { createWritableWaiter, type WritableWaiter } from "../shared/wait-writable.ts";
@@ -15,11 +20,16 @@ import { rootCheck, withStallTimeout } from "./snapshot-stream.ts";
 export function createArchiveService(context: ServiceContext): Handlers<"metastorepb.Archive"> {
   const seen = context.operations.metrics.gauge(
     "metastore_archiver_seen_timestamp_seconds",
-    "Unix time at which an archiver last followed the log of this member, in seconds, or 0 if none has since startup.",
+    "Unix time at which an archiver last reported an up-to-date archive to this member, in seconds, or 0 if none has since startup.",
   );
   return {
+    Archived: () => {
+      const { node, clock } = context;
+      seen.value = clock.wallMs() / 1e3;
+      return encodeHeaderOnlyResponse({ header: headerAt(node.kv.currentRevision, node) });
+    },
     Follow: (request, stream) => {
-      const following = follow(request, stream, context, seen).catch((error: Error) => {
+      const following = follow(request, stream, context).catch((error: Error) => {
         // Ending the call would make a stopping member wait until the client has read the queued messages. The
         // transport resets a call that has not ended.
         if (!context.node.archiveFeed.isStopped || stream.queuedBytes === 0) stream.end(error);
@@ -29,12 +39,7 @@ export function createArchiveService(context: ServiceContext): Handlers<"metasto
   };
 }
 
-async function follow(
-  request: FollowRequest,
-  stream: ServerStream,
-  context: ServiceContext,
-  seen: Series,
-): Promise<never> {
+async function follow(request: FollowRequest, stream: ServerStream, context: ServiceContext): Promise<never> {
   const reader = context.node.archiveFeed.open(request);
   const sender = new EventSender(reader, stream, context);
   const to = stream.context.peer;
@@ -48,12 +53,7 @@ async function follow(
       hasBase: base !== undefined,
     });
     if (base !== undefined) await sendBase(base, sender, context);
-    for (;;) {
-      const event = await reader.next();
-      await sender.send(event);
-      // An archiver that the archive rejects has only requested a base.
-      if (base === undefined && event.kind === "checkpoint") seen.value = event.timeMs / 1e3;
-    }
+    for (;;) await sender.send(await reader.next());
   } catch (error) {
     context.log.info("ended an archive stream", { to, reason: (error as Error).message });
     throw error;

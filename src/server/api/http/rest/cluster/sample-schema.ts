@@ -45,7 +45,7 @@ const metrics = z.object({
   undoOldestRevision: reading("The revision after which every change can be undone."),
   undoOldestSeconds: reading("Unix time from which on every change can be undone, or 0 if it is unknown."),
   archiverSeenSeconds: reading(
-    "Unix time at which an archiver last followed the member's log, or 0 if none has since the process started.",
+    "Unix time at which an archiver last reported an up-to-date archive to the member, or 0 if none has since the process started.",
   ),
   backupSavedSeconds: reading(
     "Unix time at which a backup was last reported to the member, or 0 if none was since the process started.",
