@@ -13,6 +13,7 @@ import {
   ancestryOf,
   type Catalog,
   type Chain,
+  comparePoints,
   concurrentWith,
   furthestChain,
   isContinuedBy,
@@ -74,26 +75,37 @@ export function chooseChain(catalog: Catalog, target: Target, chainId?: string):
   if (found === undefined) throw unreachable(catalog, covering[0], timelines, target);
   if (target.kind === "time" && found.target.kind === "time")
     assertNotBehind(timeline!, found.chain, target.timeMs);
-  assertNotCloned(catalog, timeline!);
+  assertOneLog(catalog, timeline!);
   return found;
 }
 
 /**
- * Throws if two chains of a timeline are from different logs. A clone of a host or a volume keeps the timeline of its original, but
- * elects its own leader. In one log, a later entry never has an earlier term.
+ * Throws if two chains of a timeline are from different logs, because a clone of a host or a volume keeps the timeline of
+ * its original. Along one log, the term never goes back, and the time does only if the clock jumps.
  */
-function assertNotCloned({ url }: Catalog, timeline: Timeline): void {
-  for (const chain of timeline.filter(isRestorable)) {
-    const { start } = chain.restorable;
-    const other = timeline.find(({ points }) =>
-      points.some(({ index, term }) => index >= start.index && term < start.term),
-    );
-    if (other === undefined) continue;
-    throw new UsageError(
-      `the chains ${other.id} and ${chain.id} in ${url} are from two clusters with one timeline, such as a member and its clone`,
-      `Stop the clone's archiver, and choose a chain of the original with --chain. ${STATUS_HINT}`,
-    );
+function assertOneLog({ url }: Catalog, timeline: Timeline): void {
+  const skewMsMax = timeline.some(showsClockGoingBack) ? Number.POSITIVE_INFINITY : SKEW_MS_MAX;
+  const [first, ...later] = timeline
+    .flatMap(({ id, points }) => points.map((point) => ({ id, point })))
+    .sort((left, right) => comparePoints(left.point, right.point));
+  let previous = first!;
+  for (const current of later) {
+    const { term, timeMs } = previous.point;
+    const isSameEntry = current.point.index === previous.point.index;
+    const hasOtherTerm = isSameEntry ? current.point.term !== term : current.point.term < term;
+    if (current.id !== previous.id && (hasOtherTerm || current.point.timeMs < timeMs - skewMsMax))
+      throw new UsageError(
+        `the chains ${previous.id} and ${current.id} in ${url} contradict each other, so they seem to be from two clusters with one timeline, such as a member and its clone`,
+        `Stop the archiver of any clone, and choose a chain of the original with --chain. ${STATUS_HINT}`,
+      );
+    previous = current;
   }
+}
+
+/** The end is added because `points` orders the points of an idle cluster by time, and not as they were written. */
+function showsClockGoingBack({ points, restorable }: Chain): boolean {
+  const times = [...points, restorable?.end ?? points.at(-1)!].map(({ timeMs }) => timeMs);
+  return times.some((timeMs, at) => timeMs < (times[at - 1] ?? timeMs) - SKEW_MS_MAX);
 }
 
 /** Chooses the latest point of the newest timeline, even if that began with a bootstrap. Throws like {@link chooseChain}. */

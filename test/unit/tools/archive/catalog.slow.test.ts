@@ -429,6 +429,41 @@ describe("An archive", () => {
       assert.equal(await chosenId(latest, id), id);
     });
 
+    for (const [which, steps] of Object.entries<Step[]>({
+      "has a longer log": [
+        [1, 21],
+        [2, 90],
+      ],
+      "has a shorter log": [
+        [1, 21],
+        [3, 22],
+      ],
+      "has overtaken an original that was lost": [
+        [1, 21],
+        [2.5, 25],
+        [9, 90],
+      ],
+    }))
+      it(`needs --chain if a clone in the same term ${which}`, async () => {
+        const id = await addUsualChain();
+        await addChain(steps);
+        for (const target of [latest, atHour(1.5), atRevision(22)])
+          await assert.rejects(choose(target), /two clusters with one timeline/);
+        assert.equal(await chosenId(latest, id), id);
+      });
+
+    it("needs --chain if a clone has written while its original was idle", async () => {
+      await addChain([
+        [0, 10],
+        [3, 10],
+      ]);
+      await addChain([
+        [1, 12],
+        [2, 20],
+      ]);
+      await assert.rejects(choose(latest), /two clusters with one timeline/);
+    });
+
     it("remains one timeline if the clock jumps back", async () => {
       await addChain([
         [100, 10],
