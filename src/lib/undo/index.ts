@@ -30,6 +30,7 @@ export {
 export { ChangeSetGrouper } from "./change-set-grouper.ts";
 export {
   isOutsideNamespace,
+  isRestorableObject,
   isRestoredWithNamespace,
   isUnwantedRoutine,
   KUBERNETES_PREFIX,

@@ -74,6 +74,11 @@ export function isOutsideNamespace(prefix: string, namespace: string): boolean {
   return hasOtherNamespace || object?.resource === "nodes" || isNeverRestored(`${prefix}x`);
 }
 
+/** Returns whether a key is that of an object which can come back, unlike a pod, an event or a lease. */
+export function isRestorableObject(key: string): boolean {
+  return parseKubernetesKey(key) !== undefined && !isNeverRestored(key);
+}
+
 function isNeverRestored(key: string): boolean {
   return parseKubernetesKey(key)?.resource === "pods" || routineNameOf(key) !== undefined;
 }

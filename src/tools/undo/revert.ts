@@ -3,11 +3,12 @@
  * the current keys pass through a temporary file if they are too many for memory.
  */
 
-import type { ByteString } from "../../lib/bytes.ts";
+import { type ByteString, toBytes } from "../../lib/bytes.ts";
 import type { Gap, Span } from "../../lib/change-log/index.ts";
 import {
   ChangeSetFilter,
   hasLease,
+  isRestorableObject,
   isSameState,
   isUnwantedRoutine,
   type KeyEvent,
@@ -21,9 +22,12 @@ import {
 } from "../../lib/undo/index.ts";
 import { inBatches, readBase, readKeys, SortedList, SpilledList, type SpillFile } from "../plan/index.ts";
 import { type Change, toVersion } from "./change.ts";
+import { keysIn, rangeOfKey } from "./key-set.ts";
+import { hasDeletionTimestamp } from "./namespace-value.ts";
 import { excludedError } from "./omissions.ts";
 import type { PastReader } from "./past-reader.ts";
 import type { Period, Selection } from "./selection.ts";
+import { NamespaceSelection } from "./selection-arguments.ts";
 import { authorOf, LeaseReader, type UndoPlan, UndoPlanBuilder } from "./undo-plan.ts";
 
 export interface PlanOptions extends RevertOptions {
@@ -49,6 +53,8 @@ export async function planRevert(
   const base = { ...(await readBase(pastReader.client, selection.keys.ranges[0])), revision: period.latest };
   const facts = new RevertFacts(pastReader, selection, spillFile);
   await facts.readSelected(period, options.precedingGap);
+  // An object that was already terminating when its namespace was deleted is not a part of that mistake.
+  if (!(selection instanceof NamespaceSelection)) await facts.readDeletionSteps();
   await facts.readPresent();
   // The deletions are read after the keys, because a missing key may have been deleted in the meantime.
   await facts.readDeletions();
@@ -97,6 +103,39 @@ class RevertFacts {
         this.#needsDeletions ||= change.after === undefined || hasLease(change.after);
       }
       if (gap !== undefined) this.gaps.push(gap);
+    }
+  }
+
+  /**
+   * Extends the removal of a Kubernetes object back to the change that marked the object for deletion. Kubernetes would delete a
+   * marked version again.
+   */
+  async readDeletionSteps(): Promise<void> {
+    const marked: [key: ByteString, revision: number][] = [];
+    for (const { key, wanted, result } of lastRuns(this.events())) {
+      if (result !== undefined || wanted === undefined || !isRestorableObject(key)) continue;
+      if (hasDeletionTimestamp(wanted.value as ByteString))
+        marked.push([key as ByteString, wanted.modRevision]);
+    }
+    for (const [key, revision] of marked) await this.#readBackToMark(key, revision);
+  }
+
+  async #readBackToMark(key: ByteString, to: number): Promise<void> {
+    const query = {
+      keys: keysIn(rangeOfKey(toBytes(key))),
+      from: 1,
+      to,
+      hasPrevious: true,
+      expectedCount: 1,
+    };
+    for await (const { changes, gap } of this.#pastReader.readChanges(query)) {
+      for (const change of changes) {
+        this.#add(change, "selected");
+        if (change.before === undefined || !hasDeletionTimestamp(change.before.value)) return;
+      }
+      if (gap === undefined) continue;
+      if (!this.gaps.some(({ from }) => from === gap.from)) this.gaps.push(gap);
+      return;
     }
   }
 

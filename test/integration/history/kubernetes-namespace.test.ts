@@ -27,13 +27,13 @@ describe("metastore undo for a Kubernetes namespace", function () {
   let client: MetaStoreClient;
   let stateFolder: string;
 
+  const environment = () => ({
+    METASTORE_ENDPOINTS: server.endpoint,
+    METASTORE_TIMEOUT: "1m",
+    XDG_STATE_HOME: stateFolder,
+  });
   async function run(line: string, code = 0) {
-    const env = {
-      METASTORE_ENDPOINTS: server.endpoint,
-      METASTORE_TIMEOUT: "1m",
-      XDG_STATE_HOME: stateFolder,
-    };
-    const { exitCode, stdout, stderr } = await metastore(line.split(" "), { env });
+    const { exitCode, stdout, stderr } = await metastore(line.split(" "), { env: environment() });
     assert.equal(exitCode, code, stderr);
     return { stdout: stdout.toString(), stderr };
   }
@@ -190,6 +190,17 @@ describe("metastore undo for a Kubernetes namespace", function () {
     assert.equal((await contents())[key], "good");
   });
 
+  it("restores a removed object as it was before Kubernetes marked it for deletion", async () => {
+    const key = "/registry/persistentvolumeclaims/single/data";
+    for (const command of ["undo", "revert --deleted --rev"]) {
+      for (const value of [ACTIVE, terminating(1), terminating(2)]) await client.put(key, value);
+      await client.delete(key);
+      await compact();
+      await run(`${command} ${await revision()} --yes`);
+      assert.deepEqual(await contents(), { [key]: ACTIVE });
+    }
+  });
+
   it("asks for the revisions if Namespace objects are encrypted, and then restores the namespace", async () => {
     const encrypted = (step: number) => `k8s:enc:aescbc:v1:key:${step}`;
     await create("secret", encrypted(0));
@@ -224,6 +235,15 @@ describe("metastore undo for a Kubernetes namespace", function () {
       (await run("undo --kubernetes-namespace lost --yes", 8)).stderr,
       /began in changes that can no longer be read/,
     );
+    assert.deepEqual(await contents(), {});
+  });
+
+  it("does not restore a removed object if the history has only versions that are marked for deletion", async () => {
+    const key = "/registry/persistentvolumeclaims/lost/data";
+    for (const value of [ACTIVE, terminating(1)]) await client.put(key, value);
+    await run("compact now --forget --yes");
+    await client.delete(key);
+    assert.match((await run(`undo ${await revision()} --yes`, 8)).stderr, /before revision \d+/);
     assert.deepEqual(await contents(), {});
   });
 });
