@@ -4,7 +4,6 @@ import { Flags } from "@oclif/core";
 import type { Gap } from "../lib/change-log/index.ts";
 import { UsageError } from "../lib/errors.ts";
 import { limits } from "../lib/limits.ts";
-import { RepetitionFilter } from "../lib/undo/index.ts";
 import {
   ConnectedCommand,
   keyArgument,
@@ -23,6 +22,7 @@ import {
   PastReader,
   parseSelectionArguments,
   printChangeSets,
+  repetitionFilterFor,
   reportOmissions,
   resolveSelection,
   Selection,
@@ -125,17 +125,15 @@ In JSON, the field omitted counts the keys that the record of a revision leaves 
     this.#conclude(listing, await listed.finally(() => pastReader.progress.clear()), detail === undefined);
   }
 
-  async #listSets({ out, pastReader, selection, limit }: Listing, isDefaultLimit: boolean): Promise<Listed> {
+  async #listSets(listing: Listing, isDefaultLimit: boolean): Promise<Listed> {
+    const { out, pastReader, given, selection, limit } = listing;
     const reader = new ChangeSetReader(pastReader, selection, await pastReader.periodOf(selection));
     const count = await printChangeSets(out, reader, pastReader.progress, {
       sets: limit || Number.POSITIVE_INFINITY,
       changes: limit > 0 && !selection.hasStart ? SEARCHED_CHANGES : Number.POSITIVE_INFINITY,
       addsPartialSets: isDefaultLimit,
       // A script, or a user who has said what to list, gets every set.
-      repetitions:
-        isDefaultLimit && limit > 0 && selection.filters.authors === undefined
-          ? new RepetitionFilter()
-          : undefined,
+      repetitions: isDefaultLimit && limit > 0 ? repetitionFilterFor(given.flags) : undefined,
     });
     await reader.close();
     return { count, gaps: reader.gaps };

@@ -3,7 +3,7 @@
 import { Flags } from "@oclif/core";
 import { UsageError } from "../lib/errors.ts";
 import { limits } from "../lib/limits.ts";
-import { type ChangeSet, RepetitionFilter } from "../lib/undo/index.ts";
+import type { ChangeSet } from "../lib/undo/index.ts";
 import { CommandError, type Connected, exitCode, keyArgument, type Output } from "../tools/cli/index.ts";
 import { canPrompt } from "../tools/cli/terminal/confirm.ts";
 import { keptHelp, selectionFlags } from "../tools/undo/flags.ts";
@@ -14,6 +14,7 @@ import {
   PastReader,
   parseSelectionArguments,
   pickChangeSet,
+  repetitionFilterFor,
   resolveSelection,
   type SelectionArguments,
 } from "../tools/undo/index.ts";
@@ -99,7 +100,7 @@ async function choose(connected: Connected, out: Output, given: SelectionArgumen
   const pastReader = await PastReader.open(connected, out);
   const selection = await resolveSelection(pastReader, given);
   const reader = new ChangeSetReader(pastReader, selection, await pastReader.periodOf(selection));
-  const repetitions = given.flags.by === undefined ? new RepetitionFilter() : undefined;
+  const repetitions = repetitionFilterFor(given.flags);
   const chosen = await pickChangeSet(out, reader, pastReader, repetitions).finally(() => reader.close());
   if (chosen !== undefined) return chosen.isPartial ? findWholeSet(pastReader, given, chosen) : chosen;
   const hint = `"${commandLineFor(given, "log")} --keys" lists all changes, including those to keys with leases`;

@@ -2,7 +2,7 @@
 
 import { Chalk } from "chalk";
 import { countText } from "../../lib/text/format.ts";
-import { type ChangeSet, changeCountOf, changeSetId, type RepetitionFilter } from "../../lib/undo/index.ts";
+import { type ChangeSet, changeCountOf, changeSetId, RepetitionFilter } from "../../lib/undo/index.ts";
 import { shellWord } from "../cli/output/escape.ts";
 import { ListPrinter } from "../cli/output/list-printer.ts";
 import type { Output } from "../cli/output/output.ts";
@@ -18,6 +18,7 @@ import {
   sampleText,
 } from "./change-set-text.ts";
 import { omissionFields } from "./omissions.ts";
+import type { SelectionFlagValues } from "./selection.ts";
 
 export interface ListLimits {
   /** Maximum number of complete sets. */
@@ -70,6 +71,11 @@ export async function printChangeSets(
     out.notice(`Searched back to ${searchedText(reader)}; to search further, add --since 1d or --limit 0.`);
   else if (more) out.remark("there are older changes; add --limit 0 to list all");
   return printedCount;
+}
+
+/** Returns no filter if the user has asked for an author or for certain keys. All changes of a Kubernetes object have one author. */
+export function repetitionFilterFor({ by, match }: SelectionFlagValues): RepetitionFilter | undefined {
+  return by === undefined && match === undefined ? new RepetitionFilter() : undefined;
 }
 
 /** Says whose sets were hidden, and how to see them. */

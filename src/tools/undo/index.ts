@@ -2,7 +2,7 @@
 
 export type { PastKeys } from "./change.ts";
 export { findWholeSet } from "./change-set-bounds.ts";
-export { printChangeSets } from "./change-set-list.ts";
+export { printChangeSets, repetitionFilterFor } from "./change-set-list.ts";
 export { pickChangeSet } from "./change-set-picker.ts";
 export { ChangeSetReader } from "./change-set-reader.ts";
 export {

@@ -1,7 +1,11 @@
 /** Lists and undoes deleted namespaces with the built CLI, after a compaction. The test writes the keys as Kubernetes would. */
 
 import assert from "node:assert/strict";
+import { join } from "node:path";
 import { connect, type MetaStoreClient, prefix } from "../../../src/client/index.ts";
+import { skipIf } from "../../support/harness/skip.ts";
+import { PseudoTerminal } from "../../unit/tools/tui/pty.ts";
+import { buildCli } from "../support/cli-build.ts";
 import {
   cleanUp,
   metastore,
@@ -10,6 +14,7 @@ import {
   temporaryFolder,
 } from "../support/cli-process.ts";
 
+const CTRL_C = "\u0003";
 const ACTIVE = '{"kind":"Namespace","metadata":{}}';
 const terminating = (step: number) =>
   `{"kind":"Namespace","metadata":{"deletionTimestamp":"2027"},"step":${step}}`;
@@ -198,6 +203,18 @@ describe("metastore undo for a Kubernetes namespace", function () {
       await compact();
       await run(`${command} ${await revision()} --yes`);
       assert.deepEqual(await contents(), { [key]: ACTIVE });
+    }
+  });
+
+  it("offers every change of the objects that a pattern selects, although they have one author", async function () {
+    skipIf(this, !PseudoTerminal.isPossible && "requires python3 to create a pseudo-terminal");
+    for (let count = 0; count < 8; count++) await client.put("/registry/deployments/rollout/web", `${count}`);
+    for (const name of ["log", "undo"]) {
+      const command = [process.execPath, join(await buildCli(), "bin/run.js"), name, "--match=*/rollout/web"];
+      const terminal = PseudoTerminal.run(command, { env: environment(), columns: 160 });
+      await terminal.shows(/created \/registry|Left out/);
+      if (name === "undo") terminal.type(CTRL_C);
+      assert.doesNotMatch((await terminal.end()).output, /Left out \d+ more/);
     }
   });
 
