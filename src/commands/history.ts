@@ -48,7 +48,8 @@ Compacted changes are read from the change log. If still older changes may be mi
     let more = false;
     for await (const item of (await PastReader.open(connected, out)).readHistory(args.key)) {
       if ("isStart" in item) {
-        gaps.push(item);
+        // A gap beyond the end of a full list hides nothing that was asked for.
+        if (item.isStart || !flags.limit || count < flags.limit) gaps.push(item);
         continue;
       }
       more = count > 0 && count === flags.limit;

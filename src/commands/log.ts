@@ -128,7 +128,7 @@ In JSON, the field omitted counts the keys that the record of a revision leaves 
   async #listSets(listing: Listing, isDefaultLimit: boolean): Promise<Listed> {
     const { out, pastReader, given, selection, limit } = listing;
     const reader = new ChangeSetReader(pastReader, selection, await pastReader.periodOf(selection));
-    const count = await printChangeSets(out, reader, pastReader.progress, {
+    const listed = await printChangeSets(out, reader, pastReader.progress, {
       sets: limit || Number.POSITIVE_INFINITY,
       changes: limit > 0 && !selection.hasStart ? SEARCHED_CHANGES : Number.POSITIVE_INFINITY,
       addsPartialSets: isDefaultLimit,
@@ -136,7 +136,7 @@ In JSON, the field omitted counts the keys that the record of a revision leaves 
       repetitions: isDefaultLimit && limit > 0 ? repetitionFilterFor(given.flags) : undefined,
     });
     await reader.close();
-    return { count, gaps: reader.gaps };
+    return listed;
   }
 
   async #listRevisions(listing: Listing, detail: "keys" | "patch"): Promise<Listed> {

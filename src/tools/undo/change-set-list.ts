@@ -1,6 +1,7 @@
 /** Prints the list of change sets that `log` shows by default. */
 
 import { Chalk } from "chalk";
+import type { Gap } from "../../lib/change-log/index.ts";
 import { countText } from "../../lib/text/format.ts";
 import { type ChangeSet, changeCountOf, changeSetId, RepetitionFilter } from "../../lib/undo/index.ts";
 import { shellWord } from "../cli/output/escape.ts";
@@ -31,16 +32,17 @@ export interface ListLimits {
   readonly repetitions: RepetitionFilter | undefined;
 }
 
-/** Returns the number of listed sets. */
+/** Returns the number of listed sets, and the gaps in which the list may lack some. */
 export async function printChangeSets(
   out: Output,
   reader: ChangeSetReader,
   progress: ProgressLine,
   limits: ListLimits,
-): Promise<number> {
+): Promise<{ readonly count: number; readonly gaps: readonly Gap[] }> {
   const list = new ListPrinter(out, "sets");
   let foundCount = 0;
   let printedCount = 0;
+  let oldestRevision = Number.POSITIVE_INFINITY;
   const print = async (sets: readonly ChangeSet[], countMax: number): Promise<void> => {
     foundCount += sets.length;
     for (const set of sets.slice(0, Math.max(0, countMax - printedCount))) {
@@ -48,6 +50,7 @@ export async function printChangeSets(
       if (out.format === "table") await out.bytes(paragraphOf(set, out));
       else await list.add(changeSetRecord(set), changeSetRow(set));
       printedCount++;
+      oldestRevision = Math.min(oldestRevision, set.from);
     }
   };
   while (!reader.isDone && foundCount < limits.sets && reader.changeCount < limits.changes)
@@ -60,7 +63,10 @@ export async function printChangeSets(
   progress.clear();
 
   const more = !reader.isDone || foundCount > printedCount;
-  await list.end({ more, leased: reader.leasedCount, ...omissionFields(reader.gaps) });
+  // The reader looks ahead, so it can pass a gap that lies beyond the end of a full list.
+  const isFull = printedCount >= limits.sets;
+  const gaps = reader.gaps.filter(({ to, isStart }) => isStart || !isFull || to > oldestRevision);
+  await list.end({ more, leased: reader.leasedCount, ...omissionFields(gaps) });
   const routine = reader.hasLeftOutRoutine ? " and to Kubernetes' leases and events" : "";
   if (reader.leasedCount > 0 && !out.isJson)
     out.notice(
@@ -70,7 +76,7 @@ export async function printChangeSets(
   if (isSearchCut)
     out.notice(`Searched back to ${searchedText(reader)}; to search further, add --since 1d or --limit 0.`);
   else if (more) out.remark("there are older changes; add --limit 0 to list all");
-  return printedCount;
+  return { count: printedCount, gaps };
 }
 
 /** Returns no filter if the user has asked for an author or for certain keys. All changes of a Kubernetes object have one author. */

@@ -124,6 +124,20 @@ describe("metastore record against etcd", function () {
     assert.equal(await recorder.metric("gaps"), 1);
   });
 
+  it("lets log and history succeed if they reach their limit with changes that are newer than a gap", async () => {
+    await startRecorder();
+    await recorder.program.kill();
+    for (const key of ["lost", "lost too"]) await put(key, "1");
+    await compact();
+    await startRecorder();
+    await put("a", "1");
+    await recordAndCompact();
+    for (const command of ["log a", "log a --keys", "history a"]) {
+      await run(`${command} --limit 1`);
+      await run(`${command} --limit 2`, 8);
+    }
+  });
+
   it("records a gap for a change whose previous value etcd has compacted", async () => {
     await startRecorder();
     await put("a", "1");
