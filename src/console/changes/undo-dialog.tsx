@@ -3,7 +3,7 @@
 import type { ComponentChildren } from "preact";
 import { useEffect, useMemo, useState } from "preact/hooks";
 import { noteProblemOf } from "../../lib/api/stamp.ts";
-import { type ChangeSet, changeSetId } from "../../lib/undo/index.ts";
+import { type ChangeSet, changeSetId, isRestorableObject } from "../../lib/undo/index.ts";
 import { Button, Dialog, ErrorState, Meter, Notice } from "../components/index.ts";
 import { KeyText } from "../keys/display.tsx";
 import { changes } from "../keys/live.ts";
@@ -36,23 +36,33 @@ export function UndoDialog(props: UndoProps) {
     setWholeSet(whole);
     return await new PlanReader(whole, prefix, signal, setShare).read();
   }, []);
-  if (data !== undefined) return <PlanDialog {...props} set={set} plan={data} />;
-  const isTooLarge = error instanceof PlanTooLargeError;
+  const obstacle = obstacleOf(data, error);
+  if (data !== undefined && obstacle === undefined) return <PlanDialog {...props} set={set} plan={data} />;
   return (
     <Frame {...props} set={set} title="Undo a change set" actions={<Button onClick={onClose}>Close</Button>}>
-      {error === undefined && <Progress label="Reading the plan…" share={share} />}
-      {error !== undefined && !isTooLarge && <ErrorState error={error} onRetry={reload} />}
-      {isTooLarge && (
+      {obstacle === undefined && error === undefined && <Progress label="Reading the plan…" share={share} />}
+      {obstacle === undefined && error !== undefined && <ErrorState error={error} onRetry={reload} />}
+      {obstacle !== undefined && (
         <>
           <p>
-            <strong>This change set is too large for the browser.</strong> Use this command, which also shows
-            its plan first:
+            <strong>{obstacle}</strong> Use this command, which also shows its plan first:
           </p>
           <pre class="command">{undoCommand(set, prefix)}</pre>
         </>
       )}
     </Frame>
   );
+}
+
+/** Returns why the undo needs the CLI, or undefined if the console can do it. */
+function obstacleOf(plan: Plan | undefined, error: unknown): string | undefined {
+  if (error instanceof PlanTooLargeError) return "This change set is too large for the browser.";
+  // Kubernetes deletes an object again if it comes back with its deletion mark. Only the CLI finds the version before that mark.
+  const mayBeMarked = (value = "") => value.startsWith("k8s\0") || value.includes('"deletionTimestamp"');
+  const restoresObject = plan?.overwriting.some(
+    ({ action, key, wanted }) => action === "create" && isRestorableObject(key) && mayBeMarked(wanted?.value),
+  );
+  return restoresObject ? "The console cannot bring back this Kubernetes object." : undefined;
 }
 
 function PlanDialog({ plan, ...props }: UndoProps & { readonly plan: Plan }) {

@@ -352,6 +352,18 @@ describe("The web console's changes view", function () {
     await confirm("2 keys");
   });
 
+  it("gives the command for the removal of a Kubernetes object that was marked for deletion", async () => {
+    const under = "/registry/persistentvolumeclaims/";
+    await root.kv.put(`${under}shop/data`, '{"metadata":{"deletionTimestamp":"2027"}}');
+    const { revision } = (await root.kv.delete(`${under}shop/data`)).header;
+    await open(`changes?prefix=${under}`, "root");
+    await entry(/deleted/)
+      .getByRole("button", { name: "Undo…" })
+      .click();
+    await says("cannot bring back this Kubernetes object");
+    assert.equal(await page.locator(".command").innerText(), `metastore undo ${revision} ${under}`);
+  });
+
   it("gives the command for a set that is too large for the browser", async () => {
     const under = "shop/it's largé/";
     const { revision } = (await alice.kv.put(`${under}a`, "")).header;
