@@ -438,7 +438,7 @@ export class MaintenanceClient {
     await this.#caller.callWithRetries(methods.backupSaved, {}, this.#at(options));
   }
 
-  /** @internal Tells a member that an archive is up to date, which its metrics then show. */
+  /** @internal Reports to a member that an archive is up to date, which its metrics then show. */
   async reportArchived(options: MemberCallOptions = {}): Promise<void> {
     await this.#caller.callWithRetries(methods.archived, {}, this.#at(options));
   }

@@ -28,7 +28,7 @@ export interface ArchiverOptions {
     request: FollowRequest,
     options: { readonly timeoutMs: number; readonly signal: AbortSignal },
   ) => AsyncIterable<FollowResponse>;
-  /** Tells a member that the archive is up to date, like `MaintenanceClient.reportArchived`. */
+  /** Reports to a member that the archive is up to date, like `MaintenanceClient.reportArchived`. */
   readonly reportArchived: (options: { readonly signal: AbortSignal }) => Promise<void>;
   readonly store: ObjectStore;
   /** Identifies the store independently of the working directory. */
