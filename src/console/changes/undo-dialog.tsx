@@ -59,9 +59,10 @@ function obstacleOf(plan: Plan | undefined, error: unknown): string | undefined 
   if (error instanceof PlanTooLargeError) return "This change set is too large for the browser.";
   // Kubernetes deletes an object again if it comes back with its deletion mark. Only the CLI finds the version before that mark.
   const mayBeMarked = (value = "") => value.startsWith("k8s\0") || value.includes('"deletionTimestamp"');
-  const restoresObject = plan?.overwriting.some(
-    ({ action, key, wanted }) => action === "create" && isRestorableObject(key) && mayBeMarked(wanted?.value),
-  );
+  const restoresObject =
+    plan !== undefined &&
+    plan.set.counts.deleted > 0 &&
+    plan.overwriting.some(({ key, wanted }) => isRestorableObject(key) && mayBeMarked(wanted?.value));
   return restoresObject ? "The console cannot bring back this Kubernetes object." : undefined;
 }
 

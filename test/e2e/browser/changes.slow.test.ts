@@ -352,10 +352,11 @@ describe("The web console's changes view", function () {
     await confirm("2 keys");
   });
 
-  it("gives the command for the removal of a Kubernetes object that was marked for deletion", async () => {
+  it("gives the command for the removal of a marked Kubernetes object, even if it exists again", async () => {
     const under = "/registry/persistentvolumeclaims/";
     await root.kv.put(`${under}shop/data`, '{"metadata":{"deletionTimestamp":"2027"}}');
     const { revision } = (await root.kv.delete(`${under}shop/data`)).header;
+    await root.kv.put(`${under}shop/data`, '{"metadata":{}}');
     await open(`changes?prefix=${under}`, "root");
     await entry(/deleted/)
       .getByRole("button", { name: "Undo…" })
