@@ -95,8 +95,8 @@ function assertOneLog({ url }: Catalog, timeline: Timeline): void {
     const hasOtherTerm = isSameEntry ? current.point.term !== term : current.point.term < term;
     if (current.id !== previous.id && (hasOtherTerm || current.point.timeMs < timeMs - skewMsMax))
       throw new UsageError(
-        `the chains ${previous.id} and ${current.id} in ${url} contradict each other, so they seem to be from two clusters with one timeline, such as a member and its clone`,
-        `Stop the archiver of any clone, and choose a chain of the original with --chain. ${STATUS_HINT}`,
+        `the chains ${previous.id} and ${current.id} in ${url} contradict each other: they are from two clusters with one timeline, such as a member and its clone, or a clock was wrong`,
+        `Stop the archiver of any clone, and restore the right chain with --chain, or move the other chain's folder out of the archive. ${STATUS_HINT}`,
       );
     previous = current;
   }
