@@ -69,6 +69,8 @@ async function runScenarios(
     console.log(`        ${name}: peak ${peaks} MiB, ${Math.round((performance.now() - startMs) / 1_000)} s`);
   };
   await step("fill", () => store.fill());
+  // A learner that lags would get a snapshot now. The leader would then keep the log for it, and send none in the scenario.
+  if (learner !== undefined) await store.untilCopiedTo(learner);
   const summary = `quota ${(await store.quotaBytes()) / MIB} MiB, ${store.keys} keys`;
   if (chosen.has("clients")) await step("clients use all their memory", () => store.exhaustClientMemory());
   if (chosen.has("restart")) await step("restart", () => store.restart());

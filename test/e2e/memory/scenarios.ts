@@ -136,6 +136,12 @@ export class FullStore {
     }
   }
 
+  /** Waits until another member has all keys. */
+  async untilCopiedTo(member: Member): Promise<void> {
+    const hasAll = async () => (await countKeys(member.process).catch(assertRetryable)) === this.keys;
+    await until(hasAll, "the follower has all keys", TIMEOUT_MS);
+  }
+
   /** Kills the member, and checks that it starts with all keys. */
   async restart(): Promise<void> {
     await this.#server.kill();
@@ -188,7 +194,7 @@ export class FullStore {
     const countOrRetry = () => countKeys(member.process).catch(assertRetryable);
     const installs = () =>
       readFileSync(join(member.folder, "server.log"), "utf8").split("applied snapshot").length;
-    await until(async () => (await countOrRetry()) === this.keys, "the follower has all keys", TIMEOUT_MS);
+    await this.untilCopiedTo(member);
     const installsBefore = installs();
     const keysMin = Math.floor(LIVE_SHARE * this.keys) - this.#batch.keys;
     member.pause();
