@@ -27,6 +27,7 @@ import {
 } from "./engine.ts";
 import { KeyHistory } from "./key-history.ts";
 import { KeyOrder } from "./key-order.ts";
+import { KeyTable } from "./key-table.ts";
 import { costOf } from "./record-cost.ts";
 import { RecordLog } from "./record-log.ts";
 import { RecordSelector } from "./record-selector.ts";
@@ -70,7 +71,7 @@ interface TableBackfill {
 export class MemoryEngine implements Engine {
   readonly loader = undefined;
   readonly keysPerSlice: number;
-  #table: KeyTable;
+  #table = new KeyTable();
   #live = new SortedMap<KeyHistory>();
   #dead = new SortedMap<KeyHistory>();
   readonly #log = new RecordLog();
@@ -94,10 +95,9 @@ export class MemoryEngine implements Engine {
   /** The statistics of the records that `release` has freed. Undefined while the engine has its records. */
   #releasedStats: EngineStats | undefined = undefined;
 
-  /** Only tests pass arguments. */
-  constructor(keysPerSlice = keysPerSliceMax, table = new KeyTable()) {
+  /** Only tests pass an argument. */
+  constructor(keysPerSlice = keysPerSliceMax) {
     this.keysPerSlice = keysPerSlice;
-    this.#table = table;
   }
 
   append(records: readonly VersionedRecord[]): void {
@@ -320,9 +320,9 @@ export class MemoryEngine implements Engine {
     const known = this.#table.get(key);
     if (known !== undefined) return known;
     this.#assertLoaded();
-    if (this.#backfill === undefined && !this.#table.mayOmit(key)) return undefined;
+    if (this.#backfill === undefined) return undefined;
     const found = this.#live.get(key) ?? this.#dead.get(key);
-    if (found !== undefined) this.#table.set(key, found);
+    if (found !== undefined) this.#table.add(found);
     return found;
   }
 
@@ -336,8 +336,8 @@ export class MemoryEngine implements Engine {
     // history.
     if (!this.#isCompacted) return;
     const { newestRevision, after } = backfill;
-    backfill.after = this.#log.visit(0, newestRevision, after, BACKFILL_KEYS, (record, history) => {
-      this.#table.set(record.key, history);
+    backfill.after = this.#log.visit(0, newestRevision, after, BACKFILL_KEYS, (_, history) => {
+      this.#table.add(history);
     });
     if (backfill.after === undefined) this.#backfill = undefined;
   }
@@ -351,7 +351,7 @@ export class MemoryEngine implements Engine {
     if (record.key.length >= SHARED_KEY_BYTES_MIN) {
       // The history of a key's first version becomes the history of the key.
       const first = this.#table.get(record.key);
-      if (first === undefined) this.#table.set(record.key, history);
+      if (first === undefined) this.#table.add(history);
       else (record as { key: ByteString }).key = first.latest.key;
     }
     this.#log.append(record, history, costOf(record));
@@ -366,7 +366,7 @@ export class MemoryEngine implements Engine {
     if (history === undefined) {
       const first = new KeyHistory(record);
       this.#log.append(record, first, cost);
-      this.#table.set(record.key, first);
+      this.#table.add(first);
       (record.tombstone ? this.#dead : this.#live).set(record.key, first);
       if (!record.tombstone) this.#countHistory.add(record.key, record.modRevision, 1);
       return;
@@ -474,58 +474,4 @@ export class MemoryEngine implements Engine {
 function countIn(keys: SortedMap<KeyHistory>, { start, end }: KeyInterval): number {
   const before = end === OPEN_END ? keys.size : keys.rank(end);
   return Math.max(0, before - keys.rank(start));
-}
-
-const SHARD_COUNT = 256;
-/** Maximum number of keys in one Map of the table. Keys that all end in the same bytes would otherwise fill one Map. */
-const SHARD_KEYS_MAX = 1 << 19;
-
-/**
- * A hash table that maps each key to its revision history. It is split into many small Maps, because a single
- * Map blocks the event loop while it rehashes (about 200 ms at a million keys). A single Map is also limited
- * to 16.7 million entries. A key whose Map is full is left out, and must be looked up in the sorted maps.
- */
-export class KeyTable {
-  readonly #shards: Map<ByteString, KeyHistory>[] = Array.from({ length: SHARD_COUNT }, () => new Map());
-  readonly #overflowed = new Set<Map<ByteString, KeyHistory>>();
-  readonly #shardKeysMax: number;
-
-  constructor(shardKeysMax = SHARD_KEYS_MAX) {
-    this.#shardKeysMax = shardKeysMax;
-  }
-
-  /** Returns whether `key` may have been left out of the table. */
-  mayOmit(key: ByteString): boolean {
-    return this.#overflowed.size > 0 && this.#overflowed.has(this.#shardOf(key));
-  }
-
-  get(key: ByteString): KeyHistory | undefined {
-    return this.#shardOf(key).get(key);
-  }
-
-  set(key: ByteString, history: KeyHistory): void {
-    const shard = this.#shardOf(key);
-    if (shard.size < this.#shardKeysMax || shard.has(key)) shard.set(key, history);
-    else this.#overflowed.add(shard);
-  }
-
-  delete(key: ByteString): void {
-    this.#shardOf(key).delete(key);
-  }
-
-  /**
-   * Returns the Map that holds `key`, out of the many small Maps that make up this table. Only the key's
-   * length and last four bytes are hashed, because similar keys usually differ at the end.
-   */
-  #shardOf(key: ByteString): Map<ByteString, KeyHistory> {
-    const last = key.length - 1;
-    // For a short key, charCodeAt returns NaN, which the integer operations treat as 0.
-    const mixed =
-      Math.imul(key.charCodeAt(last), 31) ^
-      Math.imul(key.charCodeAt(last - 1), 131) ^
-      Math.imul(key.charCodeAt(last - 2), 977) ^
-      Math.imul(key.charCodeAt(last - 3), 3_571) ^
-      key.length;
-    return this.#shards[(mixed ^ (mixed >>> 8)) & (SHARD_COUNT - 1)] as Map<ByteString, KeyHistory>;
-  }
 }

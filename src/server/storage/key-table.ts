@@ -1,0 +1,70 @@
+/**
+ * The memory engine's hash table, which finds the history of a key.
+ *
+ * It hashes the keys itself, and uses the hashes as the keys of its Maps. Since Node 26, V8 interns every string that is a key of a Map
+ * or Set: it adds the string to one table for the whole process, which each full garbage collection scans without yielding.
+ * With 2.7 million keys, that scan paused a member for 400 ms.
+ */
+
+import type { ByteString } from "../../lib/bytes.ts";
+import { SortedMap } from "../util/sorted-map.ts";
+import type { KeyHistory } from "./key-history.ts";
+
+/** A single Map would block the event loop while it grows, for about 200 ms at a million keys. */
+const SHARD_COUNT = 256;
+/** Only keys that were chosen for their hashes can fill a shard. */
+const SHARD_KEYS_MAX = 1 << 19;
+/** Bounds the time of a lookup. The end of a key is hashed, because similar keys usually differ there. */
+const HASHED_BYTES_MAX = 256;
+const FNV_PRIME = 0x0100_0193;
+
+type Shard = Map<number, KeyHistory>;
+
+export class KeyTable {
+  readonly #shards: Shard[] = Array.from({ length: SHARD_COUNT }, () => new Map());
+  /** The keys whose hash was taken by another key, or whose shard was full. */
+  readonly #overflow = new SortedMap<KeyHistory>();
+  readonly #shardKeysMax: number;
+
+  /** Only tests pass an argument. */
+  constructor(shardKeysMax = SHARD_KEYS_MAX) {
+    this.#shardKeysMax = shardKeysMax;
+  }
+
+  get(key: ByteString): KeyHistory | undefined {
+    const hash = hashOf(key);
+    const history = this.#shardOf(hash).get(hash);
+    return history?.latest.key === key ? history : this.#overflow.get(key);
+  }
+
+  /** Adds a history under its key, in place of any other history of that key. */
+  add(history: KeyHistory): void {
+    const { key } = history.latest;
+    const hash = hashOf(key);
+    const shard = this.#shardOf(hash);
+    const occupant = shard.get(hash);
+    const hasRoom = occupant === undefined ? shard.size < this.#shardKeysMax : occupant.latest.key === key;
+    if (hasRoom) shard.set(hash, history);
+    else this.#overflow.set(key, history);
+  }
+
+  delete(key: ByteString): void {
+    const hash = hashOf(key);
+    const shard = this.#shardOf(hash);
+    if (shard.get(hash)?.latest.key === key) shard.delete(hash);
+    // A key is in both places if it was added again after its hash had become free.
+    this.#overflow.delete(key);
+  }
+
+  #shardOf(hash: number): Shard {
+    return this.#shards[(hash ^ (hash >>> 16)) & (SHARD_COUNT - 1)] as Shard;
+  }
+}
+
+/** FNV-1a, starting from the key's length. */
+function hashOf(key: ByteString): number {
+  let hash = key.length;
+  for (let at = Math.max(0, key.length - HASHED_BYTES_MAX); at < key.length; at++)
+    hash = Math.imul(hash ^ key.charCodeAt(at), FNV_PRIME);
+  return hash;
+}
