@@ -5,7 +5,7 @@
  * when that memory is used up. A large compaction produces several files.
  */
 
-import type { ByteString } from "../../lib/bytes.ts";
+import { compare } from "../../lib/bytes.ts";
 import {
   type ChangeDirectory,
   type ChangeFile,
@@ -17,7 +17,7 @@ import {
 import type { ChangeReader, Store } from "../mvcc/index.ts";
 import type { VersionedRecord } from "../storage/index.ts";
 
-/** Number of records from which a file ends with the current revision. Sorting them is one step of a few milliseconds. */
+/** Number of records from which a file ends with the current revision. Sorting them is one step of about 20 ms. */
 const FILE_RECORDS = 16_000;
 /** The same limit in bytes. It is lower if the records are copies from disk, and not the store's own objects. */
 const FILE_BYTES = { inMemory: 32 * 1024 * 1024, onDisk: 8 * 1024 * 1024 };
@@ -76,8 +76,7 @@ export async function saveFile(
 /** Consecutive records of the store that are sorted together. */
 class Run {
   readonly #sizeBytesMax: number;
-  readonly #recordsByKey = new Map<ByteString, VersionedRecord[]>();
-  #count = 0;
+  #records: VersionedRecord[] = [];
   #sizeBytes = 0;
 
   constructor(sizeBytesMax: number) {
@@ -85,30 +84,28 @@ class Run {
   }
 
   get usedShare(): number {
-    return Math.max(this.#count / FILE_RECORDS, this.#sizeBytes / this.#sizeBytesMax);
+    return Math.max(this.#records.length / FILE_RECORDS, this.#sizeBytes / this.#sizeBytesMax);
   }
 
   add(record: VersionedRecord): void {
-    const records = this.#recordsByKey.get(record.key);
-    if (records === undefined) this.#recordsByKey.set(record.key, [record]);
-    else records.push(record);
-    this.#count++;
+    this.#records.push(record);
     this.#sizeBytes += record.key.length + record.value.length;
   }
 
   /** Writes the records by key, and empties the run. Only the first record of a key needs a lookup of its previous version. */
   async writeTo(writer: ChangeFileWriter, reader: ChangeReader, pause: () => Promise<void>): Promise<void> {
-    // Byte strings have their byte order in the default sort, which is faster than one with a comparison function.
-    const groups = [...this.#recordsByKey.keys()].sort().map((key) => this.#recordsByKey.get(key) ?? []);
-    this.#recordsByKey.clear();
-    this.#count = 0;
+    // The sort is stable, so the records of a key stay in the order of their revisions.
+    const records = this.#records.sort((left, right) => compare(left.key, right.key));
+    this.#records = [];
     this.#sizeBytes = 0;
     await pause();
-    const remainingGroups = groups.values();
-    for await (const firstChanges of reader.withPrevious(groups.flatMap((records) => records[0] ?? []))) {
+    const firstRecords = records.filter(({ key }, index) => index === 0 || key !== records[index - 1]?.key);
+    let next = 0;
+    for await (const firstChanges of reader.withPrevious(firstRecords)) {
       for (const first of firstChanges) {
         let { record: last, previous } = first;
-        for (const record of remainingGroups.next().value ?? []) {
+        while (records[next]?.key === last.key) {
+          const record = records[next++] as VersionedRecord;
           // If a transaction changes a key twice, both changes replace the version from before that transaction.
           if (record.modRevision > last.modRevision) previous = last.tombstone ? undefined : last;
           last = record;
