@@ -21,6 +21,7 @@ import { defaultConfig } from "../../../src/server/config/index.ts";
 import { RECORD_OVERHEAD_BYTES } from "../../../src/server/storage/record-cost.ts";
 import { repositoryRoot, ServerProcess } from "../../support/harness/index.ts";
 import { runAsOneTest } from "../../support/harness/summary.ts";
+import { sampleIn } from "../../support/metrics.ts";
 
 const { values: flags } = parseArgs({
   options: {
@@ -56,18 +57,12 @@ async function metastore(...args: string[]): Promise<string> {
   return (await promisify(execFile)(process.execPath, [program, ...args])).stdout;
 }
 
-function sample(metrics: string, name: string): number {
-  const line = metrics.split("\n").find((candidate) => candidate.startsWith(`${name} `));
-  assert.ok(line !== undefined, `the member has no metric ${name}`);
-  return Number(line.slice(name.length));
-}
-
 /** Runs `work`, and prints and returns the longest pause of the member's event loop in that time, in milliseconds. */
 async function longestPauseMs(server: ServerProcess, work: () => Promise<unknown>): Promise<number> {
   let pauseMs = 0;
   let isOver = false;
   const poll = async (): Promise<void> => {
-    const seconds = sample(await server.metrics(), 'metastore_event_loop_lag_seconds{quantile="1"}');
+    const seconds = sampleIn(await server.metrics(), 'metastore_event_loop_lag_seconds{quantile="1"}');
     pauseMs = Math.max(pauseMs, seconds * 1_000);
   };
   const polling = async (): Promise<void> => {
@@ -93,8 +88,8 @@ async function start(server: ServerProcess, label: string): Promise<void> {
 async function checkedRevision(server: ServerProcess): Promise<number> {
   assert.equal(await metastore("alarm", "list", "--endpoints", server.endpoint), "");
   const metrics = await server.metrics();
-  assert.equal(sample(metrics, "etcd_debugging_mvcc_keys_total"), data.keys);
-  return sample(metrics, "etcd_debugging_mvcc_current_revision");
+  assert.equal(sampleIn(metrics, "etcd_debugging_mvcc_keys_total"), data.keys);
+  return sampleIn(metrics, "etcd_debugging_mvcc_current_revision");
 }
 
 async function overwrite(server: ServerProcess, generator: LoadGenerator): Promise<void> {
@@ -105,15 +100,15 @@ async function overwrite(server: ServerProcess, generator: LoadGenerator): Promi
   );
   const metrics = await server.metrics();
   const ms = (us: number): string => `${(us / 1_000).toFixed(0)} ms`;
-  const throttled = sample(metrics, "metastore_writes_throttled_total");
+  const throttled = sampleIn(metrics, "metastore_writes_throttled_total");
   printResult("overwrites", `${count} (${perSecond.toFixed(0)}/s), ${throttled} throttled, ${errors} failed`);
   printResult("  latency", `p50 ${ms(p50Us)}, p99 ${ms(p99Us)}, max ${ms(maxUs)}`);
   for (const [label, name, secondsPerUnit] of [
     ["  compactions", "etcd_debugging_mvcc_db_compaction_total_duration_milliseconds", 0.001],
     ["  snapshots", "etcd_debugging_snap_save_total_duration_seconds", 1],
   ] as const) {
-    const seconds = sample(metrics, `${name}_sum`) * secondsPerUnit;
-    printResult(label, `${sample(metrics, `${name}_count`)}, ${seconds.toFixed(1)} s in total`);
+    const seconds = sampleIn(metrics, `${name}_sum`) * secondsPerUnit;
+    printResult(label, `${sampleIn(metrics, `${name}_count`)}, ${seconds.toFixed(1)} s in total`);
   }
   assert.equal(errors, 0, "overwrites failed");
 }

@@ -19,6 +19,7 @@ const app = { name: "app", password: "soak-app-password" };
 /** The settings that shorten the cycles of a deployment, so that a run has many of them. */
 export const memberFlags = [
   "--auto-compaction-retention=30s",
+  "--change-log-retention=5m",
   "--snapshot-catchup-entries=2000",
   "--auth-token-ttl=30",
   "--bcrypt-cost=4",

@@ -11,6 +11,7 @@ import { parseArgs } from "node:util";
 import { createPrng } from "../../../src/lib/prng.ts";
 import { checkBuild, repositoryRoot, versionOf } from "../../support/harness/index.ts";
 import { printSummary, skipSuite } from "../../support/harness/summary.ts";
+import { sampleIn } from "../../support/metrics.ts";
 import { converge } from "../cluster/checks/convergence.ts";
 import {
   archiverFlags,
@@ -91,6 +92,21 @@ async function assertNoLoss(deployment: Deployment, workloads: readonly Workload
   return revision;
 }
 
+/** The members' resource use covers the change log only if it has saved changes, filled its gaps and deleted expired files. */
+async function checkChangeLogs({ cluster }: Deployment): Promise<Check> {
+  const allMetrics = await Promise.all(cluster.members.map(({ process }) => process.metrics()));
+  const spans = allMetrics.map((metrics) => ({
+    from: sampleIn(metrics, "metastore_undo_oldest_revision"),
+    to: sampleIn(metrics, "etcd_debugging_mvcc_compact_revision"),
+    gaps: sampleIn(metrics, "metastore_change_log_gaps"),
+  }));
+  const revisions = spans.map(({ from, to }) => `${from} to ${to}`).join(", ");
+  return {
+    title: `each member's change log has no gap, and holds only the recent compacted revisions (${revisions}).`,
+    hasPassed: spans.every(({ from, to, gaps }) => gaps === 0 && 1 < from && from < to),
+  };
+}
+
 function checkLoad(workloads: readonly Workload[]): Check[] {
   return operations.map((name) => {
     const counts = workloads.map(({ succeeded }) => succeeded[name]);
@@ -140,6 +156,7 @@ async function soak(folder: string): Promise<Run> {
         title: `every fault took place: ${[...faultCounts].map(([name, count]) => `${name} (${count})`).join("; ")}.`,
         hasPassed: [...faultCounts.values()].every((count) => count > 0),
       },
+      await checkChangeLogs(deployment),
       ...checkLoad(workloads),
     ];
     return { minutes, conditions, checks, series: seriesOf(samples, minutes) };
