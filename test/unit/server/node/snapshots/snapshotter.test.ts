@@ -293,6 +293,18 @@ describe("Snapshotter", () => {
     assert.equal(events[0], "write 42 2");
   });
 
+  it("yields to the event loop during an urgent snapshot whose chunks are slow to encode", async () => {
+    const chunkWritten = async (clock: SimClock, count: number): Promise<void> => {
+      clock.moveBy(1_000);
+      if (count === 1) clock.defer(() => events.push("other work"));
+      else events.push("next chunk");
+    };
+    const { snapshotter, events, settle } = setUp({ chunkWritten, isCompactionUrgent: true });
+    snapshotter.onEntriesApplied(entries(10, 500));
+    await settle();
+    assert.deepEqual(events.slice(0, 2), ["other work", "next chunk"]);
+  });
+
   it("abandons a snapshot that is still being written 5 s after stop(), and keeps the log", async () => {
     const firstChunk = createDeferred<void>();
     const { clock, snapshotter, events, failures, settle } = setUp({
@@ -303,6 +315,7 @@ describe("Snapshotter", () => {
     const stopped = snapshotter.stop();
     clock.advance(5_000);
     firstChunk.resolve();
+    await settle();
     await stopped;
     assert.deepEqual(events, ["close"]);
     assert.deepEqual(failures, []);
