@@ -17,7 +17,7 @@ import {
 import type { ChangeReader, Store } from "../mvcc/index.ts";
 import type { VersionedRecord } from "../storage/index.ts";
 
-/** Number of records from which a file ends with the current revision. Sorting them is one step of about 20 ms. */
+/** Number of records from which a file ends with the current revision. Sorting them is one step of up to about 30 ms. */
 const FILE_RECORDS = 16_000;
 /** The same limit in bytes. It is lower if the records are copies from disk, and not the store's own objects. */
 const FILE_BYTES = { inMemory: 32 * 1024 * 1024, onDisk: 8 * 1024 * 1024 };

@@ -1,6 +1,7 @@
 /** Rebuilds the mapping between keys and leases when the key-value store is restored from a snapshot. */
 
-import type { ByteString } from "../../lib/bytes.ts";
+import { EMPTY } from "../../lib/bytes.ts";
+import { SortedMap } from "../util/sorted-map.ts";
 import type { RecordPage } from "./range/pagination.ts";
 import type { LeaseDirectory } from "./types.ts";
 
@@ -9,7 +10,8 @@ import type { LeaseDirectory } from "./types.ts";
  * which would block the event loop.
  */
 export class LeaseAttachments {
-  readonly #leases = new Map<ByteString, bigint>();
+  /** A Map would intern every key that is looked up in it. `storage/key-table.ts` explains the cost. */
+  readonly #leases = new SortedMap<bigint>();
 
   follow(records: RecordPage): void {
     for (const { key, lease } of records) {
@@ -19,6 +21,7 @@ export class LeaseAttachments {
   }
 
   attach(directory: LeaseDirectory): void {
-    for (const [key, lease] of this.#leases) directory.attach(lease, key);
+    for (const cursor = this.#leases.seek(EMPTY); !cursor.isDone; cursor.advance())
+      directory.attach(cursor.value, cursor.key);
   }
 }

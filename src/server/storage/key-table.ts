@@ -3,18 +3,18 @@
  *
  * It hashes the keys itself, and uses the hashes as the keys of its Maps. Since Node 26, V8 interns every string that is a key of a Map
  * or Set: it adds the string to one table for the whole process, which each full garbage collection scans without yielding.
- * With 2.7 million keys, that scan paused a member for 400 ms.
+ * With millions of keys, that scan would pause the member for hundreds of milliseconds.
  */
 
 import type { ByteString } from "../../lib/bytes.ts";
 import { SortedMap } from "../util/sorted-map.ts";
 import type { KeyHistory } from "./key-history.ts";
 
-/** A single Map would block the event loop while it grows, for about 200 ms at a million keys. */
+/** Number of Maps. A single one would block the event loop while it grows, for about 200 ms at a million keys. */
 const SHARD_COUNT = 256;
-/** Only keys that were chosen for their hashes can fill a shard. */
+/** Maximum size of one Map. Only keys that were chosen for their hashes can reach it. */
 const SHARD_KEYS_MAX = 1 << 19;
-/** Bounds the time of a lookup. The end of a key is hashed, because similar keys usually differ there. */
+/** Number of bytes at the end of a key that are hashed. Similar keys usually differ there, and a limit keeps lookups fast. */
 const HASHED_BYTES_MAX = 256;
 const FNV_PRIME = 0x0100_0193;
 
@@ -61,7 +61,7 @@ export class KeyTable {
   }
 }
 
-/** FNV-1a, starting from the key's length. */
+/** Returns the 32-bit FNV-1a hash of the end of a key, with the key's length as the initial value. */
 function hashOf(key: ByteString): number {
   let hash = key.length;
   for (let at = Math.max(0, key.length - HASHED_BYTES_MAX); at < key.length; at++)
