@@ -4,13 +4,17 @@
  * garbage and responds with its usage.
  */
 
+const { rmSync } = require("node:fs");
 const { createServer } = require("node:net");
 const { getHeapCodeStatistics, getHeapStatistics, setFlagsFromString } = require("node:v8");
 const { runInNewContext } = require("node:vm");
 const { threadId } = require("node:worker_threads");
 
+const path = `heap-${process.pid}-${threadId}.sock`;
 let collect;
 
+// A server that replaces its process keeps its process id, and finds the socket of its first start.
+rmSync(path, { force: true });
 createServer((socket) => {
   if (collect === undefined) {
     setFlagsFromString("--expose-gc");
@@ -25,5 +29,5 @@ createServer((socket) => {
   const codeBytes = code.code_and_metadata_size + code.bytecode_and_metadata_size;
   socket.end(JSON.stringify({ dataBytes: heapBytes - codeBytes, codeBytes, bufferBytes }));
 })
-  .listen(`heap-${process.pid}-${threadId}.sock`)
+  .listen(path)
   .unref();
