@@ -6,6 +6,7 @@ import {
   allocatorVariables,
   collectNearLimit,
   disableMarkingTasks,
+  largeHeapBufferFlags,
   largeHeapFlags,
   limitHeapGrowth,
   restoreGcDefaults,
@@ -138,7 +139,9 @@ SIGTERM and Ctrl-C shut the server down gracefully: it stops accepting requests 
         ? config
         : loadConfig({ ...input, memory: { totalBytes, heapBytes: largerBytes } });
     const given = userNodeOptions();
-    const largeFlags = isInMemory ? largeHeapFlags(given, quotaBytes) : [];
+    const largeFlags = isInMemory
+      ? [...largeHeapFlags(given, quotaBytes), ...largeHeapBufferFlags(given, quotaBytes)]
+      : [];
     const isRequired = largeFlags.length > 0 || quotaBytes > config.quotaBytes;
     const settings = {
       heapBytes: isHeapLimitSet ? undefined : isRequired ? largerBytes : heapBytes,
