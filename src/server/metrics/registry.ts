@@ -1,6 +1,11 @@
-/** Exposes the metrics that components declare (lib/metrics/metrics.ts) through prom-client. */
+/**
+ * Exposes the metrics that components declare (lib/metrics/metrics.ts), and prom-client's metrics of the process.
+ *
+ * The declared metrics are formatted here. prom-client allocates megabytes for their thousands of samples, and during a garbage
+ * collection V8 marks part of the heap for each allocation. A scrape then paused a member with a large heap for a second.
+ */
 
-import { Counter, collectDefaultMetrics, Gauge, Histogram as PromHistogram, Registry } from "prom-client";
+import { collectDefaultMetrics, Gauge, Registry } from "prom-client";
 import { assert } from "../../lib/assert.ts";
 import {
   type Family,
@@ -8,7 +13,6 @@ import {
   type Labels,
   type Metrics,
   type Read,
-  type Sample,
   type Series,
 } from "../../lib/metrics/metrics.ts";
 
@@ -20,25 +24,21 @@ export interface MetricDescription {
   readonly labelNames: readonly string[];
 }
 
-interface Declared<S> extends MetricDescription {
-  /** The series that have been created, by their labels as JSON. */
-  readonly series: Map<string, { readonly labels: Labels; readonly series: S }>;
+interface Declared extends MetricDescription {
+  /** The series that have been created, by the text of their labels. */
+  readonly series: Map<string, Series | Histogram>;
   /** Supplies the values instead of `series`. */
   read?: Read;
 }
 
-/**
- * The metrics of one member, in a prom-client registry of its own. Labels are exposed in alphabetical order, as in the
- * Prometheus client for Go that etcd uses.
- */
+/** The metrics of one member. Labels are exposed in alphabetical order, as in the Prometheus client for Go that etcd uses. */
 export class MetricsRegistry implements Metrics {
-  readonly #registry = new Registry();
-  readonly #values = new Map<string, Declared<Series>>();
-  readonly #histograms = new Map<string, Declared<Histogram>>();
+  readonly #declared = new Map<string, Declared>();
+  readonly #processMetrics = new Registry();
 
   /** The Content-Type of the Prometheus text format. */
   get contentType(): string {
-    return this.#registry.contentType;
+    return this.#processMetrics.contentType;
   }
 
   counter(name: string, help: string): Series {
@@ -67,17 +67,10 @@ export class MetricsRegistry implements Metrics {
     labelNames: readonly string[],
     bounds: readonly number[],
   ): Family<Histogram> {
-    const description = { type: "histogram", name, help, labelNames };
-    const declared = declareOnce(this.#histograms, description, ({ series }) => {
-      // prom-client's own histogram would hash the labels for every observation.
-      const histogram = new PromHistogram({ name, help, labelNames, registers: [this.#registry] });
-      const getForPromString = async () => ({
-        ...description,
-        values: [...series.values()].flatMap((each) => samplesOfHistogram(name, each.labels, each.series)),
-      });
-      Object.assign(histogram, { getForPromString });
-    });
-    return familyOf(declared, () => new Histogram(bounds));
+    return familyOf(
+      this.#declare({ type: "histogram", name, help, labelNames }),
+      () => new Histogram(bounds),
+    );
   }
 
   counterFrom(name: string, help: string, read: Read, labelNames: readonly string[] = []): void {
@@ -88,18 +81,13 @@ export class MetricsRegistry implements Metrics {
     this.#declare({ type: "gauge", name, help, labelNames }).read = read;
   }
 
-  #declare(description: MetricDescription): Declared<Series> {
-    const { type, name, help, labelNames } = description;
-    return declareOnce(this.#values, description, (declared) => {
-      const collect = (): void => {
-        metric.reset();
-        // A reset gives a metric without labels the value 0, although it may have no sample.
-        metric.remove({});
-        for (const { labels, value } of samplesOf(declared)) metric.inc(labels, value);
-      };
-      const options = { name, help, labelNames, collect, registers: [this.#registry] };
-      const metric = type === "counter" ? new Counter(options) : new Gauge(options);
-    });
+  /** Returns the earlier declaration of a metric, or adds one. */
+  #declare(description: MetricDescription): Declared {
+    const { name, type, help } = description;
+    const declared = this.#declared.get(name) ?? { ...description, series: new Map() };
+    assert(declared.type === type && declared.help === help, `two different metrics have the name ${name}`);
+    this.#declared.set(name, declared);
+    return declared;
   }
 
   /**
@@ -107,11 +95,11 @@ export class MetricsRegistry implements Metrics {
    * emulated.
    */
   collectProcessMetrics(): void {
-    collectDefaultMetrics({ register: this.#registry });
+    collectDefaultMetrics({ register: this.#processMetrics });
     // Remove prom-client's event-loop lag gauges, which EventLoopLag replaces. Directly after a scrape they
     // are NaN, in a spelling that the exposition format does not allow.
     for (const name of this.names()) {
-      if (name.startsWith("nodejs_eventloop_lag_")) this.#registry.removeSingleMetric(name);
+      if (name.startsWith("nodejs_eventloop_lag_")) this.#processMetrics.removeSingleMetric(name);
     }
     this.#alias("os_fd_used", "Number of open file descriptors.", "process_open_fds");
     this.#alias("os_fd_limit", "Maximum number of open file descriptors.", "process_max_fds");
@@ -122,12 +110,12 @@ export class MetricsRegistry implements Metrics {
    * this platform.
    */
   #alias(name: string, help: string, original: string): void {
-    const metric = this.#registry.getSingleMetric(original);
+    const metric = this.#processMetrics.getSingleMetric(original);
     if (metric === undefined) return;
     new Gauge({
       name,
       help,
-      registers: [this.#registry],
+      registers: [this.#processMetrics],
       async collect() {
         const value = (await metric.get()).values[0]?.value;
         if (value !== undefined) this.set(value);
@@ -137,96 +125,97 @@ export class MetricsRegistry implements Metrics {
 
   /** Returns the sorted names of all metric families. */
   names(): string[] {
-    return this.#registry
-      .getMetricsAsArray()
-      .map((metric) => metric.name)
-      .sort();
+    return this.describe().map(({ name }) => name);
   }
 
   /** Describes all metric families, sorted by name, without collecting their values. */
   describe(): MetricDescription[] {
     // The elements are the metric objects themselves; prom-client's types omit their `labelNames`.
-    const metrics = this.#registry.getMetricsAsArray() as unknown as MetricDescription[];
-    return metrics
+    const ofProcess = this.#processMetrics.getMetricsAsArray() as unknown as MetricDescription[];
+    return [...this.#declared.values(), ...ofProcess]
       .map(({ name, help, type, labelNames }) => ({ name, help, type, labelNames: [...labelNames].sort() }))
       .sort((left, right) => (left.name < right.name ? -1 : 1));
   }
 
   /** Renders all metrics in the Prometheus text exposition format 0.0.4. */
-  render(): Promise<string> {
-    return this.#registry.metrics();
+  async render(): Promise<string> {
+    const declared = Array.from(this.#declared.values(), textOf);
+    return [...declared, await this.#processMetrics.metrics()].join("\n");
   }
 
   /** Collects and renders only the named metric families. Names that are not registered are ignored. */
   async renderFamilies(names: readonly string[]): Promise<string> {
-    const registered = names.filter((name) => this.#registry.getSingleMetric(name) !== undefined);
-    const texts = await Promise.all(registered.map((name) => this.#registry.getSingleMetricAsString(name)));
-    return texts.join("\n");
+    let text = "";
+    for (const name of names) {
+      const declared = this.#declared.get(name);
+      if (declared !== undefined) text += textOf(declared);
+      else if (this.#processMetrics.getSingleMetric(name) !== undefined)
+        text += `${await this.#processMetrics.getSingleMetricAsString(name)}\n`;
+    }
+    return text;
   }
 }
 
-/** Returns the earlier declaration of a metric. If there is none, adds one and passes it to `register`. */
-function declareOnce<S>(
-  all: Map<string, Declared<S>>,
-  description: MetricDescription,
-  register: (declared: Declared<S>) => void,
-): Declared<S> {
-  const { name, type, help } = description;
-  const earlier = all.get(name);
-  if (earlier !== undefined) {
-    assert(earlier.type === type && earlier.help === help, `two different metrics have the name ${name}`);
-    return earlier;
-  }
-  const declared: Declared<S> = { ...description, series: new Map() };
-  register(declared);
-  all.set(name, declared);
-  return declared;
-}
-
-function familyOf<S>(declared: Declared<S>, create: () => S): Family<S> {
-  return (given) => {
-    const labels = sortedLabels(declared, given);
-    const key = JSON.stringify(labels);
-    const entry = declared.series.get(key) ?? { labels, series: create() };
-    declared.series.set(key, entry);
-    return entry.series;
+function familyOf<S extends Series | Histogram>(declared: Declared, create: () => S): Family<S> {
+  return (labels) => {
+    const key = labelTextOf(declared, labels);
+    // All declarations of a name have the same type.
+    const series = (declared.series.get(key) as S | undefined) ?? create();
+    declared.series.set(key, series);
+    return series;
   };
 }
 
-function samplesOf(declared: Declared<Series>): readonly Sample[] {
-  if (declared.read === undefined) {
-    return Array.from(declared.series.values(), ({ labels, series }) => ({ labels, value: series.value }));
+function textOf(declared: Declared): string {
+  const { name, help, type, read } = declared;
+  let text = `# HELP ${name} ${escaped(help)}\n# TYPE ${name} ${type}\n`;
+  if (read === undefined) {
+    for (const [labels, series] of declared.series)
+      text +=
+        series instanceof Histogram
+          ? linesOfHistogram(name, labels, series)
+          : lineOf(name, labels, series.value);
+    return text;
   }
-  const current = declared.read();
-  if (typeof current === "number") return [{ labels: {}, value: current }];
-  return current.map(({ labels, value }) => ({ labels: sortedLabels(declared, labels), value }));
+  const current = read();
+  if (typeof current === "number") return text + lineOf(name, "", current);
+  for (const { labels, value } of current) text += lineOf(name, labelTextOf(declared, labels), value);
+  return text;
 }
 
-/** Returns a histogram's cumulative buckets, sum and count in prom-client's format. */
-function samplesOfHistogram(name: string, labels: Labels, { bounds, counts, count, sum }: Histogram) {
+/** Returns a histogram's cumulative buckets, sum and count. */
+function linesOfHistogram(name: string, labels: string, { bounds, counts, count, sum }: Histogram): string {
+  const bucketName = `${name}_bucket`;
+  const otherLabels = labels === "" ? "" : `,${labels}`;
+  let text = "";
   let cumulated = 0;
-  const buckets = counts.map((inBucket, i) => {
+  for (const [i, inBucket] of counts.entries()) {
     cumulated += inBucket;
-    return { metricName: `${name}_bucket`, labels: { le: bounds[i] ?? "+Inf", ...labels }, value: cumulated };
-  });
-  return [
-    ...buckets,
-    { metricName: `${name}_sum`, labels, value: sum },
-    { metricName: `${name}_count`, labels, value: count },
-  ];
+    text += lineOf(bucketName, `le="${bounds[i] ?? "+Inf"}"${otherLabels}`, cumulated);
+  }
+  return text + lineOf(`${name}_sum`, labels, sum) + lineOf(`${name}_count`, labels, count);
 }
 
-function sortedLabels(family: MetricDescription, labels: Labels): Record<string, string> {
+function lineOf(name: string, labels: string, value: number): string {
+  const valueText = Math.abs(value) === Number.POSITIVE_INFINITY ? (value > 0 ? "+Inf" : "-Inf") : value;
+  return labels === "" ? `${name} ${valueText}\n` : `${name}{${labels}} ${valueText}\n`;
+}
+
+/** Returns labels as they appear between the braces of a sample. */
+function labelTextOf(family: MetricDescription, labels: Labels): string {
   const names = family.labelNames;
   assert(
     Object.keys(labels).length === names.length,
     `the metric ${family.name} takes the labels ${names.join(", ")}, but was given ${Object.keys(labels).join(", ") || "none"}`,
   );
-  const sorted: Record<string, string> = {};
-  for (const name of [...names].sort()) {
+  const pairs = [...names].sort().map((name) => {
     const value = labels[name];
     assert(value !== undefined, `the metric ${family.name} needs a value for its label ${name}`);
-    sorted[name] = value;
-  }
-  return sorted;
+    return `${name}="${escaped(value).replaceAll('"', '\\"')}"`;
+  });
+  return pairs.join(",");
+}
+
+function escaped(text: string): string {
+  return text.replaceAll("\\", "\\\\").replaceAll("\n", "\\n");
 }

@@ -24,6 +24,20 @@ describe("The registry of Prometheus metrics", () => {
     assert.notEqual(family({ x: "1", y: "2" }), family({ x: "2", y: "1" }));
   });
 
+  it("writes infinite values and NaN as Prometheus spells them, and escapes backslashes", async () => {
+    const family = registry.gaugeFamily("a", "A\\B\nC.", ["x"]);
+    family({ x: "up" }).value = Number.POSITIVE_INFINITY;
+    family({ x: "down" }).value = Number.NEGATIVE_INFINITY;
+    family({ x: "\\" }).value = Number.NaN;
+    assert.deepEqual((await registry.render()).trimEnd().split("\n"), [
+      "# HELP a A\\\\B\\nC.",
+      "# TYPE a gauge",
+      'a{x="up"} +Inf',
+      'a{x="down"} -Inf',
+      'a{x="\\\\"} NaN',
+    ]);
+  });
+
   it("writes labels in alphabetical order and escapes them", async () => {
     const family = registry.counterFamily("a_total", "A.", ["z", "a"]);
     family({ z: 'q"\n', a: "1" }).value = 7;
@@ -97,7 +111,10 @@ describe("The registry of Prometheus metrics", () => {
     assert.deepEqual(registry.names(), ["a_total", "b_total"]);
     assert.throws(() => registry.counter("a_total", "Other."), /two different metrics/);
     assert.throws(() => registry.gauge("a_total", "A."), /two different metrics/);
-    assert.throws(() => registry.histogram("a_total", "A.", [1]), /already been registered/);
+    assert.throws(
+      () => registry.histogram("a_total", "A.", [1]),
+      /two different metrics have the name a_total/,
+    );
   });
 
   it("shares the series of a repeated declaration, and reads a value from the latest one", async () => {
