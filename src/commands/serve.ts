@@ -6,7 +6,6 @@ import {
   allocatorVariables,
   collectNearLimit,
   disableMarkingTasks,
-  largeHeapBufferFlags,
   largeHeapFlags,
   limitHeapGrowth,
   restoreGcDefaults,
@@ -139,9 +138,7 @@ SIGTERM and Ctrl-C shut the server down gracefully: it stops accepting requests 
         ? config
         : loadConfig({ ...input, memory: { totalBytes, heapBytes: largerBytes } });
     const given = userNodeOptions();
-    const largeFlags = isInMemory
-      ? [...largeHeapFlags(given, quotaBytes), ...largeHeapBufferFlags(given, quotaBytes)]
-      : [];
+    const largeFlags = isInMemory ? largeHeapFlags(given, quotaBytes) : [];
     const isRequired = largeFlags.length > 0 || quotaBytes > config.quotaBytes;
     const settings = {
       heapBytes: isHeapLimitSet ? undefined : isRequired ? largerBytes : heapBytes,

@@ -61,26 +61,6 @@ export function largeHeapFlags(nodeOptions: readonly string[], dataBytesMax: num
   return [REDUCER_FLAG.replace("--", "--no-"), ...semiSpaceFlags(nodeOptions, "min", SEMI_SPACE.mibMax)];
 }
 
-/** The V8 of Node 26. A process does not start with an unknown flag, so no other version gets `BUFFER_FLAG`. */
-const BUFFER_FLAG_V8_VERSION = "14.6.";
-const BUFFER_FLAG = "--external-memory-accounted-in-global-limit";
-/** With `BUFFER_FLAG`, the heap limit no longer bounds all garbage, so the growth must fit in the memory budget's reserve. */
-const BUFFER_GROWTH_PERCENT = 30;
-
-/**
- * Returns the flags that let dead buffers grow in proportion to a heap that may hold more than 2 GiB of data. V8 otherwise
- * marks the whole heap after a fixed amount of them, which a busy member allocates about once a second.
- */
-export function largeHeapBufferFlags(
-  nodeOptions: readonly string[],
-  dataBytesMax: number,
-  v8Version = process.versions.v8,
-): string[] {
-  if (dataBytesMax <= LARGE_HEAP_BYTES || !v8Version.startsWith(BUFFER_FLAG_V8_VERSION)) return [];
-  if (isGiven(BUFFER_FLAG, nodeOptions) || isGiven(GROWTH_FLAG, nodeOptions)) return [];
-  return [BUFFER_FLAG, `${GROWTH_FLAG}=${BUFFER_GROWTH_PERCENT}`];
-}
-
 /** Returns the flags that fit the young generation of a new heap to a memory limit. */
 export function youngGenerationFlags(nodeOptions: readonly string[], totalBytes: number): string[] {
   const { memoryShare, mibMin, mibMax } = SEMI_SPACE;

@@ -7,7 +7,6 @@ import v8 from "node:v8";
 import {
   allocatorVariables,
   disableMarkingTasks,
-  largeHeapBufferFlags,
   largeHeapFlags,
   limitHeapGrowth,
   youngGenerationFlags,
@@ -68,15 +67,6 @@ describe("The settings of a new heap", () => {
   it("prevent shrinking only if the heap may hold more than 2 GiB", () => {
     assert.deepEqual(largeHeapFlags([], 2 * GIB), []);
     assert.deepEqual(largeHeapFlags([], 2 * GIB + 1), ["--no-memory-reducer", "--min-semi-space-size=16"]);
-  });
-
-  it("count buffers towards the growth of a large heap, but only in the V8 that is known to have the flag", () => {
-    const flags = ["--external-memory-accounted-in-global-limit", "--heap-growing-percent=30"];
-    assert.deepEqual(largeHeapBufferFlags([], 8 * GIB, "14.6.202.34"), flags);
-    assert.deepEqual(largeHeapBufferFlags([], 2 * GIB, "14.6.202.34"), []);
-    assert.deepEqual(largeHeapBufferFlags(["--heap-growing-percent=0"], 8 * GIB, "14.6.202.34"), []);
-    for (const version of ["11.3.244.8", "15.0.1.0"])
-      assert.deepEqual(largeHeapBufferFlags([], 8 * GIB, version), []);
   });
 
   it("give a larger memory limit a larger young generation", () => {
