@@ -43,8 +43,9 @@ export class KeyTable {
     const hash = hashOf(key);
     const shard = this.#shardOf(hash);
     const occupant = shard.get(hash);
-    const hasRoom = occupant === undefined ? shard.size < this.#shardKeysMax : occupant.latest.key === key;
-    if (hasRoom) shard.set(hash, history);
+    const fitsInShard =
+      occupant === undefined ? shard.size < this.#shardKeysMax : occupant.latest.key === key;
+    if (fitsInShard) shard.set(hash, history);
     else this.#overflow.set(key, history);
   }
 

@@ -10,7 +10,7 @@ const collidingKey = (character: string) => (character + "x".repeat(1_000)) as B
 
 describe("KeyTable", () => {
   for (const [condition, shardKeysMax] of [
-    ["have room", undefined],
+    ["are not full", undefined],
     ["are full", 2],
   ] as const) {
     it(`stores and deletes keys of any length and byte values when its shards ${condition}`, () => {
