@@ -106,7 +106,11 @@ class Scenario {
       const note = i % 4 === 0 ? "" : `change ${count} ✓`;
       const isDeletion = i % 5 === 4;
       // Every other key is written only once, so that its version outlives the compaction.
-      const key = isDeletion ? this.#written.at(-1)!.key : i % 2 ? `key/${count % 7}/` : `once/${count}/`;
+      const key = isDeletion
+        ? this.#written.at(-1)!.key
+        : i % 2
+          ? `key/${count % 7}/value`
+          : `once/${count}/value`;
       const change = async (client: MetaStoreClient): Promise<number> =>
         (await (isDeletion ? client.delete(prefix(key), { note }) : client.put(key, `${count}`, { note })))
           .revision;
