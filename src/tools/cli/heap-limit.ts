@@ -9,6 +9,7 @@ import { setFlagsFromString } from "node:v8";
 import { restoreBlockingMode } from "../../lib/node-internals.ts";
 import { ADDED_FLAGS_VARIABLE } from "../../lib/node-options.ts";
 import type { PackageConfig } from "./dispatch/package-config.ts";
+import { isStdinCommands } from "./input/stdin.ts";
 
 export interface HeapSettings {
   /** Limit of the old generation, in bytes. Undefined keeps the limit that the user has given to Node. */
@@ -82,10 +83,12 @@ function workerPathOf(config: object): string | undefined {
 /**
  * Returns whether the command depends on something that a new process would not have. A pipe can be read only once. Node
  * also closes the inherited descriptors, such as those of a shell's `<(command)` and the channel to a process manager.
+ * In a batch, the new process would run `batch` again, without the lines that this process has already read.
  */
 function wouldLoseInput(): boolean {
   const namesDescriptor = (text = ""): boolean => /\/(?:dev|proc\/self)\/fd\//.test(text);
   return (
+    isStdinCommands() ||
     process.send !== undefined ||
     [...process.argv, ...Object.values(process.env)].some(namesDescriptor) ||
     [...filesRead.keys()].some((path) => !statSync(path, { throwIfNoEntry: false })?.isFile())

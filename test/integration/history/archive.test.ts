@@ -140,6 +140,14 @@ describe("export with an archive", function () {
     );
   });
 
+  it("runs the rest of a batch after a command that needs a larger heap", async () => {
+    const { stdout } = await run([
+      `archive restore ${path("archive")} --identity ${path("key.txt")} --data-dir ${path("in-batch")}`,
+      `export c/ --format json --rev 3 --archive ${path("archive")}`,
+    ]);
+    assert.match(stdout, /Restored revision.*"c\/b"/s);
+  });
+
   it("reads without a cluster, and with import undoes a mistake from before a restore", async () => {
     await server.stop();
     await run([
