@@ -244,7 +244,9 @@ describe("RocksDatabase", () => {
         await cp(path, copy, { recursive: true });
         const names = (await readdir(copy)).filter((name) => /\.sst$|^MANIFEST|^CURRENT$/.test(name));
         const tables = names.filter((name) => name.endsWith(".sst"));
-        const name = run % 6 === 0 ? names[prng.below(names.length)]! : tables[prng.below(tables.length)]!;
+        const drawn = run % 6 === 0 ? names[prng.below(names.length)]! : tables[prng.below(tables.length)]!;
+        // Some seeds draw only bytes that are not read at the start, so the first run damages a file that is.
+        const name = run === 0 ? "CURRENT" : drawn;
         const content = await readFile(join(copy, name));
         const at = prng.below(content.length);
         content[at]! ^= 1 << prng.below(8);
@@ -282,7 +284,7 @@ describe("RocksDatabase", () => {
         }
         await rm(copy, { recursive: true });
       }
-      assert.ok(reported.start > 0 && reported.read > 30, JSON.stringify(reported));
+      assert.ok(reported.start > 0 && reported.read > 30, JSON.stringify({ seed: SEED, ...reported }));
     });
 
     it("fails to open if a table file is truncated or missing", async () => {
