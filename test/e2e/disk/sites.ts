@@ -62,7 +62,7 @@ export async function siteCases(
           const fault = { site, kind, skip, from: scenario.from ?? "" };
           const outcome = await ("run" in scenario
             ? checkSingle(recordings, scenario, setup, fault)
-            : checkTrio(recordings, scenario, setup, fault));
+            : checkTrio(recordings, scenario, setup, fault, attempt > 0));
           if (outcome !== undefined) return outcome;
         }
         throw new Error(`the fault never fired in ${ATTEMPTS_MAX} runs`);
@@ -190,10 +190,17 @@ async function checkTrio(
   scenario: TrioScenario,
   setup: Setup,
   fault: Fault,
+  isRetry: boolean,
 ): Promise<string | undefined> {
-  const idle = idleTrios.findIndex((trio) => trio.setup === setup);
+  // Some sites occur only once in a data directory, such as those of the change log's first file. A retry therefore begins as the
+  // recording did, with a new cluster whose subject has been restarted.
+  const idle = isRetry ? -1 : idleTrios.findIndex((trio) => trio.setup === setup);
   const trio = idle < 0 ? await Trio.start(recordings.fs, setup, {}) : idleTrios.splice(idle, 1)[0]!;
   try {
+    if (isRetry) {
+      await trio.subject.stop();
+      await trio.restartSubject().ready();
+    }
     let slowestMs = 0;
     const injection = new Injection(trio.disk, fault, async () => {
       slowestMs = await probeWrites(trio, trioFaultTimeouts[fault.kind] * ELECTION_TIMEOUT_MS);
@@ -213,13 +220,16 @@ async function checkTrio(
     for (const member of [trio.subject, ...healthy])
       await persist(WAIT_LIMIT_MS, () => workload.verify(member.client));
     await persist(WAIT_LIMIT_MS, () => workload.compact(healthy[0].client));
+    if (!injection.hasFired) {
+      await trio.close();
+      return undefined;
+    }
     // After a lack of space, a member postpones its snapshots, which the next case may need.
-    if (!hasExited && injection.hasFired && fault.kind !== "hang") {
+    if (!hasExited && fault.kind !== "hang") {
       await subject.kill();
       await trio.restartSubject().ready();
     }
     idleTrios.push(trio);
-    if (!injection.hasFired) return undefined;
     const timeouts = Math.ceil(slowestMs / ELECTION_TIMEOUT_MS);
     return `${hasExited ? "exited and recovered" : "continued"}, writes within ${timeouts} election timeouts`;
   } catch (error) {
