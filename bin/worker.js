@@ -63,4 +63,4 @@ const root = join(__dirname, "..");
 const words = process.argv.slice(2);
 const kind = words[0] === "serve" ? "server-worker" : "command-worker";
 const { runProgram } = loadProgram(join(root, "dist", "program.cjs"), kind);
-runProgram(words, { root, isWorker: true, filesRead: workerData }).then((code) => process.exit(code));
+runProgram(words, { root, isWorker: true, ...workerData }).then((code) => process.exit(code));

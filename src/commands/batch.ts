@@ -5,7 +5,6 @@ import { childEnvironment } from "../tools/cli/contexts/forwarding.ts";
 import { connectionFlags, toConnectOptions } from "../tools/cli/flags.ts";
 import {
   BaseCommand,
-  ConnectedCommand,
   ExitWith,
   exitCode,
   linesOfStdin,
@@ -17,6 +16,7 @@ import {
   withLineNumber,
 } from "../tools/cli/index.ts";
 import { withBatchHint } from "../tools/cli/output/undo-hint.ts";
+import { enterBatch } from "../tools/cli/running-batch.ts";
 
 export default class Batch extends BaseCommand {
   static override summary = "Run commands from stdin, one per line, in a single process.";
@@ -51,7 +51,7 @@ The batch stops at the first command that fails and exits with that command's ex
     // A password stays out of the environment, which the commands of `lock` and `watch` inherit.
     const hasUser = flags.user !== undefined || flags["password-file"] !== undefined;
     const user = hasUser ? (await toConnectOptions(flags, process.env, readInput)).user : undefined;
-    ConnectedCommand.batchFlags = {
+    enterBatch({
       user: user && `${user.name}:${user.password}`,
       "force-write": flags["force-write"],
       // The environment has these too, but the commands that hints suggest run outside the batch.
@@ -59,7 +59,7 @@ The batch stops at the first command that fails and exits with that command's ex
       cacert: flags.cacert,
       cert: flags.cert,
       key: flags.key,
-    };
+    });
     await withBatchHint(out, () => this.#runLines(lines, out, flags["keep-going"]));
   }
 

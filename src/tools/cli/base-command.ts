@@ -27,6 +27,7 @@ import { escapeNotice, parseKeyInput } from "./input/keys.ts";
 import { readInput } from "./input/stdin.ts";
 import { watchForReaderGone } from "./output/broken-pipe.ts";
 import { Output, wantsColor } from "./output/output.ts";
+import { batchFlags } from "./running-batch.ts";
 
 /**
  * A client that is connected to the cluster, together with the module of the client library. CLI commands
@@ -208,9 +209,6 @@ export abstract class ConnectedCommand extends BaseCommand {
     ...connectionFlags,
   };
 
-  /** The flags of the running `batch`. They apply to each of its commands that does not choose its own cluster. */
-  static batchFlags: ConnectionFlagValues = {};
-
   #connected: Connected | undefined;
   #flags: ConnectionFlagValues | undefined;
   #ignoredVariables: readonly string[] = [];
@@ -283,7 +281,7 @@ export abstract class ConnectedCommand extends BaseCommand {
 
 function withBatchFlags<F extends ConnectionFlagValues>(flags: F): F {
   if ((flags.context ?? flags.endpoints ?? flags.config) !== undefined) return flags;
-  const inherited = Object.entries(ConnectedCommand.batchFlags).filter(
+  const inherited = Object.entries(batchFlags() ?? {}).filter(
     ([name]) => flags[name as keyof F] === undefined,
   );
   return { ...flags, ...Object.fromEntries(inherited) };

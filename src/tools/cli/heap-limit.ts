@@ -9,7 +9,7 @@ import { setFlagsFromString } from "node:v8";
 import { restoreBlockingMode } from "../../lib/node-internals.ts";
 import { ADDED_FLAGS_VARIABLE } from "../../lib/node-options.ts";
 import type { PackageConfig } from "./dispatch/package-config.ts";
-import { isStdinCommands } from "./input/stdin.ts";
+import { batchFlags } from "./running-batch.ts";
 
 export interface HeapSettings {
   /** Limit of the old generation, in bytes. Undefined keeps the limit that the user has given to Node. */
@@ -88,7 +88,7 @@ function workerPathOf(config: object): string | undefined {
 function wouldLoseInput(): boolean {
   const namesDescriptor = (text = ""): boolean => /\/(?:dev|proc\/self)\/fd\//.test(text);
   return (
-    isStdinCommands() ||
+    batchFlags() !== undefined ||
     process.send !== undefined ||
     [...process.argv, ...Object.values(process.env)].some(namesDescriptor) ||
     [...filesRead.keys()].some((path) => !statSync(path, { throwIfNoEntry: false })?.isFile())
@@ -106,7 +106,7 @@ export async function runInWorker(argv: readonly string[], need: LargerHeapNeede
   for (const flag of v8Flags) setFlagsFromString(flag);
   const worker = new Worker(need.workerPath, {
     argv: [...argv],
-    workerData: filesRead,
+    workerData: { filesRead, batchFlags: batchFlags() },
     resourceLimits: heapBytes === undefined ? {} : { maxOldGenerationSizeMb: toMib(heapBytes) },
     trackUnmanagedFds: false,
   });

@@ -17,6 +17,7 @@ import { ExitWith, exitCode, exitSignals, outputError } from "./errors/exit-code
 import { connectionFlags, formatOf, outputFlags } from "./flags.ts";
 import { LargerHeapNeeded, runInWorker } from "./heap-limit.ts";
 import { openedStdin } from "./input/stdin.ts";
+import { enterBatch } from "./running-batch.ts";
 import { isHeeded } from "./signals.ts";
 
 export type { CommandTable } from "./dispatch/command-table.ts";
@@ -31,6 +32,7 @@ export async function main(
   options: PackageOptions,
   commands: CommandTable,
 ): Promise<number> {
+  if (options.batchFlags !== undefined) enterBatch(options.batchFlags);
   if (!isHeeded("SIGHUP")) process.on("SIGHUP", () => {});
   // oclif installs a listener that throws stdout errors as uncaught exceptions, which would bypass the error
   // report.

@@ -148,6 +148,16 @@ describe("export with an archive", function () {
     assert.match(stdout, /Restored revision.*"c\/b"/s);
   });
 
+  it("gives the user of a batch to a command that needs a larger heap", async () => {
+    const secured = await startTestServer();
+    const env = { ...environment(), METASTORE_ENDPOINTS: secured.endpoint };
+    await run(["user add root:pw", "user grant root root", "auth enable"], 0, env);
+    const stdin = `archive verify ${path("archive")} --identity ${path("key.txt")}`;
+    const { stderr } = await metastore(["batch", "--user", "root:pw"], { stdin, env });
+    // Only a user with the root role gets as far as this comparison.
+    assert.match(stderr, /does not match the cluster/);
+  });
+
   it("reads without a cluster, and with import undoes a mistake from before a restore", async () => {
     await server.stop();
     await run([

@@ -3,6 +3,7 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { Config, type Interfaces, Plugin } from "@oclif/core";
+import type { BatchFlags } from "../running-batch.ts";
 
 /**
  * Tells the CLI where its npm package is installed. `pjson`, if given, is used instead of the package.json in
@@ -17,6 +18,8 @@ export interface PackageOptions {
   readonly isWorker?: boolean;
   /** In that worker thread, the text of each file that the main thread has read, by path. */
   readonly filesRead?: ReadonlyMap<string, string>;
+  /** In that worker thread, the flags of the batch if the command is one of its lines. */
+  readonly batchFlags?: BatchFlags | undefined;
 }
 
 /** Maps a command name to a function that imports the module whose default export is the command's class. */

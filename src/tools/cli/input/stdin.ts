@@ -4,6 +4,7 @@ import { createReadStream } from "node:fs";
 import { readFile } from "node:fs/promises";
 import { Readable } from "node:stream";
 import { UsageError } from "../../../lib/errors.ts";
+import { batchFlags } from "../running-batch.ts";
 
 /**
  * What this process reads from stdin: the commands for `metastore batch`, or the contents of a file argument
@@ -18,11 +19,6 @@ let use: "commands" | "file" | undefined;
  */
 export function linesOfStdin(): AsyncIterable<string> {
   return linesOf(reserveStdin("commands"));
-}
-
-/** Returns whether `batch` reads its commands from stdin, so that a prompt could not read its answer. */
-export function isStdinCommands(): boolean {
-  return use === "commands";
 }
 
 /**
@@ -67,7 +63,8 @@ export function takeStdin(): Readable {
 }
 
 function reserveStdin(next: NonNullable<typeof use>): Readable {
-  if (use === "commands")
+  // In a worker thread, it is the main thread that has reserved stdin for the batch.
+  if (use === "commands" || batchFlags() !== undefined)
     throw new UsageError(
       "stdin is already used for the batch commands",
       'specify a file name instead of "-" (stdin)',

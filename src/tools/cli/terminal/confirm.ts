@@ -5,8 +5,8 @@ import { Flags } from "@oclif/core";
 import type { ConnectOptions } from "../../../client/index.ts";
 import { UsageError } from "../../../lib/errors.ts";
 import { CommandError, ExitWith, exitCode } from "../errors/exit-codes.ts";
-import { isStdinCommands } from "../input/stdin.ts";
 import { escapeControls } from "../output/escape.ts";
+import { batchFlags } from "../running-batch.ts";
 import { withClusterName } from "./cluster-label.ts";
 
 /** The `--yes` flag of every command that calls {@link confirm}. */
@@ -53,7 +53,9 @@ export function shouldAsk({ options }: { readonly options: ConnectOptions }, yes
  */
 export async function confirm({ action, details = [], yes }: Confirmation): Promise<void> {
   if (yes) return;
-  if (!canPrompt() || isStdinCommands()) throw new UsageError(`this would ${action}`, "add --yes to confirm");
+  // A batch reads its commands from stdin, so a prompt could not read its answer.
+  if (!canPrompt() || batchFlags() !== undefined)
+    throw new UsageError(`this would ${action}`, "add --yes to confirm");
   for (const line of details) process.stderr.write(`${escapeControls(line)}\n`);
   const prompts = await import("@clack/prompts");
   // Ctrl-D ends the stream of typed input, but the terminal stays open.

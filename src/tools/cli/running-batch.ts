@@ -1,0 +1,19 @@
+/** What the commands of a running `metastore batch` inherit from it, apart from the environment. */
+
+/** The values of connection flags, by the name of the flag. */
+export type BatchFlags = Readonly<Record<string, unknown>>;
+
+let flagsOfBatch: BatchFlags | undefined;
+
+/** Records that the following commands of this thread are lines of a batch with these flags. */
+export function enterBatch(flags: BatchFlags): void {
+  flagsOfBatch = flags;
+}
+
+/**
+ * Returns the flags of the running batch, or undefined outside a batch. They apply to each of its commands that does not
+ * choose its own cluster.
+ */
+export function batchFlags(): BatchFlags | undefined {
+  return flagsOfBatch;
+}
