@@ -13,9 +13,21 @@ import {
   exitCode,
   type Output,
   programName,
+  shellWord,
   wantsColor,
 } from "../tools/cli/index.ts";
-import { type ExitStatus, LocalCluster, type MemberProcess } from "../tools/playground/index.ts";
+import {
+  disconnectedVariables,
+  type ExitStatus,
+  LocalCluster,
+  type MemberProcess,
+  type Program,
+  type ShellVariables,
+  serveShell,
+  startInBackground,
+  unusualPort,
+  variablesToUnset,
+} from "../tools/playground/index.ts";
 import {
   type ClusterModel,
   ClusterObserver,
@@ -38,30 +50,38 @@ export default class Playground extends BaseCommand {
   static override description =
     `Each member runs as a separate process on 127.0.0.1, with its data in a temporary directory. When this command exits, all members stop and the data is removed.
 
-On a terminal, you can type these commands: kill n1, start n1, pause n1, continue n1, quit. With --tui, the dashboard opens instead; press x to kill or start the selected member, and p to pause or continue it.`;
+On a terminal, you can type these commands: kill n1, start n1, pause n1, continue n1, quit. With --tui, the dashboard opens instead; press x to kill or start the selected member, and p to pause or continue it.
+
+With --shell, the cluster runs in the background until that shell exits, and the output is for "eval" in bash or zsh. It unsets all METASTORE_, ETCDCTL_ and ETCD_ variables and hides your contexts, even if the start fails. It then points this program, the Node client and etcdctl to the playground. It also sets DEMO_URL to the first member's URL, and DEMO_ADDR1 to DEMO_ADDR6 to free addresses for members that you start yourself.`;
   static override examples = [
     "<%= config.bin %> <%= command.id %>",
     "<%= config.bin %> <%= command.id %> --members 3 --tui",
+    'eval "$(<%= config.bin %> <%= command.id %> --shell $$)"',
     "<%= config.bin %> <%= command.id %> --members 1 --port 12379",
     "<%= config.bin %> <%= command.id %> -o json | jq --unbuffered -r .endpoints",
   ];
   static override flags = {
     members: Flags.integer({
-      description: "Number of members.",
+      description: "Number of members. Default: 3, or 1 with --shell.",
       helpValue: "<count>",
-      default: 3,
       min: 1,
       max: membersMax,
     }),
     port: Flags.integer({
       description:
-        "Client port of the first member. The others follow in steps of 100, skipping ports that are in use.",
+        "Client port of the first member. The others follow in steps of 100, skipping ports that are in use. Default: 2379, or a random port with --shell.",
       helpValue: "<port>",
-      default: 2_379,
       min: 1,
       max: 65_534,
     }),
     tui: Flags.boolean({ description: "Open the dashboard." }),
+    shell: Flags.integer({
+      description:
+        "Run in the background of the shell with this process ID, and print the commands that connect it.",
+      helpValue: "<pid>",
+      min: 1,
+      exclusive: ["tui"],
+    }),
   };
 
   protected override async execute(): Promise<void> {
@@ -70,14 +90,22 @@ On a terminal, you can type these commands: kill n1, start n1, pause n1, continu
     if (flags.tui && !(process.stdin.isTTY && process.stdout.isTTY && process.env["TERM"] !== "dumb")) {
       throw new UsageError("the dashboard requires a terminal for input and output", "omit --tui");
     }
+    const program = { execPath: process.execPath, args: [...process.execArgv, process.argv[1]!] };
+    if (flags.shell !== undefined) {
+      // Only the background process has a channel to its parent.
+      if (process.send === undefined) return connectShell(program, this.argv, out);
+      const options = { members: flags.members ?? 1, firstPort: flags.port ?? unusualPort(), program };
+      return serveShell(options, flags.shell, stopRequested());
+    }
+    const { members = 3, port = 2_379 } = flags;
     const stopped = stopRequested();
     const startedMs = performance.now();
     const printer = new EventPrinter(out, flags.tui);
-    out.notice(`starting ${countText(flags.members, "member")} ...`);
+    out.notice(`starting ${countText(members, "member")} ...`);
     const cluster = await LocalCluster.create({
-      members: flags.members,
-      firstPort: flags.port,
-      program: { execPath: process.execPath, args: [...process.execArgv, process.argv[1]!] },
+      members,
+      firstPort: port,
+      program,
       onExit: (name, end, isExpected) => printer.ended(name, end, isExpected),
     });
     let observer: ClusterObserver | undefined;
@@ -95,6 +123,23 @@ On a terminal, you can type these commands: kill n1, start n1, pause n1, continu
       await cluster.stop();
     }
   }
+}
+
+/** Prints the commands that disconnect a shell from the user's cluster, and then those that connect it to a new playground. */
+async function connectShell(program: Program, args: readonly string[], out: Output): Promise<void> {
+  const printExports = async (variables: ShellVariables): Promise<void> => {
+    for (const [name, value] of Object.entries(variables))
+      await out.line(`export ${name}=${shellWord(value)}`);
+  };
+  for (const name of variablesToUnset(process.env)) await out.line(`unset ${name}`);
+  await printExports(disconnectedVariables);
+  const variables = await startInBackground(program, ["playground", ...args]).catch(({ message }: Error) => {
+    const hint = "fix the cause and run this again; until then, this shell reaches no cluster";
+    throw new CommandError("PLAYGROUND", exitCode.runtime, message, hint);
+  });
+  await printExports(variables);
+  out.notice(`This shell now uses only a playground. Web console: ${variables["DEMO_URL"]}/ui`);
+  out.notice("Exit the shell to delete the playground. For your own cluster, open a new terminal.");
 }
 
 /** Resolves on a signal that stops a command, or when a write to stdout fails. */
