@@ -1,4 +1,5 @@
-// Records docs/images/demo.svg, the animation in the README. It runs each command against a real three-member cluster
+// Records docs/images/demo.svg, the animation in the README, and docs/images/cluster-status.svg.
+// It runs each command against a real three-member cluster
 // with authentication, and fails if one does. It needs a build, and `script` from util-linux, which gives
 // the commands a terminal.
 //
@@ -15,6 +16,7 @@ import { fileURLToPath } from "node:url";
 import { stripVTControlCharacters } from "node:util";
 
 const COLUMNS = 88;
+const STATUS_COLUMNS = 110;
 const CELL_WIDTH_PX = 8.4;
 const LINE_HEIGHT_PX = 18;
 const MARGIN_PX = 16;
@@ -67,8 +69,8 @@ function startService(args, options) {
 }
 
 /** Runs a shell command on a terminal as `user`, and returns the lines that it leaves on the screen. */
-function run(user, command) {
-  const output = execFileSync("script", ["-qec", `stty cols ${COLUMNS} rows 50; ${command}`, "/dev/null"], {
+function run(user, command, columns = COLUMNS) {
+  const output = execFileSync("script", ["-qec", `stty cols ${columns} rows 50; ${command}`, "/dev/null"], {
     ...optionsOf(user),
     encoding: "utf8",
   });
@@ -115,11 +117,11 @@ function record() {
 }
 
 /** Draws the steps as a terminal. A viewer that does not animate shows the final screen. */
-function toSvg(steps) {
+function toSvg(steps, { isAnimated, columns = COLUMNS }) {
   const escaped = (text) => text.replaceAll("&", "&amp;").replaceAll("<", "&lt;");
   const rows = [];
   let nowMs = 0;
-  const print = (markup) => rows.push({ markup, startMs: nowMs, from: COLUMNS, typed: 0 });
+  const print = (markup) => rows.push({ markup, startMs: nowMs, from: columns, typed: 0 });
   for (const { heading, prompt, command, output } of steps) {
     if (heading !== undefined) {
       if (rows.length > 0) print("");
@@ -130,27 +132,29 @@ function toSvg(steps) {
     rows.push({ markup, startMs: nowMs, from: prompt.length, typed: command.length });
     nowMs += command.length * TYPING_MS_PER_CHARACTER + 400;
     // A terminal wraps long lines.
-    for (const line of output.flatMap((each) => each.match(new RegExp(`.{1,${COLUMNS}}`, "g"))))
+    for (const line of output.flatMap((each) => each.match(new RegExp(`.{1,${columns}}`, "g"))))
       print(escaped(line));
     nowMs += (output.length + 2) * READING_MS_PER_LINE;
   }
   const totalMs = nowMs + FINAL_PAUSE_MS;
   const at = (ms) => `${((100 * ms) / totalMs).toFixed(2)}%`;
-  const shift = (columns) => `transform:translateX(${Math.round(columns * CELL_WIDTH_PX)}px)`;
-  const width = Math.round(COLUMNS * CELL_WIDTH_PX) + 2 * MARGIN_PX;
+  const shift = (cells) => `transform:translateX(${Math.round(cells * CELL_WIDTH_PX)}px)`;
+  const width = Math.round(columns * CELL_WIDTH_PX) + 2 * MARGIN_PX;
   const height = rows.length * LINE_HEIGHT_PX + 2 * MARGIN_PX;
   // Each row has a cover in the colour of the background, which slides to the right.
   const drawn = rows.map(({ markup, startMs, from, typed }, index) => {
     const y = MARGIN_PX + index * LINE_HEIGHT_PX;
+    const text = `<text x="${MARGIN_PX}" y="${y + 13}" xml:space="preserve">${markup}</text>`;
+    if (!isAnimated) return text;
     const endMs = startMs + 20 + typed * TYPING_MS_PER_CHARACTER;
     const frames = [
       `0%{${shift(0)}}`,
       `${at(startMs + 10)}{${shift(from)};animation-timing-function:steps(${typed || 1})}`,
       `${at(endMs)}{${shift(from + typed)}}`,
-      `${at(endMs + 10)},100%{${shift(2 * COLUMNS)}}`,
+      `${at(endMs + 10)},100%{${shift(2 * columns)}}`,
     ];
     return `<style>@keyframes r${index}{${frames.join("")}}</style>
-<text x="${MARGIN_PX}" y="${y + 13}" xml:space="preserve">${markup}</text>
+${text}
 <rect x="${MARGIN_PX}" y="${y}" width="${width}" height="${LINE_HEIGHT_PX}" transform="translate(${width})" style="animation-name:r${index}"/>`;
   });
   return `<svg xmlns="http://www.w3.org/2000/svg" width="${width}" height="${height}" viewBox="0 0 ${width} ${height}">
@@ -174,7 +178,13 @@ try {
   });
   const { value } = await createInterface(playground.stdout)[Symbol.asyncIterator]().next();
   env.METASTORE_ENDPOINTS = JSON.parse(value).endpoints;
-  writeFileSync(join(root, "docs/images/demo.svg"), toSvg(record()));
+  writeFileSync(join(root, "docs/images/demo.svg"), toSvg(record(), { isAnimated: true }));
+  const command = "metastore cluster status --once";
+  const status = { prompt: "$ ", command, output: run("root", command, STATUS_COLUMNS) };
+  writeFileSync(
+    join(root, "docs/images/cluster-status.svg"),
+    toSvg([status], { isAnimated: false, columns: STATUS_COLUMNS }),
+  );
 } finally {
   for (const { child, exited } of services) {
     child.kill();
