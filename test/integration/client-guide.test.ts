@@ -115,6 +115,8 @@ describe("The client's documentation", function () {
     writeFileSync(join(folder, "all.mjs"), steps.join(""));
     const { stdout } = await run(process.execPath, ["all.mjs"], {
       cwd: folder,
+      // The guide's playground sets this variable.
+      env: { ...process.env, METASTORE_ENDPOINTS: server.endpoint },
       timeout: 100_000,
       killSignal: "SIGKILL", // An example handles SIGTERM.
     }).catch((error) => {

@@ -10,7 +10,10 @@ describe("The README", () => {
     const output = await runPage("README.md");
     for (const pattern of [
       /^To undo this: metastore undo 4$/m,
-      /^config\/color\tblue\nconfig\/size\tlarge$/m,
+      /^demo\/color\tblue\ndemo\/size\tlarge$/m,
+      /^n1 .* leader +ok /m,
+      /demo\.snap/,
+      /^0 created, 1 overwritten/m,
       /^The color is green$/m,
     ])
       assert.match(output, pattern);

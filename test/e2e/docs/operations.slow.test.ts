@@ -1,14 +1,14 @@
 /** Runs the commands of the operations guides, which all work on the TLS cluster that deployment.md creates. */
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { mkdirSync, readdirSync, readFileSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { parse } from "yaml";
 import { Seaweed, seaweedMissing } from "../../support/archive/seaweed.ts";
 import { findProgram, repositoryRoot } from "../../support/harness/programs.ts";
 import { skipIf } from "../../support/harness/skip.ts";
-import { readCommandBlocks, Terminal } from "../cluster/harness/index.ts";
+import { readCommandBlocks, type Terminal } from "../cluster/harness/index.ts";
+import { openTerminalBesideDecoy } from "./decoy.ts";
 
 /** The command blocks of all guides by section heading, in the order in which they run. */
 const sections = ["deployment", "monitoring", "upgrading", "tls", "backup-restore"]
@@ -21,6 +21,7 @@ const usesSystemd = (block: string): boolean => block.includes("systemctl");
 const expectedOutput: Record<string, RegExp> = {
   "Add an application": /^OK/m,
   "Replace a member": /promoted in cluster/,
+  "Add a member": /promoted in cluster/,
   "Test a backup": /^hello/m,
   "Restore a cluster": /^hello/m,
 };
@@ -56,14 +57,14 @@ describe("The shell commands in the operations guides", () => {
   });
 
   let terminal: Terminal;
-  beforeEach(() => {
-    terminal = new Terminal(mkdtempSync(join(tmpdir(), "metastore-operations-")));
+  let close: () => Promise<void>;
+  beforeEach(async () => {
+    ({ terminal, close } = await openTerminalBesideDecoy());
     mkdirSync(join(terminal.folder, "global"));
     symlinkSync(repositoryRoot, join(terminal.folder, "global", "metastore-kv"));
   });
   afterEach(async () => {
-    await terminal.close();
-    rmSync(terminal.folder, { recursive: true, force: true });
+    await close();
   });
 
   it("work when run in order without the systemd steps, from deploying a TLS cluster to restoring it from a backup", async function () {
@@ -107,9 +108,11 @@ describe("The shell commands in the operations guides", () => {
       block
         .replaceAll("/etc/systemd/system", "units")
         .replaceAll("/var/lib", join(terminal.folder, "var"))
+        .replace("--members 3", "--members 1")
         .replace(/^(initial-cluster: n1|METASTORE_ENDPOINTS)(=[^,]+),.*$/gm, "$1$2");
     await terminal.type(stubs);
     const blocks = [
+      ...blocksOf("Prepare a terminal for practice"),
       ...blocksOf("Create the certificates"),
       ...blocksOf("Write the config files"),
       "mkdir units",
@@ -127,10 +130,7 @@ describe("The shell commands in the operations guides", () => {
   it("upload a backup with rclone, and leave no file on the remote if the save breaks off", async function () {
     skipIf(this, !findProgram("rclone") && "rclone is not installed");
     this.timeout(120_000);
-    await terminal.type(`
-      metastore serve --grpc-addr 127.0.0.1:2379 --listen-peer-urls http://127.0.0.1:2380 2>>member.log &
-      export METASTORE_ENDPOINTS=127.0.0.1:2379
-      until metastore put greeting hello; do sleep 0.1; done`);
+    await terminal.type(`${blocksOf("Prepare a terminal for practice")[0]}metastore put greeting hello`);
     for (const block of blocksOf("Upload backups with rclone")) await terminal.type(block);
     assert.match(await terminal.type("metastore snapshot ls downloaded.snap"), /greeting/);
     const uploaded = (): string[] => readdirSync(join(terminal.folder, "offsite", "metastore"));
@@ -152,18 +152,15 @@ describe("The archive guide", function () {
   const [startMember = "", startArchiver = ""] = guide.get("Start archiving") ?? [];
   const read = (path: string): string => readFileSync(join(repositoryRoot, path), "utf8");
   let terminal: Terminal;
+  let close: () => Promise<void>;
   let s3: Seaweed | undefined;
   beforeEach(async function () {
     skipIf(this, !(findProgram("bash") && findProgram("curl")) && "bash or curl is not installed");
-    terminal = new Terminal(mkdtempSync(join(tmpdir(), "metastore-archive-guide-")));
-    await terminal.type(
-      "export METASTORE_ENDPOINTS=127.0.0.1:2379 ETCD_LISTEN_CLIENT_URLS=http://127.0.0.1:2379 ETCD_LISTEN_PEER_URLS=http://127.0.0.1:2380",
-    );
+    ({ terminal, close } = await openTerminalBesideDecoy());
   });
   afterEach(async () => {
     await s3?.stop();
-    await terminal.close();
-    rmSync(terminal.folder, { recursive: true, force: true });
+    await close();
   });
 
   for (const destination of ["a directory", "S3"]) {
@@ -195,7 +192,7 @@ describe("The archive guide", function () {
     await terminal.type(`${stubs}
       mkdir -p var/metastore etc/systemd/system
       touch admin.pem admin.key
-      echo METASTORE_ENDPOINTS=127.0.0.1:2379 > admin.env
+      echo METASTORE_ENDPOINTS=$METASTORE_ENDPOINTS > admin.env
       ${startArchiver.split("\n", 2).join("\n")}`);
     const localize = (text = ""): string =>
       text.replaceAll("/var/lib/", `${terminal.folder}/var/`).replaceAll("/etc/", `${terminal.folder}/etc/`);
@@ -221,7 +218,8 @@ describe("The archive guide", function () {
       words
         .join(" ")
         .replaceAll("/var/lib/metastore", "$PWD")
-        .replace(/\b(n\d|0\.0\.0\.0):/g, "127.0.0.1:");
+        .replace(/\bn\d:2379/g, "$DEMO_ADDR1")
+        .replaceAll("0.0.0.0:", "127.0.0.1:");
     await terminal.type(`
       ARCHIVE_RECIPIENT=$(metastore archive keygen key.txt)
       ${localize(command)} &

@@ -1,46 +1,30 @@
-/** Runs the commands of a page of the documentation from top to bottom, in a new shell. */
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
+/** Runs the commands of a page of the documentation from top to bottom, in a new shell beside a decoy cluster. */
 import { repositoryRoot } from "../../support/harness/index.ts";
-import { readCommandBlocks, Terminal } from "../cluster/harness/index.ts";
+import { readCommandBlocks } from "../cluster/harness/index.ts";
+import { openTerminalBesideDecoy } from "./decoy.ts";
 
-/**
- * Replaces npm, because the package is already built, and programs that may be missing. Lengthens each `sleep` for busy
- * machines. The variables point the clients to the port that `Terminal` substitutes for 2379.
- */
+/** Replaces `npm install --prefix DIR`, because the package is already built, and jq if it is missing. */
 const stubs = `
-export METASTORE_ENDPOINTS=127.0.0.1:2379 ETCDCTL_ENDPOINTS=127.0.0.1:2379
-mkdir node_modules && ln -s "${repositoryRoot}" node_modules/metastore-kv
-npm() { :; }
-sleep() { command sleep $(($1 * 2 - 1)); }
-command -v etcdctl || etcdctl() { :; }
+npm() { [ "$1" != install ] || { mkdir -p "$3/node_modules" && ln -s "${repositoryRoot}" "$3/node_modules/metastore-kv"; }; }
 command -v jq || jq() { cat >/dev/null; [[ $* == *@sh* ]] || echo blue; }
 `;
 
-/** Spells out the default ports of a member, so that `Terminal` can replace them with free ones. */
-const withExplicitPorts = (block: string): string =>
-  block.replace(
-    /^metastore serve(?= 2>\S+ &$)/gm,
-    "$& --grpc-addr 127.0.0.1:2379 --listen-peer-urls http://127.0.0.1:2380",
-  );
-
-/** Replaces the addresses of a guide's example hosts, because a member dials the peers that a guide adds. */
-const onLoopback = (block: string): string => block.replaceAll("//10.0.0.", "//127.0.0.");
-
-/** Returns the output of the commands in the Markdown file at `path`. Rejects if a command fails. */
-export async function runPage(path: string): Promise<string> {
-  const terminal = new Terminal(mkdtempSync(join(tmpdir(), "metastore-guide-")));
+/**
+ * Returns the output of the commands in the Markdown file at `path`. Rejects if a command fails or reaches the decoy.
+ *
+ * @param fault - Commands that run before those of the page.
+ */
+export async function runPage(path: string, fault = ""): Promise<string> {
+  const { terminal, decoyPort, close } = await openTerminalBesideDecoy();
   try {
-    await terminal.type(stubs);
+    await terminal.type(stubs + fault);
     let output = "";
     for (const block of [...readCommandBlocks(path).values()].flat()) {
       // The dashboard needs a real terminal. test/integration/commands/terminal.test.ts covers it.
-      if (!block.includes("--tui")) output += await terminal.type(onLoopback(withExplicitPorts(block)));
+      if (!block.includes("--tui")) output += await terminal.type(block.replace(/:2379\b/g, `:${decoyPort}`));
     }
     return output;
   } finally {
-    await terminal.close();
-    rmSync(terminal.folder, { recursive: true, force: true });
+    await close();
   }
 }

@@ -1,53 +1,56 @@
 /** Runs the commands of each self-contained guide. The README's commands are in `smoke/readme.test.ts`. */
 import assert from "node:assert/strict";
+import { existsSync } from "node:fs";
 import { findProgram } from "../../support/harness/index.ts";
+import { until } from "../../support/harness/polling.ts";
 import { skipIf } from "../../support/harness/skip.ts";
+import { openTerminalBesideDecoy } from "./decoy.ts";
 import { runPage } from "./run-page.ts";
 
 /** For each page, the output that its text promises. */
 const expectedOutput: Record<string, readonly RegExp[]> = {
   "docs/getting-started.md": [
-    /^config\/size\tlarge$/m,
+    /^demo\/size\tlarge$/m,
     /^Restored 2 keys at revision 6\.$/m,
-    /^config\/color\tblue\nconfig\/size\tlarge\nconfig\/timeout\t30s$/m,
-    /^PUT\tconfig\/color\tgreen$/m,
-    /^config\/color is green$/m,
-    /^put config\/color red$/m,
+    /^demo\/color\tblue\ndemo\/size\tlarge\ndemo\/timeout\t30s$/m,
+    /^PUT\tdemo\/color\tgreen$/m,
+    /^demo\/color is green$/m,
+    /^put demo\/color red$/m,
   ],
   "docs/guides/scripting.md": [/^blue$/m, /"code":"NOT_FOUND"/, /^using the default$/m, /^already claimed$/m],
   "docs/guides/bulk-editing.md": [
     /^└── db\/$/m,
     /^\+db2.internal$/m,
-    /^test\/db\/$/m,
+    /^demo\/test\/db\/$/m,
     /^0 created, 0 overwritten, 1 deleted, 2 unchanged$/m,
   ],
   "docs/guides/running-commands.md": [
     /^go$/m,
-    /^ready is yes$/m,
+    /^demo\/ready is yes$/m,
     /^deploying with token \d+$/m,
     /^exit code 6$/m,
     /\thost-1$/m,
   ],
-  "docs/guides/contexts.md": [/^shop\/color\tblue$/m, /^rejected with exit code 5$/m, /^green$/m],
+  "docs/guides/contexts.md": [/^demo\/shop\/color\tblue$/m, /^rejected with exit code 5$/m, /^green$/m],
   "docs/operations/undo-changes.md": [
-    /^4\t\S+Z\t\S+ \(unverified, 127.0.0.1\)\tremove old keys\tdeleted config\/db\/host, deleted config\/db\/pool$/m,
+    /^4\t\S+Z\t\S+ \(unverified, 127.0.0.1\)\tremove old keys\tdeleted demo\/db\/host, deleted demo\/db\/pool$/m,
     /^Restored 2 keys at revision 6\.$/m,
-    /^config\/db\/host\tdb1\nconfig\/db\/pool\t20\nconfig\/timeout\t30s$/m,
+    /^demo\/db\/host\tdb1\ndemo\/db\/pool\t20\ndemo\/timeout\t30s$/m,
     /^4\t\S+Z\tDELETE\t\t\S+ \(unverified, 127.0.0.1\)\tremove old keys$/m,
-    /^REMOVED\tconfig\/db\/host$/m,
+    /^REMOVED\tdemo\/db\/host$/m,
     /^0 created, 0 overwritten, 2 deleted/m,
   ],
   "docs/operations/doctor.md": [/^NOTICE too-few-voters$/m, /"id":"auth-disabled"/],
   "docs/guides/mirroring.md": [/^Equal: 1 key/m],
-  "docs/guides/http-api.md": [/^ETag: "2"/m, /\{"type":"put","key":"config\/color"/, /"value":"YmFy"/],
+  "docs/guides/http-api.md": [/^ETag: "2"/m, /\{"type":"put","key":"demo\/color"/, /"value":"YmFy"/],
   "docs/guides/rest-api.md": [
     /^ETag: "2"/m,
-    /"keyB64":"L3Jhdy\/\/AA=="/,
+    /"keyB64":"ZGVtby9yYXcv\/wA="/,
     /^HTTP\/1.1 412/m,
-    /"prefixes":\[\{"key":"config\/db\/","count":1\}\]/,
+    /"prefixes":\[\{"key":"demo\/db\/","count":1\},\{"key":"demo\/presence\/","count":1\},\{"key":"demo\/raw\/","count":1\}\]/,
     /"changes":\[\{"type":"delete",.*"time":".*"value":"hello","version":1\}\]/,
     /"succeeded":true,"results":\[\{"put":\{\}\},\{"put":\{\}\}\]/,
-    /"keys":\[\{"key":"presence\/web-2"\}\],"keyCount":1/,
+    /"keys":\[\{"key":"demo\/presence\/web-2"\}\],"keyCount":1/,
     /"value":"green",.*"initial":true\}\n\nid: \d+\.[\da-f]{16}\nevent: ready/,
     /"code":"key-not-found"/,
     /"status":\{"version":.*"metrics":\{"puts":/,
@@ -69,4 +72,40 @@ describe("The guides", () => {
       for (const pattern of patterns) assert.match(output, pattern);
     });
   }
+
+  const faults = {
+    "cannot create its directory": "export TMPDIR=/dev/null",
+    "prints nothing": 'metastore() { [ "$1" != playground ] && command metastore "$@"; }',
+  };
+  for (const [what, fault] of Object.entries(faults)) {
+    it(`do not reach the reader's cluster if the playground ${what}`, async function () {
+      this.timeout(120_000);
+      for (const path of ["README.md", "docs/guides/contexts.md", "docs/guides/http-api.md"])
+        assert.match(await runPage(path, `set +e; ${fault}`), /invalid endpoint|no endpoint given/);
+    });
+  }
+
+  it("run beside a decoy that detects a command without a playground", async function () {
+    this.timeout(60_000);
+    for (const variables of ["", "ETCDCTL_ENDPOINTS=", "ETCDCTL_ENDPOINTS= METASTORE_CONFIG=none"]) {
+      const { terminal, close } = await openTerminalBesideDecoy();
+      await terminal.type(`${variables} metastore get a --timeout 1s || true`);
+      await assert.rejects(close(), /has connected/);
+    }
+  });
+
+  it("use a playground that ignores the reader's variables, and is deleted when its shell exits", async function () {
+    this.timeout(60_000);
+    const { terminal, close } = await openTerminalBesideDecoy();
+    const output = await terminal
+      .type(`
+      export METASTORE_CONTEXT=real METASTORE_CACERT=real.pem ETCDCTL_USER=real:real METASTORE_CHANGES=real
+      eval "$(metastore playground --shell $$)"
+      metastore put demo/a 1
+      env | grep -E '^(METASTORE|ETCD)'`)
+      .finally(close);
+    assert.doesNotMatch(output, /=real|^ETCD_/m);
+    const [, folder = ""] = /^METASTORE_CONFIG=(.*)contexts/m.exec(output) ?? assert.fail(output);
+    await until(() => !existsSync(folder), "the playground's directory is removed", 20_000);
+  });
 });

@@ -6,6 +6,8 @@ import { createDeferred, type Deferred } from "../../../../src/lib/async/deferre
 import { repositoryRoot } from "../../../support/harness/index.ts";
 import { freePort } from "../../../support/harness/ports.ts";
 
+/** Matches a loop of attempts. `bash -e` would continue after its last attempt has failed. */
+const retryLoopPattern = /&& break; done$/gm;
 const portPattern = /(?<=:|--port )\d{4}\b/g;
 
 /**
@@ -22,14 +24,14 @@ export class Terminal {
   #typed = 0;
 
   /** Starts the shell in `folder`, which must exist and also serves as the home directory. */
-  constructor(folder: string) {
+  constructor(folder: string, variables: NodeJS.ProcessEnv = {}) {
     this.folder = folder;
     const programs = join(folder, "bin");
     mkdirSync(programs);
     symlinkSync(join(repositoryRoot, "bin", "run.js"), join(programs, "metastore"));
     this.#shell = spawn("bash", ["-e"], {
       cwd: folder,
-      env: { PATH: `${programs}:${process.env["PATH"]}`, HOME: folder },
+      env: { PATH: `${programs}:${process.env["PATH"]}`, HOME: folder, ...variables },
       // Use a separate process group, so that `close()` also kills background jobs.
       detached: true,
     });
@@ -49,7 +51,7 @@ export class Terminal {
   async type(block: string): Promise<string> {
     this.#typed += 1;
     const script = join(this.folder, `block-${this.#typed}.sh`);
-    writeFileSync(script, await this.#onFreePorts(block));
+    writeFileSync(script, await this.#onFreePorts(block.replace(retryLoopPattern, "$& || false")));
     const endMarker = `(end of block ${this.#typed})`;
     this.#output = "";
     this.#waiting = { endMarker, seen: createDeferred<void>() };
