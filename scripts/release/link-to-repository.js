@@ -1,5 +1,6 @@
 // `node scripts/release/link-to-repository.js URL` edits the pages that the npm package contains. A link to a file that
-// the package omits then leads to that file under URL. The Release workflow runs this before it packs the package.
+// the package omits then leads to that file under URL, and the pages install from npm instead of a clone.
+// The Release workflow runs this before it packs the package.
 import { readFileSync, writeFileSync } from "node:fs";
 import { posix } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -14,6 +15,13 @@ export function linkToRepository(path, text, packedPaths, baseUrl) {
   });
 }
 
+/** Returns `text` without the passages that are marked as being for a clone, and with commands that install from npm. */
+export function installFromNpm(text) {
+  return text
+    .replace(/^<!-- clone -->$.*?^<!-- \/clone -->\n+/gms, "")
+    .replaceAll('"./$(npm pack --silent)"', "metastore-kv");
+}
+
 if (process.argv[1] === fileURLToPath(import.meta.url)) {
   const [baseUrl] = process.argv.slice(2);
   if (!URL.canParse(baseUrl)) throw new Error("pass the URL under which the repository's files are browsed");
@@ -22,5 +30,8 @@ if (process.argv[1] === fileURLToPath(import.meta.url)) {
   const [{ files }] = Object.values(JSON.parse(shell("npm pack --dry-run --json --ignore-scripts", ".")));
   const packedPaths = files.map(({ path }) => path);
   for (const path of packedPaths.filter((each) => each.endsWith(".md")))
-    writeFileSync(path, linkToRepository(path, readFileSync(path, "utf8"), packedPaths, baseUrl));
+    writeFileSync(
+      path,
+      linkToRepository(path, installFromNpm(readFileSync(path, "utf8")), packedPaths, baseUrl),
+    );
 }
