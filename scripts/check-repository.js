@@ -1,4 +1,4 @@
-// Checks that the files which comments and documents cite exist, and that Markdown links are not broken.
+// Checks that the files which comments and documents cite exist, that Markdown links are not broken, and that commands can be pasted.
 // `npm run check` runs it. It prints one line per problem and exits with 1 if there are any.
 import { execFileSync } from "node:child_process";
 import { existsSync, readFileSync } from "node:fs";
@@ -62,6 +62,23 @@ function checkLinks(path, text, files) {
   });
 }
 
+/** Checks the commands in code blocks. An interactive zsh passes a comment as arguments, and a loop must end if its command keeps failing. */
+function checkCommands(path, text) {
+  if (!isMarkdown(path)) return [];
+  const commands = [...text.matchAll(/^ *```(\w*)\n(.*?)^ *```/gms)].flatMap(([, language, block]) => {
+    const lines = block.split("\n").map((line) => line.trim());
+    if (/^(ba|z)?sh$/.test(language)) return lines;
+    return lines.filter((line) => /^(metastore|etcdctl|npm|npx|node|curl|eval|until) /.test(line));
+  });
+  return commands.flatMap((line) => {
+    const unquoted = line.replace(/'[^']*'|"[^"]*"/g, "''");
+    if (/(^|\s)#/.test(unquoted)) return `${path}: move the comment into the text: ${line}`;
+    if (/(^|[;&|(] *)(until|while) (?!read )/.test(unquoted))
+      return `${path}: use a loop with a limit: ${line}`;
+    return [];
+  });
+}
+
 /** Returns the problems in `files`, which maps each path in the repository to the file's text. */
 export function findProblems(files) {
   const knownPaths = new Set();
@@ -74,6 +91,7 @@ export function findProblems(files) {
   return [...files].flatMap(([path, text]) => [
     ...checkCitations(path, text, knownPaths),
     ...checkLinks(path, text, files),
+    ...checkCommands(path, text),
   ]);
 }
 

@@ -22,4 +22,15 @@ describe("The repository check", () => {
     assert.match(await withLink("b.md"), /the link to b\.md is broken/);
     assert.match(await withLink("../b.md#restore"), /the link to \.\.\/b\.md#restore is broken/);
   });
+
+  it("reports a comment or an unbounded loop in a block of commands", async () => {
+    const inBlock = (line: string, language = "sh") =>
+      problemsIn({ "a.md": `\`\`\`${language}\n${line}\n\`\`\`` });
+    assert.equal(await inBlock("for i in {1..9}; do metastore put a#b ' # ' --until 1 && break; done"), "");
+    assert.equal(await inBlock("name: n1 # a comment", "yaml"), "");
+    assert.match(await inBlock("sleep 1 # waits"), /move the comment/);
+    assert.match(await inBlock("npm start # serves", "text"), /move the comment/);
+    assert.match(await inBlock("until false; do :; done"), /loop with a limit/);
+    assert.match(await inBlock("cd a; while true; do :; done"), /loop with a limit/);
+  });
 });
