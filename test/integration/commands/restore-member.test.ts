@@ -6,18 +6,24 @@ import { join } from "node:path";
 import { connect, type MetaStoreClient, prefix } from "../../../src/client/index.ts";
 import { revisionFloorAt } from "../../../src/lib/timeline.ts";
 import { rocksSkipReason } from "../../contract/rocks-module.ts";
+import { unpackDirectory } from "../../support/fixtures/release/contents.ts";
 import { repositoryRoot } from "../../support/harness/index.ts";
 import { skipIf } from "../../support/harness/skip.ts";
 import { run } from "../grammar/in-process.ts";
 import { cleanUp, metastore, startTestServer, temporaryFolder } from "../support/cli-process.ts";
 
 const fixture = join(repositoryRoot, "test/support/fixtures/archive/0.1.0");
-const archive = ["archive", "restore", join(fixture, "objects"), "--identity", join(fixture, "identity.txt")];
 const user = { name: "root", password: "root password" };
 
 describe("Restoring a data directory from an archive or a directory of backups", function () {
   this.timeout(120_000);
   const clients: MetaStoreClient[] = [];
+  let archive: string[];
+  before(() => {
+    const url = temporaryFolder();
+    unpackDirectory(join(fixture, "objects.gz"), url);
+    archive = ["archive", "restore", url, "--identity", join(fixture, "identity.txt")];
+  });
   after(() => {
     for (const client of clients) client.destroy();
     cleanUp();

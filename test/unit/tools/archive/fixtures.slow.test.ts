@@ -1,6 +1,5 @@
 import assert from "node:assert/strict";
 import {
-  cpSync,
   createReadStream,
   mkdirSync,
   mkdtempSync,
@@ -32,6 +31,7 @@ import { run } from "../../../integration/grammar/in-process.ts";
 import { replay } from "../../../support/archive/recording.ts";
 import { timelineOf } from "../../../support/archive/timeline.ts";
 import type { RecordedPoint } from "../../../support/fixtures/archive/record.ts";
+import { unpackDirectory } from "../../../support/fixtures/release/contents.ts";
 import { repositoryRoot } from "../../../support/harness/index.ts";
 import { fileOf } from "../../server/backup/backup-fixture.ts";
 
@@ -59,9 +59,16 @@ async function describePoint({ state }: ReplayedState): Promise<Omit<RecordedPoi
 
 describe("The archives that earlier releases have written", function () {
   this.timeout(120_000);
-  for (const name of new Set(["0.1.0", ...readdirSync(fixtures).filter((each) => each !== "record.ts")]))
+  let url: string;
+  beforeEach(() => {
+    url = mkdtempSync(join(tmpdir(), "metastore-archive-"));
+  });
+  afterEach(() => rmSync(url, { recursive: true }));
+
+  for (const name of new Set(["0.1.0", ...readdirSync(fixtures).filter((each) => /^\d/.test(each))]))
     it(`${name} restores each recorded point by revision and by time, and the last one as the latest`, async () => {
-      const store = await openStore(join(fixtures, name, "objects"), { access: "read", fs: new NodeFs() });
+      unpackDirectory(join(fixtures, name, "objects.gz"), url);
+      const store = await openStore(url, { access: "read", fs: new NodeFs() });
       const identities = await identitiesOf({ identity: [join(fixtures, name, "identity.txt")] });
       const catalog = await readCatalog(store);
       const points = pointsOf(name);
@@ -93,7 +100,7 @@ describe("archive restore", function () {
     directory = mkdtempSync(join(tmpdir(), "metastore-archive-"));
     url = join(directory, "objects");
     output = join(directory, "backup.snap");
-    cpSync(join(fixtures, "0.1.0/objects"), url, { recursive: true });
+    unpackDirectory(join(fixtures, "0.1.0/objects.gz"), url);
     writeFileSync(output, "an earlier backup");
   });
   afterEach(() => rmSync(directory, { recursive: true }));
