@@ -63,8 +63,9 @@ describe("validateChain", () => {
 
   it("rejects a negative serial number if there is a CRL", function () {
     requireOpenssl(this);
-    const args = "req -x509 -newkey ed25519 -nodes -subj /CN=negative -set_serial -5 -keyout /dev/null";
-    const cert = execFileSync("openssl", args.split(" "), { encoding: "utf8", stdio: "pipe" });
+    const args = "req -x509 -newkey ed25519 -nodes -subj /CN=negative -set_serial -5 -keyout -";
+    const output = execFileSync("openssl", args.split(" "), { encoding: "utf8", stdio: "pipe" });
+    const cert = output.slice(output.indexOf("-----BEGIN CERTIFICATE"));
     const [chain, ca] = [reported({ cert, key: "" }), Buffer.from(cert)];
     assert.equal(validateChain(chain, { ca }), undefined);
     assert.match(validateChain(chain, { ca, revoked: new Set() }) ?? "", /serial -05 is negative/);

@@ -9,12 +9,16 @@ import { join } from "node:path";
 import { Duplex } from "node:stream";
 import { connect } from "node:tls";
 import { type CertificateRequest, type CertifiedKey, generateCertificate } from "../../../src/tls/index.ts";
-import { findProgram } from "../../support/harness/programs.ts";
+import { findProgram, versionOf } from "../../support/harness/programs.ts";
 import { skipIf } from "../../support/harness/skip.ts";
 
-/** Skips the current test or suite if the openssl command is not installed. */
+/** Skips the current test or suite if the openssl command is not installed, or is macOS's LibreSSL, which lacks Ed25519. */
 export function requireOpenssl(context: Mocha.Context): void {
   skipIf(context, findProgram("openssl") === undefined && "openssl is not on the PATH");
+  skipIf(
+    context,
+    versionOf("openssl", "version").startsWith("LibreSSL") && "requires OpenSSL, but openssl is LibreSSL",
+  );
 }
 
 const DAY_MS = 86_400_000;
