@@ -49,6 +49,7 @@ import {
 } from "./runtime/index.ts";
 import type { MemberTls } from "./secrets/index.ts";
 import type { MemberIdentity } from "./storage/index.ts";
+import { descriptorsMax } from "./util/fd-limit.ts";
 
 /** A started member that is serving clients. */
 export interface RunningServer {
@@ -94,6 +95,8 @@ export async function startServer(
   findMembers?: FindMembers,
   embedding?: Embedding,
 ): Promise<RunningServer> {
+  // Without /proc, the first call is slow if sockets are open.
+  descriptorsMax();
   const { clock, fs } = embedding ?? { clock: new SystemClock(), fs: new NodeFs() };
   const log = createServerLog({ ...config.log, clock, destination: embedding?.logDestination });
   for (const warning of config.warnings) log.warn(warning);

@@ -5,9 +5,17 @@
 
 import { processLimitsText } from "../../lib/fs/fs.ts";
 
+/** The result of `reportedLimit()`, once it has been needed. */
+let fallbackLimit: number | undefined;
+
 /** Returns the maximum number of file descriptors (files and sockets) that this process may have open. */
 export function descriptorsMax(): number {
-  return softLimitIn(processLimitsText()) ?? reportedLimit();
+  // Windows has no such limit.
+  if (process.platform === "win32") return Number.POSITIVE_INFINITY;
+  const limit = softLimitIn(processLimitsText());
+  if (limit !== undefined) return limit;
+  fallbackLimit ??= reportedLimit();
+  return fallbackLimit;
 }
 
 /** Parses the soft limit on open files from the contents of Linux's /proc/self/limits. */
@@ -18,8 +26,8 @@ export function softLimitIn(limitsText: string): number | undefined {
 }
 
 /**
- * Reads the limit on open files from Node's diagnostic report. This takes several milliseconds, so it is only
- * a fallback for systems without /proc. Returns Infinity on Windows, which has no such limit.
+ * Reads the limit on open files from Node's diagnostic report, for systems without /proc. The report blocks the thread, and looks up
+ * the host name of each open socket (nodejs/node#46060). A member therefore asks for the limit before it opens sockets.
  */
 function reportedLimit(): number {
   const report = process.report.getReport() as { userLimits?: { open_files?: { soft?: number | string } } };
