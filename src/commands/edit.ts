@@ -121,7 +121,7 @@ export async function editKey(
     }
     if (isChanged && /^\r?\n?$/.test(edited.toString("latin1"))) {
       await rm(folder, { recursive: true, force: true });
-      const hint = `to store an empty value, run: metastore put ${shellWord(keyText(key))} ''`;
+      const hint = `to store an empty value, run: metastore put ${shellWord(keyText(key))} ${shellWord("")}`;
       throw new CommandError("CANCELLED", exitCode.runtime, "nothing was stored: the file is empty", hint);
     }
     const revision = isChanged

@@ -49,7 +49,7 @@ With --rev or --at, a compacted state is read from the change log. Exits with co
     "<%= config.bin %> <%= command.id %> img/logo --raw > logo.png",
     "<%= config.bin %> <%= command.id %> services/ --prefix -o jsonl | jq -r .key",
     "<%= config.bin %> <%= command.id %> config/color --rev 17",
-    "<%= config.bin %> <%= command.id %> config/color --at '10m ago'",
+    '<%= config.bin %> <%= command.id %> config/color --at "10m ago"',
   ];
   static override args = {
     key: keyArg,

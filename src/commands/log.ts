@@ -63,7 +63,7 @@ In JSON, the field omitted counts the keys that the record of a revision leaves 
     "<%= config.bin %> <%= command.id %> config/ --since 2d --by deploy",
     "<%= config.bin %> <%= command.id %> config/ --deleted --by alice",
     "<%= config.bin %> <%= command.id %> 4711+139 --patch",
-    "<%= config.bin %> <%= command.id %> --match '*/db/password'",
+    '<%= config.bin %> <%= command.id %> --match "*/db/password"',
     "<%= config.bin %> <%= command.id %> --auth --since 2d",
     "<%= config.bin %> <%= command.id %> --follow -o jsonl",
   ];

@@ -126,7 +126,7 @@ export default class ContextAdd extends BaseCommand {
 If the context has a user but no password command, commands ask for the password on a terminal.`;
   static override examples = [
     "<%= config.bin %> <%= command.id %> dev --endpoints 127.0.0.1:2379 --use",
-    "<%= config.bin %> <%= command.id %> prod --endpoints n1:2379,n2:2379 --cacert ca.pem --user ops --password-command 'pass show prod' --read-only",
+    '<%= config.bin %> <%= command.id %> prod --endpoints n1:2379,n2:2379 --cacert ca.pem --user ops --password-command "pass show prod" --read-only',
     "<%= config.bin %> <%= command.id %> prod --endpoints n1:2379 --archive s3://bucket/prod --identity key.txt",
     "<%= config.bin %> <%= command.id %> old --from-etcdctl-env",
   ];

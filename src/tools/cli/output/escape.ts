@@ -4,6 +4,7 @@
 
 import { isUtf8 } from "node:buffer";
 import { escapeByte, escapeCharacter, escapeControls, hexByte } from "../../../lib/escape-controls.ts";
+import { shellWordOn } from "../../../lib/text/shell-word.ts";
 
 export { escapeControls, escapeJsonControls } from "../../../lib/escape-controls.ts";
 
@@ -59,12 +60,12 @@ export function toJsonField<Name extends string>(name: Name, bytes: Buffer): Rec
   return isUtf8(bytes) ? { [name]: bytes.toString("utf8") } : { [`${name}B64`]: bytes.toString("base64") };
 }
 
-/** Quotes "--flag value" as two words for a POSIX shell. */
+/** Quotes "--flag value" as two words for this system's shell. */
 export function shellFlag(text: string): string {
   return text.split(" ").map(shellWord).join(" ");
 }
 
-/** Quotes text as a single word for a POSIX shell, if it needs quoting. */
+/** Quotes text as a single word for this system's shell, if it needs quoting. */
 export function shellWord(text: string): string {
-  return /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`;
+  return shellWordOn(process.platform, text);
 }

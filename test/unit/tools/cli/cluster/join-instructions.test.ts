@@ -1,7 +1,6 @@
 import assert from "node:assert/strict";
 import { loadConfig } from "../../../../../src/server/index.ts";
 import { joinInstructions } from "../../../../../src/tools/cli/cluster/join-instructions.ts";
-import { shellWord } from "../../../../../src/tools/cli/output/escape.ts";
 
 const member = (id: bigint, name: string, ...peerUrls: string[]) => ({
   id,
@@ -69,13 +68,5 @@ describe("The instructions for starting a newly added member", () => {
       joinInstructions({ header, member: secured, members: [secured] }, "n3").note,
       /--peer-cert-file/,
     );
-  });
-
-  it("quote a value if the shell would otherwise split or interpret it", () => {
-    assert.equal(shellWord("n1=http://a:1,n2=http://b:1"), "n1=http://a:1,n2=http://b:1");
-    assert.equal(shellWord("it's a name"), `'it'\\''s a name'`);
-    assert.equal(shellWord("http://[::1]:1"), "'http://[::1]:1'");
-    assert.equal(shellWord(""), "''");
-    assert.equal(shellWord("$(reboot)"), "'$(reboot)'");
   });
 });
