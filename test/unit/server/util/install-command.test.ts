@@ -49,4 +49,24 @@ describe("The suggested command for installing an optional dependency", () => {
   it("has no --prefix if the kind of installation is unknown", () => {
     assert.equal(onLinux("/opt"), "npm install a@1");
   });
+
+  it("uses the global form of pnpm, Yarn or Bun if that has installed MetaStore globally", () => {
+    assert.equal(
+      onLinux("/home/jo/.local/share/pnpm/global/5/.pnpm/metastore-kv@0.1.0"),
+      "pnpm add --global a@1",
+    );
+    assert.equal(onLinux("/home/jo/.config/yarn/global", "yarn.lock"), "yarn global add a@1");
+    assert.equal(onWindows("C:\\Local\\Yarn\\Data\\global", "yarn.lock"), "yarn global add a@1");
+    assert.equal(onLinux("/home/jo/.bun/install/global", "package.json"), "bun add --global a@1");
+  });
+
+  it("does not take a project in a folder called global for a global installation", () => {
+    assert.equal(onLinux("/global/node_modules/.pnpm/metastore-kv@0.1.0"), "pnpm add a@1");
+    assert.equal(onLinux("/global", "yarn.lock"), "yarn add a@1");
+  });
+
+  it("also installs MetaStore if it runs from the temporary folder of pnpm dlx", () => {
+    const parent = "/home/jo/.cache/pnpm/dlx/3fa9/19c2/node_modules/.pnpm/metastore-kv@0.1.0";
+    assert.equal(onLinux(parent), "pnpm add --global metastore-kv a@1");
+  });
 });
