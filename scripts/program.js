@@ -55,9 +55,7 @@ export async function buildProgram(root) {
     external: ["rocksdb-native"],
     define: {
       "import.meta.url": "moduleUrl",
-      BUNDLED_COMMAND_FILES: JSON.stringify(
-        readdirSync(join(source, "commands"), { recursive: true }).sort(),
-      ),
+      BUNDLED_COMMAND_FILES: JSON.stringify(modulesIn(join(source, "commands"))),
     },
     // The module wrapper is part of the file, because adding it at startup would copy several megabytes of
     // text.
@@ -117,7 +115,10 @@ async function writeManifest(root) {
   const listed = join(root, "dist", "listed");
   await build({
     ...commonOptions,
-    entryPoints: [...modulesIn(join(source, "commands")), join(source, "tools/cli/dispatch/manifest.ts")],
+    entryPoints: [
+      ...modulesIn(join(source, "commands")).map((path) => join(source, "commands", path)),
+      join(source, "tools/cli/dispatch/manifest.ts"),
+    ],
     outbase: source,
     outdir: listed,
     splitting: true,
@@ -129,9 +130,9 @@ async function writeManifest(root) {
   rmSync(listed, { recursive: true });
 }
 
+/** Returns the relative paths of the TypeScript files below a folder. Editors and file managers leave other files there. */
 function modulesIn(folder) {
-  return readdirSync(folder, { withFileTypes: true }).flatMap((entry) => {
-    const path = join(folder, entry.name);
-    return entry.isDirectory() ? modulesIn(path) : [path];
-  });
+  return readdirSync(folder, { recursive: true })
+    .filter((path) => path.endsWith(".ts"))
+    .sort();
 }

@@ -28,6 +28,7 @@ function withAnnotationsAsOptions(source) {
 export function loadDefinitions(folder) {
   const root = new protobuf.Root();
   for (const name of readdirSync(folder).toSorted()) {
+    if (!name.endsWith(".proto")) continue;
     protobuf.parse.filename = name;
     const source = withAnnotationsAsOptions(readFileSync(join(folder, name), "utf8"));
     protobuf.parse(source, root, { keepCase: true, alternateCommentMode: true });

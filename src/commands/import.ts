@@ -60,7 +60,7 @@ If the input is an export of the same cluster, a key that was changed, deleted o
 Keys with a lease, such as locks, are skipped and reported. ${planHelp}`;
   static override examples = [
     "<%= config.bin %> <%= command.id %> config.yaml --dry-run",
-    "<%= config.bin %> <%= command.id %> settings.json --prefix app/ --replace-prefix ''",
+    '<%= config.bin %> <%= command.id %> settings.json --prefix app/ --replace-prefix ""',
     "<%= config.bin %> <%= command.id %> config.yaml --prefix config/ --prune --check",
     "<%= config.bin %> export config/ | sed s/old/new/ | <%= config.bin %> <%= command.id %> -",
     "<%= config.bin %> <%= command.id %> --dir config --prefix config/ --prune",
@@ -77,7 +77,7 @@ Keys with a lease, such as locks, are skipped and reported. ${planHelp}`;
     })(),
     dir: Flags.string({
       description:
-        "Read one key from each file under this directory. --prefix must be empty or end with a slash. .git is skipped, and symbolic links are rejected, except those of a mounted ConfigMap or Secret.",
+        "Read one key from each file under this directory. --prefix must be empty or end with a slash. .git and system files such as .DS_Store are skipped, and symbolic links are rejected, except those of a mounted ConfigMap or Secret.",
       helpValue: "<directory>",
       exclusive: ["format"],
     }),

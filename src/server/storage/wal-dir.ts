@@ -48,10 +48,10 @@ const OWNER = "owner";
 const LOCK = "lock";
 /**
  * Matches what a WAL directory may contain before its first use: the remains of an interrupted start, etcd's log
- * after an import, and the entries that file systems create at a mount point.
+ * after an import, and the entries that the Finder creates, or a file system at a mount point.
  */
 const UNUSED_ENTRY =
-  /^(?:owner\.tmp|lock\.[\da-f]{12}-[\da-f-]+|.+\.etcd|lost\+found|\.(?:snapshots?|zfs|fseventsd|Trashes|Spotlight-V100))$/;
+  /^(?:owner\.tmp|lock\.[\da-f]{12}-[\da-f-]+|.+\.etcd|lost\+found|\.(?:snapshots?|zfs|fseventsd|DS_Store|Trashes|Spotlight-V100))$/;
 const NOT_ADVANCED = "could not update the counter that detects outdated copies of the WAL directory";
 
 /** A WAL directory outside `member/wal`, locked for this process and known to belong to its data directory. */

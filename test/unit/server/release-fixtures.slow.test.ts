@@ -21,7 +21,7 @@ import { skipIf } from "../../support/harness/skip.ts";
 import { ServerFixture } from "./server-fixture.ts";
 
 const fixtures = join(repositoryRoot, "test/support/fixtures/release");
-const releases = new Set(["0.1.0", ...readdirSync(fixtures).filter((name) => !name.endsWith(".ts"))]);
+const releases = new Set(["0.1.0", ...readdirSync(fixtures).filter((name) => /^\d/.test(name))]);
 
 describe("The data that earlier releases have written", function () {
   this.timeout(120_000);

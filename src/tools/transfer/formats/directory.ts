@@ -29,6 +29,11 @@ const SOURCE = "%source";
 /** Git's own directory, which an import skips. Some file systems ignore the case of the name. */
 const gitName = /^\.git$/i;
 
+/** The files that macOS and Windows add to a folder on their own, which an import skips too. */
+const systemName = /^(\.DS_Store|\._.*|Thumbs\.db|desktop\.ini)$/i;
+
+const isSkipped = (name: string): boolean => gitName.test(name) || systemName.test(name);
+
 /** The link in a mounted ConfigMap or Secret of Kubernetes that points to the directory with the current files. */
 const VOLUME_LINK = "..data";
 
@@ -79,7 +84,7 @@ export async function writeDirectory(
 function startDirectory(root: string, point: ExportPoint): void {
   fs.mkdirSync(root, { recursive: true, mode: 0o700 });
   // In an empty directory, no symbolic link can redirect a write, and no stale file can pass for a key.
-  if (fs.readdirSync(root).length > 0) {
+  if (fs.readdirSync(root).some((name) => !systemName.test(name))) {
     throw new UsageError(`the directory ${root} is not empty`, "specify a new or empty directory");
   }
   const write = (name: string, text: string) =>
@@ -121,9 +126,10 @@ function makeDirectory(path: string, root: string): void {
 function toFileName(level: string): string {
   if (level === "") return EMPTY_LEVEL;
   const hex = (byte: string): string => `%${byte.charCodeAt(0).toString(16).toUpperCase().padStart(2, "0")}`;
-  if (level === "." || level === ".." || gitName.test(level)) return level.replace(/\./g, hex);
   const unsafe = isUtf8(toBytes(level as ByteString)) ? /[^ -~\x80-\xff]|[%\\:]/g : /[^ -~]|[%\\:]/g;
-  return toUtf8(level.replace(unsafe, hex) as ByteString);
+  const name = level.replace(unsafe, hex);
+  const isReserved = name === "." || name === ".." || isSkipped(name);
+  return toUtf8((isReserved ? name.replace(/\./g, hex) : name) as ByteString);
 }
 
 function fromFileName(name: string): string {
@@ -132,7 +138,7 @@ function fromFileName(name: string): string {
 }
 
 /**
- * Reads the directory of `import --dir`, and adds each file to `sink` as one key. `.git` is skipped. A file's
+ * Reads the directory of `import --dir`, and adds each file to `sink` as one key. Names such as `.git` are skipped. A file's
  * source is the token in the nearest directory above it, so exports can be imported in parts or side by side.
  * @throws UsageError for a symbolic link other than those of a mounted ConfigMap, a special or oversized file, or the marker file that an unfinished
  *   `export --dir` leaves behind. It is also thrown if `--prefix` is not empty and does not end with a slash.
@@ -149,7 +155,7 @@ export async function readDirectory(root: string, sink: EntrySink): Promise<void
     const source = sourceIn(folder) ?? outer;
     if (source !== outer) sink.hasContainer = true;
     for (const { name, path } of filesIn(folder)) {
-      if (gitName.test(name) || name === SOURCE) continue;
+      if (isSkipped(name) || name === SOURCE) continue;
       const origin = path.toString();
       if (name === INCOMPLETE)
         throw inputError(origin, "this file marks an export that did not finish", "export the keys again");

@@ -65,6 +65,7 @@ describe("A separate WAL directory (--wal-dir)", () => {
     await run(fs, undefined);
     assert.equal(await run(fs, "/data/member/wal"), 1);
     await fs.createDirectory("/wal/lost+found");
+    fs.place("/wal/.DS_Store", Buffer.alloc(1));
     assert.equal(await run(fs, "/wal"), 2);
     assert.deepEqual(await fs.readDirectory("/data/member/wal"), []);
     await fs.rename("/wal", "/moved");

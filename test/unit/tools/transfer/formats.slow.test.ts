@@ -323,6 +323,13 @@ describe("The file formats of the CLI's export and import commands", function ()
     assert.deepEqual(await imported({ dir: folder }), [["p/.git/config", "key"]]);
   });
 
+  for (const name of [".DS_Store", "._a", "Thumbs.db", "desktop.ini"])
+    it(`the directory format ignores a file manager's ${name}, but preserves a key with that name`, async () => {
+      writeFileSync(join(folder, name), "metadata");
+      await writeDirectory(folder, prefix, kvsOf([[`p/${name}`, "key"]]), point);
+      assert.deepEqual(await imported({ dir: folder }), [[`p/${name}`, "key"]]);
+    });
+
   it("the directory written by a failed export cannot be imported", async () => {
     await assert.rejects(writeDirectory(folder, prefix, kvsOf([["p/a", ""]], new Error("lost")), point));
     await assert.rejects(imported({ dir: folder }), /did not finish/);
