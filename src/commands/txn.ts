@@ -6,6 +6,7 @@ import type { KeyTarget, OperationResult, TxnResult } from "../client/index.ts";
 import type { TxnRequest } from "../codec/index.ts";
 import { UsageError } from "../lib/errors.ts";
 import { parseJson } from "../lib/json.ts";
+import { assertNotUtf16 } from "../lib/text/assert-not-utf16.ts";
 import {
   type Connected,
   ConnectedCommand,
@@ -199,6 +200,7 @@ type TxnFormat = "text" | "yaml" | "json";
  *   and make different keys equal.
  */
 export function readTxnText(bytes: Uint8Array): string {
+  assertNotUtf16(bytes, "the transaction");
   try {
     return new TextDecoder("utf-8", { fatal: true }).decode(bytes);
   } catch {

@@ -21,6 +21,7 @@ import {
 } from "./contexts/selection.ts";
 import { defaultEndpoint } from "./errors/error-report.ts";
 import { clientPemFlags, readCaFile, readPair } from "./input/pem-files.ts";
+import { passwordIn } from "./input/stdin.ts";
 import { localAuthor } from "./local-author.ts";
 import { type OutputFormat, outputFormats } from "./output/output.ts";
 import { setCurrentCluster } from "./terminal/cluster-label.ts";
@@ -307,7 +308,7 @@ async function toUser(
         "use either --password-file or --user name:password",
       );
     }
-    return { name, password: (await readInput(file)).toString("utf8").replace(/\r?\n$/, "") };
+    return { name, password: passwordIn(await readInput(file)) };
   }
   if (password !== undefined) return { name, password };
   const { promptForPassword, runPasswordCommand } = await import("./contexts/password.ts");

@@ -3,7 +3,7 @@
 import { Flags } from "@oclif/core";
 import { UsageError } from "../../../lib/errors.ts";
 import { promptForPassword } from "../contexts/password.ts";
-import { readInput } from "./stdin.ts";
+import { passwordIn, readInput } from "./stdin.ts";
 
 const FILE_HINT = "use --new-password-file FILE (- for stdin)";
 
@@ -31,7 +31,7 @@ export async function newPasswordOf(
     throw new UsageError(`more than one password for ${JSON.stringify(name)}`, FILE_HINT);
   if (hasNone) return { name, password: undefined };
   let password: string;
-  if (file !== undefined) password = (await readInput(file)).toString("utf8").replace(/\r?\n$/, "");
+  if (file !== undefined) password = passwordIn(await readInput(file));
   else password = colon >= 0 ? text.slice(colon + 1) : await askTwice(name);
   if (password !== "") return { name, password };
   throw new UsageError(

@@ -4,6 +4,7 @@ import { createReadStream } from "node:fs";
 import { readFile } from "node:fs/promises";
 import { Readable } from "node:stream";
 import { UsageError } from "../../../lib/errors.ts";
+import { assertNotUtf16 } from "../../../lib/text/assert-not-utf16.ts";
 import { batchFlags } from "../running-batch.ts";
 
 /**
@@ -38,6 +39,7 @@ export async function* linesOf(stream: AsyncIterable<Uint8Array>): AsyncGenerato
   const withoutEnd = (line: string): string => (line.endsWith("\r") ? line.slice(0, -1) : line);
   let rest = "";
   for await (const chunk of stream) {
+    assertNotUtf16(chunk, "the input");
     const lines = decoder.decode(chunk, { stream: true }).split("\n");
     lines[0] = rest + lines[0];
     rest = lines.pop()!;
@@ -96,4 +98,13 @@ export async function readInput(path: string): Promise<Buffer> {
       "check the path and its permissions",
     );
   }
+}
+
+/**
+ * Returns the password that a file contains, without its line ending.
+ * @throws UsageError if the file is UTF-16 text.
+ */
+export function passwordIn(contents: Buffer): string {
+  assertNotUtf16(contents, "the password file");
+  return contents.toString("utf8").replace(/\r?\n$/, "");
 }

@@ -1,6 +1,7 @@
 /** The text formats of `export` and `import`, and how the format of an input is recognized. */
 
 import { basename } from "node:path";
+import { assertNotUtf16 } from "../../../lib/text/assert-not-utf16.ts";
 import type { EntrySink, Format } from "./entry.ts";
 import { assignment, envFile } from "./env.ts";
 import { jsonLines, jsonObject } from "./json.ts";
@@ -38,6 +39,7 @@ export async function readEntries(
     if (next.done) break;
     sample = Buffer.concat([sample, next.value]);
   }
+  assertNotUtf16(sample, "the input", "save it as UTF-8, or write it with export --file");
   // Some editors start a file with a byte order mark.
   if (sample.toString("utf8", 0, 3) === "\ufeff") sample = sample.subarray(3);
   async function* chunks(): AsyncGenerator<Buffer> {
