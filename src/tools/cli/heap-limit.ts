@@ -63,17 +63,37 @@ export function replaceProcess(config: object, { heapBytes, v8Flags = [], env }:
   // Node has this function since 22.15. It throws on Windows.
   const { execve } = process as { execve?: (file: string, args: string[], env: object) => never };
   if (execve === undefined || process.platform === "win32") return;
-  if (workerPathOf(config) === undefined || wouldLoseInput()) return;
+  if (workerPathOf(config) === undefined || wouldLoseInput() || !canRunNode()) return;
   const flags = [
     ...(heapBytes === undefined ? [] : [`--max-old-space-size=${toMib(heapBytes)}`]),
     ...v8Flags,
   ];
   for (const stream of [process.stdout, process.stderr]) restoreBlockingMode(stream);
-  execve(process.execPath, [process.argv0, ...flags, ...process.execArgv, ...process.argv.slice(1)], {
-    ...process.env,
-    ...env,
-    [ADDED_FLAGS_VARIABLE]: flags.join(" "),
-  });
+  try {
+    execve(process.execPath, [process.argv0, ...flags, ...process.execArgv, ...process.argv.slice(1)], {
+      ...process.env,
+      ...env,
+      [ADDED_FLAGS_VARIABLE]: flags.join(" "),
+    });
+  } catch {
+    // The process is unchanged, so the caller continues as on a Node without this function.
+  }
+}
+
+/**
+ * Returns whether the system can run Node's executable, which it cannot under some emulators. Older releases of Node abort the
+ * process if `execve` fails, so catching its error is not enough.
+ */
+function canRunNode(): boolean {
+  try {
+    // Other commands do not need this module, and loading it would delay them.
+    process
+      .getBuiltinModule("node:child_process")
+      .execFileSync(process.execPath, ["--version"], { stdio: "ignore" });
+    return true;
+  } catch {
+    return false;
+  }
 }
 
 /** Starts the running command again in a worker thread, which costs 30 to 50 MiB. Returns if that is impossible. */
