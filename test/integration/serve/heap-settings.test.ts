@@ -14,7 +14,8 @@ const settings = { name: "configured", "listen-client-urls": url, "listen-peer-u
 describe("A member with 2 GiB of memory, on a Node that can replace its process", function () {
   this.timeout(60_000);
   before(function () {
-    skipIf(this, (process.platform !== "linux" || !("execve" in process)) && "needs Linux and Node 22.15");
+    skipIf(this, process.platform !== "linux" && "requires Linux");
+    skipIf(this, !("execve" in process) && "requires Node 22");
   });
   afterEach(cleanUp);
 
