@@ -110,7 +110,7 @@ export const suites = {
     command: ["node", "scripts/release/check.js"],
   },
   audit: {
-    summary: "Known vulnerabilities of the dependencies",
+    summary: "Known vulnerabilities of the dependencies that a release contains",
     command: tsx("test/support/runner/audit.ts"),
     expectedSkips: /the registry offers no audit/,
   },
