@@ -34,6 +34,22 @@ jobs:
         with:
           go-version-file: test/compatibility/etcd-suites/go.mod
           cache-dependency-path: test/**/go.sum
+      # The runner already has Chromium, PowerShell, Python, OpenSSL, curl and jq.
+      - name: Install the programs that the suites need
+        run: |
+          sudo apt-get update
+          sudo apt-get install --yes --no-install-recommends age fish fuse3 zsh
       - run: npm ci --ignore-scripts
-      - run: bash .ci/run
+      # This check comes first, because the next step leaves files that belong to root.
       - run: npm run release:check
+      - name: Run the CI tier as root, which disk faults and namespaces need
+        shell: bash
+        run: |
+          sudo git config --system --add safe.directory "$GITHUB_WORKSPACE"
+          sudo --preserve-env env "PATH=$PATH" bash .ci/run | tee "$RUNNER_TEMP/ci.log"
+      - name: Check that only the version of Node has caused skips
+        run: |
+          if grep '^skipped: ' "$RUNNER_TEMP/ci.log" | grep -Ev ': requires Node [0-9]+$'; then
+            echo "::error::These tests did not run. Install what they need in this workflow."
+            exit 1
+          fi
