@@ -1,5 +1,5 @@
 # Builds the documentation site, which fails on a broken link, and publishes it from main with GitHub Pages.
-# In the repository's settings, the source of Pages must be "GitHub Actions".
+# In the repository's settings, the source of Pages must be "GitHub Actions". Until Pages is enabled, a push only builds the site.
 name: Site
 
 on:
@@ -22,6 +22,8 @@ jobs:
     permissions:
       contents: read
       pages: read
+    outputs:
+      pages: ${{ steps.pages.outcome }}
     steps:
       - uses: actions/checkout@d23441a48e516b6c34aea4fa41551a30e30af803 # v6.1.0
         with:
@@ -32,7 +34,7 @@ jobs:
           package-manager-cache: false
       - uses: actions/configure-pages@983d7736d9b0ae728b81ab479565c72886d7745b # v5.0.0
         id: pages
-        if: github.ref == 'refs/heads/main'
+        if: github.ref == 'refs/heads/main' && (github.event.repository.has_pages || github.event_name == 'workflow_dispatch')
       - run: npm ci --ignore-scripts --prefix docs/site
       - run: npm run build --prefix docs/site
         env:
@@ -43,7 +45,7 @@ jobs:
 
   publish:
     needs: build
-    if: github.ref == 'refs/heads/main'
+    if: needs.build.outputs.pages == 'success'
     runs-on: ubuntu-24.04
     timeout-minutes: 10
     environment:
