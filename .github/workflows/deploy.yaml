@@ -33,10 +33,11 @@ jobs:
         with:
           node-version: 26
           cache: npm
-      # The runner already has Docker, kind, kubectl, buildah and conda.
-      - name: Install Prometheus, Helm, SeaweedFS and Argo CD
+      # The runner already has Docker, buildah, conda and Go. This release of kind runs Kubernetes 1.34, as .ci/install-tools does.
+      - name: Install kind, kubectl, Prometheus, Helm, SeaweedFS and Argo CD
         run: |
-          conda create --yes --prefix "$RUNNER_TEMP/tools" --override-channels --channel conda-forge kubernetes-helm=4 seaweedfs prometheus argocd-cli=3 redis-server
+          conda create --yes --prefix "$RUNNER_TEMP/tools" --override-channels --channel conda-forge kubernetes-client=1.34 kubernetes-helm=4 seaweedfs prometheus argocd-cli=3 redis-server
+          GOBIN="$RUNNER_TEMP/tools/bin" go install sigs.k8s.io/kind@v0.30.0
           echo "$RUNNER_TEMP/tools/bin" >> "$GITHUB_PATH"
       - name: Allow enough inotify instances for six nodes
         run: sudo sysctl fs.inotify.max_user_instances=1024
