@@ -1,4 +1,5 @@
-# Runs each step of the nightly or the weekly tier as a job, the release check on other platforms, and an audit of the dependencies.
+# Runs each step of the nightly or the weekly tier as a job, `npm test` and the release check on other platforms, and an audit
+# of the dependencies. The artifact "report" has docs/reports/nightly.md with the results of the steps.
 name: Nightly
 
 on:
@@ -78,6 +79,15 @@ jobs:
         run: |
           echo $$ | sudo tee /sys/fs/cgroup/cgroup.procs
           sudo --preserve-env env "PATH=$PATH" npm test -- "$TIER" --only "^$STEP\$"
+      - name: Extract the step's row from the report
+        if: ${{ !cancelled() }}
+        run: git diff docs/reports/nightly.md | sed -n 's/^+|/|/p' > "$RUNNER_TEMP/row.md"
+      - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
+        if: ${{ !cancelled() }}
+        with:
+          name: row-${{ strategy.job-index }}
+          path: ${{ runner.temp }}/row.md
+          overwrite: true
       - name: Make the logs readable
         if: failure()
         run: sudo chmod -R a+rX /tmp/metastore-test-logs-*
@@ -87,9 +97,42 @@ jobs:
           name: logs-${{ strategy.job-index }}
           path: /tmp/metastore-test-logs-*
 
+  report:
+    needs: step
+    if: ${{ !cancelled() && needs.step.result != 'skipped' }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 10
+    steps:
+      - uses: actions/checkout@d23441a48e516b6c34aea4fa41551a30e30af803 # v6.1.0
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@249970729cb0ef3589644e2896645e5dc5ba9c38 # v6.5.0
+        with:
+          node-version: 26
+          cache: npm
+      - run: npm ci --ignore-scripts
+      - uses: actions/download-artifact@634f93cb2916e3fdff6788551b99b062d0335ce0 # v5.0.0
+        with:
+          pattern: row-*
+          path: rows
+      # A later row replaces an earlier row of the same step.
+      - name: Merge the rows into the report
+        shell: bash
+        run: |
+          cat docs/reports/nightly.md rows/*/row.md | node --import tsx --input-type module --eval '
+            import { text } from "node:stream/consumers";
+            import { pageOf, rowsOf } from "./test/support/runner/long-suites-page.ts";
+            process.stdout.write(pageOf(rowsOf(await text(process.stdin))));
+          ' | tee nightly.md >> "$GITHUB_STEP_SUMMARY"
+      - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
+        with:
+          name: report
+          path: nightly.md
+          overwrite: true
+
   platforms:
     runs-on: ${{ matrix.os }}
-    timeout-minutes: 30
+    timeout-minutes: 45
     strategy:
       fail-fast: false
       matrix:
@@ -104,6 +147,15 @@ jobs:
           cache: npm
       - run: npm ci --ignore-scripts
       - run: npm run release:check
+      - run: npm test 2>&1 | tee npm-test.log
+        if: ${{ !cancelled() }}
+        shell: bash
+      - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
+        if: ${{ !cancelled() }}
+        with:
+          name: report-${{ matrix.os }}
+          path: npm-test.log
+          overwrite: true
 
   audit:
     runs-on: ubuntu-24.04
@@ -115,5 +167,9 @@ jobs:
       - uses: actions/setup-node@249970729cb0ef3589644e2896645e5dc5ba9c38 # v6.5.0
         with:
           node-version: 26
-      # The bundled packages are development dependencies, so those must be audited too.
-      - run: npm audit --include=dev
+      - run: npm ci --ignore-scripts
+      - name: Audit the code that a release contains, and reject a skip
+        shell: bash
+        run: |
+          npm test -- audit | tee audit.log
+          grep --quiet '^1 passed, 0 failed' audit.log
