@@ -1,14 +1,16 @@
 # Publishes the npm package, the image and the Helm chart for a tag such as v1.2.3, if its commit passes the release gate
-# and the dependency audit. See docs/internals/releasing.md.
+# and the dependency audit. A run that is started by hand makes the same checks, and publishes nothing.
+# See docs/internals/releasing.md.
 name: Release
 
 on:
   push:
     tags: ["v[0-9]+.[0-9]+.[0-9]+"]
+  workflow_dispatch:
 
 permissions: {}
 
-concurrency: release
+concurrency: release-${{ github.event_name }}
 
 jobs:
   # The first four jobs run the dependencies' code, so they have no permission to publish.
@@ -67,8 +69,12 @@ jobs:
         with:
           node-version: 26
           package-manager-cache: false
-      # The bundled packages are development dependencies, so those must be audited too.
-      - run: npm audit --include=dev
+      - run: npm ci --ignore-scripts
+      - name: Audit the code that a release contains, and reject a skip
+        shell: bash
+        run: |
+          npm test -- audit | tee audit.log
+          grep --quiet '^1 passed, 0 failed' audit.log
 
   package:
     runs-on: ubuntu-24.04
@@ -84,6 +90,7 @@ jobs:
           node-version: 26
           package-manager-cache: false
       - name: Check that the tag and the changelog match the version
+        if: github.event_name == 'push'
         run: |
           version=$(node -p 'require("./package.json").version')
           if [ "$GITHUB_REF_NAME" != "v$version" ]; then
@@ -140,6 +147,7 @@ jobs:
 
   publish-package:
     needs: [gate, audit, package, image]
+    if: github.event_name == 'push'
     runs-on: ubuntu-24.04
     timeout-minutes: 10
     environment: release
@@ -163,6 +171,7 @@ jobs:
 
   publish-image-and-chart:
     needs: [gate, audit, package, image]
+    if: github.event_name == 'push'
     runs-on: ubuntu-24.04
     timeout-minutes: 20
     environment: release
