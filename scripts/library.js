@@ -1,7 +1,7 @@
 // Builds the client library and metastore-kv/testing for `import` and `require`. All dependencies are bundled
 // in, so users of the library need no other package.
 import { execFileSync } from "node:child_process";
-import { mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { builtinModules } from "node:module";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -82,9 +82,12 @@ async function buildTesting(dist) {
  */
 function buildDeclarations(dist) {
   // TypeScript 7 compiles ten times as fast as TypeScript 6. Version 6 remains a dependency for the tools
-  // that need its API.
-  const compiler = join(repository, "node_modules/typescript-native/bin/tsc");
+  // that need its API. On Linux, version 7 cannot start without /proc.
+  const isNative = process.platform !== "linux" || existsSync("/proc/self");
+  const compiler = join(repository, "node_modules", isNative ? "typescript-native" : "typescript", "bin/tsc");
   const flags = ["-p", "tsconfig.build.json", "--outDir", join(dist, "cjs")];
+  // The two versions report different errors, and the sources are checked with version 7.
+  if (!isNative) flags.push("--noCheck");
   execFileSync(process.execPath, [compiler, ...flags], { cwd: repository, stdio: "inherit" });
   // No public type refers to the server.
   rmSync(join(dist, "cjs/server"), { recursive: true });
