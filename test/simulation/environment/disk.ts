@@ -3,7 +3,7 @@
  * failed syncs, full disks and file descriptor exhaustion.
  */
 
-import { dirname } from "node:path";
+import { dirname, normalize, parse, sep } from "node:path";
 import { createDeferred } from "../../../src/lib/async/deferred.ts";
 import {
   DirectoryLocked,
@@ -65,6 +65,15 @@ export class SimFsError extends Error {
     super(`${code}: ${operation} ${path}`);
     this.code = code;
   }
+}
+
+/** Splits a path into its levels. The disk has one root, so it ignores the drive that Windows adds to a resolved path. */
+function namesIn(path: string): string[] {
+  return path
+    .slice(parse(path).root.length)
+    .replaceAll(sep, "/")
+    .split("/")
+    .filter((name) => name !== "");
 }
 
 /**
@@ -298,24 +307,24 @@ export class SimFs implements Fs {
     if (this.missingBytes(1) > 0) throw new SimFsError("ENOSPC", "write", path);
     await this.assertUnlocked(path);
     const own = Symbol(path);
-    this.#locks.set(path, own);
+    this.#locks.set(normalize(path), own);
     return {
-      isHeld: async () => this.#locks.get(path) === own,
+      isHeld: async () => this.#locks.get(normalize(path)) === own,
       release: async () => {
-        if (this.#locks.get(path) === own) this.#locks.delete(path);
+        if (this.#locks.get(normalize(path)) === own) this.#locks.delete(normalize(path));
       },
     };
   }
 
   async assertUnlocked(path: string): Promise<void> {
-    if (this.#locks.has(path)) throw new DirectoryLocked(path, process.pid);
+    if (this.#locks.has(normalize(path))) throw new DirectoryLocked(path, process.pid);
   }
 
   /**
    * Simulates a process on another host taking over the lock because it cannot see that the owner is alive.
    */
   takeLock(path: string): void {
-    this.#locks.set(path, Symbol("another's"));
+    this.#locks.set(normalize(path), Symbol("another's"));
   }
 
   /** Performs an operation that has no effect if it fails. See `perform()`. */
@@ -363,7 +372,7 @@ export class SimFs implements Fs {
 
   #find(path: string): Node | undefined {
     let node: Node | undefined = this.#root;
-    for (const name of path.split("/").filter((part) => part !== "")) {
+    for (const name of namesIn(path)) {
       if (node?.kind !== "directory") return undefined;
       node = node.entries.get(name);
     }
@@ -371,7 +380,7 @@ export class SimFs implements Fs {
   }
 
   #locate(path: string, operation: string): { parent: DirectoryNode; name: string } {
-    const names = path.split("/").filter((part) => part !== "");
+    const names = namesIn(path);
     const parent = this.#find(names.slice(0, -1).join("/"));
     if (parent?.kind !== "directory") throw new SimFsError("ENOENT", operation, path);
     return { parent, name: names.at(-1)! };
