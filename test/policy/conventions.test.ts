@@ -18,7 +18,7 @@ const root = fileURLToPath(new URL("../..", import.meta.url));
 function filesBelow(folder: string, ending: RegExp): string[] {
   return readdirSync(join(root, folder), { recursive: true, withFileTypes: true })
     .filter((entry) => entry.isFile() && ending.test(entry.name))
-    .map((entry) => relative(root, join(entry.parentPath, entry.name)));
+    .map((entry) => relative(root, join(entry.parentPath, entry.name)).replaceAll("\\", "/"));
 }
 
 const sources = filesBelow("src", /\.tsx?$/);
@@ -229,7 +229,7 @@ describe("The source code", () => {
       mkdirSync(join(project, "src/server/raft"), { recursive: true });
       writeFileSync(join(project, "src/server/raft/index.ts"), "export type Entry = number;\n");
       writeFileSync(join(project, "tsconfig.json"), "{}");
-      const program = join(root, "node_modules/.bin/depcruise");
+      const program = join(root, "node_modules/dependency-cruiser/bin/dependency-cruise.mjs");
       writeFileSync(
         join(probe, "up.ts"),
         'import type { Entry } from "../../server/raft/index.ts";\nexport type Up = Entry;\n',
@@ -237,10 +237,14 @@ describe("The source code", () => {
       writeFileSync(join(probe, "a.ts"), 'import { b } from "./b.ts";\nexport const a = () => b;\n');
       writeFileSync(join(probe, "b.ts"), 'import { a } from "./a.ts";\nexport const b = () => a;\n');
       const run = () =>
-        execFileSync(program, ["src/lib", "--config", join(root, ".dependency-cruiser.cjs")], {
-          cwd: project,
-          stdio: "pipe",
-        });
+        execFileSync(
+          process.execPath,
+          [program, "src/lib", "--config", join(root, ".dependency-cruiser.cjs")],
+          {
+            cwd: project,
+            stdio: "pipe",
+          },
+        );
       assert.throws(run, (error: { stdout?: Buffer }) => {
         const output = String(error.stdout);
         return output.includes("lib-imports-lower-layers") && output.includes("no-circular");

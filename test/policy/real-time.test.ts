@@ -34,6 +34,6 @@ describe("The unit tests", () => {
     const found = readdirSync(folder, { recursive: true, encoding: "utf8" }).filter(
       (file) => file.endsWith(".ts") && REAL_TIME.test(readFileSync(join(folder, file), "utf8")),
     );
-    assert.deepEqual(found.sort(), Object.keys(exceptions));
+    assert.deepEqual(found.map((file) => file.replaceAll("\\", "/")).sort(), Object.keys(exceptions));
   });
 });

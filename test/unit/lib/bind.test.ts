@@ -8,6 +8,7 @@ import { join } from "node:path";
 import { promisify } from "node:util";
 import { bind } from "../../../src/lib/bind.ts";
 import { remoteAddressOf } from "../../../src/lib/remote-address.ts";
+import { missing } from "../../support/harness/facilities.ts";
 import { skipIf } from "../../support/harness/skip.ts";
 
 describe("bind", function () {
@@ -40,7 +41,8 @@ describe("bind", function () {
     assert.equal(address, "127.0.0.1");
   });
 
-  it("gives a worker of node:cluster its own port, and a socket as its directory lock", async () => {
+  it("gives a worker of node:cluster its own port, and a socket as its directory lock", async function () {
+    skipIf(this, missing.unixSockets);
     const directory = mkdtempSync(join(tmpdir(), "metastore-bind-"));
     const args = ["--import", "tsx", join(import.meta.dirname, "cluster-worker.ts"), directory];
     try {

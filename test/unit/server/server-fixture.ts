@@ -1,10 +1,11 @@
-import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { mkdtempSync, readFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { connect, type MetaStoreClient } from "../../../src/client/index.ts";
 import { type Config, loadConfig } from "../../../src/server/config/config.ts";
 import { type RunningServer, startServer } from "../../../src/server/server.ts";
+import { removeFolder } from "../../support/harness/remove-folder.ts";
 
 export const tlsFile = (name: string): string =>
   fileURLToPath(new URL(`../../support/fixtures/tls/localhost.${name}.pem`, import.meta.url));
@@ -56,6 +57,6 @@ export class ServerFixture {
   async end(): Promise<void> {
     for (const client of this.#clients) client.destroy();
     for (const server of this.#servers) await server.close();
-    rmSync(this.folder, { recursive: true, force: true });
+    await removeFolder(this.folder);
   }
 }

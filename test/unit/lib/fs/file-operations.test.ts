@@ -13,6 +13,7 @@ import {
 import { type Fs, NodeFs } from "../../../../src/lib/fs/fs.ts";
 import { SimClock } from "../../../simulation/environment/clock.ts";
 import { SimFs, SimFsError, type SimFsOptions } from "../../../simulation/environment/disk.ts";
+import { skipIf } from "../../../support/harness/skip.ts";
 
 const MIB = 1024 * 1024;
 
@@ -150,7 +151,11 @@ describe("Durable creation of a directory", () => {
     }
   });
 
-  it("syncs the parents of a relative path if the ancestors of the working directory may not be searched", async () => {
+  it("syncs the parents of a relative path if the ancestors of the working directory may not be searched", async function () {
+    skipIf(
+      this,
+      isAbsolute(relative(".", tmpdir())) && "requires a temporary folder on the drive of the clone",
+    );
     const folder = relative(".", mkdtempSync(join(tmpdir(), "metastore-create-")));
     try {
       const fs = new NodeFs();

@@ -11,6 +11,8 @@ import { type BackupReport, inspectBackup } from "../../../../src/server/backup/
 import { saveBackup } from "../../../../src/server/backup/save.ts";
 import { SimFs, type SimFsOptions } from "../../../simulation/environment/disk.ts";
 import { createState } from "../../../simulation/members/state-member.ts";
+import { missing } from "../../../support/harness/facilities.ts";
+import { skipIf } from "../../../support/harness/skip.ts";
 import { putRequest } from "../api/requests.ts";
 import { backupOf, blocksOf, busyState, fileOf } from "./backup-fixture.ts";
 
@@ -153,7 +155,8 @@ describe("BackupFile.ofPipe", () => {
     return await file;
   }
 
-  it("buffers the stream in an unlinked file that reads like any other backup", async () => {
+  it("buffers the stream in an unlinked file that reads like any other backup", async function () {
+    skipIf(this, missing.posixFiles);
     const bytes = await backupOf(busyState(1));
     const file = await pipe(blocksOf(bytes, 777));
     assert.equal(file.sizeBytes, bytes.length);

@@ -18,6 +18,8 @@ import { join } from "node:path";
 import { SystemClock } from "../../../../src/lib/clock.ts";
 import { limits } from "../../../../src/lib/limits.ts";
 import { LogFile } from "../../../../src/server/logging/log-file.ts";
+import { missing } from "../../../support/harness/facilities.ts";
+import { skipIf } from "../../../support/harness/skip.ts";
 
 describe("The writer of a log file", () => {
   let folder: string;
@@ -38,7 +40,8 @@ describe("The writer of a log file", () => {
   });
   afterEach(() => rmSync(folder, { recursive: true }));
 
-  it("appends to an existing file and restricts it to mode 0600", () => {
+  it("appends to an existing file and restricts it to mode 0600", function () {
+    skipIf(this, missing.fileModes);
     writeFileSync(path, "old\n");
     chmodSync(path, 0o644);
     const file = open();
@@ -48,7 +51,8 @@ describe("The writer of a log file", () => {
     file.close();
   });
 
-  it("keeps writing to the previous file if the path cannot be reopened", () => {
+  it("keeps writing to the previous file if the path cannot be reopened", function () {
+    skipIf(this, missing.posixFiles);
     path = join(folder, "logs", "audit.log");
     const file = open();
     renameSync(join(folder, "logs"), join(folder, "moved"));
@@ -59,7 +63,8 @@ describe("The writer of a log file", () => {
     assert.equal(readFileSync(join(folder, "moved", "audit.log"), "utf8"), "line\n");
   });
 
-  it("drops whole lines once more than auditBufferBytesMax bytes are waiting for a pipe that nobody reads", () => {
+  it("drops whole lines once more than auditBufferBytesMax bytes are waiting for a pipe that nobody reads", function () {
+    skipIf(this, missing.posixShell);
     execFileSync("mkfifo", [path]);
     const reader = openSync(path, constants.O_RDONLY | constants.O_NONBLOCK);
     const file = open();

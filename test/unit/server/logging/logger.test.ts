@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { existsSync, mkdtempSync, readFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { SystemClock } from "../../../../src/lib/clock.ts";
@@ -8,6 +8,8 @@ import {
   type ServerLog,
   type ServerLogOptions,
 } from "../../../../src/server/logging/logger.ts";
+import { missing } from "../../../support/harness/facilities.ts";
+import { removeFolder } from "../../../support/harness/remove-folder.ts";
 import { skipIf } from "../../../support/harness/skip.ts";
 
 function recorded(options: Partial<ServerLogOptions> = {}): { log: ServerLog; lines: string[] } {
@@ -78,7 +80,7 @@ describe("createServerLog", () => {
     assert.match(lines[0]!, /\tinfo\tserver\thello\t\{"n":1\}\n$/);
   });
 
-  it("writes to files synchronously and appends to existing ones", () => {
+  it("writes to files synchronously and appends to existing ones", async () => {
     const folder = mkdtempSync(join(tmpdir(), "metastore-log-"));
     try {
       const path = join(folder, "deep", "server.log");
@@ -91,7 +93,7 @@ describe("createServerLog", () => {
       }
       assert.equal(readFileSync(path, "utf8").trimEnd().split("\n").length, 2);
     } finally {
-      rmSync(folder, { recursive: true, force: true });
+      await removeFolder(folder);
     }
   });
 
@@ -103,7 +105,7 @@ describe("createServerLog", () => {
     log.close();
   });
 
-  it("drops the lines that are logged after it has been closed", () => {
+  it("drops the lines that are logged after it has been closed", async () => {
     const folder = mkdtempSync(join(tmpdir(), "metastore-log-"));
     try {
       const path = join(folder, "server.log");
@@ -113,11 +115,12 @@ describe("createServerLog", () => {
       child.error("late");
       assert.equal(readFileSync(path, "utf8"), "");
     } finally {
-      rmSync(folder, { recursive: true, force: true });
+      await removeFolder(folder);
     }
   });
 
-  it("throws if a file cannot be opened", () => {
+  it("throws if a file cannot be opened", function () {
+    skipIf(this, missing.posixFiles);
     assert.throws(() => fileLog(tmpdir()), /EISDIR|illegal operation/i);
   });
 });

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { doublingBounds } from "../../../../src/lib/metrics/metrics.ts";
 import { MetricsRegistry } from "../../../../src/server/metrics/registry.ts";
+import { missing } from "../../../support/harness/facilities.ts";
 import { skipIf } from "../../../support/harness/skip.ts";
 
 describe("The registry of Prometheus metrics", () => {
@@ -95,7 +96,7 @@ describe("The registry of Prometheus metrics", () => {
   });
 
   it("exposes the file descriptor gauges under etcd's os_fd_* names too", async function () {
-    skipIf(this, process.platform !== "linux" && "requires Linux");
+    skipIf(this, missing.proc);
     registry.collectProcessMetrics();
     const text = await registry.render();
     const gaugeOf = (name: string): number =>

@@ -6,6 +6,8 @@ import { join } from "node:path";
 import { StorageFailure } from "../../../../src/lib/errors.ts";
 import { NodeFs } from "../../../../src/lib/fs/fs.ts";
 import { selfSignedPair } from "../../../../src/server/secrets/self-signed.ts";
+import { missing } from "../../../support/harness/facilities.ts";
+import { skipIf } from "../../../support/harness/skip.ts";
 import { TestClock } from "../../../support/harness/test-clock.ts";
 import { RecordingLog } from "../peer/peer-fixture.ts";
 
@@ -31,7 +33,8 @@ describe("Generation of a self-signed TLS certificate", () => {
     return new X509Certificate(readFileSync(pair.cert.path));
   };
 
-  it("generates a certificate for the given hosts and validity, with a key file of mode 0600", async () => {
+  it("generates a certificate for the given hosts and validity, with a key file of mode 0600", async function () {
+    skipIf(this, missing.fileModes);
     const made = await make();
     assert.equal(made.subjectAltName, "IP Address:127.0.0.1, DNS:a.example");
     const days = (Date.parse(made.validTo) - Date.now()) / 86_400_000;

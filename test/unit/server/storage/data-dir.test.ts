@@ -53,17 +53,17 @@ describe("DataDir", () => {
     const again = await DataDir.open(fs.reboot("dropped", { seed: 2 }), path);
     assert.deepEqual(again.identity, identity);
     assert.deepEqual(again.paths, {
-      wal: `${path}/member/wal`,
-      walLocation: `${path}/member/wal-location`,
-      snapshots: `${path}/member/snap`,
-      database: `${path}/member/db`,
-      quotaMarker: `${path}/member/quota-full`,
-      dataLossMarker: `${path}/member/past-forgotten`,
-      changeLog: `${path}/member/changes`,
-      changeLogStart: `${path}/member/changes-start`,
-      recoveryMarker: `${path}/member/recovered`,
-      instance: `${path}/member/instance`,
-      member: `${path}/member`,
+      wal: join(path, "member/wal"),
+      walLocation: join(path, "member/wal-location"),
+      snapshots: join(path, "member/snap"),
+      database: join(path, "member/db"),
+      quotaMarker: join(path, "member/quota-full"),
+      dataLossMarker: join(path, "member/past-forgotten"),
+      changeLog: join(path, "member/changes"),
+      changeLogStart: join(path, "member/changes-start"),
+      recoveryMarker: join(path, "member/recovered"),
+      instance: join(path, "member/instance"),
+      member: join(path, "member"),
     });
   });
 
@@ -244,7 +244,7 @@ describe("DataDir", () => {
       fs.lock = () => assert.fail("taking the lock would modify the directory");
       await assert.rejects(DataDir.open(fs, path), {
         message: new RegExp(`has format ${format}, which only development builds`),
-        hint: new RegExp(`snapshot save FILE --data-dir ${path}"\\..*snapshot restore FILE`),
+        hint: /snapshot save FILE --data-dir [\\/]var[\\/]store"\..*snapshot restore FILE/,
       });
       assert.notEqual(await fs.stat(`${path}/member/metadata.tmp`), undefined);
     }

@@ -1,7 +1,9 @@
 import assert from "node:assert/strict";
 import { KeyHistory } from "../../../../src/server/storage/key-history.ts";
 import { put, tombstone } from "../../../contract/engine-fixture.ts";
+import { missing } from "../../../support/harness/facilities.ts";
 import { collectGarbage } from "../../../support/harness/garbage.ts";
+import { skipIf } from "../../../support/harness/skip.ts";
 
 /** Returns a history with puts at revisions 2, 4 and 6, a tombstone at 8 and a put at 10. */
 function createHistory(): KeyHistory {
@@ -60,7 +62,8 @@ describe("The version history of one key", () => {
     }
   });
 
-  it("allocates no spare array capacity if the key has only a few old versions", () => {
+  it("allocates no spare array capacity if the key has only a few old versions", function () {
+    skipIf(this, missing.memoryUsage);
     const record = put("a", 2, 0);
     const histories = Array.from({ length: 100_000 }, () => new KeyHistory(record));
     collectGarbage();

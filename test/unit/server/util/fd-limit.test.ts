@@ -1,6 +1,8 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { descriptorsMax, softLimitIn } from "../../../../src/server/util/fd-limit.ts";
+import { missing } from "../../../support/harness/facilities.ts";
+import { skipIf } from "../../../support/harness/skip.ts";
 
 describe("The file descriptor limit", () => {
   it("is parsed from the soft limit in /proc/self/limits", () => {
@@ -11,7 +13,8 @@ describe("The file descriptor limit", () => {
     assert.equal(softLimitIn(""), undefined);
   });
 
-  it("equals the limit set with ulimit -n", () => {
+  it("equals the limit set with ulimit -n", function () {
+    skipIf(this, missing.posixShell);
     const { href } = new URL("../../../../src/server/util/fd-limit.ts", import.meta.url);
     const script = `import(${JSON.stringify(href)}).then((m) => console.log(m.descriptorsMax()))`;
     const node = `exec "$0" --import tsx -e '${script}'`;

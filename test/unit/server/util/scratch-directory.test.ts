@@ -3,6 +3,8 @@ import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, statSync, writ
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { createScratchDirectory } from "../../../../src/server/util/scratch-directory.ts";
+import { missing } from "../../../support/harness/facilities.ts";
+import { skipIf } from "../../../support/harness/skip.ts";
 
 describe("createScratchDirectory", () => {
   let parent: string;
@@ -11,7 +13,8 @@ describe("createScratchDirectory", () => {
   });
   afterEach(() => rmSync(parent, { recursive: true }));
 
-  it("creates a private directory, and leaves nothing after its removal", async () => {
+  it("creates a private directory, and leaves nothing after its removal", async function () {
+    skipIf(this, missing.fileModes);
     const scratch = await createScratchDirectory(parent);
     writeFileSync(join(scratch.path, "file"), "");
     assert.equal(statSync(scratch.path).mode & 0o777, 0o700);

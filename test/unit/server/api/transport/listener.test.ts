@@ -71,7 +71,7 @@ describe("An HTTP/1.1 connection on the gRPC port", () => {
     const client = connect(await listeners.listen(), "127.0.0.1");
     const piece = Buffer.concat([Buffer.from("4000\r\n"), Buffer.alloc(0x4000), Buffer.from("\r\n")]);
     client.write("POST / HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n");
-    for (let i = 0; i < 2_000; i++) client.write(piece);
+    client.write(Buffer.concat(Array(2_000).fill(piece)));
     const request = await received;
     await settleIo();
     const keptBytes = request.readableLength;

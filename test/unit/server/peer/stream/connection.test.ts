@@ -5,7 +5,9 @@ import { decodeFrame, encodeFrame } from "../../../../../src/server/peer/stream/
 import { PeerFrameReader } from "../../../../../src/server/peer/stream/frame-reader.ts";
 import { type Message, messageType } from "../../../../../src/server/raft/index.ts";
 import { SimClock } from "../../../../simulation/environment/clock.ts";
+import { missing } from "../../../../support/harness/facilities.ts";
 import { settleIo, until } from "../../../../support/harness/polling.ts";
+import { skipIf } from "../../../../support/harness/skip.ts";
 import { message, PeerFixture, rawStream, type TestMember } from "../peer-fixture.ts";
 
 const noBounds = { messagesPerFrameMax: 100, entriesPerFrameMax: 100 };
@@ -122,7 +124,8 @@ describe("An incoming connection from another member", () => {
     }
   });
 
-  it("uses bounded memory if the peer floods it with pings and never reads the replies", async () => {
+  it("uses bounded memory if the peer floods it with pings and never reads the replies", async function () {
+    skipIf(this, missing.memoryUsage);
     const member = await listener({ linkHeartbeatMs: 5_000 });
     const stream = await rawStream(member, 2n);
     stream.socket.pause();

@@ -3,6 +3,8 @@ import fc from "fast-check";
 import { DecodeError } from "../../../../../src/lib/errors.ts";
 import { encodeFramed } from "../../../../../src/server/peer/stream/frame.ts";
 import { PeerFrameReader } from "../../../../../src/server/peer/stream/frame-reader.ts";
+import { missing } from "../../../../support/harness/facilities.ts";
+import { skipIf } from "../../../../support/harness/skip.ts";
 
 const BYTES_MAX = 1_000_000;
 
@@ -76,7 +78,8 @@ describe("FrameReader", () => {
     assert.throws(() => readAll([frame.subarray(0, 5), frame.subarray(5)], 10), DecodeError);
   });
 
-  it("does not allocate a large frame's declared length before the data arrives", () => {
+  it("does not allocate a large frame's declared length before the data arrives", function () {
+    skipIf(this, missing.memoryUsage);
     const header = Buffer.alloc(8);
     header.writeUInt32LE(100_000_000);
     const before = process.memoryUsage().arrayBuffers;
@@ -90,7 +93,8 @@ describe("FrameReader", () => {
     assert.ok(readers.every((reader) => !reader.isBetweenFrames));
   });
 
-  it("keeps memory use bounded if a large frame arrives in tiny pieces", () => {
+  it("keeps memory use bounded if a large frame arrives in tiny pieces", function () {
+    skipIf(this, missing.memoryUsage);
     const frame = frameOf(Buffer.alloc(900_000, 5));
     const payloads: Buffer[] = [];
     const reader = new PeerFrameReader(BYTES_MAX, (payload) => payloads.push(payload));

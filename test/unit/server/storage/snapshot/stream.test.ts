@@ -7,6 +7,8 @@ import { encodeSnapshot, readSnapshot } from "../../../../../src/server/storage/
 import { snapshotChunkBytesMax } from "../../../../../src/server/storage/snapshot/stream.ts";
 import { createDigest } from "../../../../../src/server/util/sha256.ts";
 import { applyTo, createState } from "../../../../simulation/members/state-member.ts";
+import { missing } from "../../../../support/harness/facilities.ts";
+import { skipIf } from "../../../../support/harness/skip.ts";
 import { putRequest } from "../../node/node-fixture.ts";
 import { identity, metadata } from "../wal/wal-fixture.ts";
 
@@ -79,7 +81,8 @@ describe("encodeSnapshot and readSnapshot", () => {
     }
   });
 
-  it("do not allocate the declared size of a chunk whose data does not arrive", async () => {
+  it("do not allocate the declared size of a chunk whose data does not arrive", async function () {
+    skipIf(this, missing.memoryUsage);
     const bytes = await encoded([Buffer.from("data")]);
     const at = bytes.indexOf("data") - 8;
     bytes.writeUInt32LE(snapshotChunkBytesMax, at);

@@ -17,6 +17,7 @@ import {
   identitiesOf,
   type KeyPair,
 } from "../../../../../src/tools/archive/store/index.ts";
+import { missing } from "../../../../support/harness/facilities.ts";
 import { findProgram } from "../../../../support/harness/programs.ts";
 import { skipIf } from "../../../../support/harness/skip.ts";
 
@@ -137,7 +138,8 @@ describe("The encoding of objects, and its keys", () => {
     await assert.rejects(identitiesOf({ identity: [join(folder, "empty.txt")] }), /contains no secret key/);
   });
 
-  it("creates a private key file, and never replaces one", async () => {
+  it("creates a private key file, and never replaces one", async function () {
+    skipIf(this, missing.fileModes);
     const path = join(folder, "key.txt");
     const recipient = await createKeyFile(path);
     await assert.rejects(createKeyFile(path), /already exists/);

@@ -1,7 +1,8 @@
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { join, resolve } from "node:path";
+import { pathToFileURL } from "node:url";
 import type { Environment } from "../../../../../src/lib/settings.ts";
 import { parseLocation } from "../../../../../src/tools/archive/store/index.ts";
 import { s3SettingsOf } from "../../../../../src/tools/archive/store/s3-settings.ts";
@@ -9,13 +10,16 @@ import { temporaryVariables } from "../../../../support/harness/environment.ts";
 
 describe("parseLocation", () => {
   it("takes paths and the keys in S3 URLs literally", () => {
-    assert.deepEqual(["s3://b", "s3://b/", "s3://b/a%20 ?/c/", "a:b/c", "file:///a%20b"].map(parseLocation), [
-      { bucket: "b", path: "" },
-      { bucket: "b", path: "" },
-      { bucket: "b", path: "a%20 ?/c" },
-      { bucket: undefined, path: "a:b/c" },
-      { bucket: undefined, path: "/a b" },
-    ]);
+    assert.deepEqual(
+      ["s3://b", "s3://b/", "s3://b/a%20 ?/c/", "a:b/c", pathToFileURL("/a b").href].map(parseLocation),
+      [
+        { bucket: "b", path: "" },
+        { bucket: "b", path: "" },
+        { bucket: "b", path: "a%20 ?/c" },
+        { bucket: undefined, path: "a:b/c" },
+        { bucket: undefined, path: resolve("/a b") },
+      ],
+    );
   });
 
   it("rejects a mistyped or unsupported URL without showing a password in it", () => {

@@ -22,7 +22,7 @@ describe("Passing on the CLI's connection flags", () => {
       name.endsWith(".ts"),
     )) {
       const command = (await import(new URL(file, folder).href)).default;
-      const hint = `metastore ${file.replace(/(\/index)?\.ts$/, "").replace("/", " ")}`;
+      const hint = `metastore ${file.replace(/([\\/]index)?\.ts$/, "").replace(/[\\/]/, " ")}`;
       const isForwarded = withConnectionFlags(hint, { context: "b" }, {}) === `${hint} --context b`;
       if (command?.prototype instanceof ConnectedCommand && !isForwarded) missed.push(hint);
     }

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { basename, join } from "node:path";
 import { withEnvironment } from "../../../../../src/client/client.ts";
 import { childEnvironment } from "../../../../../src/tools/cli/contexts/forwarding.ts";
 import {
@@ -37,7 +37,7 @@ function combinations<T extends object>(...lists: readonly (readonly T[])[]): T[
 }
 
 const sourcesOf = ({ user, passwordCommand, tls }: ClusterSettings) =>
-  [user?.name, user?.password ?? passwordCommand, tls?.cert, tls?.key].map((text) => text?.slice(1));
+  [user?.name, user?.password ?? passwordCommand, tls?.cert, tls?.key].map((text) => text && basename(text));
 
 /** Returns the source that the guide allows for the credentials, if any. */
 function expectedSource(flags: ClusterFlags, variables: Variables, current: string | undefined) {

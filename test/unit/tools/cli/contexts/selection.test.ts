@@ -11,6 +11,8 @@ import {
   toConnectOptions,
   toConnectOptionsFor,
 } from "../../../../../src/tools/cli/flags.ts";
+import { missing } from "../../../../support/harness/facilities.ts";
+import { skipIf } from "../../../../support/harness/skip.ts";
 
 const fixtures = fileURLToPath(new URL("../../../../support/fixtures/tls", import.meta.url));
 const noInput = async (): Promise<Buffer> => Buffer.alloc(0);
@@ -22,7 +24,7 @@ contexts:
     endpoints: ["p1:1", "p2:1"]
     tls: { ca: ~/localhost.cert.pem, cert: ~/localhost.cert.pem, key: ~/localhost.key.pem, insecureSkipVerify: true }
     user: ops
-    passwordCommand: "printf 'secret\\\\nnotes'"
+    passwordCommand: "echo secret&& echo notes"
     namespace: team/
     readOnly: true
     timeout: 9s
@@ -109,7 +111,7 @@ describe("CLI contexts (named connection settings)", () => {
     await assert.rejects(resolve({ config: join(folder, "none") }), /does not exist/);
   });
 
-  it("are rejected if their config file is invalid or accessible to other users", async () => {
+  it("are rejected if their config file is invalid", async () => {
     for (const [content, problem] of [
       [contexts.replace("readOnly", "readonly"), /prod\.readonly is unknown/],
       [contexts.replace("readOnly: true", "readOnly: yes"), /prod\.readOnly must be true or false/],
@@ -120,11 +122,16 @@ describe("CLI contexts (named connection settings)", () => {
       fs.writeFileSync(path, content);
       await assert.rejects(resolve({}), problem);
     }
+  });
+
+  it("are rejected if their config file is accessible to other users", async function () {
+    skipIf(this, missing.fileModes);
     fs.chmodSync(path, 0o640);
     await assert.rejects(resolve({}), /accessible to other users \(mode 0640\)/);
   });
 
-  it("are saved through a symbolic link, with mode 0600 and with the user's comments", async () => {
+  it("are saved through a symbolic link, with mode 0600 and with the user's comments", async function () {
+    skipIf(this, missing.fileModes);
     const link = join(folder, "link.yaml");
     fs.symlinkSync(path, link);
     await updateConfig(link, (document) => document.set("current", "dev"));
@@ -149,7 +156,8 @@ describe("CLI contexts (named connection settings)", () => {
     assert.deepEqual([current, all.get("dev")?.endpoints], ["dev", ["new:1"]]);
   });
 
-  it("report an error if their password command fails, prints nothing or never stops printing", async () => {
+  it("report an error if their password command fails, prints nothing or never stops printing", async function () {
+    skipIf(this, missing.posixShell);
     await assert.rejects(runPasswordCommand("echo secret; exit 3"), /command exited with code 3$/);
     await assert.rejects(runPasswordCommand("true"), /printed no password/);
     await assert.rejects(runPasswordCommand("exec yes 2>/dev/null"), /printed more than/);
@@ -158,6 +166,6 @@ describe("CLI contexts (named connection settings)", () => {
   it("in the developer's own config file are not visible to the tests", () => {
     const hidden = configPathOf(undefined, { ...process.env, XDG_CONFIG_HOME: folder })!;
     assert.ok(!hidden.startsWith(folder) && !fs.existsSync(hidden));
-    assert.equal(configPathOf(undefined, { HOME: "/h" }), "/h/.config/metastore/config.yaml");
+    assert.equal(configPathOf(undefined, { HOME: folder }), join(folder, ".config/metastore/config.yaml"));
   });
 });

@@ -7,6 +7,7 @@ import { NodeFs } from "../../../../../../src/lib/fs/fs.ts";
 import { lowerCompactionPriority } from "../../../../../../src/server/storage/disk/rocks/rocks-database.ts";
 import { openRocksDatabase } from "../../../../../../src/server/storage/index.ts";
 import { rocksSkipReason } from "../../../../../contract/rocks-module.ts";
+import { missing } from "../../../../../support/harness/facilities.ts";
 import { skipIf } from "../../../../../support/harness/skip.ts";
 
 const fs = new NodeFs();
@@ -50,7 +51,7 @@ describe("Lowering the CPU priority of RocksDB's compaction threads", () => {
   });
 
   it("happens automatically when a RocksDB database is opened", async function () {
-    skipIf(this, process.platform === "linux" ? rocksSkipReason : "requires Linux");
+    skipIf(this, missing.proc || rocksSkipReason);
     const options = { path: join(tasks, "db"), cacheSizeBytes: 1 << 20, writeBufferSizeBytes: 1 << 20 };
     const database = await openRocksDatabase(options);
     const names = await Promise.all(
