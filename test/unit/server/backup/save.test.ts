@@ -220,13 +220,14 @@ describe("BackupFile.ofPipe", () => {
   });
 
   it("names the temporary directory and suggests TMPDIR if the disk is full", async () => {
-    const fs = new SimFs({ seed: 1, failAt: { operation: 3, code: "ENOSPC" } });
-    await fs.createDirectory("/tmp");
-    const piped = BackupFile.ofPipe(fs, "/tmp", { name: "stdin", blocks: blocksOf(Buffer.alloc(10)) });
+    const fs = new SimFs({ seed: 1 });
+    await fs.createDirectory(tmpdir());
+    fs.capacityBytes = 0;
+    const piped = BackupFile.ofPipe(fs, tmpdir(), { name: "stdin", blocks: blocksOf(Buffer.alloc(10)) });
     await assert.rejects(piped, (error) => {
       assert.ok(error instanceof StorageFailure, String(error));
       assert.ok(
-        error.message.startsWith("cannot buffer the snapshot from stdin in /tmp: ENOSPC"),
+        error.message.startsWith(`cannot buffer the snapshot from stdin in ${tmpdir()}: ENOSPC`),
         error.message,
       );
       assert.match(error.hint, /TMPDIR/);
