@@ -33,14 +33,18 @@ describe("Generation of a self-signed TLS certificate", () => {
     return new X509Certificate(readFileSync(pair.cert.path));
   };
 
-  it("generates a certificate for the given hosts and validity, with a key file of mode 0600", async function () {
-    skipIf(this, missing.fileModes);
+  it("generates a certificate for the given hosts and validity", async () => {
     const made = await make();
     assert.equal(made.subjectAltName, "IP Address:127.0.0.1, DNS:a.example");
     const days = (Date.parse(made.validTo) - Date.now()) / 86_400_000;
     assert.equal(Math.round(days), 730);
-    assert.equal(statSync(join(folder, "key.pem")).mode & 0o777, 0o600);
     assert.equal(log.lines.length, 1);
+  });
+
+  it("gives the key file the mode 0600", async function () {
+    skipIf(this, missing.fileModes);
+    await make();
+    assert.equal(statSync(join(folder, "key.pem")).mode & 0o777, 0o600);
   });
 
   it("replaces a pair that a crash has left empty or with another certificate's key", async () => {
