@@ -130,7 +130,7 @@ export function collectNearLimit(totalBytes: number): void {
     lowestBytes = Math.min(lowestBytes, bytes);
     const isDue = COLLECTION_THRESHOLDS.some(
       ({ growth, resident }) =>
-        bytes - lowestBytes >= totalBytes * growth && process.memoryUsage.rss() >= totalBytes * resident,
+        bytes - lowestBytes >= totalBytes * growth && residentBytes() >= totalBytes * resident,
     );
     if (!isDue) return;
     if (collect === undefined) {
@@ -173,4 +173,13 @@ function isGiven(flag: string, execArgv: readonly string[]): boolean {
     const [name] = argument.replaceAll("_", "-").split("=");
     return name === flag || name?.replace(/^--no-?/, "--") === flag;
   });
+}
+
+/** Returns the resident memory of this process. On Linux without /proc, Node knows only its peak. */
+export function residentBytes(): number {
+  try {
+    return process.memoryUsage.rss();
+  } catch {
+    return process.resourceUsage().maxRSS * 1_024;
+  }
 }

@@ -3,6 +3,7 @@
 import { getHeapStatistics } from "node:v8";
 import type { Clock } from "../../lib/clock.ts";
 import { caughtExceptions } from "../../lib/exceptions/connection-boundary.ts";
+import { residentBytes } from "../../lib/gc-tuning.ts";
 import type { MetricsPage } from "../api/http/index.ts";
 import { ETCD_API_VERSION, PRODUCT_VERSION } from "../api/index.ts";
 import { availableMemory } from "../config/index.ts";
@@ -82,7 +83,7 @@ export class ServerMetrics extends MetricsRegistry implements MetricsPage {
     this.gaugeFrom(
       "metastore_memory_used_ratio",
       "Resident memory as a fraction of the container's limit, or of the host's memory.",
-      () => process.memoryUsage.rss() / totalBytes,
+      () => residentBytes() / totalBytes,
     );
   }
 

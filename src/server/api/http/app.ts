@@ -4,10 +4,11 @@
  */
 
 import type { IncomingMessage, RequestListener, ServerResponse } from "node:http";
-import { memoryUsage } from "node:process";
+import { getHeapStatistics } from "node:v8";
 import type { RequestHandler } from "express";
 import express, { type NextFunction, type Request, type Response } from "express";
 import { grpcCode } from "../../../lib/errors.ts";
+import { residentBytes } from "../../../lib/gc-tuning.ts";
 import type { Logger } from "../../../lib/logger.ts";
 import type { Metrics } from "../../../lib/metrics/metrics.ts";
 import { admitOrigin } from "../../../lib/origin-check.ts";
@@ -212,10 +213,14 @@ function handleError(error: unknown, req: IncomingMessage, res: ServerResponse, 
  * have an equivalent here. Sizes are in bytes.
  */
 function debugVars(node: MemberNode): Readonly<Record<string, unknown>> {
-  const { rss, heapTotal, heapUsed, external } = memoryUsage();
+  const {
+    total_heap_size: heapTotal,
+    used_heap_size: heapUsed,
+    external_memory: external,
+  } = getHeapStatistics();
   return {
     file_descriptor_limit: descriptorsMax(),
-    memstats: { Alloc: heapUsed + external, Sys: rss, HeapAlloc: heapUsed, HeapSys: heapTotal },
+    memstats: { Alloc: heapUsed + external, Sys: residentBytes(), HeapAlloc: heapUsed, HeapSys: heapTotal },
     "raft.status": {
       id: node.memberId.toString(16),
       term: node.term,
