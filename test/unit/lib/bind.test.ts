@@ -43,6 +43,8 @@ describe("bind", function () {
 
   it("gives a worker of node:cluster its own port, and a socket as its directory lock", async function () {
     skipIf(this, missing.unixSockets);
+    // Linux reaches the socket through /proc. Without it, the lock is a plain file.
+    skipIf(this, process.platform === "linux" && missing.proc);
     const directory = mkdtempSync(join(tmpdir(), "metastore-bind-"));
     const args = ["--import", "tsx", join(import.meta.dirname, "cluster-worker.ts"), directory];
     try {
