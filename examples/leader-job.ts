@@ -12,12 +12,12 @@ for (const signal of ["SIGINT", "SIGTERM"]) process.once(signal, () => client.cl
 async function lead(leader: Leadership): Promise<void> {
   while (!leader.signal.aborted) {
     // The server applies this write only if this process is still the leader.
-    await leader.put("reports/latest", `written by ${name} at ${new Date().toISOString()}`);
+    await leader.put("demo/reports/latest", `written by ${name} at ${new Date().toISOString()}`);
     console.log(`${name} wrote the report`);
     await sleep(1_000, undefined, { signal: leader.signal });
   }
 }
 
-const election = client.election("reporter");
+const election = client.election("demo/reporter");
 const onRetry = (error: Error) => console.error(`${name} tries again: ${error.message}`);
 await election.run(lead, { value: name, ttl: 5, onRetry });

@@ -19,7 +19,7 @@ const kv = new KV(endpoint.replace("http://", ""), credentials.createInsecure())
 const put = promisify(kv.put!.bind(kv));
 const range = promisify(kv.range!.bind(kv));
 
-const key = Buffer.from("config/color");
+const key = Buffer.from("demo/config/color");
 await put({ key, value: Buffer.from("blue") });
 const [found] = (await range({ key })).kvs;
 console.log(`${found.key} is ${found.value} since revision ${found.modRevision}`);

@@ -18,9 +18,9 @@ for (const signal of ["SIGINT", "SIGTERM"]) process.once(signal, () => client.cl
 await using session = client.session({ ttl: 5 });
 session.on("lost", () => console.log("lost the registration"));
 session.on("restored", () => console.log("restored the registration"));
-await session.register(`services/api/${name}`, JSON.stringify({ url }));
+await session.register(`demo/services/api/${name}`, JSON.stringify({ url }));
 
-const instances = client.view("services/api/", json(parseInstance));
+const instances = client.view("demo/services/api/", json(parseInstance));
 for await (const change of instances.follow({ onInvalid: (error) => console.error(error.message) })) {
   if (change.type === "put") console.log(`${change.key} is at ${change.value.url}`);
   if (change.type === "delete") console.log(`${change.key} is gone`);

@@ -15,7 +15,7 @@ function parseFlag(value: unknown): { percent: number } {
 // 1. Start up. A wrong address or an invalid flag fails here, before the service accepts requests.
 await using client = connect();
 await client.ready();
-await using flags = await client.mirror("flags/", json(parseFlag));
+await using flags = await client.mirror("demo/flags/", json(parseFlag));
 flags.on("change", ({ key }) => console.log(`${key} has changed`));
 flags.on("invalid", (error) => console.log(`ignored: ${error.message}`)); // The last valid value stays.
 

@@ -230,8 +230,8 @@ async function printIntroduction(
       "",
       "In another terminal:",
       `  export METASTORE_ENDPOINTS=${endpoints}`,
-      `  ${programName()} put greeting hello`,
-      `  ${programName()} get greeting`,
+      `  ${programName()} put demo/greeting hello`,
+      `  ${programName()} get demo/greeting`,
       `  ${programName()} cluster status`,
       "",
       process.stdin.isTTY

@@ -78,13 +78,13 @@ describe("The example programs", function () {
     const [a, b, c] = [startInstance("a"), startInstance("b"), startInstance("c")];
     for (const [name, instance] of Object.entries({ a, b, c })) await instance.prints(`${name} is at`);
 
-    await cluster.expireLease((await client.get("services/api/a"))!.lease);
+    await cluster.expireLease((await client.get("demo/services/api/a"))!.lease);
     await a.prints("restored the registration");
     await b.prints("a is gone");
     await b.prints("a is at http://a");
 
     await a.exits("SIGINT");
-    assert.equal(await client.get("services/api/a"), undefined);
+    assert.equal(await client.get("demo/services/api/a"), undefined);
     await b.prints("a is gone");
 
     await c.kill();
@@ -96,19 +96,19 @@ describe("The example programs", function () {
     const a = start("leader-job.ts", "a");
     await a.prints("a wrote the report");
     const b = start("leader-job.ts", "b");
-    for await (const change of client.follow(prefix("reporter/")))
+    for await (const change of client.follow(prefix("demo/reporter/")))
       if (change.type === "put" && change.kv.string() === "b") break;
     assert.doesNotMatch(b.output, /wrote/);
 
-    await cluster.expireLease((await client.election("reporter").leader())!.kv.lease);
+    await cluster.expireLease((await client.election("demo/reporter").leader())!.kv.lease);
     await b.prints("b wrote the report");
     await a.prints("a tries again");
-    assert.match((await client.get("reports/latest"))!.string(), /^written by b/);
+    assert.match((await client.get("demo/reports/latest"))!.string(), /^written by b/);
 
     await b.exits("SIGTERM");
     await a.prints("a wrote the report");
     await a.exits("SIGINT");
-    assert.equal(await client.election("reporter").leader(), undefined);
+    assert.equal(await client.election("demo/reporter").leader(), undefined);
   });
 
   /** Starts web-service.ts on a free port, and waits until it listens. */
@@ -120,16 +120,16 @@ describe("The example programs", function () {
   }
 
   it("web-service.ts serves the stored flags from its first request, follows valid changes and reports invalid ones", async () => {
-    await client.put("flags/dark-mode", '{"percent": 100}');
+    await client.put("demo/flags/dark-mode", '{"percent": 100}');
     const { service, port } = await startWebService();
     const features = async () => (await fetch(`http://127.0.0.1:${port}/alice`)).json();
     assert.deepEqual(await features(), { darkMode: true });
 
-    await client.put("flags/dark-mode", '{"percent": "all"}');
+    await client.put("demo/flags/dark-mode", '{"percent": "all"}');
     await service.prints("percent must be a number");
     assert.deepEqual(await features(), { darkMode: true });
 
-    await client.delete("flags/dark-mode");
+    await client.delete("demo/flags/dark-mode");
     await service.prints("dark-mode has changed");
     assert.deepEqual(await features(), { darkMode: false });
     await service.exits("SIGINT");
@@ -157,8 +157,8 @@ describe("The example programs", function () {
   it("plain-grpc.ts writes and reads a key with grpc-js and the exported proto files", async () => {
     const program = start("plain-grpc.ts");
     await program.exits();
-    const stored = (await client.get("config/color"))!;
-    assert.equal(program.output, `config/color is blue since revision ${stored.revision}\n`);
+    const stored = (await client.get("demo/config/color"))!;
+    assert.equal(program.output, `demo/config/color is blue since revision ${stored.revision}\n`);
   });
 
   it("fenced-lock.ts prints the output shown in the README, in which a former lock holder's write is rejected", async () => {
