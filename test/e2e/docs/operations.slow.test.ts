@@ -72,6 +72,8 @@ describe("The shell commands in the operations guides", () => {
     // Fails if a heading in `expectedOutput` has been renamed.
     Object.keys(expectedOutput).forEach(blocksOf);
     await terminal.type(stubs);
+    // A reader who practises has only the tutorial's installation.
+    await terminal.type("mkdir metastore-demo; mv global metastore-demo/node_modules");
     for (const [heading, blocks] of sections) {
       // This section needs rclone, and has a test of its own.
       if (heading === "Upload backups with rclone") continue;
