@@ -26,5 +26,7 @@ describe("scripts/release/link-to-repository.js", () => {
       assert.match(page, /^npm install .* metastore-kv$/m);
       assert.doesNotMatch(page, /clone|npm pack\b|\.tgz|on npm yet/);
     }
+    const examples = readFileSync(new URL("../../examples/README.md", import.meta.url), "utf8");
+    assert.doesNotMatch(installFromNpm(examples), /clone|npm pack\b/);
   });
 });
