@@ -2,6 +2,8 @@
 // through its index.ts, and the deterministic core depends on neither Node nor npm packages.
 const layers = [
   ["lib", "^src/lib/"],
+  ["undo", "^src/undo/"],
+  ["change-files", "^src/change-log/"],
   ["tls", "^src/tls/"],
   ["codec", "^src/codec/"],
   ["util", "^src/server/util/"],
@@ -37,7 +39,7 @@ const layerRules = layers.map(([name, path], position) => ({
 }));
 
 const modules = [
-  ...["tls", "codec", "client", "testing", "lib/change-log", "lib/undo"],
+  ...["tls", "codec", "client", "testing", "change-log", "undo"],
   ...["archive", "archive/store", "doctor", "mirror", "monitor", "plan", "playground", "record", "transfer", "tui", "undo"].map(
     (name) => `tools/${name}`,
   ),
@@ -53,6 +55,7 @@ const additionalEntryPoints = {
   "tools/archive": ["store/index", "store/flags"],
   "tools/archive/store": ["flags"],
   "tools/undo": ["flags", "revert-command", "auth", "archived-keys"],
+  undo: ["change-list"],
   codec: ["json/txn-document"],
   "tools/monitor": ["model/index"],
   "server/storage": ["cluster-version"],
@@ -174,13 +177,13 @@ module.exports = {
       comment: "The web console shares only the API's definitions, text formatting, the rules of undo and the monitor's model.",
       severity: "error",
       from: { path: "^src/console/" },
-      to: { path: "^src/", pathNot: "^src/(console/|lib/(api|text|undo)/|tools/monitor/model/index\\.ts)" },
+      to: { path: "^src/", pathNot: "^src/(console/|undo/|lib/(api|text)/|tools/monitor/model/index\\.ts)" },
     },
     {
       name: "no-node-in-the-browser",
       comment: "The web console and the code that it shares may not import Node modules.",
       severity: "error",
-      from: { path: "^src/(console/|lib/(api|text|undo)/|tools/monitor/model/)" },
+      from: { path: "^src/(console/|undo/|lib/(api|text)/|tools/monitor/model/)" },
       to: { dependencyTypes: ["core"] },
     },
     {
@@ -247,7 +250,7 @@ module.exports = {
       comment: "The server reaches the file system through lib/fs/fs.ts, so that tests can replace it.",
       severity: "error",
       from: {
-        path: "^src/(lib|tls|codec|server)/",
+        path: "^src/(lib|change-log|tls|codec|server)/",
         pathNot: [
           `^src/lib/(docs-pointer|source-positions|fs/(fs|${fsInternals}))\\.ts$`,
           "^src/server/(logging/log-file|util/(import-optional|install-command|socket-path))\\.ts$",

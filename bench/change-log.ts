@@ -16,7 +16,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
-import { FILE_SUFFIX } from "../src/lib/change-log/file-format.ts";
+import { FILE_SUFFIX } from "../src/change-log/file-format.ts";
 import {
   checkBuild,
   Message,

@@ -1,6 +1,6 @@
 /** Implements `metastore history`, which lists the changes of one key. */
 
-import type { Gap } from "../lib/change-log/index.ts";
+import type { Gap } from "../change-log/index.ts";
 import { UsageError } from "../lib/errors.ts";
 import {
   ConnectedCommand,

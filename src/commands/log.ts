@@ -1,7 +1,7 @@
 /** Implements `metastore log`, which lists the change sets or the revisions that changed the keys under a prefix. */
 
 import { Flags } from "@oclif/core";
-import type { Gap } from "../lib/change-log/index.ts";
+import type { Gap } from "../change-log/index.ts";
 import { UsageError } from "../lib/errors.ts";
 import { limits } from "../lib/limits.ts";
 import {

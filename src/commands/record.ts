@@ -3,8 +3,8 @@
 import { resolve } from "node:path";
 import { setDefaultHighWaterMark } from "node:stream";
 import { Args, Flags } from "@oclif/core";
+import { type ChangeLogSettings, DEFAULT_RETENTION, parseRetention } from "../change-log/index.ts";
 import { fromUtf8 } from "../lib/bytes.ts";
-import { type ChangeLogSettings, DEFAULT_RETENTION, parseRetention } from "../lib/change-log/index.ts";
 import { SystemClock } from "../lib/clock.ts";
 import { UsageError } from "../lib/errors.ts";
 import { DirectoryLocked, NodeFs } from "../lib/fs/fs.ts";

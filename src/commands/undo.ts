@@ -3,7 +3,6 @@
 import { Flags } from "@oclif/core";
 import { UsageError } from "../lib/errors.ts";
 import { limits } from "../lib/limits.ts";
-import type { ChangeSet } from "../lib/undo/index.ts";
 import { CommandError, type Connected, exitCode, keyArgument, type Output } from "../tools/cli/index.ts";
 import { canPrompt } from "../tools/cli/terminal/confirm.ts";
 import { keptHelp, selectionFlags } from "../tools/undo/flags.ts";
@@ -19,6 +18,7 @@ import {
   type SelectionArguments,
 } from "../tools/undo/index.ts";
 import { RevertCommand, revertFlags } from "../tools/undo/revert-command.ts";
+import type { ChangeSet } from "../undo/index.ts";
 
 const { prefix, changes, since, by, note, match, exclude, deleted } = selectionFlags;
 

@@ -1,7 +1,7 @@
 /** The query for past changes and its result, which are the same with MetaStore and with etcd. */
 
+import type { Change, Gap, Span } from "../../change-log/index.ts";
 import type { ByteString } from "../../lib/bytes.ts";
-import type { Change, Gap, Span } from "../../lib/change-log/index.ts";
 import type { KeyTarget } from "../kv/key.ts";
 
 /** @internal Selects changes. The filters are those of `ChangesRequest` in proto/metastore.proto. etcd applies only `only`. */

@@ -1,7 +1,7 @@
 /** Implements `history()`, which reads the changes of one key, newest first. */
 
+import type { ChangeRecord } from "../../change-log/index.ts";
 import { toUtf8 } from "../../lib/bytes.ts";
-import type { ChangeRecord } from "../../lib/change-log/index.ts";
 import { isUnimplemented } from "../errors.ts";
 import { oldest } from "../keys/commit-times.ts";
 import { readPastRange } from "../keys/past-range.ts";

@@ -1,7 +1,7 @@
 /** Runs a query for past changes against etcd, whose watches can read only forwards and only one range each. */
 
+import type { Change, ChangeRecord, Span } from "../../change-log/index.ts";
 import { EMPTY } from "../../lib/bytes.ts";
-import type { Change, ChangeRecord, Span } from "../../lib/change-log/index.ts";
 import { CompactedError } from "../errors.ts";
 import type { KeyValue } from "../kv/key-value.ts";
 import type { CallOptions } from "../options.ts";

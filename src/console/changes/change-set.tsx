@@ -11,7 +11,7 @@ import {
   durationText,
   effectText,
   typeOf,
-} from "../../lib/undo/index.ts";
+} from "../../undo/index.ts";
 import { Badge, Button, ErrorState, LoadingState, Notice } from "../components/index.ts";
 import { DiffLines, KeyText } from "../keys/display.tsx";
 import type { Bytes } from "../keys/model/bytes.ts";

@@ -1,9 +1,9 @@
 /** The changes view: the change sets among the keys that the user may read, newest first. */
 
 import { useEffect, useMemo, useState } from "preact/hooks";
-import { meetsConditions } from "../../lib/api/change-list.ts";
 import { countText } from "../../lib/text/format.ts";
-import { type ChangeSet, RepetitionFilter } from "../../lib/undo/index.ts";
+import { meetsConditions } from "../../undo/change-list.ts";
+import { type ChangeSet, RepetitionFilter } from "../../undo/index.ts";
 import {
   Button,
   EmptyState,

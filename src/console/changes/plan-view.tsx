@@ -3,7 +3,7 @@
 import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
 import { countText } from "../../lib/text/format.ts";
-import { isWrite, type UndoStep } from "../../lib/undo/index.ts";
+import { isWrite, type UndoStep } from "../../undo/index.ts";
 import { ErrorNotice, Notice } from "../components/index.ts";
 import { DiffLines, KeyText } from "../keys/display.tsx";
 import { OmissionNotices } from "../keys/omissions.tsx";

@@ -1,4 +1,4 @@
-/** Reads what the planner of `lib/undo` needs to know about a change set, and calls it. This module has no rules of its own. */
+/** Reads what the planner of `undo` needs to know about a change set, and calls it. This module has no rules of its own. */
 
 import type { Omissions } from "../../lib/api/rest-types.ts";
 import type { JsonStamp } from "../../lib/api/stamp.ts";
@@ -15,7 +15,7 @@ import {
   planRevert,
   type UndoStep,
   type Version,
-} from "../../lib/undo/index.ts";
+} from "../../undo/index.ts";
 import type { Bytes } from "../keys/model/bytes.ts";
 import { joinOmissions } from "../keys/omissions.tsx";
 import { transact, URL_KEY_BYTES_MAX } from "../keys/requests.ts";

@@ -1,14 +1,14 @@
-/** The URLs and the read requests of the changes view. They convert the documents of the REST API to the types of `lib/undo`. */
+/** The URLs and the read requests of the changes view. They convert the documents of the REST API to the types of `undo`. */
 
+import type { JsonStamp } from "../../lib/api/stamp.ts";
 import {
   type ChangeList,
   isWithinPause,
   type JsonVersion,
   type KeyChangeList,
   type SetConditions,
-} from "../../lib/api/change-list.ts";
-import type { JsonStamp } from "../../lib/api/stamp.ts";
-import { type Change, type ChangeSet, joinChangeSets, NO_LEASE, type Version } from "../../lib/undo/index.ts";
+} from "../../undo/change-list.ts";
+import { type Change, type ChangeSet, joinChangeSets, NO_LEASE, type Version } from "../../undo/index.ts";
 import { hasCode, requestJson } from "../api.ts";
 import { type Bytes, encodeUtf8, keyOf, percentEncode } from "../keys/model/bytes.ts";
 import { joinOmissions } from "../keys/omissions.tsx";

@@ -3,7 +3,7 @@
 import type { ComponentChildren } from "preact";
 import { useEffect, useMemo, useState } from "preact/hooks";
 import { noteProblemOf } from "../../lib/api/stamp.ts";
-import { type ChangeSet, changeSetId, isRestorableObject } from "../../lib/undo/index.ts";
+import { type ChangeSet, changeSetId, isRestorableObject } from "../../undo/index.ts";
 import { Button, Dialog, ErrorState, Meter, Notice } from "../components/index.ts";
 import { KeyText } from "../keys/display.tsx";
 import { changes } from "../keys/live.ts";

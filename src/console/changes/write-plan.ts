@@ -3,14 +3,7 @@
  * condition that it is still as the plan showed it. A key that has changed is kept, and the other keys are still written.
  */
 
-import {
-  hasLease,
-  isSameState,
-  isWrite,
-  NO_LEASE,
-  type UndoStep,
-  writeRankOf,
-} from "../../lib/undo/index.ts";
+import { hasLease, isSameState, isWrite, NO_LEASE, type UndoStep, writeRankOf } from "../../undo/index.ts";
 import { hasCode } from "../api.ts";
 import { transact } from "../keys/requests.ts";
 import { drain, isTooLarge } from "./batches.ts";

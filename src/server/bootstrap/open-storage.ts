@@ -4,8 +4,8 @@
  */
 
 import { join } from "node:path";
+import type { ChangeLogSettings } from "../../change-log/index.ts";
 import { assert } from "../../lib/assert.ts";
-import type { ChangeLogSettings } from "../../lib/change-log/index.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { errorCode, isResourceShortage, StorageFailure, UsageError } from "../../lib/errors.ts";
 import type { Fs } from "../../lib/fs/fs.ts";

@@ -14,7 +14,7 @@ import {
   HistoryStart,
   type Span,
   sizeLimitOf,
-} from "../../lib/change-log/index.ts";
+} from "../../change-log/index.ts";
 import { type Clock, yieldToEventLoop } from "../../lib/clock.ts";
 import { RequestError } from "../../lib/errors.ts";
 import type { Fs } from "../../lib/fs/fs.ts";

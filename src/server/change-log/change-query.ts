@@ -1,6 +1,5 @@
 /** The query behind every command and route that lists changes. It reads the store and the files as one sequence of revisions. */
 
-import type { ByteString } from "../../lib/bytes.ts";
 import {
   type Change,
   type ChangeFile,
@@ -14,7 +13,8 @@ import {
   overlapsPrefix,
   type Position,
   type Span,
-} from "../../lib/change-log/index.ts";
+} from "../../change-log/index.ts";
+import type { ByteString } from "../../lib/bytes.ts";
 import { limits } from "../../lib/limits.ts";
 import { type ChangeReader, FIRST_REVISION } from "../mvcc/index.ts";
 import type { ChangeLog } from "./change-log.ts";

@@ -3,7 +3,7 @@
  * every member, so any file that covers a missing revision will do. Members may have cut their files differently.
  */
 
-import { type ChangeFile, type Gap, isExpired } from "../../lib/change-log/index.ts";
+import { type ChangeFile, type Gap, isExpired } from "../../change-log/index.ts";
 import { DecodeError } from "../../lib/errors.ts";
 import type { ChangeLog } from "./change-log.ts";
 

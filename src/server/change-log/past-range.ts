@@ -4,13 +4,6 @@
  */
 
 import {
-  createRangeRequest,
-  type KeyValue,
-  type RangeRequest,
-  type RangeResponse,
-} from "../../codec/index.ts";
-import { type ByteString, compare, EMPTY, keyAfter, OPEN_END } from "../../lib/bytes.ts";
-import {
   type Change,
   type ChangeFile,
   type ChangeRecord,
@@ -21,7 +14,14 @@ import {
   isSingleKey,
   mayHaveKeysIn,
   overlapsPrefix,
-} from "../../lib/change-log/index.ts";
+} from "../../change-log/index.ts";
+import {
+  createRangeRequest,
+  type KeyValue,
+  type RangeRequest,
+  type RangeResponse,
+} from "../../codec/index.ts";
+import { type ByteString, compare, EMPTY, keyAfter, OPEN_END } from "../../lib/bytes.ts";
 import { limits } from "../../lib/limits.ts";
 import type { ChangeLog } from "./change-log.ts";
 import { queryChanges } from "./change-query.ts";

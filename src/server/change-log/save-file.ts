@@ -5,7 +5,6 @@
  * when that memory is used up. A large compaction produces several files.
  */
 
-import { compare } from "../../lib/bytes.ts";
 import {
   type ChangeDirectory,
   type ChangeFile,
@@ -13,7 +12,8 @@ import {
   type FileOrigin,
   type Span,
   type TimeRow,
-} from "../../lib/change-log/index.ts";
+} from "../../change-log/index.ts";
+import { compare } from "../../lib/bytes.ts";
 import type { ChangeReader, Store } from "../mvcc/index.ts";
 import type { VersionedRecord } from "../storage/index.ts";
 

@@ -3,7 +3,6 @@
  * merges small files, and looks for damage. A failure only postpones the work to the next round.
  */
 
-import { pauseAfterWork } from "../../lib/async/throttle.ts";
 import {
   type ChangeFile,
   chooseMerge,
@@ -11,7 +10,8 @@ import {
   MERGED_PERIOD_SHARE,
   mergeFiles,
   redundantFiles,
-} from "../../lib/change-log/index.ts";
+} from "../../change-log/index.ts";
+import { pauseAfterWork } from "../../lib/async/throttle.ts";
 import type { Timer } from "../../lib/clock.ts";
 import type { Metrics } from "../../lib/metrics/metrics.ts";
 import type { ChangeLog } from "./change-log.ts";

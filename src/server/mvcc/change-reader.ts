@@ -1,7 +1,7 @@
 /** Reads changes with the versions that they replaced, for the change log and its queries. */
 
+import type { Change } from "../../change-log/index.ts";
 import type { ByteString } from "../../lib/bytes.ts";
-import type { Change } from "../../lib/change-log/index.ts";
 import type { Engine, VersionedRecord } from "../storage/index.ts";
 import { prefetchAtRevision } from "./prefetch.ts";
 import { PageReader, type RecordPage, viewOf } from "./range/pagination.ts";

@@ -1,7 +1,7 @@
 /** Names the Kubernetes object that a step writes. The names come from the key, and no value is decoded. */
 
 import { toBytes } from "../../lib/bytes.ts";
-import { type KubernetesObject, parseKubernetesKey } from "../../lib/undo/index.ts";
+import { type KubernetesObject, parseKubernetesKey } from "../../undo/index.ts";
 import { keyText } from "../cli/output/escape.ts";
 import type { Step } from "./plan.ts";
 

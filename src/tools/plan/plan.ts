@@ -1,6 +1,6 @@
 /**
  * The plans of `import`, `rollback`, `revert` and `mirror`. A plan lists each key that differs from its wanted state, with
- * its values. Writing the plan therefore needs no history. The steps of an undo are chosen by `lib/undo/planner.ts`.
+ * its values. Writing the plan therefore needs no history. The steps of an undo are chosen by `undo/planner.ts`.
  */
 
 import type { KeyValue } from "../../client/index.ts";
@@ -8,7 +8,7 @@ import type { ByteString } from "../../lib/bytes.ts";
 import { limits } from "../../lib/limits.ts";
 import { hexId } from "../../lib/text/format.ts";
 import type { TimelinePoint } from "../../lib/timeline.ts";
-import { isWrite, type KeyAction, type UndoStep } from "../../lib/undo/index.ts";
+import { isWrite, type KeyAction, type UndoStep } from "../../undo/index.ts";
 import { BATCH_BYTES } from "./batches.ts";
 import type { Origin } from "./origin.ts";
 import { SpilledList, type SpillFile } from "./spill-file.ts";

@@ -4,7 +4,7 @@ import { isUtf8 } from "node:buffer";
 import type { MetaStoreError } from "../../client/index.ts";
 import { type ByteString, toBytes } from "../../lib/bytes.ts";
 import { countText } from "../../lib/text/format.ts";
-import type { KubernetesObject } from "../../lib/undo/index.ts";
+import type { KubernetesObject } from "../../undo/index.ts";
 import { toErrorReport } from "../cli/errors/error-report.ts";
 import { CommandError, type ExitCode, type ExitWith } from "../cli/errors/exit-codes.ts";
 import { ExplainedError } from "../cli/errors/explained-error.ts";

@@ -5,7 +5,7 @@
 
 import { toBytes } from "../../lib/bytes.ts";
 import { countText } from "../../lib/text/format.ts";
-import { isWrite } from "../../lib/undo/index.ts";
+import { isWrite } from "../../undo/index.ts";
 import { type ExitCode, exitCode } from "../cli/errors/exit-codes.ts";
 import { keyText } from "../cli/output/escape.ts";
 import type { JsonRecord } from "../cli/output/json-records.ts";

@@ -1,7 +1,6 @@
 /** The recorder's directory, with one folder for each timeline. It applies the retention and the size limit to all of them. */
 
 import { join } from "node:path";
-import type { Header } from "../../client/index.ts";
 import {
   ChangeDisk,
   type ChangeLogSettings,
@@ -12,7 +11,8 @@ import {
   mergeFiles,
   redundantFiles,
   sizeLimitOf,
-} from "../../lib/change-log/index.ts";
+} from "../../change-log/index.ts";
+import type { Header } from "../../client/index.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { createDirectoryDurably } from "../../lib/fs/file-operations.ts";
 import type { Fs, FsLock } from "../../lib/fs/fs.ts";

@@ -6,7 +6,7 @@ import {
   type ChangeStamp,
   type Span,
   type TimeRow,
-} from "../../lib/change-log/index.ts";
+} from "../../change-log/index.ts";
 import type { Recording, RecordingOptions } from "./recording.ts";
 import { RUN_BYTES, type Run, stampAt, toChange, writeSorted } from "./runs.ts";
 import type { Timeline } from "./timeline.ts";

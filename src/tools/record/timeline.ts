@@ -1,15 +1,15 @@
 /** The folder with the changes of one cluster between two restores, and the check whether a cluster still has that past. */
 
 import { basename, join } from "node:path";
-import type { KeyValue, MetaStoreError, Namespace } from "../../client/index.ts";
-import { type ByteString, fromUtf8, prefixEnd, toBytes } from "../../lib/bytes.ts";
 import {
   ChangeDirectory,
   type ChangeDisk,
   ChangePage,
   type ChangeRecord,
   HistoryStart,
-} from "../../lib/change-log/index.ts";
+} from "../../change-log/index.ts";
+import type { KeyValue, MetaStoreError, Namespace } from "../../client/index.ts";
+import { type ByteString, fromUtf8, prefixEnd, toBytes } from "../../lib/bytes.ts";
 import { type Logger, silentLogger } from "../../lib/logger.ts";
 import { hexId } from "../../lib/text/format.ts";
 

@@ -3,9 +3,9 @@
  * of the mistake in place without a word.
  */
 
+import type { Gap } from "../../change-log/index.ts";
 import type { JsonStamp } from "../../lib/api/stamp.ts";
-import type { Gap } from "../../lib/change-log/index.ts";
-import { type ChangeSet, isLeaseTraffic, originOf, PAUSE_MS_MAX } from "../../lib/undo/index.ts";
+import { type ChangeSet, isLeaseTraffic, originOf, PAUSE_MS_MAX } from "../../undo/index.ts";
 import { ChangeSetReader } from "./change-set-reader.ts";
 import type { PastReader } from "./past-reader.ts";
 import { Selection } from "./selection.ts";

@@ -1,9 +1,9 @@
 /** Prints the list of change sets that `log` shows by default. */
 
 import { Chalk } from "chalk";
-import type { Gap } from "../../lib/change-log/index.ts";
+import type { Gap } from "../../change-log/index.ts";
 import { countText } from "../../lib/text/format.ts";
-import { type ChangeSet, changeCountOf, changeSetId, RepetitionFilter } from "../../lib/undo/index.ts";
+import { type ChangeSet, changeCountOf, changeSetId, RepetitionFilter } from "../../undo/index.ts";
 import { shellWord } from "../cli/output/escape.ts";
 import { ListPrinter } from "../cli/output/list-printer.ts";
 import type { Output } from "../cli/output/output.ts";

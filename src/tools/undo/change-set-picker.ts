@@ -1,6 +1,6 @@
 /** Lets the user of `undo` choose one of the recent change sets on a terminal. */
 
-import { type ChangeSet, changeCountOf, changeSetId, type RepetitionFilter } from "../../lib/undo/index.ts";
+import { type ChangeSet, changeCountOf, changeSetId, type RepetitionFilter } from "../../undo/index.ts";
 import { ExitWith, exitCode } from "../cli/errors/exit-codes.ts";
 import type { Output } from "../cli/output/output.ts";
 import { noteText } from "../cli/output/stamp-text.ts";

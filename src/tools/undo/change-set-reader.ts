@@ -1,7 +1,7 @@
 /** Finds the change sets of a selection, newest first, for `log` and `undo`. */
 
-import type { Gap } from "../../lib/change-log/index.ts";
-import { type ChangeSet, ChangeSetGrouper, PAUSE_MS_MAX } from "../../lib/undo/index.ts";
+import type { Gap } from "../../change-log/index.ts";
+import { type ChangeSet, ChangeSetGrouper, PAUSE_MS_MAX } from "../../undo/index.ts";
 import { NamespaceSets } from "./namespace-sets.ts";
 import type { ChangePage, PastReader } from "./past-reader.ts";
 import type { Period, Selection } from "./selection.ts";

@@ -1,13 +1,7 @@
 /** Formats change sets for `log` and `undo`. */
 
 import { type ByteString, toBytes } from "../../lib/bytes.ts";
-import {
-  type ChangeSet,
-  changeCountOf,
-  changeSetId,
-  durationText,
-  effectText,
-} from "../../lib/undo/index.ts";
+import { type ChangeSet, changeCountOf, changeSetId, durationText, effectText } from "../../undo/index.ts";
 import { keyText, toJsonField } from "../cli/output/escape.ts";
 import type { JsonRecord } from "../cli/output/json-records.ts";
 import { authorText, noteText, timeField } from "../cli/output/stamp-text.ts";

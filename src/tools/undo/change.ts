@@ -1,12 +1,12 @@
 /** The changes and versions that the commands list and undo, in the form in which the client library supplies them. */
 
+import type { ChangeStamp } from "../../change-log/index.ts";
 import type { KeyValue } from "../../client/index.ts";
 import { authorKinds, type JsonStamp, toJsonStamp } from "../../lib/api/stamp.ts";
 import { type ByteString, toUtf8 } from "../../lib/bytes.ts";
-import type { ChangeStamp } from "../../lib/change-log/index.ts";
 import { hexId } from "../../lib/text/format.ts";
-import type * as undo from "../../lib/undo/index.ts";
-import { NO_LEASE } from "../../lib/undo/index.ts";
+import type * as undo from "../../undo/index.ts";
+import { NO_LEASE } from "../../undo/index.ts";
 
 export interface Version extends undo.Version {
   readonly value: ByteString;

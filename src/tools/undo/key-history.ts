@@ -1,5 +1,6 @@
 /** Reads the changes of one key for `history`, from the server or from the files of a recorder. */
 
+import type { ChangeRecord, Gap } from "../../change-log/index.ts";
 import {
   type HistoryChange,
   type HistoryCompacted,
@@ -8,7 +9,6 @@ import {
   type Namespace,
 } from "../../client/index.ts";
 import { type JsonStamp, toJsonStamp } from "../../lib/api/stamp.ts";
-import type { ChangeRecord, Gap } from "../../lib/change-log/index.ts";
 import { stampOf } from "./change.ts";
 import { rangeOfKey } from "./key-set.ts";
 import { excludedError, WITHOUT_FILES_HINT } from "./omissions.ts";

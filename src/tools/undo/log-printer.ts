@@ -2,7 +2,7 @@
 
 import { Chalk, type ChalkInstance } from "chalk";
 import { type ByteString, toBytes } from "../../lib/bytes.ts";
-import { changeCountOf, SAMPLE_KEYS_MAX } from "../../lib/undo/index.ts";
+import { changeCountOf, SAMPLE_KEYS_MAX } from "../../undo/index.ts";
 import { keyText, toJsonField } from "../cli/output/escape.ts";
 import { type JsonRecord, toPutRecord } from "../cli/output/json-records.ts";
 import { ListPrinter } from "../cli/output/list-printer.ts";

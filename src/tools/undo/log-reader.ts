@@ -1,10 +1,10 @@
 /** Groups the selected changes into the revisions that `log` lists. The changes of a large revision wait in a temporary file. */
 
 import { setTimeout as sleep } from "node:timers/promises";
+import type { Gap, Span } from "../../change-log/index.ts";
 import type { CompactedError, KeyRange, MetaStoreError } from "../../client/index.ts";
 import type { JsonStamp } from "../../lib/api/stamp.ts";
-import type { Gap, Span } from "../../lib/change-log/index.ts";
-import { type ChangeType, commonFolderOf, SAMPLE_KEYS_MAX, typeOf } from "../../lib/undo/index.ts";
+import { type ChangeType, commonFolderOf, SAMPLE_KEYS_MAX, typeOf } from "../../undo/index.ts";
 import { currentRevision } from "../cli/input/points.ts";
 import { type Extent, SpillFile } from "../plan/index.ts";
 import type { Change } from "./change.ts";

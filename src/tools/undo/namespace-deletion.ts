@@ -1,13 +1,13 @@
 /** Finds the deletions of a Kubernetes namespace in the changes of its Namespace object, and selects the keys to restore. */
 
-import type { Gap, Span } from "../../lib/change-log/index.ts";
+import type { Gap, Span } from "../../change-log/index.ts";
 import { countText } from "../../lib/text/format.ts";
 import {
   isOutsideNamespace,
   isRestoredWithNamespace,
   KUBERNETES_PREFIX,
   NAMESPACES_PREFIX,
-} from "../../lib/undo/index.ts";
+} from "../../undo/index.ts";
 import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
 import { timeField } from "../cli/output/stamp-text.ts";
 import type { Change, Version } from "./change.ts";

@@ -9,7 +9,7 @@ import {
   namespaceOfKey,
   SAMPLE_KEYS_MAX,
   typeOf,
-} from "../../lib/undo/index.ts";
+} from "../../undo/index.ts";
 import { CommandError } from "../cli/errors/exit-codes.ts";
 import type { Change } from "./change.ts";
 import type { KeySet } from "./key-set.ts";

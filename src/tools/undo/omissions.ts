@@ -1,7 +1,7 @@
 /** The messages about changes that cannot be read. */
 
+import type { Gap } from "../../change-log/index.ts";
 import { type ByteString, toBytes } from "../../lib/bytes.ts";
-import type { Gap } from "../../lib/change-log/index.ts";
 import { countText } from "../../lib/text/format.ts";
 import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
 import { keyText, quotedKey, shellWord } from "../cli/output/escape.ts";

@@ -1,5 +1,6 @@
 /** Reads past changes and states for the commands, and says what is missing from them. */
 
+import type { ChangeRecord, Gap } from "../../change-log/index.ts";
 import {
   allKeys,
   type CompactedError,
@@ -12,7 +13,6 @@ import {
 import type { JsonStamp } from "../../lib/api/stamp.ts";
 import { assert } from "../../lib/assert.ts";
 import { type ByteString, toBytes } from "../../lib/bytes.ts";
-import type { ChangeRecord, Gap } from "../../lib/change-log/index.ts";
 import { UsageError } from "../../lib/errors.ts";
 import type { Connected } from "../cli/base-command.ts";
 import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";

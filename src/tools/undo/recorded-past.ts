@@ -3,8 +3,6 @@
  * in which the recorder may be adding, merging and deleting files.
  */
 
-import { type KeyRange, KeyValue, type Namespace } from "../../client/index.ts";
-import { type ByteString, EMPTY, fromUtf8, OPEN_END, prefixEnd } from "../../lib/bytes.ts";
 import {
   type Change,
   ChangeDisk,
@@ -19,7 +17,9 @@ import {
   overlapsPrefix,
   type Position,
   type Span,
-} from "../../lib/change-log/index.ts";
+} from "../../change-log/index.ts";
+import { type KeyRange, KeyValue, type Namespace } from "../../client/index.ts";
+import { type ByteString, EMPTY, fromUtf8, OPEN_END, prefixEnd } from "../../lib/bytes.ts";
 import { SystemClock } from "../../lib/clock.ts";
 import { errorCode, UsageError } from "../../lib/errors.ts";
 import { NodeFs } from "../../lib/fs/fs.ts";

@@ -1,8 +1,8 @@
 /** The steps that `revert` and `undo` share once they know which changes are meant. */
 
 import { Flags } from "@oclif/core";
-import type { Gap, Span } from "../../lib/change-log/index.ts";
-import { changeSetId } from "../../lib/undo/index.ts";
+import type { Gap, Span } from "../../change-log/index.ts";
+import { changeSetId } from "../../undo/index.ts";
 import type { Connected } from "../cli/base-command.ts";
 import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
 import { noteFlag } from "../cli/flags.ts";

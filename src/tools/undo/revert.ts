@@ -1,10 +1,10 @@
 /**
- * Reads what the planner needs to revert a selection, and stores its plan. The rules are in `lib/undo/planner.ts`. The changes and
+ * Reads what the planner needs to revert a selection, and stores its plan. The rules are in `undo/planner.ts`. The changes and
  * the current keys pass through a temporary file if they are too many for memory.
  */
 
+import type { Gap, Span } from "../../change-log/index.ts";
 import { type ByteString, toBytes } from "../../lib/bytes.ts";
-import type { Gap, Span } from "../../lib/change-log/index.ts";
 import {
   ChangeSetFilter,
   hasLease,
@@ -19,7 +19,7 @@ import {
   planRevert as planSteps,
   type RevertOptions,
   type Run,
-} from "../../lib/undo/index.ts";
+} from "../../undo/index.ts";
 import { inBatches, readBase, readKeys, SortedList, SpilledList, type SpillFile } from "../plan/index.ts";
 import { type Change, toVersion } from "./change.ts";
 import { keysIn, rangeOfKey } from "./key-set.ts";

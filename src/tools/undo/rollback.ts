@@ -3,7 +3,7 @@
 import type { KeyRange, KeyValue } from "../../client/index.ts";
 import { fromBytes } from "../../lib/bytes.ts";
 import { UsageError } from "../../lib/errors.ts";
-import { restoreActionFor } from "../../lib/undo/index.ts";
+import { restoreActionFor } from "../../undo/index.ts";
 import type { SpillFile } from "../plan/index.ts";
 import { readBase } from "../plan/index.ts";
 import { type Point, toVersion } from "./change.ts";

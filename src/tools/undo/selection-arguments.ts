@@ -9,7 +9,7 @@ import {
   isKubernetesWrite,
   NAMESPACES_PREFIX,
   parseChangeSetId,
-} from "../../lib/undo/index.ts";
+} from "../../undo/index.ts";
 import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
 import { keyText, shellWord } from "../cli/output/escape.ts";
 import type { Change } from "./change.ts";

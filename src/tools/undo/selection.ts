@@ -1,9 +1,9 @@
 /** Decides which changes the arguments of `log`, `revert` and `undo` select. All three use this class, so they cannot disagree. */
 
+import type { Span } from "../../change-log/index.ts";
 import { type JsonStamp, notePattern } from "../../lib/api/stamp.ts";
-import type { Span } from "../../lib/change-log/index.ts";
 import { UsageError } from "../../lib/errors.ts";
-import { originOf } from "../../lib/undo/index.ts";
+import { originOf } from "../../undo/index.ts";
 import { parseRevisionRange } from "../cli/input/points.ts";
 import type { Change } from "./change.ts";
 import type { KeySet, PatternFlags } from "./key-set.ts";

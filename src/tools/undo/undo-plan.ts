@@ -3,14 +3,7 @@
 import type { MetaStoreClient } from "../../client/index.ts";
 import type { JsonStamp } from "../../lib/api/stamp.ts";
 import type { ByteString } from "../../lib/bytes.ts";
-import {
-  hasLease,
-  isWrite,
-  NO_LEASE,
-  type UndoStep,
-  type Version,
-  writeRankOf,
-} from "../../lib/undo/index.ts";
+import { hasLease, isWrite, NO_LEASE, type UndoStep, type Version, writeRankOf } from "../../undo/index.ts";
 import { parseLeaseId } from "../cli/input/lease-id.ts";
 import { authorText } from "../cli/output/stamp-text.ts";
 import { Plan, type PlanBase, SortedList, type SpillFile, type Step } from "../plan/index.ts";

@@ -1,8 +1,8 @@
 /** Every change of one timeline, as read from etcd before each compaction, and the comparisons with a recorder's directory. */
 
 import assert from "node:assert/strict";
+import { type Change, ChangeDisk, redundantFiles, type Span } from "../../../src/change-log/index.ts";
 import { allKeys, type MetaStoreClient } from "../../../src/client/index.ts";
-import { type Change, ChangeDisk, redundantFiles, type Span } from "../../../src/lib/change-log/index.ts";
 import { SystemClock } from "../../../src/lib/clock.ts";
 import { NodeFs } from "../../../src/lib/fs/fs.ts";
 import { crc32 } from "../../../src/lib/hash/crc32.ts";

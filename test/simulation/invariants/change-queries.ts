@@ -1,7 +1,7 @@
 /** Compares what a member's query for changes returns, from its store and its change log, with the committed history. */
 
+import type { Change, ChangeQuery, Gap } from "../../../src/change-log/index.ts";
 import { OPEN_END, toUtf8 } from "../../../src/lib/bytes.ts";
-import type { Change, ChangeQuery, Gap } from "../../../src/lib/change-log/index.ts";
 import { type ChangeLog, queryChanges } from "../../../src/server/change-log/index.ts";
 import type { Observers } from "../members/observers.ts";
 import type { Random } from "../random.ts";

@@ -1,5 +1,5 @@
+import type { ChangeRecord } from "../../../src/change-log/index.ts";
 import { fromUtf8, toUtf8 } from "../../../src/lib/bytes.ts";
-import type { ChangeRecord } from "../../../src/lib/change-log/index.ts";
 import type { VersionedRecord } from "../../../src/server/storage/index.ts";
 import type { EventSeen, KeyValueSeen, RevisionEvents } from "../../support/checkers/index.ts";
 import { leaseText } from "../workload/requests.ts";

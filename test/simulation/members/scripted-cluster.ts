@@ -3,8 +3,8 @@
  * events.
  */
 
+import type { ChangeLogSettings } from "../../../src/change-log/index.ts";
 import { fromUtf8 } from "../../../src/lib/bytes.ts";
-import type { ChangeLogSettings } from "../../../src/lib/change-log/index.ts";
 import type { Clock } from "../../../src/lib/clock.ts";
 import { RequestError } from "../../../src/lib/errors.ts";
 import type { Fs } from "../../../src/lib/fs/fs.ts";

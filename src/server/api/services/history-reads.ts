@@ -1,8 +1,8 @@
 /** Authorizes and runs the reads of past changes and states, for the History service and the REST API. */
 
+import type { ChangeQuery, Interval } from "../../../change-log/index.ts";
 import { createRangeRequest, type RangeRequest } from "../../../codec/index.ts";
 import { EMPTY } from "../../../lib/bytes.ts";
-import type { ChangeQuery, Interval } from "../../../lib/change-log/index.ts";
 import { grpcCode, RequestError, StatusError } from "../../../lib/errors.ts";
 import { limits } from "../../../lib/limits.ts";
 import {

@@ -1,7 +1,7 @@
 /** The rules for the data directory, the quota, the cache, automatic compaction and corruption checks. */
 
+import type { ChangeLogSettings } from "../../../change-log/index.ts";
 import { fromUtf8 } from "../../../lib/bytes.ts";
-import type { ChangeLogSettings } from "../../../lib/change-log/index.ts";
 import { UsageError } from "../../../lib/errors.ts";
 import { limits } from "../../../lib/limits.ts";
 import type { EngineKind } from "../../storage/index.ts";

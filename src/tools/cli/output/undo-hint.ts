@@ -2,7 +2,7 @@
 
 import type { Header } from "../../../client/index.ts";
 import { secretBytes } from "../../../lib/secure-random.ts";
-import { type ChangeSetSpan, changeSetId } from "../../../lib/undo/index.ts";
+import { type ChangeSetSpan, changeSetId } from "../../../undo/index.ts";
 import { withProgramName } from "../program-name.ts";
 import type { Output } from "./output.ts";
 

@@ -1,6 +1,15 @@
 /** A scripted cluster with the change log turned on, and a model against which its queries are checked. */
 
 import assert from "node:assert/strict";
+import type {
+  Change,
+  ChangeLogSettings,
+  ChangeQuery,
+  ChangeRecord,
+  Gap,
+  Interval,
+  Position,
+} from "../../../../src/change-log/index.ts";
 import { createRangeRequest, type RequestOp } from "../../../../src/codec/index.ts";
 import {
   type ByteString,
@@ -10,15 +19,6 @@ import {
   OPEN_END,
   prefixEnd,
 } from "../../../../src/lib/bytes.ts";
-import type {
-  Change,
-  ChangeLogSettings,
-  ChangeQuery,
-  ChangeRecord,
-  Gap,
-  Interval,
-  Position,
-} from "../../../../src/lib/change-log/index.ts";
 import type { Fs } from "../../../../src/lib/fs/fs.ts";
 import { type PastRangeQuery, queryChanges, readPastRange } from "../../../../src/server/change-log/index.ts";
 import { defaultConfig } from "../../../../src/server/config/index.ts";

@@ -1,7 +1,7 @@
 /** A key-value store that forgets nothing. It is the reference for the change log, and shares no code with it. */
 
+import type { Change, ChangeQuery, ChangeRecord, Interval } from "../../../../src/change-log/index.ts";
 import { type ByteString, EMPTY, OPEN_END } from "../../../../src/lib/bytes.ts";
-import type { Change, ChangeQuery, ChangeRecord, Interval } from "../../../../src/lib/change-log/index.ts";
 
 export type Write =
   | { readonly kind: "put"; readonly key: ByteString; readonly value: ByteString; readonly lease: bigint }

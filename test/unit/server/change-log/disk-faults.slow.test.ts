@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
+import { fileNameOf } from "../../../../src/change-log/index.ts";
 import { createDeferred } from "../../../../src/lib/async/deferred.ts";
 import { fromUtf8 } from "../../../../src/lib/bytes.ts";
-import { fileNameOf } from "../../../../src/lib/change-log/index.ts";
 import type { Fs } from "../../../../src/lib/fs/fs.ts";
 import { MissingChangesError } from "../../../../src/server/change-log/index.ts";
 import { type SimFs, SimFsError } from "../../../simulation/environment/disk.ts";

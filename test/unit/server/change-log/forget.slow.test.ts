@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { createDeferred } from "../../../../src/lib/async/deferred.ts";
 import { MissingChangesError } from "../../../../src/server/change-log/index.ts";
 import type { ScriptedMember } from "../../../simulation/members/scripted-cluster.ts";
-import { readChangeFile } from "../../lib/change-log/change-files.ts";
+import { readChangeFile } from "../../change-log/change-files.ts";
 import { ChangeLogFixture, DIRECTORY, SEED } from "./change-log-fixture.ts";
 
 const SECRET = "hunter2";

@@ -1,9 +1,9 @@
 /** Reads the pages of the query for changes, for the routes under `/v1/changes` and `/v1/history`. */
 
 import { z } from "zod";
+import type { ChangeQuery, Gap } from "../../../../../change-log/index.ts";
 import type { Omissions } from "../../../../../lib/api/rest-types.ts";
 import type { ByteString } from "../../../../../lib/bytes.ts";
-import type { ChangeQuery, Gap } from "../../../../../lib/change-log/index.ts";
 import { limits } from "../../../../../lib/limits.ts";
 import type { ChangeResult } from "../../../../change-log/index.ts";
 import { readChanges } from "../../../services/history-reads.ts";

@@ -1,24 +1,24 @@
 /** The routes under `/v1/changes`, which list change sets and the changes of single keys. Both cover only what the user may read. */
 
 import { z } from "zod";
+import type { ChangeRecord } from "../../../../../change-log/index.ts";
+import { type ByteString, EMPTY, toUtf8 } from "../../../../../lib/bytes.ts";
+import { RequestError } from "../../../../../lib/errors.ts";
+import { limits } from "../../../../../lib/limits.ts";
+import { hexId } from "../../../../../lib/text/format.ts";
 import type {
   ChangeList,
   JsonChangeSet,
   JsonVersion,
   KeyChangeList,
-} from "../../../../../lib/api/change-list.ts";
-import { type ByteString, EMPTY, toUtf8 } from "../../../../../lib/bytes.ts";
-import type { ChangeRecord } from "../../../../../lib/change-log/index.ts";
-import { RequestError } from "../../../../../lib/errors.ts";
-import { limits } from "../../../../../lib/limits.ts";
-import { hexId } from "../../../../../lib/text/format.ts";
+} from "../../../../../undo/change-list.ts";
 import {
   type ChangeSet,
   changeSetId,
   changeTypes,
   commonFolderOf,
   SAMPLE_KEYS_MAX,
-} from "../../../../../lib/undo/index.ts";
+} from "../../../../../undo/index.ts";
 import { readableRanges, withHistory } from "../../../services/history-reads.ts";
 import { prefixRange } from "../keys/read.ts";
 import { defineRoute, type RestRequest, type Route } from "../route.ts";

@@ -3,22 +3,18 @@
  * The sets that are open at that point are returned as partial, so the server keeps no state between pages.
  */
 
-import { isWithinPause, meetsConditions, type SetConditions } from "../../../../../lib/api/change-list.ts";
-import type {
-  ChangeQuery,
-  ChangeRecord,
-  Change as StoredChange,
-} from "../../../../../lib/change-log/index.ts";
+import type { ChangeQuery, ChangeRecord, Change as StoredChange } from "../../../../../change-log/index.ts";
 import { StatusError } from "../../../../../lib/errors.ts";
 import { limits } from "../../../../../lib/limits.ts";
 import { hexId } from "../../../../../lib/text/format.ts";
+import { isWithinPause, meetsConditions, type SetConditions } from "../../../../../undo/change-list.ts";
 import {
   type Change,
   type ChangeSet,
   ChangeSetGrouper,
   hasLease,
   originOf,
-} from "../../../../../lib/undo/index.ts";
+} from "../../../../../undo/index.ts";
 import { FIRST_REVISION } from "../../../../mvcc/index.ts";
 import { revisionAt } from "../../../services/history-reads.ts";
 import type { RestRequest } from "../route.ts";

@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
-import type { ChangeList, KeyChangeList } from "../../../../../../src/lib/api/change-list.ts";
 import type { Problem } from "../../../../../../src/lib/api/rest-types.ts";
 import { EMPTY, fromUtf8, prefixEnd } from "../../../../../../src/lib/bytes.ts";
 import { limits } from "../../../../../../src/lib/limits.ts";
-import { SAMPLE_KEYS_MAX } from "../../../../../../src/lib/undo/index.ts";
 import { Operations } from "../../../../../../src/server/api/index.ts";
 import { MemoryEngine } from "../../../../../../src/server/storage/index.ts";
+import type { ChangeList, KeyChangeList } from "../../../../../../src/undo/change-list.ts";
+import { SAMPLE_KEYS_MAX } from "../../../../../../src/undo/index.ts";
 import { SimFs } from "../../../../../simulation/environment/disk.ts";
 import { LoadingEngine } from "../../../mvcc/loading-engine.ts";
 import { FakeContext, tableOptions } from "../../fake-call.ts";

@@ -4,10 +4,10 @@
  */
 
 import { join } from "node:path";
-import { createDeferred } from "../async/deferred.ts";
-import { errorCode } from "../errors.ts";
-import { createDirectoryDurably, writeFully } from "../fs/file-operations.ts";
-import type { Logger } from "../logger.ts";
+import { createDeferred } from "../lib/async/deferred.ts";
+import { errorCode } from "../lib/errors.ts";
+import { createDirectoryDurably, writeFully } from "../lib/fs/file-operations.ts";
+import type { Logger } from "../lib/logger.ts";
 import type { ChangeDisk } from "./disk.ts";
 import { type ChangeFile, DamagedFileError, FILE_SUFFIX, fileNameOf } from "./file-format.ts";
 import { ChangeFileReader } from "./file-reader.ts";

@@ -9,8 +9,8 @@
  */
 
 import { brotliCompressSync, brotliDecompressSync, constants } from "node:zlib";
-import type { ByteString } from "../bytes.ts";
-import { crc32 } from "../hash/crc32.ts";
+import type { ByteString } from "../lib/bytes.ts";
+import { crc32 } from "../lib/hash/crc32.ts";
 import type { Span } from "./types.ts";
 
 /** The last bytes of a file. The digit is the version of the format. */

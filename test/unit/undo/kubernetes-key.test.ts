@@ -1,9 +1,5 @@
 import assert from "node:assert/strict";
-import {
-  isOutsideNamespace,
-  isRestoredWithNamespace,
-  parseKubernetesKey,
-} from "../../../../src/lib/undo/index.ts";
+import { isOutsideNamespace, isRestoredWithNamespace, parseKubernetesKey } from "../../../src/undo/index.ts";
 
 describe("parseKubernetesKey", () => {
   const rows: [key: string, resourceNamespaceName: string | undefined][] = [

@@ -5,8 +5,8 @@
  * therefore accepts changes in any order, and keeps the first ones. Its memory is bounded however many changes it sees.
  */
 
-import { authorKinds, notePattern, splitAuthor } from "../api/stamp.ts";
-import { type ByteString, EMPTY, toUtf8 } from "../bytes.ts";
+import { authorKinds, notePattern, splitAuthor } from "../lib/api/stamp.ts";
+import { type ByteString, EMPTY, toUtf8 } from "../lib/bytes.ts";
 import type { BlockEntry } from "./file-format.ts";
 import { type ChangeFileReader, mayHaveKeysIn } from "./file-reader.ts";
 import { contains } from "./intervals.ts";

@@ -1,6 +1,5 @@
 import assert from "node:assert/strict";
-import { type ByteString, EMPTY, fromUtf8 } from "../../../../src/lib/bytes.ts";
-import { DamagedFileError } from "../../../../src/lib/change-log/file-format.ts";
+import { DamagedFileError } from "../../../src/change-log/file-format.ts";
 import {
   type Change,
   ChangeDirectory,
@@ -11,10 +10,11 @@ import {
   gapsIn,
   mergeFiles,
   sizeLimitOf,
-} from "../../../../src/lib/change-log/index.ts";
-import { silentLogger } from "../../../../src/lib/logger.ts";
-import { SimClock } from "../../../simulation/environment/clock.ts";
-import { SimFs } from "../../../simulation/environment/disk.ts";
+} from "../../../src/change-log/index.ts";
+import { type ByteString, EMPTY, fromUtf8 } from "../../../src/lib/bytes.ts";
+import { silentLogger } from "../../../src/lib/logger.ts";
+import { SimClock } from "../../simulation/environment/clock.ts";
+import { SimFs } from "../../simulation/environment/disk.ts";
 import { addChangeFile, readChangeFile } from "./change-files.ts";
 
 const GIB = 1024 ** 3;

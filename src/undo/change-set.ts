@@ -4,8 +4,8 @@
  * `change-set-grouper.ts` finds them.
  */
 
-import type { JsonStamp } from "../api/stamp.ts";
-import { countText } from "../text/format.ts";
+import type { JsonStamp } from "../lib/api/stamp.ts";
+import { countText } from "../lib/text/format.ts";
 import { type Change, type ChangeType, changeTypes, hasLease } from "./change.ts";
 import { parseKubernetesKey, routineNameOf } from "./kubernetes-key.ts";
 

@@ -5,8 +5,8 @@
  * operation does not complete in time, it and all others fail until it does complete.
  */
 
-import { afterIdleTimeout, type Clock } from "../clock.ts";
-import type { Fs } from "../fs/fs.ts";
+import { afterIdleTimeout, type Clock } from "../lib/clock.ts";
+import type { Fs } from "../lib/fs/fs.ts";
 
 export const OPERATION_TIMEOUT_MS = 10_000;
 

@@ -9,7 +9,7 @@
  * The codec is written by hand so that a reader creates no objects for the keys that it skips.
  */
 
-import { type ByteString, EMPTY, sliceOf, writeInto } from "../bytes.ts";
+import { type ByteString, EMPTY, sliceOf, writeInto } from "../lib/bytes.ts";
 import type { Change, ChangeRecord, ChangeStamp } from "./types.ts";
 
 const flag = {

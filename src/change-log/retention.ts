@@ -1,8 +1,8 @@
 /** Decides which files a change log keeps. */
 
-import type { ByteString } from "../bytes.ts";
-import { UsageError } from "../errors.ts";
-import { parseDuration } from "../settings.ts";
+import type { ByteString } from "../lib/bytes.ts";
+import { UsageError } from "../lib/errors.ts";
+import { parseDuration } from "../lib/settings.ts";
 import type { ChangeFile } from "./file-format.ts";
 import { endTimeMsOf } from "./merge.ts";
 

@@ -1,6 +1,6 @@
 /** Writes and reads whole change files. */
 
-import { ChangeFileReader } from "../../../../src/lib/change-log/file-reader.ts";
+import { ChangeFileReader } from "../../../src/change-log/file-reader.ts";
 import {
   type Change,
   type ChangeDirectory,
@@ -8,9 +8,9 @@ import {
   type ChangeFile,
   ChangeFileWriter,
   type Span,
-} from "../../../../src/lib/change-log/index.ts";
-import type { Fs } from "../../../../src/lib/fs/fs.ts";
-import { SimClock } from "../../../simulation/environment/clock.ts";
+} from "../../../src/change-log/index.ts";
+import type { Fs } from "../../../src/lib/fs/fs.ts";
+import { SimClock } from "../../simulation/environment/clock.ts";
 
 /** Adds a file with the changes in the given order. Each revision is committed at as many seconds as its number. */
 export function addChangeFile(

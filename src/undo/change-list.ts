@@ -3,9 +3,9 @@
  * rules to one page, and the web console applies them again after it has joined the change sets of several pages.
  */
 
-import { type ChangeSet, type ChangeType, PAUSE_MS_MAX } from "../undo/index.ts";
-import type { JsonKey, JsonValue, Omissions } from "./rest-types.ts";
-import type { JsonStamp } from "./stamp.ts";
+import type { JsonKey, JsonValue, Omissions } from "../lib/api/rest-types.ts";
+import type { JsonStamp } from "../lib/api/stamp.ts";
+import { type ChangeSet, type ChangeType, PAUSE_MS_MAX } from "./index.ts";
 
 export interface JsonChangeSet extends Omit<ChangeSet, "commonPrefix" | "sample"> {
   readonly id: string;

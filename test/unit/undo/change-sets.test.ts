@@ -11,7 +11,7 @@ import {
   NO_LEASE,
   parseChangeSetId,
   RepetitionFilter,
-} from "../../../../src/lib/undo/index.ts";
+} from "../../../src/undo/index.ts";
 
 /**
  * Returns changes, newest first. Each revision is `SECOND AUTHOR[:NOTE] KEY...`, and they are numbered from 1. A key is created

@@ -1,6 +1,6 @@
 /** The data that the change log stores and returns. DESIGN.md explains the terms. */
 
-import type { ByteString } from "../bytes.ts";
+import type { ByteString } from "../lib/bytes.ts";
 
 /** Who made a change, when and why. A member sets the fields of `StoredStamp` in proto/metastore.proto. */
 export interface ChangeStamp {

@@ -1,7 +1,7 @@
 /** Reads a change file, and verifies the checksum of every part that it reads. */
 
-import type { FsFile } from "../fs/fs.ts";
-import { crc32 } from "../hash/crc32.ts";
+import type { FsFile } from "../lib/fs/fs.ts";
+import { crc32 } from "../lib/hash/crc32.ts";
 import { type BlockSelection, decodeBlock } from "./block.ts";
 import type { ChangeDisk } from "./disk.ts";
 import {

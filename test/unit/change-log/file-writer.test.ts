@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
-import type { ByteString } from "../../../../src/lib/bytes.ts";
-import { ChangeFileReader } from "../../../../src/lib/change-log/file-reader.ts";
-import { ChangeDisk, ChangeFileWriter } from "../../../../src/lib/change-log/index.ts";
-import type { Fs } from "../../../../src/lib/fs/fs.ts";
-import { SimClock } from "../../../simulation/environment/clock.ts";
+import { ChangeFileReader } from "../../../src/change-log/file-reader.ts";
+import { ChangeDisk, ChangeFileWriter } from "../../../src/change-log/index.ts";
+import type { ByteString } from "../../../src/lib/bytes.ts";
+import type { Fs } from "../../../src/lib/fs/fs.ts";
+import { SimClock } from "../../simulation/environment/clock.ts";
 
 /** Writes each value as a block of its own, and returns a reader of the file. */
 async function fileOf(values: readonly string[]): Promise<ChangeFileReader> {

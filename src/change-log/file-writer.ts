@@ -1,7 +1,7 @@
 /** Writes a change file in one pass, with memory for only a few blocks. */
 
-import type { ByteString } from "../bytes.ts";
-import { crc32 } from "../hash/crc32.ts";
+import type { ByteString } from "../lib/bytes.ts";
+import { crc32 } from "../lib/hash/crc32.ts";
 import { BlockEncoder } from "./block.ts";
 import type { TemporaryFile } from "./directory.ts";
 import {

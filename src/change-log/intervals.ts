@@ -1,6 +1,6 @@
 /** Compares keys and key ranges that are in etcd's notation. */
 
-import { type ByteString, EMPTY, keyAfter, OPEN_END, prefixEnd } from "../bytes.ts";
+import { type ByteString, EMPTY, keyAfter, OPEN_END, prefixEnd } from "../lib/bytes.ts";
 import type { Interval } from "./types.ts";
 
 export function contains({ key: start, rangeEnd }: Interval, key: ByteString): boolean {

@@ -1,6 +1,6 @@
 /** The changes and versions that undo works with. They are plain JSON, and keys and values have one byte per character. */
 
-import type { JsonStamp } from "../api/stamp.ts";
+import type { JsonStamp } from "../lib/api/stamp.ts";
 
 /** The `lease` of a version that has none. */
 export const NO_LEASE = "0";

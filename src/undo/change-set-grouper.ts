@@ -8,7 +8,7 @@
  * separate the actions of different people there, so such revisions would otherwise form one endless set.
  */
 
-import type { JsonStamp } from "../api/stamp.ts";
+import type { JsonStamp } from "../lib/api/stamp.ts";
 import { type Change, type ChangeType, typeOf } from "./change.ts";
 import {
   type ChangeSet,

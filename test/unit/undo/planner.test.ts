@@ -7,7 +7,7 @@ import {
   type UndoStep,
   type Version,
   writeRankOf,
-} from "../../../../src/lib/undo/index.ts";
+} from "../../../src/undo/index.ts";
 
 /** The leases `a1` and `b2` are alive, and `dead` has ended. */
 const aliveLeases = ["a1", "b2"];

@@ -3,8 +3,8 @@
  * a query would present an incomplete result as the whole history.
  */
 
-import { errorCode } from "../errors.ts";
-import { readWhole, writeAtomically } from "../fs/file-operations.ts";
+import { errorCode } from "../lib/errors.ts";
+import { readWhole, writeAtomically } from "../lib/fs/file-operations.ts";
 import type { ChangeDirectory } from "./directory.ts";
 import type { ChangeDisk } from "./disk.ts";
 import type { ChangeFile } from "./file-format.ts";
