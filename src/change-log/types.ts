@@ -2,6 +2,8 @@
 
 import type { ByteString } from "../lib/bytes.ts";
 
+export type { Gap, Interval, Span } from "../lib/api/change-query.ts";
+
 /** Who made a change, when and why. A member sets the fields of `StoredStamp` in proto/metastore.proto. */
 export interface ChangeStamp {
   readonly authorKind: number;
@@ -9,6 +11,8 @@ export interface ChangeStamp {
   /** Milliseconds since the Unix epoch, or 0 if the time is unknown. */
   readonly timeMs: number;
   readonly note: ByteString;
+  /** The value of the header `metastore-operation`. It is absent or empty for a write without an operation. */
+  readonly operation?: ByteString | undefined;
   /** True if the change may be much older than `timeMs`. Only a recorder sets this. */
   readonly isTimeUpperBound?: boolean;
 }
@@ -25,6 +29,8 @@ export interface ChangeRecord {
   readonly lease: bigint;
   readonly tombstone: boolean;
   readonly stamp?: ChangeStamp | undefined;
+  /** How this put continues the writes before it, from `streakAfter` in src/undo/streak.ts. Absent means 0. */
+  readonly streak?: number | undefined;
 }
 
 /** A record with the version that it replaced. */
@@ -34,27 +40,5 @@ export interface Change {
   readonly previous: ChangeRecord | undefined;
 }
 
-/** The revisions from `from` to `to`, inclusive. */
-export interface Span {
-  readonly from: number;
-  readonly to: number;
-}
-
-/** Revisions whose changes cannot be read. A time of 0 is unknown. */
-export interface Gap extends Span {
-  /** The commit time of the last revision before the gap, which every missing change follows. */
-  readonly fromTimeMs: number;
-  /** The commit time of a revision at the end of the gap or soon after it, which no missing change follows. */
-  readonly toTimeMs: number;
-  /** True if nothing older can be read either. */
-  readonly isStart: boolean;
-}
-
 /** States that `revision` and the following revisions, up to the next row, were committed at `timeMs`. */
 export type TimeRow = readonly [revision: number, timeMs: number];
-
-/** A key range in etcd's notation. An empty `rangeEnd` means only `key`, and a zero byte means no upper bound. */
-export interface Interval {
-  readonly key: ByteString;
-  readonly rangeEnd: ByteString;
-}

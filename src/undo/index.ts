@@ -39,6 +39,7 @@ export {
   namespaceOfKey,
   parseKubernetesKey,
 } from "./kubernetes-key.ts";
+export { endedOperationId, isOperationOf, newOperationId, startRevisionOf } from "./operation-id.ts";
 export {
   isWrite,
   type KeyAction,
@@ -51,3 +52,11 @@ export {
 } from "./planner.ts";
 export { RepetitionFilter } from "./repetitions.ts";
 export { type KeyEvent, lastRuns, type Run } from "./runs.ts";
+export {
+  isRoutine,
+  overwriteCountOf,
+  ROUTINE_OVERWRITES,
+  RUN_PAUSE_MS_MAX,
+  type StreakSource,
+  streakAfter,
+} from "./streak.ts";

@@ -82,3 +82,11 @@ export function isRestorableObject(key: string): boolean {
 function isNeverRestored(key: string): boolean {
   return parseKubernetesKey(key)?.resource === "pods" || routineNameOf(key) !== undefined;
 }
+
+/** The start of a value in protobuf, encrypted, or in JSON. */
+const VALUE_START = /^(?:k8s|\{"(?:apiVersion|kind)")/;
+
+/** Returns whether a key holds an object that a person may have changed, under any prefix. Leases are only renewed. */
+export function isKubernetesObject(key: string, value: string): boolean {
+  return key.startsWith("/") && VALUE_START.test(value) && !/\/(?:master)?leases\//.test(key);
+}

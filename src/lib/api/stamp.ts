@@ -15,6 +15,24 @@ export const authorHeader = "metastore-author";
 /** Maximum size of an unverified name in UTF-8, in bytes. */
 export const unverifiedNameBytesMax = 64;
 
+/**
+ * The gRPC metadata key and HTTP header that makes a write a part of an operation. It has the operation's ID. An undo adds a colon
+ * and what it takes back. The server stores the value, and interprets only the ID.
+ */
+export const operationHeader = "metastore-operation";
+
+/** Maximum size of the value of {@link operationHeader}, in bytes. */
+export const operationBytesMax = 200;
+
+/** The revision after which the operation began, and ten characters that make the ID unique. */
+const OPERATION = /^([1-9]\d{0,15}-[\da-z]{10})(?::([\da-z+.,;]+))?$/;
+
+/** Returns the parts of a value of {@link operationHeader}, or no fields if the value is empty or invalid. */
+export function splitOperation(value = ""): Pick<JsonStamp, "operation" | "undoes"> {
+  const [, operation, undoes] = (value.length <= operationBytesMax && OPERATION.exec(value)) || [];
+  return { ...(operation && { operation }), ...(undoes && { undoes }) };
+}
+
 /** The kinds of author. A kind is stored and sent as its position in this list, starting at 1. */
 export const authorKinds = ["user", "certificate", "address", "server"] as const;
 type AuthorKind = (typeof authorKinds)[number];
@@ -30,6 +48,10 @@ export interface JsonStamp {
   /** Present if the change may be much older than `time`, because a recorder has received it late. */
   readonly isTimeUpperBound?: true;
   readonly note?: string;
+  /** The ID of the operation that the write is a part of. */
+  readonly operation?: string;
+  /** Present if the write is an undo. It says which changes were taken back, in the format of src/undo/undone.ts. */
+  readonly undoes?: string;
 }
 
 /** Returns the stored author of the kind "address". It is `ADDRESS NAME`, or only the address if the name is empty. */
@@ -57,6 +79,7 @@ interface DecodedStamp {
   readonly unverifiedName?: string;
   readonly time: Date | undefined;
   readonly note: string;
+  readonly operation?: string | undefined;
 }
 
 /** Returns the JSON fields of a stamp, or no fields if `stamp` is undefined. */
@@ -70,6 +93,7 @@ export function toJsonStamp(stamp: DecodedStamp | undefined): JsonStamp {
     ...(unverifiedName !== undefined && { unverifiedName }),
     ...(time && { time: time.toISOString() }),
     ...(note !== "" && { note }),
+    ...splitOperation(stamp.operation),
   };
 }
 
@@ -90,8 +114,8 @@ function textProblemOf(subject: string, text: string, sizeBytesMax: number): str
   return `the ${subject} has ${sizeBytes} bytes in UTF-8, but the limit is ${sizeBytesMax}; shorten it`;
 }
 
-/** Returns a pattern that finds `text` in a note as whole words, so that OPS-11 does not select OPS-112. */
+/** Returns a pattern that finds `text` in a note as whole words, so that v2.4 selects neither v2.41 nor v2.4.1 nor v2.4-rc1. */
 export function notePattern(text: string): RegExp {
   const literal = text.replace(/[\\^$.*+?()[\]{}|/]/g, "\\$&");
-  return new RegExp(`(?<![\\p{L}\\p{N}])${literal}(?![\\p{L}\\p{N}])`, "u");
+  return new RegExp(`(?<![\\p{L}\\p{N}][._+-]?)${literal}(?![._+-]?[\\p{L}\\p{N}])`, "u");
 }

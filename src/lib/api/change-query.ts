@@ -1,0 +1,93 @@
+/** The query for past changes and its pages. Members, the recorder's reader, the client and the undo engine all use these types. */
+
+import type { ByteString } from "../text/byte-string.ts";
+import { type JsonStamp, notePattern } from "./stamp.ts";
+
+/** The revisions from `from` to `to`, inclusive. */
+export interface Span {
+  readonly from: number;
+  readonly to: number;
+}
+
+/** Revisions whose changes cannot be read. A time of 0 is unknown. */
+export interface Gap extends Span {
+  /** The commit time of the last revision before the gap, which every missing change follows. */
+  readonly fromTimeMs: number;
+  /** The commit time of a revision at the end of the gap or soon after it, which no missing change follows. */
+  readonly toTimeMs: number;
+  /** True if nothing older can be read either. */
+  readonly isStart: boolean;
+}
+
+/** A key range in etcd's notation. An empty `rangeEnd` means only `key`, and a zero byte means no upper bound. */
+export interface Interval {
+  readonly key: ByteString;
+  readonly rangeEnd: ByteString;
+}
+
+/** The conditions on who made a change, and why. */
+export interface OriginFilter {
+  /** The accepted authors, of which "server" is the cluster itself. A change without a stamp passes. */
+  readonly authors?: readonly string[] | undefined;
+  /** Whole words that the note must contain. */
+  readonly note?: string | undefined;
+  /** The ID of the operation, or {@link NO_OPERATION}. */
+  readonly operation?: string | undefined;
+}
+
+/** Selects the writes that belong to no operation. */
+export const NO_OPERATION = "none";
+
+/** Selects changes. A change must pass every filter that is set. etcd applies only the revisions, the ranges and `only`. */
+export interface ChangeQuery extends Span, OriginFilter {
+  /** They must not overlap. */
+  readonly ranges: readonly Interval[];
+  readonly isOldestFirst?: boolean | undefined;
+  /** The earliest and the latest commit time, inclusive. A change without a time passes, and so does any change if these are 0. */
+  readonly sinceMs?: number | undefined;
+  readonly untilMs?: number | undefined;
+  readonly only?: "put" | "delete" | undefined;
+  /** If true, the values are left empty. */
+  readonly keysOnly?: boolean | undefined;
+  readonly hasPrevious?: boolean | undefined;
+  /** Also reads etcd's compaction revision, whose previous versions are gone. Otherwise that revision is part of the gap. */
+  readonly isPreviousOptional?: boolean | undefined;
+  /**
+   * Permits leaving out the routine writes of busy keys. The result still has the first routine write of each run, and the newest
+   * one within the query's revisions.
+   */
+  readonly skipsRoutine?: boolean | undefined;
+  /** The number of changes that the caller probably needs. By default, it needs all. */
+  readonly expectedCount?: number | undefined;
+}
+
+/** Consecutive changes of a query. The changes of one revision are in the order in which they were made. */
+export interface ChangePage<Change> {
+  readonly changes: readonly Change[];
+  /** True if the next page may continue the last revision of this one. */
+  readonly endsWithinRevision: boolean;
+  /** Revisions that follow the changes of this page, and that cannot be read. */
+  readonly gap: Gap | undefined;
+  /** The prefixes whose changes the change log may have left out of this page. */
+  readonly excluded: readonly ByteString[];
+  /** For a query by operation, true if that operation has also changed keys outside the query's ranges. */
+  readonly hasOtherKeys?: boolean | undefined;
+}
+
+/**
+ * Returns the test that a stamp must pass.
+ * @param matchesUnverifiedNames - Whether `authors` also selects a change by the name that its client gave itself.
+ */
+export function originTestOf(
+  { authors = [], note, operation }: OriginFilter,
+  matchesUnverifiedNames = true,
+): (stamp: JsonStamp) => boolean {
+  const pattern = note ? notePattern(note) : undefined;
+  return (stamp) => {
+    if (operation && operation !== (stamp.operation ?? NO_OPERATION)) return false;
+    if (pattern?.test(stamp.note ?? "") === false) return false;
+    if (authors.length === 0 || stamp.authorKind === undefined) return true;
+    const { author = "server", unverifiedName } = stamp;
+    return authors.some((name) => name === author || (matchesUnverifiedNames && name === unverifiedName));
+  };
+}
