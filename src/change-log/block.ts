@@ -20,8 +20,9 @@ const flag = {
   hasKey: 4,
   isTombstone: 8,
   hasLease: 16,
+  /** The entry has a streak and a time. */
   hasStamp: 32,
-  /** Otherwise the author and the note are those of the preceding stamp. */
+  /** Otherwise the author, the note and the operation are those of the preceding stamp. */
   hasAuthor: 64,
   isTimeUpperBound: 128,
 } as const;
@@ -82,22 +83,24 @@ export class BlockEncoder {
       flags |= flag.hasLease;
       this.#length = this.#bytes.writeBigInt64LE(lease, this.#length);
     }
-    if (stamp !== undefined) flags |= this.#writeStamp(stamp);
+    if (stamp !== undefined) flags |= this.#writeStamp(stamp, record.streak);
     if (stamp?.isTimeUpperBound) flags |= flag.isTimeUpperBound;
     this.#bytes[flagsAt] = flags;
     this.#last = record;
   }
 
   /** Returns the flags that describe what was written. */
-  #writeStamp(stamp: ChangeStamp): number {
-    const { authorKind, author, note } = stamp;
+  #writeStamp(stamp: ChangeStamp, streak = 0): number {
+    const { authorKind, author, note, operation } = stamp;
     const last = this.#lastStamp;
     this.#lastStamp = stamp;
+    this.#writeNumber(streak);
     this.#writeNumber(stamp.timeMs);
-    if (last?.authorKind === authorKind && last.author === author && last.note === note) return flag.hasStamp;
+    if (isSameOrigin(stamp, last)) return flag.hasStamp;
     this.#writeNumber(authorKind);
     this.#writeText(author);
     this.#writeText(note);
+    this.#writeText(operation ?? EMPTY);
     return flag.hasStamp | flag.hasAuthor;
   }
 
@@ -126,6 +129,19 @@ export class BlockEncoder {
   }
 }
 
+/** Returns whether two stamps differ only in their times. */
+export function isSameOrigin(
+  { authorKind, author, note, operation }: ChangeStamp,
+  other: ChangeStamp | undefined,
+): boolean {
+  return (
+    other?.authorKind === authorKind &&
+    other.author === author &&
+    other.note === note &&
+    other.operation === operation
+  );
+}
+
 /** Says which parts of a block a reader needs. */
 export interface BlockSelection {
   hasKey(key: ByteString): boolean;
@@ -139,7 +155,7 @@ export function decodeBlock(bytes: Buffer, selection: BlockSelection): Change[] 
   const changes: Change[] = [];
   let key = EMPTY;
   let isSelected = false;
-  let origin = { authorKind: 0, author: EMPTY, note: EMPTY };
+  let origin = { authorKind: 0, author: EMPTY, note: EMPTY, operation: EMPTY };
   let last: ChangeRecord | undefined;
   while (!reader.isAtEnd) {
     const flags = reader.byte();
@@ -154,13 +170,19 @@ export function decodeBlock(bytes: Buffer, selection: BlockSelection): Change[] 
     const version = tombstone ? 0 : reader.number();
     const value = tombstone ? EMPTY : reader.text(isSelected && !selection.keysOnly);
     const lease = flags & flag.hasLease ? reader.int64() : 0n;
+    const streak = flags & flag.hasStamp ? reader.number() : undefined;
     const timeMs = flags & flag.hasStamp ? reader.number() : undefined;
     if (flags & flag.hasAuthor)
-      origin = { authorKind: reader.number(), author: reader.text(), note: reader.text() };
+      origin = {
+        authorKind: reader.number(),
+        author: reader.text(),
+        note: reader.text(),
+        operation: reader.text(),
+      };
     if (!isSelected) continue;
 
     const stamp = toStamp(origin, timeMs, flags);
-    const record = { key, modRevision, sub, createRevision, version, value, lease, tombstone, stamp };
+    const record = { key, modRevision, sub, createRevision, version, value, lease, tombstone, stamp, streak };
     if (flags & flag.isChange)
       changes.push({ record, previous: flags & flag.hasPrevious ? last : undefined });
     last = record;
@@ -174,8 +196,10 @@ function toStamp(
   flags: number,
 ): ChangeStamp | undefined {
   if (timeMs === undefined) return undefined;
-  const { authorKind, author, note } = origin;
-  const stamp = { authorKind, author, timeMs, note };
+  const { authorKind, author, note, operation } = origin;
+  const stamp = operation
+    ? { authorKind, author, timeMs, note, operation }
+    : { authorKind, author, timeMs, note };
   return flags & flag.isTimeUpperBound ? { ...stamp, isTimeUpperBound: true } : stamp;
 }
 

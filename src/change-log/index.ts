@@ -9,7 +9,7 @@ export { ChangeFileWriter } from "./file-writer.ts";
 export { HistoryStart } from "./history-start.ts";
 export { contains, isSingleKey, isUnderPrefix, overlapsPrefix } from "./intervals.ts";
 export { chooseMerge, MERGED_PERIOD_SHARE, mergeFiles } from "./merge.ts";
-export { ChangePage, type ChangeQuery, mayBeInPeriod, type Position } from "./page.ts";
+export { mayBeInPeriod, PageCollector, type PageQuery, type Position } from "./page-collector.ts";
 export {
   type ChangeLogSettings,
   DEFAULT_BYTES_MAX,

@@ -11,8 +11,8 @@ export interface ChangeStamp {
   /** Milliseconds since the Unix epoch, or 0 if the time is unknown. */
   readonly timeMs: number;
   readonly note: ByteString;
-  /** The value of the header `metastore-operation`. It is absent or empty for a write without an operation. */
-  readonly operation?: ByteString | undefined;
+  /** The value of the header `metastore-operation`. It is absent for a write without an operation. */
+  readonly operation?: ByteString;
   /** True if the change may be much older than `timeMs`. Only a recorder sets this. */
   readonly isTimeUpperBound?: boolean;
 }

@@ -1,5 +1,7 @@
 /** The main API of the client, such as `get`, `put`, `watch` and `lock`, applied to the keys under one prefix. */
 
+import type { Change } from "../change-log/index.ts";
+import type { ChangePage, ChangeQuery } from "../lib/api/change-query.ts";
 import { toUtf8 } from "../lib/bytes.ts";
 import type { LockOptions } from "./concurrency/acquire.ts";
 import { type AtomicOptions, runAtomic } from "./concurrency/atomic.ts";
@@ -11,7 +13,6 @@ import type { Transaction } from "./concurrency/transaction.ts";
 import { type FollowOptions, followKeys, type KeyChange, type Synced } from "./follow/follow.ts";
 import { Mirror, type MirrorOptions } from "./follow/mirror.ts";
 import { readChangePages, readReadableRanges } from "./history/change-pages.ts";
-import type { ChangePage, ChangeQuery } from "./history/change-query.ts";
 import { type ChangesOptions, changesOf } from "./history/changes.ts";
 import { type Difference, type DiffOptions, diffKeys } from "./history/diff.ts";
 import {
@@ -357,8 +358,8 @@ export class Namespace {
   }
 
   /** @internal Runs the query behind the commands that list and undo changes. */
-  changePages(query: ChangeQuery): AsyncIterable<ChangePage> {
-    return readChangePages(this.#scope, "changes", query, {});
+  changePages(query: ChangeQuery, options: CallOptions = {}): AsyncIterable<ChangePage<Change>> {
+    return readChangePages(this.#scope, "changes", query, options);
   }
 
   /** @internal Returns the ranges that the user may read, in ascending order. A single key is the range up to its successor. */

@@ -162,6 +162,8 @@ export interface ConnectOptions {
    * @experimental
    */
   readonly note?: string | undefined;
+  /** @internal The header `metastore-operation` of every write that has no `operation` of its own. */
+  readonly operation?: string | undefined;
   /**
    * A name for this client in the history of a cluster without authentication, such as `"billing@host-3"`, in at most 64 bytes
    * of UTF-8. The server stores it beside the client's address, as the {@link Stamp.unverifiedName | unverifiedName} of each
@@ -220,9 +222,15 @@ export interface WriteCallOptions extends CallOptions {
    * @experimental
    */
   readonly note?: string | undefined;
+  /** @internal The value of the header `metastore-operation`. An empty string means none. The default is that of the client. */
+  readonly operation?: string | undefined;
 }
 
-export const writeCallOptionKinds: OptionKinds<WriteCallOptions> = { ...callOptionKinds, note: kinds.note };
+export const writeCallOptionKinds: OptionKinds<WriteCallOptions> = {
+  ...callOptionKinds,
+  note: kinds.note,
+  operation: kinds.operation,
+};
 
 const connectOptionKinds: OptionKinds<ConnectOptions> = {
   endpoints: kinds.texts,
@@ -237,6 +245,7 @@ const connectOptionKinds: OptionKinds<ConnectOptions> = {
   receiveWindowBytes: kinds.count,
   combineGets: kinds.flag,
   note: kinds.note,
+  operation: kinds.operation,
   author: kinds.author,
   onEvent: kinds.callback,
   lookUpHost: kinds.callback,
@@ -261,6 +270,7 @@ export interface ResolvedOptions {
   readonly receiveWindowBytes?: number | undefined;
   readonly combineGets?: boolean | undefined;
   readonly note?: string | undefined;
+  readonly operation?: string | undefined;
   readonly author?: string | undefined;
   readonly onEvent: ((event: ConnectionEvent) => void) | undefined;
   /** @internal */
@@ -294,6 +304,7 @@ export function resolveOptions(options: ConnectOptions, clock: ClientClock): Res
     receiveWindowBytes: options.receiveWindowBytes,
     combineGets: options.combineGets,
     note: options.note,
+    operation: options.operation,
     author: options.author,
     onEvent: options.onEvent,
     lookUpHost: options.lookUpHost,

@@ -4,7 +4,7 @@
  */
 
 import { types } from "node:util";
-import { noteProblemOf, unverifiedNameProblemOf } from "../lib/api/stamp.ts";
+import { noteProblemOf, operationProblemOf, unverifiedNameProblemOf } from "../lib/api/stamp.ts";
 
 /**
  * A run-time type check for an argument or option: a predicate, and a description of the expected type for
@@ -21,6 +21,11 @@ export const kinds = {
   flag: { description: "true or false", matches: (value) => typeof value === "boolean" },
   text: { description: "a string", matches: (value) => typeof value === "string" },
   note: { description: "a string", matches: (value) => typeof value === "string", problemOf: noteProblemOf },
+  operation: {
+    description: "a string",
+    matches: (value) => typeof value === "string",
+    problemOf: operationProblemOf,
+  },
   author: {
     description: "a string",
     matches: (value) => typeof value === "string",

@@ -899,8 +899,8 @@ export const encodeCheckpoint = /* @__PURE__ */ encoder(writeCheckpoint);
 export const decodeCheckpoint = /* @__PURE__ */ decoder(readCheckpoint);
 
 /**
- * The limits of one prefix. A limit of 0 does not apply. A version of a key counts as the size of its key, value and
- * note, plus 256 bytes.
+ * The limits of one prefix. A limit of 0 does not apply. A version of a key counts as the size of its key, value,
+ * note and operation, plus 256 bytes.
  */
 export interface QuotaRule {
   readonly prefix: ByteString;
@@ -1181,9 +1181,18 @@ export interface ChangesRequest {
   readonly limit: number;
   /** The field next of the preceding page. Not set for the first page. */
   readonly start: ChangePosition | undefined;
+  /** The ID of an operation, or "none" for the writes that belong to no operation. */
+  readonly operation?: string;
+  /**
+   * Permits leaving out the routine writes of busy keys, which src/undo/streak.ts defines. The result still has the first
+   * routine write of each run, and the newest one within the requested revisions.
+   */
+  readonly skipsRoutine?: boolean;
 }
 
 export function writeChangesRequest(writer: Writer, message: ChangesRequest): void {
+  writer.bool(120, message.skipsRoutine ?? false);
+  writer.text(114, message.operation ?? "");
   writer.message(106, message.start, writeChangePosition);
   writer.int64(96, message.limit);
   writer.bool(88, message.oldestFirst);
@@ -1213,6 +1222,8 @@ export function readChangesRequest(reader: Reader): ChangesRequest {
   let oldestFirst = false;
   let limit = 0;
   let start: ChangePosition | undefined;
+  let operation = "";
+  let skipsRoutine = false;
   while (reader.hasMore) {
     const tag = reader.tag();
     if (tag === 10) ranges.push(reader.message(readKeyInterval));
@@ -1228,23 +1239,77 @@ export function readChangesRequest(reader: Reader): ChangesRequest {
     else if (tag === 88) oldestFirst = reader.bool();
     else if (tag === 96) limit = reader.clampedInt64();
     else if (tag === 106) start = reader.message(readChangePosition);
+    else if (tag === 114) operation = reader.text();
+    else if (tag === 120) skipsRoutine = reader.bool();
     else reader.skip(tag);
   }
-  return {
-    ranges,
-    fromRevision,
-    toRevision,
-    sinceMs,
-    untilMs,
-    authors,
-    note,
-    type,
-    keysOnly,
-    prevKv,
-    oldestFirst,
-    limit,
-    start,
-  };
+  return operation === ""
+    ? skipsRoutine === false
+      ? {
+          ranges,
+          fromRevision,
+          toRevision,
+          sinceMs,
+          untilMs,
+          authors,
+          note,
+          type,
+          keysOnly,
+          prevKv,
+          oldestFirst,
+          limit,
+          start,
+        }
+      : {
+          ranges,
+          fromRevision,
+          toRevision,
+          sinceMs,
+          untilMs,
+          authors,
+          note,
+          type,
+          keysOnly,
+          prevKv,
+          oldestFirst,
+          limit,
+          start,
+          skipsRoutine,
+        }
+    : skipsRoutine === false
+      ? {
+          ranges,
+          fromRevision,
+          toRevision,
+          sinceMs,
+          untilMs,
+          authors,
+          note,
+          type,
+          keysOnly,
+          prevKv,
+          oldestFirst,
+          limit,
+          start,
+          operation,
+        }
+      : {
+          ranges,
+          fromRevision,
+          toRevision,
+          sinceMs,
+          untilMs,
+          authors,
+          note,
+          type,
+          keysOnly,
+          prevKv,
+          oldestFirst,
+          limit,
+          start,
+          operation,
+          skipsRoutine,
+        };
 }
 
 export const encodeChangesRequest = /* @__PURE__ */ encoder(writeChangesRequest);
@@ -1337,9 +1402,12 @@ export interface ChangesResponse {
   readonly excluded: readonly ByteString[];
   /** Not set on the last page. */
   readonly next: ChangePosition | undefined;
+  /** True if the requested operation has also changed keys outside the ranges, in the revisions that this page has searched. */
+  readonly hasOtherKeys?: boolean;
 }
 
 export function writeChangesResponse(writer: Writer, message: ChangesResponse): void {
+  writer.bool(48, message.hasOtherKeys ?? false);
   writer.message(42, message.next, writeChangePosition);
   writer.bytesList(34, message.excluded);
   writer.message(26, message.gap, writeChangeGap);
@@ -1353,6 +1421,7 @@ export function readChangesResponse(reader: Reader): ChangesResponse {
   let gap: ChangeGap | undefined;
   const excluded: ByteString[] = [];
   let next: ChangePosition | undefined;
+  let hasOtherKeys = false;
   while (reader.hasMore) {
     const tag = reader.tag();
     if (tag === 10) header = reader.message(readResponseHeader);
@@ -1360,9 +1429,12 @@ export function readChangesResponse(reader: Reader): ChangesResponse {
     else if (tag === 26) gap = reader.message(readChangeGap);
     else if (tag === 34) excluded.push(reader.bytes());
     else if (tag === 42) next = reader.message(readChangePosition);
+    else if (tag === 48) hasOtherKeys = reader.bool();
     else reader.skip(tag);
   }
-  return { header, changes, gap, excluded, next };
+  return hasOtherKeys === false
+    ? { header, changes, gap, excluded, next }
+    : { header, changes, gap, excluded, next, hasOtherKeys };
 }
 
 export const encodeChangesResponse = /* @__PURE__ */ encoder(writeChangesResponse);
@@ -1399,6 +1471,7 @@ export function readRecordChange(reader: Reader): RecordChange {
       lease: 0n,
       tombstone: false,
       stamp: undefined,
+      streak: undefined,
     },
     previous,
   };
@@ -1683,9 +1756,12 @@ export interface Stamp {
   /** The commit time in milliseconds since the Unix epoch, or 0 if it is unknown. */
   readonly timeMs: number;
   readonly note: string;
+  /** The metadata "metastore-operation" of the write: the ID of its operation. An undo adds a colon and what it took back. */
+  readonly operation?: string;
 }
 
 export function writeStamp(writer: Writer, message: Stamp): void {
+  writer.text(42, message.operation ?? "");
   writer.text(34, message.note);
   writer.int64(24, message.timeMs);
   writer.text(18, message.author);
@@ -1697,15 +1773,19 @@ export function readStamp(reader: Reader): Stamp {
   let author = "";
   let timeMs = 0;
   let note = "";
+  let operation = "";
   while (reader.hasMore) {
     const tag = reader.tag();
     if (tag === 8) authorKind = reader.uint64();
     else if (tag === 18) author = reader.text();
     else if (tag === 24) timeMs = reader.int64();
     else if (tag === 34) note = reader.text();
+    else if (tag === 42) operation = reader.text();
     else reader.skip(tag);
   }
-  return { authorKind, author, timeMs, note };
+  return operation === ""
+    ? { authorKind, author, timeMs, note }
+    : { authorKind, author, timeMs, note, operation };
 }
 
 export const encodeStamp = /* @__PURE__ */ encoder(writeStamp);
@@ -1853,7 +1933,7 @@ export interface ProposedCommand {
   /** Not set if the client had no credentials, or if authentication was disabled on the proposing member. */
   readonly caller?: Caller | undefined;
   /**
-   * Set for a command that needs a stamp and has a note or no authenticated user. Unlike
+   * Set for a command that needs a stamp and has a note, an operation or no authenticated user. Unlike
    * the caller, it has no effect on authorization.
    */
   readonly origin?: Origin | undefined;
@@ -1990,9 +2070,11 @@ export interface Origin {
   readonly authorKind: number;
   readonly author: ByteString;
   readonly note: ByteString;
+  readonly operation?: ByteString;
 }
 
 export function writeOrigin(writer: Writer, message: Origin): void {
+  writer.bytes(34, message.operation ?? EMPTY);
   writer.bytes(26, message.note);
   writer.bytes(18, message.author);
   writer.int64(8, message.authorKind);
@@ -2002,14 +2084,16 @@ export function readOrigin(reader: Reader): Origin {
   let authorKind = 0;
   let author = EMPTY;
   let note = EMPTY;
+  let operation = EMPTY;
   while (reader.hasMore) {
     const tag = reader.tag();
     if (tag === 8) authorKind = reader.uint64();
     else if (tag === 18) author = reader.bytes();
     else if (tag === 26) note = reader.bytes();
+    else if (tag === 34) operation = reader.bytes();
     else throw new UnknownFieldError("an origin", tag >>> 3);
   }
-  return { authorKind, author, note };
+  return operation === EMPTY ? { authorKind, author, note } : { authorKind, author, note, operation };
 }
 
 export const encodeOrigin = /* @__PURE__ */ encoder(writeOrigin);
@@ -3769,9 +3853,15 @@ export interface KeyRecord {
   readonly tombstone: boolean;
   /** Not set for a change that was restored from a backup. */
   readonly stamp?: StoredStamp | undefined;
+  /**
+   * How a put continues the puts before it (see src/undo/streak.ts). It is set whenever the stamp is, so that all records
+   * with stamps are decoded to objects of one shape.
+   */
+  readonly streak?: number | undefined;
 }
 
 export function writeKeyRecord(writer: Writer, message: KeyRecord): void {
+  if (message.streak !== undefined) writer.presentInt64(80, message.streak);
   writer.message(74, message.stamp, writeStoredStamp);
   writer.bool(64, message.tombstone);
   writer.bigInt64(56, message.lease);
@@ -3793,6 +3883,7 @@ export function readKeyRecord(reader: Reader): KeyRecord {
   let lease = 0n;
   let tombstone = false;
   let stamp: StoredStamp | undefined;
+  let streak: number | undefined;
   while (reader.hasMore) {
     const tag = reader.tag();
     if (tag === 10) key = reader.bytes();
@@ -3804,11 +3895,16 @@ export function readKeyRecord(reader: Reader): KeyRecord {
     else if (tag === 56) lease = reader.bigInt64();
     else if (tag === 64) tombstone = reader.bool();
     else if (tag === 74) stamp = reader.message(readStoredStamp);
+    else if (tag === 80) streak = reader.uint64();
     else reader.skip(tag);
   }
   return stamp === undefined
-    ? { key, modRevision, sub, createRevision, version, value, lease, tombstone }
-    : { key, modRevision, sub, createRevision, version, value, lease, tombstone, stamp };
+    ? streak === undefined
+      ? { key, modRevision, sub, createRevision, version, value, lease, tombstone }
+      : { key, modRevision, sub, createRevision, version, value, lease, tombstone, streak }
+    : streak === undefined
+      ? { key, modRevision, sub, createRevision, version, value, lease, tombstone, stamp }
+      : { key, modRevision, sub, createRevision, version, value, lease, tombstone, stamp, streak };
 }
 
 export const encodeKeyRecord = /* @__PURE__ */ encoder(writeKeyRecord);
@@ -3820,9 +3916,11 @@ export interface StoredStamp {
   readonly author: ByteString;
   readonly timeMs: number;
   readonly note: ByteString;
+  readonly operation?: ByteString;
 }
 
 export function writeStoredStamp(writer: Writer, message: StoredStamp): void {
+  writer.bytes(42, message.operation ?? EMPTY);
   writer.bytes(34, message.note);
   writer.int64(24, message.timeMs);
   writer.bytes(18, message.author);
@@ -3834,15 +3932,19 @@ export function readStoredStamp(reader: Reader): StoredStamp {
   let author = EMPTY;
   let timeMs = 0;
   let note = EMPTY;
+  let operation = EMPTY;
   while (reader.hasMore) {
     const tag = reader.tag();
     if (tag === 8) authorKind = reader.uint64();
     else if (tag === 18) author = reader.bytes();
     else if (tag === 24) timeMs = reader.int64();
     else if (tag === 34) note = reader.bytes();
+    else if (tag === 42) operation = reader.bytes();
     else reader.skip(tag);
   }
-  return { authorKind, author, timeMs, note };
+  return operation === EMPTY
+    ? { authorKind, author, timeMs, note }
+    : { authorKind, author, timeMs, note, operation };
 }
 
 export const encodeStoredStamp = /* @__PURE__ */ encoder(writeStoredStamp);

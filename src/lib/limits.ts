@@ -30,7 +30,7 @@ export const limits = {
    */
   requestFieldsMax: 16_384,
   /**
-   * Bytes that each version of a key counts towards a quota in addition to its key, value and note. This approximates
+   * Bytes that each version of a key counts towards a quota in addition to its key, value, note and operation. This approximates
    * the heap use of a key with one version in 64-bit V8 (measured by bench/micro/store-memory.ts). It is a
    * constant so that equal states report equal sizes on all members.
    */

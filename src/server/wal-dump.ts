@@ -51,6 +51,7 @@ export interface DumpedEntry {
   /** The name that a client without credentials gave itself. */
   readonly unverifiedName?: string | undefined;
   readonly note?: string | undefined;
+  readonly operation?: string | undefined;
   /**
    * The arguments of the command or membership change in this log entry. An etcd API request is shown as
    * JSON, in the format of etcd's gateway.
@@ -158,6 +159,7 @@ function describeEntry(
     user: caller?.user || undefined,
     ...(origin?.author && splitAuthor(authorKinds[origin.authorKind - 1], toUtf8(origin.author))),
     ...(origin?.note && { note: toUtf8(origin.note) }),
+    ...(origin?.operation && { operation: origin.operation }),
     request: specOf(command).describe(command),
   };
 }

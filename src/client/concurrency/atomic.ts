@@ -22,6 +22,8 @@ import { TransactionReads } from "./transaction-reads.ts";
 
 /** Options of {@link Namespace.atomic}. */
 export interface AtomicOptions extends Pick<WriteCallOptions, "note"> {
+  /** @internal See `WriteCallOptions.operation`. */
+  readonly operation?: string | undefined;
   /**
    * Maximum duration of all attempts together, including the time spent in the function, in milliseconds. Each
    * request is also limited by the client's `timeoutMs`.
@@ -65,7 +67,7 @@ export async function runAtomic<T>(
     while (!signal.aborted) {
       attempts += 1;
       const startedAtMs = scope.clock.nowMs();
-      const outcome = await attempt(scope, body, signal, options.note, guard);
+      const outcome = await attempt(scope, body, signal, options, guard);
       if (typeof outcome === "object") return outcome.result;
       hasConflicted ||= outcome === "conflict";
       await pauseAfterConflict(scope, conflictBackoffMs(attempts, scope.clock.nowMs() - startedAtMs), signal);
@@ -104,7 +106,7 @@ async function attempt<T>(
   scope: Scope,
   body: (tx: Transaction) => T | Promise<T>,
   signal: AbortSignal,
-  note: string | undefined,
+  { note, operation }: AtomicOptions,
   guard: Guard | undefined,
 ): Promise<{ readonly result: T } | "conflict" | "compacted"> {
   const snapshot = new TransactionReads(scope, signal);
@@ -120,7 +122,8 @@ async function attempt<T>(
   }
   // The function may have caught the error of a read, and then it has not seen the whole snapshot.
   if (snapshot.isLost) return "compacted";
-  if (tx.hasWrites && (await tx.commit(guard?.conditions ?? [], { signal, note }))) return { result };
+  if (tx.hasWrites && (await tx.commit(guard?.conditions ?? [], { signal, note, operation })))
+    return { result };
   if (guard !== undefined) await assertHolds(scope, guard, signal);
   // Without writes, the transaction takes effect at its snapshot and needs no commit.
   return tx.hasWrites ? "conflict" : { result };

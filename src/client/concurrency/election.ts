@@ -353,7 +353,7 @@ export class Leadership extends Lock {
       for (;;) {
         try {
           // The condition makes the server reject this request if it arrives after a later one.
-          const writeOptions = { ...callOptions(), note: options.note };
+          const writeOptions = { ...callOptions(), note: options.note, operation: options.operation };
           const { header } = await commitIf(
             scope,
             "proclaim",

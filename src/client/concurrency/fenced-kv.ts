@@ -96,14 +96,14 @@ class FencedKv extends KvClient {
   }
 
   async #commitFenced<Result>(
-    operation: RequestOp,
-    { timeoutMs, signal, note }: WriteCallOptions,
+    write: RequestOp,
+    { timeoutMs, signal, note, operation }: WriteCallOptions,
   ): Promise<Result> {
     const fence = this.#fence;
     fence.assertHeld();
-    const { success } = this.#innerPrefix.addToTxn({ compare: [], success: [operation], failure: [] });
+    const { success } = this.#innerPrefix.addToTxn({ compare: [], success: [write], failure: [] });
     const request = { ...toTxnRequest({ if: fence.conditions }), success };
-    const options = { timeoutMs, signal, note } as WriteCallOptions;
+    const options = { timeoutMs, signal, note, operation } as WriteCallOptions;
     const { succeeded, responses, header } = await fence.entry.queue.scope.kv.commit(request, options);
     if (!succeeded) throw fence.error();
     // Only the outer transaction has a complete header.

@@ -1,14 +1,15 @@
 /** Runs a query for past changes. MetaStore searches its store and its change log, and etcd is read with a watch. */
 
+import type { Change } from "../../change-log/index.ts";
 import type { ChangePosition, ChangesRequest } from "../../codec/index.ts";
+import type { ChangePage, ChangeQuery } from "../../lib/api/change-query.ts";
 import { type ByteString, OPEN_END } from "../../lib/bytes.ts";
 import { grpcCode } from "../../lib/errors.ts";
 import { closedError, inContext, isUnimplemented, MetaStoreError } from "../errors.ts";
-import { allKeys, KeyRange, prefix as keysUnder, toInterval } from "../kv/key.ts";
+import { allKeys, KeyRange, prefix as keysUnder, toInterval, toTarget } from "../kv/key.ts";
 import type { CallOptions } from "../options.ts";
 import type { Scope } from "../scope.ts";
 import { methods } from "../transport/methods.ts";
-import type { ChangePage, ChangeQuery } from "./change-query.ts";
 import { watchPages } from "./watch-pages.ts";
 
 /** Factor by which the pages grow once a caller has read the changes that it expected to need. */
@@ -21,7 +22,7 @@ export async function* readChangePages(
   operation: string,
   query: ChangeQuery,
   options: CallOptions,
-): AsyncGenerator<ChangePage, void> {
+): AsyncGenerator<ChangePage<Change>, void> {
   const pinned = scope.inOneTimeline();
   try {
     yield* requestPages(pinned, operation, query, options);
@@ -30,7 +31,7 @@ export async function* readChangePages(
     try {
       yield* watchPages(pinned, query, options);
     } catch (failure) {
-      throw inContext(failure, operation, () => scope.fullKey(query.targets[0]!));
+      throw inContext(failure, operation, () => scope.fullKey(toTarget(query.ranges[0]!)));
     }
   }
 }
@@ -41,15 +42,17 @@ export async function* requestPages(
   operation: string,
   query: ChangeQuery,
   options: CallOptions,
-): AsyncGenerator<ChangePage, void> {
+): AsyncGenerator<ChangePage<Change>, void> {
   if (query.from > query.to) return;
   const { prefix, parts } = scope;
   let limit = query.expectedCount ?? 0;
   let start: ChangePosition | undefined;
   do {
     const request = { ...toRequest(scope, query), limit, start };
-    const { changes, gap, excluded, next } = await scope.run(operation, query.targets[0]!, () =>
-      parts.innerCaller.callWithRetries(methods.changes, request, options),
+    const { changes, gap, excluded, hasOtherKeys, next } = await scope.run(
+      operation,
+      toTarget(query.ranges[0]!),
+      () => parts.innerCaller.callWithRetries(methods.changes, request, options),
     );
     for (const { record, previous } of changes) prefix.removeFrom({ kv: record, prevKv: previous });
     yield {
@@ -57,6 +60,7 @@ export async function* requestPages(
       endsWithinRevision: next !== undefined && next.sub > 0,
       gap,
       excluded: excluded.map((each) => each.slice(prefix.bytes.length) as ByteString),
+      hasOtherKeys,
     };
     start = next;
     limit = Math.min(limit * PAGE_GROWTH, PAGE_CHANGES_MAX);
@@ -91,13 +95,15 @@ export function assertNotAborted(scope: Scope, { signal }: CallOptions): void {
 
 function toRequest({ prefix }: Scope, query: ChangeQuery): Omit<ChangesRequest, "limit" | "start"> {
   return {
-    ranges: query.targets.map((target) => prefix.addTo(toInterval(target))),
+    ranges: query.ranges.map(({ key, rangeEnd }) => prefix.addTo({ key, rangeEnd })),
     fromRevision: query.from,
     toRevision: query.to,
     sinceMs: query.sinceMs ?? 0,
     untilMs: query.untilMs ?? 0,
     authors: query.authors ?? [],
     note: query.note ?? "",
+    operation: query.operation ?? "",
+    skipsRoutine: query.skipsRoutine ?? false,
     type: [undefined, "put", "delete"].indexOf(query.only),
     keysOnly: query.keysOnly ?? false,
     prevKv: query.hasPrevious ?? false,

@@ -2,7 +2,7 @@
 
 import { CompactedError } from "../errors.ts";
 import { oldest } from "../keys/commit-times.ts";
-import { checkTarget, type KeyTarget } from "../kv/key.ts";
+import { checkTarget, type KeyTarget, toInterval } from "../kv/key.ts";
 import { KeyValue } from "../kv/key-value.ts";
 import { type CallOptions, callOptionKinds } from "../options.ts";
 import type { Scope } from "../scope.ts";
@@ -61,7 +61,7 @@ async function* readEvents(
   target: KeyTarget,
   { from, to, previous = false, only, ...options }: ChangesOptions,
 ): AsyncGenerator<WatchEvent, void, undefined> {
-  const query = { targets: [target], from, to, hasPrevious: previous, only, isOldestFirst: true };
+  const query = { ranges: [toInterval(target)], from, to, hasPrevious: previous, only, isOldestFirst: true };
   const compacted = (revision: number) =>
     new CompactedError(revision, "", { operation: "changes", key: scope.fullKey(target) });
   for await (const { changes, gap, excluded } of readChangePages(scope, "changes", query, options)) {

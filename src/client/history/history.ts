@@ -5,7 +5,7 @@ import { toUtf8 } from "../../lib/bytes.ts";
 import { isUnimplemented } from "../errors.ts";
 import { oldest } from "../keys/commit-times.ts";
 import { readPastRange } from "../keys/past-range.ts";
-import { type Bytes, checkKey } from "../kv/key.ts";
+import { type Bytes, checkKey, toInterval } from "../kv/key.ts";
 import { KeyValue } from "../kv/key-value.ts";
 import { type CallOptions, callOptionKinds } from "../options.ts";
 import type { Scope } from "../scope.ts";
@@ -121,7 +121,13 @@ async function* queryHistory(
   let earlier = first.kvs[0]?.message as ChangeRecord | undefined;
   let completeFrom = 1;
   const to = revision || first.header.revision;
-  const query = { targets: [key], from: 1, to, hasPrevious: true, expectedCount: FIRST_PAGE_CHANGES };
+  const query = {
+    ranges: [toInterval(key)],
+    from: 1,
+    to,
+    hasPrevious: true,
+    expectedCount: FIRST_PAGE_CHANGES,
+  };
   for await (const { changes, gap, excluded } of requestPages(scope, "history", query, options)) {
     for (const { record, previous } of changes) {
       yield toChange(record);

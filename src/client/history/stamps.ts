@@ -1,7 +1,7 @@
 /** Reads the stamps of versions: who made each change, when and why. Only MetaStore records them. */
 
 import type { KeyVersion, Stamp as StampMessage } from "../../codec/index.ts";
-import { authorKinds, splitAuthor } from "../../lib/api/stamp.ts";
+import { authorKinds, splitAuthor, splitOperation } from "../../lib/api/stamp.ts";
 import { limits } from "../../lib/limits.ts";
 import { isUnimplemented } from "../errors.ts";
 import { allKeys, type Bytes, checkKey, toByteString } from "../kv/key.ts";
@@ -36,6 +36,8 @@ export interface Stamp {
   readonly time: Date | undefined;
   /** The note that the author gave, or an empty string. */
   readonly note: string;
+  /** The ID of the operation that the change is a part of, if any. */
+  readonly operation?: string;
 }
 
 /** Size of the keys at which a request is full, in bytes. Every server accepts a request of this size. */
@@ -87,8 +89,12 @@ function* batchesOf(versions: readonly KeyVersion[]): Generator<KeyVersion[]> {
   if (batch.length > 0) yield batch;
 }
 
-export function toStamp({ author, authorKind, timeMs, note }: StampMessage): Stamp | undefined {
+export function toStamp(message: StampMessage): Stamp | undefined {
+  const { author, authorKind, timeMs, note } = message;
+  const { operation } = splitOperation(message.operation);
   const kind = authorKinds[authorKind - 1];
   const time = timeMs === 0 ? undefined : new Date(timeMs);
-  return kind && { ...splitAuthor(kind, author), authorKind: kind, time, note };
+  return (
+    kind && { ...splitAuthor(kind, author), authorKind: kind, time, note, ...(operation && { operation }) }
+  );
 }

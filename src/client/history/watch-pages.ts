@@ -1,14 +1,15 @@
 /** Runs a query for past changes against etcd, whose watches can read only forwards and only one range each. */
 
 import type { Change, ChangeRecord, Span } from "../../change-log/index.ts";
+import type { ChangePage, ChangeQuery } from "../../lib/api/change-query.ts";
 import { EMPTY } from "../../lib/bytes.ts";
 import { CompactedError } from "../errors.ts";
+import { toTarget } from "../kv/key.ts";
 import type { KeyValue } from "../kv/key-value.ts";
 import type { CallOptions } from "../options.ts";
 import type { Scope } from "../scope.ts";
 import { abortWith } from "../transport/abort.ts";
 import type { WatchEvent } from "../watch/watch-event.ts";
-import type { ChangePage, ChangeQuery } from "./change-query.ts";
 import { replay } from "./replay.ts";
 
 /** The first window is small, so that the newest changes appear quickly. The later ones grow, which keeps a long search linear. */
@@ -26,14 +27,14 @@ export function watchPages(
   scope: Scope,
   query: ChangeQuery,
   options: CallOptions,
-): AsyncGenerator<ChangePage, void> {
+): AsyncGenerator<ChangePage<Change>, void> {
   const read = (span: Span) => readRevisions(scope, { ...query, ...span }, options);
   return query.isOldestFirst ? oldestFirst(read, query) : newestFirst(read, query);
 }
 
 type Read = (span: Span) => AsyncIterable<readonly Change[]>;
 
-async function* oldestFirst(read: Read, { from, to }: Span): AsyncGenerator<ChangePage, void> {
+async function* oldestFirst(read: Read, { from, to }: Span): AsyncGenerator<ChangePage<Change>, void> {
   for (let next = from; ; ) {
     try {
       for await (const changes of read({ from: next, to })) {
@@ -49,7 +50,7 @@ async function* oldestFirst(read: Read, { from, to }: Span): AsyncGenerator<Chan
   }
 }
 
-async function* newestFirst(read: Read, query: Span): AsyncGenerator<ChangePage, void> {
+async function* newestFirst(read: Read, query: Span): AsyncGenerator<ChangePage<Change>, void> {
   let oldest = query.from;
   let to = query.to;
   for (let size = FIRST_WINDOW_REVISIONS; to >= oldest; ) {
@@ -82,7 +83,7 @@ async function readWindow(read: Read, span: Span) {
   return { from, revisions };
 }
 
-/** Yields the changes of each revision, oldest first, by merging one watch for each target. */
+/** Yields the changes of each revision, oldest first, by merging one watch for each range. */
 async function* readRevisions(
   scope: Scope,
   query: ChangeQuery,
@@ -92,7 +93,7 @@ async function* readRevisions(
   const stop = new AbortController();
   abortWith(stop, options.signal);
   const watchOptions = { ...options, from, to, previous, ...(only && { only }), signal: stop.signal };
-  const watches = query.targets.map((target) => replay(scope, target, watchOptions));
+  const watches = query.ranges.map((range) => replay(scope, toTarget(range), watchOptions));
   const next = async (index: number) => (await watches[index]!.next()).value ?? [];
   try {
     const heads = await Promise.all(watches.map((_, index) => next(index)));
@@ -128,11 +129,11 @@ function oldestAfter(error: unknown, from: number): number {
   return error.compactRevision;
 }
 
-function pageOf(changes: readonly Change[]): ChangePage {
+function pageOf(changes: readonly Change[]): ChangePage<Change> {
   return { changes, endsWithinRevision: false, gap: undefined, excluded: [] };
 }
 
-function* gapPage({ from, to }: Span, isStart: boolean): Generator<ChangePage> {
+function* gapPage({ from, to }: Span, isStart: boolean): Generator<ChangePage<Change>> {
   if (to < Math.max(from, FIRST_CHANGE)) return;
   yield { ...pageOf([]), gap: { from, to, fromTimeMs: 0, toTimeMs: 0, isStart } };
 }

@@ -176,7 +176,7 @@ export class View<T, Input = T> {
         encodeUpdate({ scope, codec, operation: "update", key }, kv, change, options.initial);
       const { bytes, value } = await withinLimits(scope, "the update function", compute, callOptions());
       const put = op.put(key, bytes, { keepLease: kv !== undefined });
-      const writeOptions = { ...callOptions(), note: options.note };
+      const writeOptions = { ...callOptions(), note: options.note, operation: options.operation };
       const { header } = await commitIf(scope, "update", key, kv?.revision ?? 0, put, writeOptions);
       return { key: toUtf8(toByteString(key)), value, revision: header.revision };
     };

@@ -75,7 +75,7 @@ export async function writeKey(
   const callOptions = sharedDeadline(options, scope.parts);
   const write = async (lease: bigint): Promise<Written> => {
     const leaseOptions = { lease, keepLease: options.keepLease ?? false };
-    const writeOptions = { ...callOptions(), note: options.note };
+    const writeOptions = { ...callOptions(), note: options.note, operation: options.operation };
     const { header } = await (expected === undefined
       ? scope.kv.put(key, value, { ...leaseOptions, ...writeOptions })
       : commitIf(scope, operation, key, expected, op.put(key, value, leaseOptions), writeOptions));

@@ -227,6 +227,11 @@ export function toInterval(target: KeyTarget): { key: ByteString; rangeEnd: Byte
   return { key: toByteString(target as Bytes), rangeEnd: EMPTY };
 }
 
+/** @internal Reverses {@link toInterval}. */
+export function toTarget({ key, rangeEnd }: { key: ByteString; rangeEnd: ByteString }): KeyTarget {
+  return rangeEnd === EMPTY ? toBytes(key) : new KeyRange(key, rangeEnd);
+}
+
 /** @internal */
 export function contains({ key: start, rangeEnd: end }: KeyRange, key: ByteString): boolean {
   return key >= start && (end === OPEN_END || key < end);

@@ -1,7 +1,7 @@
 /** Sends unary calls, with deadlines, failover and retries. */
 
 import type { Metadata } from "@grpc/grpc-js";
-import { authorHeader, noteHeader } from "../../lib/api/stamp.ts";
+import { authorHeader, noteHeader, operationHeader } from "../../lib/api/stamp.ts";
 import { DecodeError, grpcCode } from "../../lib/errors.ts";
 import type { ClientClock, Timer } from "../clock.ts";
 import { type CallProgress, publishRetry, traceCall } from "../diagnostics.ts";
@@ -52,6 +52,8 @@ interface Call {
   readonly bytes: Buffer;
   /** The note of a write, or an empty string. */
   readonly note: string;
+  /** The operation of a write, or an empty string. */
+  readonly operation: string;
   /** The client's unverified name for a write, or an empty string. */
   readonly author: string;
   /**
@@ -141,6 +143,7 @@ export class UnaryCaller {
       path: method.path,
       bytes: method.encode(request),
       note: isRead ? "" : (options.note ?? this.#options.note ?? ""),
+      operation: isRead ? "" : (options.operation ?? this.#options.operation ?? ""),
       author: isRead ? "" : (this.#options.author ?? ""),
       deadlineMs: clock.nowMs() + timeoutMs,
       signal,
@@ -260,10 +263,11 @@ export class UnaryCaller {
   }
 }
 
-function withStampHeaders(metadata: Metadata, { note, author }: Call): Metadata {
-  if (note === "" && author === "") return metadata;
+function withStampHeaders(metadata: Metadata, { note, operation, author }: Call): Metadata {
+  if (note === "" && operation === "" && author === "") return metadata;
   const copy = metadata.clone();
   if (note !== "") copy.set(noteHeader, encodeURIComponent(note));
+  if (operation !== "") copy.set(operationHeader, operation);
   if (author !== "") copy.set(authorHeader, encodeURIComponent(author));
   return copy;
 }

@@ -88,10 +88,11 @@ function entryLine({
   author,
   unverifiedName,
   note,
+  operation,
   request,
 }: DumpedEntry): string {
   const status = committed ? (skipped === undefined ? "committed" : `skipped:${skipped}`) : "unknown";
-  const fields = requestText({ ...request, user, author, unverifiedName, note });
+  const fields = requestText({ ...request, user, author, unverifiedName, note, operation });
   return [index, term, status, kind, fields].join("\t").trimEnd();
 }
 

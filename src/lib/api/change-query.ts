@@ -1,7 +1,7 @@
 /** The query for past changes and its pages. Members, the recorder's reader, the client and the undo engine all use these types. */
 
 import type { ByteString } from "../text/byte-string.ts";
-import { type JsonStamp, notePattern } from "./stamp.ts";
+import { type JsonStamp, notePattern, splitOperation } from "./stamp.ts";
 
 /** The revisions from `from` to `to`, inclusive. */
 export interface Span {
@@ -37,6 +37,11 @@ export interface OriginFilter {
 
 /** Selects the writes that belong to no operation. */
 export const NO_OPERATION = "none";
+
+/** Returns whether a text is a valid {@link OriginFilter.operation}. */
+export function isOperationFilter(text: string): boolean {
+  return text === NO_OPERATION || splitOperation(text).operation === text;
+}
 
 /** Selects changes. A change must pass every filter that is set. etcd applies only the revisions, the ranges and `only`. */
 export interface ChangeQuery extends Span, OriginFilter {

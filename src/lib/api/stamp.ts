@@ -33,6 +33,15 @@ export function splitOperation(value = ""): Pick<JsonStamp, "operation" | "undoe
   return { ...(operation && { operation }), ...(undoes && { undoes }) };
 }
 
+/** Returns the reason why a text is not a value of {@link operationHeader}, or undefined if it is one. An empty text means none. */
+export function operationProblemOf(value: string): string | undefined {
+  if (value === "" || splitOperation(value).operation !== undefined) return undefined;
+  return 'the operation is not an ID such as 4711-k3j9x2ab7q; use one that "metastore operation" has printed';
+}
+
+/** The headers from which a member takes the parts of a stamp. */
+export const stampHeaderNames = [noteHeader, authorHeader, operationHeader] as const;
+
 /** The kinds of author. A kind is stored and sent as its position in this list, starting at 1. */
 export const authorKinds = ["user", "certificate", "address", "server"] as const;
 type AuthorKind = (typeof authorKinds)[number];

@@ -53,7 +53,7 @@ import { Credentials } from "./credentials/credentials.ts";
 import type { JwtSettings } from "./credentials/jwt-tokens.ts";
 import type { ClientMemory } from "./memory/client-memory.ts";
 import type { Sized } from "./memory/response-pool.ts";
-import { noteOf, originOf } from "./origin.ts";
+import { labelBytesOfCall, originOf } from "./origin.ts";
 import { type GuardOptions, RequestGuard } from "./request-guard.ts";
 import { completeHeader } from "./response-header.ts";
 import { KvReads } from "./services/kv/kv-reads.ts";
@@ -167,7 +167,7 @@ export class Operations {
   /** Checks a Put request and proposes it. */
   put(request: PutRequest, call: CallContext): ProposalResult<PutResponse> {
     const command = { kind: "put", request } as const;
-    const waiting = this.waitForQuota(command, putCost(request, noteOf(call).length), call);
+    const waiting = this.waitForQuota(command, putCost(request, labelBytesOfCall(call)), call);
     return waiting?.then(() => this.#put(command, call)) ?? this.#put(command, call);
   }
 
@@ -175,7 +175,7 @@ export class Operations {
     const { request } = command;
     assertValidPut(request);
     return request.ignoreValue
-      ? this.#proposeCopies<"put">(command, putCost(request, noteOf(call).length), call)
+      ? this.#proposeCopies<"put">(command, putCost(request, labelBytesOfCall(call)), call)
       : this.propose<"put">(command, call);
   }
 
@@ -216,7 +216,7 @@ export class Operations {
     convert: (response: TxnResponse) => MaybePromise<T>,
   ): Pending<MaybePromise<T>> | MaybePromise<T> {
     const command = { kind: "txn", request } as const;
-    const waiting = this.waitForQuota(command, txnCost(request, noteOf(call).length), call);
+    const waiting = this.waitForQuota(command, txnCost(request, labelBytesOfCall(call)), call);
     const execute = () => this.#txn(command, call, read, convert);
     return waiting === undefined ? execute() : (waiting.then(execute) as Promise<T>);
   }
@@ -233,7 +233,12 @@ export class Operations {
       const assertAffordable = () => this.node.kv.assertAffordable(request);
       const result =
         copiesValues(request.success) || copiesValues(request.failure)
-          ? this.#proposeCopies<"txn">(command, txnCost(request, noteOf(call).length), call, assertAffordable)
+          ? this.#proposeCopies<"txn">(
+              command,
+              txnCost(request, labelBytesOfCall(call)),
+              call,
+              assertAffordable,
+            )
           : this.propose<"txn">(command, call, assertAffordable);
       return mapResult(result, convert);
     }

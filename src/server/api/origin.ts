@@ -1,11 +1,17 @@
 /**
- * Determines what a write's log entry says about its author and its note. The author comes only from verified
+ * Determines what a write's log entry says about its author, note and operation. The author comes only from verified
  * credentials and from the connection, never from a header. A client without credentials can add an unverified
  * name, which is stored with its address.
  */
 
 import { isUtf8 } from "node:buffer";
-import { authorHeader, joinAuthor, noteHeader } from "../../lib/api/stamp.ts";
+import {
+  authorHeader,
+  joinAuthor,
+  noteHeader,
+  operationHeader,
+  operationProblemOf,
+} from "../../lib/api/stamp.ts";
 import { type ByteString, EMPTY, fromBytes } from "../../lib/bytes.ts";
 import { grpcCode, StatusError } from "../../lib/errors.ts";
 import { limits } from "../../lib/limits.ts";
@@ -26,11 +32,17 @@ const NAME_FORMAT = { subject: `the name in ${authorHeader}`, sizeBytesMax: limi
  * Returns the origin of a client's write, or undefined if `caller` says everything.
  *
  * @param caller - The authenticated user that the log entry names, if any.
- * @throws StatusError if the note is invalid, or if the unverified name is used and is invalid.
+ * @throws StatusError if the note or the operation is invalid, or if the unverified name is used and is invalid.
  */
 export function originOf(call: CallContext, caller: Caller | undefined): Origin | undefined {
   const note = noteOf(call);
-  if (caller !== undefined) return note === EMPTY ? undefined : { authorKind: 0, author: EMPTY, note };
+  const operation = operationOf(call);
+  if (operation !== EMPTY) return { ...authoredOrigin(call, caller, note), operation };
+  return caller !== undefined && note === EMPTY ? undefined : authoredOrigin(call, caller, note);
+}
+
+function authoredOrigin(call: CallContext, caller: Caller | undefined, note: ByteString): Origin {
+  if (caller !== undefined) return { authorKind: 0, author: EMPTY, note };
   const { commonName, peer } = call;
   if (commonName) return { authorKind: authorKind.certificate, author: toAuthor(commonName), note };
   const address = peer.slice(0, peer.lastIndexOf(":"));
@@ -50,6 +62,24 @@ export function isAnonymous({ commonName }: CallContext, users: { readonly isEna
  */
 export function noteOf({ metadata }: Pick<CallContext, "metadata">): ByteString {
   return decodeHeader(metadata.get(noteHeader), NOTE_FORMAT);
+}
+
+/**
+ * Returns the operation of a call as it is stored. It is empty if the call has none.
+ *
+ * @throws StatusError if the header is invalid.
+ */
+export function operationOf({ metadata }: Pick<CallContext, "metadata">): ByteString {
+  const header = metadata.get(operationHeader);
+  if (header === undefined) return EMPTY;
+  const problem = operationProblemOf(header);
+  if (problem === undefined) return header as ByteString;
+  throw new StatusError(grpcCode.invalidArgument, `invalid ${operationHeader}: ${problem}`);
+}
+
+/** Returns the size of a call's note and operation, which the quotas count for each changed key. */
+export function labelBytesOfCall(call: Pick<CallContext, "metadata">): number {
+  return noteOf(call).length + operationOf(call).length;
 }
 
 /**

@@ -3,17 +3,18 @@
 import {
   type Change,
   type ChangeFile,
-  ChangePage,
-  type ChangeQuery,
   fileCovering,
   type Gap,
   isSingleKey,
   isUnderPrefix,
   mayBeInPeriod,
   overlapsPrefix,
+  PageCollector,
+  type PageQuery,
   type Position,
   type Span,
 } from "../../change-log/index.ts";
+import type { ChangePage } from "../../lib/api/change-query.ts";
 import type { ByteString } from "../../lib/bytes.ts";
 import { limits } from "../../lib/limits.ts";
 import { type ChangeReader, FIRST_REVISION } from "../mvcc/index.ts";
@@ -24,12 +25,8 @@ const WINDOW_GROWTH = 4;
 const WINDOW_REVISIONS_MAX = 4_096;
 
 /** One page of a query's result. */
-export interface ChangeResult {
-  readonly changes: readonly Change[];
-  /** Revisions that follow the changes of this page, and that cannot be read. */
-  readonly gap: Gap | undefined;
-  /** The prefixes within the query's ranges that the files of this page leave out. */
-  readonly excluded: readonly ByteString[];
+export interface ChangeResult extends ChangePage<Change> {
+  readonly hasOtherKeys?: boolean;
   /** Undefined on the last page. */
   readonly next: Position | undefined;
 }
@@ -41,7 +38,7 @@ export interface ChangeResult {
  */
 export async function queryChanges(
   changeLog: ChangeLog,
-  query: ChangeQuery,
+  query: PageQuery,
   pause: () => Promise<void>,
 ): Promise<ChangeResult> {
   return await new Search(changeLog, query, pause).run();
@@ -49,18 +46,18 @@ export async function queryChanges(
 
 class Search {
   readonly #changeLog: ChangeLog;
-  readonly #query: ChangeQuery;
+  readonly #query: PageQuery;
   readonly #pause: () => Promise<void>;
-  readonly #page: ChangePage;
+  readonly #page: PageCollector;
   readonly #excluded = new Set<ByteString>();
   #gap: Gap | undefined;
   #windowRevisions = 1;
 
-  constructor(changeLog: ChangeLog, query: ChangeQuery, pause: () => Promise<void>) {
+  constructor(changeLog: ChangeLog, query: PageQuery, pause: () => Promise<void>) {
     this.#changeLog = changeLog;
     this.#query = { ...query, from: Math.max(query.from, FIRST_REVISION + 1) };
     this.#pause = pause;
-    this.#page = new ChangePage(query);
+    this.#page = new PageCollector(query);
   }
 
   async run(): Promise<ChangeResult> {
@@ -78,7 +75,13 @@ class Search {
       if (isFull || this.#gap !== undefined || clock.nowMs() >= deadlineMs) break;
     }
     const next = page.next ?? (isInQuery(revision) ? { revision, sub: 0 } : undefined);
-    return { changes: page.settle(), gap: this.#gap, excluded: [...this.#excluded], next };
+    return {
+      changes: page.settle(),
+      gap: this.#gap,
+      excluded: [...this.#excluded],
+      endsWithinRevision: (next?.sub ?? 0) > 0,
+      next,
+    };
   }
 
   /** Searches `revision` and some that follow it, and returns them. Returns undefined if the files have changed meanwhile. */
@@ -162,7 +165,7 @@ class Search {
     const { start, hasPrevious, isOldestFirst } = this.#query;
     const page = this.#page;
     // Loading a previous version can be expensive, so the records that fit are chosen first.
-    const chosen = hasPrevious ? new ChangePage(this.#query) : page;
+    const chosen = hasPrevious ? new PageCollector(this.#query) : page;
     const isInPageOrder = isOldestFirst || window.from === window.to;
     const fromSub = start?.revision === window.from ? start.sub : 0;
     for await (const records of reader.records(window.from, window.to, fromSub)) {

@@ -1,10 +1,10 @@
 /**
- * Derives the stamp (author, time and note) of a command's changes from its log entry. See
+ * Derives the stamp (author, time, note and operation) of a command's changes from its log entry. See
  * `docs/internals/adr/0014-stamps.md`.
  */
 
 import type { Origin } from "../../codec/index.ts";
-import { authorKinds } from "../../lib/api/stamp.ts";
+import { authorKinds, operationBytesMax } from "../../lib/api/stamp.ts";
 import { type ByteString, EMPTY, fromUtf8 } from "../../lib/bytes.ts";
 import { limits } from "../../lib/limits.ts";
 import type { Caller } from "../auth/index.ts";
@@ -30,14 +30,17 @@ export function toAuthor(name: string): ByteString {
 }
 
 /** Returns whether an origin or a stamp is within the limits that the storage engines rely on. */
-export function isStorable({ authorKind: kind, author, note }: Origin): boolean {
+export function isStorable({ authorKind: kind, author, note, operation = EMPTY }: Origin): boolean {
   return (
-    kind <= authorKinds.length && author.length <= limits.authorBytesMax && note.length <= limits.noteBytesMax
+    kind <= authorKinds.length &&
+    author.length <= limits.authorBytesMax &&
+    note.length <= limits.noteBytesMax &&
+    operation.length <= operationBytesMax
   );
 }
 
 /**
- * Creates stamps. All changes that one author makes in one second with the same note share one object, so a record
+ * Creates stamps. All changes that one author makes in one second with the same note and operation share one object, so a record
  * usually pays only for a reference.
  */
 export class Stamper {
@@ -48,9 +51,9 @@ export class Stamper {
   stampOf(caller: Caller | undefined, origin: Origin | undefined, timeMs: number): RecordStamp | undefined {
     const note = origin?.note ?? EMPTY;
     if (caller !== undefined && caller.user !== "")
-      return this.#users.share(authorKind.user, caller.user, timeMs, note);
+      return this.#users.share(authorKind.user, caller.user, timeMs, note, origin?.operation);
     if (origin === undefined || origin.authorKind === 0) return undefined;
-    return this.#others.share(origin.authorKind, origin.author, timeMs, note);
+    return this.#others.share(origin.authorKind, origin.author, timeMs, note, origin.operation);
   }
 
   /** Makes freshly decoded records share their equal stamps. The records must be in revision order. */
@@ -58,7 +61,13 @@ export class Stamper {
     for (const record of records as readonly { stamp?: RecordStamp | undefined }[]) {
       const { stamp } = record;
       if (stamp !== undefined)
-        record.stamp = this.#others.share(stamp.authorKind, stamp.author, stamp.timeMs, stamp.note);
+        record.stamp = this.#others.share(
+          stamp.authorKind,
+          stamp.author,
+          stamp.timeMs,
+          stamp.note,
+          stamp.operation,
+        );
     }
   }
 }
@@ -72,16 +81,28 @@ class StampPool {
     this.#authorOf = authorOf;
   }
 
-  share(kind: number, name: string, timeMs: number, note: ByteString): RecordStamp {
+  share(
+    kind: number,
+    name: string,
+    timeMs: number,
+    note: ByteString,
+    operation: ByteString | undefined,
+  ): RecordStamp {
     const latest = this.#latest.get(name);
-    if (latest === undefined) {
-      const stamp = { authorKind: kind, author: this.#authorOf(name), timeMs, note };
-      this.#latest.set(name, { stamp });
-      return stamp;
-    }
-    const { stamp } = latest;
-    if (stamp.timeMs !== timeMs || stamp.note !== note || stamp.authorKind !== kind)
-      latest.stamp = { authorKind: kind, author: stamp.author, timeMs, note };
-    return latest.stamp;
+    const last = latest?.stamp;
+    if (
+      last?.timeMs === timeMs &&
+      last.note === note &&
+      last.authorKind === kind &&
+      last.operation === operation
+    )
+      return last;
+    const author = last?.author ?? this.#authorOf(name);
+    const stamp = operation
+      ? { authorKind: kind, author, timeMs, note, operation }
+      : { authorKind: kind, author, timeMs, note };
+    if (latest === undefined) this.#latest.set(name, { stamp });
+    else latest.stamp = stamp;
+    return stamp;
   }
 }

@@ -2,7 +2,7 @@
 
 import { encodeStateChunk, type StateMeta } from "../../codec/index.ts";
 import type { LeaseRecord, LeaseView } from "../lease/index.ts";
-import type { VersionedRecord } from "../storage/index.ts";
+import { labelBytesOf, type VersionedRecord } from "../storage/index.ts";
 
 export { decodeStateChunk, encodeStateChunk, type StateChunk, type StateMeta } from "../../codec/index.ts";
 
@@ -32,7 +32,7 @@ export class ChunkWriter {
       this.#records.push(record);
       const { key, value, stamp } = record;
       this.#recordsBytes += key.length + value.length + RECORD_BYTES;
-      if (stamp !== undefined) this.#recordsBytes += stamp.author.length + stamp.note.length;
+      if (stamp !== undefined) this.#recordsBytes += stamp.author.length + labelBytesOf(stamp);
       if (this.#recordsBytes >= CHUNK_BYTES) yield this.#encode();
     }
   }

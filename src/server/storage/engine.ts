@@ -23,6 +23,8 @@ export interface VersionedRecord {
   readonly tombstone: boolean;
   /** Absent if the change was made before the cluster recorded stamps, or was restored from a backup. */
   readonly stamp?: RecordStamp | undefined;
+  /** How a put continues the puts before it, from `streakAfter` in src/undo/streak.ts. It is kept and omitted with the stamp. */
+  readonly streak?: number | undefined;
 }
 
 /** Who made a change, when and why. Many records can share one stamp. It is not part of any hash or etcd response. */
@@ -35,23 +37,25 @@ export interface RecordStamp {
   readonly timeMs: number;
   /** The note in UTF-8, in at most `limits.noteBytesMax` bytes. */
   readonly note: ByteString;
+  /** The value of the header `metastore-operation`. Absent for a write without an operation. */
+  readonly operation?: ByteString;
 }
 
 /**
  * Creates a record from a single object literal, so that V8 stores all its fields inline. A record without a stamp has
- * no field for one.
+ * no field for one, and none for a streak.
  */
 export function recordOf(
   fields: Omit<VersionedRecord, "tombstone" | "stamp">,
   tombstone: boolean,
   stamp: RecordStamp | undefined,
 ): VersionedRecord {
-  const { key, modRevision, sub, createRevision, version, value } = fields;
+  const { key, modRevision, sub, createRevision, version, value, streak = 0 } = fields;
   // Most keys have no lease. Share one bigint zero instead of keeping one per record.
   const lease = fields.lease === 0n ? 0n : fields.lease;
   return stamp === undefined
     ? { key, modRevision, sub, createRevision, version, value, lease, tombstone }
-    : { key, modRevision, sub, createRevision, version, value, lease, tombstone, stamp };
+    : { key, modRevision, sub, createRevision, version, value, lease, tombstone, stamp, streak };
 }
 
 /**

@@ -31,7 +31,7 @@ export { recordOf } from "./engine.ts";
 export { etcdPathsIn, usedByEtcd, wasTakenOver } from "./etcd-files.ts";
 export { type MemberPaths, pathsIn } from "./member-paths.ts";
 export * from "./memory-engine.ts";
-export { contentBytesOf, costOf, RECORD_OVERHEAD_BYTES } from "./record-cost.ts";
+export { contentBytesOf, costOf, labelBytesOf, RECORD_OVERHEAD_BYTES } from "./record-cost.ts";
 export { recoveryHint } from "./recovery-hint.ts";
 export {
   blocksOf,

@@ -4,7 +4,7 @@
  */
 
 import { limits } from "../../lib/limits.ts";
-import type { EngineStats, VersionedRecord } from "./engine.ts";
+import type { EngineStats, RecordStamp, VersionedRecord } from "./engine.ts";
 
 export const RECORD_OVERHEAD_BYTES = limits.recordOverheadBytes;
 
@@ -13,9 +13,14 @@ export function costOf(record: VersionedRecord): number {
   return record.key.length + payloadBytesOf(record) + RECORD_OVERHEAD_BYTES;
 }
 
-/** Returns the size of a record's value and note, in bytes. */
+/** Returns the size of a record's value, note and operation, in bytes. */
 export function payloadBytesOf({ value, stamp }: VersionedRecord): number {
-  return stamp === undefined ? value.length : value.length + stamp.note.length;
+  return value.length + labelBytesOf(stamp);
+}
+
+/** Returns the size of the note and the operation, which are the parts of a stamp that the quotas count. */
+export function labelBytesOf(stamp: Pick<RecordStamp, "note" | "operation"> | undefined): number {
+  return stamp === undefined ? 0 : stamp.note.length + (stamp.operation?.length ?? 0);
 }
 
 /**

@@ -4,9 +4,9 @@ import { basename, join } from "node:path";
 import {
   ChangeDirectory,
   type ChangeDisk,
-  ChangePage,
   type ChangeRecord,
   HistoryStart,
+  PageCollector,
 } from "../../change-log/index.ts";
 import type { KeyValue, MetaStoreError, Namespace } from "../../client/index.ts";
 import { type ByteString, fromUtf8, prefixEnd, toBytes } from "../../lib/bytes.ts";
@@ -85,7 +85,11 @@ export class Timeline {
     let readBytes = 0;
     for (const file of this.directory.files.toReversed()) {
       if (records.size >= SAMPLE_KEYS || (records.size > 0 && readBytes >= SAMPLE_FILE_BYTES_MAX)) break;
-      const page = new ChangePage({ ...file, ...SAMPLE_PAGE, ranges: [{ key, rangeEnd: prefixEnd(key) }] });
+      const page = new PageCollector({
+        ...file,
+        ...SAMPLE_PAGE,
+        ranges: [{ key, rangeEnd: prefixEnd(key) }],
+      });
       try {
         await this.directory.read(file, (reader) => page.addFrom(reader, file, async () => undefined));
       } catch (error) {

@@ -31,7 +31,7 @@ export async function* recordedHistory(
   const { header, kvs } = await store.kv.range(key);
   /** The version before the changes so far. It is known even if its own change is missing. */
   let earlier = kvs[0]?.message as ChangeRecord | undefined;
-  const query = { targets: [rangeOfKey(key)], from: 1, to: header.revision, hasPrevious: true };
+  const query = { ranges: [rangeOfKey(key)], from: 1, to: header.revision, hasPrevious: true };
   for await (const { changes, gap, excluded } of recorded.changePages(query)) {
     for (const prefix of excluded) throw excludedError(prefix, WITHOUT_FILES_HINT);
     for (const { record, previous } of changes) {

@@ -29,7 +29,7 @@ import { RecordedPast } from "./recorded-past.ts";
 import type { Period, Selection } from "./selection.ts";
 import { StampReader } from "./stamp-reader.ts";
 
-export type ChangeQuery = Omit<Parameters<Namespace["changePages"]>[0], "targets"> & {
+export type ChangeQuery = Omit<Parameters<Namespace["changePages"]>[0], "ranges"> & {
   readonly keys: KeySet;
 };
 
@@ -138,7 +138,7 @@ export class PastReader {
     const revision = timeMs >= Date.now() ? latest : await recorded.revisionAt(timeMs);
     if (revision === undefined) return undefined;
     const query = {
-      targets: [allKeys],
+      ranges: [allKeys],
       from: revision + 1,
       to: Math.min(revision + 1, latest),
       keysOnly: true,
@@ -157,7 +157,7 @@ export class PastReader {
   async *readChanges({ keys, ...query }: ChangeQuery): AsyncGenerator<ChangePage, void> {
     for await (const page of (this.#recorded ?? this.client).changePages({
       ...query,
-      targets: keys.ranges,
+      ranges: keys.ranges,
     })) {
       this.#advance(page.changes.length);
       const changes = page.changes

@@ -7,7 +7,6 @@ import {
   type Change,
   ChangeDisk,
   type ChangeFile,
-  ChangePage,
   type ChangeRecord,
   fileCovering,
   fileNameOf,
@@ -15,10 +14,12 @@ import {
   gapAround,
   mayBeInPeriod,
   overlapsPrefix,
+  PageCollector,
   type Position,
   type Span,
 } from "../../change-log/index.ts";
 import { type KeyRange, KeyValue, type Namespace } from "../../client/index.ts";
+import type { ChangePage, ChangeQuery } from "../../lib/api/change-query.ts";
 import { type ByteString, EMPTY, fromUtf8, OPEN_END, prefixEnd } from "../../lib/bytes.ts";
 import { SystemClock } from "../../lib/clock.ts";
 import { errorCode, UsageError } from "../../lib/errors.ts";
@@ -27,11 +28,6 @@ import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
 import { SortedList, SpillFile } from "../plan/index.ts";
 import { stampAt, Timeline } from "../record/index.ts";
 import { excludedError, gapError, WITHOUT_FILES_HINT } from "./omissions.ts";
-
-type Query = Omit<Parameters<Namespace["changePages"]>[0], "targets"> & {
-  readonly targets: readonly KeyRange[];
-};
-type Page = ReturnType<Namespace["changePages"]> extends AsyncIterable<infer Item> ? Item : never;
 
 /** Each page decodes a file again, so pages are large. */
 const PAGE = { limit: 50_000, sizeBytesMax: 32 * 1024 * 1024 };
@@ -74,7 +70,7 @@ export class RecordedPast {
   }
 
   /** Yields the pages of a query, as `Namespace.changePages` does. */
-  async *changePages(query: Query): AsyncGenerator<Page, void> {
+  async *changePages(query: ChangeQuery): AsyncGenerator<ChangePage<Change>, void> {
     // Revision 1 is the empty store.
     let rest: Span = { from: Math.max(query.from, 2), to: query.to };
     let start: Position | undefined;
@@ -131,7 +127,7 @@ export class RecordedPast {
         to = live.revision;
         for (const { message } of live.kvs) keep(message);
       }
-      const query = { targets: [range], from: revision + 1, to, hasPrevious: true, keysOnly };
+      const query = { ranges: [range], from: revision + 1, to, hasPrevious: true, keysOnly };
       for await (const { changes, gap, excluded } of this.changePages(query)) {
         if (gap !== undefined) throw gapError([gap], `specify revision ${gap.to} or a later one`);
         for (const prefix of excluded)
@@ -184,23 +180,14 @@ export class RecordedPast {
   }
 
   /** Returns undefined if the file has turned out to be gone or corrupt. */
-  async #readFile(file: ChangeFile, query: Query, start: Position | undefined) {
+  async #readFile(file: ChangeFile, query: ChangeQuery, start: Position | undefined) {
     const namespace = this.#namespace;
-    const ranges = query.targets.map(({ key, rangeEnd }) => ({
+    const ranges = query.ranges.map(({ key, rangeEnd }) => ({
       key: (namespace + key) as ByteString,
-      rangeEnd: rangeEnd === OPEN_END ? prefixEnd(namespace) : ((namespace + rangeEnd) as ByteString),
+      rangeEnd:
+        rangeEnd === OPEN_END ? prefixEnd(namespace) : ((rangeEnd && namespace + rangeEnd) as ByteString),
     }));
-    const { sinceMs = 0, untilMs = 0 } = query;
-    const page = new ChangePage({
-      ...query,
-      ...PAGE,
-      ranges,
-      start,
-      sinceMs,
-      untilMs,
-      authors: [],
-      note: "",
-    });
+    const page = new PageCollector({ ...query, ...PAGE, ranges, start, note: "", operation: "" });
     const read = this.#timeline.directory.read(file, async (reader) => {
       await page.addFrom(reader, query, async () => undefined);
       return page.settle();
@@ -225,7 +212,7 @@ export class RecordedPast {
   }
 
   /** Asks etcd for revisions that no file covers. Usually those are the last seconds, which are known only to precede the present. */
-  async *#readUnrecorded(query: Query): AsyncGenerator<Page, void> {
+  async *#readUnrecorded(query: ChangeQuery): AsyncGenerator<ChangePage<Change>, void> {
     const { start, origin } = this.#timeline;
     const around = gapAround(this.#files, query.to, { from: 1, to: Number.MAX_SAFE_INTEGER }, Date.now());
     const stamp = stampAt(around.toTimeMs, true);

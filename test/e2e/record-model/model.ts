@@ -41,7 +41,7 @@ export class Model {
     await untilSucceeds(async () => {
       const to = (await this.#client.kv.range("a")).header.revision;
       const query = {
-        targets: [allKeys],
+        ranges: [allKeys],
         from: this.revision + 1,
         to,
         hasPrevious: true,
@@ -59,7 +59,7 @@ export class Model {
   async checkReader(path: string, isOldestFirst: boolean): Promise<{ read: number; lost: number }> {
     const past = await RecordedPast.open(path, this.#client);
     const query = {
-      targets: [allKeys],
+      ranges: [allKeys],
       from: this.#from,
       to: this.revision,
       hasPrevious: true,

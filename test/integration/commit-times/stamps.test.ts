@@ -9,6 +9,7 @@ import { cleanUp, temporaryFolder } from "../support/cli-process.ts";
 
 const REQUEST_BYTES_MAX = 8_192;
 const longestNote = "é".repeat(limits.noteBytesMax / 2);
+const operation = "1-k3j9x2ab7q";
 const base64 = (text: string): string => Buffer.from(text).toString("base64");
 const brief = (stamp: Stamp | undefined) => stamp && `${stamp.authorKind} ${stamp.author}: ${stamp.note}`;
 const local = (note: string): string => `address 127.0.0.1: ${note}`;
@@ -31,6 +32,8 @@ for (const storage of ["memory", "rocksdb"]) {
         headers,
         ...(body !== undefined && { body: JSON.stringify(body) }),
       });
+    const lastChangeOf = async (key: string) =>
+      ((await (await http("GET", `/v1/history/${key}`)).json()) as History).changes[0];
 
     before(async () => {
       const flags = { storage, "max-request-bytes": REQUEST_BYTES_MAX, "bcrypt-cost": 4, cors: "*" };
@@ -58,32 +61,63 @@ for (const storage of ["memory", "rocksdb"]) {
       assert.deepEqual(stamps, Array(revisions.length).fill(undefined));
     });
 
-    it("sends the note of every call that writes, and the client's default otherwise", async () => {
+    it("sends the note and the operation of every call that writes, and the client's default otherwise", async () => {
       const noted = cluster.connect({ note: "default", namespace: "calls/", timeoutMs: 60_000 });
       const [lock, lease] = [await noted.lock("lock"), await noted.lease()];
       const view = noted.view("", { encode: String, decode: String });
       const note = "own";
       const writes: Record<string, (key: string) => Promise<unknown>> = {
-        put: (key) => noted.put(key, "", { note }),
-        putWithTtl: (key) => noted.put(key, "", { note, ttl: 600 }),
-        create: (key) => noted.create(key, "", { note }),
-        delete: async (key) => noted.delete(key, { note, ifRevision: (await noted.put(key, "")).revision }),
-        kvPut: (key) => noted.kv.put(key, "", { note }),
-        kvDelete: (key) => noted.put(key, "").then(() => noted.kv.delete(key, { note })),
-        atomic: (key) => noted.atomic((tx) => tx.put(key, ""), { note }),
-        update: (key) => view.update(key, String, { note, initial: "" }),
-        lockPut: (key) => lock.put(key, "", { note }),
-        leasePut: (key) => noted.put(key, "", { lease, note }),
+        put: (key) => noted.put(key, "", { note, operation }),
+        putWithTtl: (key) => noted.put(key, "", { note, operation, ttl: 600 }),
+        create: (key) => noted.create(key, "", { note, operation }),
+        delete: async (key) =>
+          noted.delete(key, { note, operation, ifRevision: (await noted.put(key, "")).revision }),
+        kvPut: (key) => noted.kv.put(key, "", { note, operation }),
+        kvDelete: (key) => noted.put(key, "").then(() => noted.kv.delete(key, { note, operation })),
+        atomic: (key) => noted.atomic((tx) => tx.put(key, ""), { note, operation }),
+        update: (key) => view.update(key, String, { note, operation, initial: "" }),
+        lockPut: (key) => lock.put(key, "", { note, operation }),
+        leasePut: (key) => noted.put(key, "", { lease, note, operation }),
       };
       for (const [key, write] of Object.entries(writes)) {
         await write(key);
         assert.equal(await lastStampOf(key, noted), local("own"), key);
+        assert.equal((await lastChangeOf(`calls/${key}`))?.operation, operation, key);
       }
       await lease.revoke();
       assert.equal(await lastStampOf("leasePut", noted), local("default"));
       await noted.put("put", "", { note: "" });
       assert.equal(await lastStampOf("put", noted), local(""));
       await lock.release();
+    });
+
+    it("records the client's operation with what it undoes, unless the call asks for none", async () => {
+      const undoing = cluster.connect({ operation: `${operation}:7..9`, timeoutMs: 60_000 });
+      const { revision } = await undoing.put("op", "1");
+      assert.equal((await stampOf("op", revision))?.operation, operation);
+      assert.equal((await lastChangeOf("op"))?.undoes, "7..9");
+      await undoing.put("op", "2", { operation: "" });
+      assert.equal((await lastChangeOf("op"))?.operation, undefined);
+      await assert.rejects(undoing.put("op", "3", { operation: "deploy" }), TypeError);
+    });
+
+    it("takes the operation from the REST API and the gateway, and rejects an invalid one", async () => {
+      for (const [method, path] of [
+        ["PUT", "/v1/keys/http-op"],
+        ["POST", "/v3/kv/put"],
+      ] as const) {
+        const put = (id: string) =>
+          http(method, path, { "metastore-operation": id }, { key: base64("http-op") });
+        await client.delete("http-op");
+        const rejected = await put("deploy");
+        assert.equal(rejected.status, 400);
+        assert.match(await rejected.text(), /invalid metastore-operation/);
+        await put(operation);
+        assert.equal((await lastChangeOf("http-op"))?.operation, operation);
+      }
+      const headers = { origin: "https://app.example", "access-control-request-method": "PUT" };
+      const preflight = await http("OPTIONS", "/v1/keys/http-op", headers);
+      assert.match(preflight.headers.get("access-control-allow-headers") ?? "", /metastore-operation/);
     });
 
     it("names the client that revokes a lease, and the server if the lease expires", async () => {
@@ -178,7 +212,8 @@ for (const storage of ["memory", "rocksdb"]) {
     });
 
     it("accepts the longest note on a request of the maximum size", async () => {
-      const put = (sizeBytes: number, note = "") => client.put("large", "x".repeat(sizeBytes), { note });
+      const put = (sizeBytes: number, note = "") =>
+        client.put("large", "x".repeat(sizeBytes), { note, operation });
       let sizeBytes = REQUEST_BYTES_MAX + 64;
       while (!(await put(sizeBytes).then(Boolean, () => false))) sizeBytes--;
       assert.ok(sizeBytes >= REQUEST_BYTES_MAX - 16, `the largest value has only ${sizeBytes} bytes`);

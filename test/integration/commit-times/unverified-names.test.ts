@@ -34,7 +34,7 @@ describe("The unverified name of a client", function () {
   /** Returns the keys whose changes the server selects for an author, newest first. */
   async function keysBy(author: string, reader: MetaStoreClient, keyPrefix: string): Promise<string[]> {
     const to = (await reader.kv.range(keyPrefix.slice(0, -1))).header.revision;
-    const query = { targets: [prefix(keyPrefix)], from: 1, to, authors: [author] };
+    const query = { ranges: [prefix(keyPrefix)], from: 1, to, authors: [author] };
     const keys: string[] = [];
     for await (const { changes } of reader.changePages(query))
       keys.push(...changes.map(({ record }) => record.key));

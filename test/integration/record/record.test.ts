@@ -169,7 +169,7 @@ describe("metastore record against etcd", function () {
     writeFileSync(`${lost}.tmp`, "");
     assert.match((await run("log --keys", 8)).stderr, /revisions 2 to 3/);
     const past = await RecordedPast.open(path, client);
-    const query = { targets: [prefix("a")], from: 1, to: 4, hasPrevious: true, isOldestFirst: true };
+    const query = { ranges: [prefix("a")], from: 1, to: 4, hasPrevious: true, isOldestFirst: true };
     const gapEnds: number[] = [];
     await put("b", "1").then(compact);
     for await (const { gap } of past.changePages(query)) if (gap) gapEnds.push(gap.to);

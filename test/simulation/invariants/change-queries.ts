@@ -1,6 +1,6 @@
 /** Compares what a member's query for changes returns, from its store and its change log, with the committed history. */
 
-import type { Change, ChangeQuery, Gap } from "../../../src/change-log/index.ts";
+import type { Change, Gap, PageQuery } from "../../../src/change-log/index.ts";
 import { OPEN_END, toUtf8 } from "../../../src/lib/bytes.ts";
 import { type ChangeLog, queryChanges } from "../../../src/server/change-log/index.ts";
 import type { Observers } from "../members/observers.ts";
@@ -27,7 +27,7 @@ export async function checkChangeQuery(
 ): Promise<CheckedChanges> {
   const { currentRevision, compactRevision } = changeLog.state.store;
   const from = random.between(1, Math.max(1, currentRevision - REVISIONS_MAX));
-  const query: ChangeQuery = {
+  const query: PageQuery = {
     ranges: [{ key: OPEN_END, rangeEnd: OPEN_END }],
     from,
     to: Math.min(currentRevision, from + REVISIONS_MAX),
@@ -39,7 +39,7 @@ export async function checkChangeQuery(
   const changesAt = new Map<number, Change[]>();
   const gaps: Gap[] = [];
   let compactedChanges = 0;
-  let start: ChangeQuery["start"];
+  let start: PageQuery["start"];
   do {
     const page = await queryChanges(changeLog, { ...query, start }, changeLog.pause);
     for (const change of page.changes) {
@@ -63,7 +63,7 @@ type ChangesByRevision = ReadonlyMap<number, readonly Change[]>;
 
 function wrongRecords(
   golden: GoldenHistory,
-  { from, to }: ChangeQuery,
+  { from, to }: PageQuery,
   changesAt: ChangesByRevision,
   gaps: readonly Gap[],
 ): string | undefined {

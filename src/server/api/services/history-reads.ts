@@ -1,6 +1,6 @@
 /** Authorizes and runs the reads of past changes and states, for the History service and the REST API. */
 
-import type { ChangeQuery, Interval } from "../../../change-log/index.ts";
+import type { Interval, PageQuery } from "../../../change-log/index.ts";
 import { createRangeRequest, type RangeRequest } from "../../../codec/index.ts";
 import { EMPTY } from "../../../lib/bytes.ts";
 import { grpcCode, RequestError, StatusError } from "../../../lib/errors.ts";
@@ -94,7 +94,7 @@ export async function readableRanges(
  * Returns one page of changes. Call this inside {@link withHistory}.
  * @throws RequestError if the query's last revision is in the future.
  */
-export function readChanges(request: HistoryCall, query: ChangeQuery): Promise<ChangeResult> {
+export function readChanges(request: HistoryCall, query: PageQuery): Promise<ChangeResult> {
   const { changeLog, kv, authorizer } = request.operations.node;
   if (query.to > kv.currentRevision) throw new RequestError("futureRevision");
   // A caller with a verified identity expects "alice" to mean the verified alice, and not a client that only claimed that name.

@@ -16,6 +16,7 @@ import {
   type Stamp,
   type StampsRequest,
 } from "../../../codec/index.ts";
+import { isOperationFilter } from "../../../lib/api/change-query.ts";
 import { EMPTY, toUtf8 } from "../../../lib/bytes.ts";
 import { grpcCode, RequestError, StatusError } from "../../../lib/errors.ts";
 import { limits } from "../../../lib/limits.ts";
@@ -94,7 +95,7 @@ async function respondToChanges(
 }
 
 function assertValidChanges(request: ChangesRequest): void {
-  const { ranges, authors, note, type, start } = request;
+  const { ranges, authors, note, operation, type, start } = request;
   const reject = (problem: string): never => {
     throw new StatusError(grpcCode.invalidArgument, `invalid request for changes: ${problem}`);
   };
@@ -103,6 +104,7 @@ function assertValidChanges(request: ChangesRequest): void {
   if (authors.length > limits.changeFiltersMax)
     reject(`it has ${authors.length} authors, but the limit is ${limits.changeFiltersMax}`);
   if (note.length > limits.noteBytesMax) reject(`a note has at most ${limits.noteBytesMax} bytes`);
+  if (operation && !isOperationFilter(operation)) reject("its operation is not the ID of one");
   if (type >= changeTypes.length) reject(`${type} is not a type of change`);
   const numbers = [
     request.fromRevision,

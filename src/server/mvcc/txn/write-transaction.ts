@@ -14,6 +14,7 @@ import type {
 import { assert } from "../../../lib/assert.ts";
 import { type ByteString, keyAfter } from "../../../lib/bytes.ts";
 import { RequestError } from "../../../lib/errors.ts";
+import { streakAfter } from "../../../undo/index.ts";
 import {
   costOf,
   type Engine,
@@ -140,19 +141,19 @@ export class WriteTransaction {
     );
     const modRevision = this.#beginRevision + 1;
     const lease = previous !== undefined && request.ignoreLease ? previous.lease : request.lease;
-    const record = putRecord(
-      {
-        // Reuse the existing key string, so that all records of a key share one copy.
-        key: previous?.key ?? request.key,
-        modRevision,
-        sub: this.#count,
-        createRevision: previous?.createRevision ?? modRevision,
-        version: (previous?.version ?? 0) + 1,
-        value: previous !== undefined && request.ignoreValue ? previous.value : request.value,
-        lease,
-      },
-      this.#stamp,
-    );
+    const fields = {
+      // Reuse the existing key string, so that all records of a key share one copy.
+      key: previous?.key ?? request.key,
+      modRevision,
+      sub: this.#count,
+      createRevision: previous?.createRevision ?? modRevision,
+      version: (previous?.version ?? 0) + 1,
+      value: previous !== undefined && request.ignoreValue ? previous.value : request.value,
+      lease,
+      streak: 0,
+    };
+    fields.streak = streakAfter(previous, fields, this.#stamp);
+    const record = putRecord(fields, this.#stamp);
     this.#append(record, previous);
     const previousLease = previous?.lease ?? 0n;
     if (previousLease !== lease) {

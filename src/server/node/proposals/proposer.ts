@@ -23,6 +23,7 @@ import {
   serverOrigin,
   specOf,
 } from "../../state/index.ts";
+import { labelBytesOf } from "../../storage/index.ts";
 import type { Pending } from "../../util/pending.ts";
 import type { MemberNode } from "../node.ts";
 import type { ClientCall } from "../types.ts";
@@ -72,7 +73,7 @@ export class Proposer {
     const { state, prefixQuotas } = this.#node;
     if (state.quotas.stored === undefined)
       return this.#submit<K>(command, caller, call, isForLeaderOnly, origin);
-    return prefixQuotas.submit(command, origin?.note.length ?? 0, call, (admitted) =>
+    return prefixQuotas.submit(command, labelBytesOf(origin), call, (admitted) =>
       this.#submit<Command["kind"]>(admitted, caller, call, isForLeaderOnly, origin),
     ) as Pending<ApplyResults[K]>;
   }

@@ -25,7 +25,7 @@ const UPDATE_SHARE = 1.1;
 /** A write that may put keys under prefixes that have a quota. */
 export interface Write {
   readonly operations: readonly RequestOp[];
-  readonly noteBytes: number;
+  readonly labelBytes: number;
   readonly call: ClientCall | undefined;
   /** The time (`Clock.nowMs`) until which the write may wait to be proposed. */
   readonly deadlineMs: number;
@@ -48,10 +48,11 @@ export class PrefixGate {
   }
 
   /** Returns the most that a write can add, whatever is applied before it. */
-  worstGrowthOf({ operations, noteBytes }: Write): Growth {
+  worstGrowthOf({ operations, labelBytes }: Write): Growth {
     return growthOf(operations, (put) => {
       if (!put.key.startsWith(this.prefix)) return noGrowth;
-      const bytes = putCost(put, noteBytes) + (put.ignoreValue ? this.#node.settings.requestSizeBytesMax : 0);
+      const bytes =
+        putCost(put, labelBytes) + (put.ignoreValue ? this.#node.settings.requestSizeBytesMax : 0);
       return { keys: 1, liveBytes: bytes, historyBytes: bytes };
     });
   }
@@ -141,14 +142,14 @@ export class PrefixGate {
   }
 
   /** Returns what a write would add if it were applied now. The disk engine loads one value at a time. */
-  async #currentGrowthOf({ operations, noteBytes }: Write): Promise<Growth> {
+  async #currentGrowthOf({ operations, labelBytes }: Write): Promise<Growth> {
     const { kv } = this.#node;
     const growths = new Map<PutRequest, Growth>();
     for (const put of putsOf(operations)) {
       if (!put.key.startsWith(this.prefix)) continue;
       const record = await kv.changeAt(put.key, kv.currentRevision);
       const previous = record?.tombstone ? undefined : record;
-      const bytes = putCost(put, noteBytes) + (put.ignoreValue ? (previous?.value.length ?? 0) : 0);
+      const bytes = putCost(put, labelBytes) + (put.ignoreValue ? (previous?.value.length ?? 0) : 0);
       const liveBytes = previous === undefined ? bytes : Math.max(0, bytes - costOf(previous));
       growths.set(put, { keys: previous === undefined ? 1 : 0, liveBytes, historyBytes: bytes });
     }

@@ -131,13 +131,13 @@ export class PrefixQuotas {
    */
   submit(
     command: Command,
-    noteBytes: number,
+    labelBytes: number,
     call: ClientCall | undefined,
     propose: Propose,
   ): Pending<unknown> {
     const { clock, requestTimeoutMs } = this.#node;
     const operations = specOf(command).keyOperations(command);
-    const write = { operations, noteBytes, call, deadlineMs: clock.nowMs() + requestTimeoutMs };
+    const write = { operations, labelBytes, call, deadlineMs: clock.nowMs() + requestTimeoutMs };
     const claims = this.#claimsOf(write);
     if (claims.length === 0) return propose(command);
     const result = new Pending<unknown>();

@@ -247,31 +247,45 @@ const NEWEST_HEADER_BYTES = 36;
 const REFERENCE_AT = 12;
 const RECORD_HEADER_BYTES = 29;
 const STAMP_HEADER_BYTES = 10;
+const STREAK_BYTES = 4;
+/** The parts of the first byte of the version field. */
+const stampBits = { authorKind: 0x3f, hasStreak: 0x40, hasOperation: 0x80 } as const;
 
-export function stampBytesOf(stamp: RecordStamp | undefined): number {
-  return stamp === undefined ? 0 : STAMP_HEADER_BYTES + stamp.author.length + stamp.note.length;
+export function stampBytesOf(stamp: RecordStamp | undefined, streak = 0): number {
+  if (stamp === undefined) return 0;
+  const { author, note, operation } = stamp;
+  const optionalBytes = (operation ? 1 + operation.length : 0) + (streak === 0 ? 0 : STREAK_BYTES);
+  return STAMP_HEADER_BYTES + author.length + note.length + optionalBytes;
 }
 
 /**
  * Writes a record's version and its stamp, if it has one. The first byte of the version field, which no version
- * reaches, holds the kind of author, or 0 without a stamp. The stamp's fields, with sizes in bytes, are the time (8),
- * the author's length (1), the note's length (1), then the author and the note.
+ * reaches, holds `stampBits`, or 0 without a stamp. The stamp's fields, with sizes in bytes, are the time (8),
+ * the author's length (1), the note's length (1), then the author and the note. If the record has an operation, its length (1)
+ * and its text follow. The streak (4) comes last, unless it is 0.
  */
 export function writeVersionAndStamp(
   bytes: Buffer,
   versionAt: number,
   stampAt: number,
-  { version, stamp }: VersionedRecord,
+  { version, stamp, streak = 0 }: VersionedRecord,
 ): void {
   writeNumber(bytes, versionAt, version);
   if (stamp === undefined) return;
-  const { author, note } = stamp;
-  bytes[versionAt] = stamp.authorKind;
+  const { author, note, operation } = stamp;
+  bytes[versionAt] =
+    stamp.authorKind | (operation ? stampBits.hasOperation : 0) | (streak === 0 ? 0 : stampBits.hasStreak);
   writeNumber(bytes, stampAt, stamp.timeMs);
   bytes[stampAt + 8] = author.length;
   bytes[stampAt + 9] = note.length;
   if (author !== EMPTY) writeInto(bytes, author, stampAt + STAMP_HEADER_BYTES);
   if (note !== EMPTY) writeInto(bytes, note, stampAt + STAMP_HEADER_BYTES + author.length);
+  if (operation) {
+    const lengthAt = stampAt + STAMP_HEADER_BYTES + author.length + note.length;
+    bytes[lengthAt] = operation.length;
+    writeInto(bytes, operation, lengthAt + 1);
+  }
+  if (streak !== 0) writeUint32(bytes, stampAt + stampBytesOf(stamp), streak);
 }
 
 /** Reads a number whose first byte is used for something else. */
@@ -282,18 +296,25 @@ function readFlaggedNumber(bytes: Buffer, at: number): number {
 }
 
 export function readStamp(bytes: Buffer, versionAt: number, stampAt: number): RecordStamp | undefined {
-  const authorKind = bytes[versionAt]!;
+  const bits = bytes[versionAt]!;
+  const authorKind = bits & stampBits.authorKind;
   if (authorKind === 0) return undefined;
   const authorAt = stampAt + STAMP_HEADER_BYTES;
   const noteAt = authorAt + (bytes[stampAt + 8] ?? 0);
-  const end = noteAt + (bytes[stampAt + 9] ?? 0);
-  if (end > bytes.length) throw corruptDatabase("the author or the note of a key version is truncated");
-  return {
-    authorKind,
-    author: sliceOf(bytes, authorAt, noteAt),
-    timeMs: readNumber(bytes, stampAt),
-    note: noteAt === end ? EMPTY : sliceOf(bytes, noteAt, end),
-  };
+  const noteEnd = noteAt + (bytes[stampAt + 9] ?? 0);
+  const end = bits & stampBits.hasOperation ? noteEnd + 1 + (bytes[noteEnd] ?? 0) : noteEnd;
+  if (end + (bits & stampBits.hasStreak ? STREAK_BYTES : 0) > bytes.length)
+    throw corruptDatabase("the author or the note of a key version is truncated");
+  const author = sliceOf(bytes, authorAt, noteAt);
+  const timeMs = readNumber(bytes, stampAt);
+  const note = noteAt === noteEnd ? EMPTY : sliceOf(bytes, noteAt, noteEnd);
+  return end === noteEnd
+    ? { authorKind, author, timeMs, note }
+    : { authorKind, author, timeMs, note, operation: sliceOf(bytes, noteEnd + 1, end) };
+}
+
+function readStreak(bytes: Buffer, versionAt: number, streakAt: number): number {
+  return bytes[versionAt]! & stampBits.hasStreak ? readUint32(bytes, streakAt) : 0;
 }
 
 /**
@@ -304,7 +325,7 @@ export function readStamp(bytes: Buffer, versionAt: number, stampAt: number): Re
 export function encodeNewest(record: VersionedRecord): Buffer {
   const { value } = record;
   const isReference = value.length >= LARGE_VALUE_BYTES;
-  const valueAt = NEWEST_HEADER_BYTES + stampBytesOf(record.stamp);
+  const valueAt = NEWEST_HEADER_BYTES + stampBytesOf(record.stamp, record.streak);
   const bytes = Buffer.allocUnsafe(valueAt + (isReference ? 4 : value.length));
   writePosition(bytes, 0, record.modRevision, record.sub);
   writeNumber(bytes, 12, record.createRevision);
@@ -349,6 +370,7 @@ function decodeNewestFields(key: ByteString, bytes: Buffer, hasValue: boolean): 
   if (bytes.length < NEWEST_HEADER_BYTES)
     throw corruptDatabase("the stored current version of a key is truncated");
   const stamp = readStamp(bytes, 20, NEWEST_HEADER_BYTES);
+  const streak = readStreak(bytes, 20, NEWEST_HEADER_BYTES + stampBytesOf(stamp));
   return recordOf(
     {
       key,
@@ -356,8 +378,11 @@ function decodeNewestFields(key: ByteString, bytes: Buffer, hasValue: boolean): 
       sub: readUint32(bytes, 8),
       createRevision: readFlaggedNumber(bytes, 12),
       version: readFlaggedNumber(bytes, 20),
-      value: hasValue ? sliceOf(bytes, NEWEST_HEADER_BYTES + stampBytesOf(stamp), bytes.length) : EMPTY,
+      value: hasValue
+        ? sliceOf(bytes, NEWEST_HEADER_BYTES + stampBytesOf(stamp, streak), bytes.length)
+        : EMPTY,
       lease: readLease(bytes, 28),
+      streak,
     },
     false,
     stamp,
@@ -380,7 +405,7 @@ export function decodeNewestPosition(bytes: Buffer): RecordPosition {
  */
 export function encodeRecord(record: VersionedRecord): Buffer {
   const { key, value } = record;
-  const keyAt = RECORD_HEADER_BYTES + stampBytesOf(record.stamp);
+  const keyAt = RECORD_HEADER_BYTES + stampBytesOf(record.stamp, record.streak);
   const bytes = Buffer.allocUnsafe(keyAt + key.length + value.length);
   bytes[0] = record.tombstone ? entryKind.tombstone : entryKind.put;
   writeNumber(bytes, 1, record.createRevision);
@@ -400,7 +425,8 @@ export function decodeRecord({ modRevision, sub }: RecordPosition, bytes: Buffer
   assert(bytes[0] !== entryKind.block, "a block of deletions must be decoded with decodeBlock()");
   const hasHeader = bytes.length >= RECORD_HEADER_BYTES;
   const stamp = hasHeader ? readStamp(bytes, 9, RECORD_HEADER_BYTES) : undefined;
-  const keyAt = RECORD_HEADER_BYTES + stampBytesOf(stamp);
+  const streak = readStreak(bytes, 9, RECORD_HEADER_BYTES + stampBytesOf(stamp));
+  const keyAt = RECORD_HEADER_BYTES + stampBytesOf(stamp, streak);
   const valueAt = hasHeader ? keyAt + readUint32(bytes, 25) : keyAt;
   if (valueAt > bytes.length)
     throw corruptDatabase(`the key version at revision ${modRevision} (sub-revision ${sub}) is truncated`);
@@ -413,6 +439,7 @@ export function decodeRecord({ modRevision, sub }: RecordPosition, bytes: Buffer
       version: readFlaggedNumber(bytes, 9),
       value: valueAt === bytes.length ? EMPTY : sliceOf(bytes, valueAt, bytes.length),
       lease: readLease(bytes, 17),
+      streak,
     },
     bytes[0] === entryKind.tombstone,
     stamp,

@@ -3,6 +3,7 @@
 import { type ByteString, EMPTY, OPEN_END } from "../../../lib/bytes.ts";
 import { SortedMap } from "../../util/sorted-map.ts";
 import type { KeyInterval, VersionedRecord } from "../engine.ts";
+import { labelBytesOf } from "../record-cost.ts";
 import type { KeyCounts, Uncounted } from "./key-counts.ts";
 import type { RecordPosition } from "./layout.ts";
 import { isBefore } from "./scan.ts";
@@ -319,6 +320,6 @@ export function firstAfter(records: readonly VersionedRecord[], position: Record
 }
 
 function costOf({ key, value, stamp }: VersionedRecord): number {
-  const stampBytes = stamp === undefined ? 0 : STAMP_BYTES + stamp.author.length + stamp.note.length;
+  const stampBytes = stamp === undefined ? 0 : STAMP_BYTES + stamp.author.length + labelBytesOf(stamp);
   return key.length + value.length + stampBytes + OVERHEAD_BYTES;
 }

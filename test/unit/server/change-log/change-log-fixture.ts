@@ -4,10 +4,10 @@ import assert from "node:assert/strict";
 import type {
   Change,
   ChangeLogSettings,
-  ChangeQuery,
   ChangeRecord,
   Gap,
   Interval,
+  PageQuery,
   Position,
 } from "../../../../src/change-log/index.ts";
 import { createRangeRequest, type RequestOp } from "../../../../src/codec/index.ts";
@@ -35,6 +35,7 @@ export const allKeys: Interval = { key: OPEN_END, rangeEnd: OPEN_END };
 
 const AUTHORS = ["ann", "bob", "cy"];
 const NOTES = ["", "deploy", "cleanup"];
+export const OPERATIONS = ["1-aaaaaaaaaa", "1-bbbbbbbbbb"] as const;
 const PREFIXES = ["a/", "b/", "c/"];
 const AUTHOR_KIND = 2;
 const LEASE_ID = 0x7000_0000_0000_0001n;
@@ -90,13 +91,14 @@ export class ChangeLogFixture {
   }
 
   /** Commits one transaction, and applies it to the model. */
-  async write(writes: readonly Write[]): Promise<void> {
-    const { cluster, random } = this;
+  async write(writes: readonly Write[], { author, note, operation } = this.#randomOrigin()): Promise<void> {
+    const { cluster } = this;
     const { node } = cluster.leader;
     const origin = {
       authorKind: AUTHOR_KIND,
-      author: fromUtf8(random.pick(AUTHORS)),
-      note: fromUtf8(random.pick(NOTES)),
+      author: fromUtf8(author),
+      note: fromUtf8(note),
+      ...(operation && { operation: fromUtf8(operation) }),
     };
     const request = { compare: [], success: writes.map(operationOf), failure: [] };
     const pending = node.proposer.submitCommand(
@@ -108,6 +110,21 @@ export class ChangeLogFixture {
     );
     this.revision = (await cluster.settle(pending.promise())).header!.revision;
     this.model.apply(writes, this.revision, { ...origin, timeMs: node.commitTimes.timeOf(this.revision)! });
+  }
+
+  #randomOrigin() {
+    const { random } = this;
+    const operation: string = random.pick(["", "", "", OPERATIONS[0], `${OPERATIONS[1]}:7`]);
+    return { author: random.pick(AUTHORS), note: random.pick(NOTES), operation };
+  }
+
+  /** Puts the keys together `count` times, always as the same author. */
+  async rewrite(keys: readonly string[], count: number, operation = ""): Promise<void> {
+    for (let i = 0; i < count; i++) {
+      const value = fromUtf8(`beat ${this.revision}`);
+      const writes = keys.map((key): Write => ({ kind: "put", key: fromUtf8(key), value, lease: 0n }));
+      await this.write(writes, { author: "ann", note: "", operation });
+    }
   }
 
   put(key: string, value: string): Promise<void> {
@@ -199,9 +216,9 @@ export class ChangeLogFixture {
   }
 
   /** Returns all pages of a query, which by default selects every change with its previous version. */
-  async query({ node }: ScriptedMember, given: Partial<ChangeQuery> = {}) {
+  async query({ node }: ScriptedMember, given: Partial<PageQuery> = {}) {
     const defaults = { ranges: [allKeys], from: 1, to: this.revision, limit: 50, sizeBytesMax: 1e6 };
-    const query: ChangeQuery = { ...defaults, hasPrevious: true, ...given };
+    const query: PageQuery = { ...defaults, hasPrevious: true, ...given };
     const changes: Change[] = [];
     const gaps: Gap[] = [];
     const excluded = new Set<ByteString>();
@@ -221,7 +238,7 @@ export class ChangeLogFixture {
   }
 
   /** Checks that a query returns exactly the model's changes outside the gaps that it names, and returns those gaps. */
-  async checkedGaps(member: ScriptedMember, given: Partial<ChangeQuery> = {}): Promise<Gap[]> {
+  async checkedGaps(member: ScriptedMember, given: Partial<PageQuery> = {}): Promise<Gap[]> {
     const { query, changes, gaps } = await this.query(member, given);
     const expected = this.model
       .select(query)
@@ -270,7 +287,7 @@ export class ChangeLogFixture {
     ]);
   }
 
-  randomQuery(): Partial<ChangeQuery> {
+  randomQuery(): Partial<PageQuery> {
     const { random, model, revision } = this;
     const timeMs = () => random.pick(model.changes).record.stamp!.timeMs;
     return {
@@ -285,6 +302,7 @@ export class ChangeLogFixture {
       sizeBytesMax: random.pick([1, 2_000, 1e6, 1e6]),
       ...(random.chance(0.2) && { authors: [random.pick(AUTHORS)] }),
       ...(random.chance(0.2) && { note: random.pick(NOTES.slice(1)) }),
+      ...(random.chance(0.2) && { operation: random.pick(["none", ...OPERATIONS]) }),
       ...(random.chance(0.2) && { sinceMs: timeMs() }),
       ...(random.chance(0.2) && { untilMs: timeMs() }),
     };

@@ -1,7 +1,8 @@
-/** A key-value store that forgets nothing. It is the reference for the change log, and shares no code with it. */
+/** A key-value store that forgets nothing. It is the reference for the change log, and shares only the definition of a streak with it. */
 
-import type { Change, ChangeQuery, ChangeRecord, Interval } from "../../../../src/change-log/index.ts";
+import type { Change, ChangeRecord, Interval, PageQuery } from "../../../../src/change-log/index.ts";
 import { type ByteString, EMPTY, OPEN_END } from "../../../../src/lib/bytes.ts";
+import { streakAfter } from "../../../../src/undo/index.ts";
 
 export type Write =
   | { readonly kind: "put"; readonly key: ByteString; readonly value: ByteString; readonly lease: bigint }
@@ -30,6 +31,7 @@ export class ChangeModel {
           lease: tombstone ? 0n : write.lease,
           tombstone,
           stamp,
+          streak: tombstone ? 0 : streakAfter(previous, write, stamp),
         };
         this.changes.push({ record, previous });
         if (tombstone) this.#current.delete(key);
@@ -39,8 +41,8 @@ export class ChangeModel {
   }
 
   /** Returns all pages of a query's result. The notes must be single words. */
-  select(query: ChangeQuery): Change[] {
-    const { from, to, ranges, only, authors, note, sinceMs, untilMs } = query;
+  select(query: PageQuery): Change[] {
+    const { from, to, ranges, only, authors, note, operation, sinceMs, untilMs } = query;
     const shown = (record: ChangeRecord) => (query.keysOnly ? { ...record, value: EMPTY } : record);
     const direction = query.isOldestFirst ? 1 : -1;
     return this.changes
@@ -52,6 +54,7 @@ export class ChangeModel {
           (only === undefined || tombstone === (only === "delete")) &&
           (authors === undefined || authors.includes(stamp!.author)) &&
           (note === undefined || note === stamp!.note) &&
+          (operation === undefined || operation === (stamp!.operation?.split(":")[0] ?? "none")) &&
           (sinceMs === undefined || stamp!.timeMs >= sinceMs) &&
           (untilMs === undefined || stamp!.timeMs <= untilMs),
       )
@@ -80,7 +83,14 @@ function isIn({ key: start, rangeEnd }: Interval): (key: ByteString) => boolean 
 /** Returns one line with every field of a record, so that records from different sources can be compared. */
 export function describeRecord(record: ChangeRecord): string {
   const { key, modRevision, sub, createRevision, version, value, lease, tombstone, stamp } = record;
-  const origin = stamp && [stamp.authorKind, stamp.author, stamp.timeMs, stamp.note];
+  const origin = stamp && [
+    stamp.authorKind,
+    stamp.author,
+    stamp.timeMs,
+    stamp.note,
+    stamp.operation,
+    record.streak ?? 0,
+  ];
   return [
     `${modRevision}.${sub}`,
     tombstone ? "delete" : "put",

@@ -39,6 +39,7 @@ async function assertRandomReads(fixture: ChangeLogFixture, member: ScriptedMemb
 async function writeAndCompact(fixture: ChangeLogFixture): Promise<void> {
   const { random, cluster } = fixture;
   await fixture.writeRandomly(random.between(3, 12));
+  await fixture.rewrite(["a/1", "b/2", "busy"].slice(random.below(3)), random.pick([0, 2, 15]));
   await fixture.compact(fixture.revision - random.pick([0, 0, 2]));
   await cluster.pass(random.below(20) * cluster.stepMs);
 }

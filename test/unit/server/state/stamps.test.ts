@@ -117,6 +117,14 @@ describe("The stamps that the state machine stores", () => {
     assert.equal(noted.sizeBytes - plain.sizeBytes, origin.note.length);
   });
 
+  it("count against the quota with the size of their operations", () => {
+    const [plain, grouped] = [stampingState(), stampingState()];
+    const operation = fromUtf8("1-k3j9x2ab7q");
+    plain.apply(putOf("a"), true, true, undefined, origin);
+    grouped.apply(putOf("a"), true, true, undefined, { ...origin, operation });
+    assert.equal(grouped.sizeBytes - plain.sizeBytes, operation.length);
+  });
+
   it("cannot come from a log entry whose origin exceeds the limits", () => {
     const decoded = (change: Partial<Origin>) =>
       decodeCommandEntry(
@@ -127,6 +135,7 @@ describe("The stamps that the state machine stores", () => {
         }),
       );
     assert.deepEqual(decoded({})?.origin, origin);
+    assert.equal(decoded({ operation: fromUtf8("1".repeat(201)) }), undefined);
     assert.equal(decoded({ authorKind: authorKind.server + 1 }), undefined);
     assert.equal(decoded({ author: fromUtf8("x".repeat(limits.authorBytesMax + 1)) }), undefined);
     assert.equal(decoded({ note: fromUtf8("x".repeat(limits.noteBytesMax + 1)) }), undefined);

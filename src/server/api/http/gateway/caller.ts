@@ -4,7 +4,7 @@
  */
 
 import type { IncomingMessage } from "node:http";
-import { authorHeader, noteHeader } from "../../../../lib/api/stamp.ts";
+import { stampHeaderNames } from "../../../../lib/api/stamp.ts";
 import { isCrossOrigin } from "../../../../lib/origin-check.ts";
 import { verifiedCommonName } from "../../../../tls/index.ts";
 import { isWebSocketHandshake } from "../io/upgrade.ts";
@@ -17,7 +17,7 @@ export function commonNameOf({ socket }: IncomingMessage): string | undefined {
   return verifiedCommonName(socket) ?? (socket as { commonName?: string }).commonName;
 }
 
-/** Builds the call's metadata from the request's token, its note, its unverified name and its `Grpc-Metadata-*` headers. */
+/** Builds the call's metadata from the request's token, the headers of its stamp and its `Grpc-Metadata-*` headers. */
 export function metadataOf(req: IncomingMessage): Map<string, string> {
   const metadata = new Map<string, string>();
   for (const [name, value] of Object.entries(req.headers)) {
@@ -26,7 +26,7 @@ export function metadataOf(req: IncomingMessage): Map<string, string> {
   }
   const token = req.headers.authorization?.replace(/^Bearer /i, "") ?? webSocketTokenOf(req);
   if (token !== undefined) metadata.set("authorization", token);
-  for (const name of [noteHeader, authorHeader]) {
+  for (const name of stampHeaderNames) {
     if (req.headers[name] !== undefined) metadata.set(name, String(req.headers[name]));
   }
   return metadata;

@@ -1,14 +1,14 @@
 /** Wraps the handling of a REST request in authentication, audit logging and metrics. */
 
 import type { IncomingMessage, ServerResponse } from "node:http";
-import { authorHeader, noteHeader } from "../../../../lib/api/stamp.ts";
+import { stampHeaderNames } from "../../../../lib/api/stamp.ts";
 import { createDeferred } from "../../../../lib/async/deferred.ts";
 import { type GrpcCode, grpcCode, RequestError, StatusError } from "../../../../lib/errors.ts";
 import { silentLogger } from "../../../../lib/logger.ts";
 import { isCrossOrigin } from "../../../../lib/origin-check.ts";
 import { finishAudit } from "../../dispatch/audit.ts";
 import { type RpcPath, rpcByPath } from "../../dispatch/rpc-table.ts";
-import { isAnonymous, noteOf, unverifiedNameOf } from "../../origin.ts";
+import { isAnonymous, noteOf, operationOf, unverifiedNameOf } from "../../origin.ts";
 import type { CallPolicy } from "../../request-guard.ts";
 import type { CallContext, TransportObserver } from "../../transport/transport.ts";
 import { HttpError, sendBody, toHttpError } from "../errors.ts";
@@ -58,11 +58,12 @@ export async function runCall(
       metadata.set("token", await tokenOf(authorization, services, call));
     const { requestSizeBytesMax } = services.config;
     const bytesMax = (await services.operations.guard.admit(policy, call)) ?? requestSizeBytesMax;
-    for (const name of [noteHeader, authorHeader]) {
+    for (const name of stampHeaderNames) {
       if (req.headers[name] !== undefined) metadata.set(name, String(req.headers[name]));
     }
-    // An invalid note or name is rejected before the first step of a request that takes several, such as a put with a TTL.
+    // An invalid header is rejected before the first step of a request that takes several, such as a put with a TTL.
     noteOf(call);
+    operationOf(call);
     if (isAnonymous(call, services.operations.node.authorizer.users)) unverifiedNameOf(call);
     const reply = await handle(call, Math.min(bytesMax, requestSizeBytesMax));
     call.finish(grpcCode.ok);

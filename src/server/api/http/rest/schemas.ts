@@ -10,6 +10,7 @@ import {
   type JsonStamp,
   noteBytesMax,
   noteHeader,
+  operationHeader,
   toJsonStamp,
   unverifiedNameBytesMax,
 } from "../../../../lib/api/stamp.ts";
@@ -83,6 +84,7 @@ export function jsonKeyValue(kv: StoredKeyValue, keysOnly = false): KeyValue {
 /** The request headers of the routes that change keys. */
 export const stampHeaders = {
   [noteHeader]: `The reason for the change, which the history shows. It is percent-encoded UTF-8 of at most ${noteBytesMax} bytes.`,
+  [operationHeader]: "An ID from `metastore operation`. The writes that carry it can be undone together.",
   [authorHeader]: `A name for a client without credentials, which the history shows as unverified. It is percent-encoded UTF-8 of at most ${unverifiedNameBytesMax} bytes. It is ignored if the request has a user or a client certificate.`,
 };
 
@@ -103,6 +105,14 @@ export const stampFields = {
     ),
   time: z.iso.datetime().optional().describe("The approximate commit time, if it is known."),
   note: z.string().optional().describe(`The note that the author gave in the header \`${noteHeader}\`.`),
+  operation: z
+    .string()
+    .optional()
+    .describe(`The ID of the operation, from the header \`${operationHeader}\`.`),
+  undoes: z
+    .string()
+    .optional()
+    .describe("Present if the change is part of an undo. It is opaque, and says what was taken back."),
 };
 
 /** Returns the `stampFields` of a record. A record without a stamp may still have a commit time. */
@@ -114,5 +124,11 @@ export function jsonStampOf(
   const time = timeMs ? new Date(timeMs) : undefined;
   if (stamp === undefined) return time ? { time: time.toISOString() } : {};
   const authorKind = authorKinds[stamp.authorKind - 1]!;
-  return toJsonStamp({ author: toUtf8(stamp.author), authorKind, time, note: toUtf8(stamp.note) });
+  return toJsonStamp({
+    author: toUtf8(stamp.author),
+    authorKind,
+    time,
+    note: toUtf8(stamp.note),
+    operation: stamp.operation,
+  });
 }

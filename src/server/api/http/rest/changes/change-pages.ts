@@ -1,7 +1,7 @@
 /** Reads the pages of the query for changes, for the routes under `/v1/changes` and `/v1/history`. */
 
 import { z } from "zod";
-import type { ChangeQuery, Gap } from "../../../../../change-log/index.ts";
+import type { Gap, PageQuery } from "../../../../../change-log/index.ts";
 import type { Omissions } from "../../../../../lib/api/rest-types.ts";
 import type { ByteString } from "../../../../../lib/bytes.ts";
 import { limits } from "../../../../../lib/limits.ts";
@@ -45,14 +45,14 @@ export class ChangePages {
   readonly gaps: Gap[] = [];
   readonly excluded = new Set<ByteString>();
   readonly #request: RestRequest;
-  readonly #query: ChangeQuery;
+  readonly #query: PageQuery;
 
-  constructor(request: RestRequest, query: Omit<ChangeQuery, "sizeBytesMax"> & Partial<ChangeQuery>) {
+  constructor(request: RestRequest, query: Omit<PageQuery, "sizeBytesMax"> & Partial<PageQuery>) {
     this.#request = request;
     this.#query = { sizeBytesMax: limits.changePageBytesMax, ...query };
   }
 
-  async read(start: ChangeQuery["start"]): Promise<ChangeResult> {
+  async read(start: PageQuery["start"]): Promise<ChangeResult> {
     const page = await readChanges(this.#request, { ...this.#query, start });
     if (page.gap !== undefined) this.gaps.push(page.gap);
     for (const prefix of page.excluded) this.excluded.add(prefix);
@@ -60,7 +60,7 @@ export class ChangePages {
   }
 
   async *[Symbol.asyncIterator](): AsyncGenerator<ChangeResult, void> {
-    let start: ChangeQuery["start"];
+    let start: PageQuery["start"];
     do {
       const page = await this.read(start);
       yield page;

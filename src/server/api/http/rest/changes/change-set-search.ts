@@ -3,7 +3,7 @@
  * The sets that are open at that point are returned as partial, so the server keeps no state between pages.
  */
 
-import type { ChangeQuery, ChangeRecord, Change as StoredChange } from "../../../../../change-log/index.ts";
+import type { ChangeRecord, PageQuery, Change as StoredChange } from "../../../../../change-log/index.ts";
 import { StatusError } from "../../../../../lib/errors.ts";
 import { limits } from "../../../../../lib/limits.ts";
 import { hexId } from "../../../../../lib/text/format.ts";
@@ -39,7 +39,7 @@ type SearchRequest = RestRequest<SearchOptions>;
 /** Returns the fields of a `ChangeList`. Call this inside `withHistory`. */
 export async function searchChangeSets(
   request: SearchRequest,
-  selection: Pick<ChangeQuery, "ranges" | "authors" | "note">,
+  selection: Pick<PageQuery, "ranges" | "authors" | "note">,
 ) {
   const { query } = request;
   const revision = request.operations.node.kv.currentRevision;

@@ -5,12 +5,14 @@
  * therefore accepts changes in any order, and keeps the first ones. Its memory is bounded however many changes it sees.
  */
 
-import { authorKinds, notePattern, splitAuthor } from "../lib/api/stamp.ts";
+import { type ChangeQuery, originTestOf } from "../lib/api/change-query.ts";
+import { authorKinds, toJsonStamp } from "../lib/api/stamp.ts";
 import { type ByteString, EMPTY, toUtf8 } from "../lib/bytes.ts";
+import { isSameOrigin } from "./block.ts";
 import type { BlockEntry } from "./file-format.ts";
 import { type ChangeFileReader, mayHaveKeysIn } from "./file-reader.ts";
 import { contains } from "./intervals.ts";
-import type { Change, ChangeRecord, ChangeStamp, Interval, Span } from "./types.ts";
+import type { Change, ChangeRecord, ChangeStamp, Span } from "./types.ts";
 
 /** The place of a change in a result. Revisions are ordered as the query asks, and the changes within one by ascending `sub`. */
 export interface Position {
@@ -18,23 +20,10 @@ export interface Position {
   readonly sub: number;
 }
 
-/** Selects changes. A change must pass every filter that is set. */
-export interface ChangeQuery extends Span {
-  readonly ranges: readonly Interval[];
-  readonly isOldestFirst?: boolean;
-  /** The earliest and the latest commit time, inclusive. A change without a time passes, and so does any change if these are 0. */
-  readonly sinceMs?: number;
-  readonly untilMs?: number;
-  /** The accepted authors, of which "server" is the cluster itself. A change without a stamp passes. */
-  readonly authors?: readonly string[];
+/** A query with the bounds of one page. */
+export interface PageQuery extends ChangeQuery {
   /** If true, `authors` also selects a change by the name that its client gave itself. */
   readonly matchesUnverifiedNames?: boolean;
-  /** Whole words that the note must contain. */
-  readonly note?: string;
-  readonly only?: "put" | "delete" | undefined;
-  /** If true, the values are left empty. */
-  readonly keysOnly?: boolean;
-  readonly hasPrevious?: boolean;
   /** Where the page starts, from the `next` of the page before. */
   readonly start?: Position | undefined;
   /** The number of changes after which the page ends with the current revision. */
@@ -46,17 +35,17 @@ export interface ChangeQuery extends Span {
 /** What a change counts as in the size of a page, besides its texts. */
 const CHANGE_BYTES = 400;
 
-export class ChangePage {
+export class PageCollector {
   /** The position of the first change that did not fit. It is undefined while all changes have fitted. */
   next: Position | undefined;
-  readonly #query: ChangeQuery;
-  readonly #note: RegExp | undefined;
+  readonly #query: PageQuery;
+  readonly #hasOrigin: (stamp: ChangeStamp | undefined) => boolean;
   #changes: Change[] = [];
   #sizeBytes = 0;
 
-  constructor(query: ChangeQuery) {
+  constructor(query: PageQuery) {
     this.#query = query;
-    this.#note = query.note ? notePattern(query.note) : undefined;
+    this.#hasOrigin = storedOriginTestOf(query);
   }
 
   readonly hasKey = (key: ByteString): boolean => this.#query.ranges.some((range) => contains(range, key));
@@ -156,22 +145,30 @@ export class ChangePage {
   }
 
   #passesFilters({ tombstone, stamp }: ChangeRecord): boolean {
-    const { only, sinceMs, untilMs } = this.#query;
+    const { only } = this.#query;
     if (only !== undefined && tombstone !== (only === "delete")) return false;
-    if (this.#note?.test(toUtf8(stamp?.note ?? EMPTY)) === false) return false;
-    if (stamp === undefined) return true;
-    const { timeMs } = stamp;
-    if (timeMs !== 0 && (timeMs < (sinceMs || timeMs) || timeMs > (untilMs || timeMs))) return false;
-    return this.#hasAcceptedAuthor(stamp);
+    const timeMs = stamp?.timeMs ?? 0;
+    return mayBeInPeriod(this.#query, timeMs, timeMs) && this.#hasOrigin(stamp);
   }
+}
 
-  #hasAcceptedAuthor(stamp: ChangeStamp): boolean {
-    const { authors = [], matchesUnverifiedNames = false } = this.#query;
-    if (authors.length === 0) return true;
-    const { author, unverifiedName } = splitAuthor(authorKinds[stamp.authorKind - 1], toUtf8(stamp.author));
-    if (authors.includes(author === "" ? "server" : author)) return true;
-    return matchesUnverifiedNames && unverifiedName !== undefined && authors.includes(unverifiedName);
-  }
+/** Returns `originTestOf` for stored stamps. It remembers its last result, because consecutive changes mostly have one origin. */
+function storedOriginTestOf(query: PageQuery): (stamp: ChangeStamp | undefined) => boolean {
+  if (!query.authors?.length && !query.note && !query.operation) return () => true;
+  const test = originTestOf(query, query.matchesUnverifiedNames === true);
+  let last: ChangeStamp | undefined;
+  let isAccepted = false;
+  return (stamp) => {
+    const authorKind = stamp && authorKinds[stamp.authorKind - 1];
+    if (stamp === undefined || authorKind === undefined) return test({});
+    if (isSameOrigin(stamp, last)) return isAccepted;
+    last = stamp;
+    const { author, note, operation } = stamp;
+    isAccepted = test(
+      toJsonStamp({ authorKind, author: toUtf8(author), note: toUtf8(note), operation, time: undefined }),
+    );
+    return isAccepted;
+  };
 }
 
 /** Returns false if a query's times rule out every change between two times, of which 0 is unknown. */
@@ -188,5 +185,9 @@ function sizeOf({ record, previous }: Change): number {
 }
 
 function textBytesOf({ key, value, stamp }: ChangeRecord): number {
-  return key.length + value.length + (stamp === undefined ? 0 : stamp.author.length + stamp.note.length);
+  return (
+    key.length +
+    value.length +
+    (stamp === undefined ? 0 : stamp.author.length + stamp.note.length + (stamp.operation?.length ?? 0))
+  );
 }
