@@ -11,6 +11,7 @@ import {
   prefixArg,
   timeFlag,
   timeHelp,
+  untilFlag,
 } from "../tools/cli/index.ts";
 import { parseRevisionRange } from "../tools/cli/input/points.ts";
 import { ListPrinter } from "../tools/cli/output/list-printer.ts";
@@ -44,6 +45,10 @@ export default class Diff extends ConnectedCommand {
       exclusive: ["since"],
     }),
     since: timeFlag({ description: `Compare with the state at this time. ${timeHelp}`, aliases: ["at"] }),
+    until: untilFlag({
+      description: "Compare up to and including this time, instead of up to the present.",
+      exclusive: ["rev"],
+    }),
     changes: changesFlag,
     keys: Flags.boolean({ description: "Print only ADDED, CHANGED or REMOVED and the key." }),
   };
@@ -69,7 +74,7 @@ export default class Diff extends ConnectedCommand {
       at: flags.since,
       mayPrecedeCluster: true,
     });
-    const after = await pastReader.readKeys(range, { rev: revisions?.to });
+    const after = await pastReader.readKeys(range, { rev: revisions?.to, at: flags.until });
     const [from, to] = [before.revision, after.revision];
     const printer = new ListPrinter(out, "changes");
     const counts = { added: 0, changed: 0, removed: 0 };

@@ -32,7 +32,7 @@ ${leaseHelp} ${planHelp}`;
   };
   static override flags = {
     prefix: prefixFlag({ description: "Restore all keys with this prefix." }),
-    ...pointFlags("Restore the keys as they were", { rev: ["to-rev"], at: ["to-time"] }),
+    ...pointFlags("Restore the keys as they were"),
     changes: changesFlag,
     ...planFlags,
   };

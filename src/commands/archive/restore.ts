@@ -30,13 +30,13 @@ import {
 import { outputFlags } from "../../tools/cli/flags.ts";
 import {
   BaseCommand,
-  localTimeFlag,
   programName,
   restartWithHeap,
   shellWord,
   snapshotLine,
   snapshotRecord,
   snapshotRows,
+  timeFlag,
   wholeNumberFlag,
 } from "../../tools/cli/index.ts";
 import { type Output, outputFormats } from "../../tools/cli/output/output.ts";
@@ -96,7 +96,7 @@ The file appears only once it is complete, verified and synced to disk; an exist
     "if-empty": ifEmptyFlag,
     ...restoredMemberFlags,
     ...identityFlags,
-    at: localTimeFlag({
+    at: timeFlag({
       description:
         "Restore the state at this time: 20m, '20m ago', RFC 3339, or '2026-12-24 09:30' in this host's time zone.",
       exclusive: ["rev"],

@@ -1,10 +1,9 @@
 /** Shows the author, time and note of a change, and asks for the note of a write. */
 
 import { type JsonStamp, noteProblemOf } from "../../lib/api/stamp.ts";
+import { formatLocalTime } from "../../lib/text/format.ts";
 import { Field, Icon, sentence } from "../components/index.ts";
 import { PlainText } from "./display.tsx";
-
-const timeFormat = new Intl.DateTimeFormat(undefined, { dateStyle: "medium", timeStyle: "medium" });
 
 /** Words that keep a user from being mistaken for a certificate, an address or the server of the same name. */
 const kindLabels = { user: "", certificate: "certificate ", address: "address ", server: "the server " };
@@ -13,7 +12,7 @@ export function Time({ stamp: { time } }: { readonly stamp: JsonStamp }) {
   if (time === undefined) return null;
   return (
     <time class="small muted" dateTime={time} title="Approximate time">
-      {timeFormat.format(new Date(time))}
+      {formatLocalTime(new Date(time))}
     </time>
   );
 }

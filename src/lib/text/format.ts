@@ -29,3 +29,9 @@ export function formatSize(sizeBytes: number): string {
   const digits = unit > 0 && size < 10 ? 1 : 0;
   return `${size.toFixed(digits)} ${sizeUnits[unit]}`;
 }
+
+/** Formats a time in the local time zone, in a notation that the CLI's flags accept: "2026-01-31 09:00:00". */
+export function formatLocalTime(time: Date): string {
+  const local = new Date(time.getTime() - 60_000 * time.getTimezoneOffset());
+  return local.toISOString().replace(/T(.*)\..*/, " $1");
+}

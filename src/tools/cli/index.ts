@@ -57,8 +57,9 @@ export {
 } from "./input/keys.ts";
 export { parseLeaseId } from "./input/lease-id.ts";
 export { newPasswordFlags, newPasswordOf } from "./input/new-password.ts";
-export { localTimeFlag, parseTime, pointFlags, resolveRevision, timeFlag, timeHelp } from "./input/points.ts";
+export { pointFlags, resolveRevision, timeFlag, timeHelp, untilFlag } from "./input/points.ts";
 export { linesOfStdin, readInput, takeStdin } from "./input/stdin.ts";
+export { parseTime } from "./input/times.ts";
 export { splitWords, withLineNumber } from "./input/txn-text.ts";
 export { MemberChangeCommand, memberArg } from "./member-command.ts";
 export { printAlarms } from "./output/alarm-printer.ts";

@@ -49,7 +49,7 @@ async function prepareUndo({ scenario, prng, history, others, prefix, keys }: St
   const after = await others.commit();
   if (scenario.command === "rollback") {
     return {
-      args: ["rollback", prefix, "--prefix", "--to-rev", `${before}`],
+      args: ["rollback", prefix, "--prefix", "--rev", `${before}`],
       goalOf: (key) => (key.startsWith(prefix) ? { wanted: history.stateAt(key, before) } : undefined),
     };
   }

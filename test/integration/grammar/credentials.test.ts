@@ -41,7 +41,7 @@ const argumentsOf: Record<string, string> = {
   revert: "2 k --yes",
   "role grant": "r read k",
   "role revoke": "r k",
-  rollback: "--prefix k --to-rev 1 --yes",
+  rollback: "--prefix k --rev 1 --yes",
   "snapshot save": "DIR/backup.snap",
   txn: "DIR/txn.yaml",
   undo: "2 k --yes",

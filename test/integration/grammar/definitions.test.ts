@@ -47,10 +47,10 @@ describe("The definitions of all commands", () => {
     );
   });
 
-  it("have --at wherever they have --rev", () => {
+  it("have --at or --until wherever they have --rev", () => {
     const others = all.filter(({ flags }) => {
       const names = Object.entries(flags).flatMap(([flag, { aliases = [] }]) => [flag, ...aliases]);
-      return (names.includes("rev") || names.includes("to-rev")) && !names.includes("at");
+      return names.includes("rev") && !names.includes("at") && !names.includes("until");
     });
     assert.deepEqual(
       others.map(({ name }) => name),
@@ -62,7 +62,14 @@ describe("The definitions of all commands", () => {
     for (const { name, flags } of all) {
       for (const [flag, definition] of Object.entries(flags)) {
         if (definition.helpValue !== "<time>" && !/^(at|since|until|.*-time)$/.test(flag)) continue;
-        for (const text of ["20m", "20m ago", "2026-01-31T09:00:00Z"])
+        for (const text of [
+          "20m",
+          "20m ago",
+          "1w",
+          "yesterday 16:32:20",
+          "2026-01-31",
+          "2026-01-31T09:00:00Z",
+        ])
           assert.ok(
             (await definition.parse(text, {}, { name: flag })) instanceof Date,
             `${name} --${flag} ${text}`,

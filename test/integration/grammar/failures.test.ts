@@ -114,7 +114,7 @@ const rows: Record<string, Row> = {
   "role remove": { args: "r" },
   "role revoke": { args: "r k" },
   "role show": { args: "r" },
-  rollback: { args: "--prefix k --to-rev 1 --yes" },
+  rollback: { args: "--prefix k --rev 1 --yes" },
   "snapshot save": { args: "DIR/backup.snap", noQuorum: succeeds },
   txn: { args: "DIR/txn.yaml" },
   undo: { args: "2 k --yes" },

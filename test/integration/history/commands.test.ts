@@ -44,7 +44,7 @@ for (const kind of ["metastore", "etcd"] as const) {
 
     it("diff and rollback --dry-run print opposite diffs and write nothing", async () => {
       const { stdout } = await run(
-        "metastore diff --rev 2..4 /cfg/ ; metastore rollback --prefix /cfg/ --to-rev 2 --dry-run",
+        "metastore diff --rev 2..4 /cfg/ ; metastore rollback --prefix /cfg/ --rev 2 --dry-run",
       );
       assert.deepEqual(stdout.replace(/^Last change: .*\n/gm, "").split("\n"), [
         "--- /cfg/a\trevision 2",
@@ -96,7 +96,7 @@ for (const kind of ["metastore", "etcd"] as const) {
     }
 
     it("rollback needs --yes in a script, and then restores the prefix in one new revision", async () => {
-      const command = "metastore rollback --prefix /cfg/ --to-rev 2";
+      const command = "metastore rollback --prefix /cfg/ --rev 2";
       const { stdout, stderr } = await run(`${command}; test $? = 2 && ${command} --yes -o json`);
       assert.match(stderr, /would create 1 key, overwrite 0 keys and delete 1 key/);
       const { changes, atomic, revision } = JSON.parse(stdout);
@@ -141,7 +141,7 @@ for (const kind of ["metastore", "etcd"] as const) {
         "diff --rev 2",
         "ls --rev 2",
         "export --rev 2",
-        "rollback /cfg/a --to-rev 2 --yes",
+        "rollback /cfg/a --rev 2 --yes",
       ])
         assert.match((await run(`metastore ${command}`, 8)).stderr, oldest);
       assert.match(

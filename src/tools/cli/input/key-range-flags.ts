@@ -61,11 +61,10 @@ export function parseWholeNumber(text: string, name: string): number {
 }
 
 /** Defines a flag whose value is a non-negative integer, such as a revision or a count. */
-export function wholeNumberFlag(description: string, helpValue: string, aliases: string[] = []) {
+export function wholeNumberFlag(description: string, helpValue: string) {
   return Flags.custom<number>({
     description,
     helpValue,
-    aliases,
     parse: async (text, _context, options) => parseWholeNumber(text, `--${options.name}`),
   })();
 }

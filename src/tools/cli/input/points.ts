@@ -9,31 +9,9 @@ import type {
   OldestRevision,
 } from "../../../client/index.ts";
 import { UsageError } from "../../../lib/errors.ts";
-import { parseDuration } from "../../../lib/settings.ts";
 import { ExplainedError } from "../errors/explained-error.ts";
 import { parseWholeNumber, wholeNumberFlag } from "./key-range-flags.ts";
-
-const rfc3339 = /^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d:\d\d)(\.\d+)?(Z|[+-]\d\d:\d\d)$/;
-const looseTime = /^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d)(:\d\d(?:\.\d+)?)?(Z|[+-]\d\d:\d\d)?$/;
-const DAY_MS = 86_400_000;
-
-/**
- * Parses a time such as "10m", "10m ago" or "2026-01-31T09:00:00Z".
- * @throws UsageError for any other text. That includes a number without a unit, which may be meant as a revision.
- */
-export function parseTime(text: string, flag: string, nowMs = Date.now()): Date {
-  const duration = /^(\d[\d.a-z]*[a-z])(?: +ago)?$/.exec(text)?.[1];
-  if (duration !== undefined) return new Date(Math.max(nowMs - parseDuration(duration), 1));
-  const [, day, clock, fraction = "", zone] = rfc3339.exec(text.toUpperCase()) ?? [];
-  const time = new Date(`${day}T${clock}${fraction}${zone}`);
-  // Date turns a day that does not exist, such as February 30, into a day of the next month.
-  if (!Number.isNaN(time.getTime()) && new Date(`${day}T${clock}Z`).toISOString().startsWith(day!))
-    return time;
-  throw new UsageError(
-    `${flag} is not a valid time: ${JSON.stringify(text)}`,
-    "use a duration such as 10m or '10m ago', or an RFC 3339 time with a time zone, such as 2026-01-31T09:00:00Z",
-  );
-}
+import { parseEndTime, parseTime } from "./times.ts";
 
 /** Defines a flag whose value is a time in any notation of {@link parseTime}. */
 export const timeFlag = Flags.custom<Date>({
@@ -41,48 +19,26 @@ export const timeFlag = Flags.custom<Date>({
   parse: async (text, _context, { name }) => parseTime(text, `--${name}`),
 });
 
-/**
- * Parses a time like {@link parseTime}, and also a date and time without a zone, such as "2026-01-31 09:00", in this
- * host's time zone.
- * @throws UsageError also for a local time that a change of the zone's offset skips or repeats.
- */
-export function parseLocalTime(text: string, flag: string): Date {
-  const [, day, minute, seconds = ":00", zone] = looseTime.exec(text.toUpperCase()) ?? [];
-  if (day === undefined) return parseTime(text, flag);
-  const time = parseTime(`${day}T${minute}${seconds}${zone ?? "Z"}`, flag);
-  if (zone !== undefined) return time;
-  const offsetMsAt = (timeMs: number): number => new Date(timeMs).getTimezoneOffset() * 60_000;
-  const offsetsMs = new Set([-DAY_MS, DAY_MS].map((shiftMs) => offsetMsAt(time.getTime() + shiftMs)));
-  const matches = [...offsetsMs].filter((offsetMs) => offsetMsAt(time.getTime() + offsetMs) === offsetMs);
-  if (matches.length === 1) return new Date(time.getTime() + matches[0]!);
-  throw new UsageError(
-    `${flag} ${JSON.stringify(text)} ${matches.length === 0 ? "does not exist" : "occurs twice"} in this host's time zone`,
-    "add the offset from UTC, as in 2026-01-31T09:00:00+01:00",
-  );
-}
-
-/** Defines a flag that {@link parseLocalTime} reads. It suits only a command that changes no cluster and prints the time. */
-export const localTimeFlag = Flags.custom<Date>({
+/** Defines `--until`, whose value is the last millisecond of a period. A date thus includes that day, and a printed time that second. */
+export const untilFlag = Flags.custom<Date>({
   helpValue: "<time>",
-  parse: async (text, _context, { name }) => parseLocalTime(text, `--${name}`),
+  parse: async (text, _context, { name }) => parseEndTime(text, `--${name}`),
 });
 
 /** The sentences that end the description of every {@link timeFlag}. */
 export const timeHelp =
-  "A time is 20m, '20m ago' or RFC 3339. With etcd, only commands with --changes support times.";
+  "A time is 20m, 14:00, yesterday, a date, or as a command prints it. With etcd, only commands with --changes support times.";
 
 /**
  * Defines `--rev` and `--at`, which select a past state. {@link resolveRevision} reads them.
  * @param action - The start of both descriptions, such as "Read the keys as they were".
- * @param aliases - Other names of the two flags.
  */
-export function pointFlags(action: string, aliases: { rev?: string[]; at?: string[] } = {}) {
+export function pointFlags(action: string) {
   return {
-    rev: wholeNumberFlag(`${action} at this revision.`, "<revision>", aliases.rev),
+    rev: wholeNumberFlag(`${action} at this revision.`, "<revision>"),
     at: timeFlag({
       description: `${action} at this time. ${timeHelp}`,
       exclusive: ["rev"],
-      aliases: aliases.at ?? [],
     }),
   };
 }

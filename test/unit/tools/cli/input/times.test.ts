@@ -1,0 +1,83 @@
+import assert from "node:assert/strict";
+import { formatLocalTime } from "../../../../../src/lib/text/format.ts";
+import { formatTimestamp } from "../../../../../src/server/logging/timestamp.ts";
+import { parseEndTime, parseTime } from "../../../../../src/tools/cli/input/times.ts";
+import { timeText } from "../../../../../src/tools/cli/output/stamp-text.ts";
+import { formatAge, formatClock } from "../../../../../src/tools/monitor/model/format.ts";
+
+describe("Times as arguments", () => {
+  const zone = process.env["TZ"];
+  before(() => {
+    process.env["TZ"] = "Europe/Berlin";
+  });
+  after(() => {
+    if (zone === undefined) delete process.env["TZ"];
+    else process.env["TZ"] = zone;
+  });
+
+  // In Berlin, it is 00:30 on February 1.
+  const nowMs = Date.parse("2026-01-31T23:30:00Z");
+  const start = (text: string) => parseTime(text, "--since", nowMs).toISOString();
+  const end = (text: string) => parseEndTime(text, "--until", nowMs).toISOString();
+
+  it("counts a duration back from now, at either end of a period", () => {
+    for (const text of ["90m", "1h30m ago", "1.5h", `${formatAge(5_400_000)} ago`])
+      assert.deepEqual([start(text), end(text)], Array(2).fill("2026-01-31T22:00:00.000Z"), text);
+    assert.equal(start("1w"), "2026-01-24T23:30:00.000Z");
+  });
+
+  it("covers the whole day, minute or second that a text names, in the host's zone unless the text has one", () => {
+    for (const [text, first, last] of [
+      ["today", "01-31T23:00:00.000", "02-01T22:59:59.999"],
+      ["yesterday", "01-30T23:00:00.000", "01-31T22:59:59.999"],
+      ["2026-03-29", "03-28T23:00:00.000", "03-29T21:59:59.999"],
+      ["0:10", "01-31T23:10:00.000", "01-31T23:10:59.999"],
+      ["today 00:00:00", "01-31T23:00:00.000", "01-31T23:00:00.999"],
+      ["Yesterday 16:32:20", "01-31T15:32:20.000", "01-31T15:32:20.999"],
+      ["2026-03-29T03:00:01.5", "03-29T01:00:01.500", "03-29T01:00:01.599"],
+      ["2026-12-24 09:30 UTC", "12-24T09:30:00.000", "12-24T09:30:59.999"],
+      ["2026-02-01 01:00:00+13:00", "01-31T12:00:00.000", "01-31T12:00:00.999"],
+      ["2026-01-31t12:00:00.000000z", "01-31T12:00:00.000", "01-31T12:00:00.000"],
+      ["20260131T120000Z", "01-31T12:00:00.000", "01-31T12:00:00.999"],
+    ] as const)
+      assert.deepEqual([start(text), end(text)], [`2026-${first}Z`, `2026-${last}Z`], text);
+  });
+
+  it("selects a change if its printed time is both ends of the period", () => {
+    const time = "2026-01-31T23:12:20.345Z";
+    const timeMs = Date.parse(time);
+    for (const text of [
+      time,
+      timeText({ time }),
+      timeText({ time, isTimeUpperBound: true }),
+      formatClock(timeMs),
+      formatLocalTime(new Date(time)),
+      formatTimestamp(timeMs, -330),
+    ])
+      assert.ok(start(text) <= time && time <= end(text), text);
+  });
+
+  it("rejects a text that is no time, or may be a revision", () => {
+    for (const text of [
+      "",
+      "4711",
+      "soon ago",
+      "1M",
+      "25:00",
+      "today x",
+      "2026-13-01",
+      "2026-02-30T12:00:00Z",
+    ])
+      assert.throws(() => start(text), { name: "UsageError", message: /--since is not a valid time/ }, text);
+  });
+
+  it("rejects a local time that daylight saving time skips or repeats", () => {
+    assert.throws(() => start("2026-03-29 02:30"), /does not exist/);
+    assert.throws(() => start("2026-10-25 02:30"), /occurs twice/);
+  });
+
+  it("asks for the day if a time of day has not come yet", () => {
+    assert.throws(() => end("23:50"), /later than now/);
+    assert.equal(end("today 23:50"), "2026-02-01T22:50:59.999Z");
+  });
+});
