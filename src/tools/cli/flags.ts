@@ -116,8 +116,7 @@ export const connectionFlags = {
 /** The flag `-m` of every command that writes keys. Declare it as `message: noteFlag`. */
 export const noteFlag = Flags.string({
   char: "m",
-  aliases: ["note"],
-  description: `Note with the reason for the change, which log and blame show. Also --note. At most ${noteBytesMax} bytes. etcd ignores it.`,
+  description: `Note with the reason for the change, which log and blame show. At most ${noteBytesMax} bytes. etcd ignores it.`,
   helpValue: "<note>",
   // `batch` passes its note to its commands in this variable.
   env: "METASTORE_NOTE",

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { type Interfaces, Parser } from "@oclif/core";
 import { commands } from "../../../../../src/program.ts";
+import { toErrorReport } from "../../../../../src/tools/cli/errors/error-report.ts";
 import { noteFlag } from "../../../../../src/tools/cli/flags.ts";
 
 /** The commands and topics that never put or delete a key on their own behalf. */
@@ -26,12 +27,13 @@ describe("The flag -m", () => {
     assert.deepEqual(lacking, []);
   });
 
-  it("is also named --note, except in revert, where that flag selects changes", async () => {
+  it("is suggested for --note, which only selects changes", async () => {
     const parse = async (name: string) => {
       const { flags } = (await commands[name]!()).default as { flags?: Interfaces.FlagInput };
       return (await Parser.parse(["--note", "OPS-7"], { flags: flags! })).flags;
     };
-    const [put, revert] = [await parse("put"), await parse("revert")];
-    assert.deepEqual([put["message"], revert["message"], revert["note"]], ["OPS-7", undefined, "OPS-7"]);
+    const revert = await parse("revert");
+    assert.deepEqual([revert["message"], revert["note"]], [undefined, "OPS-7"]);
+    await assert.rejects(parse("put"), (error) => /use -m/.test(toErrorReport(error).hint ?? ""));
   });
 });
