@@ -3,7 +3,11 @@
 import { isUtf8 } from "node:buffer";
 import { Chalk } from "chalk";
 import { structuredPatch } from "diff";
+import { indentJson } from "../../../lib/text/indent-json.ts";
 import { escapeControls, keyText } from "../output/escape.ts";
+import { isJson } from "./changed-fields.ts";
+
+export { changedFields } from "./changed-fields.ts";
 
 /**
  * Maximum number of added and removed lines in a minimal diff, which takes quadratic time to find. A larger change
@@ -27,7 +31,8 @@ export interface ValueChange {
 
 /**
  * Returns the unified diff of a change, or "" if the values are equal. Control characters are escaped, so print
- * the result with `Output.bytes`, which keeps the colours. Binary values are described by their sizes.
+ * the result with `Output.bytes`, which keeps the colours. Binary values are described by their sizes. JSON is
+ * compared with one field on each line, unless only its formatting differs.
  *
  * Most values do not end with a newline, so a missing final newline is marked only if the other value has one.
  */
@@ -55,13 +60,20 @@ function bodyLines(before: Buffer | undefined, after: Buffer | undefined): strin
     const [from, to] = values.map((value) => (value === undefined ? "absent" : `${value.length} bytes`));
     return [`Binary values differ (${from} -> ${to})`];
   }
-  const [from = "", to = ""] = values.map((value) => value?.toString("utf8"));
+  const [from = "", to = ""] = comparedTexts(values);
   const isNewlineMarked = from !== "" && to !== "" && from.endsWith("\n") !== to.endsWith("\n");
   const patch = structuredPatch("", "", from, to, "", "", { context: 3, maxEditLength: EDIT_LINES_MAX });
   return (patch?.hunks ?? [replacement(from, to)]).flatMap((hunk) => [
     `@@ -${lineRange(hunk.oldStart, hunk.oldLines)} +${lineRange(hunk.newStart, hunk.newLines)} @@`,
     ...hunk.lines.filter((line) => isNewlineMarked || !line.startsWith("\\")),
   ]);
+}
+
+function comparedTexts(values: readonly (Buffer | undefined)[]): string[] {
+  const texts = values.map((value) => value?.toString("utf8") ?? "");
+  if (!values.every((value) => value === undefined || isJson(value))) return texts;
+  const indented = texts.map(indentJson);
+  return indented[0] === indented[1] ? texts : indented;
 }
 
 /** Returns a hunk that removes every line of `from` and adds every line of `to`. */

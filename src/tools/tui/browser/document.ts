@@ -39,16 +39,6 @@ export function isBinary(value: Buffer): boolean {
   return !isUtf8(value) || value.includes(0);
 }
 
-export function isJson(value: Buffer): boolean {
-  if (!isUtf8(value)) return false;
-  try {
-    JSON.parse(value.toString("utf8"));
-    return true;
-  } catch {
-    return false;
-  }
-}
-
 export function textDocument(value: Buffer, width: number): Document {
   return wrapped(escapeInvisible(toText(value)), width, plain);
 }
@@ -78,16 +68,9 @@ export function hexDocument(value: Buffer, width: number): Document {
   };
 }
 
-/** Formats the difference between two values. JSON is indented first, unless that would hide the difference. */
+/** Formats the difference between two values. */
 export function diffDocument(before: Buffer | undefined, after: Buffer | undefined, width: number): Document {
-  const diff = (format: (value: Buffer) => Buffer): string => {
-    const change = { key: Buffer.alloc(0), before: before && format(before), after: after && format(after) };
-    return unifiedDiff(change, { isColored: false });
-  };
-  const isIndented = [before, after].every((value) => value === undefined || isJson(value));
-  const text =
-    (isIndented && diff((value) => Buffer.from(indentJson(value.toString("utf8"))))) ||
-    diff((value) => value);
+  const text = unifiedDiff({ key: Buffer.alloc(0), before, after }, { isColored: false });
   // The pane already names the key, so the two heading lines are left out.
   const body = text === "" ? "The value is unchanged." : text.replace(/^.*\n.*\n/, "");
   return wrapped(escapeInvisible(body || "The value is empty."), width, (row, firstCharacter) => [

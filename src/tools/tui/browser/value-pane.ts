@@ -4,6 +4,7 @@ import type { KeyValue } from "../../../client/index.ts";
 import { toJsonStamp } from "../../../lib/api/stamp.ts";
 import { hexId } from "../../cli/index.ts";
 import { byText } from "../../cli/output/stamp-text.ts";
+import { isJson } from "../../cli/terminal/changed-fields.ts";
 import { failureText, formatClock, formatCount, formatSize } from "../../monitor/index.ts";
 import { type StyledLine, type Tone, toned, wrapLine } from "../styled-line.ts";
 import {
@@ -11,7 +12,6 @@ import {
   diffDocument,
   hexDocument,
   isBinary,
-  isJson,
   jsonDocument,
   textDocument,
 } from "./document.ts";
