@@ -21,7 +21,7 @@ import { enterBatch } from "../tools/cli/running-batch.ts";
 export default class Batch extends BaseCommand {
   static override summary = "Run commands from stdin, one per line, in a single process.";
   static override description =
-    `Each line is a command without the leading \`metastore\`, and prints its usual output. Words are separated by spaces and can be quoted. Single quotes keep a key as ls prints it, and 'it'\\''s' has an apostrophe. Double quotes support the escapes \\n, \\t, \\" and \\\\. Empty lines and lines that start with # are ignored. Without -m, the writes of put, del and txn get a note such as "batch 3fa9c2", so that undo can select exactly this batch.
+    `Each line is a command without the leading \`metastore\`, and prints its usual output. Words are separated by spaces and can be quoted. Single quotes keep a key as ls prints it, and 'it'\\''s' has an apostrophe. Double quotes support the escapes \\n, \\t, \\" and \\\\. Empty lines and lines that start with # are ignored. The writes of the lines are one operation, whatever their notes, and the batch prints how to undo it.
 
 The batch stops at the first command that fails and exits with that command's exit code. A line with a usage error, or one that tries to read stdin, stops the batch even with --keep-going. The global flags, such as --endpoints, --user and --output, apply to every line that does not set them itself. A line with its own --context or --endpoints does not get --user and --force-write, nor the certificate of a batch that names other servers.`;
   static override examples = [

@@ -135,7 +135,7 @@ Failed requests are counted by error, and make the exit code 1. Ctrl-C prints th
     const valueBytes = flags["value-size"] ?? 256;
     const load = toLoad(flags, valueBytes);
     const { clients } = load;
-    const { client, timeoutMs } = await this.connect(flags);
+    const { client, timeoutMs } = await this.connectToWrite(flags);
     await client.ready();
     const prefix = Buffer.concat([
       flags.prefix ?? Buffer.from("/metastore-bench/"),

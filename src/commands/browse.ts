@@ -36,7 +36,7 @@ The browser is read-only unless --write is given. Every write asks first, and ap
         "use metastore ls or get",
       );
     }
-    const connected = await this.connect({ ...flags, "force-write": false });
+    const connected = await this.connectToWrite({ ...flags, "force-write": false });
     if (flags.write && connected.options.readOnly) {
       throw new UsageError(
         "--write is not allowed in a read-only context",

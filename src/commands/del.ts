@@ -25,17 +25,13 @@ import {
   toTarget,
   wholeNumberFlag,
 } from "../tools/cli/index.ts";
-import {
-  deletionNotes,
-  noteFor,
-  reportWrites,
-  type Writes,
-  withTransaction,
-} from "../tools/cli/output/undo-hint.ts";
+import { startOperation } from "../tools/cli/operation.ts";
+import { reportWrites, undoIdOf, type Writes, writesAt } from "../tools/cli/output/undo-hint.ts";
 import { canPrompt, optionalYesFlag } from "../tools/cli/terminal/confirm.ts";
 import { confirmRangeDeletion } from "../tools/cli/terminal/confirm-deletion.ts";
+import { withRevision } from "../undo/index.ts";
 
-/** `writes` is absent if nothing was deleted. */
+/** `writes` is absent after a dry run. */
 type Deletion = DeleteResult & { readonly writes?: Writes | undefined };
 
 const zeroByte = Buffer.of(0);
@@ -123,20 +119,26 @@ With --if-rev or --if-value, one key is deleted only if the condition holds. Oth
     if (isConditional && (isRange || keys.length > 1)) {
       throw new UsageError("--if-rev and --if-value apply to exactly one key", "for several keys, use txn");
     }
-    const note =
-      noteFor(flags.message) ?? (isRange ? deletionNotes[flags.prefix ? "prefix" : "range"] : undefined);
-    const connected = await this.connect({ ...flags, message: note });
+    const connected = await this.connectToWrite(flags);
     const targets = keys.map((key) => toTarget(connected.library, key, rangeEnd, flags));
     if (isRange && !flags["dry-run"]) await confirmRangeDeletion(connected, targets, flags.yes);
     const isReporting = flags.prev || flags["dry-run"];
     let result: Deletion;
     if (isConditional) result = await removeIf(connected, keys[0]!, flags);
     else if (flags["dry-run"]) result = await preview(connected, targets);
-    else result = await remove(connected, targets, flags.prev);
+    else {
+      const isOperation = isRange || keys.length > limits.txnOpsMax;
+      const operation =
+        connected.options.operation ?? (isOperation ? await startOperation(connected.client) : undefined);
+      result = await remove(connected, targets, { previous: flags.prev, operation }, (writes) =>
+        reportWrites(this, out, writes),
+      );
+    }
     if (out.isJson) {
       await out.json({
         revision: result.header.revision,
         deleted: result.deleted,
+        ...(result.writes && result.deleted > 1 ? { undoId: undoIdOf(result.writes) } : {}),
         ...(flags["dry-run"] ? { dryRun: true } : {}),
         ...(isReporting ? { prevKvs: result.previous.map((kv) => toPutRecord(kv)) } : {}),
       });
@@ -148,7 +150,7 @@ With --if-rev or --if-value, one key is deleted only if the condition holds. Oth
       const effect = flags["dry-run"] ? "would be deleted" : "deleted";
       out.remark(`${effect} · rev ${result.header.revision}`);
     }
-    reportWrites(this, out, note, result.writes);
+    reportWrites(this, out, result.writes);
     const missing = (isRange ? 1 : keys.length) - result.deleted;
     const key = keys.length === 1 ? keys[0] : keys.find(looksLikePrefix);
     if (!isRange && missing > 0 && key)
@@ -167,7 +169,7 @@ function notFound(keys: readonly Buffer[], isRange: boolean, missing: number): C
 
 /** Deletes one key if the condition in the flags holds. A dry run checks the condition and reads the key. */
 async function removeIf(
-  { client, library: { compare, op } }: Connected,
+  { client, options, library: { compare, op } }: Connected,
   key: Buffer,
   flags: {
     readonly "if-rev"?: number | undefined;
@@ -186,7 +188,7 @@ async function removeIf(
   });
   const [response] = responses;
   if (response?.type === "delete")
-    return { ...response, header, writes: withTransaction(undefined, header, response.deleted) };
+    return { ...response, header, writes: writesAt(options.operation, header.revision, response.deleted) };
   const found = response?.type === "get" ? response.kvs : [];
   if (succeeded) return { header, deleted: found.length, previous: found };
   let state = `was last modified at revision ${found[0]?.revision}`;
@@ -201,34 +203,37 @@ async function removeIf(
   );
 }
 
+/** @param onFailure - Receives what may have been deleted, before the error is thrown. */
 async function remove(
   { client, library }: Connected,
   targets: readonly KeyTarget[],
-  previous: boolean,
+  { previous, operation }: { readonly previous: boolean; readonly operation: string | undefined },
+  onFailure: (writes: Writes) => void,
 ): Promise<Deletion> {
+  let writes: Writes = { operation, revisions: [], keyCount: 0 };
+  const fail = (error: MetaStoreError): never => {
+    onFailure({ ...writes, isOpen: error.outcome === "unknown" });
+    throw writes.keyCount === 0 ? error : partialDeleteError(error, writes.keyCount);
+  };
   if (targets.length === 1) {
-    const result = await client.kv.delete(targets[0]!, { previous });
-    return { ...result, writes: withTransaction(undefined, result.header, result.deleted) };
+    const result = await client.kv.delete(targets[0]!, { previous, operation }).catch(fail);
+    return { ...result, writes: writesAt(operation, result.header.revision, result.deleted) };
   }
-  let writes: Writes | undefined;
-  let deleted = 0;
   const pairs: KeyValue[] = [];
   let header: DeleteResult["header"] | undefined;
   for (let start = 0; start < targets.length; start += limits.txnOpsMax) {
     const batch = targets.slice(start, start + limits.txnOpsMax);
-    const operations = batch.map((target) => library.op.delete(target, { previous }));
-    const result = await client.txn({ then: operations }).catch((error: MetaStoreError) => {
-      throw deleted === 0 ? error : partialDeleteError(error, deleted);
-    });
+    const deletions = batch.map((target) => library.op.delete(target, { previous }));
+    const result = await client.txn({ then: deletions }, { operation }).catch(fail);
     header = result.header;
     for (const response of result.responses) {
-      if (response.type !== "delete") continue;
-      deleted += response.deleted;
+      if (response.type !== "delete" || response.deleted === 0) continue;
+      const revisions = withRevision(writes.revisions, header.revision);
+      writes = { operation, revisions, keyCount: writes.keyCount + response.deleted };
       pairs.push(...response.previous);
     }
-    writes = withTransaction(writes, header, deleted - (writes?.keyCount ?? 0));
   }
-  return { header: header!, deleted, previous: pairs, writes };
+  return { header: header!, deleted: writes.keyCount, previous: pairs, writes };
 }
 
 /**

@@ -58,7 +58,7 @@ The key keeps its lease, and a missing key is created. An emptied file cancels t
       );
     }
     const editor = configured || (process.platform === "win32" ? "notepad" : "vi");
-    const connected = await this.connect(flags);
+    const connected = await this.connectToWrite(flags);
     const revision = await editKey(connected, args.key, {
       editor,
       keepsNewline: flags["keep-newline"],

@@ -133,7 +133,7 @@ Keys with a lease, such as locks, are skipped and reported. ${planHelp}`;
         "add --prefix PREFIX; --prune deletes the keys under it that are not in the input",
       );
     }
-    const connected = await this.connect(flags, { maxResponseBytes: limits.bulkResponseBytesMax });
+    const connected = await this.connectToWrite(flags, { maxResponseBytes: limits.bulkResponseBytesMax });
     const input = await withProgress(out, "reading", async (progress) => {
       const sink = new SortedInput(this.spillFile, flags.prefix ?? Buffer.alloc(0), () => progress.advance());
       const oldPrefix = flags["replace-prefix"];

@@ -21,6 +21,7 @@ import {
   toJsonField,
   withProgramName,
 } from "../tools/cli/index.ts";
+import { assertOperationOf, scriptOperation } from "../tools/cli/operation.ts";
 import { ListPrinter } from "../tools/cli/output/list-printer.ts";
 import { confirm, yesFlag } from "../tools/cli/terminal/confirm.ts";
 import {
@@ -99,8 +100,10 @@ The TLS and user flags apply to every cluster that is given as endpoints. So do 
     this.#out = out;
     const waitMs = parseDuration(flags.wait ?? "10s");
     const range = library.prefix(flags.prefix);
+    const operation = flags.verify ? undefined : scriptOperation();
     const source = await this.#connect(flags.from, flags, range);
-    const destination = await this.#connect(flags.to, flags, range);
+    const destination = await this.#connect(flags.to, flags, range, operation);
+    if (operation !== undefined) await assertOperationOf(destination, operation);
     const clusters = { source, destination, range, leases: flags.leases };
     await assertDistinct(clusters);
     if (flags.verify) return printDifferences(out, clusters, waitMs);
@@ -108,6 +111,7 @@ The TLS and user flags apply to every cluster that is given as endpoints. So do 
       once: flags.once,
       signal: this.#stopped.signal,
       note: flags.message ?? "mirror",
+      operation,
       isForced: flags.force,
       confirm: flags.yes ? undefined : (plan) => confirmPlan(out, plan),
       holdSignals: () =>
@@ -143,11 +147,11 @@ The TLS and user flags apply to every cluster that is given as endpoints. So do 
    * Connects to the mirror's source or destination cluster, and fails quickly if that cluster is unreachable. The
    * returned client keeps retrying its requests if the cluster becomes unreachable later.
    */
-  async #connect(cluster: string, flags: ConnectionFlagValues, range: library.KeyRange) {
+  async #connect(cluster: string, flags: ConnectionFlagValues, range: library.KeyRange, operation?: string) {
     const options = await toConnectOptionsFor(cluster, flags, process.env, readInput);
     const { maxRetryRounds: _, ...withRetries } = options;
     const { connect } = securedLibrary(library, options);
-    const [probe, client] = [connect(options), connect(withRetries)];
+    const [probe, client] = [connect(options), connect({ ...withRetries, operation })];
     this.#clients.push(probe, client);
     const own = await flagsForCluster(cluster, flags, process.env);
     for (const endpoint of client.endpoints) this.#flagsByEndpoint.set(endpoint, own);
@@ -199,8 +203,9 @@ function eventPrinter(
         `Synced to source revision ${revision}: ${created} created, ${overwritten} overwritten, ${deleted} deleted`,
       );
       warnOfLeases(out, clusters, leased);
+      const subject = scriptOperation() === undefined ? "this copy" : "the whole operation";
       if (event.undoId !== undefined)
-        out.notice(atDestination(`To undo this copy: metastore undo ${event.undoId}`));
+        out.notice(atDestination(`To undo ${subject}: metastore undo ${event.undoId}`));
     } else if (event.type === "retrying") {
       out.notice(
         `Mirroring was interrupted and will resume after comparing both clusters again: ${event.reason}`,

@@ -26,7 +26,7 @@ import {
   toPutRecord,
   wholeNumberFlag,
 } from "../tools/cli/index.ts";
-import { noteFor, reportWrites, withTransaction } from "../tools/cli/output/undo-hint.ts";
+import { reportWrites, writesAt } from "../tools/cli/output/undo-hint.ts";
 
 export default class Put extends ConnectedCommand {
   static override summary = "Store a value under a key.";
@@ -90,8 +90,7 @@ To make the write conditional, use one of --if-absent, --if-rev and --if-value. 
     const value = await readValue(args.value, flags, this.argv);
     const ttl = flags.ttl === undefined ? undefined : toTtl(flags.ttl);
     const leaseFlag = flags.lease === undefined ? undefined : parseLeaseId(flags.lease);
-    const note = noteFor(flags.message);
-    const connected = await this.connect({ ...flags, message: note });
+    const connected = await this.connectToWrite(flags);
     const { client } = connected;
     const granted = ttl === undefined ? undefined : (await client.leases.grant(ttl)).id;
     const lease = granted ?? leaseFlag ?? 0n;
@@ -117,7 +116,7 @@ To make the write conditional, use one of --if-absent, --if-rev and --if-value. 
       throw withSize(error as MetaStoreError, value);
     }
     await print(out, args.key, lease, result, flags.prev);
-    reportWrites(this, out, note, withTransaction(undefined, result.header, 1));
+    reportWrites(this, out, writesAt(connected.options.operation, result.header.revision, 1));
   }
 
   async #putIf(

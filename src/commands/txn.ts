@@ -25,7 +25,7 @@ import {
   withProgramName,
 } from "../tools/cli/index.ts";
 import { parseCompare, parseOperation, parseTxnText, type RevisionAt } from "../tools/cli/input/txn-text.ts";
-import { noteFor, reportWrites, withTransaction } from "../tools/cli/output/undo-hint.ts";
+import { reportWrites, writesAt } from "../tools/cli/output/undo-hint.ts";
 import { canPrompt, optionalYesFlag } from "../tools/cli/terminal/confirm.ts";
 import { confirmRangeDeletion } from "../tools/cli/terminal/confirm-deletion.ts";
 
@@ -100,8 +100,7 @@ Exits with code 6 if the conditions fail and there are no else operations. If th
       },
       onKey: (text) => this.noticeEscapes(text, flags),
     });
-    const note = noteFor(flags.message);
-    const connected = await this.connect({ ...flags, message: note });
+    const connected = await this.connectToWrite(flags);
     const { client } = connected;
     const revisions = new Map<string, number | undefined>();
     for (const [text, at] of times) revisions.set(text, await resolveRevision(client, { at }));
@@ -112,7 +111,11 @@ Exits with code 6 if the conditions fail and there are no else operations. If th
     if (out.isJson) await out.json(toRecord(result));
     else await print(out, result);
     out.remark(`rev ${result.header.revision}`);
-    reportWrites(this, out, note, withTransaction(undefined, result.header, writtenCountOf(result)));
+    reportWrites(
+      this,
+      out,
+      writesAt(connected.options.operation, result.header.revision, writtenCountOf(result)),
+    );
     if (!result.succeeded && request.failure.length === 0) throw new ExitWith(exitCode.conditionFailed);
   }
 }

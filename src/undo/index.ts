@@ -60,3 +60,4 @@ export {
   type StreakSource,
   streakAfter,
 } from "./streak.ts";
+export { undoIdOf, type Writes, withRevision } from "./writes.ts";

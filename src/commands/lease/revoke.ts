@@ -25,7 +25,7 @@ export default class LeaseRevoke extends ConnectedCommand {
     const { args, flags } = await this.parse(LeaseRevoke);
     const out = this.outputFor(flags);
     const id = parseLeaseId(args.id);
-    const connected = await this.connect(flags);
+    const connected = await this.connectToWrite(flags);
     if (shouldAsk(connected, flags.yes)) await confirmRevocation(connected, id);
     const header = await connected.client.leases.revoke(id).catch((error: MetaStoreError) => {
       if (error.etcdCode !== "leaseNotFound" || flags["must-exist"]) throw error;

@@ -263,6 +263,33 @@ export abstract class ConnectedCommand extends BaseCommand {
   }
 
   /**
+   * Connects like {@link connect}, for a command that writes keys. If METASTORE_OPERATION is set or a batch is running, the client's
+   * writes are a part of that operation, whose ID is `options.operation`.
+   * @throws UsageError if the variable does not name an operation of this cluster.
+   */
+  protected async connectToWrite(
+    flags: ConnectionFlagValues,
+    extra: CliConnectOptions = {},
+  ): Promise<Connected> {
+    const { assertOperationOf, scriptOperation, startOperation } = await import("./operation.ts");
+    const { joinBatch } = await import("./output/undo-hint.ts");
+    const batch = joinBatch(this);
+    const operation = batch?.operation ?? scriptOperation();
+    const connected = await this.connect(flags, { ...extra, operation });
+    if (batch?.isStarted) return connected;
+    if (operation !== undefined) await assertOperationOf(connected.client, operation);
+    if (batch === undefined) return connected;
+    batch.operation = operation ?? (await startOperation(connected.client));
+    batch.isStarted = true;
+    if (batch.operation === operation) return connected;
+    // The options of a client are fixed, so the line that starts the batch's operation needs a second client.
+    connected.client.destroy();
+    const options = { ...connected.options, operation: batch.operation };
+    this.#connected = { ...connected, options, client: connected.library.connect(options) };
+    return this.#connected;
+  }
+
+  /**
    * Rethrows a CLI command's error with more detail. If a signal interrupted a write that may have been
    * applied, the error says so. If the server was unreachable and a test connection finds the cause, the
    * error includes that cause.

@@ -90,7 +90,7 @@ export async function assertSameSource(
  * @returns The reason of a signal that arrived during the last transaction, if one did.
  */
 export async function writeCopy(
-  { clusters, guard, note }: ClusterMirror,
+  { clusters, guard, note, operation }: ClusterMirror & { readonly operation?: string | undefined },
   journal: Journal,
   attempt: AbortSignal,
   { holdSignals, onProgress }: CopyOptions,
@@ -100,6 +100,7 @@ export async function writeCopy(
   try {
     await writePlan(clusters.destination, journal, {
       note,
+      operation,
       retryMs: RETRY_MS,
       stop: signals ? AbortSignal.any([attempt, signals.stop]) : attempt,
       cancel: signals ? AbortSignal.any([attempt, signals.cancel]) : attempt,

@@ -10,6 +10,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { MetaStoreError } from "../../client/index.ts";
 import { toBytes } from "../../lib/bytes.ts";
 import { countText } from "../../lib/text/format.ts";
+import { newOperationId } from "../../undo/index.ts";
 import { ExitWith } from "../cli/errors/exit-codes.ts";
 import { undoIdOf } from "../cli/output/undo-hint.ts";
 import type { Plan } from "../plan/index.ts";
@@ -45,6 +46,8 @@ export type MirrorEvent =
 export interface ClusterMirrorOptions extends CopyOptions {
   /** The note of the mirror's writes. */
   readonly note: string;
+  /** The operation of all writes. Without it, each copy is an operation, and the changes that follow belong to none. */
+  readonly operation?: string | undefined;
   /** Aborting this signal stops the mirror without an error. */
   readonly signal: AbortSignal;
   /**
@@ -62,6 +65,8 @@ interface Running extends ClusterMirror {
   isUncertain: boolean;
   /** The journal of the latest copy, if that has not been completed. */
   unfinished: Journal | undefined;
+  /** The operation of the current copy. A further attempt at an unfinished copy continues it. */
+  operation?: string | undefined;
 }
 
 /**
@@ -189,6 +194,7 @@ async function copy(mirror: Running, signal: AbortSignal, options: ClusterMirror
     mirror.isConfirmed = true;
     mirror.isUncertain = false;
     const journal = new Journal(plan);
+    if (mirror.unfinished === undefined) mirror.operation = options.operation ?? newOperationId(plan.base);
     mirror.unfinished = journal;
     const signalled = await writeCopy(mirror, journal, signal, options);
     const { create: created, overwrite: overwritten, delete: deleted, ...others } = journal.counts();
@@ -203,7 +209,7 @@ async function copy(mirror: Running, signal: AbortSignal, options: ClusterMirror
     for (const key of mirror.guard.leased.keys())
       options.onEvent({ type: "leased", side: "destination", key: toBytes(key) });
     const { revision, leased } = comparison;
-    const undoId = overwritten + deleted > 1 ? undoIdOf(writesOf(journal)) : undefined;
+    const undoId = overwritten + deleted > 1 ? undoIdOf(writesOf(journal, mirror.operation)) : undefined;
     options.onEvent({
       type: "synced",
       revision,

@@ -1,5 +1,6 @@
 /** Records what has happened to each step of a plan. Reports are made from it, and a resumed plan replays it. */
 
+import { type Writes, withRevision } from "../../undo/index.ts";
 import { isWrite, type KeyAction, type NumberedStep, type Plan, type PlanBase } from "./plan.ts";
 
 /**
@@ -49,8 +50,8 @@ export class Journal {
   sent: Sent | undefined;
   /** The revision of the latest confirmed write. */
   revision: number | undefined;
-  /** The revision of the first confirmed write. */
-  firstRevision: number | undefined;
+  /** The revisions of the confirmed writes. */
+  revisions: Writes["revisions"] = [];
   /** Number of confirmed transactions. */
   transactions = 0;
   /** Called with each entry after it has taken effect. */
@@ -75,7 +76,7 @@ export class Journal {
     this.sent = sent;
     for (const [index, outcome] of entry.outcomes ?? []) this.#codes[index] = outcomes.indexOf(outcome);
     if (revision !== undefined) {
-      this.firstRevision ??= revision;
+      this.revisions = withRevision(this.revisions, revision);
       this.revision = revision;
       this.transactions++;
     }

@@ -158,7 +158,7 @@ export abstract class PlanCommand extends ConnectedCommand {
     failure: Error | undefined,
   ): Promise<void> {
     const { out, command, isPlanShown, overwriteCommand } = run;
-    const writes = writesOf(journal);
+    const writes = writesOf(journal, run.connected.options.operation);
     const fields = { ...run.fields, ...(kept && { plan: kept.path }), undoId: undoIdOf(writes) ?? null };
     const isUndo = undoCommands.includes(command);
     let code: ExitCode | undefined;

@@ -212,12 +212,10 @@ export async function printReport(
 }
 
 /** Returns what a plan has written, for the command that undoes it. */
-export function writesOf(journal: Journal): Writes | undefined {
-  const { firstRevision: from, revision: to, transactions: transactionCount, plan } = journal;
-  if (from === undefined || to === undefined) return undefined;
+export function writesOf(journal: Journal, operation: string | undefined): Writes {
   const counts = journal.counts();
   const keyCount = counts.create + counts.overwrite + counts.delete;
-  return { from, to, transactionCount, keyCount, hasStamps: plan.base.timelineId !== undefined };
+  return { operation, revisions: journal.revisions, keyCount, isOpen: counts.unknown > 0 };
 }
 
 /** Names the first keys with an outcome, as in `"a", "b" and 3 more`. */

@@ -37,6 +37,7 @@ const RETRY_DELAY_MS = 200;
 export interface WriterOptions {
   /** The note of each transaction. */
   readonly note: string;
+  readonly operation?: string | undefined;
   /** How long the writer retries a transaction after its first temporary failure. */
   readonly retryMs: number;
   /** Stops the writer after the transaction in flight. */
@@ -172,7 +173,11 @@ class Writer {
       writes.push(after === undefined ? op.delete(key) : op.put(key, toBytes(after), options));
       reads.push(op.get(key, { keysOnly: true }));
     }
-    const callOptions = { ...this.#callOptions, note: this.#options.note };
+    const callOptions = {
+      ...this.#callOptions,
+      note: this.#options.note,
+      operation: this.#options.operation,
+    };
     return this.#store.txn({ if: conditions, then: writes, else: reads }, callOptions);
   }
 

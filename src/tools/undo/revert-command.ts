@@ -8,7 +8,6 @@ import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
 import { noteFlag } from "../cli/flags.ts";
 import { quotedKey, shellWord } from "../cli/output/escape.ts";
 import type { Output } from "../cli/output/output.ts";
-import { deletionNotes } from "../cli/output/undo-hint.ts";
 import { withProgramName } from "../cli/program-name.ts";
 import { canPrompt, confirm } from "../cli/terminal/confirm.ts";
 import { PlanCommand, planFlags } from "../plan/index.ts";
@@ -128,7 +127,7 @@ function predecessorLines(given: SelectionArguments, { earlier, gap }: Predecess
     return [`The change set may have begun earlier, but the changes ${gapText(gap)} can no longer be read.`];
   if (earlier?.time === undefined) return [];
   // A single revision is usually meant exactly, unless its author has chosen a note that ties it to others.
-  const hasChosenNote = earlier.note !== undefined && !Object.values(deletionNotes).includes(earlier.note);
+  const hasChosenNote = earlier.note !== undefined;
   if (!hasChosenNote && given.changeSet?.from === given.changeSet?.to) return [];
   const filter = earlier.note === undefined ? ["--by", earlier.author ?? ""] : ["--note", earlier.note];
   return [

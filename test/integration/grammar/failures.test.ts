@@ -102,6 +102,7 @@ const rows: Record<string, Row> = {
     noServer: [exitCode.unavailable, /doctor|check --from and --to/],
     noQuorum: [exitCode.unavailable, /doctor|check --from and --to/],
   },
+  operation: { args: "", noPermission: succeeds },
   put: { args: "k v" },
   resume: { args: "DIR/keys.plan" },
   revert: { args: "2 k --yes" },

@@ -10,7 +10,7 @@ const nonWriting = new Set([
   ...["lease grant", "lease keep-alive", "lease list", "lease show"],
   ...["alarm", "cluster", "compact", "defrag", "doctor", "leader", "member", "quota", "snapshot", "wal"],
   ...["auth", "cert", "role", "user", "completion", "context", "help", "version"],
-  ...["archive", "playground", "record", "serve"],
+  ...["archive", "operation", "playground", "record", "serve"],
   // It finishes a plan, and writes with the note of that plan.
   "resume",
 ]);

@@ -1,0 +1,28 @@
+/** Implements `metastore operation`, which prints an ID with which a script groups its writes. */
+
+import { CommandError, ConnectedCommand, exitCode } from "../tools/cli/index.ts";
+import { startOperation } from "../tools/cli/operation.ts";
+
+export default class Operation extends ConnectedCommand {
+  static override summary = "Print an ID that groups the writes of a script.";
+  static override description =
+    `Export the ID as METASTORE_OPERATION. The keys that later commands of the same author write are then one change set, and "metastore undo ID" takes back exactly those writes. undo and rollback start operations of their own, and the keys of lock and elect belong to none.
+
+The command writes nothing, and needs no permission for any key. An operation does not have to be ended. Get a new ID for each run of the script. etcd records no operations.`;
+  static override examples = ["<%= config.bin %> <%= command.id %>"];
+
+  protected override async execute(): Promise<void> {
+    const { flags } = await this.parse(Operation);
+    const out = this.outputFor(flags);
+    const id = await startOperation((await this.connect(flags)).client);
+    if (id === undefined)
+      throw new CommandError(
+        "UNIMPLEMENTED",
+        exitCode.runtime,
+        "the server is etcd, which records no operations",
+        "write the keys with one batch or import, which prints how to undo them",
+      );
+    if (out.isJson) await out.json({ id });
+    else await out.line(id);
+  }
+}

@@ -1,0 +1,44 @@
+/** Starts operations, and reads the variable with which a script makes several commands one operation. */
+
+import type { Header, Namespace } from "../../client/index.ts";
+import { splitOperation } from "../../lib/api/stamp.ts";
+import { UsageError } from "../../lib/errors.ts";
+import { isOperationOf, newOperationId } from "../../undo/index.ts";
+
+export const operationVariable = "METASTORE_OPERATION";
+
+/** Returns the ID of a new operation, or undefined if the server is etcd. */
+export async function startOperation(store: Namespace): Promise<string | undefined> {
+  return newOperationId(await readHeader(store));
+}
+
+/**
+ * Returns the value of METASTORE_OPERATION, or undefined if the variable is not set.
+ * @throws UsageError if the value is not an ID. An empty value is usually the result of a failed command substitution.
+ */
+export function scriptOperation(): string | undefined {
+  const value = process.env[operationVariable];
+  if (value === undefined || splitOperation(value).operation === value) return value;
+  throw variableError(value === "" ? "is empty" : `is not the ID of an operation: ${JSON.stringify(value)}`);
+}
+
+/** @throws UsageError unless the value of METASTORE_OPERATION is from this cluster. An undo would not find the writes otherwise. */
+export async function assertOperationOf(store: Namespace, operation: string): Promise<void> {
+  const { timelineId } = await readHeader(store);
+  if (!timelineId)
+    throw new UsageError(`${operationVariable} is set, but etcd records no operations`, "unset the variable");
+  if (!isOperationOf(operation, timelineId))
+    throw variableError(`is mistyped, or is from another cluster or from before a restore: ${operation}`);
+}
+
+/** Sends an empty transaction, which needs no permission for any key. */
+async function readHeader(store: Namespace): Promise<Header> {
+  return (await store.txn({ then: [] })).header;
+}
+
+function variableError(problem: string): UsageError {
+  return new UsageError(
+    `${operationVariable} ${problem}`,
+    'set it to the output of "metastore operation", or unset it',
+  );
+}
