@@ -54,6 +54,7 @@ import type { TxnResult } from "./kv/results.ts";
 import { type Txn, toTxnRequest } from "./kv/txn.ts";
 import type { CallOptions, WriteCallOptions } from "./options.ts";
 import type { Scope } from "./scope.ts";
+import { type Operation, type OperationOptions, startOperation } from "./undo/operation.ts";
 import type { WatchEvent } from "./watch/watch-event.ts";
 import type { Watcher, WatchOptions } from "./watch/watcher.ts";
 
@@ -373,6 +374,31 @@ export class Namespace {
     options: { readonly revision: number; readonly keysOnly: boolean },
   ): AsyncGenerator<Page, void> {
     return readPages(this.#scope, "list", range, { ...options, changeLog: "uncounted" });
+  }
+
+  /**
+   * Starts an operation: a group of writes that {@link Namespace.undo | undo} can take back, whatever else is written meanwhile.
+   * It is not a transaction, so each write takes effect immediately. An operation does not need to be ended.
+   *
+   * @param options - The note of the writes, timeout and cancellation.
+   * @returns A namespace with the same keys as this one, whose writes are the operation.
+   * @throws {@link MetaStoreError} with `code` `"UNIMPLEMENTED"` if the server is etcd.
+   *
+   * @example
+   * ```ts
+   * const deploy = await client.operation({ note: "v2.4" });
+   * await deploy.put("release/api", "v2.4");
+   * await deploy.put("release/web", "v2.4");
+   * console.log(`to take it back: metastore undo ${deploy.id}`);
+   * ```
+   *
+   * @experimental
+   */
+  async operation(options: OperationOptions = {}): Promise<Operation> {
+    const { id, scope } = await this.#scope.run("operation", allKeys, () =>
+      startOperation(this.#scope, options),
+    );
+    return Object.assign(new Namespace(scope), { id });
   }
 
   /**

@@ -226,6 +226,9 @@ export interface WriteCallOptions extends CallOptions {
   readonly operation?: string | undefined;
 }
 
+/** The option `operation` for the keys of locks, elections and sessions, which only their owners may take back. */
+export const NO_OPERATION = "";
+
 export const writeCallOptionKinds: OptionKinds<WriteCallOptions> = {
   ...callOptionKinds,
   note: kinds.note,

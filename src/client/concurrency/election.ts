@@ -11,6 +11,7 @@ import { op } from "../kv/txn.ts";
 import {
   type CallOptions,
   callOptionKinds,
+  NO_OPERATION,
   type RetryOptions,
   retryOptionKinds,
   sharedDeadline,
@@ -353,7 +354,7 @@ export class Leadership extends Lock {
       for (;;) {
         try {
           // The condition makes the server reject this request if it arrives after a later one.
-          const writeOptions = { ...callOptions(), note: options.note, operation: options.operation };
+          const writeOptions = { ...callOptions(), note: options.note, operation: NO_OPERATION };
           const { header } = await commitIf(
             scope,
             "proclaim",

@@ -8,6 +8,7 @@ import { closedError, closedText, inContext, type MetaStoreError } from "../erro
 import { allKeys } from "../kv/key.ts";
 import type { Header } from "../kv/key-value.ts";
 import type { LeaseKeepAlive } from "../lease/keep-alive.ts";
+import { NO_OPERATION } from "../options.ts";
 import { Scope } from "../scope.ts";
 import { checkOnRead, onAbort } from "../transport/abort.ts";
 import { checkOptions, kinds, type OptionKinds } from "../validate.ts";
@@ -338,7 +339,7 @@ class QueueKeys {
     for (const key of status?.keys ?? []) {
       const segment = lastSegment(key.toString());
       if (segment.startsWith(this.#stem) && !this.#inUse.has(segment))
-        await this.#scope.kv.delete(key, { signal });
+        await this.#scope.kv.delete(key, { signal, operation: NO_OPERATION });
     }
   }
 }

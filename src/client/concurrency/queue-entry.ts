@@ -19,6 +19,7 @@ import type { Compare } from "../kv/messages.ts";
 import type { RangeOptions } from "../kv/requests.ts";
 import type { TxnResult } from "../kv/results.ts";
 import { compare, op, toTxnRequest } from "../kv/txn.ts";
+import { NO_OPERATION } from "../options.ts";
 import type { Scope } from "../scope.ts";
 import { checkOnRead, onAbort, unlessAborted } from "../transport/abort.ts";
 import type { WatchOptions } from "../watch/watcher.ts";
@@ -292,7 +293,9 @@ export class QueueEntry {
       else: [op.get(this.key, { keysOnly: true }), readFirst],
     });
     try {
-      return await this.lease.use(operation, scope.fullKey(name), () => scope.kv.commit(request, { signal }));
+      return await this.lease.use(operation, scope.fullKey(name), () =>
+        scope.kv.commit(request, { signal, operation: NO_OPERATION }),
+      );
     } catch (error) {
       if (error instanceof MetaStoreError && error.outcome === "unknown") this.#creationsInDoubt += 1;
       throw error;
@@ -338,7 +341,9 @@ export class QueueEntry {
 
   /** Deletes this client's lock or election key, and returns the store's revision. */
   async #delete(): Promise<number> {
-    const { header } = await this.queue.scope.kv.commit(toTxnRequest({ then: [op.delete(this.key)] }));
+    const { header } = await this.queue.scope.kv.commit(toTxnRequest({ then: [op.delete(this.key)] }), {
+      operation: NO_OPERATION,
+    });
     this.isDeleted = true;
     return header.revision;
   }

@@ -15,7 +15,7 @@ import { type Bytes, checkBytes, checkKey, toByteString } from "../kv/key.ts";
 import type { KeyValue } from "../kv/key-value.ts";
 import type { RequestOp } from "../kv/messages.ts";
 import { compare, op, toTxnRequest } from "../kv/txn.ts";
-import { type RetryOptions, retryOptionKinds } from "../options.ts";
+import { NO_OPERATION, type RetryOptions, retryOptionKinds } from "../options.ts";
 import type { Scope } from "../scope.ts";
 import { abortWith, onAbort, pause } from "../transport/abort.ts";
 import { checkOptions } from "../validate.ts";
@@ -520,6 +520,7 @@ export class Session extends Emitter<SessionEvents> implements AsyncDisposable {
     const isUnchanged = compare.revision(toBytes(name)).equals(seen?.revision ?? 0);
     const { succeeded, header } = await this.#scope.kv.commit(
       toTxnRequest({ if: [isUnchanged], then: [change] }),
+      { operation: NO_OPERATION },
     );
     return succeeded ? header.revision : undefined;
   }
