@@ -54,8 +54,9 @@ const modules = [
 const additionalEntryPoints = {
   "tools/archive": ["store/index", "store/flags"],
   "tools/archive/store": ["flags"],
-  "tools/undo": ["flags", "revert-command", "auth", "archived-keys"],
+  "tools/undo": ["flags", "auth", "archived-keys"],
   undo: ["change-list"],
+  "change-log": ["to-undo"],
   codec: ["json/txn-document"],
   "tools/monitor": ["model/index"],
   "server/storage": ["cluster-version"],

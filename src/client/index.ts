@@ -129,6 +129,8 @@ export type { Quota, QuotaClient, QuotaLimits, QuotaList, QuotaUsage } from "./q
 export type { SnapshotDownload } from "./snapshot-download.ts";
 /** @internal */
 export { type Endpoint, parseEndpoints } from "./transport/endpoint.ts";
+/** @internal */
+export { ClientStore, failureOf, pointOf } from "./undo/client-store.ts";
 export type { Operation, OperationOptions } from "./undo/operation.ts";
 /** @internal */
 export type { RawWatch } from "./watch/raw-watch.ts";

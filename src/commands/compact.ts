@@ -10,7 +10,7 @@ export default class Compact extends ConnectedCommand {
   static override description =
     `Frees the space that old versions take in the store. Current values are not affected. Afterwards, watches and etcd clients' reads at older revisions fail, so the command asks first on a terminal.
 
-MetaStore moves the old versions to its change log, where log, history and revert still find them. To erase them, for example after a secret has leaked, add --forget. A compaction of etcd, or of a cluster without a change log, always erases them.`;
+MetaStore moves the old versions to its change log, where log, history and undo still find them. To erase them, for example after a secret has leaked, add --forget. A compaction of etcd, or of a cluster without a change log, always erases them.`;
   static override hiddenAliases = ["compaction"];
   static override examples = [
     "<%= config.bin %> <%= command.id %> 1200",

@@ -8,6 +8,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Flags } from "@oclif/core";
 import type { Header, KeyValue, MetaStoreError } from "../client/index.ts";
+import { pointOf } from "../client/index.ts";
 import { UsageError } from "../lib/errors.ts";
 import { callReport } from "../tools/cli/errors/error-report.ts";
 import { type ExitCode, exitSignals } from "../tools/cli/errors/exit-codes.ts";
@@ -25,7 +26,7 @@ import {
   shellWord,
   toJsonField,
 } from "../tools/cli/index.ts";
-import { baseOf, describeDiscontinuity } from "../tools/plan/index.ts";
+import { describeDiscontinuity } from "../undo/index.ts";
 
 export default class Edit extends ConnectedCommand {
   static override summary = "Change a value in your editor.";
@@ -161,7 +162,7 @@ async function save({ client, library }: Connected, edit: EditedKey, signals: Ed
   const commit = async () => {
     // The connection may have broken while the editor was open. This read reconnects, because it is safe to retry.
     const now = await client.kv.range(key, { signal });
-    const change = describeDiscontinuity(baseOf(edit.header), baseOf(now.header));
+    const change = describeDiscontinuity(pointOf(edit.header), pointOf(now.header));
     if (change !== undefined) {
       throw new CommandError(
         "CONDITION_FAILED",

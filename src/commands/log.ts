@@ -13,32 +13,31 @@ import {
 } from "../tools/cli/index.ts";
 import { selectionFlags } from "../tools/undo/flags.ts";
 import {
-  ChangeSetReader,
   commandLineFor,
-  keySetOf,
   LogPrinter,
   LogReader,
   omissionFields,
   PastReader,
-  parseSelectionArguments,
+  parseChoice,
   printChangeSets,
-  repetitionFilterFor,
   reportOmissions,
-  resolveSelection,
-  Selection,
-  type SelectionArguments,
 } from "../tools/undo/index.ts";
+import {
+  ChangeSetReader,
+  type Filter,
+  keySetOf,
+  type Selection,
+  select,
+  selectChoice,
+} from "../undo/index.ts";
 
 /** Number of entries that are listed on a terminal or with --follow, if no flag says how far back to go. */
 const DEFAULT_LIMIT = 20;
-/** Number of changes after which a limited list of sets ends. Locks or a program that never pauses would otherwise delay it for long. */
-const SEARCHED_CHANGES = 7_000;
 
 /** What every form of the list needs. */
 interface Listing {
   readonly out: Output;
   readonly pastReader: PastReader;
-  readonly given: SelectionArguments;
   readonly selection: Selection;
   /** Maximum number of entries, or 0 for all. */
   readonly limit: number;
@@ -47,23 +46,24 @@ interface Listing {
 interface Listed {
   readonly count: number;
   readonly gaps: readonly Gap[];
+  readonly unstampedCount: number;
 }
 
 export default class Log extends ConnectedCommand {
   static override summary = "List who changed the keys under a prefix, newest first.";
   static override description =
-    `Lists change sets, such as a deploy: the changes that one author made with one note, with pauses of at most 10 seconds. Changes that concern only keys with leases, such as locks, are left out. So are Kubernetes' leases and events, unless a prefix or pattern names them. The deletion of a Kubernetes namespace is one set, and any other change by Kubernetes is a set of its own. To undo a set, pass its ID to undo. With --keys, --patch or --follow, the command lists every revision instead.
+    `Lists change sets, such as a deploy: a recorded operation, or else the changes that one author made with one note, with pauses of at most 10 seconds. Busy keys, such as heartbeats, are folded into one line; name such a key to list its versions. Changes that concern only keys with leases, such as locks, are left out. So are Kubernetes' leases and events, unless a prefix or pattern names them. The deletion of a Kubernetes namespace is one set, and any other change by Kubernetes is a set of its own. To undo a set, pass its ID to undo. With --keys, --patch or --follow, the command lists every revision instead.
 
 Compacted changes are read from the change log, which by default reaches back 30 days. A message on stderr says where the history starts. The exit code is 8 if the change log has a gap, or if nothing was found because the selected changes are too old.
 
-In a pipe, prints one ID<TAB>TIME<TAB>AUTHOR<TAB>NOTE<TAB>CHANGES line per set, or per key with --keys. The ID of a single revision is its number. With --auth, there is no ID. A missing field is "-". etcd records no times, authors or notes, so each of its revisions is a set; select them with --rev or --limit.
+In a pipe, prints one ID<TAB>TIME<TAB>AUTHOR<TAB>NOTE<TAB>CHANGES line per set, or with --keys one line per key that starts with its revision. With --auth, there is no ID. A missing field is "-". etcd records no times, authors or notes, so each of its revisions is a set; select them with --rev or --limit.
 
 In JSON, the field omitted counts the keys that the record of a revision leaves out. With --keys or --patch, they follow in further records of the same revision.`;
   static override examples = [
     "<%= config.bin %> <%= command.id %> config/ --since 2d --by deploy",
     "<%= config.bin %> <%= command.id %> config/ --deleted --by alice",
-    "<%= config.bin %> <%= command.id %> 4711+139 --patch",
     '<%= config.bin %> <%= command.id %> --match "*/db/password"',
+    "<%= config.bin %> <%= command.id %> 4711+139.k3j9x --patch",
     "<%= config.bin %> <%= command.id %> --auth --since 2d",
     "<%= config.bin %> <%= command.id %> --follow -o jsonl",
   ];
@@ -71,7 +71,7 @@ In JSON, the field omitted counts the keys that the record of a revision leaves 
     prefix: keyArgument({
       multiple: true,
       description:
-        "Start of the keys, usually ending with a slash. Can be repeated. Default: all keys that you may read. Without --rev and --since, the first argument can be the ID of a change set.",
+        "Start of the keys, usually ending with a slash. Can be repeated. Default: all keys that you may read. IDs or revisions can precede the prefixes.",
     }),
   };
   static override flags = {
@@ -90,7 +90,7 @@ In JSON, the field omitted counts the keys that the record of a revision leaves 
     follow: Flags.boolean({
       char: "f",
       description: "List the revisions oldest first, and keep printing new ones.",
-      exclusive: ["at"],
+      exclusive: ["until"],
     }),
   };
 
@@ -102,21 +102,19 @@ In JSON, the field omitted counts the keys that the record of a revision leaves 
     const { args, flags } = await this.parse(Log);
     const out = this.outputFor(flags);
     const { follow } = flags;
-    const given = follow
-      ? followedArguments(args.prefix ?? [], flags)
-      : parseSelectionArguments(args.prefix ?? [], flags);
-    // This also rejects invalid flags before the command connects.
-    const unresolved = new Selection(keySetOf(given.prefixes, flags), given.flags);
-    if (follow) assertFollowable(unresolved);
+    const choice = parseChoice(args.prefix ?? [], flags);
+    const { filter } = choice;
+    if (follow) assertFollowable(filter, keySetOf(filter));
     const connected = await this.connect(flags, { maxResponseBytes: limits.bulkResponseBytesMax });
     await this.exitWhenPipeCloses();
     if (flags.auth)
-      return (await import("../tools/undo/auth.ts")).logAuth(connected.client, unresolved, out, flags.limit);
+      return (await import("../tools/undo/auth.ts")).logAuth(connected.client, filter, out, flags.limit);
 
     const pastReader = await PastReader.open(connected, out);
-    const selection = await resolveSelection(pastReader, given);
+    await pastReader.assertSupports(filter);
+    const selection = await (follow ? select(pastReader, filter) : selectChoice(pastReader, choice));
     const limit = flags.limit ?? defaultLimitOf(selection, follow || out.format === "table");
-    const listing = { out, pastReader, given, selection, limit };
+    const listing = { out, pastReader, selection, limit };
     const detail = detailOf(flags);
     if (follow) return this.#follow(listing, detail ?? "summary");
     const listed = detail
@@ -126,23 +124,20 @@ In JSON, the field omitted counts the keys that the record of a revision leaves 
   }
 
   async #listSets(listing: Listing, isDefaultLimit: boolean): Promise<Listed> {
-    const { out, pastReader, given, selection, limit } = listing;
-    const reader = new ChangeSetReader(pastReader, selection, await pastReader.periodOf(selection));
+    const { out, pastReader, selection, limit } = listing;
+    const reader = new ChangeSetReader(pastReader, selection);
     const listed = await printChangeSets(out, reader, pastReader.progress, {
       sets: limit || Number.POSITIVE_INFINITY,
-      changes: limit > 0 && !selection.hasStart ? SEARCHED_CHANGES : Number.POSITIVE_INFINITY,
-      addsPartialSets: isDefaultLimit,
-      // A script, or a user who has said what to list, gets every set.
-      repetitions: isDefaultLimit && limit > 0 ? repetitionFilterFor(given.flags) : undefined,
+      isOneScreen: isDefaultLimit && limit > 0,
     });
     await reader.close();
-    return listed;
+    for (const prefix of reader.missing.excluded) pastReader.reportExcluded(prefix);
+    return { ...listed, unstampedCount: reader.unstampedCount };
   }
 
   async #listRevisions(listing: Listing, detail: "keys" | "patch"): Promise<Listed> {
     const { out, pastReader, selection, limit } = listing;
-    const period = await pastReader.periodOf(selection);
-    const reader = new LogReader(pastReader, { selection, period, detail });
+    const reader = new LogReader(pastReader, { selection, detail });
     this.#reader = reader;
     const printer = this.#printerFor(listing, reader, detail, false);
     let count = 0;
@@ -151,26 +146,25 @@ In JSON, the field omitted counts the keys that the record of a revision leaves 
       pastReader.progress.clear();
       await printer.print(entry);
       if (++count !== limit) continue;
-      if (entry.revision > Math.max(period.from, 2)) stoppedAt = entry.revision;
+      if (entry.revision > Math.max(selection.query.from, 2)) stoppedAt = entry.revision;
       break;
     }
     pastReader.progress.clear();
     await printer.end({ more: stoppedAt !== undefined, ...omissionFields(reader.gaps) });
     if (stoppedAt !== undefined) out.remark(`stopped at revision ${stoppedAt}; add --limit 0 to list all`);
-    return { count, gaps: reader.gaps };
+    return { count, gaps: reader.gaps, unstampedCount: reader.unstampedCount };
   }
 
   async #follow(listing: Listing, detail: "summary" | "keys" | "patch"): Promise<void> {
     const { out, pastReader, selection, limit } = listing;
-    assertFollowable(selection);
-    const period = await pastReader.periodOf(selection, { mayStartLater: true });
-    const reader = new LogReader(pastReader, { selection, period, detail });
+    assertFollowable(selection.filter, selection.query.keys);
+    const reader = new LogReader(pastReader, { selection, detail });
     this.#reader = reader;
     const printer = this.#printerFor(listing, reader, detail, true);
     const entries = reader.follow(limit, {
       onLive: () => {
         pastReader.progress.clear();
-        reportOmissions(out, reader.gaps, selection, false);
+        reportOmissions(out, reader.gaps, reader.unstampedCount, false);
         out.remark("waiting for changes; press Ctrl-C to stop");
       },
       onInterrupted: ({ endpoint, message }) =>
@@ -183,29 +177,30 @@ In JSON, the field omitted counts the keys that the record of a revision leaves 
   }
 
   #printerFor(
-    { out, given }: Listing,
+    { out, selection }: Listing,
     reader: LogReader,
     detail: "summary" | "keys" | "patch",
     isEndless: boolean,
   ): LogPrinter {
-    const keysCommand = (revision: number) => `${this.#suggest(given, "log", String(revision))} --keys`;
+    const keysCommand = (revision: number) =>
+      `${this.#suggest(selection.filter, "log", String(revision))} --keys`;
     return new LogPrinter(out, reader, { detail, isEndless, keysCommand });
   }
 
   /** Says what the list lacks, and how to go on from it. */
-  #conclude({ out, given, selection }: Listing, { count, gaps }: Listed, hasSets: boolean): void {
-    reportOmissions(out, gaps, selection, count === 0 && selection.hasStart);
+  #conclude({ out, selection }: Listing, { count, gaps, unstampedCount }: Listed, hasSets: boolean): void {
+    reportOmissions(out, gaps, unstampedCount, count === 0 && selection.hasStart);
     if (count === 0) out.remark("no changes found");
     else if (hasSets) {
-      out.remark(`to see the values of a set: ${this.#suggest(given, "log", "ID")} --patch`);
-      out.remark(`to undo a set: ${this.#suggest(given, "undo", "ID")}`);
+      out.remark(`to see the values of a set: ${this.#suggest({}, "log", "ID")} --patch`);
+      out.remark(`to undo a set: ${this.#suggest({}, "undo", "ID")}`);
     } else if (selection.hasStart)
-      out.remark("if all of these are the mistake, run revert with the same arguments");
-    else out.remark(`to undo a revision: ${this.#suggest(given, "undo", "REV")}`);
+      out.remark("if all of these are the mistake, run undo --all with the same arguments");
+    else out.remark(`to undo a revision: ${this.#suggest(selection.filter, "undo", "REV")}`);
   }
 
-  #suggest(given: SelectionArguments, ...words: string[]): string {
-    return withProgramName(this.hintFor(commandLineFor(given, ...words)));
+  #suggest(filter: Filter, ...words: string[]): string {
+    return withProgramName(this.hintFor(commandLineFor(filter, ...words)));
   }
 
   protected override async dispose(): Promise<void> {
@@ -230,16 +225,7 @@ function defaultLimitOf({ hasStart }: Selection, isWatchedByPerson: boolean): nu
   return isWatchedByPerson && !hasStart ? DEFAULT_LIMIT : 0;
 }
 
-/** With --follow, `--rev A` means from A on, and no argument is an ID. */
-function followedArguments(
-  prefixes: readonly Buffer[],
-  flags: SelectionArguments["flags"],
-): SelectionArguments {
-  const rev = flags.rev === undefined || flags.rev.includes("..") ? flags.rev : `${flags.rev}..`;
-  return { prefixes, flags: { ...flags, rev }, changeSet: undefined };
-}
-
-function assertFollowable({ revisions, keys }: Selection): void {
+function assertFollowable({ revisions }: Filter, keys: Selection["query"]["keys"]): void {
   if (revisions?.to !== undefined)
     throw new UsageError(
       "--follow cannot stop at a revision",

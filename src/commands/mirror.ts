@@ -33,7 +33,8 @@ import {
   runMirror,
   verify,
 } from "../tools/mirror/index.ts";
-import { HeldSignals, type Plan, questionFor } from "../tools/plan/index.ts";
+import { HeldSignals, questionFor } from "../tools/plan/index.ts";
+import type { Plan } from "../undo/index.ts";
 
 /**
  * Minimum interval between the messages that say how far the mirror is behind its source. It applies only to text

@@ -5,30 +5,25 @@ import type { Namespace } from "../client/index.ts";
 import { toBytes } from "../lib/bytes.ts";
 import { CommandError, exitCode, type Output } from "../tools/cli/index.ts";
 import { ListPrinter } from "../tools/cli/output/list-printer.ts";
-import type { Journal } from "../tools/plan/index.ts";
-import {
-  describeDiscontinuity,
-  listPlans,
-  namespaceOf,
-  PlanCommand,
-  PlanFile,
-  readBase,
-} from "../tools/plan/index.ts";
+import { listPlans, namespaceOf, PlanCommand, PlanFile, readBase } from "../tools/plan/index.ts";
+import { describeDiscontinuity, type Journal } from "../undo/index.ts";
 
 export default class Resume extends PlanCommand {
-  static override summary = "Finish an interrupted import, undo, revert or rollback.";
+  static override summary = "Finish an interrupted import, undo or rollback.";
   static override description =
     `These commands save their plan, with its values, before the first write. Resuming writes the remaining keys, even if the history has been compacted since, and skips those that another client has changed. The report covers the whole plan. Without FILE, the command lists the saved plans.
 
 Plans are saved in $XDG_STATE_HOME/metastore/plans, by default under ~/.local/state, where only you can read them. A plan is deleted when it is complete. To abandon one, delete its file.`;
   static override examples = [
     "<%= config.bin %> <%= command.id %>",
-    "<%= config.bin %> <%= command.id %> ~/.local/state/metastore/plans/metastore-revert-3fa9c2d41b07.plan",
+    "<%= config.bin %> <%= command.id %> ~/.local/state/metastore/plans/metastore-undo-3fa9c2d41b07.plan",
   ];
   static override args = {
     file: Args.string({ ignoreStdin: true, description: "The file of the plan." }),
   };
   static override flags = {
+    // The plan has been confirmed, but a script passes this to every command that writes one.
+    yes: Flags.boolean({ char: "y", hidden: true }),
     force: Flags.boolean({
       description:
         "Also write the keys whose outcome or deletion a compaction has made unknown, and resume a plan that seems to be in use.",
@@ -49,12 +44,12 @@ Plans are saved in $XDG_STATE_HOME/metastore/plans, by default under ~/.local/st
         "wait for it or stop it; if that process is another program, add --force",
       );
     }
-    const { command, note, namespace } = header;
+    const { command, note, operation, namespace } = header;
     if (namespace !== namespaceOf(connected))
       throw otherClusterError(`it was made in the namespace ${JSON.stringify(namespace)}`);
     await assertSameCluster(connected.client, journal);
     const file = open();
-    const run = { connected, out, command, note };
+    const run = { connected, out, command, note, operation };
     await this.write(journal, file, run, { isStale: true, repeatsUnknown: flags.force });
   }
 }

@@ -19,7 +19,7 @@ import { PastReader, planRollback, rangeOfKey } from "../tools/undo/index.ts";
 export default class Rollback extends PlanCommand {
   static override summary = "Restore a key or a prefix to an earlier state.";
   static override description =
-    `Restores the old values and deletes the keys that did not exist then. This undoes all later changes; to undo only some, use revert. It reaches back as far as the change log, by default 30 days. The command shows its plan with the authors of the values that it replaces, and asks first. It writes new revisions, so it can be undone too.
+    `Restores the old values and deletes the keys that did not exist then. This undoes all later changes; to undo only some, use undo. It reaches back as far as the change log, by default 30 days. The command shows its plan with the authors of the values that it replaces, and asks first. It writes new revisions, so it can be undone too.
 
 ${leaseHelp} ${planHelp}`;
   static override examples = [
@@ -59,9 +59,12 @@ ${leaseHelp} ${planHelp}`;
     const connected = await this.connect(flags, { maxResponseBytes: limits.bulkResponseBytesMax });
     const range = args.key ? rangeOfKey(args.key) : connected.library.prefix(target);
     const pastReader = await PastReader.open(connected, out);
-    const { plan, authors, to } = await planRollback(pastReader, range, flags, this.spillFile).finally(() =>
-      pastReader.progress.clear(),
-    );
+    const { plan, authors, operation, to } = await planRollback(
+      pastReader,
+      range,
+      flags,
+      this.spillFile,
+    ).finally(() => pastReader.progress.clear());
     if (plan.length + plan.counts.unchanged === 0) {
       const subject = `${args.key ? "key" : "a key with the prefix"} ${quotedKey(target)}`;
       const message = `${subject} exists neither now nor at revision ${to}`;
@@ -75,6 +78,7 @@ ${leaseHelp} ${planHelp}`;
       out,
       command: "rollback",
       note,
+      operation,
       fields: { toRevision: to },
       authors,
     });

@@ -1,108 +1,221 @@
-/** Implements `metastore undo`, which lets the user choose a change set and reverts it. */
+/** Implements `metastore undo`, which takes back the chosen changes and keeps all others. */
 
 import { Flags } from "@oclif/core";
 import { UsageError } from "../lib/errors.ts";
 import { limits } from "../lib/limits.ts";
 import { CommandError, type Connected, exitCode, keyArgument, type Output } from "../tools/cli/index.ts";
 import { canPrompt } from "../tools/cli/terminal/confirm.ts";
-import { keptHelp, selectionFlags } from "../tools/undo/flags.ts";
+import { PlanCommand, planFlags, planHelp } from "../tools/plan/index.ts";
+import { leaseHelp, selectionFlags } from "../tools/undo/flags.ts";
 import {
-  ChangeSetReader,
+  acceptGaps,
+  changeSetRecord,
   commandLineFor,
-  findWholeSet,
+  omissionFields,
   PastReader,
-  parseSelectionArguments,
-  pickChangeSet,
-  repetitionFilterFor,
-  resolveSelection,
-  type SelectionArguments,
+  parseChoice,
+  pickChanges,
+  pickNote,
+  reportStart,
+  reportUnstamped,
+  warningsOf,
 } from "../tools/undo/index.ts";
-import { RevertCommand, revertFlags } from "../tools/undo/revert-command.ts";
-import type { ChangeSet } from "../undo/index.ts";
+import { type Choice, type Filter, planUndo, stepsFor, UndoError } from "../undo/index.ts";
 
-const { prefix, changes, since, by, note, match, exclude, deleted } = selectionFlags;
+/** The default note of changes to users and roles. That of a plan also names its revisions. */
+const AUTH_NOTE = "undo";
 
-export default class Undo extends RevertCommand {
-  static override summary = "Choose a recent change from a list, and undo it.";
+type UndoFlags = Readonly<Record<"dry-run" | "yes" | "overwrite" | "skip-gaps", boolean>> & {
+  readonly message: string | undefined;
+};
+
+export default class Undo extends PlanCommand {
+  static override summary = "Choose changes from a list, and take them back.";
   static override description =
-    `Lists what was changed recently, such as a deploy, an import or a deleted prefix. After you choose, it shows the current and the restored values, and asks. It reaches back as far as the change log, by default 30 days. An undo can be undone too.
+    `Lists what was changed recently, such as a deploy, an import or a deleted prefix. After you choose, it shows its plan and asks. It reaches back as far as the change log, by default 30 days. An undo can be undone too.
 
-Each entry is a change set: the changes that one author made with one note, with pauses of at most 10 seconds. In a script, pass the ID that "metastore log" prints, and --yes. To undo several sets at once, or changes to users and roles, use revert.
+In a script, pass --yes and the ID that a command or "metastore log" has printed. An ID selects only the changes that it was printed for, and prefixes and flags can only narrow it. With --all, the command takes back everything that the flags match. --note then selects the note that equals its text, or else the only one that contains it.
 
-The deletion of a Kubernetes namespace is one change set. Undoing it restores the namespace's objects, except for pods, events and leases.
+A key that was changed again later is a conflict, and keeps its value unless you add --overwrite. The result names such keys and who changed them, and the exit code is 6. It is 8 if a chosen change can no longer be read. ${leaseHelp}
 
-${keptHelp}`;
+The deletion of a Kubernetes namespace is one entry. Undoing it restores the namespace's objects, except for pods, events and leases.
+
+--auth implies --all. A removed user gets its password and roles back, and a removed role its permissions and users. That is not atomic. If it is interrupted, run the same command again.
+
+${planHelp}`;
   static override examples = [
     "<%= config.bin %> <%= command.id %>",
-    "<%= config.bin %> <%= command.id %> config/ --by deploy",
-    "<%= config.bin %> <%= command.id %> 4711+139 --dry-run",
-    "<%= config.bin %> <%= command.id %> 4711+139 --yes -m 'bad deploy'",
-    "<%= config.bin %> <%= command.id %> 4711 config/ --overwrite",
+    "<%= config.bin %> <%= command.id %> config/ --by deploy --since yesterday",
+    "<%= config.bin %> <%= command.id %> 4711+139.k3j9x --dry-run",
+    '<%= config.bin %> <%= command.id %> 4711..4720 config/ --yes -m "bad deploy"',
+    "<%= config.bin %> <%= command.id %> --all --note OPS-112",
+    "<%= config.bin %> <%= command.id %> --auth --since 2d --deleted role/app",
     "<%= config.bin %> <%= command.id %> --kubernetes-namespace shop",
   ];
   static override args = {
     target: keyArgument({
       multiple: true,
       description:
-        "The ID of a change set, prefixes, or an ID followed by prefixes. Default: all keys that you may read.",
+        "IDs, revisions (4711) or ranges of revisions (4711..4720), followed by prefixes. Default: all keys that you may read.",
     }),
   };
   static override flags = {
-    prefix,
-    changes,
-    since,
-    by,
-    note,
-    match,
-    exclude,
-    deleted,
+    all: Flags.boolean({
+      description:
+        "Undo everything that matches, instead of choosing from a list. Needs --since, --rev, --by or --note.",
+    }),
+    ...selectionFlags,
+    auth: { ...selectionFlags.auth, exclusive: ["rev", "overwrite", "skip-gaps"] },
     "kubernetes-namespace": Flags.string({
       description:
         "Undo the latest deletion of this Kubernetes namespace. If Namespace objects are encrypted, also pass the revisions of the deletion as FIRST..LAST.",
       helpValue: "<name>",
-      exclusive: ["since", "by", "note", "match"],
+      exclusive: ["since", "until", "rev", "by", "note", "match", "auth"],
     }),
-    ...revertFlags,
+    ...planFlags,
+    overwrite: Flags.boolean({
+      description:
+        "Also restore the keys that others have changed since. The plan names the changes that this discards.",
+    }),
+    "skip-gaps": Flags.boolean({
+      description:
+        "Continue although a part of the selected period can no longer be read. On a terminal, the command asks instead.",
+    }),
   };
+
+  protected readonly impliesAll: boolean = false;
 
   protected override async execute(): Promise<void> {
     const { args, flags } = await this.parse(Undo);
     const out = this.outputFor(flags);
-    // An ID says when the changes were made, so --since does not turn it into a prefix here.
-    const given = parseSelectionArguments(args.target ?? [], { ...flags, since: undefined });
-    const hasNamespace = flags["kubernetes-namespace"] !== undefined;
-    if (hasNamespace && (given.changeSet !== undefined || given.prefixes.length > 0))
-      throw new UsageError(
-        "--kubernetes-namespace takes no ID or prefix",
-        "to undo an earlier deletion, pass only its ID",
-      );
-    if (hasNamespace && flags.deleted && given.flags.rev === undefined)
-      throw new UsageError(
-        "--deleted would restore the namespace as terminating",
-        "omit --deleted, or pass the revisions FIRST..LAST in which objects were deleted before the namespace",
-      );
-    const isChosen = hasNamespace || given.changeSet !== undefined;
-    if (!isChosen && (flags.yes || !canPrompt())) {
-      throw new UsageError(
-        `the change set to undo is not specified, and ${flags.yes ? "--yes turns off the list" : "there is no terminal to choose one on"}`,
-        `"${commandLineFor(given, "log")}" prints the IDs; then run "${commandLineFor(given, "undo", "ID")} --yes"`,
+    const given = withNamespace(parseChoice(args.target ?? [], flags), flags["kubernetes-namespace"]);
+    const isAll = flags.all || flags.auth || this.impliesAll;
+    const isNamed = Boolean(given.ids?.length) || (given.namespace ?? flags.rev) !== undefined;
+    if (!isNamed) (isAll ? assertSelective : assertCanPick)(given.filter, flags.yes);
+    const connected = await this.connect(flags, {
+      maxResponseBytes: limits.bulkResponseBytesMax,
+      note: AUTH_NOTE,
+    });
+    if (flags.auth) {
+      const { undoAuth } = await import("../tools/undo/auth.ts");
+      return withOneNote(given, flags, ({ filter }) =>
+        undoAuth(connected.client, filter, out, flags, flags.message ?? AUTH_NOTE),
       );
     }
-    const connected = await this.connect(flags, { maxResponseBytes: limits.bulkResponseBytesMax });
-    const changeSet = isChosen
-      ? given.changeSet
-      : await choose(connected, out, { ...given, flags: { ...given.flags, since: flags.since } });
-    await this.revert("undo", { ...given, changeSet }, flags, { connected, out });
+    const pastReader = await PastReader.open(connected, out);
+    await pastReader.assertSupports(given.filter);
+    const choice = isNamed || isAll ? given : await pickChanges(out, pastReader, given.filter);
+    if (choice === undefined) {
+      const hint = `"${commandLineFor(given.filter, "log")} --keys" lists all changes, including those to keys with leases`;
+      throw new CommandError("NOT_FOUND", exitCode.notFound, "found no change set to undo", hint);
+    }
+    await withOneNote(choice, flags, (each) => this.#undo(each, flags, pastReader, { connected, out }));
+  }
+
+  async #undo(
+    choice: Choice,
+    flags: UndoFlags,
+    pastReader: PastReader,
+    run: { readonly connected: Connected; readonly out: Output },
+  ): Promise<void> {
+    const { out } = run;
+    const clear = () => pastReader.progress.clear();
+    const planned = await planUndo(pastReader, choice, {
+      lists: this.spillFile,
+      overwrites: flags.overwrite,
+      acceptGaps(gaps) {
+        clear();
+        return acceptGaps(out, gaps, flags);
+      },
+    }).finally(clear);
+    const { plan, span, gaps, authors, operation } = planned;
+    const warnings = await warningsOf(pastReader, planned, (command) => this.withCommands(command)).finally(
+      clear,
+    );
+    if (span === undefined) warnings.push("The operation has written nothing.");
+    reportUnstamped(out, planned.unstampedCount);
+    for (const prefix of planned.excluded) pastReader.reportExcluded(prefix);
+    for (const start of gaps.filter(({ isStart }) => isStart)) reportStart(out, start);
+    const steps = planned.deletions.map(stepsFor);
+    for (const { before } of steps) out.notice(before);
+    const fields = {
+      fromRevision: span?.from ?? null,
+      toRevision: span?.to ?? null,
+      ...(gaps.length > 0 && omissionFields(gaps)),
+      ...(planned.laterGaps.length > 0 && {
+        laterGaps: planned.laterGaps.map(({ from, to }) => ({ from, to })),
+      }),
+      neighbours: planned.neighbours.map(changeSetRecord),
+    };
+    const note = flags.message ?? planned.note;
+    await this.carryOut(plan, flags, {
+      ...run,
+      command: "undo",
+      note,
+      operation,
+      fields,
+      authors,
+      warnings,
+      overwriteCommand: overwriteCommandOf(choice),
+    });
+    if (!flags["dry-run"]) for (const { after } of steps) out.notice(after);
   }
 }
 
-async function choose(connected: Connected, out: Output, given: SelectionArguments): Promise<ChangeSet> {
-  const pastReader = await PastReader.open(connected, out);
-  const selection = await resolveSelection(pastReader, given);
-  const reader = new ChangeSetReader(pastReader, selection, await pastReader.periodOf(selection));
-  const repetitions = repetitionFilterFor(given.flags);
-  const chosen = await pickChangeSet(out, reader, pastReader, repetitions).finally(() => reader.close());
-  if (chosen !== undefined) return chosen.isPartial ? findWholeSet(pastReader, given, chosen) : chosen;
-  const hint = `"${commandLineFor(given, "log")} --keys" lists all changes, including those to keys with leases`;
-  throw new CommandError("NOT_FOUND", exitCode.notFound, "found no change set to undo", hint);
+/** Runs an undo, and runs it again with the note that the user chooses if several match. */
+async function withOneNote(
+  choice: Choice,
+  { yes }: UndoFlags,
+  undo: (choice: Choice) => Promise<void>,
+): Promise<void> {
+  await undo(choice).catch(async (error) => {
+    if (!(error instanceof UndoError) || error.problem.kind !== "severalNotes" || yes || !canPrompt())
+      throw error;
+    await undo({ ...choice, filter: { ...choice.filter, note: await pickNote(error.problem.notes) } });
+  });
+}
+
+/** Returns undefined unless IDs and keys describe the whole choice. A command without the other filters would select more. */
+function overwriteCommandOf({ ids = [], filter }: Choice): string | undefined {
+  const { since, until, revisions, authors, note } = filter;
+  const isOpen = ids.some(({ kind, to }) => kind === "revisions" && to === undefined);
+  if (ids.length === 0 || isOpen || (since ?? until ?? revisions ?? authors ?? note) !== undefined)
+    return undefined;
+  return `${commandLineFor(filter, "undo", ...ids.map(({ text }) => text))} --overwrite`;
+}
+
+function withNamespace(choice: Choice, namespace: string | undefined): Choice {
+  if (namespace === undefined) return choice;
+  const { filter, ids: [revisions, ...others] = [] } = choice;
+  if (others.length > 0 || filter.prefixes?.length || revisions?.text.includes("..") === false)
+    throw new UsageError(
+      "--kubernetes-namespace takes no ID or prefix",
+      "to undo an earlier deletion, pass only its ID",
+    );
+  if (filter.isDeletionsOnly && revisions === undefined)
+    throw new UsageError(
+      "--deleted would restore the namespace as terminating",
+      "omit --deleted, or pass the revisions FIRST..LAST in which objects were deleted before the namespace",
+    );
+  return { filter: { ...filter, revisions }, namespace };
+}
+
+function assertSelective({ since, authors, note }: Filter): void {
+  if ((since ?? authors ?? note) !== undefined) return;
+  throw new UsageError(
+    "the changes to undo are not specified",
+    'add a revision, --since, --by or --note, or choose from a list with "metastore undo"',
+  );
+}
+
+function assertCanPick(filter: Filter, yes: boolean): void {
+  if (!yes && canPrompt()) return;
+  const all =
+    (filter.since ?? filter.authors ?? filter.note) === undefined
+      ? ""
+      : "; to undo everything that matches, add --all";
+  throw new UsageError(
+    `the change set to undo is not specified, and ${yes ? "--yes turns off the list" : "there is no terminal to choose one on"}`,
+    `"${commandLineFor(filter, "log")}" prints the IDs; then run "metastore undo ID --yes"${all}`,
+  );
 }

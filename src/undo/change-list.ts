@@ -1,14 +1,11 @@
-/**
- * The documents of the routes under `/v1/changes`, and the two rules that depend on where a page ends. The server applies these
- * rules to one page, and the web console applies them again after it has joined the change sets of several pages.
- */
+/** The documents of the routes under `/v1/changes`. */
 
 import type { JsonKey, JsonValue, Omissions } from "../lib/api/rest-types.ts";
 import type { JsonStamp } from "../lib/api/stamp.ts";
-import { type ChangeSet, type ChangeType, PAUSE_MS_MAX } from "./index.ts";
+import type { ChangeType } from "./change.ts";
+import type { ChangeSet } from "./change-set.ts";
 
 export interface JsonChangeSet extends Omit<ChangeSet, "commonPrefix" | "sample"> {
-  readonly id: string;
   readonly commonPrefix: JsonKey;
   readonly sample: readonly (JsonKey & { readonly type: ChangeType })[];
 }
@@ -50,27 +47,4 @@ export interface KeyChangeList extends Omissions {
   readonly changes: readonly KeyChange[];
   /** The `cursor` option that requests the next page. Absent on the last page. */
   readonly next?: string | undefined;
-}
-
-/** The options that select whole sets. The times are in RFC 3339 format. */
-export interface SetConditions {
-  readonly since?: string | undefined;
-  readonly until?: string | undefined;
-  readonly filter?: "all" | "deletions" | undefined;
-}
-
-/** Returns whether a set overlaps the period and passes the filter. A set whose times are unknown is in every period. */
-export function meetsConditions(set: ChangeSet, { since, until, filter }: SetConditions): boolean {
-  const isOutside = millisBetween(set.endTime, since) > 0 || millisBetween(until, set.stamp.time) > 0;
-  return !isOutside && (filter !== "deletions" || set.counts.deleted > 0);
-}
-
-/** Returns whether one set can have changes at both times. It can if either time is unknown. */
-export function isWithinPause(earlier: string | undefined, later: string | undefined): boolean {
-  return !(millisBetween(earlier, later) > PAUSE_MS_MAX);
-}
-
-/** Returns NaN if either time is unknown. */
-function millisBetween(earlier = "", later = ""): number {
-  return Date.parse(later) - Date.parse(earlier);
 }

@@ -1,26 +1,37 @@
 /**
  * Groups changes into change sets while they are read, newest first.
  *
- * A set is complete once the search has passed its first change by more than the longest pause. Sets therefore come out in the
- * order of their first changes, and a program that never pauses delays no other set.
+ * An operation is complete once the search has passed the revision in its ID, and a guessed set once the search has passed its
+ * first change by more than the longest pause. Sets come out in the order of their first changes.
  *
  * A revision is a set of its own if it has no author, or if kube-apiserver made it for one of its many users. Pauses do not
  * separate the actions of different people there, so such revisions would otherwise form one endless set.
  */
 
 import type { JsonStamp } from "../lib/api/stamp.ts";
-import { type Change, type ChangeType, typeOf } from "./change.ts";
+import { type ByteString, OPEN_END, prefixEnd } from "../lib/text/byte-string.ts";
+import { BusyRuns } from "./busy-runs.ts";
+import { type Change, type ChangeType, changeTypes, typeOf } from "./change.ts";
 import {
   type ChangeSet,
   changeCountOf,
+  checkOf,
+  checkText,
   commonFolderOf,
   isKubernetesWrite,
   isLeaseTraffic,
+  joinsSet,
   originOf,
   PAUSE_MS_MAX,
   SAMPLE_KEYS_MAX,
 } from "./change-set.ts";
+import { entryId, type Scope, scopeText } from "./id.ts";
+import { namesIn } from "./key-set.ts";
 import { isUnwantedRoutine, routineNameOf } from "./kubernetes-key.ts";
+import { endedOperationId, startRevisionOf } from "./operation-id.ts";
+import type { Selection } from "./selection.ts";
+import { isRoutine } from "./streak.ts";
+import { UndoneChanges } from "./undone.ts";
 
 /** Memory for the keys of all open sets, in bytes. A set that does not fit reports only its number of changes. */
 const KEY_BYTES_MAX = 4 * 1024 * 1024;
@@ -28,57 +39,60 @@ const KEY_OVERHEAD_BYTES = 50;
 /** Size of the keys in a set's sample, from which no further key is added. */
 const SAMPLE_BYTES = 2_048;
 
-/** A set whose first change may still be unread. */
-interface OpenSet {
-  /** True if the set ends with its revision. */
-  readonly isSingle: boolean;
+/** The changes of one revision, or of a set whose first change may still be unread. */
+interface Tally {
   from: number;
   readonly to: number;
   stamp: JsonStamp;
   readonly endTime: string | undefined;
   readonly counts: Record<ChangeType, number>;
-  commonPrefix: string;
-  readonly sample: { key: string; type: ChangeType }[];
-  /** Undefined once the keys no longer fit in memory. */
-  keys: Set<string> | undefined;
+  check: number;
+  commonPrefix: ByteString;
+  readonly sample: { key: ByteString; type: ChangeType }[];
+  /** The last change of each key. Undefined once the keys no longer fit in memory. */
+  keys: Map<ByteString, ChangeType> | undefined;
   keyBytes: number;
+  undoneCount: number;
+  /** The number of changes for which an undo of the set had nothing to write. */
+  unchangedCount: number;
 }
 
 export class ChangeSetGrouper {
+  readonly busy = new BusyRuns();
+  /** The caller adds the writes of undos to this, before it adds the changes that they may have taken back. */
+  readonly undone = new UndoneChanges();
   /** The number of changes that are in no set, because their revisions changed only keys with leases or routine keys of Kubernetes. */
   leasedCount = 0;
   /** Whether `leasedCount` includes Kubernetes' leases or events. */
-  hasLeftOutRoutine = false;
-  readonly #patterns: readonly string[];
+  hasLeftOutKubernetes = false;
+  readonly #selection: Pick<Selection, "scope" | "query">;
+  readonly #names: readonly string[];
   /** The sets that get no more changes. Each waits here until the sets that began later are complete. */
   #closed: ChangeSet[] = [];
-  /** The open set of each author and note. */
-  readonly #open = new Map<string, OpenSet>();
+  /** The open set of each origin. */
+  readonly #open = new Map<string, Tally>();
   #keyBytes = 0;
-  #revision = 0;
+  #revision = Number.POSITIVE_INFINITY;
   #time: string | undefined;
-  /** The set of the current revision, once one of its changes has decided which set that is. */
-  #set: OpenSet | undefined;
-  /** The changes of the current revision until then. */
-  #held: Change[] = [];
-  #heldBytes = 0;
+  #current: Tally | undefined;
+  /** What becomes of the current revision, by its changes so far. */
+  #role: "leftOut" | "single" | "joined" = "leftOut";
 
-  /** @param patterns - The prefixes and patterns of the search. If one names Kubernetes' leases or events, those are listed too. */
-  constructor(patterns: readonly string[] = []) {
-    this.#patterns = patterns;
+  constructor(selection: Pick<Selection, "scope" | "query">) {
+    this.#selection = selection;
+    this.#names = namesIn(selection.scope);
   }
 
-  /** Adds the next older change, and returns the sets that are now complete. The change needs its `before`, but not its values. */
-  add(change: Change): ChangeSet[] {
-    const complete = change.revision === this.#revision ? [] : this.#startRevision(change);
-    if (this.#set === undefined) {
-      this.#held.push(change);
-      this.#heldBytes += change.key.length + KEY_OVERHEAD_BYTES;
-      // A revision with too many leased keys to hold is unusual enough to be listed.
-      const isUndecided = isLeaseTraffic(change) || isKubernetesWrite(change);
-      if (!isUndecided || this.#heldBytes >= KEY_BYTES_MAX) this.#assignRevision(change);
-    } else this.#addTo(this.#set, change);
-    return complete;
+  /** Adds the next older change. It needs its `before`, but not its values. */
+  add(change: Change): void {
+    if (change.revision !== this.#revision) this.#startRevision(change);
+    if (!isRoutine(change) && this.#role !== "joined") {
+      if (joinsSet(change)) this.#role = change.stamp.authorKind === undefined ? "single" : "joined";
+      else if (this.#isListedAlone(change)) this.#role = "single";
+    }
+    if (!this.busy.absorb(change)) this.#current = this.#count(change, this.#current);
+    // A user who names a busy key is looking for one of its versions.
+    else if (this.#names.includes(change.key)) this.#close(this.#count(change), { match: [change.key] });
   }
 
   /** Adds a set that the caller has found itself. It is returned once the search has passed its first change. */
@@ -86,115 +100,185 @@ export class ChangeSetGrouper {
     this.#closed.push(set);
   }
 
-  /**
-   * Returns the sets that `add` has not returned yet. Call this between two revisions. More changes may be added afterwards.
-   *
-   * @param isPartial - Whether older changes remain unread.
-   */
-  remaining(isPartial: boolean): ChangeSet[] {
-    this.#endRevision();
-    return newestFirst([
-      ...this.#closed,
-      ...[...this.#open.values()].map((set) => toChangeSet(set, isPartial)),
-    ]);
+  /** States that the last added revision has no more changes. */
+  endRevision(): void {
+    const [tally, role] = [this.#current, this.#role];
+    this.#current = undefined;
+    this.#role = "leftOut";
+    if (tally === undefined) return;
+    if (role === "joined") this.#join(tally);
+    else if (role === "single") this.#close(tally);
+    else {
+      this.#keyBytes -= tally.keyBytes;
+      this.leasedCount += changeCountOf(tally);
+      this.hasLeftOutKubernetes ||= tally.sample.some(({ key }) => routineNameOf(key) !== undefined);
+    }
   }
 
-  #startRevision({ revision, stamp: { time } }: Change): ChangeSet[] {
-    this.#endRevision();
-    this.#revision = revision;
-    // Times advance in steps of about a second, so most revisions cannot end an open set.
-    if (time === this.#time && time !== undefined && this.#open.size > 0) return [];
-    this.#time = time;
-    let newestOpen = revision;
-    for (const [origin, set] of this.#open) {
-      // An unknown time makes the pause NaN. Each revision is then a set of its own.
-      const pauseMs = Date.parse(set.stamp.time ?? "") - Date.parse(time ?? "");
-      if (Math.abs(pauseMs) <= PAUSE_MS_MAX) newestOpen = Math.max(newestOpen, set.from);
-      else {
-        this.#open.delete(origin);
-        this.#close(set);
-      }
-    }
+  /** Removes and returns the sets that no further change can extend or precede. */
+  takeComplete(): ChangeSet[] {
+    this.#closeEnded();
+    let newestOpen = this.#revision;
+    for (const { from } of this.#open.values()) newestOpen = Math.max(newestOpen, from);
     const complete = this.#closed.filter(({ from }) => from > newestOpen);
     this.#closed = this.#closed.filter(({ from }) => from <= newestOpen);
     return newestFirst(complete);
   }
 
-  #endRevision(): void {
-    const listed = this.#held.find((change) => this.#isListed(change));
-    if (listed !== undefined) this.#assignRevision(listed);
-    if (this.#set?.isSingle) this.#close(this.#set);
-    this.leasedCount += this.#held.length;
-    this.hasLeftOutRoutine ||= this.#held.some(({ key }) => routineNameOf(key) !== undefined);
-    this.#held = [];
-    this.#heldBytes = 0;
-    this.#set = undefined;
+  /**
+   * Returns the sets that `takeComplete` has not returned yet. More changes may be added afterwards.
+   * @param isPartial - Whether older changes remain unread.
+   */
+  remaining(isPartial: boolean): ChangeSet[] {
+    return newestFirst([
+      ...this.#closed,
+      ...[...this.#open.values()].map((set) => this.#toChangeSet(set, isPartial)),
+    ]);
   }
 
-  #isListed(change: Change): boolean {
-    const isRoutine = isKubernetesWrite(change) && routineNameOf(change.key) !== undefined;
-    return isRoutine ? !isUnwantedRoutine(change.key, this.#patterns) : !isLeaseTraffic(change);
+  #startRevision({ revision, stamp: { time } }: Change): void {
+    this.endRevision();
+    this.#revision = revision;
+    // Times advance in steps of about a second, so most revisions cannot end a guessed set.
+    if (time === this.#time && time !== undefined) return;
+    this.#time = time;
+    this.#closeEnded();
   }
 
-  #close(set: OpenSet): void {
-    this.#keyBytes -= set.keyBytes;
-    this.#closed.push(toChangeSet(set, false));
+  #closeEnded(): void {
+    const timeMs = Date.parse(this.#time ?? "");
+    for (const [origin, set] of this.#open) {
+      const { operation, time = "" } = set.stamp;
+      // An unknown time makes the pause NaN. Each revision is then a set of its own.
+      if (
+        operation
+          ? this.#revision > startRevisionOf(operation)
+          : Math.abs(Date.parse(time) - timeMs) <= PAUSE_MS_MAX
+      )
+        continue;
+      this.#open.delete(origin);
+      this.#close(set);
+    }
   }
 
-  /** Chooses the set of the current revision by one of its changes, and extends that set to the revision. */
-  #assignRevision(change: Change): void {
-    const { key, revision, stamp } = change;
-    const origin = originOf(stamp);
-    const isSingle = stamp.authorKind === undefined || isKubernetesWrite(change);
-    const set = (isSingle ? undefined : this.#open.get(origin)) ?? {
-      isSingle,
-      from: revision,
-      to: revision,
-      stamp,
-      endTime: stamp.time,
-      counts: { created: 0, changed: 0, deleted: 0 },
-      commonPrefix: commonFolderOf(key, key),
-      sample: [],
-      keys: new Set(),
-      keyBytes: 0,
-    };
-    set.from = revision;
-    set.stamp = stamp;
-    if (!isSingle) this.#open.set(origin, set);
-    this.#set = set;
-    for (const held of this.#held.splice(0)) this.#addTo(set, held);
+  #isListedAlone(change: Change): boolean {
+    const isLeaseOrEvent = isKubernetesWrite(change) && routineNameOf(change.key) !== undefined;
+    return isLeaseOrEvent ? !isUnwantedRoutine(change.key, this.#names) : !isLeaseTraffic(change);
   }
 
-  #addTo(set: OpenSet, change: Change): void {
-    const { key } = change;
+  #count(change: Change, tally = newTally(change)): Tally {
     const type = typeOf(change);
-    set.counts[type]++;
-    if (!key.startsWith(set.commonPrefix)) set.commonPrefix = commonFolderOf(set.commonPrefix, key);
-    if (set.keys === undefined || set.keys.has(key)) return;
-    if (set.sample.length < SAMPLE_KEYS_MAX && set.keyBytes < SAMPLE_BYTES) set.sample.push({ key, type });
-    set.keys.add(key);
-    set.keyBytes += key.length + KEY_OVERHEAD_BYTES;
+    tally.counts[type]++;
+    tally.check = (tally.check + checkOf(change)) | 0;
+    if (!change.key.startsWith(tally.commonPrefix))
+      tally.commonPrefix = commonFolderOf(tally.commonPrefix, change.key);
+    this.#addKey(tally, change.key, type);
+    const undo = this.undone.undoOf(change);
+    if (undo !== undefined) {
+      tally.undoneCount++;
+      tally.unchangedCount = Math.max(tally.unchangedCount, undo.unchangedCount);
+    }
+    return tally;
+  }
+
+  #addKey(tally: Tally, key: ByteString, type: ChangeType): void {
+    if (tally.keys === undefined || tally.keys.has(key)) return;
+    if (tally.sample.length < SAMPLE_KEYS_MAX && tally.keyBytes < SAMPLE_BYTES)
+      tally.sample.push({ key, type });
+    tally.keys.set(key, type);
+    tally.keyBytes += key.length + KEY_OVERHEAD_BYTES;
     this.#keyBytes += key.length + KEY_OVERHEAD_BYTES;
-    if (this.#keyBytes <= KEY_BYTES_MAX) return;
+    if (this.#keyBytes > KEY_BYTES_MAX) this.#dropKeys(tally);
+  }
+
+  #dropKeys(tally: Tally): void {
+    this.#keyBytes -= tally.keyBytes;
+    tally.keyBytes = 0;
+    tally.keys = undefined;
+  }
+
+  #join(revision: Tally): void {
+    const origin = originOf(revision.stamp, this.#selection.scope.isByNote);
+    const set = this.#open.get(origin);
+    if (set === undefined) {
+      this.#open.set(origin, revision);
+      return;
+    }
+    set.from = revision.from;
+    set.stamp = revision.stamp;
+    for (const type of changeTypes) set.counts[type] += revision.counts[type];
+    set.check = (set.check + revision.check) | 0;
+    set.commonPrefix = commonFolderOf(set.commonPrefix, revision.commonPrefix);
+    set.undoneCount += revision.undoneCount;
+    set.unchangedCount = Math.max(set.unchangedCount, revision.unchangedCount);
+    this.#keyBytes -= revision.keyBytes;
+    if (revision.keys === undefined) this.#dropKeys(set);
+    else for (const [key, type] of revision.keys) this.#addKey(set, key, type);
+  }
+
+  #close(set: Tally, scope?: Scope): void {
     this.#keyBytes -= set.keyBytes;
-    set.keyBytes = 0;
-    set.keys = undefined;
+    this.#closed.push(this.#toChangeSet(set, false, scope));
+  }
+
+  #toChangeSet(set: Tally, isPartial: boolean, scope = this.#scopeOf(set)): ChangeSet {
+    const { from, to, stamp, endTime, commonPrefix, undoneCount } = set;
+    const { operation } = stamp;
+    const { query } = this.#selection;
+    // The unread part of an operation is known to belong to it, so the ID includes that part unless a filter excludes it.
+    const isWhole =
+      isPartial &&
+      operation &&
+      startRevisionOf(operation) + 1 >= query.from &&
+      !query.sinceMs &&
+      !scope.isByNote;
+    return {
+      id: isWhole
+        ? endedOperationId(operation, to) + scopeText(scope)
+        : entryId(set, checkText(set.check, stamp), scope),
+      from,
+      to,
+      stamp,
+      endTime,
+      counts: { ...set.counts },
+      keyCount: set.keys?.size ?? (from === to ? changeCountOf(set) : undefined),
+      commonPrefix,
+      sample: set.sample.toSorted((left, right) => (left.key < right.key ? -1 : 1)),
+      isPartial,
+      ...(undoneCount > 0 && {
+        undone: undoneCount + set.unchangedCount >= changeCountOf(set) ? "all" : "part",
+      }),
+    };
+  }
+
+  /** Names only the searched prefix that a set lies in. If that is a user's permission, the ID then means the same to other users. */
+  #scopeOf({ commonPrefix, stamp }: Tally): Scope {
+    const { scope, query } = this.#selection;
+    const range = query.keys.ranges.find(
+      ({ key, rangeEnd }) => key !== OPEN_END && commonPrefix.startsWith(key) && rangeEnd === prefixEnd(key),
+    );
+    return {
+      ...scope,
+      ...(range && { prefixes: [range.key] }),
+      isByNote: scope.isByNote && stamp.operation !== undefined,
+    };
   }
 }
 
-function toChangeSet(set: OpenSet, isPartial: boolean): ChangeSet {
-  const { from, to, stamp, endTime, commonPrefix } = set;
+function newTally({ key, revision, stamp }: Change): Tally {
   return {
-    from,
-    to,
+    from: revision,
+    to: revision,
     stamp,
-    endTime,
-    counts: { ...set.counts },
-    // One revision changes each key once.
-    keyCount: from === to ? changeCountOf(set) : set.keys?.size,
-    commonPrefix,
-    sample: set.sample.toSorted((left, right) => (left.key < right.key ? -1 : 1)),
-    isPartial: isPartial && stamp.time !== undefined,
+    endTime: stamp.time,
+    counts: { created: 0, changed: 0, deleted: 0 },
+    check: 0,
+    commonPrefix: commonFolderOf(key, key),
+    sample: [],
+    keys: new Map(),
+    keyBytes: 0,
+    undoneCount: 0,
+    unchangedCount: 0,
   };
 }
 

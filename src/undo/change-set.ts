@@ -1,26 +1,30 @@
 /**
- * A **change set** is what a person calls one action, such as a deploy: the changes that one author made with one note, without
- * a long pause. The writes of others in between do not split it. This module names, joins and describes sets, and
- * `change-set-grouper.ts` finds them.
+ * A **change set** is what a person calls one action, such as a deploy. It is one author's part of a recorded operation, or else a
+ * guess: the changes that one author made with one note, without a long pause. This module has what the list and the resolution of
+ * an ID must agree on, and describes sets.
  */
 
+import type { Span } from "../lib/api/change-query.ts";
 import type { JsonStamp } from "../lib/api/stamp.ts";
+import type { ByteString } from "../lib/text/byte-string.ts";
 import { countText } from "../lib/text/format.ts";
 import { type Change, type ChangeType, changeTypes, hasLease } from "./change.ts";
+import { hashOf, hashText } from "./hash.ts";
+import { sharedLengthOf } from "./key-set.ts";
 import { parseKubernetesKey, routineNameOf } from "./kubernetes-key.ts";
 
-/** The longest pause within a set. It is short, because two sets can be undone one after the other, but one cannot be split. */
+/** The longest pause within a guessed set. It is short, because two sets can be undone one after the other, but one cannot be split. */
 export const PAUSE_MS_MAX = 10_000;
 /** Maximum number of keys that a set names. */
 export const SAMPLE_KEYS_MAX = 5;
 
-/** The revisions of the first and the last change of a set. */
-export interface ChangeSetSpan {
-  readonly from: number;
-  readonly to: number;
-}
+export const CHECK_LENGTH = 5;
 
-export interface ChangeSet extends ChangeSetSpan {
+export interface ChangeSet extends Span {
+  /** Selects the changes that this object describes, at any later time and on any member. */
+  readonly id: string;
+  /** Set if an undo, which has not been undone itself, has taken back all of the changes or some of them. */
+  readonly undone?: "all" | "part" | undefined;
   /** The author and the note, with the time of the first change. */
   readonly stamp: JsonStamp;
   /** The time of the last change in RFC 3339 format, if it is known. */
@@ -30,35 +34,45 @@ export interface ChangeSet extends ChangeSetSpan {
   /** The number of different keys, or undefined if there were too many to compare. */
   readonly keyCount: number | undefined;
   /** The longest prefix of all keys that ends with a slash, or an empty string. */
-  readonly commonPrefix: string;
+  readonly commonPrefix: ByteString;
   /** Some of the keys, each with its last change. */
-  readonly sample: readonly { readonly key: string; readonly type: ChangeType }[];
+  readonly sample: readonly { readonly key: ByteString; readonly type: ChangeType }[];
   /** True if the search stopped within the set, which may therefore have begun earlier. */
   readonly isPartial: boolean;
-  /** The name of a Kubernetes namespace, if the set is its deletion. Only the CLI finds such sets. */
+  /** The name of a Kubernetes namespace, if the set is its deletion. */
   readonly deletedNamespace?: string;
 }
 
 /**
- * Returns the ID of a set, such as `4711+139` for the revisions 4711 to 4850. The ID says where to find the set, so nothing has
- * to be stored: its first revision has the author and the note that select the rest.
+ * Returns a text that is equal for the stamps that can be in one set.
+ * @param isByNote - If true, the notes also divide an operation.
  */
-export function changeSetId({ from, to }: ChangeSetSpan): string {
-  return from === to ? String(from) : `${from}+${to - from}`;
+export function originOf(
+  { authorKind, author, unverifiedName, note, operation }: JsonStamp,
+  isByNote = false,
+): string {
+  return JSON.stringify([authorKind, author, unverifiedName, operation, operation && !isByNote ? "" : note]);
 }
 
-/** Returns undefined if `text` is not an ID. */
-export function parseChangeSetId(text: string): ChangeSetSpan | undefined {
-  const match = /^([1-9]\d{0,15})(?:\+(\d{1,16}))?$/.exec(text);
-  if (match === null) return undefined;
-  const from = Number(match[1]);
-  const to = from + Number(match[2] ?? 0);
-  return Number.isSafeInteger(to) ? { from, to } : undefined;
+/** Returns a change's share in the check value of its set. The shares are added, so their order does not matter. */
+export function checkOf({ key, revision, after }: Change): number {
+  return hashOf(`${revision} ${after?.version ?? 0} ${key}`);
 }
 
-/** Returns a text that is equal for two stamps exactly if they have the same author and note. */
-export function originOf({ authorKind, author, unverifiedName, note }: JsonStamp): string {
-  return JSON.stringify([authorKind, author, unverifiedName, note]);
+/**
+ * Returns the check value in the ID of a set. The time distinguishes two clusters on which the same script has run. A recorder's
+ * times are left out, because a change has none until it is recorded.
+ */
+export function checkText(sum: number, firstStamp: JsonStamp): string {
+  return hashText(
+    sum + (firstStamp.authorKind ? hashOf(originOf(firstStamp) + firstStamp.time) : 0),
+    CHECK_LENGTH,
+  );
+}
+
+/** Returns whether a change lets its revision join a set. Locks, registrations and kube-apiserver write without pauses. */
+export function joinsSet(change: Change): boolean {
+  return change.stamp.operation !== undefined || !(isLeaseTraffic(change) || isKubernetesWrite(change));
 }
 
 /**
@@ -69,61 +83,18 @@ export function isLeaseTraffic({ before, after }: Pick<Change, "before" | "after
   return (before === undefined || hasLease(before)) && hasLease(after ?? before);
 }
 
-/** Returns whether kube-apiserver has probably made a change. It sends no notes, so an undo of its keys does not count. */
+/** Returns whether kube-apiserver has probably made a change. It sends no notes or operations, so an undo of its keys does not count. */
 export function isKubernetesWrite({ key, stamp }: Pick<Change, "key" | "stamp">): boolean {
-  return stamp.note === undefined && (parseKubernetesKey(key) ?? routineNameOf(key)) !== undefined;
-}
-
-/** Picks the changes of one set from the changes in its revisions. */
-export class ChangeSetFilter {
-  readonly #origin: string;
-  readonly #revisions = new Set<number>();
-
-  /** @param firstStamp - The stamp of the set's first revision. */
-  constructor(firstStamp: JsonStamp) {
-    this.#origin = originOf(firstStamp);
-  }
-
-  /** Returns whether a change has the set's author and note. Pass every change to this before calling `hasRevision`. */
-  accept(change: Change): boolean {
-    if (originOf(change.stamp) !== this.#origin) return false;
-    if (!isLeaseTraffic(change) && !isKubernetesWrite(change)) this.#revisions.add(change.revision);
-    return true;
-  }
-
-  /**
-   * Returns whether the accepted changes of a revision belong to the set. As in the list of sets, the author's own locks and
-   * registrations do not, and neither do the writes of a kube-apiserver with the same address. If there is nothing else, they are
-   * what the user has asked for.
-   */
-  hasRevision(revision: number): boolean {
-    return this.#revisions.size === 0 || this.#revisions.has(revision);
-  }
-}
-
-/** Returns one set for a partial set and its continuation on the next page of a search. Returns undefined for unrelated sets. */
-export function joinChangeSets(newer: ChangeSet, older: ChangeSet): ChangeSet | undefined {
-  const pauseMs = Date.parse(newer.stamp.time ?? "") - Date.parse(older.endTime ?? "");
-  const isContinued = newer.isPartial && Math.abs(pauseMs) <= PAUSE_MS_MAX;
-  if (!isContinued || originOf(newer.stamp) !== originOf(older.stamp)) return undefined;
-  const countOf = (type: ChangeType) => newer.counts[type] + older.counts[type];
-  return {
-    ...older,
-    to: newer.to,
-    endTime: newer.endTime,
-    counts: { created: countOf("created"), changed: countOf("changed"), deleted: countOf("deleted") },
-    keyCount: undefined,
-    commonPrefix: commonFolderOf(newer.commonPrefix, older.commonPrefix),
-    sample: newer.sample,
-  };
+  return (
+    (stamp.note ?? stamp.operation) === undefined &&
+    (parseKubernetesKey(key) ?? routineNameOf(key)) !== undefined
+  );
 }
 
 /** Returns the longest prefix of two keys that ends with a slash. */
-export function commonFolderOf(left: string, right: string): string {
-  let length = 0;
-  while (length < left.length && left[length] === right[length]) length++;
-  const shared = left.slice(0, length);
-  return shared.slice(0, shared.lastIndexOf("/") + 1);
+export function commonFolderOf(left: string, right: string): ByteString {
+  const shared = left.slice(0, sharedLengthOf(left, right));
+  return shared.slice(0, shared.lastIndexOf("/") + 1) as ByteString;
 }
 
 export function changeCountOf({ counts }: Pick<ChangeSet, "counts">): number {

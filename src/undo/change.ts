@@ -1,28 +1,34 @@
 /** The changes and versions that undo works with. They are plain JSON, and keys and values have one byte per character. */
 
 import type { JsonStamp } from "../lib/api/stamp.ts";
+import type { ByteString } from "../lib/text/byte-string.ts";
 
 /** The `lease` of a version that has none. */
 export const NO_LEASE = "0";
 
 /** A state of an existing key. */
 export interface Version {
-  readonly value: string;
+  readonly value: ByteString;
   /** The ID of the lease in hexadecimal, or {@link NO_LEASE}. */
   readonly lease: string;
   readonly createRevision: number;
   readonly modRevision: number;
+  readonly version: number;
 }
 
 /** A put or a deletion of one key. */
 export interface Change {
-  readonly key: string;
+  readonly key: ByteString;
   readonly revision: number;
-  /** Undefined if the change created the key. */
+  /** Undefined for a creation, for etcd's compaction revision, and if the query did not ask for it. */
   readonly before: Version | undefined;
   /** Undefined if the change deleted the key. */
   readonly after: Version | undefined;
   readonly stamp: JsonStamp;
+  /** The stamp of `before`, if it is known and the query has asked for values. */
+  readonly beforeStamp?: JsonStamp | undefined;
+  /** See streak.ts. */
+  readonly streak?: number | undefined;
 }
 
 export const changeTypes = ["created", "changed", "deleted"] as const;
@@ -44,4 +50,14 @@ export function hasLease(version: Version | undefined): boolean {
  */
 export function isSameState(left: Version | undefined, right: Version | undefined): boolean {
   return left?.value === right?.value && left?.lease === right?.lease;
+}
+
+/** Stands for the author of a change that has none recorded, as on etcd. */
+export const UNKNOWN_AUTHOR = "another client";
+
+/** Returns the author as a user should see it. Clients choose their names, so escape the result for display. */
+export function authorOf({ author, authorKind, unverifiedName }: JsonStamp): string | undefined {
+  if (authorKind === undefined) return undefined;
+  if (author === undefined) return `(${authorKind})`;
+  return unverifiedName === undefined ? author : `${unverifiedName} (unverified, ${author})`;
 }

@@ -1,57 +1,60 @@
-/** The rules of undo that the CLI and the web console share: change sets and the planner. See DESIGN.md. */
+/** The engine of undo, which lists, selects, plans and writes for the CLI, the web console and the client. See DESIGN.md. */
 
+export { type BusyRun, groupRuns } from "./busy-runs.ts";
 export {
+  authorOf,
   type Change,
   type ChangeType,
   changeTypes,
   hasLease,
-  isSameState,
   NO_LEASE,
   typeOf,
+  UNKNOWN_AUTHOR,
   type Version,
 } from "./change.ts";
 export {
   type ChangeSet,
-  ChangeSetFilter,
-  type ChangeSetSpan,
   changeCountOf,
-  changeSetId,
   commonFolderOf,
   durationText,
   effectText,
-  isKubernetesWrite,
-  isLeaseTraffic,
-  joinChangeSets,
-  originOf,
-  PAUSE_MS_MAX,
-  parseChangeSetId,
   SAMPLE_KEYS_MAX,
 } from "./change-set.ts";
-export { ChangeSetGrouper } from "./change-set-grouper.ts";
+export { ChangeSetReader } from "./change-set-reader.ts";
+export { type Choice, chooseNote, selectChoice } from "./choice.ts";
+export { excludedError, gapError, gapText, UndoError, type UndoProblem } from "./errors.ts";
+export { type ChangeId, parseIds } from "./id.ts";
+export { keySetOf, keysIn, onlyKey } from "./key-set.ts";
 export {
-  isOutsideNamespace,
-  isRestorableObject,
-  isRestoredWithNamespace,
-  isUnwantedRoutine,
-  KUBERNETES_PREFIX,
-  type KubernetesObject,
-  NAMESPACES_PREFIX,
-  namespaceOfKey,
-  parseKubernetesKey,
-} from "./kubernetes-key.ts";
+  EARLIER_MINUTES,
+  findEarlierDeletions,
+  type NamespaceDeletion,
+  stepsFor,
+} from "./kubernetes/namespace-deletion.ts";
+export { isKubernetesObject, type KubernetesObject, parseKubernetesKey } from "./kubernetes-key.ts";
 export { endedOperationId, isOperationOf, newOperationId, startRevisionOf } from "./operation-id.ts";
-export {
-  isWrite,
-  type KeyAction,
-  type Present,
-  planRevert,
-  type RevertOptions,
-  restoreActionFor,
-  type UndoStep,
-  writeRankOf,
-} from "./planner.ts";
-export { RepetitionFilter } from "./repetitions.ts";
-export { type KeyEvent, lastRuns, type Run } from "./runs.ts";
+export { BATCH_BYTES, inBatches } from "./plan/batches.ts";
+export { describeDiscontinuity } from "./plan/discontinuity.ts";
+export { isComplete, Journal, type JournalEntry, type Outcome, writesOf } from "./plan/journal.ts";
+export { filter, type Keyed, type Lists, listsInMemory } from "./plan/lists.ts";
+export { isHarmful, Plan, type Step, sizeBytesOf } from "./plan/plan.ts";
+export { findDeletions } from "./plan/reads.ts";
+export { applyPlan, OversizedStepError, type WriterOptions } from "./plan/writer.ts";
+export { type BuiltPlan, LeaseReader, PlanBuilder } from "./plan-builder.ts";
+export { type PlanOptions, planUndo, type UndoPlan } from "./plan-undo.ts";
+export { isWrite, type KeyAction, restoreActionFor } from "./planner.ts";
+export { Missing, readChanges } from "./read-changes.ts";
+export { type Filter, lacksStamp, type Selection, select, testOf } from "./selection.ts";
+export type {
+  ClusterPoint,
+  Committed,
+  ConditionalWrite,
+  Failure,
+  FailureKind,
+  HistoryStore,
+  UndoStore,
+  WriteLabel,
+} from "./store.ts";
 export {
   isRoutine,
   overwriteCountOf,

@@ -1,6 +1,6 @@
 /**
  * Decides what an undo does to each key. The functions are pure: the caller reads the changes and the current keys, and writes
- * the plan. The CLI and the web console both plan with them.
+ * the plan.
  *
  * Two rules keep an undo from doing harm of its own:
  *
@@ -9,9 +9,10 @@
  *   or bring back a registration whose owner is gone.
  */
 
+import type { ByteString } from "../lib/text/byte-string.ts";
 import { hasLease, isSameState, NO_LEASE, type Version } from "./change.ts";
+import type { KeyPast } from "./key-past.ts";
 import { NAMESPACES_PREFIX } from "./kubernetes-key.ts";
-import { type KeyEvent, lastRuns, type Run, wasDeletedAgain } from "./runs.ts";
 
 /**
  * What happens to one key.
@@ -23,78 +24,92 @@ import { type KeyEvent, lastRuns, type Run, wasDeletedAgain } from "./runs.ts";
  */
 export type KeyAction = "create" | "overwrite" | "delete" | "unchanged" | "leased" | "conflict";
 
-/** The cluster as it is now. */
-export interface Present {
-  /** Returns a key's state, with the author of its last change. It is called once for each run, in the order of the keys. */
-  currentOf(key: string): (Version & { readonly author?: string | undefined }) | undefined;
+export interface Leases {
   /** Returns whether a lease exists. It is called only for the lease of a wanted state. */
   isAlive(lease: string): boolean;
 }
 
 /** A key that is to get an earlier state. Undefined stands for a key that does not exist. */
 export interface Restoration {
-  readonly key: string;
+  readonly key: ByteString;
   readonly wanted: Version | undefined;
   readonly current: Version | undefined;
 }
 
+/** What the user has to know about a step besides its values. */
+export interface StepRemarks {
+  /** The authors of the later changes that were not chosen. A write discards these changes, and a conflict keeps them. */
+  readonly laterAuthors?: readonly string[] | undefined;
+  /**
+   * The authors that changed the key between two chosen changes. The write restores their state, so the chosen changes before
+   * theirs are not taken back.
+   */
+  readonly keptAuthors?: readonly string[] | undefined;
+  /** True if the value to restore is itself the result of a chosen change, which can no longer be read. */
+  readonly isWantedSelected?: boolean | undefined;
+}
+
 /** One key of a plan. A put writes the value and the lease of `wanted`. */
-export interface UndoStep extends Restoration {
+export interface UndoStep extends Restoration, StepRemarks {
   readonly action: KeyAction;
   /** The authors of the changes that the step undoes. */
   readonly authors: readonly string[];
-  /** The author of the later change that makes the key a conflict, if that is known. */
-  readonly laterAuthor?: string | undefined;
-  /** True if the value to restore may be a part of the mistake. See {@link Run.isWantedSelected}. */
-  readonly isWantedSelected?: boolean;
-}
-
-export interface RevertOptions {
-  /** If true, a later change does not protect a key. A later owner of a lease still does. */
-  readonly overwritesConflicts: boolean;
 }
 
 /**
- * Yields a step for each key that has a selected change, in the order of the keys.
- *
- * @param events - The selected changes, and all deletions from the first of them on. They are ordered as for {@link lastRuns}.
+ * Returns the step that takes back the chosen changes of one key.
+ * @param overwrites - If true, the changes of others do not protect the key. A later owner of a lease still does.
  */
-export function* planRevert(
-  events: Iterable<KeyEvent>,
-  present: Present,
-  options: RevertOptions,
-): Generator<UndoStep> {
-  for (const run of lastRuns(events)) {
-    const { key, wanted, isWantedSelected } = run;
-    const current = present.currentOf(key);
-    const action = revertActionFor(run, current, present, options);
-    const lastAuthor = current === undefined ? run.laterDeletion?.author : current.author;
-    const laterAuthor = action === "conflict" ? lastAuthor : undefined;
-    yield { key, wanted, current, action, authors: [...run.authors], laterAuthor, isWantedSelected };
+export function undoStepFor(
+  past: KeyPast,
+  current: Version | undefined,
+  leases: Leases,
+  overwrites: boolean,
+): UndoStep {
+  const { before: wanted, isBeforeSelected } = past.startOf(overwrites);
+  const step = { key: past.key, wanted, current, authors: [...past.authors] };
+  const action = undoActionFor(past, step, leases, overwrites);
+  const later = past.laterAuthorsAt(current);
+  const isPartial = !isSameState(wanted, past.first.before);
+  if (isWrite(action)) {
+    const discarded = [
+      ...new Set([...(overwrites ? past.keptAuthors : []), ...past.passedAuthors, ...later]),
+    ];
+    return {
+      ...step,
+      action,
+      ...(discarded.length > 0 && { laterAuthors: discarded }),
+      ...(isPartial && { keptAuthors: [...past.keptAuthors] }),
+      ...(isBeforeSelected && { isWantedSelected: true }),
+    };
   }
+  if (isSameState(current, past.first.before)) return { ...step, action: "unchanged" };
+  if (action === "conflict") return { ...step, action, laterAuthors: later };
+  const isKept = action === "unchanged" && isPartial && !hasLease(current);
+  return isKept ? { ...step, action: "conflict", laterAuthors: [...past.keptAuthors] } : { ...step, action };
 }
 
-function revertActionFor(
-  run: Run,
-  current: Version | undefined,
-  leases: Pick<Present, "isAlive">,
-  { overwritesConflicts }: RevertOptions,
+function undoActionFor(
+  past: KeyPast,
+  restoration: Restoration,
+  leases: Leases,
+  overwrites: boolean,
 ): KeyAction {
-  const { key, wanted, result } = run;
-  // The selected changes have undone themselves, as when a lock was taken and released. Any later change is unrelated.
+  const { wanted, current } = restoration;
+  const { result } = past;
+  // The chosen changes have undone themselves, as when a lock was taken and released. Any later change is unrelated.
   if (isSameState(wanted, result)) return "unchanged";
 
-  const action = restoreActionFor({ key, wanted, current }, leases);
-  const isChangedLater = !isSameState(current, result) || wasDeletedAgain(run);
-  if (!isWrite(action) || !isChangedLater) return action;
-  if (!overwritesConflicts) return "conflict";
+  const action = restoreActionFor(restoration, leases);
+  if (!isWrite(action) || past.isUnchangedAt(current)) return action;
+  if (!overwrites) return "conflict";
   // A lease that the mistake did not attach belongs to a process that has claimed the key since.
   const isClaimed = hasLease(current) && current?.lease !== result?.lease && current?.lease !== wanted?.lease;
   return isClaimed ? "leased" : action;
 }
 
 /** Returns the action that gives a key its wanted state, regardless of later changes. */
-export function restoreActionFor(restoration: Restoration, leases: Pick<Present, "isAlive">): KeyAction {
+export function restoreActionFor(restoration: Restoration, leases: Leases): KeyAction {
   const { wanted, current } = restoration;
   if (isSameState(wanted, current)) return "unchanged";
   if (!leasesPermitWrite(restoration, leases)) {
@@ -106,7 +121,7 @@ export function restoreActionFor(restoration: Restoration, leases: Pick<Present,
   return current === undefined ? "create" : "overwrite";
 }
 
-function leasesPermitWrite(restoration: Restoration, leases: Pick<Present, "isAlive">): boolean {
+function leasesPermitWrite(restoration: Restoration, leases: Leases): boolean {
   const { key, wanted, current } = restoration;
   if (!hasLease(wanted) && !hasLease(current)) return true;
   // A deletion could release a lock that its holder still relies on.

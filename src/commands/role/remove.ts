@@ -9,7 +9,7 @@ import { confirmRemoval, undoRemovalText } from "../../tools/cli/terminal/confir
 export default class RoleRemove extends ConnectedCommand {
   static override summary = "Remove a role and revoke it from all users.";
   static override description =
-    "On a terminal, shows the role's permissions and users, and asks first. revert --auth undoes the removal.";
+    "On a terminal, shows the role's permissions and users, and asks first. undo --auth undoes the removal.";
   static override hiddenAliases = ["role:delete"];
   static override examples = ["<%= config.bin %> <%= command.id %> editor"];
   static override args = {

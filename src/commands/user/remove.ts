@@ -8,7 +8,7 @@ import { confirmRemoval, undoRemovalText } from "../../tools/cli/terminal/confir
 export default class UserRemove extends ConnectedCommand {
   static override summary = "Remove a user.";
   static override description =
-    "On a terminal, shows the user's roles, and asks first. revert --auth undoes the removal.";
+    "On a terminal, shows the user's roles, and asks first. undo --auth undoes the removal.";
   static override hiddenAliases = ["user:delete"];
   static override examples = ["<%= config.bin %> <%= command.id %> alice"];
   static override args = {

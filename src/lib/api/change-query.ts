@@ -31,12 +31,14 @@ export interface OriginFilter {
   readonly authors?: readonly string[] | undefined;
   /** Whole words that the note must contain. */
   readonly note?: string | undefined;
-  /** The ID of the operation, or {@link NO_OPERATION}. */
+  /** The ID of the operation, {@link NO_OPERATION} or {@link ANY_UNDO}. */
   readonly operation?: string | undefined;
 }
 
 /** Selects the writes that belong to no operation. */
 export const NO_OPERATION = "none";
+/** Selects the writes of every undo. */
+export const ANY_UNDO = "undo";
 
 /** Returns whether a text is a valid {@link OriginFilter.operation}. */
 export function isOperationFilter(text: string): boolean {
@@ -89,7 +91,9 @@ export function originTestOf(
 ): (stamp: JsonStamp) => boolean {
   const pattern = note ? notePattern(note) : undefined;
   return (stamp) => {
-    if (operation && operation !== (stamp.operation ?? NO_OPERATION)) return false;
+    const isOtherOperation =
+      operation === ANY_UNDO ? !stamp.undoes : operation !== (stamp.operation ?? NO_OPERATION);
+    if (operation && isOtherOperation) return false;
     if (pattern?.test(stamp.note ?? "") === false) return false;
     if (authors.length === 0 || stamp.authorKind === undefined) return true;
     const { author = "server", unverifiedName } = stamp;

@@ -64,7 +64,7 @@ export class ArchiveCheck {
     const key = catalog.chains.find(({ id }) => id === chainId)?.restorable?.manifest.key;
     if (key === undefined) return [];
     if (key.endsWith(".age") && this.#location.identity.length === 0) {
-      const message = `The archive ${catalog.url} is encrypted, and no secret key is named. Without one, log and revert cannot read it, and it cannot be restored.`;
+      const message = `The archive ${catalog.url} is encrypted, and no secret key is named. Without one, export cannot read it, and it cannot be restored.`;
       const text = "Name the key file with --identity, here or in metastore context add.";
       return [{ id: "archive-key-missing", message, fix: [{ text }] }];
     }

@@ -4,10 +4,10 @@
  */
 
 import type { KeyValue, MetaStoreError } from "../../client/index.ts";
+import { pointOf } from "../../client/index.ts";
+import { type ClusterPoint, describeDiscontinuity } from "../../undo/index.ts";
 import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
 import { quotedKey } from "../cli/output/escape.ts";
-import type { PlanBase } from "../plan/index.ts";
-import { baseOf, describeDiscontinuity } from "../plan/index.ts";
 import { type Clusters, readHeader } from "./clusters.ts";
 
 type Side = "source" | "destination";
@@ -15,7 +15,7 @@ type Side = "source" | "destination";
 /** Remembers the latest point of each cluster, and checks the clusters against it. */
 export class Continuity {
   readonly #clusters: Clusters;
-  readonly #points: Partial<Record<Side, PlanBase>> = {};
+  readonly #points: Partial<Record<Side, ClusterPoint>> = {};
   readonly #revisions = { source: 0, destination: 0 };
   /** The newest put that the mirror has read from its source. An older one can survive the loss of later writes. */
   #put: KeyValue | undefined;
@@ -52,7 +52,7 @@ export class Continuity {
    */
   async readRevision(side: Side): Promise<number> {
     const known = this.#revisions[side];
-    const now = baseOf(await readHeader(this.#clusters[side], this.#clusters.range));
+    const now = pointOf(await readHeader(this.#clusters[side], this.#clusters.range));
     this.#points[side] ??= now;
     const change = describeDiscontinuity({ ...this.#points[side], revision: known }, now);
     if (change !== undefined) throw discontinuityError(`the ${side} cluster ${change}`);

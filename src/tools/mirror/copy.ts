@@ -3,9 +3,9 @@
 import type { KeyValue } from "../../client/index.ts";
 import { countText } from "../../lib/text/format.ts";
 import { findDiscontinuity } from "../../lib/timeline.ts";
+import { type Journal, Plan } from "../../undo/index.ts";
 import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
-import type { HeldSignals, Journal, SpillFile } from "../plan/index.ts";
-import { Plan, readBase, writePlan } from "../plan/index.ts";
+import { addCandidate, type HeldSignals, readBase, type SpillFile, writePlan } from "../plan/index.ts";
 import { ClusterComparison, wantedOf } from "./clusters.ts";
 import { discontinuityError } from "./continuity.ts";
 import type { ClusterMirror } from "./live.ts";
@@ -44,7 +44,7 @@ export async function planCopy(
     if (found) guard.assertOwn(found);
     if (found?.lease) guard.leased.set(key, isCopyable);
     else if (found && found.revision > (newest?.revision ?? 0)) newest = found;
-    plan.add({ key, wanted, current: found });
+    addCandidate(plan, { key, wanted, current: found });
   }
   continuity.noteRevision("source", comparison.revision);
   const deleted = plan.counts.delete;

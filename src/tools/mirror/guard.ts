@@ -14,9 +14,9 @@ import {
   type Watcher,
 } from "../../client/index.ts";
 import { type ByteString, toBytes } from "../../lib/bytes.ts";
+import type { Step } from "../../undo/index.ts";
 import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
 import { quotedKey } from "../cli/output/escape.ts";
-import type { Step } from "../plan/index.ts";
 import { readKeys } from "../plan/index.ts";
 import type { Continuity } from "./continuity.ts";
 

@@ -1,12 +1,12 @@
 /** Writes the source's revisions to the destination of a running mirror, in order. */
 
-import { type MetaStoreError, op } from "../../client/index.ts";
+import { failureOf, type MetaStoreError, op } from "../../client/index.ts";
 import { toBytes } from "../../lib/bytes.ts";
+import { inBatches, sizeBytesOf } from "../../undo/index.ts";
 import { isTooLarge } from "../cli/errors/error-report.ts";
 import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
 import { ExplainedError } from "../cli/errors/explained-error.ts";
 import { quotedKey } from "../cli/output/escape.ts";
-import { inBatches, sizeBytesOf } from "../plan/index.ts";
 import type { Clusters } from "./clusters.ts";
 import type { DestinationGuard, Write } from "./guard.ts";
 
@@ -50,14 +50,14 @@ export function writeRevisions(
       });
     });
   const sizeOf = ({ writes }: Revision) => writes.reduce((sum, write) => sum + sizeBytesOf(write), 0);
-  return inBatches(revisions, sizeOf, async (batch) => {
+  return inBatches(failureOf, revisions, sizeOf, async (batch) => {
     // A transaction may write a key only once, so it gets the last change of each key.
     const last = new Map(batch.flatMap(({ writes }) => writes.map((each) => [each.key, each] as const)));
     const writes = [...last.values()];
     await commit(destination, writes, signal).catch((error: MetaStoreError) => {
       if (batch.length > 1 || !(error.etcdCode === "tooManyOps" || isTooLarge(error))) throw error;
       if (writes.length > 1) onSplit(batch[0]!);
-      return inBatches(writes, sizeBytesOf, writePart);
+      return inBatches(failureOf, writes, sizeBytesOf, writePart);
     });
   });
 }

@@ -8,9 +8,9 @@
 
 import { createHash } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
-import { type KeyValue, op } from "../../client/index.ts";
+import { failureOf, type KeyValue, op } from "../../client/index.ts";
 import { type ByteString, toBytes } from "../../lib/bytes.ts";
-import { inBatches } from "../plan/index.ts";
+import { inBatches } from "../../undo/index.ts";
 import { ClusterComparison, type Clusters, wantedOf } from "./clusters.ts";
 
 const POLL_INTERVAL_MS = 100;
@@ -117,7 +117,7 @@ async function removeCaughtUp(
   try {
     do {
       await sleep(POLL_INTERVAL_MS);
-      await inBatches([...suspects.keys()], (key) => key.length, readAgain);
+      await inBatches(failureOf, [...suspects.keys()], (key) => key.length, readAgain);
       if (failure) throw failure;
     } while (suspects.size > 0 && performance.now() < deadlineMs);
   } finally {

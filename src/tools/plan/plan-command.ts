@@ -1,8 +1,10 @@
 /** The base class of the commands that show, confirm, save, write and report a plan. */
 
 import { Flags } from "@oclif/core";
-import type { MetaStoreError } from "../../client/index.ts";
+import { failureOf, type MetaStoreError } from "../../client/index.ts";
 import { countText } from "../../lib/text/format.ts";
+import type { Plan } from "../../undo/index.ts";
+import { Journal, newOperationId, writesOf } from "../../undo/index.ts";
 import { type Connected, ConnectedCommand } from "../cli/base-command.ts";
 import { toErrorReport } from "../cli/errors/error-report.ts";
 import { CommandError, type ExitCode, ExitWith, exitCode } from "../cli/errors/exit-codes.ts";
@@ -11,26 +13,17 @@ import { noteFlag } from "../cli/flags.ts";
 import { shellWord } from "../cli/output/escape.ts";
 import type { JsonRecord } from "../cli/output/json-records.ts";
 import type { Output } from "../cli/output/output.ts";
-import { printUndoHint, undoIdOf } from "../cli/output/undo-hint.ts";
+import { authorsText } from "../cli/output/stamp-text.ts";
+import { printUndoHint, reportWrites, undoIdOf } from "../cli/output/undo-hint.ts";
 import { withProgramName } from "../cli/program-name.ts";
 import { confirm, yesFlag } from "../cli/terminal/confirm.ts";
 import { withProgress } from "../cli/terminal/progress.ts";
 import { HeldSignals } from "./held-signals.ts";
-import { Journal } from "./journal.ts";
-import type { Plan } from "./plan.ts";
 import { PlanFile } from "./plan-file.ts";
-import {
-  countsText,
-  keysWith,
-  printPlan,
-  printReport,
-  questionFor,
-  stoppedError,
-  writesOf,
-} from "./report.ts";
+import { countsText, keysWith, printPlan, printReport, questionFor, stoppedError } from "./report.ts";
 import { SpillFile } from "./spill-file.ts";
 import { printUndoReport } from "./undo-report.ts";
-import { isQuotaError, type WriterOptions, writePlan } from "./writer.ts";
+import { type WriteOptions, writePlan } from "./write-plan.ts";
 
 /** The flags of every command that makes a plan. */
 export const planFlags = {
@@ -50,6 +43,8 @@ export interface PlanRun {
   /** The name of the command that made the plan. */
   readonly command: string;
   readonly note: string;
+  /** The default is the operation of the connection, or else a new one. */
+  readonly operation?: string | undefined;
   /** Further fields of the JSON output. */
   readonly fields?: JsonRecord;
   /** The number of keys for each author whose changes the plan undoes. */
@@ -73,7 +68,7 @@ const concurrentConflicts = {
 };
 
 /** The commands whose plans restore an earlier state. */
-const undoCommands = ["undo", "revert", "rollback"];
+const undoCommands = ["undo", "rollback"];
 
 const FULL_QUOTA_REMEDY =
   'have an administrator free the space of the deleted keys with "metastore compact now", and wait a few seconds';
@@ -96,16 +91,21 @@ export abstract class PlanCommand extends ConnectedCommand {
     const { connected, out, command, note } = given;
     const authors = [...(given.authors ?? [])].sort(([, left], [, right]) => right - left);
     const authorFields = given.authors && { authors: authors.map(([author, keys]) => ({ author, keys })) };
-    const run = { ...given, fields: { ...given.fields, ...authorFields } };
+    const operation = given.operation ?? connected.options.operation ?? newOperationId(plan.base);
+    const run = { ...given, operation, fields: { ...given.fields, ...authorFields } };
     if (flags["dry-run"]) return this.#printDryRun(plan, run, authors);
     const journal = new Journal(plan);
     if (plan.writeCount === 0) return this.#report(journal, run, undefined, undefined);
 
     const isPlanShown = !flags.yes && (await ask(plan, authors, run)) && out.isTerminal;
-    const file = PlanFile.create(journal, { command, note, namespace: namespaceOf(connected) });
+    const file = PlanFile.create(
+      journal,
+      { command, note, operation, namespace: namespaceOf(connected) },
+      this.spillFile,
+    );
     if (file !== undefined && !plan.fitsOneTransaction && !out.isJson)
       out.notice(
-        this.#withCommands(
+        this.withCommands(
           `This ${command} is not atomic. If it is interrupted, finish it with: ${resumeText(file)}`,
         ),
       );
@@ -117,7 +117,7 @@ export abstract class PlanCommand extends ConnectedCommand {
     journal: Journal,
     file: PlanFile | undefined,
     run: PlanRun,
-    mode: Pick<WriterOptions, "isStale" | "repeatsUnknown">,
+    mode: Pick<WriteOptions, "isStale" | "repeatsUnknown">,
   ): Promise<void> {
     const signals = new HeldSignals((isHeld) => {
       this.handlesSignals = isHeld;
@@ -158,19 +158,19 @@ export abstract class PlanCommand extends ConnectedCommand {
     failure: Error | undefined,
   ): Promise<void> {
     const { out, command, isPlanShown, overwriteCommand } = run;
-    const writes = writesOf(journal, run.connected.options.operation);
+    const writes = writesOf(journal, run.operation);
     const fields = { ...run.fields, ...(kept && { plan: kept.path }), undoId: undoIdOf(writes) ?? null };
     const isUndo = undoCommands.includes(command);
     let code: ExitCode | undefined;
     if (isUndo)
       code = await printUndoReport(out, journal, {
         fields,
-        overwriteHint: this.#withCommands(overwriteHintOf(command, overwriteCommand)),
+        overwriteHint: this.withCommands(overwriteHintOf(command, overwriteCommand)),
       });
     else await printReport(out, journal, { listsWrites: false, isPlanShown, fields });
     if (!out.isJson) for (const line of run.warnings ?? []) out.notice(line);
     if (failure !== undefined) throw failure;
-    if (isUndo || (writes?.keyCount ?? 0) > 1) printUndoHint(this, out, writes);
+    (isUndo ? printUndoHint : reportWrites)(this, out, writes);
     this.#summary = undefined;
 
     assertOutcomesKnown(journal, kept);
@@ -179,7 +179,7 @@ export abstract class PlanCommand extends ConnectedCommand {
   }
 
   /** Adapts the commands that a text suggests to the program's name and the connection flags. */
-  #withCommands(text: string): string {
+  protected withCommands(text: string): string {
     return withProgramName(this.hintFor(text));
   }
 
@@ -198,12 +198,11 @@ export abstract class PlanCommand extends ConnectedCommand {
 
 /** Shows the plan and asks. Returns true if every key was shown. Throws like {@link confirm}. */
 async function ask(plan: Plan, authors: Authors, { command, warnings = [] }: PlanRun): Promise<boolean> {
-  const { action, details = [] } = questionFor(plan);
-  const isWhole = details.length >= plan.length;
+  const { action, details = [], isWhole } = questionFor(plan);
   const more =
     isWhole && plan.fitsOneTransaction ? [] : [`--dry-run shows the whole plan.${atomicityText(plan)}`];
   if (plan.counts.conflict > 0 && command !== "import")
-    more.push("--overwrite would also restore the keys that were changed later.");
+    more.push("--overwrite would also restore the conflicts, and discard the later changes.");
   await confirm({ action, details: [...details, ...more, ...authorLines(authors), ...warnings], yes: false });
   await confirm({
     action: `undo the changes of ${authors.length} different authors`,
@@ -218,24 +217,25 @@ function atomicityText({ fitsOneTransaction }: Plan): string {
 
 function authorLines(authors: Authors): string[] {
   const lines = authors.map(
-    ([author, keys]) => `This restores ${countText(keys, "key")} changed by ${author}.`,
+    ([author, keys]) => `This takes back changes to ${countText(keys, "key")} by ${authorsText([author])}.`,
   );
   return authors.length > 1
-    ? [...lines, 'To undo only those of one author, run "revert" with --by AUTHOR.']
+    ? [...lines, "To undo only those of one author, use undo with --by AUTHOR."]
     : lines;
 }
 
 /** Returns the reason why the writer has stopped early, or undefined. */
 function writeWithProgress(
   journal: Journal,
-  { connected, out, command, note }: PlanRun,
-  mode: Pick<WriterOptions, "isStale" | "repeatsUnknown" | "stop" | "cancel">,
+  { connected, out, command, note, operation }: PlanRun,
+  mode: Pick<WriteOptions, "isStale" | "repeatsUnknown" | "stop" | "cancel">,
 ): Promise<Error | undefined> {
   return withProgress(out, "writing", (progress) => {
     progress.total = journal.counts().pending;
     return writePlan(connected.client, journal, {
       ...mode,
       note,
+      operation,
       retryMs: connected.timeoutMs,
       deletesAtFullQuota: undoCommands.includes(command),
       onProgress: (count) => progress.advance(count),
@@ -272,15 +272,15 @@ function explainFailure(
   const { pending, unknown } = journal.counts();
   const again = pending + unknown > 0 ? `run the same ${command} again` : undefined;
   const nextStep = kept === undefined ? again : `write the remaining keys with: ${resumeText(kept)}`;
-  const hasDeleted = undoCommands.includes(command) && isQuotaError(failure) && unknown === 0;
+  const hasDeleted = undoCommands.includes(command) && failureOf(failure).kind === "quota" && unknown === 0;
   return stoppedError(failure, journal, nextStep, signalled, hasDeleted ? FULL_QUOTA_REMEDY : undefined);
 }
 
 function overwriteHintOf(command: string, overwriteCommand: string | undefined): string {
-  if (command === "rollback") return "To restore them too, run the rollback again.";
+  if (command === "rollback") return "To discard those changes too, run the rollback again.";
   return overwriteCommand === undefined
-    ? `To restore them too, run the ${command} again with --overwrite.`
-    : `To restore them too: ${overwriteCommand}`;
+    ? `To discard those changes too, run the ${command} again with --overwrite.`
+    : `To discard those changes too: ${overwriteCommand}`;
 }
 
 function assertOutcomesKnown(journal: Journal, kept: PlanFile | undefined): void {

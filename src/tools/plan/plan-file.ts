@@ -21,10 +21,9 @@ import { dirname, join } from "node:path";
 import { createInterface } from "node:readline";
 import { errorCode, UsageError } from "../../lib/errors.ts";
 import { secretBytes } from "../../lib/secure-random.ts";
+import { type ClusterPoint, Journal, type JournalEntry, Plan, type WriteLabel } from "../../undo/index.ts";
 import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
 import { stateDirectory } from "../cli/state-directory.ts";
-import { Journal, type JournalEntry } from "./journal.ts";
-import { Plan, type PlanBase } from "./plan.ts";
 import type { SpillFile } from "./spill-file.ts";
 
 const FORMAT = "metastore plan 1";
@@ -33,16 +32,14 @@ const fileName = /^metastore-\w+-[0-9a-f]+\.plan$/;
 const CHUNK_LENGTH = 65_536;
 
 /** What a command says about its plan. */
-export interface PlanPurpose {
-  /** The name of the command, such as "revert". */
+export interface PlanPurpose extends WriteLabel {
+  /** The name of the command, such as "undo". */
   readonly command: string;
-  /** The note of the writes. */
-  readonly note: string;
   /** The namespace of the context, or "". */
   readonly namespace: string;
 }
 
-interface Header extends PlanPurpose, PlanBase {
+interface Header extends PlanPurpose, ClusterPoint {
   readonly format: typeof FORMAT;
   readonly time: string;
   readonly length: number;
@@ -71,7 +68,7 @@ export class PlanFile {
    * Saves a plan in the user's state directory or, if that is not writable, in the temporary directory. If neither is, as in a
    * read-only container, a small plan is not saved and the result is undefined. Making such a plan again takes little time.
    */
-  static create(journal: Journal, purpose: PlanPurpose): PlanFile | undefined {
+  static create(journal: Journal, purpose: PlanPurpose, { isOnDisk }: SpillFile): PlanFile | undefined {
     const name = `metastore-${purpose.command}-${secretBytes(6).toString("hex")}.plan`;
     let failure: unknown;
     for (const directory of planDirectories()) {
@@ -87,7 +84,7 @@ export class PlanFile {
         file?.remove();
       }
     }
-    if (journal.plan.spillFile.isOnDisk) throw storageError(failure);
+    if (isOnDisk) throw storageError(failure);
     return undefined;
   }
 

@@ -4,7 +4,8 @@ import { isUtf8 } from "node:buffer";
 import type { MetaStoreError } from "../../client/index.ts";
 import { type ByteString, toBytes } from "../../lib/bytes.ts";
 import { countText } from "../../lib/text/format.ts";
-import type { KubernetesObject } from "../../undo/index.ts";
+import type { Journal, KubernetesObject, Outcome } from "../../undo/index.ts";
+import { filter, isHarmful, isWrite, type Plan, type Step, UNKNOWN_AUTHOR } from "../../undo/index.ts";
 import { toErrorReport } from "../cli/errors/error-report.ts";
 import { CommandError, type ExitCode, type ExitWith } from "../cli/errors/exit-codes.ts";
 import { ExplainedError } from "../cli/errors/explained-error.ts";
@@ -12,12 +13,10 @@ import { keyText, quotedKey, toJsonField, toLine } from "../cli/output/escape.ts
 import type { JsonRecord } from "../cli/output/json-records.ts";
 import { ListPrinter } from "../cli/output/list-printer.ts";
 import type { Output } from "../cli/output/output.ts";
-import type { Writes } from "../cli/output/undo-hint.ts";
+import { authorsText } from "../cli/output/stamp-text.ts";
 import type { Confirmation } from "../cli/terminal/confirm.ts";
-import { unifiedDiff } from "../cli/terminal/unified-diff.ts";
-import type { Journal, Outcome } from "./journal.ts";
+import { changedFields, unifiedDiff } from "../cli/terminal/unified-diff.ts";
 import { kubernetesObjectOf } from "./kubernetes-object.ts";
-import { isWrite, type Plan, type Step } from "./plan.ts";
 
 /** Maximum number of keys with each action that are listed above a question. */
 const LISTED_KEYS_MAX = 8;
@@ -28,6 +27,9 @@ const CONTEXT_BYTES = 12;
 const NAMED_KEYS_MAX = 5;
 /** Width of the action that precedes a key on a terminal. */
 const LABEL_COLUMNS = 11;
+export const LINE_COLUMNS = 80;
+/** Maximum number of changed fields that are listed for one key above a question. */
+const LISTED_FIELDS_MAX = 4;
 
 type Counts = Partial<Record<Outcome, number>>;
 
@@ -43,12 +45,8 @@ const countFields: Record<Outcome, string> = {
   pending: "pending",
 };
 
-const DOUBT = "the restored value may be a part of the mistake";
-
-const skipReasons: Partial<Record<Outcome, string>> = {
-  leased: "it belongs to the owner of a lease",
-  conflict: "it was changed later",
-};
+/** The kinds of write in the order in which plans and results list them. */
+export const writeActions = ["delete", "overwrite", "create"] as const;
 
 export function countsRecord(counts: Counts): JsonRecord {
   return Object.fromEntries(
@@ -73,12 +71,15 @@ export function countsText(counts: Counts): string {
 /** Prints the whole plan as a diff, or in JSON with `fields` at the end. */
 export async function printPlan(out: Output, plan: Plan, fields: JsonRecord): Promise<void> {
   const list = new ListPrinter(out, "changes");
-  for (const step of plan) await (out.isJson ? list.add(stepRecord(step), "") : printDiff(out, step));
+  if (out.isJson) for (const step of plan) await list.add(stepRecord(step), "");
+  else
+    for (const part of [filter(plan, isHarmful), filter(plan, (step) => !isHarmful(step))])
+      for (const step of part) await printDiff(out, step);
   await list.end({ ...countsRecord(plan.counts), atomic: plan.fitsOneTransaction, ...fields });
 }
 
 function stepRecord(step: Step): JsonRecord {
-  const { action, key, before, after, lease, laterAuthor } = step;
+  const { action, key, before, after, lease } = step;
   return {
     action,
     ...toJsonField("key", toBytes(key)),
@@ -86,13 +87,18 @@ function stepRecord(step: Step): JsonRecord {
     ...(before !== undefined && toJsonField("prevValue", toBytes(before))),
     ...(after !== undefined && toJsonField("value", toBytes(after))),
     ...(isWrite(action) && lease !== undefined && lease !== "current" && { lease }),
-    ...(laterAuthor !== undefined && { laterAuthor }),
+    ...remarkFields(step),
   };
 }
 
-function printDiff(out: Output, step: Step): Promise<void> {
-  if (!isWrite(step.action)) return out.line(stepLine(step));
+function remarkFields({ laterAuthors, keptAuthors }: Step): JsonRecord {
+  return { ...(laterAuthors && { laterAuthors }), ...(keptAuthors && { keptAuthors }) };
+}
+
+async function printDiff(out: Output, step: Step): Promise<void> {
+  if (!isWrite(step.action)) return out.line(stepLines(step).join("\n"));
   const key = toBytes(step.key);
+  for (const remark of remarksOf(step)) await out.line(`${label(step.action)}${keyText(key)}: ${remark}`);
   const object = kubernetesObjectOf(step);
   if (object) return out.line(`${resourceText(step.action, object)}: ${object.name} (${keyText(key)})`);
   if (step.before === step.after)
@@ -100,63 +106,122 @@ function printDiff(out: Output, step: Step): Promise<void> {
   const [before, after] = [step.before, step.after].map((value) =>
     value === undefined ? value : toBytes(value),
   );
-  const doubt = step.isWantedSelected ? `Key ${keyText(key)}: ${DOUBT}\n` : "";
-  return out.bytes(doubt + unifiedDiff({ key, before, after }, out));
+  return out.bytes(unifiedDiff({ key, before, after }, out));
+}
+
+/** Steps that a question lists together, and of which it names only the first. */
+interface Group {
+  readonly first: Step;
+  readonly lines: string[];
+  count: number;
 }
 
 /**
- * Returns the question for some steps. It lists keys of every action, so that many creations hide no deletion. For the
- * same reason, it has a line for each resource and namespace of Kubernetes.
+ * Returns the question for some steps, with their harm first. It lists keys of every action and of every author whose change is
+ * discarded, so that many harmless steps hide no harmful one. For the same reason, it has a line for each resource and namespace of
+ * Kubernetes. `isWhole` says whether it names every key.
  */
-export function questionFor(steps: Iterable<Step>, place = ""): Omit<Confirmation, "yes"> {
+export function questionFor(
+  steps: Iterable<Step>,
+  place = "",
+): Omit<Confirmation, "yes"> & { readonly isWhole: boolean } {
   const counts: Counts = {};
-  const groups = new Map<string, { count: number; readonly lines: string[] }>();
-  const resources = new Map<string, { readonly first: string; count: number }>();
+  const groups = new Map<string, Group>();
   for (const step of steps) {
     counts[step.action] = (counts[step.action] ?? 0) + 1;
-    const object = isWrite(step.action) ? kubernetesObjectOf(step) : undefined;
-    if (object === undefined) {
-      const group = groups.get(step.action) ?? { count: 0, lines: [] };
-      if (group.count++ < LISTED_KEYS_MAX) group.lines.push(stepLine(step));
-      groups.set(step.action, group);
-    } else {
-      const text = resourceText(step.action, object);
-      const resource = resources.get(text) ?? { first: object.name, count: 0 };
-      resource.count++;
-      resources.set(text, resource);
-    }
+    const object = writtenObjectOf(step);
+    const name = [object ? resourceText(step.action, object) : step.action, ...remarksOf(step)].join();
+    const group = groups.get(name) ?? { first: step, lines: [], count: 0 };
+    if (group.count++ < LISTED_KEYS_MAX && !object) group.lines.push(...stepLines(step));
+    groups.set(name, group);
   }
-  const resourceLines = [...resources].map(
-    ([text, { first, count }]) => `${text}: ${first}${count > 1 ? ` and ${count - 1} more` : ""}`,
+  const order: readonly string[] = [...writeActions, "conflict", "leased"];
+  const rankOf = ({ first }: Group) => order.indexOf(first.action) + (isHarmful(first) ? 0 : order.length);
+  const sorted = [...groups].sort(
+    ([leftName, left], [rightName, right]) =>
+      rankOf(left) - rankOf(right) || leftName.localeCompare(rightName),
   );
-  const keyLines = Object.keys(countFields).flatMap((action) => {
-    const { count = 0, lines = [] } = groups.get(action) ?? {};
-    return count > lines.length ? [...lines, `${label(action)}... and ${count - lines.length} more`] : lines;
-  });
-  const [created, overwritten, deleted] = [counts.create, counts.overwrite, counts.delete].map((count = 0) =>
-    countText(count, "key"),
-  );
+  const parts = writeActions
+    .filter((action) => counts[action])
+    .map(
+      (action, index) => `${action} ${index === 0 ? countText(counts[action] ?? 0, "key") : counts[action]}`,
+    );
   return {
-    action: `create ${created}, overwrite ${overwritten} and delete ${deleted}${place}`,
-    details: [...resourceLines.sort(), ...keyLines],
+    action: [parts.slice(0, -1).join(", "), ...parts.slice(-1)].filter(Boolean).join(" and ") + place,
+    details: sorted.flatMap(([, group]) => groupLines(group)),
+    isWhole: sorted.every(([, { count, lines }]) => count <= (lines.length > 0 ? LISTED_KEYS_MAX : 1)),
   };
 }
 
-function stepLine({ action, key, before, after, laterAuthor, isWantedSelected }: Step): string {
-  const start = `${label(action)}${keyText(toBytes(key))}`;
-  if (!isWrite(action))
-    return `${start}: ${skipReasons[action]}${laterAuthor === undefined ? "" : `, by ${laterAuthor}`}`;
-  const values = [before, after].filter((value) => value !== undefined);
+function writtenObjectOf(step: Step): KubernetesObject | undefined {
+  return isWrite(step.action) ? kubernetesObjectOf(step) : undefined;
+}
+
+function groupLines({ first, lines, count }: Group): string[] {
+  const object = writtenObjectOf(first);
+  const withRemarks = (line: string) => [line, ...remarksOf(first).map(indented)];
+  if (object)
+    return withRemarks(
+      `${resourceText(first.action, object)}: ${object.name}${count > 1 ? ` and ${count - 1} more` : ""}`,
+    );
+  return count > LISTED_KEYS_MAX
+    ? [...lines, ...withRemarks(`${label(first.action)}... and ${count - LISTED_KEYS_MAX} more`)]
+    : lines;
+}
+
+/** Returns what a write does besides changing a value. */
+function remarksOf({ action, laterAuthors, keptAuthors, isWantedSelected }: Step): string[] {
+  if (!isWrite(action)) return [];
+  return [
+    ...(laterAuthors ? [`discards a later change by ${authorsText(laterAuthors)}`] : []),
+    ...(keptAuthors ? [`goes back only to a change by ${authorsText(keptAuthors)}`] : []),
+    ...(isWantedSelected ? ["the restored value may be a part of the mistake"] : []),
+  ];
+}
+
+/** Describes a step on one line if that fits, and otherwise on several. */
+function stepLines(step: Step): string[] {
+  const start = `${label(step.action)}${keyText(toBytes(step.key))}:`;
+  const { parts, separator } = detailsOf(step);
+  const line = `${start} ${parts.join(separator)}`;
+  return [
+    ...(line.length <= LINE_COLUMNS ? [line] : [start, ...parts.map(indented)]),
+    ...remarksOf(step).map(indented),
+  ];
+}
+
+function detailsOf({ action, before, after, laterAuthors = [UNKNOWN_AUTHOR] }: Step): {
+  parts: string[];
+  separator?: string;
+} {
+  if (action === "conflict") return { parts: [`keeps a later change by ${authorsText(laterAuthors)}`] };
+  if (action === "leased") return { parts: ["only the owner of a lease can write it"] };
+  const fields = before && after ? changedFields(toBytes(before), toBytes(after)) : undefined;
+  if (fields !== undefined) {
+    const more =
+      fields.length > LISTED_FIELDS_MAX
+        ? [`and ${countText(fields.length - LISTED_FIELDS_MAX, "more field")}`]
+        : [];
+    return { parts: [...fields.slice(0, LISTED_FIELDS_MAX), ...more], separator: ", " };
+  }
   const offset = excerptOffsetOf(before, after);
-  return `${start}: ${values.map((value) => excerptOf(value, offset)).join(" -> ")}${isWantedSelected ? ` (${DOUBT})` : ""}`;
+  const values = [before, after].filter((value) => value !== undefined);
+  return {
+    parts: values.map((value, index) => `${index > 0 ? "-> " : ""}${excerptOf(value, offset)}`),
+    separator: " ",
+  };
+}
+
+export function indented(line: string): string {
+  return `${label("")}  ${line}`;
 }
 
 function resourceText(action: string, { resource, namespace }: KubernetesObject): string {
   return `${label(action)}${resource}${namespace === undefined ? "" : ` in namespace ${namespace}`}`;
 }
 
-function label(action: string): string {
-  return (isWrite(action) ? action : "skip").padEnd(LABEL_COLUMNS);
+export function label(action: string): string {
+  return action.padEnd(LABEL_COLUMNS);
 }
 
 /** Returns where the excerpts of two values start, so that they show the first difference of two long values. */
@@ -200,7 +265,10 @@ export async function printReport(
     if (!out.isJson && (!isListed || (isPlanShown && action === step.action))) continue;
     const key = toBytes(step.key);
     const start = out.format === "table" ? action.padEnd(LABEL_COLUMNS) : `${action}\t`;
-    await list.add({ action, ...toJsonField("key", key) }, `${start.toUpperCase()}${keyText(key)}`);
+    await list.add(
+      { action, ...toJsonField("key", key), ...(action === step.action && remarkFields(step)) },
+      `${start.toUpperCase()}${keyText(key)}`,
+    );
   }
   const counts = journal.counts();
   const { revision = null, transactions } = journal;
@@ -209,13 +277,6 @@ export async function printReport(
   if (out.isJson) return out.format === "jsonl" ? out.record(totals) : list.end(totals);
   await out.line(countsText(counts));
   if (revision !== null) out.remark(`rev ${revision}`);
-}
-
-/** Returns what a plan has written, for the command that undoes it. */
-export function writesOf(journal: Journal, operation: string | undefined): Writes {
-  const counts = journal.counts();
-  const keyCount = counts.create + counts.overwrite + counts.delete;
-  return { operation, revisions: journal.revisions, keyCount, isOpen: counts.unknown > 0 };
 }
 
 /** Names the first keys with an outcome, as in `"a", "b" and 3 more`. */

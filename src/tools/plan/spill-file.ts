@@ -3,9 +3,10 @@
 import { closeSync, openSync, readSync, unlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { type ByteString, compare } from "../../lib/bytes.ts";
+import { compare } from "../../lib/bytes.ts";
 import { type FileCipher, newFileCipher } from "../../lib/fs/file-cipher.ts";
 import { secretBytes } from "../../lib/secure-random.ts";
+import type { Keyed, Lists } from "../../undo/index.ts";
 import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
 
 /**
@@ -28,7 +29,7 @@ export type Extent = readonly [offset: number, length: number];
  * Append-only temporary storage. It starts in memory, so that a small plan needs no writable directory. The file is unlinked as
  * soon as it is open, so that a crash leaves no data behind.
  */
-export class SpillFile {
+export class SpillFile implements Lists {
   /** All bytes, until they exceed `MEMORY_BYTES`. */
   #memory: Buffer | undefined;
   #descriptor: number | undefined;
@@ -45,6 +46,14 @@ export class SpillFile {
 
   get isOnDisk(): boolean {
     return this.#descriptor !== undefined;
+  }
+
+  list<T>(): SpilledList<T> {
+    return new SpilledList(this);
+  }
+
+  sortedList<T extends Keyed>(): SortedList<T> {
+    return new SortedList(this);
   }
 
   append(bytes: Buffer): Extent {
@@ -140,10 +149,6 @@ export class SpilledList<T> implements Iterable<T> {
   }
 }
 
-interface Keyed {
-  readonly key: ByteString;
-}
-
 /** A list that returns its items in key order, by an external merge sort. Equal keys keep their order. */
 export class SortedList<T extends Keyed> implements Iterable<T> {
   readonly #spillFile: SpillFile;
@@ -196,9 +201,4 @@ export function* merged<T extends Keyed>(runs: readonly Iterable<T>[]): Generato
     yield each;
   }
   for (; !head.done; head = left.next()) yield head.value;
-}
-
-/** Yields the items of a list that pass a test, without loading the list into memory. */
-export function* filter<T>(items: Iterable<T>, isKept: (item: T) => boolean): Generator<T> {
-  for (const item of items) if (isKept(item)) yield item;
 }

@@ -1,23 +1,21 @@
 /** Compares the input of an import with the store, and plans the changes that make them equal. */
 
-import { type KeyValue, type MetaStoreClient, type MetaStoreError, prefix } from "../../client/index.ts";
-import { type ByteString, fromBytes, toBytes } from "../../lib/bytes.ts";
+import {
+  ClientStore,
+  failureOf,
+  type KeyValue,
+  type MetaStoreClient,
+  type MetaStoreError,
+  prefix,
+} from "../../client/index.ts";
+import { fromBytes, toBytes } from "../../lib/bytes.ts";
 import { UsageError } from "../../lib/errors.ts";
 import { hexId } from "../../lib/text/format.ts";
 import { findDiscontinuity } from "../../lib/timeline.ts";
+import { type ClusterPoint, findDeletions, inBatches, Plan } from "../../undo/index.ts";
 import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
 import { parseLeaseId } from "../cli/input/lease-id.ts";
-import {
-  type Candidate,
-  contentOf,
-  findDeletions,
-  inBatches,
-  inputError,
-  Plan,
-  type PlanBase,
-  readBase,
-  readKeys,
-} from "../plan/index.ts";
+import { addCandidate, type Candidate, contentOf, inputError, readBase, readKeys } from "../plan/index.ts";
 import {
   isBackup,
   isSameCluster,
@@ -104,7 +102,7 @@ export async function planImport(
       const { key, origin } = entry;
       const current = states[index];
       if (options.ignoresExisting && current !== undefined) {
-        plan.add({ key, wanted: contentOf(current), current });
+        addCandidate(plan, { key, wanted: contentOf(current), current });
         continue;
       }
       const wanted = {
@@ -116,13 +114,13 @@ export async function planImport(
         isExported(entry, current) && !added.has(entry)
           ? exportedState(entry, current, relationTo)
           : undefined;
-      const action = plan.add({ key, wanted, current, seen, lease, origin });
+      const action = addCandidate(plan, { key, wanted, current, seen, lease, origin });
       if (action === "create" && wanted.hasLease && lease === "current") leasesDropped++;
       if (action === "leased" && !wanted.hasLease) blocked++;
     }
     options.onProgress(batch.length);
   };
-  await inBatches(input, ({ key, value }) => key.length + value[1], add);
+  await inBatches(failureOf, input, ({ key, value }) => key.length + value[1], add);
   const exports = input.exports.filter((source) => relationTo(source) !== undefined);
   const discontinued = exports.find((source) => relationTo(source) === "discontinued");
   const strictest =
@@ -152,7 +150,7 @@ type RelationTo = (source: Source) => "continued" | "discontinued" | undefined;
 async function relationFinder(
   client: MetaStoreClient,
   input: SortedInput,
-  base: PlanBase,
+  base: ClusterPoint,
   namespace: string,
 ): Promise<RelationTo> {
   const own = namespacedPoint({ ...base, clusterId: BigInt(`0x${base.clusterId}`) }, namespace);
@@ -206,8 +204,13 @@ function exportedState(
  * key was added to the export by the user. It may also be from another timeline, as after the cluster was created
  * again. The function must be called with ascending keys.
  */
-function newKeyFinder(client: MetaStoreClient, input: SortedInput, base: PlanBase, relationTo: RelationTo) {
-  let deletions: Promise<(key: ByteString) => boolean> | undefined;
+function newKeyFinder(
+  client: MetaStoreClient,
+  input: SortedInput,
+  base: ClusterPoint,
+  relationTo: RelationTo,
+) {
+  let deletions: ReturnType<typeof findDeletions> | undefined;
   return async (absent: readonly InputKey[]): Promise<Set<InputKey>> => {
     const added = new Set<InputKey>();
     const unrecorded = absent.filter(
@@ -219,13 +222,11 @@ function newKeyFinder(client: MetaStoreClient, input: SortedInput, base: PlanBas
     }
     const others = absent.filter((entry) => !added.has(entry));
     for (const entry of await absentAt(client, others, base.revision)) {
-      deletions ??= findDeletions(client, input.spillFile, input, { from: 2, to: base.revision }).catch(
-        (error: MetaStoreError) => {
-          if (error.etcdCode === "compacted" || error.code === "PERMISSION_DENIED") return () => true;
-          throw error;
-        },
-      );
-      if (!(await deletions)(entry.key)) added.add(entry);
+      deletions ??= findDeletions(new ClientStore(client, client.leases), input.spillFile, input, {
+        from: 2,
+        to: base.revision,
+      });
+      if ((await deletions)?.(entry.key) === false) added.add(entry);
     }
     return added;
   };
@@ -259,7 +260,7 @@ async function planDeletions(
     const { key } = current.message;
     while (!next.done && next.value.key < key) next = wanted.next();
     if (!next.done && next.value.key === key) continue;
-    plan.add({ key, wanted: undefined, current, seen: seenOf(current) });
+    addCandidate(plan, { key, wanted: undefined, current, seen: seenOf(current) });
   }
 }
 

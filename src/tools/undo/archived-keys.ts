@@ -28,7 +28,7 @@ import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
 import { shellWord } from "../cli/output/escape.ts";
 import type { Output } from "../cli/output/output.ts";
 import { byteProgress } from "../cli/terminal/progress.ts";
-import type { Point } from "./change.ts";
+import type { Point } from "./past-reader.ts";
 
 export interface ArchivedKeysOptions {
   readonly location: ArchiveLocation;

@@ -1,5 +1,6 @@
 /** Reads the changes to users and roles. They create no revision, so the cluster keeps them in a list of their own. */
 
+import { stampOf } from "../../change-log/to-undo.ts";
 import type { GrantedPermission, MetaStoreClient, MetaStoreError } from "../../client/index.ts";
 import {
   type AuthEntryChange,
@@ -10,7 +11,6 @@ import {
 import type { JsonStamp } from "../../lib/api/stamp.ts";
 import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
 import { permissionText } from "../cli/output/permission-text.ts";
-import { stampOf } from "./change.ts";
 
 /** A user or a role. Its name has the form `user/NAME` or `role/NAME`. */
 export interface Entry {

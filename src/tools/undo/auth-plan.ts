@@ -1,5 +1,5 @@
 /**
- * Plans `revert --auth`. The plan is a pure function of the recorded changes and the current users and roles. DESIGN.md
+ * Plans `undo --auth`. The plan is a pure function of the recorded changes and the current users and roles. DESIGN.md
  * explains the rules under "Users and roles".
  */
 
@@ -21,7 +21,7 @@ export interface AuthPlanInput {
   readonly changes: readonly AuthChange[];
   readonly selected: ReadonlySet<AuthChange>;
   readonly current: Entries;
-  /** The note of the revert's writes. It identifies those of an interrupted run of the same command. */
+  /** The note of the undo's writes. It identifies those of an interrupted run of the same command. */
   readonly note: string;
 }
 
@@ -45,7 +45,7 @@ interface Run {
   readonly stamps: JsonStamp[];
   /** The users from which the run has taken this role by removing it. */
   readonly holders: Set<string>;
-  /** True if the entry has a later change that is not from this revert. */
+  /** True if the entry has a later change that is not from this undo. */
   isChangedLater: boolean;
 }
 
@@ -64,7 +64,7 @@ export function planAuthRevert(input: AuthPlanInput): AuthPlan {
   keepGrantedRoles(draft, current);
   dropGrantsOfRemovedRoles(draft, current);
   const differences = differencesOf(current, draft.target);
-  // Removals come last, so that a revert that is interrupted has restored access before it takes any away.
+  // Removals come last, so that an undo that is interrupted has restored access before it takes any away.
   const steps = [
     ...differences.filter(({ after }) => after !== undefined),
     ...differences.filter(({ after }) => after === undefined),
@@ -109,7 +109,7 @@ function extendRun(runs: Map<string, Run>, { name, before, after, stamp }: AuthC
 }
 
 /**
- * Returns whether a later change can be a write of an interrupted run of this revert. Other reverts can have the same note, but
+ * Returns whether a later change can be a write of an interrupted run of this undo. Other undos can have the same note, but
  * this one never takes away anything that it wants to restore.
  */
 function isFromThisRevert({ before, after, stamp }: AuthChange, { wanted }: Run, note: string): boolean {
@@ -177,7 +177,7 @@ function isUndoable(run: Run, now: Entry | undefined, wanted: Entry | undefined)
   return isBetween(now, run.result, wanted);
 }
 
-/** Returns whether an entry is in one of two states, or in a state that an interrupted revert leaves between them. */
+/** Returns whether an entry is in one of two states, or in a state that an interrupted undo leaves between them. */
 function isBetween(entry: Entry | undefined, from: Entry | undefined, to: Entry | undefined): boolean {
   if (entry === undefined) return from === undefined || to === undefined;
   return (

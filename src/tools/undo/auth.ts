@@ -1,6 +1,6 @@
 /**
- * Implements `log --auth` and `revert --auth`, which list and undo the changes to users and roles. This file prints, asks and
- * writes. The rules of the revert are in auth-plan.ts.
+ * Implements `log --auth` and `undo --auth`, which list and undo the changes to users and roles. This file prints, asks and
+ * writes. The rules of the undo are in auth-plan.ts.
  */
 
 import {
@@ -12,6 +12,7 @@ import {
 import { fromBytes, fromUtf8 } from "../../lib/bytes.ts";
 import { UsageError } from "../../lib/errors.ts";
 import { countText } from "../../lib/text/format.ts";
+import { chooseNote, type Filter, keySetOf, testOf } from "../../undo/index.ts";
 import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
 import { toLine } from "../cli/output/escape.ts";
 import { ListPrinter } from "../cli/output/list-printer.ts";
@@ -20,30 +21,29 @@ import { authorText, noteText } from "../cli/output/stamp-text.ts";
 import { confirm } from "../cli/terminal/confirm.ts";
 import { type AuthChange, type Difference, type Entry, lacking, readAuthChanges } from "./auth-changes.ts";
 import { type AuthPlan, planAuthRevert } from "./auth-plan.ts";
-import type { Selection } from "./selection.ts";
 
 const NAMES_HINT = 'names have the form user/NAME or role/NAME; "metastore log --auth" lists the changes';
 
 /** Prints the selected changes, newest first. */
 export async function logAuth(
   client: MetaStoreClient,
-  selection: Selection,
+  filter: Filter,
   out: Output,
   limit = 0,
 ): Promise<void> {
   const { changes, startMs, status } = await readAuthChanges(client);
-  const selected = selectChanges(changes, selection, status.isEnabled).reverse();
+  const selected = selectChanges(changes, filter, status.isEnabled).reverse();
   const list = new ListPrinter(out, "changes");
   for (const { stamp, ...change } of selected.slice(0, limit || undefined)) {
     const fields = [stamp.time ?? "-", authorText(stamp), noteText(stamp) || "-", differenceText(change)];
     await list.add({ ...stamp, ...differenceRecord(change) }, fields.join("\t"));
   }
   await list.end({ more: limit > 0 && selected.length > limit });
-  reportStart(out, selection, startMs);
+  reportStart(out, filter, startMs);
   out.remark(
     selected.length === 0
       ? "no changes found"
-      : "if all of these are the mistake, run revert with the same arguments",
+      : "if all of these are the mistake, run undo with the same arguments",
   );
 }
 
@@ -52,16 +52,21 @@ export async function logAuth(
  * @param note - The note of the client's writes. It identifies those of an interrupted run of the same command.
  * @throws CommandError (exit code 6) after the writes if an entry has a conflict.
  */
-export async function revertAuth(
+export async function undoAuth(
   client: MetaStoreClient,
-  selection: Selection,
+  filter: Filter,
   out: Output,
   flags: { readonly "dry-run": boolean; readonly yes: boolean },
   note: string,
 ): Promise<void> {
   const { changes, startMs, current, status } = await readAuthChanges(client);
-  reportStart(out, selection, startMs);
-  const selected = new Set(selectChanges(changes, selection, status.isEnabled));
+  reportStart(out, filter, startMs);
+  const matching = selectChanges(changes, filter, status.isEnabled);
+  const chosenNote =
+    filter.note && chooseNote(filter.note, new Set(matching.map(({ stamp }) => stamp.note ?? "")));
+  const selected = new Set(
+    matching.filter(({ stamp }) => chosenNote === undefined || stamp.note === chosenNote),
+  );
   if (selected.size === 0) {
     throw new CommandError(
       "NOT_FOUND",
@@ -93,17 +98,26 @@ export async function revertAuth(
 }
 
 /** Returns the changes that the selection includes, oldest first. */
-function selectChanges(
-  changes: readonly AuthChange[],
-  selection: Selection,
-  isAuthEnabled: boolean,
-): AuthChange[] {
-  const period = { sinceMs: selection.since?.getTime(), untilMs: selection.at?.getTime() };
+function selectChanges(changes: readonly AuthChange[], filter: Filter, isAuthEnabled: boolean): AuthChange[] {
+  const { prefixes = [], since, until, isDeletionsOnly } = filter;
+  const period = { from: 0, to: 0, sinceMs: since?.getTime(), untilMs: until?.getTime() };
+  const includes = testOf({
+    ...filter,
+    ...period,
+    keys: keySetOf(filter),
+    only: isDeletionsOnly ? "delete" : undefined,
+  });
+  // The name of a user or role selects no longer names.
+  const isNamed = (key: string) =>
+    prefixes.length === 0 ||
+    prefixes.some((name) => key === name || (name.endsWith("/") && key.startsWith(name)));
   return changes.filter(({ name, after, stamp }) => {
     // The server does not filter these changes. With authentication, --by must not select a name that a client only claimed.
     const { unverifiedName: _, ...verifiedStamp } = stamp;
-    const compared = { after, stamp: isAuthEnabled ? verifiedStamp : stamp };
-    return selection.keys.has(fromUtf8(name)) && selection.includes(compared, period);
+    const key = fromUtf8(name);
+    return (
+      isNamed(key) && includes({ key, revision: 0, after, stamp: isAuthEnabled ? verifiedStamp : stamp })
+    );
   });
 }
 
@@ -132,7 +146,7 @@ async function writeSteps(auth: AuthClient, steps: readonly Difference[], out: O
     try {
       await (step.name.startsWith("role/") ? writeRole(auth, step) : writeUser(auth, step));
     } catch (error) {
-      out.notice(`Stopped at ${step.name}. To finish the revert, run the same command again.`);
+      out.notice(`Stopped at ${step.name}. To finish the undo, run the same command again.`);
       throw error;
     }
   }
@@ -194,7 +208,7 @@ async function printResult(out: Output, plan: AuthPlan, isDryRun: boolean): Prom
     out.notice(`${authorsLine(plan)} ${outcome}`);
   } else if (plan.conflicts.size === 0) {
     out.notice(
-      "Nothing to revert: the users and roles are as they were before the selected changes. To undo only removals, add --deleted.",
+      "Nothing to undo: the users and roles are as they were before the selected changes. To undo only removals, add --deleted.",
     );
   }
 }
@@ -255,7 +269,7 @@ function escaped(text: string): string {
 }
 
 /** Says so if the selection reaches further back than the recorded changes. */
-function reportStart(out: Output, { since }: Selection, startMs: number): void {
+function reportStart(out: Output, { since }: Filter, startMs: number): void {
   if (startMs <= (since?.getTime() ?? 0)) return;
   out.notice(
     `The changes to users and roles from before ${new Date(startMs).toISOString()} are no longer kept.`,

@@ -3,14 +3,14 @@
 import { Chalk } from "chalk";
 import type { Gap } from "../../change-log/index.ts";
 import { countText } from "../../lib/text/format.ts";
-import { type ChangeSet, changeCountOf, changeSetId, RepetitionFilter } from "../../undo/index.ts";
-import { shellWord } from "../cli/output/escape.ts";
+import { type ChangeSet, type ChangeSetReader, changeCountOf } from "../../undo/index.ts";
 import { ListPrinter } from "../cli/output/list-printer.ts";
 import type { Output } from "../cli/output/output.ts";
 import { noteText } from "../cli/output/stamp-text.ts";
 import type { ProgressLine } from "../cli/terminal/progress.ts";
-import type { ChangeSetReader } from "./change-set-reader.ts";
 import {
+  busyRecord,
+  busyText,
   changeSetRecord,
   changeSetRow,
   headlineOf,
@@ -19,20 +19,18 @@ import {
   sampleText,
 } from "./change-set-text.ts";
 import { omissionFields } from "./omissions.ts";
-import type { SelectionFlagValues } from "./selection.ts";
 
 export interface ListLimits {
   /** Maximum number of complete sets. */
   readonly sets: number;
-  /** Number of changes from which the search stops, even if it has found fewer sets. */
-  readonly changes: number;
-  /** If true, the sets that are partial at the end are listed even beyond the limit. A job that is still running is among them. */
-  readonly addsPartialSets: boolean;
-  /** Decides which complete sets are listed. Without it, all are. */
-  readonly repetitions: RepetitionFilter | undefined;
+  /**
+   * True if a person waits for one screen. The search is then bounded, and the sets that are partial at its end are listed even
+   * beyond the limit. A job that is still running is among them.
+   */
+  readonly isOneScreen: boolean;
 }
 
-/** Returns the number of listed sets, and the gaps in which the list may lack some. */
+/** Returns the number of listed sets and runs, and the gaps in which the list may lack some. */
 export async function printChangeSets(
   out: Output,
   reader: ChangeSetReader,
@@ -53,50 +51,43 @@ export async function printChangeSets(
       oldestRevision = Math.min(oldestRevision, set.from);
     }
   };
-  while (!reader.isDone && foundCount < limits.sets && reader.changeCount < limits.changes)
-    await print(
-      (await reader.readMore()).filter((set) => limits.repetitions?.shows(set) !== false),
-      limits.sets,
-    );
+  if (limits.isOneScreen) await print(await reader.search(limits.sets), limits.sets);
+  else while (!reader.isDone && foundCount < limits.sets) await print(await reader.readPage(), limits.sets);
   const isSearchCut = !reader.isDone && foundCount < limits.sets;
-  await print(reader.partialSets(), limits.addsPartialSets ? Number.POSITIVE_INFINITY : limits.sets);
+  for (const set of reader.pendingSets())
+    await print([set], limits.isOneScreen && set.isPartial ? Number.POSITIVE_INFINITY : limits.sets);
   progress.clear();
 
   const more = !reader.isDone || foundCount > printedCount;
   // The reader looks ahead, so it can pass a gap that lies beyond the end of a full list.
   const isFull = printedCount >= limits.sets;
-  const gaps = reader.gaps.filter(({ to, isStart }) => isStart || !isFull || to > oldestRevision);
-  await list.end({ more, leased: reader.leasedCount, ...omissionFields(gaps) });
-  const routine = reader.hasLeftOutRoutine ? " and to Kubernetes' leases and events" : "";
-  if (reader.leasedCount > 0 && !out.isJson)
+  const gaps = reader.missing.gaps.filter(({ to, isStart }) => isStart || !isFull || to > oldestRevision);
+  const {
+    busy: { runs },
+    leasedCount,
+    hasLeftOutKubernetes,
+  } = reader.grouper;
+  await list.end({ more, busy: runs.map(busyRecord), leased: leasedCount, ...omissionFields(gaps) });
+  const routine = hasLeftOutKubernetes ? " and to Kubernetes' leases and events" : "";
+  if (leasedCount > 0 && !out.isJson)
     out.notice(
-      `Left out ${countText(reader.leasedCount, "change")} to keys with leases${routine}; --keys lists them too.`,
+      `Left out ${countText(leasedCount, "change")} to keys with leases${routine}; --keys lists them too.`,
     );
-  reportRepetitions(out, limits.repetitions);
+  if (runs.length > 0 && out.format === "table")
+    await out.line(`${busyText(runs)}\n    To list the versions of a busy key, name that key.`);
+  else if (runs.length > 0 && out.format !== "json")
+    out.notice(`${busyText(runs)}. To list the versions of one, name it.`);
   if (isSearchCut)
     out.notice(`Searched back to ${searchedText(reader)}; to search further, add --since 1d or --limit 0.`);
   else if (more) out.remark("there are older changes; add --limit 0 to list all");
-  return { count: printedCount, gaps };
-}
-
-/** Returns no filter if the user has asked for an author or for certain keys. All changes of a Kubernetes object have one author. */
-export function repetitionFilterFor({ by, match }: SelectionFlagValues): RepetitionFilter | undefined {
-  return by === undefined && match === undefined ? new RepetitionFilter() : undefined;
-}
-
-/** Says whose sets were hidden, and how to see them. */
-export function reportRepetitions(out: Output, repetitions: RepetitionFilter | undefined): void {
-  for (const [author, count] of repetitions?.hiddenCounts ?? [])
-    out.notice(
-      `Left out ${countText(count, "more small change set")} of one author; to list them, add --by ${shellWord(author)}`,
-    );
+  return { count: printedCount + runs.length, gaps };
 }
 
 /** Returns how far back a search has come. */
-export function searchedText({ oldestTime, changeCount }: ChangeSetReader): string {
-  return oldestTime === undefined
+export function searchedText({ oldest, changeCount }: ChangeSetReader): string {
+  return oldest?.stamp.time === undefined
     ? `the last ${countText(changeCount, "change")}`
-    : localTimeText(oldestTime);
+    : localTimeText(oldest.stamp.time);
 }
 
 function paragraphOf(set: ChangeSet, { isColored }: Output): string {
@@ -107,5 +98,5 @@ function paragraphOf(set: ChangeSet, { isColored }: Output): string {
     changeCountOf(set) > 1 ? chalk.dim(sampleText(set)) : "",
   ];
   const lines = details.filter(Boolean).map((line) => `    ${line}\n`);
-  return `${chalk.yellow(changeSetId(set))}  ${chalk.bold(headlineOf(set))}\n${lines.join("")}`;
+  return `${chalk.yellow(set.id)}  ${chalk.bold(headlineOf(set))}\n${lines.join("")}`;
 }

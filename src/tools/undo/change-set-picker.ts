@@ -1,82 +1,135 @@
-/** Lets the user of `undo` choose one of the recent change sets on a terminal. */
+/** Lets the user of `undo` choose among change sets, the runs of busy keys, or notes on a terminal. */
 
-import { type ChangeSet, changeCountOf, changeSetId, type RepetitionFilter } from "../../undo/index.ts";
+import {
+  type BusyRun,
+  type ChangeSet,
+  ChangeSetReader,
+  type Choice,
+  changeCountOf,
+  type Filter,
+  gapText,
+  groupRuns,
+  parseIds,
+  selectChoice,
+} from "../../undo/index.ts";
 import { ExitWith, exitCode } from "../cli/errors/exit-codes.ts";
 import type { Output } from "../cli/output/output.ts";
 import { noteText } from "../cli/output/stamp-text.ts";
 import { withClusterName } from "../cli/terminal/cluster-label.ts";
-import { reportRepetitions, searchedText } from "./change-set-list.ts";
-import type { ChangeSetReader } from "./change-set-reader.ts";
-import { headlineOf, periodText, sampleText } from "./change-set-text.ts";
-import { gapText } from "./omissions.ts";
+import { searchedText } from "./change-set-list.ts";
+import { busyText, runsText, sampleText, summaryOf } from "./change-set-text.ts";
 import type { PastReader } from "./past-reader.ts";
 
-/** One search ends at this number of further sets, or after this time. The user can then ask for another. */
+/** One search ends at this number of further sets. The user can then ask for another. */
 const SEARCH_SETS = 30;
-const SEARCH_MS = 3_000;
+
+const promptOptions = { output: process.stderr, withGuide: false };
 
 /**
- * Returns the chosen set, or undefined if there is none to choose.
+ * Returns the choice, or undefined if there is nothing to choose.
  * @throws ExitWith (exit code 130) on Ctrl-C or Escape.
  */
-export async function pickChangeSet(
+export async function pickChanges(
   out: Output,
-  reader: ChangeSetReader,
-  { progress, hasAuthors }: PastReader,
-  repetitions: RepetitionFilter | undefined,
-): Promise<ChangeSet | undefined> {
-  const prompts = await import("@clack/prompts");
-  const complete: ChangeSet[] = [];
-  for (;;) {
-    const [knownCount, knownGapCount] = [complete.length, reader.gaps.length];
-    await search(reader, complete, repetitions);
-    progress.clear();
-    for (const gap of reader.gaps.slice(knownGapCount))
-      out.notice(`The changes ${gapText(gap)} cannot be read.`);
-    const sets = [...complete, ...reader.partialSets()];
-    if (sets.length === 0 && reader.isDone) return undefined;
-
-    reportRepetitions(out, repetitions);
-    if (!reader.isDone && knownCount === 0)
-      out.notice(
-        `To shorten the list, add a prefix${hasAuthors ? ", --by AUTHOR or --note WORDS" : " or --match"}.`,
-      );
-    const options = sets.map(optionOf);
-    if (!reader.isDone)
-      options.push({
-        value: sets.length,
-        label: "Search further back",
-        hint: `searched back to ${searchedText(reader)}`,
-      });
-    const choice = await prompts.select({
-      message: withClusterName("Undo which change? The plan is shown first."),
-      options,
-      // After another search, the cursor is on the first set that it has found.
-      initialValue: Math.min(knownCount, options.length - 1),
-      output: process.stderr,
-      withGuide: false,
-    });
-    if (prompts.isCancel(choice)) throw new ExitWith(exitCode.interrupted);
-    if (choice < sets.length) return sets[choice];
+  pastReader: PastReader,
+  filter: Filter,
+): Promise<Choice | undefined> {
+  const reader = new ChangeSetReader(pastReader, await selectChoice(pastReader, { filter }));
+  let complete: ChangeSet[] = [];
+  try {
+    for (;;) {
+      const [knownCount, knownGapCount] = [complete.length, reader.missing.gaps.length];
+      complete = complete.concat(await reader.search(SEARCH_SETS));
+      pastReader.progress.clear();
+      for (const prefix of reader.missing.excluded) pastReader.reportExcluded(prefix);
+      for (const gap of reader.missing.gaps.slice(knownGapCount))
+        out.notice(`The changes ${gapText(gap)} cannot be read.`);
+      if (!reader.isDone && knownCount === 0)
+        out.notice(
+          `To shorten the list, add a prefix${pastReader.hasAuthors ? ", --by AUTHOR or --note WORDS" : " or --match"}.`,
+        );
+      const choice = await pickAmong([...complete, ...reader.pendingSets()], knownCount, reader, filter);
+      if (choice !== "further") return choice;
+    }
+  } finally {
+    await reader.close();
   }
 }
 
-async function search(
-  reader: ChangeSetReader,
-  complete: ChangeSet[],
-  repetitions: RepetitionFilter | undefined,
-): Promise<void> {
-  const endMs = performance.now() + SEARCH_MS;
-  const wantedCount = complete.length + SEARCH_SETS;
-  while (!reader.isDone && complete.length < wantedCount && performance.now() < endMs)
-    for (const set of await reader.readMore()) if (repetitions?.shows(set) !== false) complete.push(set);
+/** @throws ExitWith (exit code 130) on Ctrl-C or Escape. */
+export async function pickNote(notes: readonly string[]): Promise<string> {
+  const { select } = await import("@clack/prompts");
+  const options = notes.map((note) => ({ value: note, label: noteText({ note }) }));
+  return answered(
+    await select({
+      message: "Several notes match. Undo the changes with which note?",
+      options,
+      ...promptOptions,
+    }),
+  );
 }
 
-function optionOf(set: ChangeSet, index: number) {
-  const note = set.stamp.note === undefined ? "" : `"${noteText(set.stamp)}"`;
-  return {
-    value: index,
-    label: [periodText(set), headlineOf(set), note].filter(Boolean).join(" · "),
-    hint: changeCountOf(set) > 1 ? `${changeSetId(set)}: ${sampleText(set)}` : changeSetId(set),
-  };
+async function pickAmong(
+  sets: readonly ChangeSet[],
+  cursor: number,
+  reader: ChangeSetReader,
+  filter: Filter,
+): Promise<Choice | "further" | undefined> {
+  const { select } = await import("@clack/prompts");
+  const { runs } = reader.grouper.busy;
+  const entries = sets.map((set) => ({
+    value: set.id,
+    label: summaryOf(set),
+    ...(changeCountOf(set) > 1 && { hint: sampleText(set) }),
+  }));
+  const options = [
+    ...(sets.length > 1 ? [{ value: "several", label: "Choose several changes" }] : []),
+    ...(runs.length > 0 ? [{ value: "busy", label: busyText(runs) }] : []),
+    ...entries,
+    ...(reader.isDone
+      ? []
+      : [
+          {
+            value: "further",
+            label: "Search further back",
+            hint: `searched back to ${searchedText(reader)}`,
+          },
+        ]),
+  ];
+  if (options.length === 0) return undefined;
+  const message = withClusterName("Undo which change? The plan is shown first.");
+  // After another search, the cursor is on the first set that it has found.
+  const picked = answered(
+    await select({
+      message,
+      options,
+      initialValue: (entries[cursor] ?? options.at(-1))!.value,
+      ...promptOptions,
+    }),
+  );
+  if (picked === "further") return picked;
+  if (picked === "busy") {
+    const groups = groupRuns(runs).map((group) => ({ value: group, label: runsText(group) }));
+    return { filter, runs: (await pickSeveral<BusyRun[]>("Undo which writes?", groups)).flat() };
+  }
+  const ids = picked === "several" ? await pickSeveral("Undo which changes?", entries) : [picked];
+  // An ID carries what the filter has done to its set.
+  return { filter: {}, ids: ids.flatMap((id) => parseIds(id)!) };
+}
+
+async function pickSeveral<T>(
+  question: string,
+  entries: readonly { readonly value: T; readonly label: string }[],
+): Promise<T[]> {
+  const { multiselect } = await import("@clack/prompts");
+  const options = entries.map(({ label }, value) => ({ value, label }));
+  const picked = answered(
+    await multiselect({ message: `${question} Mark them with Space.`, options, ...promptOptions }),
+  );
+  return picked.map((index) => entries[index]!.value);
+}
+
+function answered<T>(answer: T): Exclude<T, symbol> {
+  if (typeof answer === "symbol") throw new ExitWith(exitCode.interrupted);
+  return answer as Exclude<T, symbol>;
 }

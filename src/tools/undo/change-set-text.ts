@@ -1,31 +1,104 @@
 /** Formats change sets for `log` and `undo`. */
 
 import { type ByteString, toBytes } from "../../lib/bytes.ts";
-import { type ChangeSet, changeCountOf, changeSetId, durationText, effectText } from "../../undo/index.ts";
+import { countText } from "../../lib/text/format.ts";
+import {
+  type BusyRun,
+  type ChangeSet,
+  changeCountOf,
+  commonFolderOf,
+  durationText,
+  effectText,
+} from "../../undo/index.ts";
 import { keyText, toJsonField } from "../cli/output/escape.ts";
 import type { JsonRecord } from "../cli/output/json-records.ts";
 import { authorText, noteText, timeField } from "../cli/output/stamp-text.ts";
 
 const DAY_MS = 86_400_000;
+/** Length of the keys in the line of busy keys, from which no further one is named. */
+const BUSY_NAMES_LENGTH = 50;
+const undoneMarks = { all: "undone", part: "partly undone" };
 
 const bytesOf = (key: string): Buffer => toBytes(key as ByteString);
 
 /** Returns a sentence such as "deploy changed 140 keys under config/", or "alice deleted config/color". */
 export function headlineOf(set: ChangeSet): string {
-  const [only] = set.sample;
-  const action =
-    namespaceText(set) ?? (only && changeCountOf(set) === 1 ? changeText(only) : effectWithPlace(set));
-  return set.stamp.authorKind === undefined ? action : `${authorText(set.stamp)} ${action}`;
+  return set.stamp.authorKind === undefined ? actionText(set) : `${authorText(set.stamp)} ${actionText(set)}`;
 }
 
-/** Returns when a set was made, such as "yesterday 21:38:02, in 11 s". Returns "" if the server records no times. */
-export function periodText(set: ChangeSet): string {
+/** Returns the headline without the author. */
+export function actionText(set: ChangeSet): string {
+  const [only] = set.sample;
+  return (
+    (namespaceText(set) ?? (only && changeCountOf(set) === 1 ? changeText(only) : effectWithPlace(set))) +
+    undoneText(set)
+  );
+}
+
+/** Returns the time, the headline and the note of a set on one line. */
+export function summaryOf(set: ChangeSet): string {
+  return [periodText(set), headlineOf(set), set.stamp.note && `"${noteText(set.stamp)}"`]
+    .filter(Boolean)
+    .join(" · ");
+}
+
+function undoneText({ undone }: ChangeSet): string {
+  return undone === undefined ? "" : ` (${undoneMarks[undone]})`;
+}
+
+/** Returns the line into which the runs of busy keys are folded. It starts with the keys that have become busy most recently. */
+export function busyText(runs: readonly BusyRun[]): string {
+  const startOf = ({ isPartial, from }: BusyRun) => (isPartial ? 0 : from);
+  const keys = [
+    ...new Set(runs.toSorted((left, right) => startOf(right) - startOf(left)).map(({ key }) => key)),
+  ];
+  const names: string[] = [];
+  for (const name of keys.map((key) => keyText(bytesOf(key)))) {
+    if (names.length > 0 && [...names, name].join(", ").length > BUSY_NAMES_LENGTH) break;
+    names.push(name);
+  }
+  return `Busy keys: ${names.join(", ")}${keys.length > names.length ? ` and ${keys.length - names.length} more` : ""}`;
+}
+
+/** Describes runs that one author began together. */
+export function runsText(runs: readonly BusyRun[]): string {
+  const first = runs.reduce((oldest, run) => (run.from < oldest.from ? run : oldest));
+  const { key, stamp } = first;
+  const folder = keyText(bytesOf(commonFolderOf(key, key)));
+  const keys =
+    runs.length === 1 ? keyText(bytesOf(key)) : `${runs.length} keys${folder && ` under ${folder}`}`;
+  const writes = `${countText(
+    runs.reduce((sum, { count }) => sum + count, 0),
+    "write",
+  )} to ${keys}`;
+  return [
+    periodText(first),
+    stamp.authorKind ? `${writes} by ${authorText(stamp)}` : writes,
+    stamp.note && `"${noteText(stamp)}"`,
+  ]
+    .filter(Boolean)
+    .join(" · ");
+}
+
+export function busyRecord({ key, from, to, count, stamp, isPartial }: BusyRun): JsonRecord {
+  return {
+    ...toJsonField("key", bytesOf(key)),
+    fromRevision: from,
+    toRevision: to,
+    count,
+    ...stamp,
+    partial: isPartial,
+  };
+}
+
+/** Returns when a set was made, such as "yesterday 21:38:02, took 11 s". Returns "" if the server records no times. */
+export function periodText(set: Pick<ChangeSet, "stamp" | "endTime" | "isPartial">): string {
   if (set.stamp.time === undefined) return "";
   const start = localTimeText(set.stamp.time);
   if (set.stamp.isTimeUpperBound) return `no later than ${start}`;
   const duration = durationText(set);
   if (set.isPartial) return `since ${start} or earlier`;
-  return duration === undefined ? start : `${start}, in ${duration}`;
+  return duration === undefined ? start : `${start}, took ${duration}`;
 }
 
 /** Returns a time as a person remembers it, in the local time zone. */
@@ -52,13 +125,13 @@ export function changeSetRow(set: ChangeSet): string {
     (sample.length === changeCountOf(set)
       ? sample.map(changeText).join(", ")
       : `${effectWithPlace(set)}: ${sampleText(set)}`);
-  const fields = [changeSetId(set), timeField(stamp), authorText(stamp), noteText(stamp) || "-", changes];
-  return `${fields.join("\t")}${isPartial ? " (may have begun earlier)" : ""}`;
+  const fields = [set.id, timeField(stamp), authorText(stamp), noteText(stamp) || "-", changes];
+  return `${fields.join("\t")}${isPartial ? " (may have begun earlier)" : ""}${undoneText(set)}`;
 }
 
 export function changeSetRecord(set: ChangeSet): JsonRecord {
   return {
-    id: changeSetId(set),
+    id: set.id,
     fromRevision: set.from,
     toRevision: set.to,
     ...set.stamp,
@@ -68,6 +141,7 @@ export function changeSetRecord(set: ChangeSet): JsonRecord {
     ...toJsonField("commonPrefix", bytesOf(set.commonPrefix)),
     sample: set.sample.map(({ type, key }) => ({ type, ...toJsonField("key", bytesOf(key)) })),
     partial: set.isPartial,
+    ...(set.undone && { undone: set.undone }),
     ...(set.deletedNamespace !== undefined && { deletedNamespace: set.deletedNamespace }),
   };
 }

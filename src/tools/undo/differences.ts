@@ -4,14 +4,13 @@ import { type Difference, type KeyRange, KeyValue } from "../../client/index.ts"
 import type { JsonStamp } from "../../lib/api/stamp.ts";
 import { type ByteString, fromBytes } from "../../lib/bytes.ts";
 import { hexId } from "../../lib/text/format.ts";
+import { keysIn, Missing, readChanges, type Version } from "../../undo/index.ts";
 import { parseLeaseId } from "../cli/input/lease-id.ts";
 import { escapeControls, keyText, toJsonField } from "../cli/output/escape.ts";
 import { type JsonRecord, toPutRecord } from "../cli/output/json-records.ts";
 import { unifiedDiff } from "../cli/terminal/unified-diff.ts";
 import { SortedList, type SpillFile } from "../plan/index.ts";
-import type { PastKeys, Version } from "./change.ts";
-import { keysIn } from "./key-set.ts";
-import type { PastReader } from "./past-reader.ts";
+import type { PastKeys, PastReader } from "./past-reader.ts";
 
 /** Maximum number and size of the differences that wait for their stamps. */
 const BATCH_KEYS = 1_000;
@@ -120,10 +119,11 @@ async function findDeletions(
   const from = Math.min(before.revision, after.revision) + 1;
   const to = Math.max(before.revision, after.revision);
   const query = { keys: keysIn(range), from, to, only: "delete", keysOnly: true } as const;
-  for await (const { changes, gap } of pastReader.readChanges(query)) {
-    for (const { key, revision, stamp } of changes) deletions.push({ key, last: { revision, ...stamp } });
+  const missing = new Missing();
+  for await (const { changes } of readChanges(pastReader, query, missing)) {
     // A deletion before a gap need not be the last one.
-    if (gap !== undefined) break;
+    if (missing.gaps.length > 0) break;
+    for (const { key, revision, stamp } of changes) deletions.push({ key, last: { revision, ...stamp } });
   }
   const iterator = deletions[Symbol.iterator]();
   let next = iterator.next();

@@ -1,9 +1,9 @@
-/** The flags that `log`, `revert` and `undo` share. */
+/** The flags that `log` and `undo` share. */
 
 import { Flags } from "@oclif/core";
 import { changesFlag } from "../cli/flags.ts";
 import { impliedPrefixFlag, keyFlag } from "../cli/input/keys.ts";
-import { timeFlag, timeHelp } from "../cli/input/points.ts";
+import { timeFlag, timeHelp, untilFlag } from "../cli/input/points.ts";
 
 const repeated = { multiple: true, multipleNonGreedy: true } as const;
 
@@ -12,9 +12,8 @@ export const selectionFlags = {
   prefix: impliedPrefixFlag,
   changes: changesFlag,
   since: timeFlag({ description: `Select the changes from this time on. ${timeHelp}`, exclusive: ["rev"] }),
-  at: timeFlag({
-    description: "Select the changes up to this time.",
-    aliases: ["until"],
+  until: untilFlag({
+    description: "Select the changes up to and including this time.",
     exclusive: ["rev"],
   }),
   rev: Flags.string({
@@ -50,9 +49,6 @@ export const selectionFlags = {
   deleted: Flags.boolean({ description: "Select only deletions." }),
 };
 
-/** The sentences of the help that describe how `revert` and `rollback` treat leases. */
+/** The sentences of the help that describe how `undo` and `rollback` treat leases. */
 export const leaseHelp =
   "A key that had a lease gets it back if the lease is alive. A lock is never written, and a key with a lease is never deleted. If a key is skipped for one of these reasons, the exit code is 6.";
-
-/** The sentences of the help that say which keys `revert` and `undo` do not restore. */
-export const keptHelp = `A key that was changed again later keeps its value, unless you add --overwrite. The result names such keys and who changed them, and the exit code is 6. ${leaseHelp}`;

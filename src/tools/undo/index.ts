@@ -1,10 +1,8 @@
-/** Finds past changes and states, and plans how to undo them. See DESIGN.md. */
+/** Finds past states, and connects `log`, `undo` and `rollback` to the undo engine. See DESIGN.md. */
 
-export type { PastKeys } from "./change.ts";
-export { findWholeSet } from "./change-set-bounds.ts";
-export { printChangeSets, repetitionFilterFor } from "./change-set-list.ts";
-export { pickChangeSet } from "./change-set-picker.ts";
-export { ChangeSetReader } from "./change-set-reader.ts";
+export { printChangeSets } from "./change-set-list.ts";
+export { pickChanges, pickNote } from "./change-set-picker.ts";
+export { changeSetRecord } from "./change-set-text.ts";
 export {
   differenceRecord,
   differencesOf,
@@ -13,20 +11,12 @@ export {
   type LastChange,
   withLastChanges,
 } from "./differences.ts";
-export type { HistoryEntry } from "./key-history.ts";
-export { keySetOf, rangeOfKey } from "./key-set.ts";
+export { type HistoryEntry, rangeOfKey } from "./key-history.ts";
 export { LogPrinter } from "./log-printer.ts";
 export { LogReader } from "./log-reader.ts";
-export { gapError, omissionFields, reportOmissions, reportStart } from "./omissions.ts";
-export { isCompacted, PastReader } from "./past-reader.ts";
-export { planRevert } from "./revert.ts";
+export { gapError, omissionFields, reportOmissions, reportStart, reportUnstamped } from "./omissions.ts";
+export { isCompacted, type PastKeys, PastReader } from "./past-reader.ts";
 export { planRollback } from "./rollback.ts";
-export { Selection } from "./selection.ts";
-export {
-  assertSelective,
-  commandLineFor,
-  parseSelectionArguments,
-  resolveSelection,
-  type SelectionArguments,
-} from "./selection-arguments.ts";
+export { commandLineFor, parseChoice } from "./selection-arguments.ts";
 export { StampReader } from "./stamp-reader.ts";
+export { acceptGaps, warningsOf } from "./warnings.ts";

@@ -1,20 +1,27 @@
 /** Reads the changes of one key for `history`, from the server or from the files of a recorder. */
 
 import type { ChangeRecord, Gap } from "../../change-log/index.ts";
+import { stampOf } from "../../change-log/to-undo.ts";
 import {
+  between,
   type HistoryChange,
   type HistoryCompacted,
   type HistoryGap,
+  type KeyRange,
   KeyValue,
   type Namespace,
 } from "../../client/index.ts";
 import { type JsonStamp, toJsonStamp } from "../../lib/api/stamp.ts";
-import { stampOf } from "./change.ts";
-import { rangeOfKey } from "./key-set.ts";
+import { fromBytes, keyAfter, toBytes } from "../../lib/bytes.ts";
 import { excludedError, WITHOUT_FILES_HINT } from "./omissions.ts";
 import type { RecordedPast } from "./recorded-past.ts";
 
 export type HistoryEntry = Pick<HistoryChange, "type" | "revision" | "kv"> & { readonly stamp: JsonStamp };
+
+/** Returns the range that contains only `key`. */
+export function rangeOfKey(key: Buffer): KeyRange {
+  return between(key, toBytes(keyAfter(fromBytes(key))));
+}
 
 export async function* serverHistory(store: Namespace, key: Buffer): AsyncGenerator<Gap | HistoryEntry> {
   for await (const item of store.history(key))

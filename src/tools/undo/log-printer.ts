@@ -2,13 +2,13 @@
 
 import { Chalk, type ChalkInstance } from "chalk";
 import { type ByteString, toBytes } from "../../lib/bytes.ts";
+import type { Version } from "../../undo/index.ts";
 import { changeCountOf, SAMPLE_KEYS_MAX } from "../../undo/index.ts";
 import { keyText, toJsonField } from "../cli/output/escape.ts";
 import { type JsonRecord, toPutRecord } from "../cli/output/json-records.ts";
 import { ListPrinter } from "../cli/output/list-printer.ts";
 import type { Output } from "../cli/output/output.ts";
 import { authorText, noteText, revisionText, timeField } from "../cli/output/stamp-text.ts";
-import type { Version } from "./change.ts";
 import { changeText, effectWithPlace } from "./change-set-text.ts";
 import { diffText, toKeyValue } from "./differences.ts";
 import type { Detail, ListedChange, LogEntry, LogReader } from "./log-reader.ts";

@@ -2,15 +2,24 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Gap, Span } from "../../change-log/index.ts";
-import type { CompactedError, KeyRange, MetaStoreError } from "../../client/index.ts";
+import { type CompactedError, KeyRange, type MetaStoreError } from "../../client/index.ts";
 import type { JsonStamp } from "../../lib/api/stamp.ts";
-import { type ChangeType, commonFolderOf, SAMPLE_KEYS_MAX, typeOf } from "../../undo/index.ts";
+import {
+  type Change,
+  type ChangeType,
+  commonFolderOf,
+  lacksStamp,
+  Missing,
+  readChanges,
+  SAMPLE_KEYS_MAX,
+  type Selection,
+  testOf,
+  typeOf,
+} from "../../undo/index.ts";
 import { currentRevision } from "../cli/input/points.ts";
 import { type Extent, SpillFile } from "../plan/index.ts";
-import type { Change } from "./change.ts";
 import { gapError } from "./omissions.ts";
 import { isCompacted, type PastReader } from "./past-reader.ts";
-import type { Period, Selection } from "./selection.ts";
 
 /** How much of each revision `log` prints: a summary, every key, or every key with its values. */
 export type Detail = "summary" | "keys" | "patch";
@@ -24,7 +33,7 @@ export interface LogEntry {
   readonly stamp: JsonStamp;
   readonly counts: Record<ChangeType, number>;
   /** The longest prefix of all changed keys that ends with a slash. */
-  commonPrefix: string;
+  commonPrefix: Change["key"];
   /** The first changes for a summary. Otherwise the last ones, which follow those in `spilled`. */
   changes: ListedChange[];
   readonly spilled: Extent[];
@@ -42,7 +51,6 @@ const RETRY_DELAY_MS = 1_000;
 
 export interface LogQuery {
   readonly selection: Selection;
-  readonly period: Period;
   readonly detail: Detail;
 }
 
@@ -54,8 +62,11 @@ export interface FollowListener {
 }
 
 export class LogReader {
+  readonly #missing = new Missing();
   /** The gaps that the reader has passed, newest first. */
-  readonly gaps: Gap[] = [];
+  readonly gaps: Gap[] = this.#missing.gaps;
+  /** The number of changes that lack the author or the time that the selection compares. */
+  unstampedCount = 0;
   readonly #pastReader: PastReader;
   readonly #query: LogQuery;
   /** The size of the `changes` of the entry that is being read. */
@@ -69,12 +80,12 @@ export class LogReader {
 
   /** @param limit - The number of revisions that the caller needs, or 0 for all. */
   newestFirst(limit = 0): AsyncGenerator<LogEntry, void> {
-    return this.#read(this.#query.period, { expectedCount: limit || FIRST_PAGE_CHANGES });
+    return this.#read(this.#query.selection.query, { expectedCount: limit || FIRST_PAGE_CHANGES });
   }
 
   /** Yields the last `limit` revisions, or all if it is 0, oldest first. Then it yields each new revision. */
   async *follow(limit: number, listener: FollowListener): AsyncGenerator<LogEntry, void> {
-    const { period } = this.#query;
+    const period = this.#query.selection.query;
     const from = limit === 0 ? period.from : await this.#startOfLast(limit);
     yield* this.#read({ from, to: period.to }, { isOldestFirst: true });
     listener.onLive();
@@ -93,7 +104,7 @@ export class LogReader {
 
   /** Returns the revision from which on there are at most `limit` selected revisions. */
   async #startOfLast(limit: number): Promise<number> {
-    let { from } = this.#query.period;
+    let { from } = this.#query.selection.query;
     let count = 0;
     for await (const { revision } of this.newestFirst(limit)) {
       if (++count < limit) continue;
@@ -102,12 +113,13 @@ export class LogReader {
     }
     // The same revisions are read again.
     this.gaps.length = 0;
-    this.#query.selection.unstampedCount = 0;
+    this.unstampedCount = 0;
     return from;
   }
 
   async *#followFrom(from: number, { onInterrupted }: FollowListener): AsyncGenerator<LogEntry, void> {
-    const range = this.#query.selection.keys.ranges[0];
+    const { key, rangeEnd } = this.#query.selection.query.keys.ranges[0]!;
+    const range = new KeyRange(key, rangeEnd);
     let next = from;
     let isConnected = true;
     const onState = (error?: MetaStoreError): void => {
@@ -161,18 +173,23 @@ export class LogReader {
     { from, to }: Span,
     order: { isOldestFirst?: boolean; expectedCount?: number },
   ): AsyncGenerator<LogEntry, void> {
-    const { selection, period, detail } = this.#query;
+    const { selection, detail } = this.#query;
     const values = {
       keysOnly: detail !== "patch",
       hasPrevious: detail === "patch",
       isPreviousOptional: true,
     };
-    const query = { ...period, ...selection.filters, ...values, ...order, keys: selection.keys, from, to };
+    const query = { ...selection.query, ...values, ...order, from, to };
+    // The revisions that --follow reads did not exist when the selection was made.
+    const includes = to > selection.query.to ? testOf(query) : selection.includes;
+    const handlers = {
+      onGap: this.#missing.onGap,
+      onExcluded: this.#pastReader.reportExcluded.bind(this.#pastReader),
+    };
     let entry: LogEntry | undefined;
-    for await (const { changes, endsWithinRevision, gap, excluded } of this.#pastReader.readChanges(query)) {
-      for (const prefix of excluded) this.#pastReader.reportExcluded(prefix);
-      for (const change of changes) {
-        if (!selection.includes(change, period)) continue;
+    for await (const { changes, endsWithinRevision } of readChanges(this.#pastReader, query, handlers)) {
+      this.unstampedCount += changes.filter(({ stamp }) => lacksStamp(query, stamp)).length;
+      for (const change of changes.filter(includes)) {
         if (entry?.revision !== change.revision) {
           if (entry !== undefined) yield entry;
           entry = this.#newEntry(change);
@@ -183,7 +200,6 @@ export class LogReader {
         yield entry;
         entry = undefined;
       }
-      if (gap !== undefined) this.gaps.splice(order.isOldestFirst ? 0 : this.gaps.length, 0, gap);
     }
   }
 

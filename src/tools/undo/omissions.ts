@@ -1,15 +1,14 @@
 /** The messages about changes that cannot be read. */
 
-import type { Gap } from "../../change-log/index.ts";
-import { type ByteString, toBytes } from "../../lib/bytes.ts";
+import type { Gap } from "../../lib/api/change-query.ts";
+import type { ByteString } from "../../lib/bytes.ts";
 import { countText } from "../../lib/text/format.ts";
-import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
-import { keyText, quotedKey, shellWord } from "../cli/output/escape.ts";
+import { excludedError as excludedProblem, gapError as gapProblem, gapText } from "../../undo/index.ts";
+import type { CommandError } from "../cli/errors/exit-codes.ts";
+import { OLDER_HINT, toCommandError } from "../cli/errors/undo-problems.ts";
 import type { JsonRecord } from "../cli/output/json-records.ts";
 import type { Output } from "../cli/output/output.ts";
-import type { Selection } from "./selection.ts";
 
-export const OLDER_HINT = 'for an older state, use "metastore export" with --archive or --snapshot';
 export const WITHOUT_FILES_HINT = 'to read only what etcd still has, add --changes ""';
 
 /**
@@ -17,30 +16,11 @@ export const WITHOUT_FILES_HINT = 'to read only what etcd still has, add --chang
  * @param remedy - What the command offers instead of selecting other revisions.
  */
 export function gapError(gaps: readonly Gap[], remedy?: string): CommandError {
-  const [{ from, to, isStart } = { from: 0, to: 0, isStart: true }] = gaps;
-  const later = `--rev ${to + 1}..`;
-  const hint = isStart
-    ? `${remedy ?? `to select only the later ones, use ${later}`}; ${OLDER_HINT}`
-    : `on MetaStore, another member may have them, or this one may still fetch them; ${remedy ?? `select the later changes with ${later}, or earlier ones with --rev A..${from - 1}`}`;
-  const message = `the changes ${gaps.map(gapText).join(" and ")} have been compacted, and are not in a change log`;
-  return new CommandError("OUT_OF_RANGE", exitCode.compacted, message, hint);
+  return toCommandError(gapProblem(gaps), remedy);
 }
 
-/** Returns the error for a plan that would lack the changes under an excluded prefix. */
-export function excludedError(prefix: ByteString, hint?: string): CommandError {
-  return new CommandError(
-    "OUT_OF_RANGE",
-    exitCode.compacted,
-    `the changes under ${quotedKey(toBytes(prefix))} cannot be read, because --change-log-exclude leaves them out of the change log`,
-    hint ?? `to revert only the other keys, add --exclude ${shellWord(`${keyText(toBytes(prefix))}*`)}`,
-  );
-}
-
-/** Returns a phrase that continues "the changes", with the times of the gap if they are known. */
-export function gapText({ from, to, fromTimeMs, toTimeMs, isStart }: Gap): string {
-  const [first, last] = [fromTimeMs, toTimeMs].map((timeMs) => timeMs > 0 && new Date(timeMs).toISOString());
-  if (isStart) return `before revision ${to + 1}${last ? ` (${last})` : ""}`;
-  return `of the revisions ${from} to ${to}${last ? ` (${first ? `${first} to` : "before"} ${last})` : ""}`;
+export function excludedError(prefix: ByteString, remedy: string): CommandError {
+  return toCommandError(excludedProblem(prefix), remedy);
 }
 
 /** Says where the readable history starts. */
@@ -48,7 +28,7 @@ export function reportStart(out: Output, start: Gap): void {
   out.notice(`The history ${gapText(start)} is no longer kept; ${OLDER_HINT}.`);
 }
 
-export function reportUnstamped(out: Output, { unstampedCount }: Selection): void {
+export function reportUnstamped(out: Output, unstampedCount: number): void {
   if (unstampedCount > 0)
     out.notice(`Left out ${countText(unstampedCount, "change")} without a recorded author or time.`);
 }
@@ -60,10 +40,10 @@ export function reportUnstamped(out: Output, { unstampedCount }: Selection): voi
 export function reportOmissions(
   out: Output,
   gaps: readonly Gap[],
-  selection: Selection,
+  unstampedCount: number,
   isStartNeeded: boolean,
 ): void {
-  reportUnstamped(out, selection);
+  reportUnstamped(out, unstampedCount);
   if (gaps.some(({ isStart }) => !isStart || isStartNeeded)) throw gapError(gaps);
   if (out.format !== "json") for (const start of gaps) reportStart(out, start);
 }

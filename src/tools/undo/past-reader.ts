@@ -1,8 +1,10 @@
-/** Reads past changes and states for the commands, and says what is missing from them. */
+/** Reads past changes and states for the commands. It is the undo engine's store, with the files of a recorder and a progress line. */
 
 import type { ChangeRecord, Gap } from "../../change-log/index.ts";
+import { stampOf, toChanges } from "../../change-log/to-undo.ts";
 import {
   allKeys,
+  ClientStore,
   type CompactedError,
   type KeyRange,
   type KeyValue,
@@ -10,43 +12,47 @@ import {
   type MetaStoreError,
   type Namespace,
 } from "../../client/index.ts";
+import type { ChangePage, ChangeQuery } from "../../lib/api/change-query.ts";
 import type { JsonStamp } from "../../lib/api/stamp.ts";
 import { assert } from "../../lib/assert.ts";
 import { type ByteString, toBytes } from "../../lib/bytes.ts";
 import { UsageError } from "../../lib/errors.ts";
+import type { Change, Filter } from "../../undo/index.ts";
 import type { Connected } from "../cli/base-command.ts";
 import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
 import { ExplainedError } from "../cli/errors/explained-error.ts";
+import { OLDER_HINT } from "../cli/errors/undo-problems.ts";
 import { currentRevision, explainCompacted, resolveRevision, revisionSince } from "../cli/input/points.ts";
 import { quotedKey } from "../cli/output/escape.ts";
 import type { Output } from "../cli/output/output.ts";
 import { ProgressLine } from "../cli/terminal/progress.ts";
-import { type Change, type PastKeys, type Point, stampOf, toVersion } from "./change.ts";
 import { type HistoryEntry, recordedHistory, serverHistory } from "./key-history.ts";
-import type { KeySet } from "./key-set.ts";
-import { OLDER_HINT } from "./omissions.ts";
 import { RecordedPast } from "./recorded-past.ts";
-import type { Period, Selection } from "./selection.ts";
 import { StampReader } from "./stamp-reader.ts";
 
-export type ChangeQuery = Omit<Parameters<Namespace["changePages"]>[0], "ranges"> & {
-  readonly keys: KeySet;
-};
+/** A past state. With neither field, it is the latest state. */
+export interface Point {
+  readonly rev?: number | undefined;
+  readonly at?: Date | undefined;
+  /** If true, a time before the cluster was created selects the empty store. */
+  readonly mayPrecedeCluster?: boolean;
+}
 
-export interface ChangePage {
-  readonly changes: readonly Change[];
-  /** True if the next page may continue the last revision of this one. */
-  readonly endsWithinRevision: boolean;
-  /** Revisions that follow the changes of this page, and that cannot be read. */
-  readonly gap: Gap | undefined;
-  /** The prefixes that may have selected keys, and whose changes the change log has left out of this page. */
-  readonly excluded: readonly ByteString[];
+/** The keys of a range at one revision. */
+export interface PastKeys {
+  readonly revision: number;
+  /** The cluster that the keys are read from. */
+  readonly origin: { readonly clusterId: bigint; readonly timelineId: string | undefined };
+  /** The number of keys, if it is known before they have been read. */
+  readonly count: number | undefined;
+  /** The keys in ascending order. They can be read only once. */
+  readonly pages: AsyncIterable<readonly KeyValue[]>;
 }
 
 /** The excluded prefixes that a command has mentioned. One command can use several readers. */
 const reportedPrefixes = new WeakMap<Output, Set<ByteString>>();
 
-export class PastReader {
+export class PastReader extends ClientStore {
   readonly client: MetaStoreClient;
   readonly stamps: StampReader;
   /** Counts the keys and changes that are read. Clear it before printing. */
@@ -71,6 +77,7 @@ export class PastReader {
 
   /** @param options - With `isSilent`, the caller shows its own progress. */
   constructor(client: MetaStoreClient, out: Output, { isSilent = false } = {}) {
+    super(client, client.leases);
     this.client = client;
     this.stamps = new StampReader(client);
     this.progress = new ProgressLine(out, "reading");
@@ -78,39 +85,14 @@ export class PastReader {
     this.#isSilent = isSilent;
   }
 
-  /**
-   * Returns the revisions in which a selection can have changes.
-   * @throws CommandError if the server is etcd, and the selection needs stamps.
-   * @throws UsageError if the first revision does not exist yet.
-   */
-  async periodOf(selection: Selection, { mayStartLater = false } = {}): Promise<Period> {
-    const { since, at, revisions } = selection;
-    const latest = await currentRevision(this.client, selection.keys.ranges[0]);
-    await this.#assertStampsExist(selection, latest);
-    const { from = 1, to = latest } = revisions ?? {};
-    if (from > latest && !mayStartLater)
-      throw new UsageError(
-        `revision ${from} does not exist yet`,
-        `specify revision ${latest} or an earlier one`,
-      );
-
-    // A time that cannot be converted leaves that end of the period open, and the stamps decide instead.
-    const before = since && (await this.#revisionAt(since.getTime() - 1));
-    const last = at && (await this.#revisionAt(at.getTime()));
-    const start =
-      before === undefined
-        ? { from, sinceMs: since?.getTime() }
-        : { from: Math.max(from, before + 1), sinceMs: undefined };
-    const end =
-      last === undefined ? { to, untilMs: at?.getTime() } : { to: Math.min(to, last), untilMs: undefined };
-    return { ...start, ...end, to: Math.min(end.to, latest), latest };
-  }
-
-  async #assertStampsExist({ stampFlag, filters }: Selection, latest: number): Promise<void> {
+  /** @throws UsageError or CommandError if the server is etcd, and the filter needs what etcd does not record. */
+  async assertSupports({ since, until, authors: by, note }: Filter): Promise<void> {
+    const [stampFlag] =
+      Object.entries({ since, until, by, note }).find(([, value]) => value !== undefined) ?? [];
     if (this.#recorded !== undefined) {
-      if (filters.authors === undefined && filters.note === undefined) return;
+      if (by === undefined && note === undefined) return;
       throw new UsageError(
-        `cannot use --${filters.authors ? "by" : "note"}: recorded changes have no authors or notes, because etcd does not report them`,
+        `cannot use --${by ? "by" : "note"}: recorded changes have no authors or notes, because etcd does not report them`,
         "select the changes with --since, --rev or a prefix instead",
       );
     }
@@ -119,17 +101,12 @@ export class PastReader {
       "UNIMPLEMENTED",
       exitCode.runtime,
       `cannot use --${stampFlag}: the server does not record times and authors, because it is etcd`,
-      `select revisions with --rev A..B instead; the current revision is ${latest}`,
+      'select revisions with --rev A..B instead; "metastore log" lists them',
     );
   }
 
-  /** Returns undefined if the time is before the history, or in a gap. */
-  #revisionAt(timeMs: number): Promise<number | undefined> {
-    if (this.#recorded !== undefined) return this.#recordedRevisionAt(this.#recorded, timeMs);
-    return this.client.revisionAt(new Date(Math.max(timeMs, 1))).catch((error: CompactedError) => {
-      if (!error.isForTime) throw error;
-      return undefined;
-    });
+  override revisionAt(timeMs: number): Promise<number | undefined> {
+    return this.#recorded ? this.#recordedRevisionAt(this.#recorded, timeMs) : super.revisionAt(timeMs);
   }
 
   /** The revision is certain only if the change after it was recorded on time. */
@@ -153,24 +130,10 @@ export class PastReader {
     return revision;
   }
 
-  /** Yields the changes of a query, newest first unless it says otherwise. */
-  async *readChanges({ keys, ...query }: ChangeQuery): AsyncGenerator<ChangePage, void> {
-    for await (const page of (this.#recorded ?? this.client).changePages({
-      ...query,
-      ranges: keys.ranges,
-    })) {
+  override async *changePages(query: ChangeQuery): AsyncGenerator<ChangePage<Change>, void> {
+    for await (const page of (this.#recorded ?? this.client).changePages(query)) {
       this.#advance(page.changes.length);
-      const changes = page.changes
-        .filter(({ record }) => keys.has(record.key))
-        .map(({ record, previous }) => ({
-          key: record.key,
-          revision: record.modRevision,
-          before: toVersion(previous),
-          after: record.tombstone ? undefined : toVersion(record),
-          stamp: stampOf(record.stamp),
-          beforeStamp: previous?.stamp && stampOf(previous.stamp),
-        }));
-      yield { ...page, changes, excluded: page.excluded.filter((prefix) => !keys.leavesOut(prefix)) };
+      yield { ...page, changes: toChanges(page.changes, query) };
     }
   }
 
@@ -211,7 +174,7 @@ export class PastReader {
       return at && mayPrecedeCluster
         ? revisionSince(this.client, range, at)
         : resolveRevision(this.client, point);
-    const revision = await this.#revisionAt(at.getTime());
+    const revision = await this.revisionAt(at.getTime());
     if (revision !== undefined) return revision;
     const message = `${at.toISOString()} is before the recorded changes, or in a gap`;
     throw new CommandError(

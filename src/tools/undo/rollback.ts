@@ -1,15 +1,14 @@
 /** Makes the plan of `rollback`, which restores a past state and so undoes every later change. */
 
+import { toVersion } from "../../change-log/to-undo.ts";
 import type { KeyRange, KeyValue } from "../../client/index.ts";
 import { fromBytes } from "../../lib/bytes.ts";
 import { UsageError } from "../../lib/errors.ts";
-import { restoreActionFor } from "../../undo/index.ts";
+import { authorOf, type BuiltPlan, LeaseReader, PlanBuilder, restoreActionFor } from "../../undo/index.ts";
 import type { SpillFile } from "../plan/index.ts";
 import { readBase } from "../plan/index.ts";
-import { type Point, toVersion } from "./change.ts";
 import { withLastChanges } from "./differences.ts";
-import type { PastReader } from "./past-reader.ts";
-import { authorOf, LeaseReader, type UndoPlan, UndoPlanBuilder } from "./undo-plan.ts";
+import type { PastReader, Point } from "./past-reader.ts";
 
 /**
  * Returns the plan, and the revision of the point. The authors are those of the last change of each key.
@@ -20,7 +19,7 @@ export async function planRollback(
   range: KeyRange,
   point: Point,
   spillFile: SpillFile,
-): Promise<UndoPlan & { readonly to: number }> {
+): Promise<BuiltPlan & { readonly to: number }> {
   const { client } = pastReader;
   const start = await readBase(client, range);
   if ((point.rev ?? 0) > start.revision) {
@@ -40,8 +39,8 @@ export async function planRollback(
     }
   }
   const after = { ...past, pages: countedPages() };
-  const builder = new UndoPlanBuilder(spillFile, { ...start, revision: before.revision });
-  const leases = new LeaseReader(client);
+  const builder = new PlanBuilder(spillFile, { ...start, revision: before.revision });
+  const leases = new LeaseReader(pastReader);
   for await (const [difference, last] of withLastChanges(
     pastReader,
     { range, before, after },
@@ -52,14 +51,17 @@ export async function planRollback(
     if (wanted !== undefined) unchanged--;
     await leases.read(wanted);
     const restoration = { key: fromBytes(difference.key), wanted, current };
-    const author = authorOf(last);
+    const author = last && authorOf(last);
     builder.add({
       ...restoration,
       action: restoreActionFor(restoration, leases),
       authors: author === undefined ? [] : [author],
     });
   }
-  const planned = builder.finish();
+  const planned = builder.finish({
+    parts: [{ from: after.revision + 1, to: before.revision }],
+    unchangedCount: 0,
+  });
   planned.plan.counts.unchanged += unchanged;
   return { ...planned, to: after.revision };
 }

@@ -7,12 +7,12 @@ import * as library from "../../../src/client/index.ts";
 import { startCluster, startServer, type TestCluster } from "../../../src/testing/index.ts";
 import { formatErrorReport, toErrorReport } from "../../../src/tools/cli/errors/error-report.ts";
 import { SpillFile } from "../../../src/tools/plan/index.ts";
-import { Journal } from "../../../src/tools/plan/journal.ts";
-import type { Plan } from "../../../src/tools/plan/plan.ts";
 import { stoppedError } from "../../../src/tools/plan/report.ts";
 import { toSourceToken } from "../../../src/tools/transfer/formats/source.ts";
 import { planImport, readEntries, SortedInput } from "../../../src/tools/transfer/index.ts";
 import type { ImportOptions } from "../../../src/tools/transfer/plan.ts";
+import { Journal } from "../../../src/undo/plan/journal.ts";
+import type { Plan } from "../../../src/undo/plan/plan.ts";
 import { write } from "../history/fixture.ts";
 import { cleanUp, temporaryFolder } from "../support/cli-process.ts";
 

@@ -3,10 +3,10 @@
 import { PassThrough } from "node:stream";
 import { type MetaStoreClient, OutcomeUnknownError } from "../../../src/client/index.ts";
 import { Output } from "../../../src/tools/cli/output/output.ts";
-import { Journal } from "../../../src/tools/plan/journal.ts";
-import type { Plan } from "../../../src/tools/plan/plan.ts";
-import { type WriterOptions, writePlan } from "../../../src/tools/plan/writer.ts";
 import { PastReader } from "../../../src/tools/undo/past-reader.ts";
+import { Journal } from "../../../src/undo/plan/journal.ts";
+import type { Plan } from "../../../src/undo/plan/plan.ts";
+import { type WriterOptions, writePlan } from "../../../src/undo/plan/writer.ts";
 
 /** Returns the reader of a cluster, which prints nothing. */
 export function pastReaderOf(client: MetaStoreClient): PastReader {

@@ -21,7 +21,7 @@ export type Step =
   /** Starts reading the response. A plan without this step reads from the beginning. */
   | { readonly do: "read" };
 
-interface PlanBase {
+interface ClusterPoint {
   readonly name: string;
   readonly path: string;
   /**
@@ -37,7 +37,7 @@ interface PlanBase {
 }
 
 /** A call made with a plain HTTP/2 client. */
-export interface RawPlan extends PlanBase {
+export interface RawPlan extends ClusterPoint {
   readonly via: "http2";
   readonly headers: Readonly<Record<string, string | readonly string[]>>;
   readonly steps: readonly Step[];
@@ -48,7 +48,7 @@ export interface RawPlan extends PlanBase {
 }
 
 /** A call made with the `@grpc/grpc-js` client. */
-export interface ClientPlan extends PlanBase {
+export interface ClientPlan extends ClusterPoint {
   readonly via: "grpc-js";
   readonly kind: "unary" | "serverStream" | "duplex";
   readonly metadata: readonly (readonly [key: string, value: string])[];

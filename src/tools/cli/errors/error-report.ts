@@ -7,12 +7,14 @@ import type { CompactedError, FailureReason, MetaStoreError } from "../../../cli
 import { isBug } from "../../../lib/assert.ts";
 import { type ErrorName, errorTable } from "../../../lib/errors.ts";
 import { withSourcePositions } from "../../../lib/source-positions.ts";
+import type { UndoError } from "../../../undo/index.ts";
 import { escapeControls, escapeJsonControls } from "../output/escape.ts";
 import { withProgramName } from "../program-name.ts";
 import { CommandError, type ExitCode, exitCode } from "./exit-codes.ts";
 import type { ExplainedError } from "./explained-error.ts";
 import { requestErrorTexts } from "./request-errors.ts";
 import { suggest } from "./suggestion.ts";
+import { toCommandError } from "./undo-problems.ts";
 
 /** An error as it is shown to the user or script that ran the command. */
 export interface ErrorReport {
@@ -72,6 +74,8 @@ export function toErrorReport(error: unknown): ErrorReport {
         ...plainReport(exitCode.usage, "USAGE", unwrapParserMessage(error.message)),
         hint: hintOf(error),
       };
+    case "UndoError":
+      return toErrorReport(toCommandError(error as UndoError));
     case "StorageFailure":
       return { ...plainReport(exitCode.storageFailure, "STORAGE", error.message), hint: hintOf(error) };
     case "ObjectStoreError": {

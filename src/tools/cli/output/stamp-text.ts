@@ -1,14 +1,17 @@
 /** Formats the author, time and note of a change. Clients choose names and notes, so both are always escaped. */
 
 import type { JsonStamp } from "../../../lib/api/stamp.ts";
+import { authorOf } from "../../../undo/index.ts";
 import { escapeControls, toLine } from "./escape.ts";
 
 /** Returns the author on one line, or "-" if the author is unknown. An unverified name is always marked as such. */
-export function authorText({ author, authorKind, unverifiedName }: JsonStamp): string {
-  if (authorKind === undefined) return "-";
-  if (author === undefined) return `(${authorKind})`;
-  if (unverifiedName === undefined) return escaped(author);
-  return `${escaped(unverifiedName)} (unverified, ${escaped(author)})`;
+export function authorText(stamp: JsonStamp): string {
+  return escaped(authorOf(stamp) ?? "-");
+}
+
+/** Returns the authors of a plan on one line. */
+export function authorsText(authors: readonly string[]): string {
+  return authors.map(escaped).join(" and ");
 }
 
 /** Returns the note on one line, or "" if there is none. */

@@ -12,7 +12,7 @@ export function confirmRemoval(
   name: string,
   losses: readonly string[],
 ): Promise<void> {
-  const details = [...losses, '"revert --auth" can undo the removal.'];
+  const details = [...losses, '"undo --auth" can undo the removal.'];
   return confirm({ action: `remove the ${kind} ${keyText(Buffer.from(name))}`, details, yes: false });
 }
 
@@ -20,5 +20,5 @@ export function confirmRemoval(
 export function undoRemovalText(kind: "user" | "role", name: string): string {
   const since = new Date(Date.now() - MARGIN_MS).toISOString().replace(/\.\d+Z$/, "Z");
   const pattern = shellWord(keyText(Buffer.from(`${kind}/${name}`)));
-  return `to undo this: metastore revert --auth --deleted --since ${since} --match ${pattern}`;
+  return `to undo this: metastore undo --auth --deleted --since ${since} --match ${pattern}`;
 }

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { Output } from "../../../../src/tools/cli/output/output.ts";
-import type { Journal } from "../../../../src/tools/plan/journal.ts";
-import type { Step } from "../../../../src/tools/plan/plan.ts";
 import { printReport, questionFor } from "../../../../src/tools/plan/report.ts";
+import type { Journal } from "../../../../src/undo/plan/journal.ts";
+import type { Step } from "../../../../src/undo/plan/plan.ts";
 
 const creation = (key: string, after = "k8s\0") =>
   ({ action: "create", key, modRevision: 0, before: undefined, after }) as Step;

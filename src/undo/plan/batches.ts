@@ -1,8 +1,7 @@
 /** Groups the operations of a plan or a mirror into transactions that fit the limits of the server. */
 
-import type { MetaStoreError } from "../../client/index.ts";
 import { limits } from "../../lib/limits.ts";
-import { isTooLarge } from "../cli/errors/error-report.ts";
+import type { HistoryStore } from "../store.ts";
 
 /**
  * Maximum total size of the keys and values that are combined in one transaction, in bytes. It leaves room for
@@ -22,6 +21,7 @@ interface BatchLimits {
  * of a single item is thrown.
  */
 export async function inBatches<T>(
+  failureOf: HistoryStore["failureOf"],
   items: Iterable<T>,
   sizeBytesOf: (item: T) => number,
   send: (batch: readonly T[]) => Promise<void>,
@@ -38,7 +38,12 @@ export async function inBatches<T>(
       await send(queue.slice(0, count));
       queue.splice(0, count);
     } catch (error) {
-      batchLimits = lowerLimits(batchLimits, count, bytes, error as MetaStoreError);
+      const { kind } = failureOf(error);
+      if (count === 1 || (kind !== "tooMany" && kind !== "tooLarge")) throw error;
+      batchLimits = {
+        ...batchLimits,
+        ...(kind === "tooMany" ? { countMax: count >> 1 } : { bytesMax: bytes >> 1 }),
+      };
     }
   }
 }
@@ -74,14 +79,4 @@ function measureBatch<T>(
     bytes += itemBytes;
   }
   return { count, bytes };
-}
-
-/** Returns limits that halve a rejected batch. It throws `error` if a smaller batch is impossible or would not help. */
-function lowerLimits(current: BatchLimits, count: number, bytes: number, error: MetaStoreError): BatchLimits {
-  if (count === 1 || !("etcdCode" in error)) throw error;
-  // The size of a response is not known in advance, so only fewer items can reduce it.
-  if (error.etcdCode === "tooManyOps" || error.etcdCode === "responseTooLarge")
-    return { ...current, countMax: count >> 1 };
-  if (isTooLarge(error)) return { ...current, bytesMax: bytes >> 1 };
-  throw error;
 }

@@ -1,7 +1,11 @@
 /** Records what has happened to each step of a plan. Reports are made from it, and a resumed plan replays it. */
 
-import { type Writes, withRevision } from "../../undo/index.ts";
-import { isWrite, type KeyAction, type NumberedStep, type Plan, type PlanBase } from "./plan.ts";
+import type { Span } from "../../lib/api/change-query.ts";
+import { splitOperation } from "../../lib/api/stamp.ts";
+import { isWrite, type KeyAction } from "../planner.ts";
+import type { ClusterPoint } from "../store.ts";
+import { type Writes, withRevision } from "../writes.ts";
+import type { NumberedStep, Plan } from "./plan.ts";
 
 /**
  * What happened to a key: an action, or one of the following.
@@ -51,7 +55,7 @@ export class Journal {
   /** The revision of the latest confirmed write. */
   revision: number | undefined;
   /** The revisions of the confirmed writes. */
-  revisions: Writes["revisions"] = [];
+  revisions: readonly Span[] = [];
   /** Number of confirmed transactions. */
   transactions = 0;
   /** Called with each entry after it has taken effect. */
@@ -65,7 +69,7 @@ export class Journal {
   }
 
   /** The latest point that the plan's cluster is known to have reached. */
-  get reached(): PlanBase {
+  get reached(): ClusterPoint {
     const { base } = this.plan;
     return { ...base, revision: Math.max(base.revision, this.revision ?? 0, this.sent?.since ?? 0) };
   }
@@ -120,4 +124,27 @@ export class Journal {
     counts.unknown += inFlightCount;
     return counts;
   }
+}
+
+/**
+ * Returns what a plan has written, for the ID that undoes it.
+ * @param label - The operation as it was passed to the writer.
+ */
+export function writesOf(journal: Journal, label: string | undefined): Writes {
+  const { create, overwrite, delete: deleted, unknown } = journal.counts();
+  const { operation } = splitOperation(label);
+  return {
+    operation,
+    revisions: journal.revisions,
+    keyCount: create + overwrite + deleted,
+    isOpen: unknown > 0,
+  };
+}
+
+/** Returns whether every key of a plan has its wanted state, so that every chosen change has been taken back. */
+export function isComplete(journal: Journal): boolean {
+  for (const [step, outcome] of journal.results())
+    if (!(isWrite(outcome) || outcome === "unchanged") || step.keptAuthors || step.isWantedSelected)
+      return false;
+  return true;
 }

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import type { ByteString } from "../../../../src/lib/bytes.ts";
-import { hasDeletionTimestamp } from "../../../../src/tools/undo/namespace-value.ts";
+import type { ByteString } from "../../../src/lib/bytes.ts";
+import { hasDeletionTimestamp } from "../../../src/undo/kubernetes/namespace-value.ts";
 
 // kube-apiserver 1.34.3 stored these values after `kubectl create`, `kubectl annotate` and `kubectl delete`.
 const ACTIVE = atob(

@@ -1,10 +1,10 @@
 /** Puts the result of `findDiscontinuity` into words, for plans, `mirror` and `edit`. */
 
 import { findDiscontinuity } from "../../lib/timeline.ts";
-import type { PlanBase } from "./plan.ts";
+import type { ClusterPoint } from "../store.ts";
 
 /** Returns why `later` does not continue `earlier`, or undefined if it does. The text follows "the cluster" in a message. */
-export function describeDiscontinuity(earlier: PlanBase, later: PlanBase): string | undefined {
+export function describeDiscontinuity(earlier: ClusterPoint, later: ClusterPoint): string | undefined {
   const discontinuity = findDiscontinuity(earlier, later);
   if (discontinuity === undefined) return undefined;
   const change = {

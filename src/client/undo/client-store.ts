@@ -1,0 +1,141 @@
+/** Lets the undo engine reach a cluster through the client, with MetaStore and with etcd. */
+
+import { toChanges, toVersion } from "../../change-log/to-undo.ts";
+import type { ChangePage, ChangeQuery, Interval } from "../../lib/api/change-query.ts";
+import { type JsonStamp, toJsonStamp } from "../../lib/api/stamp.ts";
+import { type ByteString, toBytes } from "../../lib/bytes.ts";
+import { hexId } from "../../lib/text/format.ts";
+import {
+  type Change,
+  type ClusterPoint,
+  type Committed,
+  type ConditionalWrite,
+  type Failure,
+  type FailureKind,
+  NO_LEASE,
+  type UndoStore,
+  type Version,
+  type WriteLabel,
+} from "../../undo/index.ts";
+import { type CompactedError, MetaStoreError } from "../errors.ts";
+import type { Header } from "../kv/key-value.ts";
+import type { TxnResult } from "../kv/results.ts";
+import { compare, op } from "../kv/txn.ts";
+import type { LeaseClient } from "../lease/lease.ts";
+import type { Namespace } from "../namespace.ts";
+import type { CallOptions } from "../options.ts";
+
+const failureKinds: Partial<Record<string, FailureKind>> = {
+  tooManyOps: "tooMany",
+  responseTooLarge: "tooMany",
+  requestTooLarge: "tooLarge",
+  leaseNotFound: "leaseEnded",
+  noSpace: "quota",
+  quotaExceeded: "quota",
+  compacted: "compacted",
+  PERMISSION_DENIED: "forbidden",
+  FAILED_PRECONDITION: "ambiguousTime",
+};
+
+/** @internal */
+export class ClientStore implements UndoStore {
+  readonly failureOf = failureOf;
+  /** Called with each transaction as it is sent. */
+  onSend: ((writes: readonly ConditionalWrite[], result: Promise<TxnResult>) => void) | undefined;
+  readonly #keys: Namespace;
+  readonly #leases: LeaseClient;
+  readonly #options: CallOptions;
+  #readable: readonly Interval[] | undefined;
+
+  constructor(keys: Namespace, leases: LeaseClient, options: CallOptions = {}) {
+    this.#keys = keys;
+    this.#leases = leases;
+    this.#options = options;
+  }
+
+  async now(key: ByteString): Promise<ClusterPoint> {
+    return pointOf((await this.#keys.kv.range(toBytes(key), { ...this.#options, countOnly: true })).header);
+  }
+
+  async readableRanges(): Promise<readonly Interval[]> {
+    this.#readable ??= await this.#keys.readableRanges();
+    return this.#readable;
+  }
+
+  revisionAt(timeMs: number): Promise<number | undefined> {
+    return this.#keys
+      .revisionAt(new Date(Math.max(timeMs, 1)), this.#options)
+      .catch((error: CompactedError) => {
+        if (!error.isForTime) throw error;
+        return undefined;
+      });
+  }
+
+  async *changePages(query: ChangeQuery): AsyncGenerator<ChangePage<Change>, void> {
+    for await (const page of this.#keys.changePages(query, this.#options))
+      yield { ...page, changes: toChanges(page.changes, query) };
+  }
+
+  async get(keys: readonly ByteString[], revision = 0): Promise<(Version | undefined)[]> {
+    const reads = keys.map((key) => op.get(toBytes(key), { revision }));
+    return foundIn(await this.#keys.txn({ then: reads }, this.#options));
+  }
+
+  async isAlive(lease: string): Promise<boolean> {
+    return (await this.#leases.timeToLive(leaseIdOf(lease), this.#options)) !== undefined;
+  }
+
+  async stampOf(key: ByteString, revision: number): Promise<JsonStamp | undefined> {
+    const [stamp] = await this.#keys.stamps([{ key: toBytes(key), revision }], this.#options);
+    return stamp && toJsonStamp(stamp);
+  }
+
+  async commit(
+    writes: readonly ConditionalWrite[],
+    { note, operation = "" }: WriteLabel,
+  ): Promise<Committed> {
+    const txn = {
+      // Only a put attaches a lease, so this condition also excludes a lease that is newer than the plan.
+      if: writes.map(({ key, modRevision }) => compare.revision(toBytes(key)).equals(modRevision)),
+      then: writes.map(({ key, modRevision, after, lease = NO_LEASE }) => {
+        const options = lease === "current" ? { keepLease: modRevision > 0 } : { lease: leaseIdOf(lease) };
+        return after === undefined ? op.delete(toBytes(key)) : op.put(toBytes(key), toBytes(after), options);
+      }),
+      else: writes.map(({ key }) => op.get(toBytes(key), { keysOnly: true })),
+    };
+    const sent = this.#keys.txn(txn, { ...this.#options, note, operation });
+    this.onSend?.(writes, sent);
+    const result = await sent;
+    const foundRevisions = result.succeeded
+      ? undefined
+      : foundIn(result).map((found) => found?.modRevision ?? 0);
+    return { point: pointOf(result.header), foundRevisions };
+  }
+}
+
+/** @internal Returns the point in the history of a cluster at which a response was made. */
+export function pointOf({ clusterId, timelineId, revision }: Header): ClusterPoint {
+  return { clusterId: hexId(clusterId), timelineId, revision };
+}
+
+/** @internal */
+export function failureOf(error: unknown): Failure {
+  if (!(error instanceof MetaStoreError)) return { kind: "other", isUnknown: false };
+  const { etcdCode = "", reason, code, retryable, outcome } = error;
+  const isTemporary = retryable || code === "UNAVAILABLE" || code === "DEADLINE_EXCEEDED";
+  const known = failureKinds[reason === "requestTooLarge" ? reason : etcdCode];
+  return {
+    kind: known ?? (isTemporary ? "temporary" : (failureKinds[code] ?? "other")),
+    isUnknown: outcome === "unknown",
+  };
+}
+
+function foundIn({ responses }: TxnResult): (Version | undefined)[] {
+  return responses.map((response) =>
+    toVersion(response.type === "get" ? response.kvs[0]?.message : undefined),
+  );
+}
+
+function leaseIdOf(hex: string): bigint {
+  return BigInt.asIntN(64, BigInt(`0x${hex}`));
+}

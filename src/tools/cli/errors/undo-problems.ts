@@ -1,0 +1,72 @@
+/** Gives each failure of the undo engine its exit code, and advice in the terms of the commands. */
+
+import type { Gap } from "../../../lib/api/change-query.ts";
+import { toBytes } from "../../../lib/bytes.ts";
+import type { UndoError } from "../../../undo/index.ts";
+import { keyText, quotedKey, shellWord } from "../output/escape.ts";
+import { noteText } from "../output/stamp-text.ts";
+import { CommandError, exitCode } from "./exit-codes.ts";
+
+export const OLDER_HINT = 'for an older state, use "metastore export" with --archive or --snapshot';
+
+/** @param remedy - What the command offers instead of the usual advice about missing history. */
+export function toCommandError({ problem, message }: UndoError, remedy?: string): CommandError {
+  const missing = (hint: string) => new CommandError("OUT_OF_RANGE", exitCode.compacted, message, hint);
+  const notFound = (hint: string) => new CommandError("NOT_FOUND", exitCode.notFound, message, hint);
+  const usage = (hint: string) => new CommandError("USAGE", exitCode.usage, message, hint);
+  const conflict = (hint: string) =>
+    new CommandError("CONDITION_FAILED", exitCode.conditionFailed, message, hint);
+  switch (problem.kind) {
+    case "gap":
+      return missing(gapHint(problem.gaps, remedy));
+    case "excluded":
+      return missing(
+        remedy ??
+          `to undo only the other keys, add --exclude ${shellWord(`${keyText(toBytes(problem.prefix))}*`)}`,
+      );
+    case "severalNotes":
+      return usage(
+        `choose one: ${problem.notes.map((note) => `--note ${shellWord(noteText({ note }))}`).join(" or ")}`,
+      );
+    case "futureRevision":
+      return usage(`specify revision ${problem.latest} or an earlier one`);
+    case "tooLarge":
+      return usage("add a prefix");
+    case "wrongId":
+      return notFound('check the context and the user; "metastore log" lists the IDs');
+    case "nothingSelected":
+      return notFound('find the changes with "metastore log", which takes the same flags');
+    case "otherKeys":
+      return new CommandError(
+        "PERMISSION_DENIED",
+        exitCode.forbidden,
+        message,
+        "to select only a part of it, add a prefix",
+      );
+    case "discontinuity":
+      return conflict("check the keys, and run the original command again to make a new plan");
+    case "carriedOut":
+      return conflict(
+        `${quotedKey(toBytes(problem.key))} is one of them; if that command has finished the work, delete the plan's file; otherwise add --force to the next command`,
+      );
+    case "noNamespaceDeletion": {
+      const hint = '"metastore log /registry/namespaces/" lists the deleted namespaces';
+      return problem.gaps.length === 0
+        ? notFound(hint)
+        : missing(`${hint}; with etcd, add --changes with the directory of "metastore record"`);
+    }
+    case "unreadableNamespace": {
+      const { namespace } = problem;
+      const hint = `"metastore log --keys --match /registry/namespaces/${namespace}" lists its changes; take FIRST from the change at the time of "kubectl delete" and LAST from the deletion, and run "metastore undo FIRST..LAST --kubernetes-namespace ${namespace}"`;
+      return new CommandError("FAILED_PRECONDITION", exitCode.runtime, message, hint);
+    }
+  }
+}
+
+function gapHint(gaps: readonly Gap[], remedy: string | undefined): string {
+  const [{ from, to, isStart } = { from: 0, to: 0, isStart: true }] = gaps;
+  const later = `--rev ${to + 1}..`;
+  return isStart
+    ? `${remedy ?? `to select only the later ones, use ${later}`}; ${OLDER_HINT}`
+    : `on MetaStore, another member may have them, or this one may still fetch them; ${remedy ?? `select the later changes with ${later}, or earlier ones with --rev A..${from - 1}`}`;
+}

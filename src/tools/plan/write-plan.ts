@@ -1,0 +1,46 @@
+/** Writes a plan through the client, and words the failures for the commands. */
+
+import { ClientStore, type MetaStoreClient, MetaStoreError } from "../../client/index.ts";
+import { toBytes } from "../../lib/bytes.ts";
+import {
+  applyPlan,
+  type Journal,
+  OversizedStepError,
+  UndoError,
+  type WriterOptions,
+} from "../../undo/index.ts";
+import { ExplainedError } from "../cli/errors/explained-error.ts";
+import { toCommandError } from "../cli/errors/undo-problems.ts";
+import { quotedKey } from "../cli/output/escape.ts";
+import { inputError } from "./origin.ts";
+
+export interface WriteOptions extends WriterOptions {
+  /** Cancels the requests in flight. */
+  readonly cancel: AbortSignal;
+  readonly onSend?: ClientStore["onSend"];
+}
+
+/** Throws like {@link applyPlan}. */
+export async function writePlan(
+  client: MetaStoreClient,
+  journal: Journal,
+  options: WriteOptions,
+): Promise<void> {
+  const store = new ClientStore(client, client.leases, { signal: options.cancel });
+  store.onSend = options.onSend;
+  await applyPlan(store, journal, options).catch((error) => {
+    if (error instanceof OversizedStepError) throw explainSize(error);
+    if (error instanceof UndoError) throw toCommandError(error);
+    // With no transaction in flight, the request was the writer's test of a size, which cannot be applied.
+    const wasTest =
+      error instanceof MetaStoreError && error.outcome === "unknown" && journal.sent === undefined;
+    throw wasTest ? error.with({ outcome: "not-applied" }) : error;
+  });
+}
+
+function explainSize({ step: { key, after, origin }, cause }: OversizedStepError): Error {
+  const message = `key ${quotedKey(toBytes(key))} with its value of ${after?.length ?? 0} bytes is too large for the server`;
+  const hint = "raise the server's --max-request-bytes";
+  if (origin === undefined) return new ExplainedError(cause as MetaStoreError, { message, hint });
+  return inputError(origin, message, `shorten the value, or ${hint}`);
+}

@@ -1,0 +1,90 @@
+/** Tells the user of `undo` what a plan leaves out. */
+
+import type { Gap } from "../../lib/api/change-query.ts";
+import { countText } from "../../lib/text/format.ts";
+import {
+  type ChangeSet,
+  EARLIER_MINUTES,
+  findEarlierDeletions,
+  gapText,
+  type HistoryStore,
+  type UndoPlan,
+} from "../../undo/index.ts";
+import type { Output } from "../cli/output/output.ts";
+import { noteText } from "../cli/output/stamp-text.ts";
+import { canPrompt, confirm } from "../cli/terminal/confirm.ts";
+import { actionText, periodText } from "./change-set-text.ts";
+import { gapError } from "./omissions.ts";
+
+/** Maximum number of other sets or notes that a warning names. */
+const NAMED_MAX = 5;
+
+/** @throws CommandError (exit code 8) if the user cannot be asked, and has not agreed with --skip-gaps. */
+export async function acceptGaps(
+  out: Output,
+  gaps: readonly Gap[],
+  flags: { readonly yes: boolean; readonly "skip-gaps": boolean },
+): Promise<void> {
+  const details = gaps.map(
+    (gap) => `Not examined: the changes ${gapText(gap)}, which can no longer be read.`,
+  );
+  if (flags["skip-gaps"]) for (const line of details) out.notice(line);
+  else if (flags.yes || !canPrompt())
+    throw gapError(gaps, "to undo the changes that can be read, add --skip-gaps");
+  else await confirm({ action: "leave those out", details, yes: false });
+}
+
+/** @param suggest - Adapts a command to the program's name and the connection flags. */
+export async function warningsOf(
+  store: HistoryStore,
+  planned: UndoPlan,
+  suggest: (command: string) => string,
+): Promise<string[]> {
+  const { precedingGap, laterGaps, notes, neighbours, deletions } = planned;
+  const [note, ...otherNotes] = notes.slice(0, NAMED_MAX + 1).map((each) => `"${noteText({ note: each })}"`);
+  const lines = [
+    ...(note === undefined
+      ? []
+      : [`Selected the note ${note}${otherNotes.length > 0 ? `, and not ${otherNotes.join(" or ")}` : ""}.`]),
+    ...(precedingGap
+      ? [
+          `The change set may have begun earlier, but the changes ${gapText(precedingGap)} can no longer be read.`,
+        ]
+      : []),
+    ...laterGaps.map(
+      (gap) =>
+        `The later changes ${gapText(gap)} can no longer be read, so this undo may discard one without naming it.`,
+    ),
+    ...neighbourLines(neighbours, suggest),
+  ];
+  for (const deletion of deletions) {
+    const earlier = await findEarlierDeletions(store, deletion);
+    if (earlier === undefined) continue;
+    const command = suggest(
+      `metastore undo ${earlier.from}..${earlier.to} --kubernetes-namespace ${deletion.namespace} --deleted`,
+    );
+    lines.push(
+      `This leaves out ${countText(earlier.count, "object")} of ${deletion.namespace} deleted in the ${EARLIER_MINUTES} minutes before the namespace. To restore those too, then run "${command}".`,
+    );
+  }
+  return lines;
+}
+
+/** The command lists the sets instead of undoing them, because only the user knows whether they belong to the mistake. */
+function neighbourLines(sets: readonly ChangeSet[], suggest: (command: string) => string): string[] {
+  const [first] = sets;
+  if (first === undefined) return [];
+  const { operation, note } = first.stamp;
+  const guess =
+    note === undefined ? "by the same author at about that time" : "with the same author and note";
+  const more = sets.slice(NAMED_MAX);
+  return [
+    `Not included: ${countText(sets.length, "other change set")} ${operation ? "with the ID of this operation" : guess}:`,
+    ...sets.slice(0, NAMED_MAX).map((set) => `  ${set.id}  ${periodText(set)}  ${actionText(set)}`),
+    ...(more.length > 0
+      ? [
+          `  and ${more.length} more; to list them: ${suggest(`metastore log ${more.at(-1)?.from}..${more[0]?.to}`)}`,
+        ]
+      : []),
+  ];
+}

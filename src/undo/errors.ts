@@ -1,0 +1,48 @@
+/** The failures that the engine detects itself. Each adapter adds the advice that suits its users. */
+
+import type { Gap } from "../lib/api/change-query.ts";
+import type { ByteString } from "../lib/text/byte-string.ts";
+
+export type UndoProblem =
+  /** Revisions cannot be read. They are ordered newest first. */
+  | { readonly kind: "gap"; readonly gaps: readonly Gap[] }
+  | { readonly kind: "excluded"; readonly prefix: ByteString }
+  | { readonly kind: "severalNotes"; readonly notes: readonly string[] }
+  | {
+      readonly kind: "unreadableNamespace" | "noNamespaceDeletion";
+      readonly namespace: string;
+      readonly gaps: readonly Gap[];
+    }
+  | { readonly kind: "futureRevision"; readonly latest: number }
+  | { readonly kind: "carriedOut"; readonly key: ByteString }
+  | { readonly kind: "wrongId" | "nothingSelected" | "otherKeys" | "tooLarge" | "discontinuity" };
+
+export class UndoError extends Error {
+  override readonly name = "UndoError";
+  readonly problem: UndoProblem;
+
+  constructor(problem: UndoProblem, message: string) {
+    super(message);
+    this.problem = problem;
+  }
+}
+
+export function gapError(gaps: readonly Gap[]): UndoError {
+  const message = `the changes ${gaps.map(gapText).join(" and ")} have been compacted, and are not in a change log`;
+  return new UndoError({ kind: "gap", gaps }, message);
+}
+
+export function excludedError(prefix: ByteString): UndoError {
+  const name = JSON.stringify(
+    new TextDecoder().decode(Uint8Array.from(prefix, (byte) => byte.charCodeAt(0))),
+  );
+  const message = `the changes under ${name} cannot be read, because --change-log-exclude leaves them out of the change log`;
+  return new UndoError({ kind: "excluded", prefix }, message);
+}
+
+/** Returns a phrase that continues "the changes", with the times of the gap if they are known. */
+export function gapText({ from, to, fromTimeMs, toTimeMs, isStart }: Gap): string {
+  const [first, last] = [fromTimeMs, toTimeMs].map((timeMs) => timeMs > 0 && new Date(timeMs).toISOString());
+  if (isStart) return `before revision ${to + 1}${last ? ` (${last})` : ""}`;
+  return `of the revisions ${from} to ${to}${last ? ` (${first ? `${first} to` : "before"} ${last})` : ""}`;
+}

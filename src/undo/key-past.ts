@@ -1,0 +1,135 @@
+/**
+ * Follows one key from its first chosen change to the present. It finds the state to restore, the state that the mistake left
+ * behind, and the changes of others that are still in effect.
+ */
+
+import type { ByteString } from "../lib/text/byte-string.ts";
+import { type Change, hasLease, isSameState, UNKNOWN_AUTHOR, type Version } from "./change.ts";
+import { covers, parseUndone } from "./undone.ts";
+
+/** A change that the planner has to know about. Only a chosen one has its versions. */
+export interface KeyEvent
+  extends Pick<Change, "key" | "revision">,
+    Partial<Pick<Change, "before" | "after">> {
+  /** An `expiry` is a deletion by the cluster at the end of a lease. */
+  readonly kind: "chosen" | "other" | "expiry";
+  readonly author: string | undefined;
+  /** From `originTagOf`. */
+  readonly originTag: string;
+  /** What the change took back, if it is an undo. */
+  readonly undoes?: string | undefined;
+  /** True if all changes since the preceding event are chosen too, and were only not read. */
+  readonly isContinuation?: boolean;
+  /** True if the change that wrote `before` belongs to the same work. */
+  readonly isBeforeSelected?: boolean;
+}
+
+export class KeyPast {
+  readonly key: ByteString;
+  readonly first: KeyEvent;
+  /** The state after the last chosen change. */
+  result: Version | undefined;
+  chosenCount = 0;
+  /** The authors of the chosen changes. */
+  readonly authors = new Set<string>();
+  /** The others that changed the key's state between two chosen changes. */
+  readonly keptAuthors = new Set<string>();
+  /** The others that wrote the key between two chosen changes after that, and left its state as it was. */
+  readonly passedAuthors = new Set<string>();
+  /** False if the revisions show that nobody else has written the key between the chosen changes. */
+  mayBeInterleaved = false;
+  /** The chosen change that followed the last change of `keptAuthors`, or else the first. */
+  #resumed: KeyEvent;
+  #last: KeyEvent;
+  /** The changes since the last chosen one, each with the authors whose changes were in effect after it. */
+  #others: { readonly event: KeyEvent; readonly authors: readonly string[] }[] = [];
+
+  constructor(first: KeyEvent) {
+    this.key = first.key;
+    this.first = first;
+    this.#resumed = first;
+    this.#last = first;
+    this.add(first);
+  }
+
+  /** Returns the change whose previous state is restored. Unless the user overwrites, that keeps what others wrote in between. */
+  startOf(overwrites: boolean): KeyEvent {
+    return overwrites ? this.first : this.#resumed;
+  }
+
+  /**
+   * Returns whether a state is the one that the chosen changes left. If someone has created a missing key and deleted it again, its
+   * absence is that person's decision. Without authors, that cannot be distinguished from a creation and its undo, so the key counts
+   * as unchanged, and the plan names the change that it discards.
+   */
+  isUnchangedAt(state: Version | undefined): boolean {
+    return (
+      isSameState(state, this.result) &&
+      (state !== undefined || this.#inEffect.every((author) => author === UNKNOWN_AUTHOR))
+    );
+  }
+
+  /** Returns the authors of the changes that have led from the last chosen change to a state, and that were not undone. */
+  laterAuthorsAt(state: Version | undefined): readonly string[] {
+    if (this.#inEffect.length > 0 || isSameState(state, this.result)) return this.#inEffect;
+    return [this.#others.at(-1)?.event.author ?? UNKNOWN_AUTHOR];
+  }
+
+  add(event: KeyEvent): void {
+    if (event.kind === "chosen") this.#addChosen(event);
+    // The expiry follows from the lease that a chosen change attached.
+    else if (event.kind === "expiry" && hasLease(this.result) && this.#inEffect.length === 0)
+      this.result = undefined;
+    else if (event.revision > this.#last.revision)
+      this.#others.push({ event, authors: this.#inEffectAfter(event) });
+  }
+
+  get #inEffect(): readonly string[] {
+    return this.#others.at(-1)?.authors ?? [];
+  }
+
+  #addChosen(event: KeyEvent): void {
+    const { before, revision, isContinuation, author } = event;
+    // One transaction can change a key twice.
+    if (revision !== this.#last.revision && !isContinuation) {
+      this.mayBeInterleaved ||= before?.modRevision !== this.#last.revision;
+      for (const other of this.laterAuthorsAt(before)) this.passedAuthors.add(other);
+      if (!this.isUnchangedAt(before)) {
+        for (const other of this.passedAuthors) this.keptAuthors.add(other);
+        this.passedAuthors.clear();
+        this.#resumed = event;
+      }
+    }
+    if (author !== undefined) this.authors.add(author);
+    this.chosenCount++;
+    this.result = event.after;
+    this.#last = event;
+    this.#others = [];
+  }
+
+  /** An undo of later changes is no change of its own. It brings back what was in effect before them. */
+  #inEffectAfter({ undoes, author = UNKNOWN_AUTHOR }: KeyEvent): readonly string[] {
+    const undone = undoes === undefined ? undefined : parseUndone(undoes);
+    if (undone !== undefined && !covers(undone, this.#last)) {
+      const index = this.#others.findIndex(({ event }) => covers(undone, event));
+      if (index >= 0) return this.#others[index - 1]?.authors ?? [];
+    }
+    return this.#inEffect.includes(author) ? this.#inEffect : [...this.#inEffect, author];
+  }
+}
+
+/**
+ * Yields the past of each key that has a chosen change.
+ * @param events - Ordered by key, and then by revision.
+ */
+export function* keyPastsOf(events: Iterable<KeyEvent>): Generator<KeyPast> {
+  let past: KeyPast | undefined;
+  for (const event of events) {
+    if (event.key === past?.key) past.add(event);
+    else if (event.kind === "chosen") {
+      if (past !== undefined) yield past;
+      past = new KeyPast(event);
+    }
+  }
+  if (past !== undefined) yield past;
+}

@@ -1,0 +1,103 @@
+/**
+ * Looks around a chosen change set for others that may belong to the same work. A pause divides a rollout, and a filter can cut an
+ * operation. An undo never adds them by itself, but it names them.
+ */
+
+import type { Gap, Span } from "../lib/api/change-query.ts";
+import type { Change } from "./change.ts";
+import { type ChangeSet, isKubernetesWrite, originOf, PAUSE_MS_MAX } from "./change-set.ts";
+import { ChangeSetReader } from "./change-set-reader.ts";
+import type { Chosen } from "./choice.ts";
+import { originFilterOf } from "./entry.ts";
+import { startRevisionOf } from "./operation-id.ts";
+import type { KeySetQuery } from "./read-changes.ts";
+import { testOf } from "./selection.ts";
+import type { HistoryStore } from "./store.ts";
+
+/** How far a neighbour can be from a guessed set. A note is the stronger evidence. */
+const DISTANCE_MS = { withNote: 12 * 3_600_000, withoutNote: 15 * 60_000 };
+/** Number of changes after which the search in one direction ends, so that a busy author does not make an undo slow. */
+const CHANGES_MAX = 900;
+
+export interface Neighbours {
+  /** The sets that have not been undone, newest first. */
+  readonly sets: readonly ChangeSet[];
+  /** Revisions directly before the set that cannot be read. The set may have begun in them. */
+  readonly gap?: Gap | undefined;
+}
+
+/** `first` and `last` are the oldest and the newest of the chosen changes. */
+export async function findNeighbours(
+  store: HistoryStore,
+  chosen: Chosen,
+  first: Change,
+  last: Change,
+): Promise<Neighbours> {
+  const { id, point } = chosen;
+  const { stamp } = first;
+  const origin = originOf(stamp);
+  if (chosen.hasOtherAuthors)
+    return search(store, chosen, chosen.query, (change) => originOf(change.stamp) !== origin);
+  // A single revision is usually meant exactly, unless a note or an operation ties it to others.
+  const isTied =
+    id?.kind === "revisions" && id.from === id.to && (stamp.note ?? stamp.operation) !== undefined;
+  if (!(id?.kind === "entry" || isTied) || !stamp.author || !stamp.time || isKubernetesWrite(first))
+    return { sets: [] };
+
+  const period = stamp.operation
+    ? { from: startRevisionOf(stamp.operation) + 1, to: point.revision }
+    : await periodAround(store, first, last, point.revision);
+  const { keys, only } = chosen.query;
+  const query = {
+    keys,
+    only,
+    ...period,
+    ...originFilterOf(stamp),
+    note: stamp.operation ? undefined : stamp.note,
+  };
+  const within = (span: Partial<Span>) =>
+    search(store, chosen, { ...query, ...span }, (change) => originOf(change.stamp) === origin);
+  const later = await within({ from: last.revision + 1 });
+  const { sets, gap } = await within({ to: first.revision - 1 });
+  const mayBeginInGap =
+    gap && (stamp.operation || gap.toTimeMs === 0 || Date.parse(stamp.time) - gap.toTimeMs <= PAUSE_MS_MAX);
+  return { sets: [...later.sets, ...sets], gap: sets.length === 0 && mayBeginInGap ? gap : undefined };
+}
+
+async function periodAround(store: HistoryStore, { stamp }: Change, last: Change, latest: number) {
+  const distanceMs = stamp.note === undefined ? DISTANCE_MS.withoutNote : DISTANCE_MS.withNote;
+  const sinceMs = Date.parse(stamp.time ?? "") - distanceMs;
+  const untilMs = Date.parse(last.stamp.time ?? "") + distanceMs;
+  // The revisions only save work, so a clock that was set back must not fail the undo.
+  const revisionAt = (timeMs: number) =>
+    store.revisionAt(timeMs).catch((error) => {
+      if (store.failureOf(error).kind !== "ambiguousTime") throw error;
+    });
+  return {
+    sinceMs,
+    untilMs,
+    from: (await revisionAt(sinceMs)) ?? 1,
+    to: Math.min(latest, (await revisionAt(untilMs)) ?? latest),
+  };
+}
+
+async function search(
+  store: HistoryStore,
+  chosen: Chosen,
+  query: KeySetQuery,
+  isRelated: (change: Change) => boolean,
+): Promise<Neighbours> {
+  const test = testOf(query);
+  const includes = (change: Change) => test(change) && isRelated(change);
+  const reader = new ChangeSetReader(store, { ...chosen, filter: {}, query, includes });
+  const sets: ChangeSet[] = [];
+  try {
+    while (!reader.isDone && reader.changeCount < CHANGES_MAX) sets.push(...(await reader.readPage()));
+  } finally {
+    await reader.close();
+  }
+  return {
+    sets: [...sets, ...reader.pendingSets()].filter(({ undone }) => undone !== "all"),
+    gap: reader.missing.gaps[0],
+  };
+}

@@ -1,0 +1,332 @@
+/**
+ * Gathers the facts for an undo, and makes its plan. It reads the chosen changes, then the current state of their keys, and then
+ * what others did to those keys whose revisions show that they may have. The rules are in planner.ts.
+ */
+
+import type { Gap, Span } from "../lib/api/change-query.ts";
+import type { JsonStamp } from "../lib/api/stamp.ts";
+import type { ByteString } from "../lib/text/byte-string.ts";
+import { authorOf, type Change, isSameState, type Version } from "./change.ts";
+import { type ChangeSet, originOf, PAUSE_MS_MAX } from "./change-set.ts";
+import { type Choice, type Chosen, chooseNote, resolveChoice } from "./choice.ts";
+import { excludedError, gapError, UndoError } from "./errors.ts";
+import { type KeyEvent, type KeyPast, keyPastsOf } from "./key-past.ts";
+import { coverOf, limitedTo, namesIn } from "./key-set.ts";
+import { deletionStepsOf, type NamespaceDeletion } from "./kubernetes/namespace-deletion.ts";
+import { isUnwantedRoutine } from "./kubernetes-key.ts";
+import { findNeighbours } from "./neighbours.ts";
+import { inBatches } from "./plan/batches.ts";
+import { filter, type List, type Lists } from "./plan/lists.ts";
+import { type BuiltPlan, LeaseReader, PlanBuilder } from "./plan-builder.ts";
+import { undoStepFor } from "./planner.ts";
+import { Missing, readChanges } from "./read-changes.ts";
+import { lacksStamp } from "./selection.ts";
+import type { UndoStore } from "./store.ts";
+import { overwriteCountOf } from "./streak.ts";
+import { hullOf, originTagOf } from "./undone.ts";
+
+export interface PlanOptions {
+  readonly lists: Lists;
+  /** If true, the changes of others do not protect a key. The steps name their authors. */
+  readonly overwrites?: boolean | undefined;
+  /** Called if a part of the chosen period cannot be read. The plan leaves that part out unless this throws, which is the default. */
+  readonly acceptGaps?: ((gaps: readonly Gap[]) => void | Promise<void>) | undefined;
+}
+
+export interface UndoPlan extends BuiltPlan {
+  /** The first and the last chosen revision. It is undefined for an operation that wrote nothing. */
+  readonly span: Span | undefined;
+  /** The default note of the writes. */
+  readonly note: string;
+  /** The parts of the period that were not examined: the accepted gaps, and the start of the history if the choice has no start. */
+  readonly gaps: readonly Gap[];
+  /** Prefixes of Kubernetes' leases and events whose changes the change log has left out. */
+  readonly excluded: readonly ByteString[];
+  /** Later revisions that cannot be read, and in which the plan may discard a change without naming it. */
+  readonly laterGaps: readonly Gap[];
+  /** Revisions directly before a chosen set that cannot be read. The set may have begun in them. */
+  readonly precedingGap: Gap | undefined;
+  /** Sets that were not chosen, and that may belong to the same work. */
+  readonly neighbours: readonly ChangeSet[];
+  /** The note that the filter has selected, followed by the others that contain its words. */
+  readonly notes: readonly string[];
+  /** The number of changes that were left out because they lack the author or the time to compare. */
+  readonly unstampedCount: number;
+  readonly deletions: readonly NamespaceDeletion[];
+}
+
+/** @throws UndoError if nothing is chosen, an ID is wrong, several notes match, history is missing, or the lists are full. */
+export async function planUndo(store: UndoStore, choice: Choice, options: PlanOptions): Promise<UndoPlan> {
+  const parts = await resolveChoice(store, choice);
+  const notes = await notesOf(store, parts, choice.filter.note);
+  const facts = new UndoFacts(store, parts, notes[0], options);
+  await facts.readChosen();
+  const { gaps, excluded } = facts.missing;
+  const span = facts.spans.size > 0 ? hullOf([...facts.spans.values()]) : undefined;
+  if (span === undefined && !parts.every((part) => part.isEmptyOperation))
+    throw gaps.length > 0
+      ? gapError(gaps)
+      : new UndoError({ kind: "nothingSelected" }, "no change is selected");
+  // A choice without a start means the changes that are still kept, so the start of the history is no gap in it.
+  const lost = gaps.filter(({ isStart }) => !isStart || parts.some((part) => part.hasStart));
+  if (lost.length > 0) await (options.acceptGaps ? options.acceptGaps(lost) : Promise.reject(gapError(lost)));
+
+  await facts.readPresent();
+  // The changes of others are read after the keys, because a missing key may have been deleted in the meantime.
+  const laterGaps = await facts.readOthers();
+  const built = facts.build();
+  const mayDiscard = built.plan.counts.create > 0 || options.overwrites;
+  return {
+    ...built,
+    span,
+    note: span === undefined ? "undo" : `undo ${[...new Set([span.from, span.to])].join("..")}`,
+    gaps,
+    excluded: [...excluded],
+    laterGaps: mayDiscard ? laterGaps.filter(({ to }) => !gaps.some((gap) => gap.to === to)) : [],
+    precedingGap: facts.precedingGap,
+    neighbours: facts.neighbours,
+    notes,
+    unstampedCount: facts.unstampedCount,
+    deletions: parts.flatMap((part) => part.deletion ?? []),
+  };
+}
+
+async function notesOf(
+  store: UndoStore,
+  parts: readonly Chosen[],
+  words: string | undefined,
+): Promise<string[]> {
+  if (words === undefined) return [];
+  const notes = new Set<string>();
+  for (const { query, includes } of parts) {
+    // The plan reads the same revisions, and reports what is missing from them.
+    for await (const { changes } of readChanges(
+      store,
+      { ...query, keysOnly: true, skipsRoutine: true },
+      new Missing(),
+    ))
+      for (const { stamp } of changes.filter(includes)) notes.add(stamp.note ?? "");
+  }
+  return [...new Set([chooseNote(words, notes), ...notes])];
+}
+
+class UndoFacts {
+  readonly missing = new Missing();
+  /** The span of the chosen changes of each origin, by its tag. */
+  readonly spans = new Map<string, Span>();
+  neighbours: ChangeSet[] = [];
+  precedingGap: Gap | undefined;
+  unstampedCount = 0;
+  readonly #store: UndoStore;
+  readonly #parts: readonly Chosen[];
+  readonly #note: string | undefined;
+  readonly #lists: Lists;
+  readonly #overwrites: boolean;
+  readonly #events: List<{
+    readonly key: ByteString;
+    readonly event: KeyEvent;
+    readonly followsOwnWrite?: boolean;
+  }>;
+  /** The current state of each key, in ascending order, and whether others may have changed it since its first chosen change. */
+  readonly #states: List<{
+    readonly key: ByteString;
+    readonly current: Version | undefined;
+    readonly mayHaveOthers: boolean;
+  }>;
+  readonly #leases: LeaseReader;
+  #othersFrom = Number.POSITIVE_INFINITY;
+
+  constructor(
+    store: UndoStore,
+    parts: readonly Chosen[],
+    note: string | undefined,
+    { lists, overwrites = false }: PlanOptions,
+  ) {
+    this.#store = store;
+    this.#parts = parts;
+    this.#note = note;
+    this.#lists = lists;
+    this.#overwrites = overwrites;
+    this.#events = lists.sortedList();
+    this.#states = lists.list();
+    this.#leases = new LeaseReader(store);
+  }
+
+  async readChosen(): Promise<void> {
+    const chosen: (Span & { readonly origin: string })[] = [];
+    for (const part of this.#parts) {
+      const [first, last] = await this.#readPart(part);
+      if (first === undefined || last === undefined) continue;
+      const { sets, gap } = await findNeighbours(this.#store, part, first, last);
+      this.neighbours.push(...sets.filter(({ to }) => !this.neighbours.some((known) => known.to === to)));
+      this.precedingGap ??= gap;
+      chosen.push({ from: first.revision, to: last.revision, origin: originOf(first.stamp) });
+    }
+    this.neighbours = this.neighbours.filter(
+      (set) =>
+        !chosen.some(
+          ({ from, to, origin }) => from <= set.from && set.to <= to && origin === originOf(set.stamp),
+        ),
+    );
+    // An object that was already terminating when its namespace was deleted is not a part of that mistake.
+    if (this.#parts.some((part) => part.deletion)) return;
+    for await (const change of deletionStepsOf(this.#store, this.#pasts(), this.missing))
+      this.#addChosen(change);
+  }
+
+  async readPresent(): Promise<void> {
+    const sizeBytesOf = ({ key, first, result }: KeyPast) =>
+      key.length + Math.max(first.before?.value.length ?? 0, result?.value.length ?? 0);
+    await inBatches(this.#store.failureOf, this.#pasts(), sizeBytesOf, async (pasts) => {
+      const states = await this.#store.get(pasts.map(({ key }) => key));
+      for (const [index, past] of pasts.entries()) await this.#addState(past, states[index]);
+    });
+  }
+
+  /** Returns the gaps. The keys are still in the state that the plan shows, so a gap does not prevent the undo. */
+  async readOthers(): Promise<Gap[]> {
+    const store = this.#store;
+    const cover = coverOf(filter(this.#states, ({ mayHaveOthers }) => mayHaveOthers));
+    const [range] = cover.ranges;
+    if (range === undefined) return [];
+    const keys = limitedTo(
+      cover,
+      this.#parts.length === 1 ? this.#parts[0]!.query.keys.ranges : await store.readableRanges(),
+    );
+    const { revision: to } = await store.now(range.key);
+    const missing = new Missing();
+    for await (const { changes } of readChanges(
+      store,
+      { keys, from: this.#othersFrom, to, keysOnly: true, skipsRoutine: true },
+      missing,
+    )) {
+      for (const change of changes.filter((each) => this.#partOf(each) === undefined)) {
+        const event = eventOf(change, change.stamp.authorKind === "server" ? "expiry" : "other");
+        this.#events.push({ key: sortKeyOf(change), event });
+      }
+    }
+    return missing.gaps;
+  }
+
+  build(): BuiltPlan {
+    const builder = new PlanBuilder(this.#lists, this.#parts[0]!.point);
+    const states = this.#states[Symbol.iterator]();
+    let unchangedCount = 0;
+    for (const past of this.#pasts()) {
+      const step = undoStepFor(past, states.next().value?.current, this.#leases, this.#overwrites);
+      if (step.action === "unchanged") unchangedCount += past.chosenCount;
+      builder.add(step);
+    }
+    return builder.finish({
+      parts: [...this.spans].map(([originTag, span]) => ({ ...span, originTag })),
+      unchangedCount,
+    });
+  }
+
+  /** Returns the first part that has a change. */
+  #partOf(change: Change): Chosen | undefined {
+    return this.#note === undefined || change.stamp.note === this.#note
+      ? this.#parts.find((part) => part.includes(change))
+      : undefined;
+  }
+
+  /** Returns the oldest and the newest change of a part. */
+  async #readPart(part: Chosen): Promise<(Change | undefined)[]> {
+    const { onGap } = this.missing;
+    const onExcluded = (prefix: ByteString): void => {
+      // Kubernetes' leases and events are usually excluded. They would otherwise block every undo that has no prefix.
+      if (isUnwantedRoutine(`${prefix}x`, namesIn(part.filter))) this.missing.onExcluded(prefix);
+      else if (!part.isVerified) throw excludedError(prefix);
+    };
+    for (const gap of part.deletion?.laterGaps ?? []) onGap(gap);
+    let first: Change | undefined;
+    let last: Change | undefined;
+    for await (const { changes } of readChanges(
+      this.#store,
+      { ...part.query, hasPrevious: true },
+      { onGap, onExcluded },
+    )) {
+      for (const change of changes) {
+        if (lacksStamp(part.query, change.stamp)) this.unstampedCount++;
+        if (this.#partOf(change) !== part) continue;
+        this.#addChosen(change, part);
+        first = change;
+        last ??= change;
+      }
+    }
+    return [first, last];
+  }
+
+  #addChosen(change: Change, part?: Chosen): void {
+    const { key, revision, before, after, stamp, beforeStamp, streak } = change;
+    const previous = before &&
+      beforeStamp && {
+        key,
+        revision: before.modRevision,
+        before: undefined,
+        after: before,
+        stamp: beforeStamp,
+      };
+    const event = {
+      ...eventOf(change, "chosen"),
+      before,
+      after,
+      ...(part?.isWholeRuns && overwriteCountOf(streak) > 0 && { isContinuation: true }),
+      ...(previous && this.#partOf(previous) && !part?.isVerified && { isBeforeSelected: true }),
+    };
+    const followsOwnWrite = beforeStamp !== undefined && isSameWork(beforeStamp, stamp);
+    this.#events.push(
+      { key: sortKeyOf(change), event, followsOwnWrite },
+      (before?.value.length ?? 0) + (after?.value.length ?? 0),
+    );
+    const { from = revision, to = revision } = this.spans.get(event.originTag) ?? {};
+    this.spans.set(event.originTag, { from: Math.min(from, revision), to: Math.max(to, revision) });
+  }
+
+  async #addState(past: KeyPast, current: Version | undefined): Promise<void> {
+    const { key, first, result } = past;
+    const isUntouched = result !== undefined && current?.modRevision === result.modRevision;
+    const mayHaveOthers = past.mayBeInterleaved || !(isUntouched || isSameState(current, first.before));
+    if (mayHaveOthers) this.#othersFrom = Math.min(this.#othersFrom, first.revision + 1);
+    this.#states.push({ key, current, mayHaveOthers }, current?.value.length);
+    await this.#leases.read(first.before);
+    await this.#leases.read(past.startOf(false).before);
+  }
+
+  #pasts(): Generator<KeyPast> {
+    return keyPastsOf(this.#sortedEvents());
+  }
+
+  *#sortedEvents(): Generator<KeyEvent> {
+    const unreadTo = this.precedingGap?.to ?? 0;
+    for (const { event, followsOwnWrite } of this.#events)
+      yield followsOwnWrite && (event.before?.modRevision ?? 0) <= unreadTo
+        ? { ...event, isBeforeSelected: true }
+        : event;
+  }
+}
+
+function eventOf({ key, revision, stamp }: Change, kind: KeyEvent["kind"]): KeyEvent {
+  return {
+    key,
+    revision,
+    kind,
+    author: authorOf(stamp),
+    originTag: originTagOf(stamp),
+    undoes: stamp.undoes,
+  };
+}
+
+/** Without a note or an operation, only the time distinguishes a set from its author's earlier work. */
+function isSameWork(earlier: JsonStamp, later: JsonStamp): boolean {
+  if (originOf(earlier) !== originOf(later)) return false;
+  return (
+    (later.note ?? later.operation) !== undefined ||
+    Date.parse(later.time ?? "") - Date.parse(earlier.time ?? "") <= PAUSE_MS_MAX
+  );
+}
+
+/** Returns a text that sorts by key and then by revision. The zero bytes of the key are escaped, so that two can end it. */
+function sortKeyOf({ key, revision }: Change): ByteString {
+  return `${key.replaceAll("\0", "\0\x01")}\0\0${String(revision).padStart(16, "0")}` as ByteString;
+}

@@ -1,0 +1,89 @@
+/**
+ * The plans of `import`, `rollback`, `undo` and `mirror`. A plan lists each key that differs from its wanted state, with
+ * its values. Writing the plan therefore needs no history. The steps of an undo are chosen by `../planner.ts`.
+ */
+
+import { limits } from "../../lib/limits.ts";
+import type { ByteString } from "../../lib/text/byte-string.ts";
+import { isWrite, type KeyAction, type StepRemarks } from "../planner.ts";
+import type { ClusterPoint, ConditionalWrite } from "../store.ts";
+import { BATCH_BYTES } from "./batches.ts";
+import type { List, Lists } from "./lists.ts";
+
+/** Upper bound of the bytes that a key adds to a transaction, besides the key and the value themselves. */
+const STEP_OVERHEAD_BYTES = 64;
+
+/** A key of a plan, which is either written or skipped. */
+export interface Step extends ConditionalWrite, StepRemarks {
+  readonly action: KeyAction;
+  /** The value when the plan was made. */
+  readonly before: ByteString | undefined;
+  /** The line or the file in the input of an import, for error messages. */
+  readonly origin?: number | string | undefined;
+}
+
+/** A step and its position in the plan. */
+export interface NumberedStep extends Step {
+  readonly index: number;
+}
+
+export class Plan implements Iterable<NumberedStep> {
+  readonly lists: Lists;
+  /** The point at which the planning began. */
+  readonly base: ClusterPoint;
+  readonly counts: Record<KeyAction, number> = {
+    create: 0,
+    overwrite: 0,
+    delete: 0,
+    unchanged: 0,
+    leased: 0,
+    conflict: 0,
+  };
+  /** Number of steps. Keys that already have their wanted state are only counted. */
+  length = 0;
+  readonly #puts: List<Step>;
+  readonly #deletions: List<Step>;
+  #writeBytes = 0;
+
+  constructor(lists: Lists, base: ClusterPoint) {
+    this.lists = lists;
+    this.base = base;
+    this.#puts = lists.list();
+    this.#deletions = lists.list();
+  }
+
+  get writeCount(): number {
+    return this.counts.create + this.counts.overwrite + this.counts.delete;
+  }
+
+  /** True if a server with the default limits accepts all writes in one transaction. */
+  get fitsOneTransaction(): boolean {
+    return this.writeCount <= 1 || (this.writeCount <= limits.txnOpsMax && this.#writeBytes <= BATCH_BYTES);
+  }
+
+  /** Keys are written in the order in which they are added. */
+  addStep(step: Step): void {
+    (step.after === undefined ? this.#deletions : this.#puts).push(step);
+    this.counts[step.action]++;
+    this.length++;
+    if (isWrite(step.action)) this.#writeBytes += sizeBytesOf(step);
+  }
+
+  /** Yields the puts and then the deletions, so that an interrupted move leaves two copies instead of none. */
+  *[Symbol.iterator](): Generator<NumberedStep> {
+    let index = 0;
+    for (const list of [this.#puts, this.#deletions]) {
+      for (const step of list) yield { ...step, index: index++ };
+    }
+  }
+}
+
+/** Estimates the bytes that a step adds to a transaction. The key is in the comparison and in both branches. */
+export function sizeBytesOf({ key, after }: Pick<Step, "key" | "after">): number {
+  return STEP_OVERHEAD_BYTES + 3 * key.length + (after?.length ?? 0);
+}
+
+/** Returns whether a step deletes a key, or discards a change that was not chosen. A plan shows these steps first. */
+export function isHarmful({ action, laterAuthors }: Step): boolean {
+  return action === "delete" || (isWrite(action) && laterAuthors !== undefined);
+}

@@ -1,0 +1,74 @@
+/** What the engine needs from a cluster. The client, the CLI, the console and the REST API each supply an adapter. */
+
+import type { ChangePage, ChangeQuery, Interval } from "../lib/api/change-query.ts";
+import type { JsonStamp } from "../lib/api/stamp.ts";
+import type { ByteString } from "../lib/text/byte-string.ts";
+import type { TimelinePoint } from "../lib/timeline.ts";
+import type { Change, Version } from "./change.ts";
+
+/** A cluster with its ID in hexadecimal, its timeline, and a revision that it has reached. */
+export type ClusterPoint = TimelinePoint<string>;
+
+/** A write of one key, on the condition that the key is unchanged. */
+export interface ConditionalWrite {
+  readonly key: ByteString;
+  /** The modification revision that the key must have, or 0 if the key must not exist. */
+  readonly modRevision: number;
+  /** The value to write, or undefined for a deletion. */
+  readonly after: ByteString | undefined;
+  /** The ID of the lease to attach in hexadecimal, or "current" if the key keeps the lease that it has. */
+  readonly lease?: string | undefined;
+}
+
+export interface WriteLabel {
+  readonly note: string;
+  /** The value of the header `metastore-operation`. */
+  readonly operation?: string | undefined;
+}
+
+export interface Committed {
+  readonly point: ClusterPoint;
+  /** Set if a condition has failed and nothing was written. It has the modification revision of each key, or 0. */
+  readonly foundRevisions: readonly number[] | undefined;
+}
+
+/** Why a request has failed. `tooMany` also covers a response that is too large, which only fewer keys can reduce. */
+export type FailureKind =
+  | "tooMany"
+  | "tooLarge"
+  | "leaseEnded"
+  | "quota"
+  | "compacted"
+  | "forbidden"
+  | "ambiguousTime"
+  | "temporary"
+  | "other";
+
+export interface Failure {
+  readonly kind: FailureKind;
+  /** True if the request may have been applied. */
+  readonly isUnknown: boolean;
+}
+
+/** The reads that list and select changes. */
+export interface HistoryStore {
+  /** Returns the present. Permission to read `key` is sufficient. */
+  now(key: ByteString): Promise<ClusterPoint>;
+  /** Returns the ranges that the user may read, in ascending order. */
+  readableRanges(): Promise<readonly Interval[]>;
+  /** Returns the last revision up to a time, or undefined if that is not known. */
+  revisionAt(timeMs: number): Promise<number | undefined>;
+  /** Use `readChanges` instead, which does not let missing history pass unnoticed. */
+  changePages(query: ChangeQuery): AsyncIterable<ChangePage<Change>>;
+  /** Reads keys with one request, now or at a revision. */
+  get(keys: readonly ByteString[], revision?: number): Promise<(Version | undefined)[]>;
+  readonly failureOf: (error: unknown) => Failure;
+}
+
+export interface UndoStore extends HistoryStore {
+  isAlive(lease: string): Promise<boolean>;
+  /** Returns the stamp of a version that still exists, or undefined if none is recorded. */
+  stampOf(key: ByteString, revision: number): Promise<JsonStamp | undefined>;
+  /** Sends one transaction. */
+  commit(writes: readonly ConditionalWrite[], label: WriteLabel): Promise<Committed>;
+}

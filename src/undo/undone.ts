@@ -1,0 +1,85 @@
+/**
+ * What an undo records about the changes that it takes back. The stamp of each of its writes has a text such as
+ * `4711+139.k3j9,4900+0.0x2a;2`: for each origin the span of its changes, and then the number of chosen changes whose keys needed no
+ * write. A write of the undo takes back the changes of its own key that this text covers.
+ */
+
+import type { Span } from "../lib/api/change-query.ts";
+import type { JsonStamp } from "../lib/api/stamp.ts";
+import type { Change } from "./change.ts";
+import { originOf } from "./change-set.ts";
+import { hashOf, hashText } from "./hash.ts";
+
+/** Number of origins that fit in a stamp. With more, one span covers the changes of every origin. */
+const PARTS_MAX = 4;
+const TAG_LENGTH = 4;
+/** Number of written keys that a list remembers. An undo that exceeds it counts for every key. */
+const KEYS_MAX = 200_000;
+
+export interface Undone {
+  readonly parts: readonly (Span & { readonly originTag?: string | undefined })[];
+  readonly unchangedCount: number;
+}
+
+export function originTagOf(stamp: JsonStamp): string {
+  return hashText(hashOf(originOf(stamp)), TAG_LENGTH);
+}
+
+/** Returns the smallest span that contains some spans. */
+export function hullOf(spans: readonly Span[]): Span {
+  return {
+    from: spans.reduce((lowest, { from }) => Math.min(lowest, from), Number.POSITIVE_INFINITY),
+    to: spans.reduce((highest, { to }) => Math.max(highest, to), 0),
+  };
+}
+
+export function formatUndone({ parts, unchangedCount }: Undone): string {
+  const kept: Undone["parts"] = parts.length <= PARTS_MAX ? parts : [hullOf(parts)];
+  const texts = kept.map(
+    ({ from, to, originTag }) => `${from}+${to - from}${originTag ? `.${originTag}` : ""}`,
+  );
+  return `${texts.join()}${unchangedCount > 0 ? `;${unchangedCount}` : ""}`;
+}
+
+/** Any client can send this text, so an invalid part is ignored. */
+export function parseUndone(text: string): Undone {
+  const parts = [...text.matchAll(/(\d+)\+(\d+)(?:\.(\w+))?/g)].map(([, from, length, originTag]) => ({
+    from: Number(from),
+    to: Number(from) + Number(length),
+    originTag,
+  }));
+  return { parts, unchangedCount: Number(text.split(";")[1]) || 0 };
+}
+
+export function covers(
+  { parts }: Undone,
+  change: { readonly revision: number; readonly originTag: string },
+): boolean {
+  return parts.some(
+    ({ from, to, originTag = change.originTag }) =>
+      from <= change.revision && change.revision <= to && originTag === change.originTag,
+  );
+}
+
+/** Finds out which changes have been undone, while a list is read newest first. */
+export class UndoneChanges {
+  readonly #parsed = new Map<string, Undone>();
+  readonly #byKey = new Map<string, Undone[]>();
+  readonly #large = new Set<Undone>();
+
+  /** Notes a change if it is the write of an undo that is still in effect. */
+  add(change: Change): void {
+    const { undoes } = change.stamp;
+    if (undoes === undefined || this.undoOf(change) !== undefined) return;
+    const undone = this.#parsed.get(undoes) ?? parseUndone(undoes);
+    this.#parsed.set(undoes, undone);
+    if (this.#byKey.size >= KEYS_MAX) this.#large.add(undone);
+    else this.#byKey.set(change.key, [...(this.#byKey.get(change.key) ?? []), undone]);
+  }
+
+  undoOf({ key, revision, stamp }: Change): Undone | undefined {
+    if (this.#large.size === 0 && !this.#byKey.has(key)) return undefined;
+    const change = { revision, originTag: originTagOf(stamp) };
+    return [...(this.#byKey.get(key) ?? []), ...this.#large].find((undone) => covers(undone, change));
+  }
+}
