@@ -1,7 +1,7 @@
 /**
  * The layout of a change file, which holds every change of a span of revisions and is never modified.
  *
- *     block, block, ..., times, index, summary, trailer
+ *     block, block, ..., times, losses, index, summary, trailer
  *
  * Each part before the summary is compressed with Brotli, unless it is a raw block, and the part that refers to it has its checksum.
  * The summary is the file's header. It comes last because the file is written in one pass. The trailer has the length and the
@@ -28,6 +28,10 @@ export interface BlockEntry {
   readonly extent: Extent;
   /** True if the block is stored without compression. */
   readonly isRaw?: true;
+  /** True if every change is a routine write that is neither the first of its run nor the last one in this file. */
+  readonly isInterior?: true;
+  /** The IDs of the operations that have changes in the block. Absent if there are too many to list. */
+  readonly operations?: readonly string[] | undefined;
   readonly keyMin: ByteString;
   readonly keyMax: ByteString;
   readonly revisionMin: number;
@@ -36,11 +40,12 @@ export interface BlockEntry {
   readonly subMax: number;
 }
 
+/** A `Loss`: the difference of its `from` to that of the row before, `to - from`, and the place of its prefix in `excluded`. */
+export type LossRow = readonly [step: number, length: number, prefixIndex: number, operation: string];
+
 /** What the writer of a file states about it. */
 export interface FileOrigin {
   readonly timelineId: string;
-  /** The prefixes whose changes the file leaves out. */
-  readonly excluded: readonly ByteString[];
   /** The time by the writer's clock. It is the age of a file whose changes have no times. */
   readonly writtenAtMs: number;
 }
@@ -51,6 +56,15 @@ export interface FileSummary extends Span, FileOrigin {
   readonly timeMsMin: number;
   readonly timeMsMax: number;
   readonly changeCount: number;
+  /** Prefixes of which the key of every change has one. */
+  readonly keyPrefixes: readonly ByteString[];
+  /** The IDs of the operations that have changes or losses in the file. Absent if there are too many to list. */
+  readonly operations?: readonly string[] | undefined;
+  /** The prefixes under which the file has left out at least one change. */
+  readonly excluded: readonly ByteString[];
+  readonly lossCount: number;
+  /** A JSON list of `LossRow`. */
+  readonly losses: Extent;
   /** Size of the blocks before compression. */
   readonly rawBytes: number;
   /** A JSON list of `TimeRow`, in which each row is the difference to the row before. */

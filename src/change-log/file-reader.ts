@@ -13,10 +13,11 @@ import {
   type Extent,
   type FileSummary,
   INDEX_KEY_BYTES_MAX,
+  type LossRow,
   TRAILER_BYTES,
 } from "./file-format.ts";
 import { isBelowEnd } from "./intervals.ts";
-import type { Change, Interval, TimeRow } from "./types.ts";
+import type { Change, Interval, Loss, TimeRow } from "./types.ts";
 
 /** Every method rejects with DamagedFileError if the file's bytes are wrong, and otherwise with the error of the disk. */
 export class ChangeFileReader {
@@ -57,6 +58,16 @@ export class ChangeFileReader {
     });
   }
 
+  async losses(): Promise<Loss[]> {
+    if (this.file.lossCount === 0) return [];
+    const rows: LossRow[] = JSON.parse((await this.#readPart(this.file.losses)).toString());
+    let from = 0;
+    return rows.map(([step, length, prefixIndex, operation]) => {
+      from += step;
+      return { from, to: from + length, prefix: this.file.excluded[prefixIndex]!, operation };
+    });
+  }
+
   async block({ extent, isRaw }: BlockEntry, selection: BlockSelection): Promise<Change[]> {
     return decodeBlock(await this.#readPart(extent, isRaw), selection);
   }
@@ -64,7 +75,11 @@ export class ChangeFileReader {
   /** Verifies every checksum, including that of the summary on disk. */
   async verify(): Promise<void> {
     await readSummary(this.#disk, this.#handle).catch(this.#noteDamage);
-    for (const extent of [this.file.times, ...(await this.index()).map((entry) => entry.extent)])
+    for (const extent of [
+      this.file.times,
+      this.file.losses,
+      ...(await this.index()).map((entry) => entry.extent),
+    ])
       await readChecked(this.#disk, this.#handle, extent).catch(this.#noteDamage);
   }
 

@@ -11,8 +11,11 @@ import {
   encodeSummary,
   type FileOrigin,
   INDEX_KEY_BYTES_MAX,
+  type LossRow,
 } from "./file-format.ts";
-import type { Change, Span, TimeRow } from "./types.ts";
+import { KeyOutline, OperationOutline } from "./outline.ts";
+import { isInRunUpTo, isRepeatedRoutine } from "./run-ends.ts";
+import type { Change, Loss, Span, TimeRow } from "./types.ts";
 
 /**
  * A block ends once it has both `BLOCK_BYTES_MIN` and `BLOCK_CHANGES_MIN`, or at `BLOCK_BYTES_MAX`. A query for one key
@@ -30,16 +33,19 @@ const WRITE_BYTES = 256 * 1024;
 const COMPRESSED_SHARE_MAX = 0.8;
 const RAW_BLOCKS = 15;
 
-type Bounds = { -readonly [Field in Exclude<keyof BlockEntry, "extent" | "isRaw">]: BlockEntry[Field] };
+type Bounds = { -readonly [Field in `${"key" | "revision" | "sub"}${"Min" | "Max"}`]: BlockEntry[Field] };
 
 export class ChangeFileWriter {
   /** Size of the finished blocks before compression. */
   rawBytes = 0;
   readonly #target: TemporaryFile;
-  readonly #encoder = new BlockEncoder();
+  readonly #main = new OpenBlock();
+  readonly #interior = new OpenBlock();
   readonly #index: BlockEntry[] = [];
-  #bounds: Bounds | undefined;
-  #blockChanges = 0;
+  readonly #keys = new KeyOutline();
+  readonly #operations = new OperationOutline();
+  /** A routine write whose block depends on whether the next change continues its run. */
+  #held: Change | undefined;
   #changeCount = 0;
   #rawBlocksLeft = 0;
   #unwritten: Buffer[] = [];
@@ -52,57 +58,79 @@ export class ChangeFileWriter {
   /**
    * Adds a change. Any order gives a correct file, but only the order by key and then revision gives a small and fast one.
    *
-   * @returns True if the block is full. The caller must then await `endBlock`.
+   * @returns True if a block is full. The caller must then await `endBlock`.
    */
   add(change: Change): boolean {
-    const { key, modRevision: revision, sub } = change.record;
-    this.#bounds ??= {
-      keyMin: key,
-      keyMax: key,
-      revisionMin: revision,
-      revisionMax: revision,
-      subMin: sub,
-      subMax: sub,
-    };
-    const bounds = this.#bounds;
-    if (key > bounds.keyMax) bounds.keyMax = key;
-    else if (key < bounds.keyMin) bounds.keyMin = key;
-    bounds.revisionMin = Math.min(bounds.revisionMin, revision);
-    bounds.revisionMax = Math.max(bounds.revisionMax, revision);
-    bounds.subMin = Math.min(bounds.subMin, sub);
-    bounds.subMax = Math.max(bounds.subMax, sub);
-    this.#encoder.add(change);
+    const { record } = change;
+    const held = this.#held;
+    if (held !== undefined) {
+      const isInterior = held.record.key === record.key && isInRunUpTo(held.record, record);
+      (isInterior ? this.#interior : this.#main).add(held);
+    }
+    this.#held = isRepeatedRoutine(record) ? change : undefined;
+    if (this.#held === undefined) this.#main.add(change);
+    this.#keys.add(record.key);
+    this.#operations.add(record.stamp?.operation);
     this.#changeCount++;
-    const bytesMax = ++this.#blockChanges < BLOCK_CHANGES_MIN ? BLOCK_BYTES_MAX : BLOCK_BYTES_MIN;
-    return this.#encoder.sizeBytes >= bytesMax;
+    return this.#main.isFull || this.#interior.isFull;
   }
 
+  /** Writes the blocks that are full. */
   async endBlock(): Promise<void> {
-    const bounds = this.#bounds;
-    if (bounds === undefined) return;
-    const block = this.#encoder.take();
-    const cut = (key: ByteString) => key.slice(0, INDEX_KEY_BYTES_MAX) as ByteString;
+    for (const open of [this.#main, this.#interior]) if (open.isFull) await this.#write(open);
+  }
+
+  /** Writes all changes so far. Call this before the order of the keys starts again, so that the blocks have narrow bounds. */
+  async endSequence(): Promise<void> {
+    if (this.#held !== undefined) this.#main.add(this.#held);
+    this.#held = undefined;
+    await this.#write(this.#main);
+    await this.#write(this.#interior);
+  }
+
+  async #write(open: OpenBlock): Promise<void> {
+    const taken = open.take();
+    if (taken === undefined) return;
+    const { block, ...entry } = taken;
     const isRaw = this.#rawBlocksLeft > 0;
     // The result of a compression is a view of a buffer of the original size, which must not wait for the next write.
     const stored = isRaw ? block : Buffer.from(compress(block));
     if (isRaw) this.#rawBlocksLeft--;
     else if (stored.length > COMPRESSED_SHARE_MAX * block.length) this.#rawBlocksLeft = RAW_BLOCKS;
-    const keys = { keyMin: cut(bounds.keyMin), keyMax: cut(bounds.keyMax) };
-    this.#index.push({ ...bounds, ...keys, extent: this.#append(stored), ...(isRaw && { isRaw }) });
+    const isInterior = open === this.#interior;
+    this.#index.push({
+      ...entry,
+      extent: this.#append(stored),
+      ...(isRaw && { isRaw }),
+      ...(isInterior && { isInterior }),
+    });
     this.rawBytes += block.length;
-    this.#bounds = undefined;
-    this.#blockChanges = 0;
     // A raw block shares its memory with the encoder, so it must be written before the next change is added.
     if (isRaw || this.#unwrittenBytes >= WRITE_BYTES) await this.#flush();
   }
 
   /**
-   * Writes the rest of the file. The caller states that it has added every change of `span`.
+   * Writes the rest of the file. The caller states that it has added every change of `span`, apart from `losses`.
    *
    * @param times - The commit times of the span, in the order of their revisions. The first row may be that of the revision before it.
    */
-  async finish(span: Span, origin: FileOrigin, times: readonly TimeRow[]): Promise<void> {
-    await this.endBlock();
+  async finish(
+    span: Span,
+    origin: FileOrigin,
+    times: readonly TimeRow[],
+    losses: readonly Loss[] = [],
+  ): Promise<void> {
+    await this.endSequence();
+    for (const { operation } of losses) this.#operations.add(operation);
+    const excluded = [...new Set(losses.map(({ prefix }) => prefix))];
+    const lossRows = losses.map(
+      ({ from, to, prefix, operation }, row): LossRow => [
+        from - (losses[row - 1]?.from ?? 0),
+        to - from,
+        excluded.indexOf(prefix),
+        operation,
+      ],
+    );
     const steps = times.map(([revision, timeMs], row) => {
       const [lastRevision, lastTimeMs] = times[row - 1] ?? [0, 0];
       return [revision - lastRevision, timeMs - lastTimeMs];
@@ -111,13 +139,17 @@ export class ChangeFileWriter {
       from: span.from,
       to: span.to,
       timelineId: origin.timelineId,
-      excluded: origin.excluded,
       writtenAtMs: origin.writtenAtMs,
       timeMsMin: times.reduce((lowest, [, timeMs]) => Math.min(lowest, timeMs), times[0]?.[1] ?? 0),
       timeMsMax: times.reduce((highest, [, timeMs]) => Math.max(highest, timeMs), 0),
       changeCount: this.#changeCount,
+      keyPrefixes: this.#keys.prefixes,
+      operations: this.#operations.ids,
+      excluded,
+      lossCount: losses.length,
       rawBytes: this.rawBytes,
       times: this.#append(compress(Buffer.from(JSON.stringify(steps)))),
+      losses: this.#append(compress(Buffer.from(JSON.stringify(lossRows)))),
       index: this.#append(compress(Buffer.from(JSON.stringify(this.#index)))),
     });
     this.#unwritten.push(summary);
@@ -135,5 +167,54 @@ export class ChangeFileWriter {
     await this.#target.append(this.#unwritten);
     this.#unwritten = [];
     this.#unwrittenBytes = 0;
+  }
+}
+
+/** A block that is being filled, with what the index will say about it. */
+class OpenBlock {
+  readonly #encoder = new BlockEncoder();
+  #operations = new OperationOutline();
+  #bounds: Bounds | undefined;
+  #changeCount = 0;
+
+  get isFull(): boolean {
+    return (
+      this.#encoder.sizeBytes >= (this.#changeCount < BLOCK_CHANGES_MIN ? BLOCK_BYTES_MAX : BLOCK_BYTES_MIN)
+    );
+  }
+
+  add(change: Change): void {
+    const { key, modRevision: revision, sub } = change.record;
+    this.#bounds ??= {
+      keyMin: key,
+      keyMax: key,
+      revisionMin: revision,
+      revisionMax: revision,
+      subMin: sub,
+      subMax: sub,
+    };
+    const bounds = this.#bounds;
+    if (key > bounds.keyMax) bounds.keyMax = key;
+    else if (key < bounds.keyMin) bounds.keyMin = key;
+    bounds.revisionMin = Math.min(bounds.revisionMin, revision);
+    bounds.revisionMax = Math.max(bounds.revisionMax, revision);
+    bounds.subMin = Math.min(bounds.subMin, sub);
+    bounds.subMax = Math.max(bounds.subMax, sub);
+    this.#encoder.add(change);
+    this.#operations.add(change.record.stamp?.operation);
+    this.#changeCount++;
+  }
+
+  /** Returns the block unless it is empty, and starts the next one. The bytes are valid only until the next call of `add`. */
+  take() {
+    const bounds = this.#bounds;
+    if (bounds === undefined) return undefined;
+    const operations = this.#operations.ids;
+    this.#operations = new OperationOutline();
+    this.#bounds = undefined;
+    this.#changeCount = 0;
+    const cut = (key: ByteString) => key.slice(0, INDEX_KEY_BYTES_MAX) as ByteString;
+    const keys = { keyMin: cut(bounds.keyMin), keyMax: cut(bounds.keyMax) };
+    return { ...bounds, ...keys, operations, block: this.#encoder.take() };
   }
 }

@@ -3,13 +3,15 @@
 export { fileCovering, gapAround, gapsIn, redundantFiles } from "./coverage.ts";
 export { ChangeDirectory } from "./directory.ts";
 export { ChangeDisk } from "./disk.ts";
+export { Exclusions } from "./exclusions.ts";
 export { type ChangeFile, type FileOrigin, fileNameOf } from "./file-format.ts";
 export { type ChangeFileReader, mayHaveKeysIn } from "./file-reader.ts";
 export { ChangeFileWriter } from "./file-writer.ts";
 export { HistoryStart } from "./history-start.ts";
-export { contains, isSingleKey, isUnderPrefix, overlapsPrefix } from "./intervals.ts";
+export { contains, isSingleKey, keyTestOf, overlapsPrefix } from "./intervals.ts";
 export { chooseMerge, MERGED_PERIOD_SHARE, mergeFiles } from "./merge.ts";
 export { mayBeInPeriod, PageCollector, type PageQuery, type Position } from "./page-collector.ts";
+export { RecentKeys } from "./recent-keys.ts";
 export {
   type ChangeLogSettings,
   DEFAULT_BYTES_MAX,
@@ -19,4 +21,5 @@ export {
   parseRetention,
   sizeLimitOf,
 } from "./retention.ts";
+export { isInRunUpTo, isRepeatedRoutine, RunEnds } from "./run-ends.ts";
 export type { Change, ChangeRecord, ChangeStamp, Gap, Interval, Span, TimeRow } from "./types.ts";

@@ -4,10 +4,10 @@
  */
 
 import type { ChangeDirectory } from "./directory.ts";
-import type { ChangeFile } from "./file-format.ts";
+import type { BlockEntry, ChangeFile } from "./file-format.ts";
 import type { ChangeFileReader } from "./file-reader.ts";
 import { ChangeFileWriter } from "./file-writer.ts";
-import type { Change, TimeRow } from "./types.ts";
+import type { Change, Loss, TimeRow } from "./types.ts";
 
 /** Limits on a merged file. A page of a query without a prefix has to decode a whole file. */
 const MERGED_CHANGES_MAX = 48_000;
@@ -35,7 +35,7 @@ export function chooseMerge(files: readonly ChangeFile[], periodMsMax: number): 
     const canGrow = inputs.length < INPUTS && start + inputs.length === files.length;
     if (inputs.length < INPUTS_MIN || canGrow) continue;
     // Every merge at least doubles the file that a change is in, so a change is copied only a few times.
-    const weights = inputs.map(({ changeCount }) => changeCount + 1);
+    const weights = inputs.map(({ changeCount, lossCount }) => changeCount + lossCount + 1);
     if (2 * Math.max(...weights) <= sumOf(weights)) return inputs;
   }
   return undefined;
@@ -44,14 +44,11 @@ export function chooseMerge(files: readonly ChangeFile[], periodMsMax: number): 
 function fitsInOneFile(files: readonly ChangeFile[], periodMsMax: number): boolean {
   const continues = (file: ChangeFile, before: ChangeFile | undefined): boolean =>
     before === undefined ||
-    (file.from > before.from &&
-      file.from <= before.to + 1 &&
-      file.timelineId === before.timelineId &&
-      JSON.stringify(file.excluded) === JSON.stringify(before.excluded));
+    (file.from > before.from && file.from <= before.to + 1 && file.timelineId === before.timelineId);
   const endsMs = files.map(endTimeMsOf);
   return (
     files.every((file, index) => continues(file, files[index - 1])) &&
-    sumOf(files.map(({ changeCount }) => changeCount)) <= MERGED_CHANGES_MAX &&
+    sumOf(files.map(({ changeCount, lossCount }) => changeCount + lossCount)) <= MERGED_CHANGES_MAX &&
     sumOf(files.map(({ rawBytes }) => rawBytes)) <= MERGED_RAW_BYTES_MAX &&
     Math.max(...endsMs) - Math.min(...endsMs) <= periodMsMax
   );
@@ -79,11 +76,14 @@ export async function mergeFiles(
     directory.add(async (target) => {
       const writer = new ChangeFileWriter(target);
       const cursors: Cursor[] = [];
+      const losses: Loss[] = [];
       let times: TimeRow[] = [];
       for (const [index, reader] of readers.entries()) {
         // Where two inputs overlap, the changes come from the older one.
         const firstRevision = Math.max(from, (inputs[index - 1]?.to ?? 0) + 1);
-        cursors.push(new Cursor(changesOf(reader, firstRevision)));
+        cursors.push(...(await cursorsOf(reader, firstRevision)));
+        for (const loss of await reader.losses())
+          if (loss.to >= firstRevision) losses.push({ ...loss, from: Math.max(loss.from, firstRevision) });
         const rows = await reader.times();
         const earlier = index === 0 ? rows.findLast(([revision]) => revision < from) : undefined;
         times = times.concat(
@@ -92,7 +92,7 @@ export async function mergeFiles(
         );
       }
       await writeInKeyOrder(cursors, writer, pause);
-      await writer.finish({ from, to: last.to }, last, times);
+      await writer.finish({ from, to: last.to }, last, times, losses);
     }),
   );
   await directory.remove(inputs);
@@ -110,7 +110,6 @@ function withReaders<T>(
   return directory.read(file, (reader) => withReaders(directory, files, [...readers, reader], use));
 }
 
-/** Among equal keys, the changes of the earlier cursor come first, which keeps them in the order of their revisions. */
 async function writeInKeyOrder(
   cursors: readonly Cursor[],
   writer: ChangeFileWriter,
@@ -121,7 +120,7 @@ async function writeInKeyOrder(
     let lowest: { cursor: Cursor; change: Change } | undefined;
     for (const cursor of cursors) {
       const change = cursor.current;
-      if (change !== undefined && (lowest === undefined || change.record.key < lowest.change.record.key))
+      if (change !== undefined && (lowest === undefined || precedes(change, lowest.change)))
         lowest = { cursor, change };
     }
     if (lowest === undefined) return;
@@ -130,10 +129,24 @@ async function writeInKeyOrder(
   }
 }
 
-/** Yields the changes of each block that has any from revision `from` on. */
-async function* changesOf(reader: ChangeFileReader, from: number): AsyncGenerator<readonly Change[], void> {
-  for (const entry of await reader.index()) {
-    if (entry.revisionMax < from) continue;
+function precedes({ record }: Change, { record: other }: Change): boolean {
+  return record.key === other.key ? record.modRevision < other.modRevision : record.key < other.key;
+}
+
+/** Returns cursors for the changes from revision `from` on. The interior blocks are sorted separately from the others. */
+async function cursorsOf(reader: ChangeFileReader, from: number): Promise<Cursor[]> {
+  const entries = (await reader.index()).filter(({ revisionMax }) => revisionMax >= from);
+  return [entries.filter(({ isInterior }) => !isInterior), entries.filter(({ isInterior }) => isInterior)]
+    .filter(({ length }) => length > 0)
+    .map((blocks) => new Cursor(changesOf(reader, blocks, from)));
+}
+
+async function* changesOf(
+  reader: ChangeFileReader,
+  entries: readonly BlockEntry[],
+  from: number,
+): AsyncGenerator<readonly Change[], void> {
+  for (const entry of entries) {
     yield (await reader.block(entry, everything)).filter(({ record }) => record.modRevision >= from);
   }
 }

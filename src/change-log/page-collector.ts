@@ -5,13 +5,15 @@
  * therefore accepts changes in any order, and keeps the first ones. Its memory is bounded however many changes it sees.
  */
 
-import { type ChangeQuery, originTestOf } from "../lib/api/change-query.ts";
+import { type ChangeQuery, NO_OPERATION, originTestOf } from "../lib/api/change-query.ts";
 import { authorKinds, toJsonStamp } from "../lib/api/stamp.ts";
 import { type ByteString, EMPTY, toUtf8 } from "../lib/bytes.ts";
 import { isSameOrigin } from "./block.ts";
-import type { BlockEntry } from "./file-format.ts";
+import type { ChangeDirectory } from "./directory.ts";
+import type { BlockEntry, ChangeFile } from "./file-format.ts";
 import { type ChangeFileReader, mayHaveKeysIn } from "./file-reader.ts";
-import { contains } from "./intervals.ts";
+import { keyTestOf, overlapsPrefix } from "./intervals.ts";
+import { RunEnds } from "./run-ends.ts";
 import type { Change, ChangeRecord, ChangeStamp, Span } from "./types.ts";
 
 /** The place of a change in a result. Revisions are ordered as the query asks, and the changes within one by ascending `sub`. */
@@ -38,21 +40,47 @@ const CHANGE_BYTES = 400;
 export class PageCollector {
   /** The position of the first change that did not fit. It is undefined while all changes have fitted. */
   next: Position | undefined;
+  /** The prefixes within the query's ranges under which the searched files have left out changes that it may select. */
+  readonly excluded = new Set<ByteString>();
+  hasOtherKeys = false;
+  runEnds = new RunEnds();
   readonly #query: PageQuery;
+  /** The ID of the operation that the query selects, if any. */
+  readonly #operation: string | undefined;
+  readonly #hasKey: (key: ByteString) => boolean;
   readonly #hasOrigin: (stamp: ChangeStamp | undefined) => boolean;
   #changes: Change[] = [];
   #sizeBytes = 0;
 
   constructor(query: PageQuery) {
     this.#query = query;
+    this.#operation = (query.operation !== NO_OPERATION && query.operation) || undefined;
+    this.#hasKey = keyTestOf(query.ranges);
     this.#hasOrigin = storedOriginTestOf(query);
   }
 
-  readonly hasKey = (key: ByteString): boolean => this.#query.ranges.some((range) => contains(range, key));
+  /** True while the changes of keys outside the query's ranges must be passed to `selects` too. */
+  get needsOtherKeys(): boolean {
+    return this.#operation !== undefined && !this.hasOtherKeys;
+  }
 
-  /** Adds a change of one of the query's keys, if it passes the filters and can still be on this page. */
+  /** Returns whether no further revision fits. */
+  isFull(): boolean {
+    const { limit, sizeBytesMax } = this.#query;
+    return this.next !== undefined || this.#changes.length >= limit || this.#sizeBytes > sizeBytesMax;
+  }
+
+  /** Returns whether a change passes the query's ranges and filters, and updates `hasOtherKeys`. */
+  selects(record: ChangeRecord): boolean {
+    if (this.#operation !== undefined && !record.stamp?.operation?.startsWith(this.#operation)) return false;
+    if (this.#hasKey(record.key)) return this.#passesFilters(record);
+    if (this.needsOtherKeys) this.hasOtherKeys = this.#hasOrigin(record.stamp);
+    return false;
+  }
+
+  /** Adds a selected change, if it can still be on this page. */
   add({ record, previous }: Change): void {
-    if (!this.#isWithinPage(record.modRevision, record.sub) || !this.#passesFilters(record)) return;
+    if (!this.#isWithinPage(record.modRevision, record.sub)) return;
     const { keysOnly, hasPrevious, sizeBytesMax } = this.#query;
     const shown = (full: ChangeRecord) =>
       keysOnly && full.value !== EMPTY ? { ...full, value: EMPTY } : full;
@@ -62,18 +90,72 @@ export class PageCollector {
     if (this.#sizeBytes > 2 * sizeBytesMax) this.settle();
   }
 
-  /** Adds the changes that a file has in `span`. It reads only the blocks that can have one for this page. */
-  async addFrom(reader: ChangeFileReader, span: Span, pause: () => Promise<void>): Promise<void> {
-    const selection = { hasKey: this.hasKey, keysOnly: this.#query.keysOnly === true };
+  /** Adds the changes that a file has in `span`. It reads only the parts that can matter, and rejects as `directory.read` does. */
+  async addFrom(
+    directory: ChangeDirectory,
+    file: ChangeFile,
+    span: Span,
+    pause: () => Promise<void>,
+  ): Promise<void> {
+    const mayMatter = (prefix: ByteString) => this.needsOtherKeys || this.#overlaps(prefix);
+    const [hasLosses, hasChanges] = [file.excluded.some(mayMatter), file.keyPrefixes.some(mayMatter)];
+    if (!this.#mayHaveOperation(file) || !(hasLosses || hasChanges)) return;
+    await directory.read(file, async (reader) => {
+      if (hasLosses) await this.#addLosses(reader, span);
+      if (hasChanges) await this.#addBlocks(reader, span, pause);
+    });
+  }
+
+  async #addLosses(reader: ChangeFileReader, span: Span): Promise<void> {
+    const selected = this.#query.operation;
+    if (!this.needsOtherKeys && reader.file.excluded.every((prefix) => this.excluded.has(prefix))) return;
+    const losses = (await reader.losses()).filter(
+      ({ from, to, operation }) =>
+        to >= span.from && from <= span.to && (!selected || selected === (operation || NO_OPERATION)),
+    );
+    for (const prefix of new Set(losses.map((loss) => loss.prefix))) {
+      if (this.#overlaps(prefix)) this.excluded.add(prefix);
+      else if (this.needsOtherKeys) this.hasOtherKeys = true;
+    }
+  }
+
+  async #addBlocks(reader: ChangeFileReader, span: Span, pause: () => Promise<void>): Promise<void> {
+    const { to, untilMs, only, skipsRoutine, keysOnly = false, limit } = this.#query;
+    const { file } = reader;
+    // If the query ends within the file, an interior write can be the newest one that it selects.
+    const endsLater = to >= file.to && !(untilMs && untilMs < file.timeMsMax);
+    const skipsInterior = only === "delete" || (skipsRoutine && endsLater);
+    const selection = { hasKey: (key: ByteString) => this.needsOtherKeys || this.#hasKey(key), keysOnly };
     for (const entry of await reader.index()) {
+      if (entry.isInterior && skipsInterior) continue;
       if (entry.revisionMax < span.from || entry.revisionMin > span.to || !this.#mayNeed(entry)) continue;
-      for (const change of await reader.block(entry, selection)) {
-        const { modRevision } = change.record;
-        if (modRevision >= span.from && modRevision <= span.to) this.add(change);
-      }
-      if (this.#changes.length > 4 * this.#query.limit) this.settle();
+      this.#addBlock(await reader.block(entry, selection), span);
+      if (this.#changes.length > 4 * limit) this.settle();
       await pause();
     }
+  }
+
+  #addBlock(changes: readonly Change[], span: Span): void {
+    const { to, skipsRoutine } = this.#query;
+    // The changes after the span are on other pages, but they show which runs continue.
+    const last = skipsRoutine ? to : span.to;
+    let selected = changes.filter(
+      ({ record }) => record.modRevision >= span.from && record.modRevision <= last && this.selects(record),
+    );
+    if (skipsRoutine)
+      selected = selected
+        .reverse()
+        .filter(({ record }) => !this.runEnds.skips(record))
+        .reverse();
+    for (const change of selected) if (change.record.modRevision <= span.to) this.add(change);
+  }
+
+  #overlaps(prefix: ByteString): boolean {
+    return this.#query.ranges.some((range) => overlapsPrefix(range, prefix));
+  }
+
+  #mayHaveOperation({ operations }: BlockEntry | ChangeFile): boolean {
+    return this.#operation === undefined || operations === undefined || operations.includes(this.#operation);
   }
 
   /** Takes back the changes of a span, which turned out not to be readable to its end. */
@@ -81,6 +163,8 @@ export class PageCollector {
     const isInSpan = (revision: number): boolean => revision >= from && revision <= to;
     this.#changes = this.#changes.filter(({ record }) => !isInSpan(record.modRevision));
     if (this.next !== undefined && isInSpan(this.next.revision)) this.next = undefined;
+    this.runEnds = new RunEnds();
+    this.settle();
   }
 
   /** Ends the page before a position, unless it ends earlier. */
@@ -129,7 +213,10 @@ export class PageCollector {
       : [entry.revisionMax, entry.revisionMin];
     if (start !== undefined && this.#compare(last, entry.subMax, start) < 0) return false;
     if (this.next !== undefined && this.#compare(first, entry.subMin, this.next) >= 0) return false;
-    return ranges.some((range) => mayHaveKeysIn(entry, range));
+    return (
+      this.#mayHaveOperation(entry) &&
+      (this.needsOtherKeys || ranges.some((range) => mayHaveKeysIn(entry, range)))
+    );
   }
 
   #isWithinPage(revision: number, sub: number): boolean {

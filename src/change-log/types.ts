@@ -1,5 +1,6 @@
 /** The data that the change log stores and returns. DESIGN.md explains the terms. */
 
+import type { Span } from "../lib/api/change-query.ts";
 import type { ByteString } from "../lib/bytes.ts";
 
 export type { Gap, Interval, Span } from "../lib/api/change-query.ts";
@@ -42,3 +43,10 @@ export interface Change {
 
 /** States that `revision` and the following revisions, up to the next row, were committed at `timeMs`. */
 export type TimeRow = readonly [revision: number, timeMs: number];
+
+/** States that each revision of a span has changes under `prefix` that a file leaves out. */
+export interface Loss extends Span {
+  readonly prefix: ByteString;
+  /** The ID of the operation that made those changes, or an empty string. */
+  readonly operation: string;
+}

@@ -5,6 +5,7 @@
  * the document has a field such as `keyB64` instead. Lease, member and cluster ids are hexadecimal.
  */
 
+import type { Gap } from "./change-query.ts";
 import type { JsonStamp } from "./stamp.ts";
 
 /** A key in a JSON document: `key` if its bytes are valid UTF-8, otherwise `keyB64`. */
@@ -79,6 +80,35 @@ export interface Omissions {
   }[];
   /** Prefixes whose compacted changes are not kept. */
   readonly excluded?: readonly JsonKey[];
+}
+
+/** A state of an existing key. */
+export interface JsonVersion extends JsonValue {
+  readonly createRevision: number;
+  readonly modRevision: number;
+  readonly version: number;
+  readonly lease?: string;
+}
+
+/** A put or a deletion of one key. `before` is absent for a creation, and `after` for a deletion. A streak of 0 is absent. */
+export interface KeyChange extends JsonKey {
+  readonly revision: number;
+  readonly stamp: JsonStamp;
+  readonly streak?: number | undefined;
+  readonly before?: (JsonVersion & Pick<KeyChange, "stamp" | "streak">) | undefined;
+  readonly after?: JsonVersion | undefined;
+}
+
+/** A `ChangePage` as the response of `/v1/changes/keys`. It can be empty without being the last. */
+export interface KeyChangeList extends Omissions {
+  /** The revision at which the history was read. */
+  readonly revision: number;
+  readonly changes: readonly KeyChange[];
+  readonly endsWithinRevision?: true;
+  readonly gap?: Gap | undefined;
+  readonly hasOtherKeys?: true;
+  /** The `cursor` option that requests the next page. Absent on the last page. */
+  readonly next?: string | undefined;
 }
 
 /** One page of the changes to a key, newest first. */

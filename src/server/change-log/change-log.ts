@@ -297,11 +297,8 @@ export class ChangeLog implements ChangeSaver {
         if (epoch !== state.store.epoch || from !== this.savedRevision + 1) continue;
         file = await saveFile(state.store, directory, {
           span: { from, to: revision },
-          origin: {
-            timelineId: state.timelines.id,
-            excluded: settings.excluded,
-            writtenAtMs: clock.wallMs(),
-          },
+          origin: { timelineId: state.timelines.id, writtenAtMs: clock.wallMs() },
+          excluded: settings.excluded,
           earlierTimeMs: fileCovering(this.files, from - 1)?.timeMsMax ?? 0,
           pause,
         });

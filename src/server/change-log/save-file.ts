@@ -9,11 +9,12 @@ import {
   type ChangeDirectory,
   type ChangeFile,
   ChangeFileWriter,
+  Exclusions,
   type FileOrigin,
   type Span,
   type TimeRow,
 } from "../../change-log/index.ts";
-import { compare } from "../../lib/bytes.ts";
+import { type ByteString, compare } from "../../lib/bytes.ts";
 import type { ChangeReader, Store } from "../mvcc/index.ts";
 import type { VersionedRecord } from "../storage/index.ts";
 
@@ -28,6 +29,8 @@ export interface SaveOptions {
   /** The revisions to save. The file starts with the first, and may end before the last. */
   readonly span: Span;
   readonly origin: FileOrigin;
+  /** The prefixes whose changes are left out. */
+  readonly excluded: readonly ByteString[];
   /** The commit time of the revision before the span, or 0. */
   readonly earlierTimeMs: number;
   /** Called between time slices, with the uncompressed size of the file so far. It rejects to abandon the file. */
@@ -47,26 +50,27 @@ export async function saveFile(
       const pause = () => options.pause(writer.rawBytes);
       const run = new Run(store.isInMemory ? FILE_BYTES.inMemory : FILE_BYTES.onDisk);
       const times: TimeRow[] = earlierTimeMs === 0 ? [] : [[span.from - 1, earlierTimeMs]];
+      const exclusions = new Exclusions(options.excluded);
       let lastRevision = 0;
       let isFull = false;
       let to = span.to;
       reading: for await (const page of reader.records(span.from, span.to)) {
         for (const record of page) {
-          const { key, modRevision, stamp } = record;
+          const { modRevision, stamp } = record;
           if (isFull && modRevision !== lastRevision) {
             to = lastRevision;
             break reading;
           }
           lastRevision = modRevision;
           if (stamp?.timeMs && stamp.timeMs !== times.at(-1)?.[1]) times.push([modRevision, stamp.timeMs]);
-          if (!origin.excluded.some((prefix) => key.startsWith(prefix))) run.add(record);
-          isFull ||= run.usedShare >= 1 || times.length >= FILE_RECORDS;
+          if (!exclusions.drops(record)) run.add(record);
+          isFull ||= run.usedShare >= 1 || Math.max(times.length, exclusions.losses.length) >= FILE_RECORDS;
           if (run.usedShare >= RUN_FACTOR) await run.writeTo(writer, reader, pause);
         }
         await pause();
       }
       await run.writeTo(writer, reader, pause);
-      await writer.finish({ from: span.from, to }, origin, times);
+      await writer.finish({ from: span.from, to }, origin, times, exclusions.losses);
     });
   } finally {
     reader.close();
@@ -116,6 +120,6 @@ class Run {
       }
       await pause();
     }
-    await writer.endBlock();
+    await writer.endSequence();
   }
 }

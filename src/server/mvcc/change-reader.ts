@@ -1,6 +1,6 @@
 /** Reads changes with the versions that they replaced, for the change log and its queries. */
 
-import type { Change } from "../../change-log/index.ts";
+import { type Change, type Interval, isSingleKey, type Span } from "../../change-log/index.ts";
 import type { ByteString } from "../../lib/bytes.ts";
 import type { Engine, VersionedRecord } from "../storage/index.ts";
 import { prefetchAtRevision } from "./prefetch.ts";
@@ -37,6 +37,34 @@ export class ChangeReader {
     } finally {
       reader.close();
     }
+  }
+
+  /** Returns keys that include all those of the ranges that have records, unless there are too many or the engine cannot list them. */
+  keysIn(ranges: readonly Interval[], countMax: number): ByteString[] | undefined {
+    const keys: ByteString[] = [];
+    for (const range of ranges) {
+      const listed = isSingleKey(range)
+        ? []
+        : this.#engine.storedKeys?.({ start: range.key, end: range.rangeEnd }, countMax);
+      if (listed === undefined || keys.push(range.key, ...listed) > countMax) return undefined;
+    }
+    return keys;
+  }
+
+  /**
+   * Returns the last record of a key in a span that is early, and the next one, by a binary search. It needs only one lookup if all
+   * are early. No early record may follow one that is not.
+   */
+  async bisect(key: ByteString, span: Span, isEarly: (record: VersionedRecord) => boolean) {
+    let last: VersionedRecord | undefined;
+    let next: VersionedRecord | undefined;
+    for (let { from, to } = span, probe = to; from <= to; probe = from + Math.floor((to - from) / 2)) {
+      const record = await this.lastRecord(key, probe);
+      if (record === undefined || record.modRevision < from) from = probe + 1;
+      else if (isEarly(record)) [last, from] = [record, probe + 1];
+      else [next, to] = [record, record.modRevision - 1];
+    }
+    return { last, next };
   }
 
   /** Returns the last put or deletion of a key at or before `revision`. */

@@ -337,6 +337,8 @@ export interface Engine extends EngineView {
    * The result can differ between members.
    */
   countVisitedKeys(interval: KeyInterval, isHistorical: boolean): number;
+  /** Returns the live and deleted keys of a range, unless there are more than `countMax`. Only the memory engine has this method. */
+  storedKeys?(interval: KeyInterval, countMax: number): ByteString[] | undefined;
   /**
    * Returns the first `limit` existing keys of a key range, so that a write can process a large range in
    * parts. `limit` must be at least 1. The disk engine returns fewer keys if their values are large.

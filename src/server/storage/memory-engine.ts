@@ -205,6 +205,15 @@ export class MemoryEngine implements Engine {
     return countIn(this.#live, interval) + (isHistorical ? countIn(this.#dead, interval) : 0);
   }
 
+  storedKeys(interval: KeyInterval, countMax: number): ByteString[] | undefined {
+    this.#assertLoaded();
+    if (this.countVisitedKeys(interval, true) > countMax) return undefined;
+    const keys: ByteString[] = [];
+    for (const cursor of [this.#live.seek(interval.start), this.#dead.seek(interval.start)])
+      for (; !cursor.isDone && isBeforeEnd(cursor.key, interval.end); cursor.advance()) keys.push(cursor.key);
+    return keys;
+  }
+
   records(fromRevision: number, toRevision: number, fromSub = 0): RecordCursor {
     this.#assertLoaded();
     return this.#log.cursor(fromRevision, toRevision, fromSub);

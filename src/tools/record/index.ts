@@ -2,4 +2,5 @@
 
 export { Recorder, WHOLE_RESPONSE_BYTES_MAX } from "./recorder.ts";
 export { stampAt } from "./runs.ts";
+export { Streaks } from "./streaks.ts";
 export { Timeline } from "./timeline.ts";

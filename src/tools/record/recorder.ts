@@ -8,6 +8,7 @@ import type { Metrics } from "../../lib/metrics/metrics.ts";
 import { hexId } from "../../lib/text/format.ts";
 import { Recording, type RecordingOptions } from "./recording.ts";
 import { runsOf } from "./runs.ts";
+import { Streaks } from "./streaks.ts";
 import { readHeader } from "./timeline.ts";
 import { TimelineWriter } from "./timeline-writer.ts";
 
@@ -70,7 +71,14 @@ export class Recorder {
     try {
       await recording.open();
       const last = recording.timelines.at(-1);
-      this.#writer = last && new TimelineWriter(last, recording, this.#options);
+      this.#writer =
+        last &&
+        new TimelineWriter(
+          last,
+          recording,
+          this.#options,
+          await Streaks.load(last.directory, last.lastRevision + 1),
+        );
       onOpen();
       void stop.then(() => this.#stop.abort());
       await Promise.all([

@@ -55,7 +55,18 @@ export function toChange({ type, kv, prevKv }: Event, sub: number, stamp: Change
     sub: number,
     tombstone: boolean,
     stamp?: ChangeStamp,
-  ): ChangeRecord => ({ key, modRevision, sub, createRevision, version, value, lease, tombstone, stamp });
+  ): ChangeRecord => ({
+    key,
+    modRevision,
+    sub,
+    createRevision,
+    version,
+    value,
+    lease,
+    tombstone,
+    stamp,
+    streak: 0,
+  });
   return {
     record: toRecord(kv, sub, type === eventType.delete, stamp),
     previous: prevKv && toRecord(prevKv, 0, false),
@@ -70,5 +81,5 @@ export function stampAt(timeMs: number, isTimeUpperBound: boolean): ChangeStamp 
 export async function writeSorted(writer: ChangeFileWriter, changes: Change[]): Promise<void> {
   changes.sort((left, right) => compare(left.record.key, right.record.key));
   for (const change of changes) if (writer.add(change)) await writer.endBlock();
-  await writer.endBlock();
+  await writer.endSequence();
 }

@@ -4,11 +4,13 @@ import {
   type Change,
   ChangeFileWriter,
   type ChangeStamp,
+  Exclusions,
   type Span,
   type TimeRow,
 } from "../../change-log/index.ts";
 import type { Recording, RecordingOptions } from "./recording.ts";
 import { RUN_BYTES, type Run, stampAt, toChange, writeSorted } from "./runs.ts";
+import { Streaks } from "./streaks.ts";
 import type { Timeline } from "./timeline.ts";
 
 /** Time for which changes are collected for one file. */
@@ -29,6 +31,8 @@ export class TimelineWriter {
   savedAtMs = 0;
   readonly #recording: Recording;
   readonly #options: RecordingOptions;
+  readonly #streaks: Streaks;
+  #exclusions: Exclusions;
   #changes: Change[] = [];
   #times: TimeRow[] = [];
   #sizeBytes = 0;
@@ -38,12 +42,14 @@ export class TimelineWriter {
   /** Every change that is still to be received was committed after this time. */
   #currentAtMs = 0;
 
-  constructor(timeline: Timeline, recording: Recording, options: RecordingOptions) {
+  constructor(timeline: Timeline, recording: Recording, options: RecordingOptions, streaks = new Streaks()) {
     this.timeline = timeline;
     this.savedRevision = timeline.lastRevision;
     this.receivedRevision = timeline.lastRevision;
     this.#recording = recording;
     this.#options = options;
+    this.#streaks = streaks;
+    this.#exclusions = new Exclusions(options.settings.excluded);
   }
 
   /** Notes that the cluster had no later revision at a time. */
@@ -122,13 +128,14 @@ export class TimelineWriter {
   }
 
   #changesOf({ events, firstSub }: Run, stamp: ChangeStamp): Change[] {
-    const { excluded } = this.#options.settings;
     const changes = events
       .map((event, index) => toChange(event, firstSub + index, stamp))
-      .filter(({ record }) => !excluded.some((prefix) => record.key.startsWith(prefix)));
+      .filter(({ record }) => !this.#exclusions.drops(record));
     const isComplete = ({ record, previous }: Change) =>
       previous !== undefined || record.createRevision === record.modRevision;
     if (!changes.every(isComplete)) throw new PreviousValueMissing();
+    this.#streaks.advanceTo(this.#currentAtMs);
+    for (const { record } of changes) (record as { streak: number }).streak = this.#streaks.add(record);
     return changes;
   }
 
@@ -140,12 +147,13 @@ export class TimelineWriter {
     const { settings, clock } = this.#options;
     await this.#recording.assertFreeSpace();
     const span: Span = { from: this.savedRevision + 1, to };
-    const origin = { timelineId: this.timeline.id, excluded: settings.excluded, writtenAtMs: clock.wallMs() };
+    const origin = { timelineId: this.timeline.id, writtenAtMs: clock.wallMs() };
     await this.timeline.directory.add(async (target) => {
       const writer = new ChangeFileWriter(target);
       await write(writer);
-      await writer.finish(span, origin, times);
+      await writer.finish(span, origin, times, this.#exclusions.losses);
     });
+    this.#exclusions = new Exclusions(settings.excluded);
     this.savedRevision = to;
     this.#advanceTo(to);
   }

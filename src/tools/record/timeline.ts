@@ -91,7 +91,7 @@ export class Timeline {
         ranges: [{ key, rangeEnd: prefixEnd(key) }],
       });
       try {
-        await this.directory.read(file, (reader) => page.addFrom(reader, file, async () => undefined));
+        await page.addFrom(this.directory, file, file, async () => undefined);
       } catch (error) {
         if (this.directory.files.includes(file)) throw error;
         // The file was merged or is corrupt, and has left the list.

@@ -13,9 +13,9 @@ import {
   type Gap,
   gapAround,
   mayBeInPeriod,
-  overlapsPrefix,
   PageCollector,
   type Position,
+  RunEnds,
   type Span,
 } from "../../change-log/index.ts";
 import { type KeyRange, KeyValue, type Namespace } from "../../client/index.ts";
@@ -26,7 +26,7 @@ import { errorCode, UsageError } from "../../lib/errors.ts";
 import { NodeFs } from "../../lib/fs/fs.ts";
 import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
 import { SortedList, SpillFile } from "../plan/index.ts";
-import { stampAt, Timeline } from "../record/index.ts";
+import { Streaks, stampAt, Timeline } from "../record/index.ts";
 import { excludedError, gapError, WITHOUT_FILES_HINT } from "./omissions.ts";
 
 /** Each page decodes a file again, so pages are large. */
@@ -71,6 +71,14 @@ export class RecordedPast {
 
   /** Yields the pages of a query, as `Namespace.changePages` does. */
   async *changePages(query: ChangeQuery): AsyncGenerator<ChangePage<Change>, void> {
+    if (!query.skipsRoutine) return yield* this.#readPages(query);
+    // Each file has its own last write of a run.
+    const runEnds = new RunEnds();
+    for await (const page of this.#readPages(query))
+      yield { ...page, changes: page.changes.filter(({ record }) => !runEnds.skips(record)) };
+  }
+
+  async *#readPages(query: ChangeQuery): AsyncGenerator<ChangePage<Change>, void> {
     // Revision 1 is the empty store.
     let rest: Span = { from: Math.max(query.from, 2), to: query.to };
     let start: Position | undefined;
@@ -83,7 +91,7 @@ export class RecordedPast {
         yield* this.#readUnrecorded({ ...query, ...span });
         start = undefined;
       } else {
-        const page = await this.#readFile(file, { ...query, ...span }, start);
+        const page = await this.#readFile(file, query, span, start);
         if (page === undefined) continue;
         yield page;
         start = page.next;
@@ -180,7 +188,7 @@ export class RecordedPast {
   }
 
   /** Returns undefined if the file has turned out to be gone or corrupt. */
-  async #readFile(file: ChangeFile, query: ChangeQuery, start: Position | undefined) {
+  async #readFile(file: ChangeFile, query: ChangeQuery, span: Span, start: Position | undefined) {
     const namespace = this.#namespace;
     const ranges = query.ranges.map(({ key, rangeEnd }) => ({
       key: (namespace + key) as ByteString,
@@ -188,11 +196,8 @@ export class RecordedPast {
         rangeEnd === OPEN_END ? prefixEnd(namespace) : ((rangeEnd && namespace + rangeEnd) as ByteString),
     }));
     const page = new PageCollector({ ...query, ...PAGE, ranges, start, note: "", operation: "" });
-    const read = this.#timeline.directory.read(file, async (reader) => {
-      await page.addFrom(reader, query, async () => undefined);
-      return page.settle();
-    });
-    const changes = await read.catch(this.#dropFile(file));
+    const read = page.addFrom(this.#timeline.directory, file, span, async () => undefined);
+    const changes = await read.then(() => page.settle(), this.#dropFile(file));
     if (changes === undefined) return undefined;
     const relative = (key: ByteString) => key.slice(namespace.length) as ByteString;
     const strip = (record: ChangeRecord) => ({ ...record, key: relative(record.key) });
@@ -204,25 +209,28 @@ export class RecordedPast {
       changes: namespace === EMPTY ? changes : changes.map(stripped),
       endsWithinRevision: (page.next?.sub ?? 0) > 0,
       gap: undefined,
-      excluded: file.excluded
-        .filter((prefix) => ranges.some((range) => overlapsPrefix(range, prefix)))
-        .map(relative),
+      excluded: [...page.excluded].map(relative),
       next: page.next,
     };
   }
 
   /** Asks etcd for revisions that no file covers. Usually those are the last seconds, which are known only to precede the present. */
   async *#readUnrecorded(query: ChangeQuery): AsyncGenerator<ChangePage<Change>, void> {
-    const { start, origin } = this.#timeline;
+    const { directory, start, origin } = this.#timeline;
     const around = gapAround(this.#files, query.to, { from: 1, to: Number.MAX_SAFE_INTEGER }, Date.now());
     const stamp = stampAt(around.toTimeMs, true);
-    // A change from before the recording can be of any age, so a time would make --since select too much.
-    const stamped = ({ record, previous }: Change) => ({
-      record: record.modRevision > origin.revision ? { ...record, stamp } : record,
-      previous,
-    });
     if (!mayBeInPeriod(query, around.fromTimeMs, around.toTimeMs)) return;
+    let streaks: Streaks | undefined;
+    const stamped = (change: Change): Change => {
+      // A change from before the recording can be of any age, so a time would make --since select too much.
+      if (change.record.modRevision <= origin.revision) return change;
+      const record = { ...change.record, stamp };
+      const streak = streaks?.streakOf({ ...record, key: (this.#namespace + record.key) as ByteString }) ?? 0;
+      return { ...change, record: { ...record, streak } };
+    };
     for await (const page of this.#store.changePages(query)) {
+      if (page.changes.some(({ record }) => record.version > 1))
+        streaks ??= await Streaks.load(directory, query.from);
       // etcd's gap ends at its compaction, although later files may cover a part of that.
       const to = Math.min(page.gap?.to ?? 0, query.to);
       const gap: Gap | undefined = page.gap && {

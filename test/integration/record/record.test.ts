@@ -3,6 +3,7 @@ import { chmodSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writ
 import { join } from "node:path";
 import { connect, type MetaStoreClient, op, prefix } from "../../../src/client/index.ts";
 import { RecordedPast } from "../../../src/tools/undo/recorded-past.ts";
+import { overwriteCountOf } from "../../../src/undo/index.ts";
 import { findProgram, ServerProcess } from "../../support/harness/index.ts";
 import { until } from "../../support/harness/polling.ts";
 import { RecorderProcess } from "../../support/harness/recorder-process.ts";
@@ -157,6 +158,33 @@ describe("metastore record against etcd", function () {
     await compact();
     await startRecorder();
     assert.match(recorder.program.stderr, /has a gap.*"from":3,"to":3.*previous values/);
+  });
+
+  it("continues the run of a busy key in the unrecorded revisions, and after a restart", async () => {
+    let to = 0;
+    const beat = async (count: number) => {
+      for (let i = 0; i < count; i++) to = await put("beat", String(i));
+    };
+    const overwriteCounts = async () => {
+      const past = await RecordedPast.open(path, client);
+      const counts: number[] = [];
+      for await (const { changes } of past.changePages({
+        ranges: [prefix("beat")],
+        from: 1,
+        to,
+        skipsRoutine: true,
+      }))
+        counts.push(...changes.map(({ record }) => overwriteCountOf(record.streak)));
+      return counts.slice(0, 3);
+    };
+    await startRecorder();
+    await beat(15).then(recordAndCompact);
+    await recorder.program.kill();
+    await beat(5);
+    assert.deepEqual(await overwriteCounts(), [19, 10, 9]);
+    await startRecorder();
+    await beat(5).then(recordAndCompact);
+    assert.deepEqual(await overwriteCounts(), [24, 10, 9]);
   });
 
   it("reports lost and corrupt files as gaps, and leaves the directory as it is", async () => {

@@ -22,7 +22,7 @@ export function addChangeFile(
     const writer = new ChangeFileWriter(target);
     for (const change of changes) if (writer.add(change)) await writer.endBlock();
     const revisions = Array.from({ length: span.to - span.from + 1 }, (_, index) => span.from + index);
-    const origin = { timelineId: "t", excluded: [], writtenAtMs: 1 };
+    const origin = { timelineId: "t", writtenAtMs: 1 };
     await writer.finish(
       span,
       origin,

@@ -27,9 +27,9 @@ async function fileOf(values: readonly string[]): Promise<ChangeFileReader> {
       stamp: undefined,
     };
     writer.add({ record, previous: undefined });
-    await writer.endBlock();
+    await writer.endSequence();
   }
-  await writer.finish({ from: 2, to: 2 }, { timelineId: "t", excluded: [], writtenAtMs: 1 }, []);
+  await writer.finish({ from: 2, to: 2 }, { timelineId: "t", writtenAtMs: 1 }, []);
   const handle = {
     size: async () => bytes.length,
     read: async (into: Buffer, offset: number) => bytes.copy(into, 0, offset),

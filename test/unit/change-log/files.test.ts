@@ -30,11 +30,13 @@ function changesIn(from: number, to: number, valueBytes = 10): Change[] {
     value: `\xff${modRevision}`.padEnd(valueBytes) as ByteString,
     lease: modRevision % 2 === 0 ? 0n : -5n,
     tombstone: false,
+    streak: modRevision % 5,
     stamp: {
       authorKind: 1,
       author: fromUtf8(`zoë ${modRevision % 3}`),
       timeMs: 1_700_000_000_000,
       note: EMPTY,
+      ...(modRevision % 4 === 0 && { operation: fromUtf8("1-k3j9x2ab7q:7") }),
     },
   });
   return Array.from({ length: to - from + 1 }, (_, index) => from + index)

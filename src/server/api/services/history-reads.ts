@@ -73,15 +73,15 @@ export function withHistoryBudget<T>(
  */
 export async function readableRanges(
   { operations, call }: HistoryCall,
-  range: Interval,
+  ...wanted: readonly Interval[]
 ): Promise<Interval[]> {
   const { node, credentials } = operations;
-  if (range.key === EMPTY) throw new RequestError("emptyKey");
+  if (wanted.some(({ key }) => key === EMPTY)) throw new RequestError("emptyKey");
   await node.reads.waitForReadIndex();
   const ranges = await credentials.authorize(
     call,
     (caller) => node.authorizer.assertKnown(caller),
-    (caller) => node.authorizer.readablePartsOf(range, caller),
+    (caller) => wanted.flatMap((range) => node.authorizer.readablePartsOf(range, caller)),
   );
   if (ranges.length <= limits.changeFiltersMax) return ranges;
   throw new StatusError(

@@ -222,6 +222,7 @@ export class ChangeLogFixture {
     const changes: Change[] = [];
     const gaps: Gap[] = [];
     const excluded = new Set<ByteString>();
+    let hasOtherKeys = false;
     const readPages = async (): Promise<void> => {
       let start: Position | undefined;
       do {
@@ -229,23 +230,40 @@ export class ChangeLogFixture {
         changes.push(...page.changes);
         if (page.gap !== undefined) gaps.push(page.gap);
         for (const prefix of page.excluded) excluded.add(prefix);
+        hasOtherKeys ||= page.hasOtherKeys;
         start = page.next;
       } while (start !== undefined);
     };
     await this.cluster.until(() => node.kv.currentRevision >= query.to);
     await this.cluster.settle(readPages(), 120_000);
-    return { query, changes, gaps, excluded: [...excluded] };
+    return { query, changes, gaps, excluded: [...excluded], hasOtherKeys };
   }
 
   /** Checks that a query returns exactly the model's changes outside the gaps that it names, and returns those gaps. */
   async checkedGaps(member: ScriptedMember, given: Partial<PageQuery> = {}): Promise<Gap[]> {
-    const { query, changes, gaps } = await this.query(member, given);
+    const { query, changes, gaps, hasOtherKeys } = await this.query(member, given);
+    const found = new Set(changes.map(describeChange));
     const expected = this.model
       .select(query)
+      .filter(
+        (change) =>
+          !query.skipsRoutine || found.has(describeChange(change)) || !this.model.isInterior(change, query),
+      )
       .filter(
         ({ record }) => !gaps.some(({ from, to }) => from <= record.modRevision && record.modRevision <= to),
       );
     assert.deepEqual(changes.map(describeChange), expected.map(describeChange));
+    if (
+      query.operation &&
+      query.operation !== "none" &&
+      !query.sinceMs &&
+      !query.untilMs &&
+      gaps.length === 0
+    ) {
+      const countIn = (ranges: readonly Interval[]) =>
+        this.model.select({ ...query, ranges, only: undefined }).length;
+      assert.equal(hasOtherKeys, countIn([allKeys]) > countIn(query.ranges));
+    }
     return gaps;
   }
 
@@ -296,6 +314,7 @@ export class ChangeLogFixture {
       to: random.pick([revision, random.between(1, revision)]),
       isOldestFirst: random.chance(0.5),
       hasPrevious: random.chance(0.7),
+      skipsRoutine: random.chance(0.5),
       keysOnly: random.chance(0.2),
       only: random.pick([undefined, undefined, undefined, "put", "delete"] as const),
       limit: random.pick([1, 3, 20, 1_000]),

@@ -2,7 +2,7 @@
 
 import type { Change, ChangeRecord, Interval, PageQuery } from "../../../../src/change-log/index.ts";
 import { type ByteString, EMPTY, OPEN_END } from "../../../../src/lib/bytes.ts";
-import { streakAfter } from "../../../../src/undo/index.ts";
+import { isRoutine, streakAfter } from "../../../../src/undo/index.ts";
 
 export type Write =
   | { readonly kind: "put"; readonly key: ByteString; readonly value: ByteString; readonly lease: bigint }
@@ -63,6 +63,18 @@ export class ChangeModel {
         record: shown(record),
         previous: query.hasPrevious && previous ? shown(previous) : undefined,
       }));
+  }
+
+  /** Returns whether a change lies between two routine writes of its key, the later of which is within a query. */
+  isInterior(
+    { record: { key, modRevision } }: Change,
+    { to, untilMs = Number.POSITIVE_INFINITY }: PageQuery,
+  ): boolean {
+    const records = this.changes
+      .map(({ record }) => record)
+      .filter((record) => record.key === key && record.modRevision <= to && record.stamp!.timeMs <= untilMs);
+    const at = records.findIndex((record) => record.modRevision === modRevision);
+    return [at - 1, at, at + 1].every((index) => isRoutine(records[index] ?? {}));
   }
 
   /** Returns the keys of a range as they were at a revision, in key order. */

@@ -1,17 +1,14 @@
 /** The routes under `/v1/changes`, which list change sets and the changes of single keys. Both cover only what the user may read. */
 
 import { z } from "zod";
-import type { ChangeRecord } from "../../../../../change-log/index.ts";
-import { type ByteString, EMPTY, toUtf8 } from "../../../../../lib/bytes.ts";
+import type { ChangeRecord, Interval } from "../../../../../change-log/index.ts";
+import { isOperationFilter } from "../../../../../lib/api/change-query.ts";
+import type { JsonVersion, KeyChangeList } from "../../../../../lib/api/rest-types.ts";
+import { type ByteString, EMPTY, fromBytes, toUtf8 } from "../../../../../lib/bytes.ts";
 import { RequestError } from "../../../../../lib/errors.ts";
 import { limits } from "../../../../../lib/limits.ts";
 import { hexId } from "../../../../../lib/text/format.ts";
-import type {
-  ChangeList,
-  JsonChangeSet,
-  JsonVersion,
-  KeyChangeList,
-} from "../../../../../undo/change-list.ts";
+import type { ChangeList, JsonChangeSet } from "../../../../../undo/change-list.ts";
 import {
   type ChangeSet,
   changeSetId,
@@ -21,6 +18,7 @@ import {
 } from "../../../../../undo/index.ts";
 import { readableRanges, withHistory } from "../../../services/history-reads.ts";
 import { prefixRange } from "../keys/read.ts";
+import { invalidRequest } from "../problem.ts";
 import { defineRoute, type RestRequest, type Route } from "../route.ts";
 import {
   bytesOption,
@@ -90,15 +88,51 @@ const changeListSchema = z
   })
   .meta({ id: "ChangeList", description: "One page of change sets." });
 
-const versionSchema = keyValueSchema.omit({ key: true, keyB64: true, version: true });
+const versionSchema = keyValueSchema.omit({ key: true, keyB64: true });
+const streakSchema = z
+  .int()
+  .optional()
+  .describe("An opaque number from which undo recognizes a key that is rewritten all the time.");
+
+const gapSchema = z.object({
+  from: z.int().describe("The first missing revision."),
+  to: z.int().describe("The last missing revision."),
+  fromTimeMs: z.int().describe("A time that the missing changes follow, in milliseconds since 1970, or 0."),
+  toTimeMs: z.int().describe("A time that the missing changes precede, in milliseconds since 1970, or 0."),
+  isStart: z.boolean().describe("True if nothing older is kept either."),
+});
+
+const RANGES_MAX = 100;
+const PAGE_CHANGES_MAX = 10_000;
+const filteredTypes = { all: undefined, puts: "put", deletions: "delete" } as const;
+
+const rangesOption = z
+  .string()
+  .regex(
+    /^[\w-]+(\.[\w-]*)?(,[\w-]+(\.[\w-]*)?)*$/,
+    "expected KEY or KEY.END in base64url without padding, separated by commas",
+  )
+  .refine((text) => text.split(",").length <= RANGES_MAX, `expected at most ${RANGES_MAX} ranges`)
+  .transform((text) => text.split(",").map(parseRange));
+
+function parseRange(text: string): Interval {
+  const [key = EMPTY, rangeEnd = EMPTY] = text
+    .split(".")
+    .map((part) => fromBytes(Buffer.from(part, "base64url")));
+  return { key, rangeEnd };
+}
 
 const keyChangeSchema = z
   .object({
     ...keyFields,
     revision: z.int().describe("The revision of the change."),
     stamp: stampSchema.describe("The author, time and note of the change."),
+    streak: streakSchema,
     before: versionSchema
-      .extend({ stamp: stampSchema.describe("The author, time and note of that version.") })
+      .extend({
+        stamp: stampSchema.describe("The author, time and note of that version."),
+        streak: streakSchema,
+      })
       .optional()
       .describe("The version that the change replaced. Absent if the change created the key."),
     after: versionSchema.optional().describe("The new version. Absent for a deletion."),
@@ -108,7 +142,20 @@ const keyChangeSchema = z
 const keyChangeListSchema = z
   .object({
     revision: readRevision,
-    changes: z.array(keyChangeSchema).describe("The changes, oldest first."),
+    changes: z
+      .array(keyChangeSchema)
+      .describe("The changes. Those of one revision are in the order in which they were made."),
+    endsWithinRevision: z
+      .boolean()
+      .optional()
+      .describe("True if the next page may continue the last revision of this one."),
+    gap: gapSchema
+      .optional()
+      .describe("The revisions that follow the changes of this page, and that cannot be read."),
+    hasOtherKeys: z
+      .boolean()
+      .optional()
+      .describe("True on at least one page if `operation` has also changed other keys."),
     next: z.string().optional().describe("The `cursor` option of the next page. Absent on the last page."),
     ...omissionFields,
     compactRevision: omissionFields.compactRevision.describe(
@@ -172,11 +219,33 @@ const listKeyChanges = defineRoute({
   id: "listKeyChanges",
   summary: "Read the changes in a span of revisions",
   description:
-    "Returns the changes to the keys that the user may read, oldest first, each with the version that it replaced. A page ends at about 1 MiB or after about a second, so it can be short or empty. Use `next` to detect the last page.",
+    "Returns the changes to the keys that the user may read, each with the version that it replaced. A page ends at about 1 MiB or after about a second, so it can be short or empty. Use `next` to detect the last page.",
   query: selectionSchema.extend({
     from: revisionSchema.describe("The first revision."),
     to: revisionSchema.optional().describe("The last revision. The default is the current one."),
-    filter: filterOption.describe("`deletions` leaves out the puts."),
+    ranges: rangesOption
+      .optional()
+      .describe(
+        `Up to ${RANGES_MAX} keys or ranges instead of \`prefix\`, separated by commas. Each is \`KEY\` or \`KEY.END\` in base64url without padding. The end is exclusive, and a zero byte means no end.`,
+      ),
+    since: optionalTime("Leave out the changes before this time."),
+    until: optionalTime("Leave out the changes after this time."),
+    operation: z
+      .string()
+      .refine(isOperationFilter, 'expected the ID of an operation, or "none"')
+      .optional()
+      .describe("Consider only the changes of this operation. `none` selects those without one."),
+    filter: z.enum(["all", "puts", "deletions"]).default("all").describe("The type of the changes."),
+    newestFirst: flagOption("Start with the last revision."),
+    skipsRoutine: flagOption(
+      "Permit leaving out the routine writes of busy keys, except the first and the newest of each run.",
+    ),
+    limit: z
+      .int()
+      .min(1)
+      .max(PAGE_CHANGES_MAX)
+      .default(limits.httpListKeysMax)
+      .describe("Number of changes after which the page ends with the current revision."),
     keysOnly: flagOption("Leave out the values."),
     cursor: z
       .string()
@@ -188,7 +257,8 @@ const listKeyChanges = defineRoute({
   errors: { 400: "`to` is in the future.", 403: "The user may not read any key under the prefix." },
   async handle(request) {
     const { node } = request.operations;
-    const { from, to, filter, keysOnly, cursor } = request.query;
+    const { from, to, filter, keysOnly, cursor, since, until, operation, newestFirst, skipsRoutine, limit } =
+      request.query;
     const selection = await selectionOf(request);
     const json = await withHistory(request, selection.ranges, async (): Promise<KeyChangeList> => {
       const revision = node.kv.currentRevision;
@@ -196,11 +266,15 @@ const listKeyChanges = defineRoute({
         ...selection,
         from,
         to: to ?? revision,
-        only: filter === "deletions" ? "delete" : undefined,
+        sinceMs: since === undefined ? 0 : Date.parse(since),
+        untilMs: until === undefined ? 0 : Date.parse(until),
+        operation,
+        only: filteredTypes[filter],
+        skipsRoutine,
         keysOnly,
-        isOldestFirst: true,
+        isOldestFirst: !newestFirst,
         hasPrevious: true,
-        limit: limits.httpListKeysMax,
+        limit,
         sizeBytesMax: limits.httpPageBytesMax,
       });
       const [start, sub = 0] = cursor?.split("-").map(Number) ?? [];
@@ -209,20 +283,33 @@ const listKeyChanges = defineRoute({
         ...jsonKey(record.key),
         revision: record.modRevision,
         stamp: jsonStampOf(record, node),
-        before: previous && { ...jsonVersion(previous, keysOnly), stamp: jsonStampOf(previous, node) },
+        streak: record.streak || undefined,
+        before: previous && {
+          ...jsonVersion(previous, keysOnly),
+          stamp: jsonStampOf(previous, node),
+          streak: previous.streak || undefined,
+        },
         after: record.tombstone ? undefined : jsonVersion(record, keysOnly),
       }));
       const next = page.next && `${page.next.revision}-${page.next.sub}`;
-      return { revision, changes, next, ...pages.omissions(undefined) };
+      const { gap, endsWithinRevision, hasOtherKeys } = page;
+      const flags = {
+        ...(endsWithinRevision && { endsWithinRevision }),
+        ...(hasOtherKeys && { hasOtherKeys }),
+      };
+      return { revision, changes, next, gap, ...flags, ...pages.omissions(undefined) };
     });
     return { status: 200, json };
   },
 });
 
 /** Returns the ranges and the filters of a query. @throws RequestError if the user may read nothing under the prefix. */
-async function selectionOf(request: RestRequest<z.infer<typeof selectionSchema>>) {
-  const { prefix = EMPTY, author, note = "" } = request.query;
-  const ranges = await readableRanges(request, prefixRange(prefix));
+async function selectionOf(
+  request: RestRequest<z.infer<typeof selectionSchema> & { ranges?: Interval[] | undefined }>,
+) {
+  const { prefix = EMPTY, ranges: wanted, author, note = "" } = request.query;
+  if (wanted && prefix) throw invalidRequest("the request has both prefix and ranges", "remove one of them");
+  const ranges = await readableRanges(request, ...(wanted ?? [prefixRange(prefix)]));
   if (ranges.length === 0) throw new RequestError("permissionDenied");
   return { ranges, authors: author ? [toUtf8(author)] : [], note: toUtf8(note as ByteString) };
 }
@@ -241,13 +328,14 @@ function jsonChangeSet(set: ChangeSet): JsonChangeSet {
 }
 
 function jsonVersion(
-  { value, createRevision, modRevision, lease }: ChangeRecord,
+  { value, createRevision, modRevision, version, lease }: ChangeRecord,
   keysOnly: boolean,
 ): JsonVersion {
   return {
     ...(!keysOnly && jsonValue(value)),
     createRevision,
     modRevision,
+    version,
     ...(lease !== 0n && { lease: hexId(lease) }),
   };
 }

@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
-import type { Problem } from "../../../../../../src/lib/api/rest-types.ts";
+import type { KeyChangeList, Problem } from "../../../../../../src/lib/api/rest-types.ts";
 import { EMPTY, fromUtf8, prefixEnd } from "../../../../../../src/lib/bytes.ts";
 import { limits } from "../../../../../../src/lib/limits.ts";
 import { Operations } from "../../../../../../src/server/api/index.ts";
 import { MemoryEngine } from "../../../../../../src/server/storage/index.ts";
-import type { ChangeList, KeyChangeList } from "../../../../../../src/undo/change-list.ts";
+import type { ChangeList } from "../../../../../../src/undo/change-list.ts";
 import { SAMPLE_KEYS_MAX } from "../../../../../../src/undo/index.ts";
 import { SimFs } from "../../../../../simulation/environment/disk.ts";
 import { LoadingEngine } from "../../../mvcc/loading-engine.ts";
@@ -46,6 +46,20 @@ describe("The routes under /v1/changes", () => {
     let count = 0;
     responseTurns.next = (call) => next(call).then(() => action(count++));
   }
+
+  it("select the changes of several ranges and of an operation, in either order", async () => {
+    await start(new MemoryEngine());
+    const metadata = new Map([["metastore-operation", "1-k3j9x2ab7q"]]);
+    for (const key of ["a", "b"])
+      await operations.put(putRequest(key, ""), Object.assign(new FakeContext(), { metadata }));
+    for (const key of ["a2", "c", "d"]) await put(key);
+    const keys = async (query: string) => (await read(`from=1&${query}`)).changes.map(({ key }) => key);
+    assert.deepEqual(await keys("ranges=YQ,Yw.AA&newestFirst"), ["d", "c", "a"]);
+    assert.deepEqual(await keys("operation=none&limit=2"), ["a2", "c"]);
+    assert.equal((await read("from=1&prefix=a&operation=1-k3j9x2ab7q")).hasOtherKeys, true);
+    for (const invalid of ["operation=x", "ranges=a/b", "ranges=YQ&prefix=a"])
+      assert.equal((await get<Problem>(`/keys?from=1&${invalid}`)).status, 400);
+  });
 
   it("take no memory from the lists of other clients, which would wait for them", async () => {
     await start(new LoadingEngine());
@@ -122,7 +136,11 @@ describe("The routes under /v1/changes", () => {
         await fixture.node.kv.compactionFinished();
         const omitted = { revision: 3, compactRevision: 4 };
         assert.deepEqual(await list("filter=deletions"), { ...omitted, sets: [], leasedCount: 0 });
-        assert.deepEqual(await read("from=3"), { ...omitted, changes: [] });
+        assert.deepEqual(await read("from=3"), {
+          ...omitted,
+          changes: [],
+          gap: { from: 2, to: 3, fromTimeMs: 0, toTimeMs: 0, isStart: true },
+        });
         assert.equal((await get<Problem>("/keys?from=3&to=4")).code, "future-revision");
       });
 

@@ -1,0 +1,99 @@
+/**
+ * Derives the streaks of etcd's puts, which src/undo/streak.ts defines.
+ *
+ * The time of a change that was received late is known only to lie between two bounds. Such a put continues the run of a key that is
+ * not busy only if its pause must have been short. It continues the run of a busy key if its pause may have been short.
+ */
+
+import {
+  type ChangeDirectory,
+  type ChangeFileReader,
+  type ChangeRecord,
+  RecentKeys,
+} from "../../change-log/index.ts";
+import { isRoutine, RUN_PAUSE_MS_MAX, streakAfter } from "../../undo/index.ts";
+
+/** Number of changes after which `load` stops. */
+const LOADED_CHANGES_MAX = 50_000;
+
+interface LastPut extends Pick<ChangeRecord, "modRevision" | "createRevision" | "version" | "lease"> {
+  readonly streak: number;
+  /** The bounds of the commit time. */
+  readonly earliestMs: number;
+  readonly latestMs: number;
+}
+
+export class Streaks {
+  readonly #puts = new RecentKeys<LastPut>();
+  /** A time that every further change follows. */
+  #currentAtMs = 0;
+
+  /** Returns the runs that were going on at the end of the files before `revision`. An unreadable file only interrupts runs. */
+  static async load(directory: ChangeDirectory, revision: number): Promise<Streaks> {
+    const streaks = new Streaks();
+    const files = directory.files.filter(({ to }) => to < revision);
+    const sinceMs = (files.at(-1)?.timeMsMax ?? 0) - RUN_PAUSE_MS_MAX;
+    let count = 0;
+    for (const file of files.reverse()) {
+      if (file.timeMsMax < sinceMs || count >= LOADED_CHANGES_MAX || streaks.#puts.isFull) break;
+      count += await directory.read(file, (reader) => streaks.#loadFile(reader, sinceMs)).catch(() => 0);
+    }
+    return streaks;
+  }
+
+  /** Notes that every change before a time has been added. */
+  advanceTo(timeMs: number): void {
+    this.#currentAtMs = Math.max(this.#currentAtMs, timeMs);
+  }
+
+  /** Returns the streak of the next change, and remembers it. */
+  add(record: ChangeRecord): number {
+    const streak = this.streakOf(record);
+    this.#remember(record, streak, this.#earliestMsOf(record));
+    return streak;
+  }
+
+  /** Returns the streak of any later change. The puts of its key in between are taken to be like it. */
+  streakOf(record: ChangeRecord): number {
+    const { key, createRevision, version, stamp } = record;
+    const last = this.#puts.get(key);
+    if (last?.createRevision !== createRevision || stamp === undefined) return 0;
+    const pauseMs = isRoutine(last)
+      ? this.#earliestMsOf(record) - last.latestMs
+      : stamp.timeMs - last.earliestMs;
+    const { lease, streak } = last;
+    const count = version - last.version;
+    // A key without a run may hold a Kubernetes object, which a record without its value does not show.
+    if (pauseMs > RUN_PAUSE_MS_MAX || (count > 1 && streak === 0)) return 0;
+    const next = streakAfter({ lease, streak, stamp }, record, stamp);
+    // Without authors, each overwrite adds the same amount.
+    return next === 0 ? 0 : streak + count * (next - streak);
+  }
+
+  #earliestMsOf({ stamp }: ChangeRecord): number {
+    return stamp === undefined || stamp.isTimeUpperBound ? this.#currentAtMs : stamp.timeMs;
+  }
+
+  #remember(record: ChangeRecord, streak: number, earliestMs: number): void {
+    const { key, modRevision, createRevision, version, lease, tombstone, stamp } = record;
+    this.advanceTo(earliestMs);
+    if (tombstone || modRevision < (this.#puts.get(key)?.modRevision ?? 0)) return;
+    const latestMs = stamp?.timeMs ?? 0;
+    this.#puts.set(key, { modRevision, createRevision, version, lease, streak, earliestMs, latestMs });
+  }
+
+  /** Returns the number of changes that were read. */
+  async #loadFile(reader: ChangeFileReader, sinceMs: number): Promise<number> {
+    let count = 0;
+    for (const entry of await reader.index()) {
+      if (entry.isInterior || count >= LOADED_CHANGES_MAX) continue;
+      for (const { record } of await reader.block(entry, { hasKey: () => true, keysOnly: true })) {
+        const { stamp, streak = 0 } = record;
+        if (stamp !== undefined && stamp.timeMs >= sinceMs)
+          this.#remember(record, streak, stamp.isTimeUpperBound ? 0 : stamp.timeMs);
+        count++;
+      }
+    }
+    return count;
+  }
+}

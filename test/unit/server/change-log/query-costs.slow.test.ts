@@ -1,0 +1,123 @@
+import assert from "node:assert/strict";
+import { ChangeFileReader } from "../../../../src/change-log/file-reader.ts";
+import { mergeFiles, type PageQuery } from "../../../../src/change-log/index.ts";
+import { EMPTY, fromUtf8 } from "../../../../src/lib/bytes.ts";
+import { ChangeReader } from "../../../../src/server/mvcc/change-reader.ts";
+import { ChangeLogFixture, engines, OPERATIONS, under } from "./change-log-fixture.ts";
+
+const single = (key: string) => ({ key: fromUtf8(key), rangeEnd: EMPTY });
+
+describe("A query for changes", () => {
+  const [{ block }, { records }] = [ChangeFileReader.prototype, ChangeReader.prototype];
+  let fixture: ChangeLogFixture;
+  /** The number of changes that the last query has decoded from files, and of revisions that it has searched in the store. */
+  let readCount = 0;
+
+  const query = (given: Partial<PageQuery>) => {
+    readCount = 0;
+    return fixture.query(fixture.cluster.leader, given);
+  };
+  const versionsOf = async (key: string, given: Partial<PageQuery>) =>
+    (await query({ skipsRoutine: true, ...given })).changes.flatMap(({ record }) =>
+      record.key === key ? record.version : [],
+    );
+  const save = () => fixture.compact().then(() => fixture.waitForCompaction());
+  const merge = () => {
+    const { directory } = fixture.cluster.leader.node.changeLog;
+    return fixture.cluster.settle(mergeFiles(directory, directory.files, 2, async () => {}));
+  };
+
+  before(() => {
+    ChangeFileReader.prototype.block = async function (entry, selection) {
+      readCount += (await block.call(this, entry, { hasKey: () => true, keysOnly: true })).length;
+      return block.call(this, entry, selection);
+    };
+    ChangeReader.prototype.records = function (from, to, fromSub) {
+      readCount += to - from + 1;
+      return records.call(this, from, to, fromSub);
+    };
+  });
+
+  after(() => {
+    ChangeFileReader.prototype.block = block;
+    ChangeReader.prototype.records = records;
+  });
+
+  for (const engine of engines) {
+    it(`skips the routine writes and the unrelated revisions of the store (${engine})`, async () => {
+      fixture = await ChangeLogFixture.start({ engine });
+      await fixture.put("config/a", "1");
+      await fixture.rewrite(["a/1", "b/2"], 200);
+      await fixture.rewrite(["a/1", "config/b"], 1, OPERATIONS[0]);
+      for (const isOldestFirst of [false, true]) {
+        for (const ranges of [[under("a/")], [single("a/1")], [single("a/1"), single("b/2")]]) {
+          const versions = await versionsOf("a/1", { ranges, isOldestFirst, limit: 1 });
+          assert.deepEqual((isOldestFirst ? versions : versions.reverse()).slice(10), [11, 200, 201]);
+        }
+        const ranges = engine === "memory" ? [under("config/")] : [single("config/a"), single("config/b")];
+        assert.equal((await query({ ranges, isOldestFirst })).changes.length, 2);
+        assert.equal(readCount, 2);
+      }
+    });
+
+    it(`agrees with the model about busy keys, in the store and in files (${engine})`, async () => {
+      fixture = await ChangeLogFixture.start({ engine });
+      for (let round = 0; round < 8; round++) {
+        await fixture.writeRandomly(4);
+        await fixture.rewrite(["a/1", "b/2", "c/3"], 25);
+      }
+      for (const revision of [0, 80, 170]) {
+        if (revision > 0) await fixture.compact(revision).then(() => fixture.waitForCompaction());
+        for (let i = 0; i < 60; i++)
+          assert.deepEqual(await fixture.checkedGaps(fixture.cluster.leader, fixture.randomQuery()), []);
+      }
+    });
+  }
+
+  it("reads only the ends of the runs of many busy keys from files, also after a merge", async () => {
+    fixture = await ChangeLogFixture.start();
+    const keys = Array.from({ length: 100 }, (_, index) => `busy/${index}`);
+    for (let file = 0; file < 3; file++) await fixture.rewrite(keys, 30).then(save);
+    const versions = async (to = fixture.revision) =>
+      (await versionsOf("busy/7", { to, limit: 5_000 })).slice(0, -10);
+    assert.deepEqual(await versions(), [90, 11]);
+    assert.equal(readCount, 14 * keys.length);
+    await merge();
+    assert.deepEqual(await versions(), [90, 11]);
+    assert.equal(readCount, 12 * keys.length);
+    assert.equal((await versions(fixture.revision - 5))[0], 85);
+  });
+
+  it("reads no file that lacks its operation or its keys, and reports the operation's other keys", async () => {
+    fixture = await ChangeLogFixture.start();
+    const [operation] = OPERATIONS;
+    await fixture.rewrite(["b/1", "c/1"], 1, operation).then(save);
+    await fixture.rewrite(["a/1", "z/1"], 5).then(save);
+    assert.equal((await query({ operation })).hasOtherKeys, false);
+    assert.equal(readCount, 2);
+    assert.equal((await query({ operation, ranges: [under("a/")] })).hasOtherKeys, true);
+    await query({ ranges: [single("b/1")] });
+    assert.equal(readCount, 2);
+  });
+
+  it("reports an excluded prefix only for the revisions and operations that lost changes to it", async () => {
+    fixture = await ChangeLogFixture.start({ changeLog: { excluded: ["beat/", "unused/"].map(fromUtf8) } });
+    const [whole, partial] = OPERATIONS;
+    for (const [keys, operation] of [
+      [["a"], whole],
+      [["a", "beat/2"], partial],
+      [["b"], whole],
+    ] as const) {
+      await fixture.rewrite(["beat/1"], 2);
+      await fixture.rewrite(keys, 1, operation).then(save);
+    }
+    for (const isMerged of [false, true]) {
+      if (isMerged) await merge();
+      for (const given of [{ operation: whole }, { from: 4, to: 4 }])
+        assert.deepEqual((await query(given)).excluded, []);
+      for (const given of [{}, { operation: partial }, { from: 7, to: 7 }, { from: 3, to: 3 }])
+        assert.deepEqual((await query(given)).excluded, ["beat/"]);
+      assert.equal((await query({ operation: partial, ranges: [single("a")] })).hasOtherKeys, true);
+    }
+  });
+});

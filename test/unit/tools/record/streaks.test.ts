@@ -1,0 +1,49 @@
+import assert from "node:assert/strict";
+import { EMPTY, fromUtf8 } from "../../../../src/lib/bytes.ts";
+import { Streaks, stampAt } from "../../../../src/tools/record/index.ts";
+import { isRoutine } from "../../../../src/undo/index.ts";
+
+describe("The recorder's streaks", () => {
+  let streaks: Streaks;
+  let version: number;
+
+  /** Receives puts of one key in a minute, and returns whether the last one is routine. */
+  function receive(count: number, minute: number, isLate = false): boolean {
+    const fields = {
+      key: fromUtf8("k"),
+      value: EMPTY,
+      sub: 0,
+      createRevision: 1,
+      lease: 0n,
+      tombstone: false,
+    };
+    const stamp = stampAt(minute * 60_000, isLate);
+    let streak = 0;
+    for (let i = 0; i < count; i++)
+      streak = streaks.add({ ...fields, stamp, modRevision: ++version, version });
+    return isRoutine({ streak });
+  }
+
+  beforeEach(() => {
+    streaks = new Streaks();
+    version = 0;
+  });
+
+  it("make a key busy from its tenth overwrite until a long pause", () => {
+    assert.deepEqual([receive(10, 100), receive(1, 101), receive(1, 110)], [false, true, false]);
+  });
+
+  it("do not make a key busy whose changes of a day arrive together", () => {
+    assert.deepEqual([receive(5, 100), receive(50, 1_500, true), receive(1, 1_500)], [false, false, false]);
+  });
+
+  it("keep a key busy during and after a catch-up", () => {
+    assert.deepEqual([receive(11, 100), receive(1, 1_500, true), receive(1, 1_500)], [true, true, true]);
+  });
+
+  it("do not continue a run that had ended before the recorder fell behind", () => {
+    receive(11, 100);
+    streaks.advanceTo(200 * 60_000);
+    assert.equal(receive(1, 201, true), false);
+  });
+});
