@@ -1,5 +1,6 @@
 /** Collects the short descriptions of a file or a block by which a query can rule it out without reading it. */
 
+import { ANY_UNDO } from "../lib/api/change-query.ts";
 import { splitOperation } from "../lib/api/stamp.ts";
 import type { ByteString } from "../lib/bytes.ts";
 
@@ -31,10 +32,14 @@ export class KeyOutline {
 export class OperationOutline {
   readonly #stored = new Set<string>();
 
-  /** The IDs of the added operations, or undefined if there are too many to list. */
+  /** The IDs of the added operations, with `ANY_UNDO` if one is an undo. Undefined if there are too many to list. */
   get ids(): string[] | undefined {
     if (this.#stored.size > ITEMS_MAX) return undefined;
-    return [...this.#stored].flatMap((stored) => splitOperation(stored).operation ?? []);
+    const parts = [...this.#stored].map((stored) => splitOperation(stored));
+    return [
+      ...parts.flatMap(({ operation }) => operation ?? []),
+      ...(parts.some(({ undoes }) => undoes) ? [ANY_UNDO] : []),
+    ];
   }
 
   add(stored: string | undefined): void {

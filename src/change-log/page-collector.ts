@@ -5,8 +5,8 @@
  * therefore accepts changes in any order, and keeps the first ones. Its memory is bounded however many changes it sees.
  */
 
-import { type ChangeQuery, NO_OPERATION, originTestOf } from "../lib/api/change-query.ts";
-import { authorKinds, toJsonStamp } from "../lib/api/stamp.ts";
+import { ANY_UNDO, type ChangeQuery, NO_OPERATION, originTestOf } from "../lib/api/change-query.ts";
+import { authorKinds, splitOperation, toJsonStamp } from "../lib/api/stamp.ts";
 import { type ByteString, EMPTY, toUtf8 } from "../lib/bytes.ts";
 import { isSameOrigin } from "./block.ts";
 import type { ChangeDirectory } from "./directory.ts";
@@ -54,7 +54,7 @@ export class PageCollector {
 
   constructor(query: PageQuery) {
     this.#query = query;
-    this.#operation = (query.operation !== NO_OPERATION && query.operation) || undefined;
+    this.#operation = splitOperation(query.operation).operation;
     this.#hasKey = keyTestOf(query.ranges);
     this.#hasOrigin = storedOriginTestOf(query);
   }
@@ -155,7 +155,8 @@ export class PageCollector {
   }
 
   #mayHaveOperation({ operations }: BlockEntry | ChangeFile): boolean {
-    return this.#operation === undefined || operations === undefined || operations.includes(this.#operation);
+    const wanted = this.#query.operation === ANY_UNDO ? ANY_UNDO : this.#operation;
+    return wanted === undefined || operations === undefined || operations.includes(wanted);
   }
 
   /** Takes back the changes of a span, which turned out not to be readable to its end. */

@@ -45,14 +45,13 @@ export interface Chosen extends Selection {
   readonly deletion?: NamespaceDeletion;
 }
 
-/**
- * Returns at least one part.
- * @throws UndoError if an ID does not select what it did when it was printed.
- */
+export type Parts = readonly [Chosen, ...Chosen[]];
+
+/** @throws UndoError if an ID does not select what it did when it was printed. */
 export async function resolveChoice(
   store: HistoryStore,
   { filter, ids = [], runs = [], namespace }: Choice,
-): Promise<Chosen[]> {
+): Promise<Parts> {
   const [startKey] = ids.flatMap((id) => ("scope" in id && id.scope.prefixes) || []);
   const all = await select(store, filter, startKey);
   assertExists(filter.revisions?.from ?? 1, all.point);
@@ -60,13 +59,14 @@ export async function resolveChoice(
   const parts: Chosen[] = [];
   for (const id of ids) parts.push({ ...(await resolveId(store, all, id)), id });
   if (runs.length > 0) parts.push(await resolveRuns(store, all, runs));
-  return parts.length > 0 ? parts : [all];
+  const [first = all, ...others] = parts;
+  return [first, ...others];
 }
 
 /** Returns one selection with all parts of a choice, for a list. */
 export async function selectChoice(store: HistoryStore, choice: Choice): Promise<Selection> {
   const parts = await resolveChoice(store, choice);
-  if (parts.length === 1) return parts[0]!;
+  if (parts.length === 1) return parts[0];
   const span = hullOf(parts.map(({ query }) => query));
   return narrowed(await select(store, choice.filter), span, (change) =>
     parts.some((part) => part.includes(change)),

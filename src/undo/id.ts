@@ -11,6 +11,7 @@
  */
 
 import type { Span } from "../lib/api/change-query.ts";
+import { assert } from "../lib/assert.ts";
 import type { ByteString } from "../lib/text/byte-string.ts";
 import { CHECK_LENGTH } from "./change-set.ts";
 import type { KeyFilter } from "./key-set.ts";
@@ -44,6 +45,13 @@ const ENTRY = new RegExp(`^([1-9]\\d{0,14})(?:\\+(\\d{1,15}))?\\.([\\da-z]{${CHE
 export function parseIds(word: string): ChangeId[] | undefined {
   const ids = word.split(",").map(parseId);
   return ids.every((id) => id !== undefined) ? ids : undefined;
+}
+
+/** Returns the ID of a listed set. */
+export function idOf(set: { readonly id: string }): ChangeId {
+  const id = parseId(set.id);
+  assert(id !== undefined, "a listed set has an invalid ID");
+  return id;
 }
 
 export function entryId({ from, to }: Span, check: string, scope: Scope): string {

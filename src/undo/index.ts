@@ -23,7 +23,7 @@ export {
 export { ChangeSetReader } from "./change-set-reader.ts";
 export { type Choice, chooseNote, selectChoice } from "./choice.ts";
 export { excludedError, gapError, gapText, UndoError, type UndoProblem } from "./errors.ts";
-export { type ChangeId, parseIds } from "./id.ts";
+export { type ChangeId, idOf, parseIds } from "./id.ts";
 export { keySetOf, keysIn, onlyKey } from "./key-set.ts";
 export {
   EARLIER_MINUTES,

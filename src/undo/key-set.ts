@@ -93,8 +93,7 @@ export function coverOf(items: Iterable<{ readonly key: ByteString }>): KeySet {
     if (parts.length <= COVER_RANGES_MAX) continue;
     const closest = parts.reduce((best, part) => (part.sharedLength >= best.sharedLength ? part : best));
     const index = parts.indexOf(closest);
-    parts[index - 1]!.last = closest.last;
-    parts.splice(index, 1);
+    parts.splice(index - 1, 2, { ...(parts[index - 1] ?? closest), last: closest.last });
   }
   return {
     ranges: parts.map(({ first, last }) => ({ key: first, rangeEnd: keyAfter(last) })),

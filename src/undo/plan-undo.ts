@@ -8,7 +8,7 @@ import type { JsonStamp } from "../lib/api/stamp.ts";
 import type { ByteString } from "../lib/text/byte-string.ts";
 import { authorOf, type Change, isSameState, type Version } from "./change.ts";
 import { type ChangeSet, originOf, PAUSE_MS_MAX } from "./change-set.ts";
-import { type Choice, type Chosen, chooseNote, resolveChoice } from "./choice.ts";
+import { type Choice, type Chosen, chooseNote, type Parts, resolveChoice } from "./choice.ts";
 import { excludedError, gapError, UndoError } from "./errors.ts";
 import { type KeyEvent, type KeyPast, keyPastsOf } from "./key-past.ts";
 import { coverOf, limitedTo, namesIn } from "./key-set.ts";
@@ -91,11 +91,7 @@ export async function planUndo(store: UndoStore, choice: Choice, options: PlanOp
   };
 }
 
-async function notesOf(
-  store: UndoStore,
-  parts: readonly Chosen[],
-  words: string | undefined,
-): Promise<string[]> {
+async function notesOf(store: UndoStore, parts: Parts, words: string | undefined): Promise<string[]> {
   if (words === undefined) return [];
   const notes = new Set<string>();
   for (const { query, includes } of parts) {
@@ -118,7 +114,7 @@ class UndoFacts {
   precedingGap: Gap | undefined;
   unstampedCount = 0;
   readonly #store: UndoStore;
-  readonly #parts: readonly Chosen[];
+  readonly #parts: Parts;
   readonly #note: string | undefined;
   readonly #lists: Lists;
   readonly #overwrites: boolean;
@@ -138,7 +134,7 @@ class UndoFacts {
 
   constructor(
     store: UndoStore,
-    parts: readonly Chosen[],
+    parts: Parts,
     note: string | undefined,
     { lists, overwrites = false }: PlanOptions,
   ) {
@@ -191,7 +187,7 @@ class UndoFacts {
     if (range === undefined) return [];
     const keys = limitedTo(
       cover,
-      this.#parts.length === 1 ? this.#parts[0]!.query.keys.ranges : await store.readableRanges(),
+      this.#parts.length === 1 ? this.#parts[0].query.keys.ranges : await store.readableRanges(),
     );
     const { revision: to } = await store.now(range.key);
     const missing = new Missing();
@@ -209,7 +205,7 @@ class UndoFacts {
   }
 
   build(): BuiltPlan {
-    const builder = new PlanBuilder(this.#lists, this.#parts[0]!.point);
+    const builder = new PlanBuilder(this.#lists, this.#parts[0].point);
     const states = this.#states[Symbol.iterator]();
     let unchangedCount = 0;
     for (const past of this.#pasts()) {

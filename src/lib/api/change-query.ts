@@ -42,7 +42,7 @@ export const ANY_UNDO = "undo";
 
 /** Returns whether a text is a valid {@link OriginFilter.operation}. */
 export function isOperationFilter(text: string): boolean {
-  return text === NO_OPERATION || splitOperation(text).operation === text;
+  return text === NO_OPERATION || text === ANY_UNDO || splitOperation(text).operation === text;
 }
 
 /** Selects changes. A change must pass every filter that is set. etcd applies only the revisions, the ranges and `only`. */

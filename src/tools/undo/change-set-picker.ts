@@ -9,7 +9,7 @@ import {
   type Filter,
   gapText,
   groupRuns,
-  parseIds,
+  idOf,
   selectChoice,
 } from "../../undo/index.ts";
 import { ExitWith, exitCode } from "../cli/errors/exit-codes.ts";
@@ -103,7 +103,7 @@ async function pickAmong(
     await select({
       message,
       options,
-      initialValue: (entries[cursor] ?? options.at(-1))!.value,
+      initialValue: (entries[cursor] ?? options.at(-1))?.value ?? "",
       ...promptOptions,
     }),
   );
@@ -114,7 +114,7 @@ async function pickAmong(
   }
   const ids = picked === "several" ? await pickSeveral("Undo which changes?", entries) : [picked];
   // An ID carries what the filter has done to its set.
-  return { filter: {}, ids: ids.flatMap((id) => parseIds(id)!) };
+  return { filter: {}, ids: ids.map((id) => idOf({ id })) };
 }
 
 async function pickSeveral<T>(
@@ -126,7 +126,7 @@ async function pickSeveral<T>(
   const picked = answered(
     await multiselect({ message: `${question} Mark them with Space.`, options, ...promptOptions }),
   );
-  return picked.map((index) => entries[index]!.value);
+  return entries.filter((_, index) => picked.includes(index)).map(({ value }) => value);
 }
 
 function answered<T>(answer: T): Exclude<T, symbol> {

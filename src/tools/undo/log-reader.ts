@@ -2,7 +2,7 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Gap, Span } from "../../change-log/index.ts";
-import { type CompactedError, KeyRange, type MetaStoreError } from "../../client/index.ts";
+import { allKeys, type CompactedError, KeyRange, type MetaStoreError } from "../../client/index.ts";
 import type { JsonStamp } from "../../lib/api/stamp.ts";
 import {
   type Change,
@@ -118,7 +118,7 @@ export class LogReader {
   }
 
   async *#followFrom(from: number, { onInterrupted }: FollowListener): AsyncGenerator<LogEntry, void> {
-    const { key, rangeEnd } = this.#query.selection.query.keys.ranges[0]!;
+    const { key, rangeEnd } = this.#query.selection.query.keys.ranges[0] ?? allKeys;
     const range = new KeyRange(key, rangeEnd);
     let next = from;
     let isConnected = true;

@@ -221,7 +221,7 @@ export async function findEarlierDeletions(
   const query = { keys, from: ((await store.revisionAt(sinceMs - 1)) ?? 0) + 1, to: from - 1, sinceMs };
   const finished = new Set<string>();
   const deleted = new Set<string>();
-  const revisions: number[] = [];
+  let span: Span | undefined;
   // What cannot be read cannot be restored either.
   for await (const { changes } of readChanges(store, query, new Missing())) {
     // The changes arrive newest first, so a key's deletion began after the first change that is no step of it.
@@ -229,10 +229,10 @@ export async function findEarlierDeletions(
       if (!isDeletionStep(after)) finished.add(key);
       if (finished.has(key)) continue;
       deleted.add(key);
-      revisions.push(revision);
+      span = { from: revision, to: span?.to ?? revision };
     }
   }
-  return deleted.size === 0 ? undefined : { from: revisions.at(-1)!, to: revisions[0]!, count: deleted.size };
+  return span && { ...span, count: deleted.size };
 }
 
 /**

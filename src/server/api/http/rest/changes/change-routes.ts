@@ -232,9 +232,11 @@ const listKeyChanges = defineRoute({
     until: optionalTime("Leave out the changes after this time."),
     operation: z
       .string()
-      .refine(isOperationFilter, 'expected the ID of an operation, or "none"')
+      .refine(isOperationFilter, 'expected the ID of an operation, "none" or "undo"')
       .optional()
-      .describe("Consider only the changes of this operation. `none` selects those without one."),
+      .describe(
+        "Consider only the changes of this operation. `none` selects those without one, and `undo` those of every undo.",
+      ),
     filter: z.enum(["all", "puts", "deletions"]).default("all").describe("The type of the changes."),
     newestFirst: flagOption("Start with the last revision."),
     skipsRoutine: flagOption(
