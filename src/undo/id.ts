@@ -37,9 +37,9 @@ export type ChangeId = { readonly text: string } & (
   | ({ readonly kind: "entry"; readonly check: string; readonly scope: Scope } & Span)
 );
 
-const REVISIONS = /^([1-9]\d{0,14})(\.\.(\d{1,15})?)?$/;
-const OPERATION = /^(([1-9]\d{0,14})-[\da-z]{10})(?:\+(\d{1,15}))?(@.*)?$/;
-const ENTRY = new RegExp(`^([1-9]\\d{0,14})(?:\\+(\\d{1,15}))?\\.([\\da-z]{${CHECK_LENGTH}})(@.*)?$`);
+const REVISIONS = /^([1-9]\d{0,15})(\.\.(\d{1,16})?)?$/;
+const OPERATION = /^(([1-9]\d{0,15})-[\da-z]{10})(?:\+(\d{1,16}))?(@.*)?$/;
+const ENTRY = new RegExp(`^([1-9]\\d{0,15})(?:\\+(\\d{1,16}))?\\.([\\da-z]{${CHECK_LENGTH}})(@.*)?$`);
 
 /** Returns the IDs in a word, or undefined if the word is not one. */
 export function parseIds(word: string): ChangeId[] | undefined {

@@ -1,258 +1,185 @@
 import assert from "node:assert/strict";
-import {
-  type Change,
-  type ChangeSet,
-  ChangeSetFilter,
-  ChangeSetGrouper,
-  changeSetId,
-  durationText,
-  effectText,
-  joinChangeSets,
-  NO_LEASE,
-  parseChangeSetId,
-  RepetitionFilter,
-} from "../../../src/undo/index.ts";
+import { type ChangeSet, ChangeSetReader, effectText, parseIds, select } from "../../../src/undo/index.ts";
+import { bytes, MemoryStore, repeated } from "./fixture.ts";
 
-/**
- * Returns changes, newest first. Each revision is `SECOND AUTHOR[:NOTE] KEY...`, and they are numbered from 1. A key is created
- * if it starts with +, deleted if it starts with -, and has a lease if it ends with @.
- */
-function changesOf(revisions: readonly string[]): Change[] {
-  return revisions
-    .flatMap((text, index) => {
-      const [second, origin, ...keys] = text.split(" ");
-      const [author, note] = origin!.split(":");
-      const time = new Date(1_000 * Number(second)).toISOString();
-      const revision = index + 1;
-      return keys.map((word): Change => {
-        const lease = word.endsWith("@") ? "a1" : NO_LEASE;
-        const version = {
-          value: "",
-          lease,
-          createRevision: word[0] === "+" ? revision : 0,
-          modRevision: revision,
-        };
-        return {
-          key: word.replace(/^[+-]|@$/g, ""),
-          revision,
-          before: word[0] === "+" ? undefined : version,
-          after: word[0] === "-" ? undefined : version,
-          stamp: { authorKind: "user", author: author!, time, ...(note && { note }) },
-        };
-      });
-    })
-    .sort((left, right) => right.revision - left.revision);
-}
-
-function setsOf(changes: readonly Change[], isPartial = false): ChangeSet[] {
-  const grouper = new ChangeSetGrouper();
-  return [...changes.flatMap((change) => grouper.add(change)), ...grouper.remaining(isPartial)];
-}
-
+const storeWith = (...revisions: string[]) => new MemoryStore().write(...revisions);
 const lineOf = (set: ChangeSet) =>
-  `${changeSetId(set)} ${set.stamp.author} ${effectText(set)} ${set.commonPrefix}`.trim();
+  `${set.id.split(".")[0]} ${set.stamp.author} ${effectText(set)} ${set.commonPrefix}`.trim();
 
-describe("ChangeSetGrouper", () => {
+describe("ChangeSetReader", () => {
   const rows: [behaviour: string, revisions: string[], sets: string[]][] = [
     [
       "groups changes with short pauses",
       ["0 ann c/a", "10 ann c/b", "20 ann c/d/e"],
-      ["1+2 ann changed 3 keys c/"],
+      ["1+2 ann created 3 keys c/"],
     ],
-    ["splits at a long pause", ["0 ann a", "11 ann b"], ["2 ann changed 1 key", "1 ann changed 1 key"]],
-    ["splits at another note", ["0 ann:x a", "0 ann:y b"], ["2 ann changed 1 key", "1 ann changed 1 key"]],
+    ["splits at a long pause", ["0 ann a", "11 ann b"], ["2 ann created 1 key", "1 ann created 1 key"]],
+    ["splits at another note", ["0 ann:x a", "0 ann:y b"], ["2 ann created 1 key", "1 ann created 1 key"]],
     [
       "does not split at another author's write",
       ["0 ann a", "1 bob a", "2 ann b"],
-      ["2 bob changed 1 key", "1+2 ann changed 2 keys"],
+      ["2 bob changed 1 key", "1+2 ann created 2 keys"],
     ],
     [
       "counts each type",
-      ["0 ann +c/a +c/b c/c", "1 ann -c/d"],
-      ["1+1 ann created 2 keys, changed 1 and deleted 1 c/"],
+      ["0 bob c/c c/d", "0 ann c/a c/b c/c", "1 ann -c/d"],
+      ["2+1 ann created 2 keys, changed 1 and deleted 1 c/", "1 bob created 2 keys c/"],
     ],
     ["counts a repeated key once", ["0 ann a", "1 ann a", "2 ann b"], ["1+2 ann made 3 changes to 2 keys"]],
-    ["leaves out locks", ["0 ann +l@", "1 ann c/a", "2 ann -l@", "3 app +r@"], ["2 ann changed 1 key c/"]],
+    ["leaves out locks", ["0 ann l@a1", "1 ann c/a", "2 ann -l", "3 app r@a1"], ["2 ann created 1 key c/"]],
     [
       "keeps leased keys that were deleted together with others",
-      ["0 ann -a@ -b -c@"],
-      ["1 ann deleted 3 keys"],
+      ["0 app a@a1 b c@a1", "0 ann -a -b -c"],
+      ["2 ann deleted 3 keys", "1 app created 3 keys"],
     ],
     [
       "does not let a lock bridge a pause",
-      ["0 ann a", "8 ann l@", "16 ann b"],
-      ["3 ann changed 1 key", "1 ann changed 1 key"],
+      ["0 ann a", "8 ann l@a1", "16 ann b"],
+      ["3 ann created 1 key", "1 ann created 1 key"],
     ],
     [
       "makes each change by Kubernetes a set",
       ["0 kube /registry/secrets/a/x", "0 kube /registry/secrets/a/y"],
-      ["2 kube changed 1 key /registry/secrets/a/", "1 kube changed 1 key /registry/secrets/a/"],
+      ["2 kube created 1 key /registry/secrets/a/", "1 kube created 1 key /registry/secrets/a/"],
     ],
     [
       "groups the changes to Kubernetes' keys that have a note",
-      ["0 ann:undo +/registry/secrets/a/x", "0 ann:undo +/registry/leases/a/y"],
+      ["0 ann:undo /registry/secrets/a/x", "0 ann:undo /registry/leases/a/y"],
       ["1+1 ann created 2 keys /registry/"],
     ],
     [
       "keeps Kubernetes' changes out of a set with the same author, and lists the sets by their first changes",
       ["0 ann /registry/minions/m", "1 ann a", "2 ann /registry/minions/n", "3 ann b"],
       [
-        "3 ann changed 1 key /registry/minions/",
-        "2+2 ann changed 2 keys",
-        "1 ann changed 1 key /registry/minions/",
+        "3 ann created 1 key /registry/minions/",
+        "2+2 ann created 2 keys",
+        "1 ann created 1 key /registry/minions/",
       ],
     ],
     [
       "groups a revision that has other keys besides those of Kubernetes",
       ["0 ann a", "1 ann /registry/minions/n b"],
-      ["1+1 ann changed 3 keys"],
+      ["1+1 ann created 3 keys"],
     ],
     [
       "leaves out what Kubernetes writes all the time",
       [
         "/registry/leases/a/x",
-        "+/registry/events/a/x@",
-        "/registry/masterleases/10.0.0.1@",
+        "/registry/events/a/x@a1",
+        "/registry/masterleases/10.0.0.1@a1",
         "compact_rev_key",
       ].map((key) => `0 kube ${key}`),
       [],
     ],
+    [
+      "lists a lease on a permanent key",
+      ["0 bob a", "0 ann a@a1"],
+      ["2 ann changed 1 key", "1 bob created 1 key"],
+    ],
+    [
+      "does not let a heartbeat bridge a pause",
+      ["0 app a", ...repeated(20, 0, 2, "app beat"), "40 app -a"],
+      ["22 app deleted 1 key", "1 app created 1 key"],
+    ],
+    [
+      "lists a person's edit of a busy key, and its deletion",
+      [...repeated(11, 0, 1, "app s"), "11 ann s", ...repeated(11, 12, 1, "app s"), "30 app -s"],
+      ["24 app deleted 1 key", "12 ann changed 1 key"],
+    ],
+    ["folds a job that runs every five minutes", repeated(11, 0, 301, "cron s"), []],
+    [
+      "never folds an operation",
+      ["0 ann s", ...repeated(20, 0, 60, "ci#1-aaaaaaaaaa s")],
+      ["2+19 ci made 20 changes to 1 key", "1 ann created 1 key"],
+    ],
   ];
   for (const [behaviour, revisions, expected] of rows)
-    it(behaviour, () => assert.deepEqual(setsOf(changesOf(revisions)).map(lineOf), expected));
+    it(behaviour, async () =>
+      assert.deepEqual((await storeWith(...revisions).list()).sets.map(lineOf), expected),
+    );
 
-  it("returns a set while a writer that never pauses is still open", () => {
-    const grouper = new ChangeSetGrouper();
-    const changes = changesOf(["0 app a", "9 app a", "12 ann b", "18 app a"]);
-    assert.deepEqual(changes.flatMap((change) => grouper.add(change)).map(lineOf), ["3 ann changed 1 key"]);
-    assert.deepEqual(
-      grouper.remaining(true).map((set) => [set.isPartial, durationText(set)]),
-      [[true, "18 s"]],
+  it("folds a counter on which several authors keep taking turns", async () => {
+    const { sets, runs } = await storeWith(
+      ...Array.from({ length: 100 }, (_, index) => `${20 * index} app${index % 3} n`),
+    ).list();
+    assert.deepEqual([sets[0]?.to, runs.map(({ key, to }) => [key, to])], [20, [["n", 100]]]);
+  });
+
+  it("never folds an object of Kubernetes", async () => {
+    assert.equal(
+      (await storeWith(...repeated(15, 0, 1, "kube /registry/configmaps/a/x=k8s")).list()).sets.length,
+      15,
     );
   });
 
-  it("lists a change that attaches a lease to a permanent key", () => {
-    const changes = changesOf(["0 ann a@"]).map((change) => ({
-      ...change,
-      before: { ...change.before!, lease: NO_LEASE },
-    }));
-    assert.deepEqual(setsOf(changes).map(lineOf), ["1 ann changed 1 key"]);
+  it("lists every version of a busy key that is named, each with an ID that works", async () => {
+    const store = storeWith(...repeated(15, 0, 1, "app s other"));
+    const { ids } = await store.list({ prefixes: bytes("s") });
+    await store.undo(ids[0]);
+    assert.deepEqual([ids.length, store.state()], [15, { s: "v14", other: "v15" }]);
   });
 
-  it("makes each revision a set if there are no stamps", () => {
-    const changes = changesOf(["0 ann a", "0 ann b"]).map((change) => ({ ...change, stamp: {} }));
-    assert.deepEqual(setsOf(changes).map(changeSetId), ["2", "1"]);
+  it("marks a set while its undo is in effect, also in a list that lacks the undo", async () => {
+    const store = storeWith("0 ann same=1", "0 ci a b same=1", "0 bob c", "0 ci d");
+    const [id] = (await store.list({ authors: ["ci"] })).ids;
+    const marks = async () => (await store.list({ authors: ["ci", "bob"] })).sets.map(({ undone }) => undone);
+    const { undoId } = await store.undo(id);
+    assert.deepEqual(await marks(), [undefined, "all"]);
+    await store.undo(undoId);
+    assert.deepEqual(await marks(), [undefined, undefined]);
+    await store.undo({ ids: parseIds(id!), filter: { prefixes: bytes("a") } });
+    assert.deepEqual(await marks(), [undefined, "part"]);
   });
 
-  it("returns each revision without an author as a set once the next one begins, even if they have the same time", () => {
-    const stamp = { time: new Date(0).toISOString() };
-    const grouper = new ChangeSetGrouper();
-    const changes = changesOf(["0 ann a", "0 ann b", "0 ann c"]).map((change) => ({ ...change, stamp }));
+  it("returns a set while a writer that never pauses is still open", async () => {
+    const store = storeWith("0 app a", "0 app b", "9 app c", "12 ann d", "18 app e");
+    const reader = new ChangeSetReader(store, await select(store, {}));
+    assert.deepEqual((await reader.search(1)).map(lineOf), ["4 ann created 1 key"]);
     assert.deepEqual(
-      changes.map((change) => grouper.add(change).map(changeSetId)),
-      [[], ["3"], ["2"]],
-    );
-    assert.deepEqual(
-      grouper.remaining(true).map((set) => [set.from, set.isPartial]),
-      [[1, false]],
+      reader.pendingSets().map((set) => [set.isPartial, lineOf(set)]),
+      [[true, "2+3 app created 3 keys"]],
     );
   });
 
-  const patternRows: [pattern: string, ids: string[]][] = [
-    ["/registry/", []],
-    ["/registry/leases/", ["1"]],
-    ["*/events/*", ["2"]],
-    ["*/my-events", []],
-    ["compact_rev_key", ["3"]],
+  it("makes each revision a set if there are no authors", async () => {
+    const store = Object.assign(new MemoryStore(), { hasAuthors: false }).write("0 ann a", "0 ann b");
+    assert.equal((await store.list()).sets.length, 2);
+  });
+
+  const patternRows: [pattern: string, revisions: number[]][] = [
+    ["/registry/*", []],
+    ["/registry/leases/*", [1]],
+    ["*/events/*", [2]],
+    ["compact_rev_key", [3]],
   ];
-  for (const [pattern, ids] of patternRows)
-    it(`lists ${ids.length} of Kubernetes' routine changes for ${pattern}`, () => {
-      const grouper = new ChangeSetGrouper([pattern]);
-      const changes = changesOf([
+  for (const [pattern, revisions] of patternRows)
+    it(`lists ${revisions.length} of Kubernetes' routine changes for ${pattern}`, async () => {
+      const store = storeWith(
         "0 kube /registry/leases/a/x",
-        "0 kube +/registry/events/a/x@",
+        "0 kube /registry/events/a/x@a1",
         "0 kube compact_rev_key",
-      ]);
-      const sets = [...changes.flatMap((change) => grouper.add(change)), ...grouper.remaining(false)];
-      assert.deepEqual(sets.map(changeSetId), ids);
-      assert.equal(grouper.leasedCount, 3 - ids.length);
+      );
+      assert.deepEqual(
+        (await store.list({ match: bytes(pattern) })).sets.map(({ from }) => from),
+        revisions,
+      );
     });
 
-  it("separates two unverified names at one address", () => {
-    const changes = changesOf(["0 ann a", "0 ann b"]).map((change) => ({
-      ...change,
-      stamp: { ...change.stamp, unverifiedName: change.key },
-    }));
-    assert.equal(setsOf(changes).length, 2);
+  it("separates two unverified names at one address", async () => {
+    const store = storeWith("0 ann a", "0 ann b");
+    for (const { stamp, key } of store.changes) Object.assign(stamp, { unverifiedName: key });
+    assert.equal((await store.list()).sets.length, 2);
   });
 
-  it("reports only the number of changes once the keys exceed its memory", () => {
+  it("reports only the number of changes once the keys exceed its memory", async () => {
     const revisions = Array.from({ length: 50 }, (_, index) => `0 ann ${index}${"k".repeat(100_000)}`);
-    assert.deepEqual(setsOf(changesOf(revisions)).map(lineOf), ["1+49 ann made 50 changes"]);
+    assert.deepEqual((await storeWith(...revisions).list()).sets.map(lineOf), ["1+49 ann made 50 changes"]);
   });
 });
 
-describe("joinChangeSets", () => {
-  const join = (revisions: string[]) => {
-    const [newer, older] = changesOf(revisions);
-    const joined = joinChangeSets(setsOf([newer!], true)[0]!, setsOf([older!])[0]!);
-    return joined && lineOf(joined);
-  };
-
-  it("joins a partial set with its continuation, and with nothing else", () => {
-    assert.equal(join(["0 ann c/a/1", "5 ann c/b/1"]), "1+1 ann made 2 changes c/");
-    assert.equal(join(["0 ann a", "15 ann b"]), undefined);
-    assert.equal(join(["0 bob a", "5 ann b"]), undefined);
-  });
-});
-
-describe("ChangeSetFilter", () => {
-  const selectedRevisions = (revisions: string[]) => {
-    const changes = changesOf(revisions).reverse();
-    const filter = new ChangeSetFilter(changes[0]!.stamp);
-    const accepted = changes.filter((change) => filter.accept(change));
-    return accepted.map(({ revision }) => revision).filter((revision) => filter.hasRevision(revision));
-  };
-
-  it("selects the author and note of the first revision, without that author's locks", () => {
-    assert.deepEqual(
-      selectedRevisions(["0 ann:x a", "0 bob:x a", "0 ann b", "0 ann:x l@", "0 ann:x c"]),
-      [1, 5],
-    );
-  });
-
-  it("leaves out the changes of a kube-apiserver that has the same author", () => {
-    assert.deepEqual(selectedRevisions(["0 ann a", "0 ann /registry/minions/n", "0 ann b"]), [1, 3]);
-  });
-
-  it("selects keys with leases if the set has no others", () => {
-    assert.deepEqual(selectedRevisions(["0 ann -r@"]), [1]);
-  });
-});
-
-describe("parseChangeSetId", () => {
-  it("reads what changeSetId writes", () => {
-    for (const span of [
-      { from: 7, to: 7 },
-      { from: 1_798_761_600_000_000, to: 1_798_761_600_000_139 },
-    ])
-      assert.deepEqual(parseChangeSetId(changeSetId(span)), span);
-  });
-
-  it("rejects other texts", () => {
-    for (const text of ["", "0", "7+", "+7", "7..9", "config/", "9999999999999999"])
-      assert.equal(parseChangeSetId(text), undefined, text);
-  });
-});
-
-describe("RepetitionFilter", () => {
-  it("hides all but five small sets of a periodic writer, and no large set or other author", () => {
-    const periodic = Array.from({ length: 20 }, (_, index) => `${100 + 12 * index} app a`);
-    const filter = new RepetitionFilter();
-    const shown = setsOf(changesOf(["0 app a b c d", "20 ann a", ...periodic])).filter((set) =>
-      filter.shows(set),
-    );
-    assert.deepEqual(shown.map(changeSetId), ["22", "21", "20", "19", "18", "2", "1"]);
-    assert.deepEqual([...filter.hiddenCounts], [["app", 15]]);
+describe("parseIds", () => {
+  it("rejects prefixes and incomplete IDs", () => {
+    for (const text of ["", "0", "7+", "+7", "7+2", "7,", "config/", "2026-01-31"])
+      assert.equal(parseIds(text), undefined, text);
   });
 });

@@ -1,5 +1,9 @@
 import assert from "node:assert/strict";
-import { isOutsideNamespace, isRestoredWithNamespace, parseKubernetesKey } from "../../../src/undo/index.ts";
+import {
+  isOutsideNamespace,
+  isRestoredWithNamespace,
+  parseKubernetesKey,
+} from "../../../src/undo/kubernetes-key.ts";
 
 describe("parseKubernetesKey", () => {
   const rows: [key: string, resourceNamespaceName: string | undefined][] = [

@@ -1,43 +1,20 @@
 import assert from "node:assert/strict";
-import {
-  type KeyAction,
-  type KeyEvent,
-  NO_LEASE,
-  planRevert,
-  type UndoStep,
-  type Version,
-  writeRankOf,
-} from "../../../src/undo/index.ts";
-
-/** The leases `a1` and `b2` are alive, and `dead` has ended. */
-const aliveLeases = ["a1", "b2"];
+import { type ByteString, EMPTY } from "../../../src/lib/bytes.ts";
+import { type KeyAction, NO_LEASE } from "../../../src/undo/index.ts";
+import { writeRankOf } from "../../../src/undo/planner.ts";
+import { MemoryStore } from "./fixture.ts";
 
 /**
- * Plans the revert of the changes by `job` in the history of one key. Each change is `AUTHOR=VALUE`, `AUTHOR=VALUE@LEASE` or
+ * Undoes the changes by `job` in the history of one key. Each change is `AUTHOR=VALUE`, `AUTHOR=VALUE@LEASE` or
  * `AUTHOR-` for a deletion. The author `server` deletes a key when its lease expires.
  */
-function planOf(
-  history: string,
-  { key = "k", overwritesConflicts = false, readableFrom = 0 } = {},
-): UndoStep {
-  const events: KeyEvent[] = [];
-  let current: (Version & { author: string }) | undefined;
-  for (const [revision, text] of history.split(" ").entries()) {
-    const [, author = "", value, lease = NO_LEASE] = /^(\w+)(?:-|=(\w+)(?:@(\w+))?)$/.exec(text)!;
-    const before = current;
-    const createRevision = before?.createRevision ?? revision;
-    current =
-      value === undefined ? undefined : { value, lease, createRevision, modRevision: revision, author };
-    if (revision < readableFrom) continue;
-    const event = { key, revision, before, after: current, author };
-    if (author === "job")
-      events.push({ ...event, kind: "selected", isBeforeSelected: before?.author === "job" });
-    if (current === undefined) events.push({ ...event, kind: author === "server" ? "expiry" : "deletion" });
-  }
-  const present = { currentOf: () => current, isAlive: (lease: string) => aliveLeases.includes(lease) };
-  const steps = [...planRevert(events, present, { overwritesConflicts })];
-  assert.equal(steps.length, 1);
-  return steps[0]!;
+async function planOf(history: string, { key = "k", overwrites = false, readableFrom = 0 } = {}) {
+  const revisions = history
+    .split(" ")
+    .map((text) => `0 ${text.replace("-", ` -${key}`).replace("=", ` ${key}=`)}`);
+  const store = Object.assign(new MemoryStore().write(...revisions), { gap: { from: 1, to: readableFrom } });
+  const { steps, authors, isComplete } = await store.undo({ filter: { authors: ["job"] } }, { overwrites });
+  return { action: "unchanged", ...steps[0], authors: [...authors.keys()], isComplete };
 }
 
 type Row = readonly [behaviour: string, history: string, action: KeyAction, detail?: string];
@@ -45,15 +22,18 @@ type Row = readonly [behaviour: string, history: string, action: KeyAction, deta
 /** The detail of a row is the restored value of a put, or the later author of a conflict. */
 function table(rows: readonly Row[], options: Parameters<typeof planOf>[1] = {}): void {
   for (const [behaviour, history, action, detail] of rows) {
-    it(`${behaviour} (${history})`, () => {
-      const step = planOf(history, options);
-      const isPut = step.action === "create" || step.action === "overwrite";
-      assert.deepEqual([step.action, isPut ? step.wanted?.value : step.laterAuthor], [action, detail]);
+    it(`${behaviour} (${history})`, async () => {
+      const step = await planOf(history, options);
+      const written = step.action === "leased" ? undefined : step.after;
+      assert.deepEqual(
+        [step.action, step.action === "conflict" ? step.laterAuthors?.join() : written],
+        [action, detail],
+      );
     });
   }
 }
 
-describe("planRevert", () => {
+describe("undoStepFor", () => {
   describe("without later changes", () => {
     table([
       ["restores an overwritten value", "ann=good job=bad", "overwrite", "good"],
@@ -80,7 +60,7 @@ describe("planRevert", () => {
         "keeps a key missing that was created and deleted again",
         "ann=good job- bob=new eve-",
         "conflict",
-        "eve",
+        "bob,eve",
       ],
       [
         "restores a key that has the bad value again",
@@ -88,7 +68,12 @@ describe("planRevert", () => {
         "overwrite",
         "good",
       ],
-      ["restores a key after the undo of an undo", "ann=good job- bob=good bob-", "create", "good"],
+      [
+        "keeps a key missing that was repaired and then deleted",
+        "ann=good job- bob=good bob-",
+        "conflict",
+        "bob",
+      ],
       ["has nothing to do for a repaired key", "ann=good job=bad bob=good", "unchanged"],
       ["has nothing to do for a created key that is gone", "job=bad bob-", "unchanged"],
       ["reports no conflict if the changes cancel out", "job=bad job- bob=new", "unchanged"],
@@ -115,7 +100,7 @@ describe("planRevert", () => {
         "keeps a key whose later lease has expired",
         "ann=good job=bad bob=new@dead server-",
         "conflict",
-        "server",
+        "bob,(server)",
       ],
     ]);
     for (const key of ["locks/a1", "locks/a1-7"])
@@ -130,19 +115,37 @@ describe("planRevert", () => {
         ["deletes a created key that was changed later", "job=bad bob=new", "delete"],
         ["leaves a key that a process has claimed with a lease", "ann=good job- app=mine@a1", "leased"],
       ],
-      { overwritesConflicts: true },
+      { overwrites: true },
     );
   });
 
-  it("marks a restored value that the selected author wrote before the readable history", () => {
-    const history = "ann=good job=bad job=worse";
-    const partial = planOf(history, { readableFrom: 2 });
-    assert.deepEqual([partial.wanted?.value, partial.isWantedSelected], ["bad", true]);
-    assert.equal(planOf(history).isWantedSelected, false);
+  const discards: [history: string, overwrites: boolean, authors: string[]][] = [
+    ["ann=good job=bad bob=new eve=newer", true, ["bob", "eve"]],
+    ["ann=good job=bad bob=new job=bad", true, ["bob"]],
+    ["ann=good job=bad bob=bad", false, ["bob"]],
+    ["ann=good job=bad bob=bad job=worse", false, ["bob"]],
+  ];
+  for (const [history, overwrites, authors] of discards) {
+    it(`names the authors of the changes that it discards (${history})`, async () => {
+      const { after, laterAuthors, isComplete } = await planOf(history, { overwrites });
+      assert.deepEqual([after, laterAuthors, isComplete], ["good", authors, true]);
+    });
+  }
+
+  it("is incomplete if it keeps a write that has built on a chosen change", async () => {
+    const { keptAuthors, isComplete } = await planOf("ann=good job=bad bob=new job=worse");
+    assert.deepEqual([keptAuthors, isComplete], [["bob"], false]);
   });
 
-  it("does not count an expiry among the authors", () => {
-    assert.deepEqual(planOf("ann=good job=bad@dead server-").authors, ["job"]);
+  it("marks a restored value that the selected author wrote before the readable history", async () => {
+    const history = "ann=good job=bad job=worse";
+    const partial = await planOf(history, { readableFrom: 2 });
+    assert.deepEqual([partial.after, partial.isWantedSelected], ["bad", true]);
+    assert.equal((await planOf(history)).isWantedSelected, undefined);
+  });
+
+  it("does not count an expiry among the authors", async () => {
+    assert.deepEqual((await planOf("ann=good job=bad@dead server-")).authors, ["job"]);
   });
 });
 
@@ -150,8 +153,8 @@ describe("writeRankOf", () => {
   it("orders keys by their creation, and a missing namespace of Kubernetes last", () => {
     const rankOf = (key: string, createRevision: number) =>
       writeRankOf({
-        key,
-        wanted: { value: "", lease: NO_LEASE, createRevision, modRevision: 9 },
+        key: key as ByteString,
+        wanted: { value: EMPTY, version: 1, lease: NO_LEASE, createRevision, modRevision: 9 },
         current: undefined,
       });
     assert.ok(rankOf("b", 2) < rankOf("a", 3));

@@ -1,0 +1,198 @@
+/** A store in memory whose history a test writes as text, and the calls that an adapter makes to the engine. */
+
+import { type ChangeQuery, originTestOf } from "../../../src/lib/api/change-query.ts";
+import { type JsonStamp, splitOperation } from "../../../src/lib/api/stamp.ts";
+import type { ByteString } from "../../../src/lib/bytes.ts";
+import {
+  applyPlan,
+  type Change,
+  type ChangeSet,
+  ChangeSetReader,
+  type Choice,
+  type ConditionalWrite,
+  type Filter,
+  isComplete,
+  Journal,
+  keySetOf,
+  keysIn,
+  listsInMemory,
+  NO_LEASE,
+  newOperationId,
+  type PlanOptions,
+  parseIds,
+  planUndo,
+  type StreakSource,
+  select,
+  streakAfter,
+  type UndoStore,
+  undoIdOf,
+  type WriteLabel,
+  writesOf,
+} from "../../../src/undo/index.ts";
+
+export const bytes = (...texts: string[]) => texts as ByteString[];
+
+export class MemoryStore implements UndoStore {
+  readonly changes: Change[] = [];
+  revision = 0;
+  second = 0;
+  /** False for etcd with a recorder. */
+  hasAuthors = true;
+  timelineId = "t1";
+  /** Revisions that cannot be read. */
+  gap = { from: 0, to: 0 };
+  readCount = 0;
+  readonly #sources = new Map<string, StreakSource>();
+  readonly failureOf = () => ({ kind: "other", isUnknown: false }) as const;
+
+  /**
+   * Adds revisions of the form `SECOND AUTHOR[:NOTE][#OPERATION] WRITE...`. A write is `-KEY` or `KEY[=VALUE][@LEASE]`. The lease
+   * `dead` has ended, and the author `server` is the cluster.
+   */
+  write(...revisions: string[]): this {
+    for (const text of revisions) {
+      const [second, origin = "", ...words] = text.split(" ");
+      const [, author = "", note = "", operation] = /^([^:#]+)(?::([^#]+))?(?:#(.+))?$/.exec(origin) ?? [];
+      this.second = Number(second);
+      const writes = words.map((word) => {
+        const [, minus, key, value = `v${this.revision + 1}`, lease] =
+          /^(-)?([^=@]+)(?:=([^@]+))?(?:@(\w+))?$/.exec(word) ?? [];
+        return { key, after: minus ? undefined : value, lease } as ConditionalWrite;
+      });
+      this.#apply(writes, author, { note: note.replaceAll("_", " "), operation });
+    }
+    return this;
+  }
+
+  newOperation(): string {
+    return newOperationId(this)!;
+  }
+
+  state(): Record<string, string> {
+    const last = new Map(this.changes.map(({ key, after }) => [key, after]));
+    return Object.fromEntries([...last].flatMap(([key, after]) => (after ? [[key, after.value]] : [])));
+  }
+
+  async list(filter: Filter = {}) {
+    const reader = new ChangeSetReader(this, await select(this, filter));
+    const sets: ChangeSet[] = [];
+    while (!reader.isDone) sets.push(...(await reader.readPage()));
+    return {
+      sets,
+      ids: sets.map(({ id }) => id),
+      runs: reader.grouper.busy.runs,
+      leasedCount: reader.grouper.leasedCount,
+    };
+  }
+
+  async undo(chosen: string | undefined | Choice, options: Partial<PlanOptions> = {}) {
+    const choice = typeof chosen === "object" ? chosen : { filter: {}, ids: [...parseIds(chosen!)!] };
+    const planned = await planUndo(this, choice, { lists: listsInMemory(2 ** 24), ...options });
+    const journal = new Journal(planned.plan);
+    await applyPlan(this, journal, { ...planned, retryMs: 0, stop: new AbortController().signal });
+    const steps = [...planned.plan];
+    const undoId = undoIdOf(writesOf(journal, planned.operation));
+    return {
+      ...planned,
+      steps,
+      keys: steps.map(({ key }) => key).sort(),
+      isComplete: isComplete(journal),
+      undoId,
+    };
+  }
+
+  async now() {
+    return {
+      clusterId: "1",
+      timelineId: this.hasAuthors ? this.timelineId : undefined,
+      revision: this.revision,
+    };
+  }
+
+  async readableRanges() {
+    return keySetOf({}).ranges;
+  }
+
+  async revisionAt(timeMs: number) {
+    return this.changes.findLast(({ stamp }) => Date.parse(stamp.time!) <= timeMs)?.revision;
+  }
+
+  /** Yields one page for each revision. */
+  async *changePages(query: ChangeQuery) {
+    const revisions = Array.from({ length: query.to - query.from + 1 }, (_, index) => query.from + index);
+    const passes = ({ key, stamp, after }: Change) =>
+      query.ranges.some((range) => keysIn(range).has(key)) &&
+      originTestOf(query)(stamp) &&
+      !(query.only && after);
+    for (const revision of query.isOldestFirst ? revisions : revisions.reverse()) {
+      const isMissing = revision >= this.gap.from && revision <= this.gap.to;
+      const gap = isMissing
+        ? { ...this.gap, fromTimeMs: 0, toTimeMs: 0, isStart: this.gap.from === 1 }
+        : undefined;
+      const changes = this.changes.filter(
+        (change) => !isMissing && change.revision === revision && passes(change),
+      );
+      this.readCount += changes.length;
+      yield { changes, gap, endsWithinRevision: false, excluded: [] };
+    }
+  }
+
+  async get(keys: readonly ByteString[]) {
+    return keys.map((key) => this.#lastOf(key)?.after);
+  }
+
+  async isAlive(lease: string) {
+    return lease !== "dead";
+  }
+
+  async stampOf(key: ByteString) {
+    return this.#lastOf(key)?.stamp;
+  }
+
+  async commit(writes: readonly ConditionalWrite[], label: WriteLabel) {
+    const found = writes.map(({ key }) => this.#lastOf(key)?.after?.modRevision ?? 0);
+    const isMet = writes.every(({ modRevision }, index) => modRevision === found[index]);
+    if (isMet) this.#apply(writes, "operator", label);
+    return { point: await this.now(), foundRevisions: isMet ? undefined : found };
+  }
+
+  #lastOf(key: string): Change | undefined {
+    return this.changes.findLast((change) => change.key === key);
+  }
+
+  #apply(writes: readonly ConditionalWrite[], author: string, { note, operation }: WriteLabel): void {
+    const revision = ++this.revision;
+    const timeMs = timeAt(this.second).getTime();
+    const origin: JsonStamp =
+      author === "server"
+        ? { authorKind: "server" }
+        : { authorKind: "user", author, ...(note && { note }), ...splitOperation(operation) };
+    const stamp = { time: new Date(timeMs).toISOString(), ...(this.hasAuthors && origin) };
+    for (const { key, after: value, lease = NO_LEASE } of writes) {
+      const { after: before, stamp: beforeStamp } = this.#lastOf(key) ?? {};
+      const { createRevision = revision, version = 0 } = before ?? {};
+      const after =
+        value === undefined
+          ? undefined
+          : { value, lease, createRevision, modRevision: revision, version: version + 1 };
+      const put = {
+        key,
+        value: value ?? "",
+        lease: BigInt(`0x${lease}`),
+        stamp: { author: "", note: "", ...stamp, timeMs },
+      };
+      const streak = streakAfter(before && after && this.#sources.get(key), put, put.stamp);
+      this.#sources.set(key, { ...put, streak });
+      this.changes.push({ key, revision, before, after, stamp, beforeStamp: before && beforeStamp, streak });
+    }
+  }
+}
+
+export function timeAt(second: number): Date {
+  return new Date(Date.UTC(2026, 0, 1) + 1_000 * second);
+}
+
+/** Returns the same revision `count` times, `step` seconds apart. */
+export function repeated(count: number, start: number, step: number, text: string): string[] {
+  return Array.from({ length: count }, (_, index) => `${start + index * step} ${text}`);
+}

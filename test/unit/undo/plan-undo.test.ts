@@ -1,0 +1,164 @@
+import assert from "node:assert/strict";
+import { groupRuns, listsInMemory, parseIds, type UndoError } from "../../../src/undo/index.ts";
+import { bytes, MemoryStore, repeated, timeAt } from "./fixture.ts";
+
+const storeWith = (...revisions: string[]) => new MemoryStore().write(...revisions);
+const failsWith = (kind: string, undo: Promise<unknown>) =>
+  assert.rejects(undo, (error: UndoError) => error.problem.kind === kind);
+
+describe("planUndo", () => {
+  describe("with the ID of a list", () => {
+    const filters = {
+      prefix: { prefixes: bytes("a/") },
+      pattern: { match: bytes("*a/*") },
+      exclusion: { exclude: bytes("b,@%*") },
+    };
+    for (const [name, filter] of Object.entries(filters)) {
+      it(`keeps to the list's ${name}, and to the writes that it showed`, async () => {
+        const store = storeWith("0 ci a/1", "0 ci b,", "1 ci a/2");
+        Object.assign(store.changes[1]!, { key: "b,@%1" });
+        const [id] = (await store.list(filter)).ids;
+        assert.match(id!, /^[\w@%+=:./-]+$/);
+        assert.deepEqual((await store.write("2 ci a/3").undo(id)).keys, ["a/1", "a/2"]);
+      });
+    }
+
+    it("keeps to the list's period, and names the rest", async () => {
+      const store = storeWith("0 ci a", "5 ci b", "9 ci c");
+      const { keys, neighbours } = await store.undo(
+        (await store.list({ since: timeAt(3), until: timeAt(7) })).ids[0],
+      );
+      assert.deepEqual(keys, ["b"]);
+      assert.deepEqual((await store.undo(neighbours.map(({ id }) => id).join())).keys, ["a", "c"]);
+    });
+
+    it("leaves out the author's locks, other notes and the writes of kube-apiserver", async () => {
+      const store = storeWith("0 ann a", "0 ann:x b", "0 ann l@a1", "0 ann /registry/minions/n", "0 ann c");
+      assert.deepEqual((await store.undo((await store.list()).ids.at(-1))).keys, ["a", "c"]);
+    });
+
+    it("narrows the set by a further prefix", async () => {
+      const store = storeWith("0 ci a/1", "1 ci b/1");
+      const ids = parseIds((await store.list()).ids[0]!);
+      assert.deepEqual((await store.undo({ ids, filter: { prefixes: bytes("b/") } })).keys, ["b/1"]);
+    });
+
+    it("fails on a cluster where the same script has run at another time", async () => {
+      const [id] = (await storeWith("0 ci a", "0 ci b").list()).ids;
+      await failsWith("wrongId", storeWith("60 ci a", "60 ci b").undo(id));
+    });
+
+    it("selects what was shown, whenever the list was made while two keys became busy", async () => {
+      const history = [
+        "0 app a",
+        ...repeated(5, 0, 0, "app x"),
+        "0 app y",
+        "0 app b",
+        ...repeated(12, 0, 0, "app x y"),
+      ];
+      for (let count = 1; count <= history.length; count++) {
+        const store = storeWith(...history.slice(0, count));
+        const [set] = (await store.list()).sets;
+        const { keys } = await store.write(...history.slice(count)).undo(set?.id);
+        assert.deepEqual(
+          keys,
+          set?.sample.map(({ key }) => key),
+          `after ${count} revisions`,
+        );
+      }
+    });
+  });
+
+  describe("with an operation", () => {
+    it("takes its writes across pauses and notes, and none of a parallel job or of another author with its ID", async () => {
+      const store = storeWith("0 ann z");
+      const [own, other] = [store.newOperation(), store.newOperation()];
+      store.write(`0 ci#${own} a`, `0 ci#${other} b`, `1 eve#${own} c`, "2 ci d", `9999 ci:late#${own} e`);
+      const { keys, neighbours } = await store.undo(own);
+      assert.deepEqual([keys, neighbours.map(({ stamp }) => stamp.author)], [["a", "e"], ["eve"]]);
+    });
+
+    it("succeeds if it wrote nothing, unless that is not known", async () => {
+      const store = storeWith("0 ann a");
+      const id = store.newOperation();
+      assert.equal((await store.write("1 ann b").undo(id)).isComplete, true);
+      await failsWith("wrongId", store.undo(id.replace("1-", "2-")));
+      await failsWith("wrongId", Object.assign(store, { timelineId: "t2" }).undo(id));
+      await failsWith("gap", Object.assign(store, { timelineId: "t1", gap: { from: 2, to: 2 } }).undo(id));
+    });
+  });
+
+  describe("with a note", () => {
+    const history = [
+      "0 ci:v2.4-rc1 a",
+      "0 ci:v2.4.1 b",
+      "0 ci:fix_for_v2.4 c",
+      "0 ci:v2.4:_docs d",
+      "0 ci:v2.4 e",
+    ];
+    const undo = (count: number) => storeWith(...history.slice(0, count)).undo({ filter: { note: "v2.4" } });
+    it("selects no other version", () => failsWith("nothingSelected", undo(2)));
+    it("selects the only note with those words", async () => assert.deepEqual((await undo(3)).keys, ["c"]));
+    it("requires a choice among several", () => failsWith("severalNotes", undo(4)));
+    it("prefers the equal note", async () => assert.deepEqual((await undo(5)).keys, ["e"]));
+  });
+
+  it("takes back a loop from its line, and not the heartbeat of the same author", async () => {
+    const store = storeWith("0 ann a=good", ...repeated(30, 0, 1, "job beat a"));
+    const runs = groupRuns((await store.list()).runs).find(([run]) => run?.key === "a");
+    await store.undo({ filter: {}, runs });
+    assert.deepEqual(store.state(), { a: "good", beat: "v31" });
+  });
+
+  for (const hasAuthors of [true, false]) {
+    it(`returns through every earlier state, and then forwards again, ${hasAuthors ? "with" : "without"} authors`, async () => {
+      const store = Object.assign(new MemoryStore(), { hasAuthors });
+      const states = ["0 a k", "0 b -k", "0 c k", "0 d -k", "0 e k", "0 f k"].map((text) =>
+        store.write(text).state(),
+      );
+      const undoIds: (string | undefined)[] = [];
+      for (const id of (await store.list()).ids) {
+        const { isComplete, undoId, steps } = await store.undo(id);
+        undoIds.unshift(undoId);
+        assert.deepEqual([isComplete, store.state()], [true, states.at(-1 - undoIds.length) ?? {}]);
+        if (hasAuthors) assert.equal(steps[0]?.laterAuthors, undefined);
+      }
+      for (const [index, id] of undoIds.entries())
+        assert.deepEqual([(await store.undo(id)).isComplete, store.state()], [true, states[index]]);
+    });
+  }
+
+  it("keeps a deliberate deletion that a later undo has only restored", async () => {
+    const store = storeWith("0 ann k", "0 job -k", "0 bob k", "0 bob -k", "0 eve k");
+    await store.undo("5");
+    assert.deepEqual(
+      (await store.undo("2")).steps.map(({ action, laterAuthors }) => [action, laterAuthors]),
+      [["conflict", ["bob"]]],
+    );
+  });
+
+  it("restores a key that one transaction has deleted and written", async () => {
+    const store = storeWith("0 ann k=good", "0 job -k k=bad");
+    assert.deepEqual([(await store.undo("2")).isComplete, store.state()], [true, { k: "good" }]);
+  });
+
+  it("fails at a gap in the chosen revisions, and reports a later one", async () => {
+    const store = Object.assign(storeWith("0 ann k", "0 job -k", "0 bob k", "0 bob -k"), {
+      gap: { from: 3, to: 4 },
+    });
+    await failsWith("gap", store.undo("2..4"));
+    assert.equal((await store.undo("2")).laterGaps.length, 1);
+  });
+
+  it("reads no later change of the keys between its own", async () => {
+    const store = storeWith("0 ann a z", "0 job -a -z", ...repeated(50, 0, 1, "bob m -m"));
+    await store.undo("2");
+    assert.equal(store.readCount, 2);
+  });
+
+  it("writes nothing if its lists are full", async () => {
+    const store = storeWith("0 ann a b c");
+    await failsWith("tooLarge", store.undo("1", { lists: listsInMemory(500) }));
+    assert.equal(store.revision, 1);
+  });
+});
