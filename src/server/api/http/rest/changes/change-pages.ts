@@ -52,8 +52,8 @@ export class ChangePages {
     this.#query = { sizeBytesMax: limits.changePageBytesMax, ...query };
   }
 
-  async read(start: PageQuery["start"]): Promise<ChangeResult> {
-    const page = await readChanges(this.#request, { ...this.#query, start });
+  async read(start: PageQuery["start"], limit = this.#query.limit): Promise<ChangeResult> {
+    const page = await readChanges(this.#request, { ...this.#query, start, limit });
     if (page.gap !== undefined) this.gaps.push(page.gap);
     for (const prefix of page.excluded) this.excluded.add(prefix);
     return page;

@@ -8,15 +8,14 @@ import { type ByteString, EMPTY, fromBytes, toUtf8 } from "../../../../../lib/by
 import { RequestError } from "../../../../../lib/errors.ts";
 import { limits } from "../../../../../lib/limits.ts";
 import { hexId } from "../../../../../lib/text/format.ts";
-import type { ChangeList, JsonChangeSet } from "../../../../../undo/change-list.ts";
 import {
+  type BusyRun,
   type ChangeSet,
-  changeSetId,
   changeTypes,
   commonFolderOf,
   SAMPLE_KEYS_MAX,
 } from "../../../../../undo/index.ts";
-import { readableRanges, withHistory } from "../../../services/history-reads.ts";
+import { readableRanges, withHistory, withHistoryBudget } from "../../../services/history-reads.ts";
 import { prefixRange } from "../keys/read.ts";
 import { invalidRequest } from "../problem.ts";
 import { defineRoute, type RestRequest, type Route } from "../route.ts";
@@ -33,6 +32,7 @@ import {
 } from "../schemas.ts";
 import { ChangePages, omissionFields } from "./change-pages.ts";
 import { searchChangeSets } from "./change-set-search.ts";
+import { knownRevisionAt } from "./member-store.ts";
 
 const stampSchema = z
   .object(stampFields)
@@ -43,7 +43,15 @@ const optionalTime = (description: string) =>
 
 const changeSetSchema = z
   .object({
-    id: z.string().describe("The ID for `metastore undo`."),
+    id: z.string().describe("The ID with which `metastore undo` takes back these changes."),
+    undone: z
+      .enum(["all", "part"])
+      .optional()
+      .describe("Present if an undo has taken back all of the changes, or some."),
+    deletedNamespace: z
+      .string()
+      .optional()
+      .describe("The name of a Kubernetes namespace, if the set is its deletion."),
     from: z.int().describe("The revision of the first change."),
     to: z.int().describe("The revision of the last change."),
     stamp: stampSchema.describe("The author and the note, with the time of the first change."),
@@ -69,13 +77,28 @@ const changeSetSchema = z
   })
   .meta({
     id: "ChangeSet",
-    description: "The changes that one author made with one note, without a long pause.",
+    description: "An operation, or the changes that one author made with one note, without a long pause.",
   });
+
+const busyRunSchema = z
+  .object({
+    ...keyFields,
+    from: z.int().describe("The revision of the oldest write that the page has found."),
+    to: z.int().describe("The revision of the last write."),
+    count: z.int().describe("The number of writes from the start of the run up to `to`."),
+    stamp: stampSchema.describe("The author, time and note of the write at `from`."),
+    endTime: optionalTime("The time of the last write."),
+    isPartial: z.boolean().describe("True if the run began before `from`."),
+  })
+  .meta({ id: "BusyRun", description: "Consecutive writes of a key that is rewritten all the time." });
+
+export type ChangeList = z.infer<typeof changeListSchema>;
 
 const changeListSchema = z
   .object({
     revision: readRevision,
     sets: z.array(changeSetSchema).describe("The change sets, in descending order of `from`."),
+    busy: z.array(busyRunSchema).describe("The runs of busy keys, whose writes are in no set."),
     leasedCount: z
       .int()
       .describe(
@@ -190,26 +213,71 @@ const listChanges = defineRoute({
   id: "listChanges",
   summary: "List the recent change sets",
   description:
-    "Returns the change sets among the keys that the user may read, newest first. One request searches for about a second, so a page can be short or empty. Use `next` to detect the last page. A set can be divided between pages. Its newer part then has `isPartial`, and a set that may be such a part is listed even if it fails `since`, `until` or `filter`.",
+    "Returns the change sets among the keys that the user may read, newest first. One request searches for about a second, so a page can be short or empty. Use `next` to detect the last page. A set can be divided between pages. Its newer part then has `isPartial`. The options narrow the changes, so a set and its ID cover only the changes that pass them.",
   query: selectionSchema.extend({
-    since: optionalTime("List only the sets that ended at or after this time."),
-    until: optionalTime("List only the sets that began at or before this time."),
-    filter: filterOption.describe("`deletions` lists only the sets that deleted a key."),
+    since: optionalTime("Leave out the changes before this time."),
+    until: optionalTime("Leave out the changes after this time."),
+    filter: filterOption.describe("`deletions` leaves out the puts."),
     limit: z
       .int()
       .min(1)
       .max(limits.httpChangesPageMax)
       .default(50)
-      .describe("Number of sets after which the search ends. The sets that it has begun are listed too."),
+      .describe("Number of sets after which the search ends. It reads in batches, so a page can have more."),
     before: revisionSchema.optional().describe("Search only lower revisions."),
   }),
   responses: { 200: { description: "One page of change sets.", schema: changeListSchema } },
   errors: { 403: "The user may not read any key under the prefix." },
   async handle(request) {
-    const selection = await selectionOf(request);
-    const page = await withHistory(request, selection.ranges, () => searchChangeSets(request, selection));
-    const json: ChangeList = { ...page, sets: page.sets.map(jsonChangeSet) };
-    return { status: 200, json };
+    const { prefix = EMPTY, since, until, filter, before } = request.query;
+    const { ranges, authors, note } = await selectionOf(request);
+    const page = await withHistory(request, ranges, () =>
+      searchChangeSets(request, ranges, {
+        prefixes: [prefix],
+        authors: authors.length > 0 ? authors : undefined,
+        note: note || undefined,
+        since: since === undefined ? undefined : new Date(since),
+        until: until === undefined ? undefined : new Date(until),
+        revisions: before === undefined ? undefined : { from: 1, to: before - 1 },
+        isDeletionsOnly: filter === "deletions",
+      }),
+    );
+    return {
+      status: 200,
+      json: { ...page, sets: page.sets.map(jsonChangeSet), busy: page.busy.map(jsonBusyRun) },
+    };
+  },
+});
+
+const foundRevisionSchema = z
+  .object({
+    revision: z
+      .int()
+      .optional()
+      .describe(
+        "Absent if the history does not reach back to `at`, or if a clock that was set back makes that time ambiguous.",
+      ),
+  })
+  .meta({ id: "FoundRevision", description: "The last revision up to a time." });
+
+const findRevision = defineRoute({
+  ...shared,
+  path: "/v1/changes/revision",
+  id: "findRevision",
+  summary: "Find the revision of a time",
+  description: "Returns the last revision up to a time. The user needs no permission for any key.",
+  query: z.object({ at: optionalTime("The time. The default is the present.") }),
+  responses: { 200: { description: "The revision.", schema: foundRevisionSchema } },
+  async handle(request) {
+    const { at } = request.query;
+    const { kv } = request.operations.node;
+    // Without ranges, this only checks that the user is known.
+    await readableRanges(request);
+    const revision =
+      at === undefined
+        ? kv.currentRevision
+        : await withHistoryBudget(request, () => knownRevisionAt(request, Date.parse(at)));
+    return { status: 200, json: { revision } };
   },
 });
 
@@ -317,16 +385,27 @@ async function selectionOf(
 }
 
 /** Converts a set. A key can be as large as a value, so long keys are left out and a long prefix is shortened. */
-function jsonChangeSet(set: ChangeSet): JsonChangeSet {
+function jsonChangeSet(set: ChangeSet): ChangeList["sets"][number] {
   const start = set.commonPrefix.slice(0, limits.httpSampleBytesMax);
   return {
-    id: changeSetId(set),
     ...set,
-    commonPrefix: jsonKey(commonFolderOf(start, start) as ByteString),
+    commonPrefix: jsonKey(commonFolderOf(start, start)),
     sample: set.sample
       .filter(({ key }) => key.length <= limits.httpSampleBytesMax)
-      .map(({ key, type }) => ({ ...jsonKey(key as ByteString), type })),
+      .map(({ key, type }) => ({ ...jsonKey(key), type })),
   };
+}
+
+function jsonBusyRun({
+  key,
+  from,
+  to,
+  count,
+  stamp,
+  endTime,
+  isPartial,
+}: BusyRun): ChangeList["busy"][number] {
+  return { ...jsonKey(key), from, to, count, stamp, endTime, isPartial };
 }
 
 function jsonVersion(
@@ -342,4 +421,4 @@ function jsonVersion(
   };
 }
 
-export const changeRoutes: readonly Route[] = [listChanges, listKeyChanges];
+export const changeRoutes: readonly Route[] = [listChanges, listKeyChanges, findRevision];
