@@ -55,7 +55,6 @@ const additionalEntryPoints = {
   "tools/archive": ["store/index", "store/flags"],
   "tools/archive/store": ["flags"],
   "tools/undo": ["flags", "auth", "archived-keys"],
-  undo: ["change-list"],
   "change-log": ["to-undo"],
   codec: ["json/txn-document"],
   "tools/monitor": ["model/index"],
@@ -178,7 +177,7 @@ module.exports = {
       comment: "The web console shares only the API's definitions, text formatting, the rules of undo and the monitor's model.",
       severity: "error",
       from: { path: "^src/console/" },
-      to: { path: "^src/", pathNot: "^src/(console/|undo/|lib/(api|text)/|tools/monitor/model/index\\.ts)" },
+      to: { path: "^src/", pathNot: "^src/(console/|undo/|lib/(api|text)/|lib/timeline\\.ts|tools/monitor/model/index\\.ts)" },
     },
     {
       name: "no-node-in-the-browser",

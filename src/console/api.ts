@@ -1,32 +1,10 @@
 /** Sends the console's requests to the REST API of the member that served the page. */
 
 import type { Problem } from "../lib/api/rest-types.ts";
+import { ApiError, DisconnectedError } from "./api-errors.ts";
 import { SharedState } from "./shared-state.ts";
 
-/** An error response of the REST API. */
-export class ApiError extends Error {
-  override readonly name = "ApiError";
-  readonly problem: Problem;
-
-  constructor(problem: Problem) {
-    super(problem.detail);
-    this.problem = problem;
-  }
-}
-
-/** A request got no complete response. If the request was a write, it may still have been applied. */
-export class DisconnectedError extends Error {
-  override readonly name = "DisconnectedError";
-
-  constructor(cause?: unknown) {
-    super("The member did not respond.", { cause });
-  }
-}
-
-/** Returns true if `error` is an error response with the given `code`, such as "key-not-found". */
-export function hasCode(error: unknown, code: string): error is ApiError {
-  return error instanceof ApiError && error.problem.code === code;
-}
+export { ApiError, DisconnectedError, hasCode } from "./api-errors.ts";
 
 /** False if the most recent request got no response. */
 export const isConnected = new SharedState(true);
@@ -98,8 +76,8 @@ export async function request(
 }
 
 /** Sends a request like {@link request}, and returns the response's JSON body. */
-export async function requestJson<T>(path: string, init: RequestInit = {}, timeoutMs?: number): Promise<T> {
-  const response = await request(path, init, timeoutMs);
+export async function requestJson<T>(path: string, init: RequestInit = {}): Promise<T> {
+  const response = await request(path, init);
   try {
     return (await response.json()) as T;
   } catch (error) {

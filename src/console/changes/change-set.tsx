@@ -1,49 +1,72 @@
 /** Shows one change set in the list: its heading, some of its keys, and its diffs. The undo dialog uses the same parts. */
 
 import type { ComponentChildren } from "preact";
-import { useMemo, useState } from "preact/hooks";
+import { useEffect, useMemo, useState } from "preact/hooks";
 import {
   type Change,
   type ChangeSet,
-  ChangeSetFilter,
   changeCountOf,
-  changeSetId,
   durationText,
   effectText,
+  readChanges,
+  selectChoice,
   typeOf,
 } from "../../undo/index.ts";
-import { Badge, Button, ErrorState, LoadingState, Notice } from "../components/index.ts";
+import { request } from "../api.ts";
+import { Badge, Button, ErrorState, LoadingState } from "../components/index.ts";
 import { DiffLines, KeyText } from "../keys/display.tsx";
 import type { Bytes } from "../keys/model/bytes.ts";
 import { urlOf } from "../keys/place.ts";
 import { Author, Note, Time } from "../keys/stamp.tsx";
 import { Link } from "../router.tsx";
 import { useResource } from "../use-resource.ts";
-import { queryOf, readChangePage } from "./requests.ts";
+import { choiceOf } from "./filters.ts";
+import { RestStore } from "./rest-store.ts";
 
-/** Number of keys on one page of diffs or of a plan. */
-export const PAGE_KEYS = 10;
+/** Number of keys on one page of diffs. */
+const PAGE_KEYS = 10;
 
-/** The colour of each type of change, and of each write of a plan. */
-const tones: Record<string, string> = { created: "good", create: "good", deleted: "bad", delete: "bad" };
+const tones = { created: "good", changed: "accent", deleted: "bad" };
+const undoneMarks = { all: "Undone", part: "Partly undone" };
+
+export function capitalized(text: string): string {
+  return text.replace(/^./, (first) => first.toUpperCase());
+}
+
+export function Period({ of }: { readonly of: Pick<ChangeSet, "stamp" | "endTime"> }) {
+  const duration = durationText(of);
+  return (
+    <>
+      <Time stamp={of.stamp} />
+      {duration && `, took ${duration}`}
+    </>
+  );
+}
 
 export function ChangeSetHeading({ set }: { readonly set: ChangeSet }) {
-  const { stamp, commonPrefix } = set;
-  const duration = durationText(set);
+  const { stamp, commonPrefix, deletedNamespace, undone } = set;
   return (
     <div class="change-set-heading">
       <p>
-        <strong>{effectText(set).replace(/^./, (first) => first.toUpperCase())}</strong>{" "}
-        {commonPrefix !== "" && (
+        <strong>
+          {deletedNamespace ? (
+            <>
+              Deleted the Kubernetes namespace <KeyText bytes={deletedNamespace} />
+            </>
+          ) : (
+            capitalized(effectText(set))
+          )}
+        </strong>{" "}
+        {commonPrefix !== "" && !deletedNamespace && (
           <>
             <span class="muted">under</span> <KeyText bytes={commonPrefix} />{" "}
           </>
         )}
-        <Author stamp={stamp} />
+        <Author stamp={stamp} />{" "}
+        {undone && <Badge tone={undone === "all" ? "good" : "warning"}>{undoneMarks[undone]}</Badge>}
       </p>
       <p class="small muted">
-        <Time stamp={stamp} />
-        {duration && `, in ${duration}`} <span class="change-set-id">ID {changeSetId(set)}</span>{" "}
+        <Period of={set} /> <span class="change-set-id">ID {set.id}</span>{" "}
         {set.isPartial && <Badge>May have begun earlier</Badge>}
       </p>
       <Note stamp={stamp} />
@@ -53,14 +76,14 @@ export function ChangeSetHeading({ set }: { readonly set: ChangeSet }) {
 
 interface EntryProps {
   readonly set: ChangeSet;
-  readonly prefix: Bytes;
+  readonly onUndo: () => void;
 }
 
-export function ChangeSetEntry({ set, prefix, onUndo }: EntryProps & { readonly onUndo: () => void }) {
+export function ChangeSetEntry({ set, onUndo }: EntryProps) {
   const [isOpen, setOpen] = useState(false);
   const { sample, keyCount } = set;
   return (
-    <article class="change-set" aria-label={`Change set ${changeSetId(set)}`}>
+    <article class="change-set" aria-label={`Change set ${set.id}`}>
       <ChangeSetHeading set={set} />
       <div class="actions">
         <Button icon={isOpen ? "chevronDown" : "chevronRight"} onClick={() => setOpen(!isOpen)}>
@@ -71,11 +94,11 @@ export function ChangeSetEntry({ set, prefix, onUndo }: EntryProps & { readonly 
         </Button>
       </div>
       {isOpen ? (
-        <Diffs key={set.from} set={set} prefix={prefix} />
+        <Diffs key={set.id} set={set} />
       ) : (
         <div class="change-set-keys">
           {sample.map(({ key, type }) => (
-            <ChangedKey key={key} bytes={key} label={type} isLink />
+            <ChangedKey key={key} bytes={key} label={type} />
           ))}
           {sample.length > 0 && keyCount !== sample.length && (
             <p class="small muted">{keyCount === undefined ? "…" : `and ${keyCount - sample.length} more`}</p>
@@ -88,18 +111,18 @@ export function ChangeSetEntry({ set, prefix, onUndo }: EntryProps & { readonly 
 
 interface ChangedKeyProps {
   readonly bytes: Bytes;
-  readonly label: string;
-  /** If true, the key is a link to its history, in which `revision` is selected. */
-  readonly isLink?: boolean;
+  readonly label: keyof typeof tones;
+  /** The revision to select in the key's history. */
   readonly revision?: number;
 }
 
-export function ChangedKey({ bytes, label, isLink, revision }: ChangedKeyProps) {
-  const text = <KeyText bytes={bytes} />;
+function ChangedKey({ bytes, label, revision }: ChangedKeyProps) {
   return (
     <p class="changed-key">
-      <span class={`small tone-${tones[label] ?? "accent"}`}>{label}</span>{" "}
-      {isLink ? <Link href={urlOf({ key: bytes, tab: "history", revision })}>{text}</Link> : text}
+      <span class={`small tone-${tones[label]}`}>{label}</span>{" "}
+      <Link href={urlOf({ key: bytes, tab: "history", revision })}>
+        <KeyText bytes={bytes} />
+      </Link>
     </p>
   );
 }
@@ -110,7 +133,7 @@ interface PagerProps {
   readonly onMove: (offset: number) => void;
 }
 
-export function Pager({ offset, count, onMove }: PagerProps): ComponentChildren {
+function Pager({ offset, count, onMove }: PagerProps): ComponentChildren {
   const end = Math.min(count, offset + PAGE_KEYS);
   if (offset === 0 && end === count) return null;
   return (
@@ -129,40 +152,48 @@ export function Pager({ offset, count, onMove }: PagerProps): ComponentChildren 
   );
 }
 
-/** Returns a function that reads the changes of a set until it has at least `count` of them. It keeps what it has read. */
-function changeReaderOf({ set, prefix }: EntryProps) {
-  const filter = new ChangeSetFilter(set.stamp);
-  let changes: Change[] = [];
-  let cursor: string | undefined;
-  let isComplete = false;
-  return async (count: number, signal: AbortSignal) => {
-    while (!isComplete && changes.length < count) {
-      const page = await readChangePage(queryOf(set, prefix), cursor, signal);
-      signal.throwIfAborted();
-      const accepted = page.changes.filter((change) => filter.accept(change));
-      changes = [...changes, ...accepted].filter(({ revision }) => filter.hasRevision(revision));
-      cursor = page.next;
-      isComplete = cursor === undefined;
+async function* changesOf({ id }: ChangeSet, signal: AbortSignal): AsyncGenerator<Change[], void> {
+  const store = new RestStore(request, signal);
+  const { query, includes } = await selectChoice(store, choiceOf(id));
+  const detail = { hasPrevious: true, isOldestFirst: true, expectedCount: 2 * PAGE_KEYS };
+  // The list names the excluded prefixes, and has not counted their changes either.
+  for await (const { changes } of readChanges(
+    store,
+    { ...query, ...detail },
+    { onExcluded: () => undefined },
+  ))
+    yield changes.filter(includes);
+}
+
+/** Returns a function that reads the changes of a set until it has more than `count` of them. It keeps what it has read. */
+function changeReaderOf(set: ChangeSet, signal: AbortSignal) {
+  const pages = changesOf(set, signal);
+  const changes: Change[] = [];
+  return async (count: number) => {
+    while (changes.length <= count) {
+      const page = await pages.next();
+      if (page.done) return { changes, count: changes.length };
+      changes.push(...page.value);
     }
-    return { changes, count: isComplete ? changes.length : changeCountOf(set) };
+    return { changes, count: Math.max(changes.length, changeCountOf(set)) };
   };
 }
 
-function Diffs(props: EntryProps) {
+function Diffs({ set }: { readonly set: ChangeSet }) {
   const [offset, setOffset] = useState(0);
-  const read = useMemo(() => changeReaderOf(props), []);
-  const { data, error, reload } = useResource((signal) => read(offset + PAGE_KEYS, signal), [offset]);
+  // A reader cannot continue after an error, so a retry replaces it.
+  const [attempt, setAttempt] = useState(() => new AbortController());
+  useEffect(() => () => attempt.abort(), [attempt]);
+  const read = useMemo(() => changeReaderOf(set, attempt.signal), [attempt]);
+  const { data, error } = useResource(() => read(offset + PAGE_KEYS), [offset, read]);
   return (
     <div class="change-set-diffs">
-      {error && <ErrorState error={error} onRetry={reload} />}
+      {error && <ErrorState error={error} onRetry={() => setAttempt(new AbortController())} />}
       {!error && !data && <LoadingState />}
-      {data && data.count < changeCountOf(props.set) && (
-        <Notice tone="neutral">This member no longer has all changes of this set.</Notice>
-      )}
       {data?.changes.slice(offset, offset + PAGE_KEYS).map((change) => (
         <Diff key={`${change.revision} ${change.key}`} change={change} />
       ))}
-      <Pager offset={offset} count={data?.count ?? changeCountOf(props.set)} onMove={setOffset} />
+      {!error && <Pager offset={offset} count={data?.count ?? changeCountOf(set)} onMove={setOffset} />}
     </div>
   );
 }
@@ -177,7 +208,7 @@ function Diff({ change }: { readonly change: Change }) {
   };
   return (
     <div class="field">
-      <ChangedKey bytes={key} label={type} revision={revision} isLink />
+      <ChangedKey bytes={key} label={type} revision={revision} />
       <DiffLines label={labels[type]} before={before?.value ?? ""} after={after?.value ?? ""} />
     </div>
   );

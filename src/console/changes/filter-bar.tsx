@@ -8,7 +8,7 @@ import { usePlace } from "../keys/place.ts";
 import { Search } from "../keys/search.tsx";
 import { navigate, useRoute } from "../router.tsx";
 import { useSession } from "../session.ts";
-import { changesUrl, type Filters } from "./requests.ts";
+import { changesUrl, type Filters } from "./filters.ts";
 
 /** Time after the last keystroke at which the search starts. */
 const TYPING_DELAY_MS = 300;

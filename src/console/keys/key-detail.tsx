@@ -3,7 +3,7 @@
 import { useEffect, useMemo, useRef, useState } from "preact/hooks";
 import { formatSize } from "../../lib/text/format.ts";
 import { DisconnectedError } from "../api.ts";
-import { changesUrl } from "../changes/requests.ts";
+import { changesUrl } from "../changes/filters.ts";
 import { Button, EmptyState, ErrorState, Icon, LoadingState } from "../components/index.ts";
 import { Link, navigate } from "../router.tsx";
 import { useSession } from "../session.ts";

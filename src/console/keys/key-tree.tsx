@@ -2,7 +2,7 @@
 
 import { useEffect, useId, useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 import { ApiError } from "../api.ts";
-import { changesUrl } from "../changes/requests.ts";
+import { changesUrl } from "../changes/filters.ts";
 import { Badge, EmptyState, ErrorState, Icon, LoadingState, sentence } from "../components/index.ts";
 import { Link } from "../router.tsx";
 import { useSharedState } from "../shared-state.ts";

@@ -1,7 +1,7 @@
 /** The keys view: the search field and the key tree on one side, and the selected key on the other. */
 
 import { useMemo } from "preact/hooks";
-import { changesUrl } from "../changes/requests.ts";
+import { changesUrl } from "../changes/filters.ts";
 import { Badge, Button, EmptyState, Icon, Notice, PageHeader, type Tone } from "../components/index.ts";
 import { Link, navigate } from "../router.tsx";
 import { useSession } from "../session.ts";

@@ -1,5 +1,6 @@
 /** Names the changes that a list of changes lacks, so that the list does not look complete. */
 
+import type { Gap } from "../../lib/api/change-query.ts";
 import type { Omissions } from "../../lib/api/rest-types.ts";
 import { Notice } from "../components/index.ts";
 import { KeyText } from "./display.tsx";
@@ -37,5 +38,21 @@ export function joinOmissions(earlier: Omissions | undefined, page: Omissions): 
   return {
     gaps: [...new Map(gaps.map((gap) => [gap.from, gap])).values()],
     excluded: [...new Map(excluded.map((prefix) => [keyOf(prefix), prefix])).values()],
+  };
+}
+
+/** Converts what the undo engine reports as missing. The start of the history is no gap in a list. */
+export function toOmissions(gaps: readonly Gap[], excluded: Iterable<string>): Omissions {
+  const timeOf = (timeMs: number) => (timeMs > 0 ? new Date(timeMs).toISOString() : undefined);
+  return {
+    gaps: gaps
+      .filter(({ isStart }) => !isStart)
+      .map(({ from, to, fromTimeMs, toTimeMs }) => ({
+        from,
+        to,
+        fromTime: timeOf(fromTimeMs),
+        toTime: timeOf(toTimeMs),
+      })),
+    excluded: [...excluded].map((prefix) => ({ keyB64: btoa(prefix) })),
   };
 }

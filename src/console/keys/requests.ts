@@ -1,9 +1,9 @@
 /** The requests of the keys view. They convert between byte strings and the formats of the REST API. */
 
-import type { History, JsonValue, KeyList, KeyValue } from "../../lib/api/rest-types.ts";
+import type { History, KeyList, TxnResult } from "../../lib/api/rest-types.ts";
 import { noteHeader } from "../../lib/api/stamp.ts";
 import { DisconnectedError, hasCode, request, requestJson } from "../api.ts";
-import { type Bytes, fromArray, keyOf, percentEncode, toArray } from "./model/bytes.ts";
+import { type Bytes, fromArray, keyOf, percentEncode, toArray, valueIn } from "./model/bytes.ts";
 import { DELIMITER, type Entry, type Page } from "./model/tree.ts";
 
 /** A value with its metadata. */
@@ -41,22 +41,13 @@ export async function listFolder(prefix: Bytes, after: Bytes | undefined): Promi
   return { entries, hasMore: list.more, count: list.count };
 }
 
-interface TxnResult {
-  readonly succeeded: boolean;
-  readonly results: readonly { readonly get?: { readonly kvs: readonly KeyValue[] } }[];
-}
-
 function headersOfNote(note: string): Record<string, string> {
   return note === "" ? {} : { [noteHeader]: encodeURIComponent(note) };
 }
 
-export function transact(body: object, note = ""): Promise<TxnResult> {
+function transact(body: object, note = ""): Promise<TxnResult> {
   const headers = { "Content-Type": "application/json", ...headersOfNote(note) };
   return requestJson("/v1/txn", { method: "POST", headers, body: JSON.stringify(body) });
-}
-
-export function valueIn({ value, valueB64 }: JsonValue): Bytes {
-  return keyOf(valueB64 === undefined ? { key: value ?? "" } : { keyB64: valueB64 });
 }
 
 /** Reads a key at `revision`, by default the current one. Returns null if the key does not exist. */

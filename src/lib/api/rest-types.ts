@@ -43,6 +43,13 @@ export interface KeyList {
   readonly next?: string;
 }
 
+/** The result of a transaction, as far as the console reads it. */
+export interface TxnResult {
+  readonly revision: number;
+  readonly succeeded: boolean;
+  readonly results: readonly { readonly get?: { readonly kvs: readonly KeyValue[] } }[];
+}
+
 /** The result of deleting all keys that start with a prefix. */
 export interface DeleteResult {
   readonly revision: number;

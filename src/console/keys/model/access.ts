@@ -3,6 +3,7 @@
  * authorizes every request.
  */
 
+import type { Interval } from "../../../lib/api/change-query.ts";
 import type { Identity, Permission } from "../../../lib/api/rest-types.ts";
 import { type Bytes, keyOf } from "./bytes.ts";
 import type { Entry } from "./tree.ts";
@@ -33,18 +34,34 @@ function scopeOf(permission: Permission): Scope {
   return { path: keyOf(permission), isFolder: permission.match === "prefix" };
 }
 
-/** Returns true if the user's permissions together cover all of `scope`. */
-export function isAllowed(identity: Identity, access: "read" | "write", scope: Scope): boolean {
-  if (identity.isRoot) return true;
+/** Returns the ranges that the user's permissions cover, in ascending order. Ranges that touch are joined. */
+function grantedBounds(identity: Identity, access: "read" | "write"): [Bytes, Bytes][] {
+  if (identity.isRoot) return [["", NO_END]];
   const granted = identity.permissions
     .filter((permission) => permission.access.includes(access))
     .map((each): [Bytes, Bytes] =>
       each.match === "range" ? [keyOf(each), each.end ? keyOf(each.end) : NO_END] : boundsOf(scopeOf(each)),
     )
     .sort(([left], [right]) => (left < right ? -1 : 1));
-  let [next, end] = boundsOf(scope);
-  for (const [from, to] of granted) if (from <= next && to > next) next = to;
-  return next >= end;
+  const joined: [Bytes, Bytes][] = [];
+  for (const [from, to] of granted) {
+    const last = joined.at(-1);
+    if (last === undefined || from > last[1]) joined.push([from, to]);
+    else if (to > last[1]) last[1] = to;
+  }
+  return joined;
+}
+
+/** Returns true if the user's permissions together cover all of `scope`. */
+export function isAllowed(identity: Identity, access: "read" | "write", scope: Scope): boolean {
+  const [start, end] = boundsOf(scope);
+  return grantedBounds(identity, access).some(([from, to]) => from <= start && to >= end);
+}
+
+export function readableRangesOf(identity: Identity): Interval[] {
+  return grantedBounds(identity, "read").map(
+    ([from, to]) => ({ key: from || "\0", rangeEnd: to === NO_END ? "\0" : to }) as Interval,
+  );
 }
 
 /**

@@ -3,7 +3,7 @@
  * compare in the store's key order with `<` and work as Map keys.
  */
 
-import type { JsonKey } from "../../../lib/api/rest-types.ts";
+import type { JsonKey, JsonValue } from "../../../lib/api/rest-types.ts";
 
 /** Bytes stored in a string, one byte per character. */
 export type Bytes = string;
@@ -27,7 +27,8 @@ export function toArray(bytes: Bytes): Uint8Array<ArrayBuffer> {
 }
 
 export function encodeUtf8(text: string): Bytes {
-  return fromArray(new TextEncoder().encode(text));
+  // The encoder is slow for the many short keys of a large change set.
+  return /^[ -~]*$/.test(text) ? text : fromArray(new TextEncoder().encode(text));
 }
 
 /** Decodes UTF-8 and keeps a byte order mark. Returns undefined if the bytes are not valid UTF-8. */
@@ -42,6 +43,10 @@ export function decodeUtf8(bytes: Bytes): string | undefined {
 /** Returns the bytes of a key in a document of the REST API. */
 export function keyOf({ key, keyB64 }: JsonKey): Bytes {
   return keyB64 === undefined ? encodeUtf8(key ?? "") : atob(keyB64);
+}
+
+export function valueIn({ value, valueB64 }: JsonValue): Bytes {
+  return keyOf(valueB64 === undefined ? { key: value ?? "" } : { keyB64: valueB64 });
 }
 
 /** Returns the two hexadecimal digits of a single byte. */

@@ -1,0 +1,48 @@
+/** The filters of the changes view, as its URL has them and as the undo engine takes them. */
+
+import type { ByteString } from "../../lib/text/byte-string.ts";
+import { type Choice, type Filter, parseIds } from "../../undo/index.ts";
+import { type Bytes, encodeUtf8, percentEncode } from "../keys/model/bytes.ts";
+
+/** The options of the view's URL. */
+export interface Filters {
+  readonly prefix: Bytes;
+  readonly author?: string | undefined;
+  readonly note?: string | undefined;
+  readonly since?: string | undefined;
+  readonly until?: string | undefined;
+  readonly filter?: "deletions" | undefined;
+}
+
+/** Returns a path with the options that are not empty. The prefix is bytes, and every other option is text. */
+export function withOptions(path: string, options: object): string {
+  const query = Object.entries(options)
+    .filter(([, value]) => value)
+    .map(
+      ([name, value]) => `${name}=${percentEncode(name === "prefix" ? value : encodeUtf8(String(value)))}`,
+    );
+  return query.length === 0 ? path : `${path}?${query.join("&")}`;
+}
+
+/** Returns the URL of the changes view. */
+export function changesUrl(filters: Filters): string {
+  return withOptions("/ui/changes", filters);
+}
+
+export function toFilter({ prefix, author, note, since, until, filter }: Filters): Filter {
+  return {
+    prefixes: prefix ? [prefix as ByteString] : [],
+    authors: author ? [author] : undefined,
+    note: note || undefined,
+    since: since ? new Date(since) : undefined,
+    until: until ? new Date(until) : undefined,
+    isDeletionsOnly: filter === "deletions",
+  };
+}
+
+/** Chooses the changes of an ID from the engine. The ID carries what the list's filters have done to its set. */
+export function choiceOf(id: string): Choice {
+  const ids = parseIds(id);
+  if (ids === undefined) throw new Error(`${id} is not an ID`);
+  return { filter: {}, ids };
+}
