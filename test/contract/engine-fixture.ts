@@ -29,12 +29,16 @@ export type CreateEngine = () => MaybePromise<EngineUnderTest>;
 export const bytes = (text: string): ByteString => text as ByteString;
 export const everything: KeyInterval = { start: OPEN_END, end: OPEN_END };
 
-/** Gives some revisions no stamp, some a stamp without a note, and some a stamp with one. */
-function stampAt(revision: number): Pick<VersionedRecord, "stamp"> {
+/** Gives some revisions no stamp, some a stamp without a note, and some a stamp with one or with an operation. */
+function stampAt(revision: number, streak = 0): Pick<VersionedRecord, "stamp" | "streak"> {
   if (revision % 3 === 2) return {};
   const author = bytes("\xff".repeat((revision * 85) % 256));
   const note = bytes(revision % 7 === 6 ? `note\0${revision}` : "");
-  return { stamp: { authorKind: 1 + (revision % 4), author, timeMs: 2 ** 40 + revision, note } };
+  const operation = revision % 5 < 2 && { operation: `${revision}-k3j9x2ab7q` as ByteString };
+  return {
+    stamp: { authorKind: 1 + (revision % 4), author, timeMs: 2 ** 40 + revision, note, ...operation },
+    streak,
+  };
 }
 
 export function put(
@@ -52,7 +56,7 @@ export function put(
     value: bytes(value),
     lease: 0n,
     tombstone: false,
-    ...stampAt(modRevision),
+    ...stampAt(modRevision, (modRevision % 2) * (2 ** 29 + 1)),
   };
 }
 

@@ -99,7 +99,13 @@ const chunks = record<StateChunk>({
         value: bytes,
         lease: int64,
         tombstone: fc.boolean(),
-        stamp: record({ authorKind: number, author: bytes, timeMs: number, note: bytes }),
+        stamp: record({
+          authorKind: number,
+          author: bytes,
+          timeMs: number,
+          note: bytes,
+          operation: bytes.filter(({ length }) => length > 0),
+        }),
       },
       {
         requiredKeys: [
@@ -197,6 +203,7 @@ function toWire({ meta, leases, records }: StateChunk): object {
               author: toBytes(each.stamp.author),
               time_ms: String(each.stamp.timeMs),
               note: toBytes(each.stamp.note),
+              operation: Buffer.from(each.stamp.operation ?? "", "latin1"),
             },
     })),
   };
