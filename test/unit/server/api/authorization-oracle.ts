@@ -345,6 +345,10 @@ export const restCasesOf: Readonly<Record<string, (cluster: ClusterState) => Res
     restCase(`changes/keys?from=${revision}&prefix=c/`, { readsAnyOf: ["c/key"], returnsData: true }),
     restCase(`changes/keys?from=${revision}`, { readsAnyOf: keys, returnsData: true }),
   ],
+  "GET /v1/changes/revision": () => [
+    restCase("changes/revision"),
+    restCase("changes/revision?at=2020-01-01T00:00:00Z"),
+  ],
   "POST /v1/txn": () => [
     restCase("txn"),
     restCase("txn", { request: { if: [{ key: "a/key", version: 0, op: ">" }] }, reads: [["a/key"]] }),

@@ -88,13 +88,13 @@ describe("The routes under /v1/changes", () => {
         for (const key of ["s/a/1", "s/a/1", "s/b/secret"]) await put(key);
         await remove("s/");
         const { sets, ...page } = await list("prefix=s/a/");
-        assert.deepEqual(page, { revision: 5, leasedCount: 0 });
+        assert.deepEqual(page, { revision: 5, busy: [], leasedCount: 0 });
         assert.deepEqual(
-          sets.map(({ id, counts, sample }) => [id, counts, sample]),
+          sets.map(({ id, counts, sample }) => [id.replace(/\.\w+/, ""), counts, sample]),
           [
-            ["5", { created: 0, changed: 0, deleted: 1 }, [{ key: "s/a/1", type: "deleted" }]],
-            ["3", { created: 0, changed: 1, deleted: 0 }, [{ key: "s/a/1", type: "changed" }]],
-            ["2", { created: 1, changed: 0, deleted: 0 }, [{ key: "s/a/1", type: "created" }]],
+            ["5@s/a/", { created: 0, changed: 0, deleted: 1 }, [{ key: "s/a/1", type: "deleted" }]],
+            ["3@s/a/", { created: 0, changed: 1, deleted: 0 }, [{ key: "s/a/1", type: "changed" }]],
+            ["2@s/a/", { created: 1, changed: 0, deleted: 0 }, [{ key: "s/a/1", type: "created" }]],
           ],
         );
         assert.deepEqual(await read("from=4&to=4&prefix=s/a/"), { revision: 5, changes: [] });
@@ -135,7 +135,7 @@ describe("The routes under /v1/changes", () => {
         fixture.node.kv.compact(3);
         await fixture.node.kv.compactionFinished();
         const omitted = { revision: 3, compactRevision: 4 };
-        assert.deepEqual(await list("filter=deletions"), { ...omitted, sets: [], leasedCount: 0 });
+        assert.deepEqual(await list("filter=deletions"), { ...omitted, sets: [], busy: [], leasedCount: 0 });
         assert.deepEqual(await read("from=3"), {
           ...omitted,
           changes: [],
@@ -180,7 +180,9 @@ describe("The routes under /v1/changes", () => {
   describe("with commit times and notes", () => {
     const timeAt = (seconds: number) => new Date(Date.UTC(2030, 0, 1, 0, 0, seconds)).toISOString();
     const ids = async (query: string) =>
-      (await list(query)).sets.map(({ id, isPartial }) => (isPartial ? `${id} partial` : id));
+      (await list(query)).sets.map(
+        ({ id, isPartial }) => `${id.split(".")[0]}${isPartial ? " partial" : ""}`,
+      );
 
     /** Writes the sets 2+3 and 3 at first, and the sets 6+1 and 8 an hour and two hours later. */
     beforeEach(async () => {
@@ -219,17 +221,30 @@ describe("The routes under /v1/changes", () => {
       assert.deepEqual(await ids("author=other"), []);
     });
 
-    it("return the whole of each set that overlaps the period", async () => {
-      assert.deepEqual(await ids(`since=${timeAt(7)}&until=${timeAt(9)}`), ["2+3"]);
-      assert.deepEqual(await ids(`since=${timeAt(3_603)}`), ["8", "6+1"]);
-      assert.deepEqual(await ids(`until=${timeAt(3_601)}`), ["6+1", "3", "2+3"]);
+    it("list only the changes within the period", async () => {
+      assert.deepEqual(await ids(`since=${timeAt(7)}&until=${timeAt(9)}`), ["4 partial"]);
+      assert.deepEqual(await ids(`since=${timeAt(3_603)}`), ["8", "7 partial"]);
+      assert.deepEqual(await ids(`until=${timeAt(3_601)}`), ["6", "3", "2+3"]);
     });
 
-    it("return an open set as partial, and its older part on the next page even if that fails the filter", async () => {
-      assert.deepEqual(await ids("limit=1"), ["8", "7 partial"]);
-      const { next, searchedTime, startTime } = await list("limit=1");
-      assert.deepEqual([next, searchedTime, startTime], [7, timeAt(3_600), undefined]);
-      assert.deepEqual(await ids("before=7&filter=deletions"), ["6"]);
+    it("return an open set as partial, and its older part on the next page", async () => {
+      assert.deepEqual(await ids("limit=1&before=8"), ["6+1", "5 partial"]);
+      const { next, searchedTime, startTime } = await list("limit=1&before=8");
+      assert.deepEqual([next, searchedTime, startTime], [5, timeAt(8), undefined]);
+      assert.deepEqual(await ids("before=5"), ["3", "2+2"]);
+    });
+
+    it("fold the writes of a busy key into a run", async () => {
+      for (let count = 0; count < 30; count++) await put("beat");
+      assert.deepEqual(await ids(""), ["8", "6+1", "3", "2+3"]);
+      const runs = (await list("")).busy.map(({ key, from, to, count }) => [key, from, to, count]);
+      assert.deepEqual(runs, [["beat", 9, 38, 30]]);
+    });
+
+    it("find the revision of the present and of a time", async () => {
+      assert.deepEqual(await get("/revision"), { revision: 8 });
+      assert.deepEqual(await get(`/revision?at=${timeAt(100)}`), { revision: 5 });
+      assert.deepEqual(await get(`/revision?at=${timeAt(-100)}`), {});
     });
   });
 
