@@ -66,7 +66,10 @@ export function ChangeSetHeading({ set }: { readonly set: ChangeSet }) {
         {undone && <Badge tone={undone === "all" ? "good" : "warning"}>{undoneMarks[undone]}</Badge>}
       </p>
       <p class="small muted">
-        <Period of={set} /> <span class="change-set-id">ID {set.id}</span>{" "}
+        <span class="change-set-period">
+          <Period of={set} />
+        </span>{" "}
+        <span class="change-set-id">ID {set.id}</span>{" "}
         {set.isPartial && <Badge>May have begun earlier</Badge>}
       </p>
       <Note stamp={stamp} />

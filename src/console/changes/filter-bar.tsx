@@ -1,13 +1,14 @@
 /** The filters of the changes view. They are kept in the URL, so that a search can be shared. */
 
 import { useEffect, useRef, useState } from "preact/hooks";
-import { Field } from "../components/index.ts";
-import { Choice } from "../keys/display.tsx";
+import { Button, Field } from "../components/index.ts";
+import { Choice, isNarrow } from "../keys/display.tsx";
 import { isAllowed } from "../keys/model/access.ts";
 import { usePlace } from "../keys/place.ts";
 import { Search } from "../keys/search.tsx";
 import { navigate, useRoute } from "../router.tsx";
 import { useSession } from "../session.ts";
+import { useSharedState } from "../shared-state.ts";
 import { changesUrl, type Filters } from "./filters.ts";
 
 /** Time after the last keystroke at which the search starts. */
@@ -37,6 +38,10 @@ export function FilterBar({ filters }: { readonly filters: Filters }) {
   const { prefix, author = "", note = "", since, until, filter = "all" } = filters;
   const set = (fields: Partial<Filters>) =>
     navigate(changesUrl({ ...filters, ...fields }), { replace: true });
+  const [isExpanded, setExpanded] = useState(false);
+  // On a phone, the fields would leave no room for the list.
+  const isFoldable = useSharedState(isNarrow);
+  const setCount = [author, note, since, until].filter(Boolean).length;
   return (
     <div class="changes-filters">
       <Search prefix={prefix} onSearch={(next) => set({ prefix: next })} />
@@ -46,7 +51,12 @@ export function FilterBar({ filters }: { readonly filters: Filters }) {
         value={filter}
         onChange={(next) => set({ filter: next === "all" ? undefined : next })}
       />
-      <div class="changes-fields small">
+      {isFoldable && (
+        <Button icon={isExpanded ? "chevronDown" : "chevronRight"} onClick={() => setExpanded(!isExpanded)}>
+          Filters{setCount > 0 && ` (${setCount} set)`}
+        </Button>
+      )}
+      <div class="changes-fields small" hidden={isFoldable && !isExpanded}>
         <FilterField label="Author" type="search" value={author} onChange={(text) => set({ author: text })} />
         <FilterField
           label="Words in the note"

@@ -16,6 +16,13 @@ export interface Subject {
   readonly heading: ComponentChildren;
 }
 
+export interface UndoProps {
+  readonly subject: Subject;
+  /** Opens the dialog for another subject instead. */
+  readonly onUndo: (subject: Subject) => void;
+  readonly onClose: () => void;
+}
+
 /** @param filters - The filters of the list. They are only described, because the ID carries what they have done to the set. */
 export function subjectOfSet(set: ChangeSet, filters?: Filters): Subject {
   const heading = (

@@ -1,19 +1,208 @@
-/** The dialog that undoes what the user has chosen. */
+/** The dialog that undoes what the user has chosen. It shows the plan in read-only mode too, but writes only in edit mode. */
 
-import { Button, Dialog } from "../components/index.ts";
-import type { Subject } from "./subject.tsx";
+import type { ComponentChildren } from "preact";
+import { useEffect, useMemo, useRef, useState } from "preact/hooks";
+import { noteProblemOf } from "../../lib/api/stamp.ts";
+import { isHarmful, isWrite, type Step, stepsFor, UndoError } from "../../undo/index.ts";
+import { Button, Dialog, ErrorNotice, ErrorState, LoadingState, Meter, Notice } from "../components/index.ts";
+import { KeyText } from "../keys/display.tsx";
+import { changes } from "../keys/live.ts";
+import { isAllowed } from "../keys/model/access.ts";
+import { NoteField } from "../keys/stamp.tsx";
+import { EditSwitch } from "../layout.tsx";
+import { useSession } from "../session.ts";
+import { useResource } from "../use-resource.ts";
+import { capitalized } from "./change-set.tsx";
+import { Harm, Limitations } from "./plan-notices.tsx";
+import { ResultDialog } from "./result-dialog.tsx";
+import { type Preview, previewUndo, type Result, writeUndo } from "./run-undo.ts";
+import { keysText, type Row, StepList } from "./step-list.tsx";
+import type { UndoProps } from "./subject.tsx";
 
-interface UndoProps {
-  readonly subject: Subject;
-  readonly onUndo: (subject: Subject) => void;
-  readonly onClose: () => void;
+/** What the user has confirmed. */
+interface Confirmed {
+  readonly preview: Preview;
+  readonly leftOutKeys: ReadonlySet<string>;
+  readonly writeCount: number;
+  readonly note: string;
 }
 
-export function UndoDialog({ subject, onClose }: UndoProps) {
+export function UndoDialog(props: UndoProps) {
+  const { subject, onClose } = props;
+  const [overwrites, setOverwrites] = useState(false);
+  const [confirmed, setConfirmed] = useState<Confirmed>();
+  const { data, error, reload } = useResource(
+    (signal) => previewUndo(subject, overwrites, signal),
+    [overwrites],
+  );
+  // A plan stays visible while its other variant is read, so that the user's choices and the focus are kept.
+  const shown = useRef(data);
+  const preview = data ?? (error ? undefined : shown.current);
+  shown.current = preview;
+  if (confirmed !== undefined) return <WritingDialog {...props} {...confirmed} />;
+  if (preview !== undefined) {
+    const keepsChanges = preview.steps.some(
+      ({ action, keptAuthors }) => action === "conflict" || keptAuthors,
+    );
+    return (
+      <PlanDialog {...props} preview={preview} isOutdated={data === undefined} onConfirm={setConfirmed}>
+        {(keepsChanges || overwrites || data === undefined) && (
+          <Option isChecked={overwrites} onChange={setOverwrites}>
+            Overwrite the later changes too
+          </Option>
+        )}
+      </PlanDialog>
+    );
+  }
   return (
     <Dialog title="Undo changes" actions={<Button onClick={onClose}>Close</Button>} isWide onClose={onClose}>
       {subject.heading}
-      <pre class="command">metastore undo {subject.id}</pre>
+      {error ? (
+        <Obstacle error={error} id={subject.id} onRetry={reload} />
+      ) : (
+        <LoadingState label="Reading the plan…" />
+      )}
+    </Dialog>
+  );
+}
+
+interface ObstacleProps {
+  readonly error: Error;
+  readonly id: string | undefined;
+  readonly onRetry: () => void;
+}
+
+function Obstacle({ error, id, onRetry }: ObstacleProps) {
+  if (!(error instanceof UndoError)) return <ErrorState error={error} onRetry={onRetry} />;
+  if (error.problem.kind !== "tooLarge") return <ErrorNotice error={error} />;
+  return (
+    <>
+      <p>
+        <strong>This undo is too large for the browser.</strong> Use this command, which also{" "}
+        {id ? "shows its plan first" : "lists the busy keys"}:
+      </p>
+      <pre class="command">metastore undo {id}</pre>
+    </>
+  );
+}
+
+interface PlanProps extends UndoProps {
+  readonly preview: Preview;
+  readonly isOutdated: boolean;
+  readonly onConfirm: (confirmed: Confirmed) => void;
+  readonly children: ComponentChildren;
+}
+
+function PlanDialog({ subject, preview, isOutdated, onConfirm, onClose, children }: PlanProps) {
+  const { steps, plan, lostGaps, deletions } = preview;
+  const session = useSession();
+  const [note, setNote] = useState(preview.note);
+  const [leftOutKeys, setLeftOutKeys] = useState<ReadonlySet<string>>(new Set());
+  const [acceptsGaps, setAcceptsGaps] = useState(false);
+  const rows = useMemo(() => steps.map((step): Row => [step, step.action]), [steps]);
+  const writes = useMemo(
+    () => steps.filter(({ key, action }) => isWrite(action) && !leftOutKeys.has(key)),
+    [steps, leftOutKeys],
+  );
+  const forbidden = useMemo(
+    () => writes.find(({ key }) => !isAllowed(session.identity, "write", { path: key, isFolder: false })),
+    [writes, session.identity],
+  );
+  const isValid = writes.length > 0 && !forbidden && noteProblemOf(note) === undefined;
+  const canWrite = session.isEditing && isValid && (acceptsGaps || lostGaps.length === 0);
+  const confirm = () => onConfirm({ preview, leftOutKeys, writeCount: writes.length, note });
+  const actions = (
+    <>
+      <div class="undo-mode">
+        <EditSwitch session={session} />
+        {!session.isEditing && <span class="small muted">Switch it on to undo.</span>}
+      </div>
+      <Button onClick={onClose}>Cancel</Button>
+      <Button variant="primary" disabled={!canWrite} isBusy={isOutdated} onClick={confirm}>
+        {actionsText(writes)}
+      </Button>
+    </>
+  );
+  return (
+    <Dialog title="Undo these changes?" actions={actions} isWide onClose={onClose}>
+      {subject.heading}
+      {steps.some(isHarmful) && <Harm writes={writes} />}
+      {forbidden && (
+        <Notice tone="bad">
+          Your roles do not allow you to change <KeyText bytes={forbidden.key} />. Leave that key out, or
+          enter a prefix in the view.
+        </Notice>
+      )}
+      {deletions.map((deletion) => (
+        <Notice key={deletion.from} tone="warning">
+          {stepsFor(deletion).before}
+        </Notice>
+      ))}
+      <Limitations preview={preview} />
+      {lostGaps.length > 0 && (
+        <Option isChecked={acceptsGaps} onChange={setAcceptsGaps}>
+          Undo only the changes that can be read
+        </Option>
+      )}
+      {children}
+      {plan.writeCount === 0 && <Notice tone="neutral">There is nothing to write.</Notice>}
+      <StepList rows={rows} leftOut={{ keys: leftOutKeys, onChange: setLeftOutKeys }} />
+      {plan.counts.unchanged > 0 && (
+        <p class="muted">Already as before these changes: {keysText(plan.counts.unchanged)}.</p>
+      )}
+      <NoteField note={note} disabled={false} onChange={setNote} />
+    </Dialog>
+  );
+}
+
+/** Returns a text such as "Delete 1 key and overwrite 136". */
+function actionsText(writes: readonly Step[]): string {
+  const parts = ["delete", "overwrite", "create"]
+    .map((action) => ({ action, count: writes.filter((step) => step.action === action).length }))
+    .filter(({ count }) => count > 0)
+    .map(({ action, count }, index) => `${action} ${index === 0 ? keysText(count) : count}`);
+  return capitalized([parts.slice(0, -1).join(", "), parts.at(-1) ?? "undo"].filter(Boolean).join(" and "));
+}
+
+interface OptionProps {
+  readonly isChecked: boolean;
+  readonly onChange: (isChecked: boolean) => void;
+  readonly children: ComponentChildren;
+}
+
+function Option({ isChecked, onChange, children }: OptionProps) {
+  return (
+    <label class="check">
+      <input type="checkbox" checked={isChecked} onChange={() => onChange(!isChecked)} />
+      {children}
+    </label>
+  );
+}
+
+function WritingDialog({ preview, leftOutKeys, writeCount, note, ...props }: UndoProps & Confirmed) {
+  const [writtenCount, setWrittenCount] = useState(0);
+  const [result, setResult] = useState<Result>();
+  const controller = useMemo(() => new AbortController(), []);
+  useEffect(() => {
+    const onProgress = (count: number) => setWrittenCount((sum) => sum + count);
+    void writeUndo(preview, leftOutKeys, { note, stop: controller.signal, onProgress }).then((ended) => {
+      setResult(ended);
+      changes.set({});
+    });
+    // The undo stops if the dialog disappears, as it does when the user navigates back.
+    return () => controller.abort();
+  }, []);
+  if (result !== undefined) return <ResultDialog {...props} preview={preview} result={result} />;
+  const stop = <Button onClick={() => controller.abort()}>Stop</Button>;
+  return (
+    <Dialog title="Undoing the changes" actions={stop} isWide onClose={() => undefined}>
+      {props.subject.heading}
+      <div class="field">
+        <p role="status">
+          Wrote {writtenCount} of {keysText(writeCount)}…
+        </p>
+        <Meter share={writtenCount / writeCount} />
+      </div>
     </Dialog>
   );
 }

@@ -1,8 +1,10 @@
 /** Tests the web console's changes view and its undo in Chromium, against a real member with authentication. */
 
 import assert from "node:assert/strict";
+import { setTimeout as sleep } from "node:timers/promises";
 import type { Page, Route } from "playwright-core";
 import type { MetaStoreClient } from "../../../src/index.ts";
+import type { KeyChangeList } from "../../../src/lib/api/rest-types.ts";
 import type { TestCluster } from "../../../src/testing/index.ts";
 import { op, prefix, startCluster } from "./built-package.ts";
 import { assertAccessibleInBothThemes, useChromium } from "./chromium.ts";
@@ -71,13 +73,24 @@ describe("The web console's changes view", function () {
   }
   async function startUndo(text: string | RegExp): Promise<void> {
     await entry(text).getByRole("button", { name: "Undo…" }).click();
+    await allowEditing();
+  }
+  async function allowEditing(): Promise<void> {
     const editMode = page.getByRole("dialog").getByRole("switch");
     if (!(await editMode.isChecked())) await editMode.click();
   }
-  async function confirm(keys: string, result = `Restored ${keys}.`): Promise<void> {
-    await button(`Restore ${keys}`).click();
+  async function confirm(action: string, result: string | RegExp = /^Undone\.$/): Promise<void> {
+    await button(action).click();
     await says(result);
   }
+  const partly = (keys: string) => `Partly undone. Restored the earlier state of ${keys}.`;
+  const groups = () => page.getByRole("dialog").getByRole("heading", { level: 3 }).allTextContents();
+  /** Changes the pages of changes that the console receives from now on. */
+  const onPages = (change: (json: KeyChangeList) => object) =>
+    page.route(/\/v1\/changes\/keys/, async (route) => {
+      const response = await route.fetch();
+      await route.fulfill({ response, json: change(await response.json()) });
+    });
   /** Intercepts the first transaction that writes. */
   async function onWrite(handle: (route: Route) => Promise<unknown>): Promise<void> {
     let isFirst = true;
@@ -115,22 +128,27 @@ describe("The web console's changes view", function () {
     await assertAccessibleInBothThemes(page);
 
     await entry("release 2").getByRole("button", { name: "Undo…" }).click();
-    await says("Keep 3 keys changed later by bob");
-    await says("Keep 1 key changed later by alice");
-    assert.ok(await button("Restore 137 keys").isDisabled(), "the console opens read-only");
+    await says("This undo deletes 1 key.");
+    const planned = [
+      "delete 1 key",
+      "conflict 1 key: keeps a later change by alice",
+      "conflict 3 keys: keeps a later change by bob",
+      "overwrite 136 keys",
+    ];
+    assert.deepEqual(await groups(), planned);
+    assert.ok(await button("Delete 1 key and overwrite 136").isDisabled(), "the console opens read-only");
     await assertAccessibleInBothThemes(page);
     await page.getByRole("dialog").getByRole("switch").click();
-    await confirm("137 keys");
-    await says("Kept 3 keys changed later by bob");
-    assert.equal(await page.getByRole("dialog").getByRole("alert").count(), 0);
+    await confirm("Delete 1 key and overwrite 136", partly("137 keys"));
+    assert.deepEqual(await groups(), planned);
+    await entry("release 2").getByText("Partly undone").waitFor();
     const restored = names(140)
       .slice(4)
       .map((name) => `${name}=v1`);
     assert.deepEqual(await stored(under), ["0000=v3", "0001=hotfix", "0002=hotfix", ...restored]);
 
-    await button("Close").click();
-    await startUndo(/by carol.*undo \d+\+\d+/s);
-    await confirm("137 keys");
+    await button("Undo this undo…").click();
+    await confirm("Overwrite 136 keys and create 1");
     assert.deepEqual(await stored(under), before);
   });
 
@@ -142,10 +160,15 @@ describe("The web console's changes view", function () {
     await bob.kv.put("shop/defaults/c", "mine", { lease });
     await open("changes?prefix=shop/defaults/");
     await startUndo("by alice");
-    await button("Restore 1 key").waitFor();
+    await button("Create 1 key").waitFor();
     await page.getByLabel("Overwrite the later changes").check();
-    await confirm("2 keys");
-    await says("Skipped 1 key with a lease");
+    await says("This undo discards later changes to 1 key by bob.");
+    await confirm("Overwrite 1 key and create 1", partly("2 keys"));
+    assert.deepEqual(await groups(), [
+      "overwrite 1 key: discards a later change by bob",
+      "leased 1 key: only the owner of a lease can write it",
+      "create 1 key",
+    ]);
     assert.deepEqual(await stored("shop/defaults/"), ["a=old", "b=old", "c=mine"]);
   });
 
@@ -155,7 +178,8 @@ describe("The web console's changes view", function () {
     await open("keys?prefix=shop/many/");
     await page.getByRole("link", { name: "Look for deleted keys" }).click();
     await startUndo("Deleted 3000 keys");
-    await confirm("3000 keys");
+    await confirm("Create 3000 keys");
+    await entry("Deleted 3000 keys").getByText("Undone", { exact: true }).waitFor();
     assert.deepEqual(
       await stored("shop/many/"),
       names(3_000).map((name) => `${name}=old`),
@@ -168,8 +192,8 @@ describe("The web console's changes view", function () {
     await write(root, "", ["shop/mixed/a", "shop/mixed/b", "elsewhere"], "new", "mixed");
     await open("changes?prefix=shop/mixed/", "root");
     await startUndo("by root");
-    await says("The undo covers only the keys under shop/mixed/.");
-    await confirm("2 keys");
+    await says("covers only the changes under shop/mixed/.");
+    await confirm("Delete 1 key and overwrite 1");
     assert.deepEqual(
       (await root.kv.range(prefix("shop/mixed/"))).kvs.map(({ value }) => value),
       [binary],
@@ -192,7 +216,7 @@ describe("The web console's changes view", function () {
     assert.match(await page.getByRole("article").innerText(), /^Created 2 keys by root/);
     await startUndo("OPS-7");
     await says("Your roles do not allow you to change stock/both.");
-    assert.ok(await button("Restore 2 keys").isDisabled());
+    assert.ok(await button("Delete 2 keys").isDisabled());
     await button("Cancel").click();
     await page.getByLabel("Until").fill("2020-01-02T00:00");
     await page.getByText("No matching changes").waitFor();
@@ -203,8 +227,8 @@ describe("The web console's changes view", function () {
     await bob.kv.put("shop/race/a", "briefly");
     await bob.kv.delete("shop/race/a");
     await onWrite((route) => bob.kv.put("shop/race/b", "theirs").then(() => route.continue()));
-    await confirm("3 keys", "Restored 1 key.");
-    await says("Kept 2 keys that changed after the plan was read");
+    await confirm("Create 3 keys", partly("1 key"));
+    await says("2 keys: keeps a change that was made after the plan was read");
     assert.deepEqual(await stored("shop/race/"), ["b=theirs", "c=old"]);
   });
 
@@ -214,26 +238,46 @@ describe("The web console's changes view", function () {
     await root.kv.put("shop/leased/b", "old", { lease: ended.id });
     await lose("shop/leased/", ["c"]);
     await root.leases.revoke(ended.id);
-    await confirm("3 keys", "Restored 2 keys.");
-    await says("Skipped 1 key whose lease ended");
+    await confirm("Create 3 keys", partly("2 keys"));
+    await says("1 key: only the owner of a lease");
     await root.leases.revoke(kept.id);
     assert.deepEqual(await stored("shop/leased/"), ["c=old"]);
   });
 
-  it("reports the outcome as unknown if a response is lost, and continues at the next undo", async () => {
+  it("finds out that a transaction was applied if its response is lost", async () => {
     await lose("shop/lost/", names(130));
     await onWrite((route) => route.fetch().then(() => route.abort()));
-    await confirm("130 keys", "The outcome for 128 keys is unknown");
-    await says("Not restored yet: 2 keys.");
+    await confirm("Create 130 keys", "Undone. Restored the earlier state of 130 keys.");
+  });
+
+  /** Applies the first write, and responds as if the member had rejected a copy that the browser has resent. */
+  const rejectResent = (status: number, code: string) =>
+    onWrite(async (route) => {
+      await route.fetch();
+      const json = { status, code, detail: code, hint: "" };
+      await route.fulfill({ status, json, contentType: "application/problem+json" });
+    });
+
+  it("reports the outcome of a rejected write as unknown, and continues at the next undo", async () => {
+    await lose("shop/rejected/", names(130));
+    await rejectResent(403, "permission-denied");
+    await confirm("Create 130 keys", "The outcome for 128 keys is unknown");
+    await says("Not written yet: 2 keys.");
     await button("Close").click();
     await startUndo("by alice");
-    await confirm("2 keys");
+    await confirm("Create 2 keys");
+  });
+
+  it("reports a key as restored if a quota rejects only the resent copy of its transaction", async () => {
+    await lose("shop/filled/", ["a"]);
+    await rejectResent(507, "quota-exceeded");
+    await confirm("Create 1 key", "Restored the earlier state of 1 key.");
   });
 
   it("reports a key as restored if the browser has sent its transaction twice", async () => {
     await lose("shop/resent/", ["a"]);
     await onWrite((route) => route.fetch().then(() => route.continue()));
-    await confirm("1 key");
+    await confirm("Create 1 key", "Restored the earlier state of 1 key.");
   });
 
   it("makes the deletions first at a full quota, and names the remaining steps", async () => {
@@ -243,12 +287,12 @@ describe("The web console's changes view", function () {
     await root.quotas.set(under, { maxHistoryBytes: 4_000 });
     await open(`changes?prefix=${under}`);
     await startUndo("by alice");
-    await confirm("6 keys", "Restored 5 keys.");
+    await confirm("Delete 5 keys and overwrite 1", partly("5 keys"));
     await says("metastore compact now");
     await root.kv.compact((await root.kv.put("tick", "")).header.revision, { physical: true });
     await button("Close").click();
     await startUndo("by alice");
-    await confirm("1 key");
+    await confirm("Overwrite 1 key");
     assert.deepEqual(await stored(under), [`a=${"old".repeat(1_000)}`]);
   });
 
@@ -262,7 +306,7 @@ describe("The web console's changes view", function () {
     await client.kv.delete(prefix("k/"), { note: "oops" });
     page = await chromium.open(`http://${small.endpoints[0]}/ui/changes`);
     await startUndo("oops");
-    await confirm("9 keys");
+    await confirm("Create 9 keys");
     assert.equal((await stored("k/", client)).length, 9);
   });
 
@@ -293,87 +337,152 @@ describe("The web console's changes view", function () {
     page = await chromium.open(`http://${plain.endpoints[0]}/ui/changes`);
     await entry("Created 1 key").waitFor();
     await kv.compact(revision);
-    await startUndo("Created 1 key");
-    await says("may have more changes than could be read");
-    await button("Cancel").click();
+    await button("Undo…").click();
+    await says("have been compacted, and are not in a change log");
+    await button("Close").click();
     await button("Refresh").click();
     await page.getByText("No matching changes").waitFor();
     await page.getByText("The readable history starts at").locator("time").waitFor();
   });
 
-  it("joins a set across pages, continues past pages without sets, and names each omission once", async () => {
-    await write(bob, "shop/pages/", ["a"], "1");
-    await write(bob, "shop/pages/", ["b"], "1");
-    await open("changes?prefix=shop/pages/");
-    const id = await entry("Created 2 keys").getAttribute("aria-label");
-    const omissions = { gaps: [{ from: 1, to: 2 }], excluded: [{ key: "shop/busy/" }] };
-    let requestCount = 0;
-    await page.route(/\/v1\/changes\?/, async (route) => {
-      const json = await (await route.fetch()).json();
-      const [set] = json.sets;
-      if (requestCount++ > 2) return route.fulfill({ json: { ...json, ...omissions } });
-      const newest = { ...set, from: set.to, counts: { ...set.counts, created: 1 }, isPartial: true };
-      const next = Number(new URL(route.request().url()).searchParams.get("before") ?? set.to);
-      return route.fulfill({
-        json: { sets: requestCount === 1 ? [newest] : [], leasedCount: 5, next, ...omissions },
-      });
-    });
-    await button("Refresh").click();
-    await page.getByText("Not listed: 15 changes").waitFor();
-    assert.equal(await entry("Made 2 changes").getAttribute("aria-label"), id);
-    await page.getByText("change log lacks revisions 1 to 2.").waitFor();
-    await page.getByText("does not keep the compacted changes under shop/busy/").waitFor();
+  it("leaves out the keys that the user has unchecked, and shows a diff by field on request", async () => {
+    await write(root, "shop/some/", ["a", "b"], '{"pool":20,"timeoutMs":3000}');
+    await write(alice, "shop/some/", ["a", "b", "c", "d"], '{"pool":20,"timeoutMs":3}');
+    await open("changes?prefix=shop/some/", "carol", 390);
+    await startUndo("by alice");
+    await page.getByRole("button", { name: "shop/some/a" }).click();
+    assert.equal((await page.locator("dialog ins").innerText()).trim(), '"timeoutMs": 3000');
+    await page.getByLabel("Include all: delete").uncheck();
+    await page.getByLabel("Include shop/some/b").uncheck();
+    await confirm("Overwrite 1 key", partly("1 key"));
+    assert.deepEqual(await groups(), ["left out 3 keys", "overwrite 1 key"]);
+    assert.deepEqual(
+      (await stored("shop/some/")).map((line) => line.includes("3000")),
+      [true, false, false, false],
+    );
   });
 
-  /** Opens the list, in which `fields` replace those of the newest set. */
-  async function openWith(under: string, fields: (set: { to: number }) => object): Promise<void> {
+  it("shows and undoes only the changes in the chosen period, and names the rest of the work", async () => {
+    await write(alice, "shop/period/", ["early"], "1", "rollout");
+    // Commit times advance in steps of about a second.
+    await sleep(2_000);
+    const since = new Date().toISOString();
+    await sleep(2_000);
+    await write(alice, "shop/period/", ["late"], "1", "rollout");
+    await open(`changes?prefix=shop/period/&since=${since}`);
+    await button("Show diffs").click();
+    await page.getByText("First value").waitFor();
+    assert.equal(await entry("early").count(), 0);
+    await startUndo("by alice");
+    await says("Not included: 1 other change set with the same author and note");
+    await confirm("Delete 1 key");
+    assert.deepEqual(await stored("shop/period/"), ["early=1"]);
+    await page.getByRole("dialog").getByRole("button", { name: "Undo…", exact: true }).click();
+    await confirm("Delete 1 key");
+    assert.deepEqual(await stored("shop/period/"), []);
+  });
+
+  it("folds busy keys into one line, from which a run can be undone", async () => {
+    await write(root, "shop/busy/", ["beat", "looped"], "old");
+    for (const value of names(30)) await write(alice, "shop/busy/", ["beat", "looped"], value);
+    await write(alice, "shop/busy/", ["edit"], "1");
+    await open("changes?prefix=shop/busy/");
+    assert.match(await entry("by alice").innerText(), /^Created 1 key under/);
+    await page.getByText("Busy keys: shop/busy/beat, shop/busy/looped").click();
+    await page.getByLabel("30 writes to shop/busy/looped").check();
+    await assertAccessibleInBothThemes(page);
+    await button("Undo the chosen writes…").click();
+    await allowEditing();
+    await confirm("Overwrite 1 key");
+    assert.deepEqual(await stored("shop/busy/"), ["beat=0029", "edit=1", "looped=old"]);
+  });
+
+  it("shows older sets on request, with the IDs and marks of the REST API", async () => {
+    for (const name of names(40)) await write(bob, "shop/pages/", [name], "1", `step ${name}`);
+    await open("changes?author=bob&note=step");
+    await startUndo("step 0039");
+    await confirm("Delete 1 key");
+    await button("Close").click();
+    await button("Older changes").click();
+    await entry("step 0000").waitFor();
+    const response = await fetch(`http://${cluster.endpoints[0]}/v1/changes?author=bob&note=step`, {
+      headers: { Authorization: `Basic ${btoa("carol:carol-secret")}` },
+    });
+    const { sets } = (await response.json()) as { sets: { id: string; undone?: string }[] };
+    assert.deepEqual(
+      await page.locator(".change-set-id").allTextContents(),
+      sets.map(({ id }) => `ID ${id}`),
+    );
+    assert.deepEqual([sets.length, sets[0]!.undone, sets[1]!.undone], [40, "all", undefined]);
+  });
+
+  it("undoes the deletion of keys that are too long for a URL", async () => {
+    await lose("shop/long/", ["a".repeat(20_000), "b"]);
+    await confirm("Create 2 keys");
+  });
+
+  it("names what the history lacks, and writes past a gap only if the user accepts that", async () => {
+    await write(alice, "shop/gap/", ["a"], "1");
+    await open("changes?prefix=shop/gap/");
+    await entry("by alice").waitFor();
+    const gap = {
+      from: 1,
+      to: 2,
+      fromTimeMs: Date.UTC(2020, 5),
+      toTimeMs: Date.UTC(2021, 5),
+      isStart: false,
+    };
+    await onPages((json) => ({ ...json, gap, excluded: [{ key: "shop/gap/busy/" }] }));
+    await button("Refresh").click();
+    await page.getByText(/lacks revisions 1 to 2 from .*2020.* until .*2021/).waitFor();
+    await page.getByText("does not keep the compacted changes under shop/gap/busy/").waitFor();
+    await startUndo("by alice");
+    await says("Not examined: the changes of the revisions 1 to 2");
+    assert.ok(await button("Delete 1 key").isDisabled());
+    await page.unrouteAll({ behavior: "wait" });
+    await page.getByLabel("Undo only the changes that can be read").check();
+    await confirm("Delete 1 key", partly("1 key"));
+  });
+
+  it("restores a Kubernetes namespace without its deletion marks, and names the further steps", async () => {
+    const keys = ["namespaces/shop", "persistentvolumeclaims/shop/data"];
+    const object = (metadata: object) => JSON.stringify({ apiVersion: "v1", kind: "Any", metadata });
+    await write(root, "/registry/", keys, object({}));
+    for (const key of keys)
+      await root.kv.put(`/registry/${key}`, object({ deletionTimestamp: "2027-01-01T00:00:00Z" }));
+    for (const key of keys.toReversed()) await root.kv.delete(`/registry/${key}`);
+    const response = await fetch(`http://${cluster.endpoints[0]}/v1/changes?prefix=/registry/`, {
+      headers: { Authorization: `Basic ${btoa("root:root-secret")}` },
+    });
+    assert.match(await response.text(), /"deletedNamespace":"shop"/);
+    await open("changes?prefix=/registry/", "root");
+    await startUndo("Deleted the Kubernetes namespace shop");
+    await says("Restart kube-controller-manager before this undo");
+    await confirm("Create 2 keys");
+    await says("kubectl get pods --namespace shop");
+    assert.deepEqual(
+      await stored("/registry/"),
+      keys.map((key) => `${key}=${object({})}`),
+    );
+  });
+
+  it("gives the command for a set that is too large for the browser, without reading the set", async () => {
+    const under = "shop/it's largé/";
+    await alice.kv.put(`${under}a`, "");
     await open(`changes?prefix=${under}`);
     await entry("by alice").waitFor();
-    await page.route(
-      /\/v1\/changes\?/,
-      async (route) => {
-        const json = await (await route.fetch()).json();
-        await route.fulfill({ json: { ...json, sets: [{ ...json.sets[0], ...fields(json.sets[0]) }] } });
-      },
-      { times: 1 },
-    );
+    let requestCount = 0;
+    await onPages((json) => {
+      requestCount++;
+      return { ...json, changes: Array(50_001).fill(json.changes[0]) };
+    });
     await button("Refresh").click();
-  }
-
-  it("undoes the whole of a set that the list has found in part, and continues past a gap", async () => {
-    for (const key of ["a", "b"]) await write(alice, "shop/part/", [key], "1");
-    await openWith("shop/part/", ({ to }) => ({ from: to, isPartial: true }));
-    const gaps = [{ from: 1, to: 2, fromTime: "2020-06-01T00:00:00Z", toTime: "2021-06-01T00:00:00Z" }];
-    await page.route(/\/v1\/changes\/keys/, async (route) =>
-      route.fulfill({ json: { ...(await (await route.fetch()).json()), gaps } }),
-    );
-    await startUndo("May have begun earlier");
-    await says(/lacks revisions 1 to 2 from .*2020.* until .*2021/);
-    await confirm("2 keys");
-  });
-
-  it("gives the command for the removal of a marked Kubernetes object, even if it exists again", async () => {
-    const under = "/registry/persistentvolumeclaims/";
-    await root.kv.put(`${under}shop/data`, '{"metadata":{"deletionTimestamp":"2027"}}');
-    const { revision } = (await root.kv.delete(`${under}shop/data`)).header;
-    await root.kv.put(`${under}shop/data`, '{"metadata":{}}');
-    await open(`changes?prefix=${under}`, "root");
-    await entry(/deleted/)
-      .getByRole("button", { name: "Undo…" })
-      .click();
-    await says("cannot bring back this Kubernetes object");
-    assert.equal(await page.locator(".command").innerText(), `metastore undo ${revision} ${under}`);
-  });
-
-  it("gives the command for a set that is too large for the browser", async () => {
-    const under = "shop/it's largé/";
-    const { revision } = (await alice.kv.put(`${under}a`, "")).header;
-    await openWith(under, () => ({ counts: { created: 1_000_000, changed: 0, deleted: 0 } }));
-    await entry("1000000").getByRole("button", { name: "Undo…" }).click();
+    await entry("50001").getByRole("button", { name: "Undo…" }).click();
     await says("too large for the browser");
-    assert.equal(
+    assert.match(
       await page.locator(".command").innerText(),
-      `metastore undo ${revision} 'shop/it'\\''s larg\\xc3\\xa9/'`,
+      /^metastore undo \d+\.\w+@shop\/it%27s%20larg%c3%a9\/$/,
     );
+    assert.equal(requestCount, 1);
   });
 });

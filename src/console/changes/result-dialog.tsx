@@ -1,0 +1,94 @@
+/** Shows what an undo has done to each key. It looks like a success only if every chosen change was taken back. */
+
+import { useMemo } from "preact/hooks";
+import { isComplete, stepsFor, undoIdOf, writesOf } from "../../undo/index.ts";
+import { Button, Dialog, ErrorNotice, Notice } from "../components/index.ts";
+import { Limitations } from "./plan-notices.tsx";
+import { failureOf } from "./rest-store.ts";
+import type { Preview, Result } from "./run-undo.ts";
+import { keysText, type Row, StepList } from "./step-list.tsx";
+import { subjectOfSet, subjectOfUndo, type UndoProps } from "./subject.tsx";
+
+interface ResultProps {
+  readonly preview: Preview;
+  readonly result: Result;
+}
+
+export function ResultDialog({ subject, preview, result, onUndo, onClose }: UndoProps & ResultProps) {
+  const { journal, leftOut } = result;
+  const rows = useMemo(
+    () => [...journal.results(), ...leftOut.map((step): Row => [step, "left out"])],
+    [result],
+  );
+  const writes = writesOf(journal, preview.operation);
+  const undoId = undoIdOf(writes);
+  const actions = (
+    <>
+      <Button onClick={onClose}>Close</Button>
+      {undoId && (
+        <Button icon="restore" onClick={() => onUndo(subjectOfUndo(undoId, writes.keyCount))}>
+          Undo this undo…
+        </Button>
+      )}
+    </>
+  );
+  return (
+    <Dialog title="Result of the undo" actions={actions} isWide onClose={onClose}>
+      {subject.heading}
+      <Summary preview={preview} result={result} />
+      {preview.deletions.map((deletion) => (
+        <Notice key={deletion.from} tone="warning">
+          {stepsFor(deletion).after}
+        </Notice>
+      ))}
+      <Limitations preview={preview} onUndo={(set) => onUndo(subjectOfSet(set))} />
+      <StepList rows={rows} />
+    </Dialog>
+  );
+}
+
+function Summary({ preview, result: { journal, leftOut, error } }: ResultProps) {
+  const { create, overwrite, delete: deleted, unchanged, pending, unknown } = journal.counts();
+  const restoredCount = create + overwrite + deleted;
+  const isAll =
+    isComplete(journal) && leftOut.length + preview.lostGaps.length + preview.unstampedCount === 0;
+  const isFull = failureOf(error).kind === "quota";
+  return (
+    <>
+      {(restoredCount > 0 || unknown === 0) && (
+        <Notice tone={isAll ? "good" : "warning"} icon={isAll ? "check" : "alert"}>
+          <strong>{isAll ? "Undone." : restoredCount > 0 ? "Partly undone." : "Not undone."}</strong> Restored
+          the earlier state of {keysText(restoredCount)}.
+          {unchanged > 0 && ` ${keysText(unchanged)} needed no change.`}
+        </Notice>
+      )}
+      {unknown > 0 && (
+        <Notice tone="warning">
+          <strong>The outcome for {keysText(unknown)} is unknown,</strong> because the member did not confirm
+          the write. Undo the same changes again to see what remains.
+        </Notice>
+      )}
+      {pending > 0 && (
+        <Notice tone="warning">
+          <strong>Not written yet: {keysText(pending)}.</strong>{" "}
+          {isFull ? <QuotaSteps /> : "Undo the same changes again to continue."}
+        </Notice>
+      )}
+      {error !== undefined && !isFull && <ErrorNotice error={error} />}
+    </>
+  );
+}
+
+function QuotaSteps() {
+  return (
+    <>
+      A quota is full, so the undo has made its deletions first. To finish:
+      <ol>
+        <li>
+          An administrator runs <code>metastore compact now</code>, or raises the quota.
+        </li>
+        <li>Undo the same changes again.</li>
+      </ol>
+    </>
+  );
+}

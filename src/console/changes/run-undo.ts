@@ -1,0 +1,88 @@
+/** Calls the engine to plan and to write an undo, within the memory that the console allows itself. */
+
+import type { Gap, Span } from "../../lib/api/change-query.ts";
+import {
+  applyPlan,
+  findEarlierDeletions,
+  isWrite,
+  Journal,
+  listsInMemory,
+  Plan,
+  planUndo,
+  type Step,
+  UndoError,
+  type UndoPlan,
+  type WriterOptions,
+} from "../../undo/index.ts";
+import { request } from "../api.ts";
+import { RestStore } from "./rest-store.ts";
+import type { Subject } from "./subject.tsx";
+
+const PLAN_BYTES_MAX = 256 * 1024 * 1024;
+/** A larger set is rejected before any of it is read. This many changes fit in memory if their values have about 2 kB. */
+const PLAN_CHANGES_MAX = 50_000;
+/** How long a transaction is retried. That is enough for an election. */
+const RETRY_MS = 10_000;
+
+export interface Preview extends UndoPlan {
+  readonly steps: readonly Step[];
+  /** Chosen revisions that cannot be read. The user has to accept them before the plan is written. */
+  readonly lostGaps: readonly Gap[];
+  /** The objects that were deleted shortly before their Kubernetes namespace. */
+  readonly earlierDeletions: readonly (Span & { readonly namespace: string; readonly count: number })[];
+}
+
+export interface Result {
+  readonly journal: Journal;
+  readonly leftOut: readonly Step[];
+  /** The reason why the undo ended early, unless the user stopped it. */
+  readonly error: unknown;
+}
+
+export async function previewUndo(
+  { choice, changeCount }: Subject,
+  overwrites: boolean,
+  signal: AbortSignal,
+): Promise<Preview> {
+  if (changeCount > PLAN_CHANGES_MAX)
+    throw new UndoError({ kind: "tooLarge" }, `the undo has more than ${PLAN_CHANGES_MAX} changes`);
+  const store = new RestStore(request, signal);
+  const lostGaps: Gap[] = [];
+  const planned = await planUndo(store, choice, {
+    lists: listsInMemory(PLAN_BYTES_MAX),
+    overwrites,
+    acceptGaps: (gaps) => void lostGaps.push(...gaps),
+  });
+  const earlierDeletions = [];
+  for (const deletion of planned.deletions) {
+    const earlier = await findEarlierDeletions(store, deletion);
+    if (earlier !== undefined) earlierDeletions.push({ ...earlier, namespace: deletion.namespace });
+  }
+  return { ...planned, steps: [...planned.plan], lostGaps, earlierDeletions };
+}
+
+/** Writes a plan without some of its keys. It reports a failure in its result. */
+export async function writeUndo(
+  preview: Preview,
+  leftOutKeys: ReadonlySet<string>,
+  options: Pick<WriterOptions, "note" | "stop" | "onProgress">,
+): Promise<Result> {
+  // The steps are already in memory, so these lists need no limit.
+  const plan = new Plan(listsInMemory(Number.POSITIVE_INFINITY), preview.plan.base);
+  plan.counts.unchanged = preview.plan.counts.unchanged;
+  const leftOut: Step[] = [];
+  for (const step of preview.steps) {
+    if (isWrite(step.action) && leftOutKeys.has(step.key)) leftOut.push(step);
+    else plan.addStep(step);
+  }
+  const journal = new Journal(plan);
+  // The store gets no signal, because a stop has to wait for the outcome of the transaction in flight.
+  const error = await applyPlan(new RestStore(request), journal, {
+    ...options,
+    operation: preview.operation,
+    retryMs: RETRY_MS,
+    isStale: true,
+    deletesAtFullQuota: true,
+  }).catch((failure) => (failure === options.stop.reason ? undefined : failure));
+  return { journal, leftOut, error };
+}

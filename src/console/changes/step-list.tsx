@@ -1,0 +1,198 @@
+/** Lists the keys of a plan or a result, with one line each. Keys with the same action and remarks form a group, and harm comes first. */
+
+import { useMemo, useState } from "preact/hooks";
+import { countText } from "../../lib/text/format.ts";
+import { isHarmful, isWrite, type Outcome, type Step, UNKNOWN_AUTHOR } from "../../undo/index.ts";
+import { Badge, Icon } from "../components/index.ts";
+import { DiffLines, KeyText, PlainText } from "../keys/display.tsx";
+import { decodeUtf8 } from "../keys/model/bytes.ts";
+import { ShortList, toggled } from "./short-list.tsx";
+
+/** Longer values are shown only as a diff, because an excerpt would hide further differences. */
+const SHOWN_VALUE_BYTES = 24;
+
+type Label = Outcome | "left out";
+export type Row = readonly [step: Step, label: Label];
+
+/** The colour of each label, in the order of the groups that do no harm. */
+const tones = {
+  unknown: "warning",
+  pending: "warning",
+  conflict: "warning",
+  leased: "warning",
+  "left out": "neutral",
+  delete: "bad",
+  overwrite: "accent",
+  create: "good",
+  unchanged: "neutral",
+} as const satisfies Record<Label, string>;
+
+export const keysText = (count: number) => countText(count, "key");
+
+/** The keys that the user has left out of a plan. */
+export interface LeftOut {
+  readonly keys: ReadonlySet<string>;
+  readonly onChange: (keys: ReadonlySet<string>) => void;
+}
+
+interface Group {
+  readonly label: Label;
+  readonly remark: string;
+  readonly isHarm: boolean;
+  readonly steps: Step[];
+}
+
+export function StepList({ rows, leftOut }: { readonly rows: readonly Row[]; readonly leftOut?: LeftOut }) {
+  const groups = useMemo(() => groupsOf(rows), [rows]);
+  return (
+    <>
+      {groups.map((group) => (
+        <StepGroup
+          key={group.label + group.remark}
+          {...group}
+          leftOut={isWrite(group.label) ? leftOut : undefined}
+        />
+      ))}
+    </>
+  );
+}
+
+function groupsOf(rows: readonly Row[]): Group[] {
+  const groups = new Map<string, Group>();
+  for (const [step, label] of rows) {
+    const remark = remarkOf(step, label);
+    const group = groups.get(label + remark) ?? {
+      label,
+      remark,
+      isHarm: isWrite(label) && isHarmful(step),
+      steps: [],
+    };
+    group.steps.push(step);
+    groups.set(label + remark, group);
+  }
+  for (const { steps } of groups.values()) steps.sort((left, right) => (left.key < right.key ? -1 : 1));
+  const order = Object.keys(tones);
+  return [...groups.values()].sort(
+    (left, right) =>
+      +right.isHarm - +left.isHarm ||
+      +!left.remark - +!right.remark ||
+      order.indexOf(left.label) - order.indexOf(right.label),
+  );
+}
+
+function remarkOf({ action, laterAuthors, keptAuthors, isWantedSelected }: Step, label: Label): string {
+  if (label === "conflict")
+    return action === label
+      ? `keeps a later change by ${laterAuthors?.join(", ") || UNKNOWN_AUTHOR}`
+      : "keeps a change that was made after the plan was read";
+  if (label === "leased") return "only the owner of a lease can write it";
+  if (label === "unknown") return "may have been written";
+  if (label === "pending") return "not written yet";
+  if (!isWrite(label)) return "";
+  return [
+    laterAuthors && `discards a later change by ${laterAuthors.join(", ")}`,
+    keptAuthors && `goes back only to a change by ${keptAuthors.join(", ")}`,
+    isWantedSelected && "the restored value may be a part of the mistake",
+  ]
+    .filter(Boolean)
+    .join("; ");
+}
+
+function StepGroup({
+  label,
+  remark,
+  isHarm,
+  steps,
+  leftOut,
+}: Group & { readonly leftOut: LeftOut | undefined }) {
+  const text = `${keysText(steps.length)}${remark && `: ${remark}`}`;
+  return (
+    <div class="steps">
+      <div class="check">
+        {leftOut && <Include label={`Include all: ${label} ${text}`} steps={steps} leftOut={leftOut} />}
+        <h3>
+          <Badge tone={isHarm ? "bad" : tones[label]}>{label}</Badge> <PlainText text={text} />
+        </h3>
+      </div>
+      <ShortList items={steps}>
+        {(step) => <StepLine key={step.key} step={step} isWritten={isWrite(label)} leftOut={leftOut} />}
+      </ShortList>
+    </div>
+  );
+}
+
+interface IncludeProps {
+  readonly label: string;
+  readonly steps: readonly Step[];
+  readonly leftOut: LeftOut;
+}
+
+function Include({ label, steps, leftOut: { keys, onChange } }: IncludeProps) {
+  const outCount = steps.filter(({ key }) => keys.has(key)).length;
+  return (
+    <input
+      type="checkbox"
+      aria-label={label}
+      checked={outCount === 0}
+      indeterminate={outCount > 0 && outCount < steps.length}
+      onChange={() =>
+        onChange(
+          toggled(
+            keys,
+            steps.map(({ key }) => key),
+            outCount === 0,
+          ),
+        )
+      }
+    />
+  );
+}
+
+interface StepLineProps {
+  readonly step: Step;
+  readonly isWritten: boolean;
+  readonly leftOut: LeftOut | undefined;
+}
+
+function StepLine({ step, isWritten, leftOut }: StepLineProps) {
+  const [isOpen, setOpen] = useState(false);
+  const { key, before, after } = step;
+  const from = before === undefined ? "Missing" : "Value";
+  const to = after === undefined ? "missing" : "value";
+  return (
+    <li class={leftOut?.keys.has(key) ? "step step-left-out" : "step"}>
+      <div class="check">
+        {leftOut && <Include label={`Include ${decodeUtf8(key) ?? key}`} steps={[step]} leftOut={leftOut} />}
+        <button type="button" aria-expanded={isOpen} onClick={() => setOpen(!isOpen)}>
+          <KeyText bytes={key} /> <span class="step-values muted">{isWritten && <Values step={step} />}</span>
+          <Icon name={isOpen ? "chevronDown" : "chevronRight"} />
+        </button>
+      </div>
+      {isOpen && (
+        <DiffLines
+          label={`${from} before the undo → ${to} before the changes`}
+          before={before ?? ""}
+          after={after ?? ""}
+        />
+      )}
+    </li>
+  );
+}
+
+function Values({ step: { before, after } }: { readonly step: Step }) {
+  if (before === after) return <>only its lease changes</>;
+  const show = (value: string | undefined) =>
+    value !== undefined &&
+    (value === "" || value.length > SHOWN_VALUE_BYTES ? (
+      `(${value.length} bytes)`
+    ) : (
+      <KeyText bytes={value} />
+    ));
+  return (
+    <>
+      {show(before)}
+      {before !== undefined && after !== undefined && " → "}
+      {show(after)}
+    </>
+  );
+}
