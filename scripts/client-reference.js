@@ -64,6 +64,12 @@ const pages = [
     files: /^client\/(history\/|keys\/commit-times)/,
   },
   {
+    title: "Undo",
+    summary: "Group writes into an operation, and take them back. These methods are experimental.",
+    methods: ["operation", "undo", "previewUndo"],
+    files: /^client\/undo\//,
+  },
+  {
     title: "Administration",
     summary: "Manage users, members, backups and quotas.",
     files: /^(client\/(auth|cluster|maintenance|quotas|snapshot-download)|lib\/timeline)\.ts/,

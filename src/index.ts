@@ -27,5 +27,7 @@ export {
   op,
   prefix,
   text,
+  UndoIncompleteError,
+  UndoRejectedError,
   UsageError,
 } from "./client/index.ts";

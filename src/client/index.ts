@@ -131,7 +131,17 @@ export type { SnapshotDownload } from "./snapshot-download.ts";
 export { type Endpoint, parseEndpoints } from "./transport/endpoint.ts";
 /** @internal */
 export { ClientStore, failureOf, pointOf } from "./undo/client-store.ts";
+export { UndoIncompleteError, UndoRejectedError } from "./undo/errors.ts";
 export type { Operation, OperationOptions } from "./undo/operation.ts";
+export type {
+  AppliedUndoStep,
+  UndoAction,
+  UndoOptions,
+  UndoPlan,
+  UndoResult,
+  UndoStep,
+  UndoSummary,
+} from "./undo/undo-plan.ts";
 /** @internal */
 export type { RawWatch } from "./watch/raw-watch.ts";
 export type { WatchEvent } from "./watch/watch-event.ts";

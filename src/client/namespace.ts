@@ -55,6 +55,8 @@ import { type Txn, toTxnRequest } from "./kv/txn.ts";
 import type { CallOptions, WriteCallOptions } from "./options.ts";
 import type { Scope } from "./scope.ts";
 import { type Operation, type OperationOptions, startOperation } from "./undo/operation.ts";
+import { previewUndo, undoChanges } from "./undo/undo.ts";
+import type { UndoOptions, UndoPlan, UndoResult } from "./undo/undo-plan.ts";
 import type { WatchEvent } from "./watch/watch-event.ts";
 import type { Watcher, WatchOptions } from "./watch/watcher.ts";
 
@@ -364,8 +366,8 @@ export class Namespace {
   }
 
   /** @internal Returns the ranges that the user may read, in ascending order. A single key is the range up to its successor. */
-  readableRanges(): Promise<KeyRange[]> {
-    return readReadableRanges(this.#scope);
+  readableRanges(options: CallOptions = {}): Promise<KeyRange[]> {
+    return readReadableRanges(this.#scope, options);
   }
 
   /** @internal Lists a range at a revision that may be compacted. The count of the pages is then -1. */
@@ -399,6 +401,57 @@ export class Namespace {
       startOperation(this.#scope, options),
     );
     return Object.assign(new Namespace(scope), { id });
+  }
+
+  /**
+   * Takes back the changes that an ID selects. It makes a plan as {@link Namespace.previewUndo | previewUndo} does, and applies it.
+   * The call succeeds only if every change is taken back. An operation that wrote nothing, or is already undone, is not an error.
+   *
+   * @param id - The ID of an operation whose writes have finished, or any ID that `metastore undo` accepts.
+   * @param options - The options of the preview, and the note of the writes.
+   * @returns What has happened to each key, and the ID that takes this undo back.
+   * @throws {@link UndoIncompleteError} if keys were skipped, for example because of a later change. The others have been restored.
+   * @throws {@link UndoRejectedError} if the ID is wrong, history is missing, or the plan is too large.
+   * @throws {@link OutcomeUnknownError} if the call fails, is cancelled or the client is closed after keys may have been written.
+   *   Repeat the call to restore the rest.
+   *
+   * @example
+   * ```ts
+   * await client.put("cache/size", "100");
+   * const tuning = await client.operation();
+   * await tuning.put("cache/size", "0");
+   * await client.undo(tuning.id);
+   * console.log((await client.get("cache/size"))?.string()); // => 100
+   * ```
+   *
+   * @experimental
+   */
+  undo(id: string, options: UndoOptions & WriteCallOptions = {}): Promise<UndoResult> {
+    return undoChanges(this, this.#scope, id, options);
+  }
+
+  /**
+   * Plans the undo of the changes that an ID selects, without writing anything. With etcd, it reaches back to the last compaction.
+   *
+   * @param id - The ID of an operation whose writes have finished, or any ID that `metastore undo` accepts.
+   * @param options - The handling of later changes, the prefix, the size limit, the timeout of each request, and cancellation.
+   * @returns The plan.
+   * @throws {@link UndoRejectedError} if the ID is wrong, history is missing, or the plan is too large.
+   *
+   * @example
+   * ```ts
+   * const trial = await client.operation();
+   * await trial.put("trial/banner", "on");
+   * const plan = await client.previewUndo(trial.id);
+   * for (const { action, key } of plan.steps) console.log(action, key); // => delete trial/banner
+   * const { isComplete } = await plan.apply();
+   * console.log(isComplete); // => true
+   * ```
+   *
+   * @experimental
+   */
+  previewUndo(id: string, options: UndoOptions = {}): Promise<UndoPlan> {
+    return previewUndo(this, this.#scope, id, options);
   }
 
   /**

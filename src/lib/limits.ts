@@ -76,6 +76,8 @@ export const limits = {
    * time if a response is larger, and fail only on a single value of this size.
    */
   bulkResponseBytesMax: 16_777_216,
+  /** Default maximum size of the plan of an undo in the client library, which holds it in memory, in bytes. */
+  clientUndoBytesMax: 67_108_864,
   /** Maximum number of peer URLs of one member, and maximum length of each URL. */
   peerUrlsMax: 32,
   peerUrlCharactersMax: 512,

@@ -35,7 +35,14 @@ export { isKubernetesObject, type KubernetesObject, parseKubernetesKey } from ".
 export { endedOperationId, isOperationOf, newOperationId, startRevisionOf } from "./operation-id.ts";
 export { BATCH_BYTES, inBatches } from "./plan/batches.ts";
 export { describeDiscontinuity } from "./plan/discontinuity.ts";
-export { isComplete, Journal, type JournalEntry, type Outcome, writesOf } from "./plan/journal.ts";
+export {
+  isComplete,
+  isRestored,
+  Journal,
+  type JournalEntry,
+  type Outcome,
+  writesOf,
+} from "./plan/journal.ts";
 export { filter, type Keyed, type Lists, listsInMemory } from "./plan/lists.ts";
 export { isHarmful, Plan, type Step, sizeBytesOf } from "./plan/plan.ts";
 export { findDeletions } from "./plan/reads.ts";

@@ -68,13 +68,13 @@ export async function* requestPages(
 }
 
 /** Returns the ranges of a namespace that the user may read. etcd does not report them, so the result is then all keys. */
-export async function readReadableRanges(scope: Scope): Promise<KeyRange[]> {
+export async function readReadableRanges(scope: Scope, options: CallOptions): Promise<KeyRange[]> {
   const { prefix, parts } = scope;
   const whole = prefix.addTo(toInterval(allKeys));
   const relative = (key: ByteString) => key.slice(prefix.bytes.length) as ByteString;
   try {
     const { ranges } = await scope.run("changes", allKeys, () =>
-      parts.innerCaller.callWithRetries(methods.readableRanges, whole, {}),
+      parts.innerCaller.callWithRetries(methods.readableRanges, whole, options),
     );
     return ranges.map(
       ({ key, rangeEnd }) =>

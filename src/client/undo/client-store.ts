@@ -58,7 +58,7 @@ export class ClientStore implements UndoStore {
   }
 
   async readableRanges(): Promise<readonly Interval[]> {
-    this.#readable ??= await this.#keys.readableRanges();
+    this.#readable ??= await this.#keys.readableRanges(this.#options);
     return this.#readable;
   }
 

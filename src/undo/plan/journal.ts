@@ -5,7 +5,7 @@ import { splitOperation } from "../../lib/api/stamp.ts";
 import { isWrite, type KeyAction } from "../planner.ts";
 import type { ClusterPoint } from "../store.ts";
 import { type Writes, withRevision } from "../writes.ts";
-import type { NumberedStep, Plan } from "./plan.ts";
+import type { NumberedStep, Plan, Step } from "./plan.ts";
 
 /**
  * What happened to a key: an action, or one of the following.
@@ -143,8 +143,11 @@ export function writesOf(journal: Journal, label: string | undefined): Writes {
 
 /** Returns whether every key of a plan has its wanted state, so that every chosen change has been taken back. */
 export function isComplete(journal: Journal): boolean {
-  for (const [step, outcome] of journal.results())
-    if (!(isWrite(outcome) || outcome === "unchanged") || step.keptAuthors || step.isWantedSelected)
-      return false;
+  for (const [step, outcome] of journal.results()) if (!isRestored(step, outcome)) return false;
   return true;
+}
+
+/** Returns whether a step with this outcome takes back every chosen change of its key. */
+export function isRestored({ keptAuthors, isWantedSelected }: Step, outcome: Outcome): boolean {
+  return (isWrite(outcome) || outcome === "unchanged") && !keptAuthors && !isWantedSelected;
 }

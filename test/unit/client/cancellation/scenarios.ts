@@ -83,6 +83,11 @@ const namespace: Record<string, Run | Scenario> = {
     const { revision: to } = await prepare(() => rival.put("b", ""));
     await take(client.changes(keys, { from: revision, to, previous: true, signal }));
   },
+  "Namespace.operation": ({ client, signal }) => client.operation({ signal }),
+  "Namespace.previewUndo": ({ client, signal, revision }) => client.previewUndo(`${revision}`, { signal }),
+  "Namespace.undo": ({ client, signal, revision }) => client.undo(`${revision}`, { signal }),
+  "UndoPlan.apply": async ({ client, signal, revision, prepare }) =>
+    (await prepare(() => client.previewUndo(`${revision}`))).apply({ signal }),
   "Namespace.atomic": (c) => {
     const conflict = conflictOnce(c);
     return c.client.atomic(
