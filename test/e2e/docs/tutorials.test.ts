@@ -17,7 +17,14 @@ const expectedOutput: Record<string, readonly RegExp[]> = {
     /^demo\/color is green$/m,
     /^put demo\/color red$/m,
   ],
-  "docs/guides/scripting.md": [/^blue$/m, /"code":"NOT_FOUND"/, /^using the default$/m, /^already claimed$/m],
+  "docs/guides/scripting.md": [
+    /^blue$/m,
+    /"code":"NOT_FOUND"/,
+    /^using the default$/m,
+    /^already claimed$/m,
+    /^exit code 1, and the pool is 20 again$/m,
+    /^exit code 2, and the release is still v1.yaml$/m,
+  ],
   "docs/guides/bulk-editing.md": [
     /^└── db\/$/m,
     /^\+db2.internal$/m,
