@@ -8,6 +8,7 @@ import { ListPrinter } from "../cli/output/list-printer.ts";
 import type { Output } from "../cli/output/output.ts";
 import { noteText } from "../cli/output/stamp-text.ts";
 import type { ProgressLine } from "../cli/terminal/progress.ts";
+import { LINE_COLUMNS } from "../plan/index.ts";
 import {
   busyRecord,
   busyText,
@@ -98,5 +99,7 @@ function paragraphOf(set: ChangeSet, { isColored }: Output): string {
     changeCountOf(set) > 1 ? chalk.dim(sampleText(set)) : "",
   ];
   const lines = details.filter(Boolean).map((line) => `    ${line}\n`);
-  return `${chalk.yellow(set.id)}  ${chalk.bold(headlineOf(set))}\n${lines.join("")}`;
+  const headline = headlineOf(set);
+  const separator = `${set.id}  ${headline}`.length <= LINE_COLUMNS ? "  " : "\n    ";
+  return `${chalk.yellow(set.id)}${separator}${chalk.bold(headline)}\n${lines.join("")}`;
 }
