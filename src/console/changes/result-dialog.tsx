@@ -34,8 +34,8 @@ export function ResultDialog({ subject, preview, result, onUndo, onClose }: Undo
   );
   return (
     <Dialog title="Result of the undo" actions={actions} isWide onClose={onClose}>
-      {subject.heading}
       <Summary preview={preview} result={result} />
+      {subject.heading}
       {preview.deletions.map((deletion) => (
         <Notice key={deletion.from} tone="warning">
           {stepsFor(deletion).after}

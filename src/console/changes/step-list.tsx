@@ -107,7 +107,7 @@ function StepGroup({
 }: Group & { readonly leftOut: LeftOut | undefined }) {
   const text = `${keysText(steps.length)}${remark && `: ${remark}`}`;
   return (
-    <div class="steps">
+    <div class="step-group">
       <div class="check">
         {leftOut && <Include label={`Include all: ${label} ${text}`} steps={steps} leftOut={leftOut} />}
         <h3>
@@ -157,8 +157,6 @@ interface StepLineProps {
 function StepLine({ step, isWritten, leftOut }: StepLineProps) {
   const [isOpen, setOpen] = useState(false);
   const { key, before, after } = step;
-  const from = before === undefined ? "Missing" : "Value";
-  const to = after === undefined ? "missing" : "value";
   return (
     <li class={leftOut?.keys.has(key) ? "step step-left-out" : "step"}>
       <div class="check">
@@ -170,7 +168,7 @@ function StepLine({ step, isWritten, leftOut }: StepLineProps) {
       </div>
       {isOpen && (
         <DiffLines
-          label={`${from} before the undo → ${to} before the changes`}
+          label={isWritten ? "What the undo changes" : "What a write would change"}
           before={before ?? ""}
           after={after ?? ""}
         />

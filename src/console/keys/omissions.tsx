@@ -31,16 +31,6 @@ export function OmissionNotices({
   );
 }
 
-/** Returns the gaps and the excluded prefixes of two pages. Both pages can name the same ones. */
-export function joinOmissions(earlier: Omissions | undefined, page: Omissions): Omissions {
-  const gaps = [...(earlier?.gaps ?? []), ...(page.gaps ?? [])];
-  const excluded = [...(earlier?.excluded ?? []), ...(page.excluded ?? [])];
-  return {
-    gaps: [...new Map(gaps.map((gap) => [gap.from, gap])).values()],
-    excluded: [...new Map(excluded.map((prefix) => [keyOf(prefix), prefix])).values()],
-  };
-}
-
 /** Converts what the undo engine reports as missing. The start of the history is no gap in a list. */
 export function toOmissions(gaps: readonly Gap[], excluded: Iterable<string>): Omissions {
   const timeOf = (timeMs: number) => (timeMs > 0 ? new Date(timeMs).toISOString() : undefined);
