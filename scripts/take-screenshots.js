@@ -148,6 +148,20 @@ async function captureHistory(page) {
   await saveTerminal("key-browser");
 }
 
+/** Captures the plan for a deploy, one of whose keys has had a hotfix since. */
+async function captureUndo(page, [alice, bob]) {
+  const names = ["billing", "cart", "checkout", "mail", "search", "shipping", "stock"];
+  for (const name of names) await bob.kv.put(`timeouts/${name}`, "3000");
+  for (const name of [...names, "reviews"])
+    await alice.kv.put(`timeouts/${name}`, "3", { note: "release 2.16" });
+  await bob.kv.put("timeouts/checkout", "5000", { note: "hotfix" });
+  await page.goto(`http://${endpoints[0]}/ui/changes?author=alice`);
+  await page.getByRole("button", { name: "Undo…" }).first().click();
+  await page.getByRole("dialog").getByRole("switch").click();
+  await page.getByLabel("Include timeouts/mail").uncheck();
+  await save(page, "console-undo");
+}
+
 const clients = [undefined, "alice", "bob"].map((name) =>
   connect({ endpoints, user: name && { name, password: "demo" } }),
 );
@@ -159,6 +173,8 @@ try {
   await writeHistory(clients[0].auth, clients.slice(1));
   await page.setViewportSize({ width: 1_280, height: 680 });
   await captureHistory(page);
+  await page.setViewportSize({ width: 1_280, height: 792 });
+  await captureUndo(page, clients.slice(1));
 } finally {
   await Promise.all([browser, ...clients].map((each) => each.close()));
   tmux("kill-server");
