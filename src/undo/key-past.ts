@@ -4,7 +4,14 @@
  */
 
 import type { ByteString } from "../lib/text/byte-string.ts";
-import { type Change, hasLease, isSameState, UNKNOWN_AUTHOR, type Version } from "./change.ts";
+import {
+  type Change,
+  type ChangeType,
+  hasLease,
+  isSameState,
+  UNKNOWN_AUTHOR,
+  type Version,
+} from "./change.ts";
 import { covers, parseUndone } from "./undone.ts";
 
 /** A change that the planner has to know about. Only a chosen one has its versions. */
@@ -14,6 +21,7 @@ export interface KeyEvent
   /** An `expiry` is a deletion by the cluster at the end of a lease. */
   readonly kind: "chosen" | "other" | "expiry";
   readonly author: string | undefined;
+  readonly type: ChangeType;
   /** From `originTagOf`. */
   readonly originTag: string;
   /** What the change took back, if it is an undo. */
@@ -23,6 +31,17 @@ export interface KeyEvent
   /** True if the change that wrote `before` belongs to the same work. */
   readonly isBeforeSelected?: boolean;
 }
+
+/** What the changes of others amount to, as far as they have not been undone. */
+interface Effect {
+  readonly authors: readonly string[];
+  /** The origin of the last creation. */
+  readonly creatorTag?: string | undefined;
+  /** True if one origin has deleted what another had created. */
+  readonly isDeletedOnPurpose: boolean;
+}
+
+const noEffect: Effect = { authors: [], isDeletedOnPurpose: false };
 
 export class KeyPast {
   readonly key: ByteString;
@@ -41,8 +60,8 @@ export class KeyPast {
   /** The chosen change that followed the last change of `keptAuthors`, or else the first. */
   #resumed: KeyEvent;
   #last: KeyEvent;
-  /** The changes since the last chosen one, each with the authors whose changes were in effect after it. */
-  #others: { readonly event: KeyEvent; readonly authors: readonly string[] }[] = [];
+  /** The changes since the last chosen one, each with what was in effect after it. */
+  #others: { readonly event: KeyEvent; readonly effect: Effect }[] = [];
 
   constructor(first: KeyEvent) {
     this.key = first.key;
@@ -58,34 +77,31 @@ export class KeyPast {
   }
 
   /**
-   * Returns whether a state is the one that the chosen changes left. If someone has created a missing key and deleted it again, its
-   * absence is that person's decision. Without authors, that cannot be distinguished from a creation and its undo, so the key counts
-   * as unchanged, and the plan names the change that it discards.
+   * Returns whether a state is the one that the chosen changes left. If someone has deleted a key that had come back, its absence is
+   * that person's decision. A creation and a deletion with one origin may instead be one set, whose undo has nothing to write, or
+   * on etcd a creation and its undo. They must not block an earlier undo, so the plan only names them as discarded.
    */
   isUnchangedAt(state: Version | undefined): boolean {
-    return (
-      isSameState(state, this.result) &&
-      (state !== undefined || this.#inEffect.every((author) => author === UNKNOWN_AUTHOR))
-    );
+    return isSameState(state, this.result) && (state !== undefined || !this.#effect.isDeletedOnPurpose);
   }
 
   /** Returns the authors of the changes that have led from the last chosen change to a state, and that were not undone. */
   laterAuthorsAt(state: Version | undefined): readonly string[] {
-    if (this.#inEffect.length > 0 || isSameState(state, this.result)) return this.#inEffect;
+    if (this.#effect.authors.length > 0 || isSameState(state, this.result)) return this.#effect.authors;
     return [this.#others.at(-1)?.event.author ?? UNKNOWN_AUTHOR];
   }
 
   add(event: KeyEvent): void {
     if (event.kind === "chosen") this.#addChosen(event);
     // The expiry follows from the lease that a chosen change attached.
-    else if (event.kind === "expiry" && hasLease(this.result) && this.#inEffect.length === 0)
+    else if (event.kind === "expiry" && hasLease(this.result) && this.#effect.authors.length === 0)
       this.result = undefined;
     else if (event.revision > this.#last.revision)
-      this.#others.push({ event, authors: this.#inEffectAfter(event) });
+      this.#others.push({ event, effect: this.#effectAfter(event) });
   }
 
-  get #inEffect(): readonly string[] {
-    return this.#others.at(-1)?.authors ?? [];
+  get #effect(): Effect {
+    return this.#others.at(-1)?.effect ?? noEffect;
   }
 
   #addChosen(event: KeyEvent): void {
@@ -108,13 +124,18 @@ export class KeyPast {
   }
 
   /** An undo of later changes is no change of its own. It brings back what was in effect before them. */
-  #inEffectAfter({ undoes, author = UNKNOWN_AUTHOR }: KeyEvent): readonly string[] {
+  #effectAfter({ undoes, author = UNKNOWN_AUTHOR, type, originTag }: KeyEvent): Effect {
     const undone = undoes === undefined ? undefined : parseUndone(undoes);
     if (undone !== undefined && !covers(undone, this.#last)) {
       const index = this.#others.findIndex(({ event }) => covers(undone, event));
-      if (index >= 0) return this.#others[index - 1]?.authors ?? [];
+      if (index >= 0) return this.#others[index - 1]?.effect ?? noEffect;
     }
-    return this.#inEffect.includes(author) ? this.#inEffect : [...this.#inEffect, author];
+    const { authors, creatorTag, isDeletedOnPurpose } = this.#effect;
+    return {
+      authors: authors.includes(author) ? authors : [...authors, author],
+      creatorTag: type === "created" ? originTag : creatorTag,
+      isDeletedOnPurpose: isDeletedOnPurpose || (type === "deleted" && originTag !== creatorTag),
+    };
   }
 }
 

@@ -6,7 +6,7 @@
 import type { Gap, Span } from "../lib/api/change-query.ts";
 import type { JsonStamp } from "../lib/api/stamp.ts";
 import type { ByteString } from "../lib/text/byte-string.ts";
-import { authorOf, type Change, isSameState, type Version } from "./change.ts";
+import { authorOf, type Change, isSameState, typeOf, type Version } from "./change.ts";
 import { type ChangeSet, originOf, PAUSE_MS_MAX } from "./change-set.ts";
 import { type Choice, type Chosen, chooseNote, type Parts, resolveChoice } from "./choice.ts";
 import { excludedError, gapError, UndoError } from "./errors.ts";
@@ -302,11 +302,12 @@ class UndoFacts {
   }
 }
 
-function eventOf({ key, revision, stamp }: Change, kind: KeyEvent["kind"]): KeyEvent {
+function eventOf({ key, revision, after, stamp }: Change, kind: KeyEvent["kind"]): KeyEvent {
   return {
     key,
     revision,
     kind,
+    type: typeOf({ after }),
     author: authorOf(stamp),
     originTag: originTagOf(stamp),
     undoes: stamp.undoes,

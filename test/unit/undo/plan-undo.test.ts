@@ -129,7 +129,7 @@ describe("planUndo", () => {
   }
 
   it("keeps a deliberate deletion that a later undo has only restored", async () => {
-    const store = storeWith("0 ann k", "0 job -k", "0 bob k", "0 bob -k", "0 eve k");
+    const store = storeWith("0 ann k", "0 job -k", "0 bob k", "0 bob:cleanup -k", "0 eve k");
     await store.undo("5");
     assert.deepEqual(
       (await store.undo("2")).steps.map(({ action, laterAuthors }) => [action, laterAuthors]),

@@ -70,9 +70,9 @@ describe("undoStepFor", () => {
       ],
       [
         "keeps a key missing that was repaired and then deleted",
-        "ann=good job- bob=good bob-",
+        "ann=good job- bob=good eve-",
         "conflict",
-        "bob",
+        "bob,eve",
       ],
       ["has nothing to do for a repaired key", "ann=good job=bad bob=good", "unchanged"],
       ["has nothing to do for a created key that is gone", "job=bad bob-", "unchanged"],
@@ -122,6 +122,7 @@ describe("undoStepFor", () => {
   const discards: [history: string, overwrites: boolean, authors: string[]][] = [
     ["ann=good job=bad bob=new eve=newer", true, ["bob", "eve"]],
     ["ann=good job=bad bob=new job=bad", true, ["bob"]],
+    ["ann=good job- bob=new bob-", false, ["bob"]],
     ["ann=good job=bad bob=bad", false, ["bob"]],
     ["ann=good job=bad bob=bad job=worse", false, ["bob"]],
   ];
