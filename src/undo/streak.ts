@@ -2,28 +2,30 @@
  * Defines busy keys, such as heartbeats, counters and status keys.
  *
  * A **run** is a sequence of puts of one key that have the same author, note, operation and lease, without a long pause. From its
- * tenth overwrite on, the key is **busy**, and the run's writes are **routine** unless they belong to an operation. If several authors
- * keep taking turns, as the replicas of a service do on a counter, the author no longer matters until the next long pause.
+ * tenth overwrite on, the key is **busy**, and the run's writes are **routine** unless they belong to an operation. If clients that
+ * have nothing but an address keep taking turns, as the replicas of a service do on a counter, the address no longer matters.
  *
  * Each put stores a number, its **streak**, that says how it continues the puts before it. Members derive it when they apply the
  * write, and the recorder when it receives the write. Readers therefore agree on what is routine, whichever part of the history
  * they have.
  */
 
+import { authorKinds, splitAuthor } from "../lib/api/stamp.ts";
 import { isKubernetesObject } from "./kubernetes-key.ts";
 
 /** Number of overwrites from which a run is routine. */
 export const ROUTINE_OVERWRITES = 10;
 /** The longest pause within a run. It admits a job that runs every five minutes. */
 export const RUN_PAUSE_MS_MAX = 360_000;
-/** Number of changes of author from which a key is shared. The count starts again if one author makes the key busy before that. */
+/** Number of changes of address from which a key is shared. The count starts again if one address makes the key busy before that. */
 const SHARED_TURNS = 20;
-/** A streak has the changes of author in its low bits, and the overwrites in the others. It stays below 2^30. */
+/** A streak has the changes of address in its low bits, and the overwrites in the others. It stays below 2^30. */
 const TURN_BITS = 5;
 const TURN_MASK = 2 ** TURN_BITS - 1;
 const OVERWRITES_MAX = 2 ** 25 - 1;
 
 interface StreakStamp {
+  readonly authorKind: number;
   readonly author: string;
   readonly timeMs: number;
   readonly note: string;
@@ -57,9 +59,15 @@ function continues(earlier: StreakStamp, later: StreakStamp): boolean {
   return (
     later.timeMs > 0 &&
     Math.abs(later.timeMs - earlier.timeMs) <= RUN_PAUSE_MS_MAX &&
+    (earlier.author === later.author || (isNameless(earlier) && isNameless(later))) &&
     earlier.note === later.note &&
     (earlier.operation ?? "") === (later.operation ?? "")
   );
+}
+
+function isNameless({ authorKind, author }: StreakStamp): boolean {
+  const kind = authorKinds[authorKind - 1];
+  return kind === "address" && splitAuthor(kind, author).unverifiedName === undefined;
 }
 
 /** Returns the number of puts that precede a put in its run. */

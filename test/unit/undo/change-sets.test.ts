@@ -98,11 +98,10 @@ describe("ChangeSetReader", () => {
       assert.deepEqual((await storeWith(...revisions).list()).sets.map(lineOf), expected),
     );
 
-  it("folds a counter on which several authors keep taking turns", async () => {
-    const { sets, runs } = await storeWith(
-      ...Array.from({ length: 100 }, (_, index) => `${20 * index} app${index % 3} n`),
-    ).list();
-    assert.deepEqual([sets[0]?.to, runs.map(({ key, to }) => [key, to])], [20, [["n", 100]]]);
+  it("folds a counter on which several addresses keep taking turns, but not a user's write to it", async () => {
+    const turns = Array.from({ length: 100 }, (_, index) => `${20 * index} 10.0.0.${index % 3} n`);
+    const { sets, runs } = await storeWith(...turns, "2000 ann n").list();
+    assert.deepEqual([sets[0]?.stamp.author, sets[1]?.to, runs.map(({ to }) => to)], ["ann", 20, [100]]);
   });
 
   it("never folds an object of Kubernetes", async () => {

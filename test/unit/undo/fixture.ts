@@ -47,7 +47,7 @@ export class MemoryStore implements UndoStore {
 
   /**
    * Adds revisions of the form `SECOND AUTHOR[:NOTE][#OPERATION] WRITE...`. A write is `-KEY` or `KEY[=VALUE][@LEASE]`. The lease
-   * `dead` has ended, and the author `server` is the cluster.
+   * `dead` has ended. The author `server` is the cluster, and one that starts with a digit is an address.
    */
   write(...revisions: string[]): this {
     for (const text of revisions) {
@@ -179,7 +179,7 @@ export class MemoryStore implements UndoStore {
         key,
         value: value ?? "",
         lease: BigInt(`0x${lease}`),
-        stamp: { author: "", note: "", ...stamp, timeMs },
+        stamp: { author: "", note: "", ...stamp, timeMs, authorKind: /^\d/.test(author) ? 3 : 1 },
       };
       const streak = streakAfter(before && after && this.#sources.get(key), put, put.stamp);
       this.#sources.set(key, { ...put, streak });
