@@ -52,6 +52,7 @@ interface Tally {
   /** The last change of each key. Undefined once the keys no longer fit in memory. */
   keys: Map<ByteString, ChangeType> | undefined;
   keyBytes: number;
+  hasUndo: boolean;
   undoneCount: number;
   /** The number of changes for which an undo of the set had nothing to write. */
   unchangedCount: number;
@@ -175,7 +176,8 @@ export class ChangeSetGrouper {
     this.#addKey(tally, change.key, type);
     const undo = this.undone.undoOf(change);
     if (undo !== undefined) {
-      tally.undoneCount++;
+      tally.hasUndo = true;
+      if (!undo.isPartial) tally.undoneCount++;
       tally.unchangedCount = Math.max(tally.unchangedCount, undo.unchangedCount);
     }
     return tally;
@@ -209,6 +211,7 @@ export class ChangeSetGrouper {
     for (const type of changeTypes) set.counts[type] += revision.counts[type];
     set.check = (set.check + revision.check) | 0;
     set.commonPrefix = commonFolderOf(set.commonPrefix, revision.commonPrefix);
+    set.hasUndo ||= revision.hasUndo;
     set.undoneCount += revision.undoneCount;
     set.unchangedCount = Math.max(set.unchangedCount, revision.unchangedCount);
     this.#keyBytes -= revision.keyBytes;
@@ -245,7 +248,7 @@ export class ChangeSetGrouper {
       commonPrefix,
       sample: set.sample.toSorted((left, right) => (left.key < right.key ? -1 : 1)),
       isPartial,
-      ...(undoneCount > 0 && {
+      ...(set.hasUndo && {
         undone: undoneCount + set.unchangedCount >= changeCountOf(set) ? "all" : "part",
       }),
     };
@@ -277,6 +280,7 @@ function newTally({ key, revision, stamp }: Change): Tally {
     sample: [],
     keys: new Map(),
     keyBytes: 0,
+    hasUndo: false,
     undoneCount: 0,
     unchangedCount: 0,
   };

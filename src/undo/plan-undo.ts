@@ -208,14 +208,17 @@ class UndoFacts {
     const builder = new PlanBuilder(this.#lists, this.#parts[0].point);
     const states = this.#states[Symbol.iterator]();
     let unchangedCount = 0;
+    let isPartial = false;
     for (const past of this.#pasts()) {
       const step = undoStepFor(past, states.next().value?.current, this.#leases, this.#overwrites);
       if (step.action === "unchanged") unchangedCount += past.chosenCount;
+      isPartial ||= step.keptAuthors !== undefined;
       builder.add(step);
     }
     return builder.finish({
       parts: [...this.spans].map(([originTag, span]) => ({ ...span, originTag })),
       unchangedCount,
+      isPartial,
     });
   }
 

@@ -1,7 +1,7 @@
 /**
  * What an undo records about the changes that it takes back. The stamp of each of its writes has a text such as
  * `4711+139.k3j9,4900+0.0x2a;2`: for each origin the span of its changes, and then the number of chosen changes whose keys needed no
- * write. A write of the undo takes back the changes of its own key that this text covers.
+ * write, or the word `part`. A write of the undo takes back the changes of its own key that this text covers.
  */
 
 import type { Span } from "../lib/api/change-query.ts";
@@ -19,6 +19,8 @@ const KEYS_MAX = 200_000;
 export interface Undone {
   readonly parts: readonly (Span & { readonly originTag?: string | undefined })[];
   readonly unchangedCount: number;
+  /** True if a write has taken back only the later chosen changes of its key. */
+  readonly isPartial?: boolean;
 }
 
 export function originTagOf(stamp: JsonStamp): string {
@@ -33,11 +35,12 @@ export function hullOf(spans: readonly Span[]): Span {
   };
 }
 
-export function formatUndone({ parts, unchangedCount }: Undone): string {
+export function formatUndone({ parts, unchangedCount, isPartial }: Undone): string {
   const kept: Undone["parts"] = parts.length <= PARTS_MAX ? parts : [hullOf(parts)];
   const texts = kept.map(
     ({ from, to, originTag }) => `${from}+${to - from}${originTag ? `.${originTag}` : ""}`,
   );
+  if (isPartial) return `${texts.join()};part`;
   return `${texts.join()}${unchangedCount > 0 ? `;${unchangedCount}` : ""}`;
 }
 
@@ -48,7 +51,7 @@ export function parseUndone(text: string): Undone {
     to: Number(from) + Number(length),
     originTag,
   }));
-  return { parts, unchangedCount: Number(text.split(";")[1]) || 0 };
+  return { parts, unchangedCount: Number(text.split(";")[1]) || 0, isPartial: text.endsWith(";part") };
 }
 
 export function covers(

@@ -41,8 +41,9 @@ type KeysByAuthor = Map<string, KeyGroup>;
 interface UndoResult {
   readonly written: Readonly<Record<"create" | "overwrite" | "delete", KeyGroup>>;
   readonly discarded: KeysByAuthor;
-  /** The conflicts, and the keys that went back only to what someone wrote between two chosen changes. */
   readonly kept: KeysByAuthor;
+  /** The keys that went back only to what someone wrote between two chosen changes. */
+  readonly partial: KeysByAuthor;
   readonly leased: KeyGroup;
   /** The restored keys whose values may be a part of the mistake. */
   readonly doubtful: KeyGroup;
@@ -61,12 +62,13 @@ export async function printUndoReport(
   { fields, overwriteHint }: UndoReportOptions,
 ): Promise<ExitCode | undefined> {
   const result = resultOf(journal);
-  const { discarded, kept, leased, doubtful } = result;
+  const { discarded, kept, partial, leased, doubtful } = result;
   const headline = headlineOf(journal);
   const remarks = [
-    ...authorLines("Discarded", discarded, "  "),
-    ...authorLines("Kept", kept, `  ${label("conflict")}`),
-    ...(kept.size > 0 ? [overwriteHint] : []),
+    ...authorLines("Discarded later", discarded, "  "),
+    ...authorLines("Kept later", kept, `  ${label("conflict")}`),
+    ...authorLines("Went back only to the", partial, "  "),
+    ...(kept.size + partial.size > 0 ? [overwriteHint] : []),
     ...leasedLines(leased),
     ...doubtfulLines(doubtful),
   ];
@@ -95,6 +97,7 @@ function resultOf(journal: Journal): UndoResult {
     written,
     discarded: new Map(),
     kept: new Map(),
+    partial: new Map(),
     leased: new KeyGroup(),
     doubtful: new KeyGroup(),
   };
@@ -103,7 +106,7 @@ function resultOf(journal: Journal): UndoResult {
     if (isWrite(outcome)) {
       written[outcome].add(key);
       addKey(result.discarded, key, step.laterAuthors);
-      addKey(result.kept, key, step.keptAuthors);
+      addKey(result.partial, key, step.keptAuthors);
       if (step.isWantedSelected) result.doubtful.add(key);
     } else if (outcome === "leased") result.leased.add(key);
     // The plan has no author for a change that was made after the planning.
@@ -144,7 +147,7 @@ function writtenLines({ written }: UndoResult): string[] {
 
 function authorLines(verb: string, groups: KeysByAuthor, start: string): string[] {
   return largestFirst(groups).flatMap(([author, keys]) => [
-    `${verb} later changes to ${countText(keys.count, "key")} by ${authorsText([author])}:`,
+    `${verb} changes to ${countText(keys.count, "key")} by ${authorsText([author])}:`,
     keys.line(start),
   ]);
 }

@@ -130,6 +130,15 @@ describe("ChangeSetReader", () => {
     assert.deepEqual(await marks(), [undefined, "part"]);
   });
 
+  it("marks a set as partly undone until the change before another author's is taken back too", async () => {
+    const store = storeWith("0 ci a k", "0 bob k", "0 ci k");
+    const listed = async () => (await store.list()).sets.at(-1);
+    await store.undo((await listed())?.id);
+    assert.equal((await listed())?.undone, "part");
+    await store.undo((await listed())?.id, { overwrites: true });
+    assert.equal((await listed())?.undone, "all");
+  });
+
   it("returns a set while a writer that never pauses is still open", async () => {
     const store = storeWith("0 app a", "0 app b", "9 app c", "12 ann d", "18 app e");
     const reader = new ChangeSetReader(store, await select(store, {}));
