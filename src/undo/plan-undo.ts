@@ -75,6 +75,7 @@ export async function planUndo(store: UndoStore, choice: Choice, options: PlanOp
   // The changes of others are read after the keys, because a missing key may have been deleted in the meantime.
   const laterGaps = await facts.readOthers();
   const built = facts.build();
+  built.plan.hasOtherAuthors = parts.some((part) => part.hasOtherAuthors) && facts.neighbours.length > 0;
   const mayDiscard = built.plan.counts.create > 0 || options.overwrites;
   return {
     ...built,

@@ -57,7 +57,10 @@ export class UndoIncompleteError extends MetaStoreError {
   /** @internal */
   constructor(result: UndoResult) {
     const left = result.steps.filter(({ isComplete }) => !isComplete);
-    const message = `${countText(left.length, "key")} could not be restored, starting with ${JSON.stringify(left[0]?.key)}; result.steps has the outcome of each key`;
+    const message =
+      left.length === 0
+        ? "other authors have written with the ID of this operation too; result.neighbourIds selects their writes"
+        : `${countText(left.length, "key")} could not be restored, starting with ${JSON.stringify(left[0]?.key)}; result.steps has the outcome of each key`;
     super({ grpc: grpcCode.failedPrecondition, message, endpoint: "", operation: "undo" });
     this.result = result;
   }

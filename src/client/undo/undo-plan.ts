@@ -70,7 +70,7 @@ export interface UndoStep {
  * @experimental
  */
 export interface UndoSummary {
-  /** True if every selected change is taken back. */
+  /** True if every selected change is taken back, and no other author has written with the ID of the operation. */
   readonly isComplete: boolean;
   /** The IDs of nearby change sets with the same author and note. They may belong to the same work, but are not undone. */
   readonly neighbourIds: readonly string[];

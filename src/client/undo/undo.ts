@@ -129,7 +129,12 @@ function toPlan(keys: Namespace, scope: Scope, planned: Planned): UndoPlan {
       })),
     };
   };
-  return { ...summary, isComplete: steps.every((step) => step.isComplete), steps, apply };
+  return {
+    ...summary,
+    isComplete: !planned.plan.hasOtherAuthors && steps.every((step) => step.isComplete),
+    steps,
+    apply,
+  };
 }
 
 function toStep(step: Step): UndoStep {

@@ -41,6 +41,8 @@ export class Plan implements Iterable<NumberedStep> {
   };
   /** Number of steps. Keys that already have their wanted state are only counted. */
   length = 0;
+  /** True if the chosen operation has writes of other authors. They are no part of it, but the user may expect them to be. */
+  hasOtherAuthors = false;
   readonly #puts: List<Step>;
   readonly #deletions: List<Step>;
   #writeBytes = 0;

@@ -74,7 +74,8 @@ describe("planUndo", () => {
       const store = storeWith("0 ann z");
       const [own, other] = [store.newOperation(), store.newOperation()];
       store.write(`0 ci#${own} a`, `0 ci#${other} b`, `1 eve#${own} c`, "2 ci d", `9999 ci:late#${own} e`);
-      const { keys, neighbours } = await store.undo(own);
+      const { keys, neighbours, isComplete } = await store.undo(own);
+      assert.equal(isComplete, false);
       assert.deepEqual([keys, neighbours.map(({ stamp }) => stamp.author)], [["a", "e"], ["eve"]]);
     });
 
