@@ -67,6 +67,9 @@ export async function planUndo(store: UndoStore, choice: Choice, options: PlanOp
     throw gaps.length > 0
       ? gapError(gaps)
       : new UndoError({ kind: "nothingSelected" }, "no change is selected");
+  const [unused] = facts.unusedIds;
+  if (unused !== undefined && gaps.length === 0)
+    throw new UndoError({ kind: "nothingSelected" }, `${unused} selects no change`);
   // A choice without a start means the changes that are still kept, so the start of the history is no gap in it.
   const lost = gaps.filter(({ isStart }) => !isStart || parts.some((part) => part.hasStart));
   if (lost.length > 0) await (options.acceptGaps ? options.acceptGaps(lost) : Promise.reject(gapError(lost)));
@@ -111,6 +114,8 @@ class UndoFacts {
   readonly missing = new Missing();
   /** The span of the chosen changes of each origin, by its tag. */
   readonly spans = new Map<string, Span>();
+  /** The IDs that select nothing, although no prefix or pattern narrows them. */
+  readonly unusedIds: string[] = [];
   neighbours: ChangeSet[] = [];
   precedingGap: Gap | undefined;
   unstampedCount = 0;
@@ -239,6 +244,7 @@ class UndoFacts {
       else if (!part.isVerified) throw excludedError(prefix);
     };
     for (const gap of part.deletion?.laterGaps ?? []) onGap(gap);
+    let isUsed = part.isEmptyOperation || namesIn(part.filter).length > 0;
     let first: Change | undefined;
     let last: Change | undefined;
     for await (const { changes } of readChanges(
@@ -248,12 +254,14 @@ class UndoFacts {
     )) {
       for (const change of changes) {
         if (lacksStamp(part.query, change.stamp)) this.unstampedCount++;
+        isUsed ||= part.includes(change);
         if (this.#partOf(change) !== part) continue;
         this.#addChosen(change, part);
         first = change;
         last ??= change;
       }
     }
+    if (!isUsed && part.id) this.unusedIds.push(part.id.text);
     return [first, last];
   }
 

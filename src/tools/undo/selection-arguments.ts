@@ -21,8 +21,8 @@ export interface SelectionFlagValues {
 }
 
 /**
- * Separates the leading IDs from the prefixes. With `--rev`, a number is a prefix.
- * @throws UsageError if `--rev` or a range is invalid, or `--note` is empty.
+ * Separates the IDs from the prefixes, in any order. With `--rev`, a number is a prefix.
+ * @throws UsageError if `--rev` or an ID is invalid, or `--note` is empty.
  */
 export function parseChoice(
   words: readonly Buffer[],
@@ -31,13 +31,13 @@ export function parseChoice(
   const { since, until, rev, by, note, match = [], exclude = [], deleted, auth, follow } = flags;
   if (note === "")
     throw new UsageError("--note is empty", "specify words of the note, such as a ticket number");
-  const prefixes = words.map((word) => fromBytes(word));
+  const prefixes: ByteString[] = [];
   const ids: ChangeId[] = [];
-  while (!auth && !follow) {
-    const parsed = parseIds(prefixes[0] ?? "");
-    if (parsed === undefined || (rev !== undefined && parsed[0]?.kind === "revisions")) break;
-    ids.push(...parsed);
-    prefixes.shift();
+  for (const word of words.map((each) => fromBytes(each))) {
+    const parsed = auth || follow ? undefined : parseIds(word);
+    if (parsed !== undefined && (rev === undefined || parsed[0]?.kind !== "revisions")) ids.push(...parsed);
+    else if (!/^\d+\+\d+(\.\w*)?$/.test(word)) prefixes.push(word);
+    else throw new UsageError(`${word} is not a valid ID here`, 'copy the whole ID from "metastore log"');
   }
   for (const { kind, text } of ids) if (kind === "revisions") parseRevisions(text);
   const filter: Filter = {

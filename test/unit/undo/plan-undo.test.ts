@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { groupRuns, listsInMemory, parseIds, type UndoError } from "../../../src/undo/index.ts";
+import { groupRuns, keySetOf, listsInMemory, parseIds, type UndoError } from "../../../src/undo/index.ts";
 import { bytes, MemoryStore, repeated, timeAt } from "./fixture.ts";
 
 const storeWith = (...revisions: string[]) => new MemoryStore().write(...revisions);
@@ -155,6 +155,12 @@ describe("planUndo", () => {
     const store = storeWith("0 ann a z", "0 job -a -z", ...repeated(50, 0, 1, "bob m -m"));
     await store.undo("2");
     assert.equal(store.readCount, 2);
+  });
+
+  it("fails if one of several IDs selects nothing that the user may read", async () => {
+    const store = storeWith("0 ann a", "0 ann b");
+    store.readableRanges = async () => keySetOf({ prefixes: bytes("a") }).ranges;
+    await failsWith("nothingSelected", store.undo("1,2"));
   });
 
   it("writes nothing if its lists are full", async () => {
