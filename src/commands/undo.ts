@@ -11,6 +11,7 @@ import {
   acceptGaps,
   changeSetRecord,
   commandLineFor,
+  gapError,
   omissionFields,
   PastReader,
   parseChoice,
@@ -127,7 +128,9 @@ ${planHelp}`;
         clear();
         return acceptGaps(out, gaps, flags);
       },
-    }).finally(clear);
+    })
+      .catch(withoutWiderAdvice)
+      .finally(clear);
     const { plan, span, gaps, authors, operation } = planned;
     const warnings = await warningsOf(pastReader, planned, (command) => this.withCommands(command)).finally(
       clear,
@@ -160,6 +163,12 @@ ${planHelp}`;
     });
     if (!flags["dry-run"]) for (const { after } of steps) out.notice(after);
   }
+}
+
+/** The usual advice at a gap is to select the later revisions. Here that would undo everything except the mistake. */
+function withoutWiderAdvice(error: unknown): never {
+  if (!(error instanceof UndoError) || error.problem.kind !== "gap") throw error;
+  throw gapError(error.problem.gaps, 'with etcd, --changes must name the directory of "metastore record"');
 }
 
 /** Runs an undo, and runs it again with the note that the user chooses if several match. */
@@ -204,7 +213,7 @@ function assertSelective({ since, authors, note }: Filter): void {
   if ((since ?? authors ?? note) !== undefined) return;
   throw new UsageError(
     "the changes to undo are not specified",
-    'add a revision, --since, --by or --note, or choose from a list with "metastore undo"',
+    'add --since, --by or --note, or choose from a list with "metastore undo"',
   );
 }
 

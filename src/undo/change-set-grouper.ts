@@ -10,7 +10,7 @@
 
 import type { JsonStamp } from "../lib/api/stamp.ts";
 import { type ByteString, OPEN_END, prefixEnd } from "../lib/text/byte-string.ts";
-import { BusyRuns } from "./busy-runs.ts";
+import { type BusyRun, BusyRuns } from "./busy-runs.ts";
 import { type Change, type ChangeType, changeTypes, typeOf } from "./change.ts";
 import {
   type ChangeSet,
@@ -82,6 +82,11 @@ export class ChangeSetGrouper {
   constructor(selection: Pick<Selection, "scope" | "query">) {
     this.#selection = selection;
     this.#names = namesIn(selection.scope);
+  }
+
+  /** The runs whose writes are in no set. */
+  get foldedRuns(): BusyRun[] {
+    return this.busy.runs.filter(({ key }) => !this.#names.includes(key));
   }
 
   /** Adds the next older change. It needs its `before`, but not its values. */

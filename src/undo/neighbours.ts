@@ -13,6 +13,7 @@ import { startRevisionOf } from "./operation-id.ts";
 import type { KeySetQuery } from "./read-changes.ts";
 import { testOf } from "./selection.ts";
 import type { HistoryStore } from "./store.ts";
+import { isRoutine } from "./streak.ts";
 
 /** How far a neighbour can be from a guessed set. A note is the stronger evidence. */
 const DISTANCE_MS = { withNote: 12 * 3_600_000, withoutNote: 15 * 60_000 };
@@ -41,7 +42,13 @@ export async function findNeighbours(
   // A single revision is usually meant exactly, unless a note or an operation ties it to others.
   const isTied =
     id?.kind === "revisions" && id.from === id.to && (stamp.note ?? stamp.operation) !== undefined;
-  if (!(id?.kind === "entry" || isTied) || !stamp.author || !stamp.time || isKubernetesWrite(first))
+  if (
+    !(id?.kind === "entry" || isTied) ||
+    !stamp.author ||
+    !stamp.time ||
+    isKubernetesWrite(first) ||
+    isRoutine(first)
+  )
     return { sets: [] };
 
   const period = stamp.operation

@@ -63,12 +63,8 @@ export async function printChangeSets(
   // The reader looks ahead, so it can pass a gap that lies beyond the end of a full list.
   const isFull = printedCount >= limits.sets;
   const gaps = reader.missing.gaps.filter(({ to, isStart }) => isStart || !isFull || to > oldestRevision);
-  const {
-    busy: { runs },
-    leasedCount,
-    hasLeftOutKubernetes,
-  } = reader.grouper;
-  await list.end({ more, busy: runs.map(busyRecord), leased: leasedCount, ...omissionFields(gaps) });
+  const { busy, foldedRuns: runs, leasedCount, hasLeftOutKubernetes } = reader.grouper;
+  await list.end({ more, busy: busy.runs.map(busyRecord), leased: leasedCount, ...omissionFields(gaps) });
   const routine = hasLeftOutKubernetes ? " and to Kubernetes' leases and events" : "";
   if (leasedCount > 0 && !out.isJson)
     out.notice(
