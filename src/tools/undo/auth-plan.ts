@@ -56,7 +56,7 @@ interface Draft {
 }
 
 /** Returns the steps that undo the selected changes without overwriting a later change. */
-export function planAuthRevert(input: AuthPlanInput): AuthPlan {
+export function planAuthUndo(input: AuthPlanInput): AuthPlan {
   const { current } = input;
   const runs = lastRuns(input);
   const draft: Draft = { target: new Map(current), conflicts: new Map() };
@@ -86,7 +86,7 @@ function lastRuns({ changes, selected, note }: AuthPlanInput): Map<string, Run> 
       recordRoleRemoval(runs, change, extendRun(runs, change));
     } else {
       const run = runs.get(change.name);
-      if (run !== undefined && !isFromThisRevert(change, run, note)) run.isChangedLater = true;
+      if (run !== undefined && !isFromThisUndo(change, run, note)) run.isChangedLater = true;
       forgetHolder(runs, change, removedHashes.get(change.name));
       recordRoleRemoval(runs, change, undefined);
     }
@@ -112,7 +112,7 @@ function extendRun(runs: Map<string, Run>, { name, before, after, stamp }: AuthC
  * Returns whether a later change can be a write of an interrupted run of this undo. Other undos can have the same note, but
  * this one never takes away anything that it wants to restore.
  */
-function isFromThisRevert({ before, after, stamp }: AuthChange, { wanted }: Run, note: string): boolean {
+function isFromThisUndo({ before, after, stamp }: AuthChange, { wanted }: Run, note: string): boolean {
   if (stamp.note !== note) return false;
   if (wanted === undefined) return true;
   return after !== undefined && !lacking(before, after).some((grant) => wanted.grants.has(grant));

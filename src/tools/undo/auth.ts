@@ -20,7 +20,7 @@ import type { Output } from "../cli/output/output.ts";
 import { authorText, noteText } from "../cli/output/stamp-text.ts";
 import { confirm } from "../cli/terminal/confirm.ts";
 import { type AuthChange, type Difference, type Entry, lacking, readAuthChanges } from "./auth-changes.ts";
-import { type AuthPlan, planAuthRevert } from "./auth-plan.ts";
+import { type AuthPlan, planAuthUndo } from "./auth-plan.ts";
 
 const NAMES_HINT = 'names have the form user/NAME or role/NAME; "metastore log --auth" lists the changes';
 
@@ -75,7 +75,7 @@ export async function undoAuth(
       NAMES_HINT,
     );
   }
-  const plan = planAuthRevert({ changes, selected, current, note });
+  const plan = planAuthUndo({ changes, selected, current, note });
   if (status.isEnabled && !plan.hasRootUser) {
     throw new UsageError(
       "the selected changes include the setup of the user root, which authentication needs",

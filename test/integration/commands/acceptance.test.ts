@@ -472,6 +472,11 @@ describe("CLI commands against a single server", function () {
     assert.match((await metastore(["gett"], { env: byNpx })).stderr, /Try: +npx metastore-kv get\n/);
   });
 
+  it("neither lists nor suggests the hidden command revert", async () => {
+    assert.doesNotMatch(await text(["--help"]), /revert/);
+    assert.doesNotMatch((await run(["revrt"])).stderr, /revert/);
+  });
+
   it("help shows a command's summary followed by examples, and documents the exit codes", async () => {
     const help = await run(["lease", "grant", "--help"]);
     assert.deepEqual(await run(["lease", "grant", "-h"]).then(({ stdout }) => stdout), help.stdout);

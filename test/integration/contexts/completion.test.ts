@@ -81,6 +81,7 @@ printf 'ARGS'; printf '«%s»' "$@"; echo END`;
   it("offers commands, flags, flag values, contexts, files and keys", async () => {
     for (const [text, expected] of [
       ["lease gr", ["grant"]],
+      ["rev", []],
       ["-C local leas", ["lease"]],
       ["help lease gr", ["grant"]],
       ["get --pre", ["--prefix"]],

@@ -44,7 +44,17 @@ export function commandNotFound({ id, config }: { readonly id: string; readonly 
   throw new UsageError(`unknown command ${JSON.stringify(given)}`, commandHints.get(given) ?? nearest());
 
   function nearest(): string {
-    const names = [...new Set(config.commandIDs.map((command) => command.replaceAll(":", " ")))];
+    // A hidden alias is still suggested, because it is the name that users know from etcdctl.
+    const hiddenIds = config.commands
+      .filter((each) => each.hidden && !each.hiddenAliases.includes(each.id))
+      .map((each) => each.id);
+    const names = [
+      ...new Set(
+        config.commandIDs
+          .filter((command) => !hiddenIds.includes(command))
+          .map((command) => command.replaceAll(":", " ")),
+      ),
+    ];
     const found = suggest(words.slice(0, 2).join(" "), names) ?? suggest(words[0]!, names);
     return found === undefined
       ? `${config.bin} ${isTopic ? `${words[0]} ` : ""}--help`

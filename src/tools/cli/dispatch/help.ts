@@ -77,17 +77,7 @@ export class MetaStoreHelp extends Help {
 export const commandGroups: Readonly<Record<string, readonly string[]>> = {
   "READ AND WRITE KEYS": ["get", "put", "del", "edit", "txn", "batch"],
   "BROWSE AND COPY": ["browse", "ls", "du", "export", "import", "mirror"],
-  "REVIEW AND UNDO CHANGES": [
-    "undo",
-    "log",
-    "blame",
-    "history",
-    "diff",
-    "revert",
-    "rollback",
-    "resume",
-    "operation",
-  ],
+  "REVIEW AND UNDO CHANGES": ["undo", "log", "blame", "history", "diff", "rollback", "resume", "operation"],
   "WATCH AND COORDINATE": ["watch", "wait", "lock", "elect", "lease"],
   "RUN SERVERS": ["serve", "playground"],
   "OPERATE A CLUSTER": [

@@ -5,11 +5,11 @@ import {
   holdersOf,
   withGrants,
 } from "../../../../src/tools/undo/auth-changes.ts";
-import { planAuthRevert } from "../../../../src/tools/undo/auth-plan.ts";
+import { planAuthUndo } from "../../../../src/tools/undo/auth-plan.ts";
 
 /**
- * A write has the form `WHO NAME = GRANT... #HASH`, or `WHO NAME removed`. The writes of `bad` are selected, and those of `revert`
- * have the note of the revert.
+ * A write has the form `WHO NAME = GRANT... #HASH`, or `WHO NAME removed`. The writes of `bad` are selected, and those of `undo`
+ * have the note of the undo.
  */
 function plan(writes: readonly string[]) {
   const current = new Map<string, Entry>();
@@ -25,7 +25,7 @@ function plan(writes: readonly string[]) {
     return { name, before, after, holders, stamp: { authorKind: "user", author: who, note: who } };
   });
   const selected = new Set(changes.filter(({ stamp }) => stamp.author === "bad"));
-  return planAuthRevert({ changes, selected, current, note: "revert" });
+  return planAuthUndo({ changes, selected, current, note: "undo" });
 }
 
 function entryOf(words: readonly string[]): Entry {
@@ -71,13 +71,13 @@ const cases: readonly {
     steps: [],
   },
   {
-    title: "finishes an interrupted revert",
-    writes: ["ok role/r = a b", "bad role/r removed", "revert role/r =", "revert role/r = a"],
+    title: "finishes an interrupted undo",
+    writes: ["ok role/r = a b", "bad role/r removed", "undo role/r =", "undo role/r = a"],
     steps: ["role/r = a b"],
   },
   {
-    title: "does not restore a permission that another revert with the same note has revoked",
-    writes: ["ok role/r = a", "bad role/r =", "revert role/r = a", "revert role/r ="],
+    title: "does not restore a permission that another undo with the same note has revoked",
+    writes: ["ok role/r = a", "bad role/r =", "undo role/r = a", "undo role/r ="],
     steps: [],
     conflicts: { "role/r": CHANGED_LATER },
   },
@@ -121,7 +121,7 @@ const cases: readonly {
   },
 ];
 
-describe("planAuthRevert", () => {
+describe("planAuthUndo", () => {
   for (const { title, writes, steps, conflicts = {} } of cases) {
     it(title, () => {
       const planned = plan(writes);

@@ -32,8 +32,8 @@ describe("The flag -m", () => {
       const { flags } = (await commands[name]!()).default as { flags?: Interfaces.FlagInput };
       return (await Parser.parse(["--note", "OPS-7"], { flags: flags! })).flags;
     };
-    const revert = await parse("revert");
-    assert.deepEqual([revert["message"], revert["note"]], [undefined, "OPS-7"]);
+    const undo = await parse("undo");
+    assert.deepEqual([undo["message"], undo["note"]], [undefined, "OPS-7"]);
     await assert.rejects(parse("put"), (error) => /use -m/.test(toErrorReport(error).hint ?? ""));
   });
 });
