@@ -35,3 +35,14 @@ export function formatLocalTime(time: Date): string {
   const local = new Date(time.getTime() - 60_000 * time.getTimezoneOffset());
   return local.toISOString().replace(/T(.*)\..*/, " $1");
 }
+
+/** Breaks text at spaces. The first line starts with `prefix`, and the others are indented by its length. */
+export function wrap(text: string, prefix: string, columns: number): string {
+  const lines: string[] = [];
+  for (const word of text.split(" ")) {
+    const last = lines.at(-1);
+    if (last === undefined || prefix.length + last.length + 1 + word.length > columns) lines.push(word);
+    else lines[lines.length - 1] = `${last} ${word}`;
+  }
+  return prefix + lines.join(`\n${" ".repeat(prefix.length)}`);
+}

@@ -1,7 +1,7 @@
 /** Collects the outcomes of the checks of `metastore doctor` into a report, as text or JSON. */
 
 import { Chalk } from "chalk";
-import { countText } from "../../lib/text/format.ts";
+import { countText, wrap } from "../../lib/text/format.ts";
 import { type ExitCode, exitCode } from "../cli/errors/exit-codes.ts";
 import type { JsonRecord } from "../cli/output/json-records.ts";
 import { type Finding, listText, type Outcome, severities } from "./finding.ts";
@@ -123,15 +123,4 @@ function summaryText(findings: readonly Finding[], incomplete: number): string {
   });
   const found = `Found ${counts.length === 0 ? "no problems" : listText(counts)}.`;
   return incomplete === 0 ? found : `${found} ${countText(incomplete, "check")} could not be completed.`;
-}
-
-/** Breaks text at spaces. The first line starts with `prefix`, and the others are indented by its length. */
-function wrap(text: string, prefix: string, columns: number): string {
-  const lines: string[] = [];
-  for (const word of text.split(" ")) {
-    const last = lines.at(-1);
-    if (last === undefined || prefix.length + last.length + 1 + word.length > columns) lines.push(word);
-    else lines[lines.length - 1] = `${last} ${word}`;
-  }
-  return prefix + lines.join(`\n${" ".repeat(prefix.length)}`);
 }

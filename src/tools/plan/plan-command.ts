@@ -148,7 +148,8 @@ export abstract class PlanCommand extends ConnectedCommand {
     await printPlan(out, plan, { dryRun: true, ...fields });
     if (out.isJson) return;
     for (const line of [...authorLines(authors), ...warnings]) out.notice(line);
-    out.notice(`Dry run, nothing was written. Plan: ${countsText(plan.counts)}.${atomicityText(plan)}`);
+    out.notice(`Dry run, nothing was written. Plan: ${countsText(plan.counts)}.`);
+    for (const line of atomicityLines(plan)) out.notice(line);
   }
 
   async #report(
@@ -200,7 +201,7 @@ export abstract class PlanCommand extends ConnectedCommand {
 async function ask(plan: Plan, authors: Authors, { command, warnings = [] }: PlanRun): Promise<boolean> {
   const { action, details = [], isWhole } = questionFor(plan);
   const more =
-    isWhole && plan.fitsOneTransaction ? [] : [`--dry-run shows the whole plan.${atomicityText(plan)}`];
+    isWhole && plan.fitsOneTransaction ? [] : ["--dry-run shows the whole plan.", ...atomicityLines(plan)];
   if (plan.counts.conflict > 0 && command !== "import")
     more.push("--overwrite would also restore the conflicts, and discard the later changes.");
   await confirm({ action, details: [...details, ...more, ...authorLines(authors), ...warnings], yes: false });
@@ -211,8 +212,8 @@ async function ask(plan: Plan, authors: Authors, { command, warnings = [] }: Pla
   return isWhole;
 }
 
-function atomicityText({ fitsOneTransaction }: Plan): string {
-  return fitsOneTransaction ? "" : " It needs several transactions, so it is not atomic.";
+function atomicityLines({ fitsOneTransaction }: Plan): string[] {
+  return fitsOneTransaction ? [] : ["It needs several transactions, so it is not atomic."];
 }
 
 function authorLines(authors: Authors): string[] {

@@ -185,9 +185,14 @@ function stepLines(step: Step): string[] {
   const { parts, separator } = detailsOf(step);
   const line = `${start} ${parts.join(separator)}`;
   return [
-    ...(line.length <= LINE_COLUMNS ? [line] : [start, ...parts.map(indented)]),
+    ...(line.length <= LINE_COLUMNS ? [line] : [start, ...parts.flatMap(detailLines)]),
     ...remarksOf(step).map(indented),
   ];
+}
+
+/** Gives the new value of a field its own line if both values do not fit on one. */
+function detailLines(detail: string): string[] {
+  return (indented(detail).length <= LINE_COLUMNS ? [detail] : detail.split(/ (?=-> )/)).map(indented);
 }
 
 function detailsOf({ action, before, after, laterAuthors = [UNKNOWN_AUTHOR] }: Step): {

@@ -1,7 +1,7 @@
 /** Tells the user of `undo` what a plan leaves out. */
 
 import type { Gap } from "../../lib/api/change-query.ts";
-import { countText } from "../../lib/text/format.ts";
+import { countText, wrap } from "../../lib/text/format.ts";
 import {
   type ChangeSet,
   EARLIER_MINUTES,
@@ -13,6 +13,7 @@ import {
 import type { Output } from "../cli/output/output.ts";
 import { noteText } from "../cli/output/stamp-text.ts";
 import { canPrompt, confirm } from "../cli/terminal/confirm.ts";
+import { LINE_COLUMNS } from "../plan/index.ts";
 import { actionText, periodText } from "./change-set-text.ts";
 import { gapError } from "./omissions.ts";
 
@@ -25,9 +26,9 @@ export async function acceptGaps(
   gaps: readonly Gap[],
   flags: { readonly yes: boolean; readonly "skip-gaps": boolean },
 ): Promise<void> {
-  const details = gaps.map(
-    (gap) => `Not examined: the changes ${gapText(gap)}, which can no longer be read.`,
-  );
+  const details = gaps
+    .map((gap) => `Not examined: the changes ${gapText(gap)}, which can no longer be read.`)
+    .flatMap(wrapped);
   if (flags["skip-gaps"]) for (const line of details) out.notice(line);
   else if (flags.yes || !canPrompt())
     throw gapError(gaps, "to undo the changes that can be read, add --skip-gaps");
@@ -43,9 +44,6 @@ export async function warningsOf(
   const { precedingGap, laterGaps, notes, neighbours, deletions } = planned;
   const [note, ...otherNotes] = notes.slice(0, NAMED_MAX + 1).map((each) => `"${noteText({ note: each })}"`);
   const lines = [
-    ...(note === undefined
-      ? []
-      : [`Selected the note ${note}${otherNotes.length > 0 ? `, and not ${otherNotes.join(" or ")}` : ""}.`]),
     ...(precedingGap
       ? [
           `The change set may have begun earlier, but the changes ${gapText(precedingGap)} can no longer be read.`,
@@ -55,8 +53,13 @@ export async function warningsOf(
       (gap) =>
         `The later changes ${gapText(gap)} can no longer be read, so this undo may discard one without naming it.`,
     ),
-    ...neighbourLines(neighbours, suggest),
-  ];
+  ].flatMap(wrapped);
+  // A note is not wrapped, because its author could then choose the start of a line.
+  if (note !== undefined)
+    lines.push(
+      `Selected the note ${note}${otherNotes.length > 0 ? `, and not ${otherNotes.join(" or ")}` : ""}.`,
+    );
+  lines.push(...neighbourLines(neighbours, suggest));
   for (const deletion of deletions) {
     const earlier = await findEarlierDeletions(store, deletion);
     if (earlier === undefined) continue;
@@ -70,6 +73,10 @@ export async function warningsOf(
   return lines;
 }
 
+function wrapped(sentence: string): string[] {
+  return wrap(sentence, "", LINE_COLUMNS).split("\n");
+}
+
 /** The command lists the sets instead of undoing them, because only the user knows whether they belong to the mistake. */
 function neighbourLines(sets: readonly ChangeSet[], suggest: (command: string) => string): string[] {
   const [first] = sets;
@@ -80,7 +87,9 @@ function neighbourLines(sets: readonly ChangeSet[], suggest: (command: string) =
   const more = sets.slice(NAMED_MAX);
   return [
     `Not included: ${countText(sets.length, "other change set")} ${operation ? "with the ID of this operation" : guess}:`,
-    ...sets.slice(0, NAMED_MAX).map((set) => `  ${set.id}  ${periodText(set)}  ${actionText(set)}`),
+    ...sets
+      .slice(0, NAMED_MAX)
+      .flatMap((set) => [`  ${set.id}  ${periodText(set)}`, `    ${actionText(set)}`]),
     ...(more.length > 0
       ? [
           `  and ${more.length} more; to list them: ${suggest(`metastore log ${more.at(-1)?.from}..${more[0]?.to}`)}`,
