@@ -81,11 +81,12 @@ const bans: readonly Ban[] = [
   },
   {
     title:
-      "gets randomness only through lib/prng.ts and lib/secure-random.ts, except for the client's retry delays",
+      "gets randomness only through lib/prng.ts and lib/secure-random.ts, except for the client's retry delays and operation IDs",
     pattern: /\bMath\.random\b|\brandom(Bytes|Int|UUID)\b|\bgetRandomValues\b/,
     appliesTo: everywhere,
     // The client's backoff jitter is exempt, because the simulator does not run the client.
-    except: ["src/lib/secure-random.ts", "src/client/transport/backoff.ts"],
+    // Operation IDs are made only by clients too, and in a browser, which cannot import node:crypto.
+    except: ["src/lib/secure-random.ts", "src/client/transport/backoff.ts", "src/undo/operation-id.ts"],
     matches: ["Math.random()", "crypto.randomBytes(4)", "randomUUID()"],
     nonMatches: ["prng.below(6)"],
   },
