@@ -106,12 +106,13 @@ function record() {
   setClock(23.5);
   run("root", "metastore compact now --yes");
   setClock(24 + 9.1);
-  show(
+  const list = show(
     "bob",
     "metastore log config/ --deleted",
     "The next morning, after a compaction, Bob finds the mistake.",
   );
-  show("bob", "metastore undo 4 --yes", "He undoes Alice's change, and keeps Carol's.");
+  const [id] = /^\d\S*/m.exec(list) ?? assert.fail(list);
+  show("bob", `metastore undo ${id} --yes`, "He undoes Alice's change, and keeps Carol's.");
   assert.match(show("bob", "metastore get config/ --prefix"), /db1\.internal.*20.*30s/s);
   return steps;
 }

@@ -166,7 +166,9 @@ describe("The systemd units, with three members that use TLS and both engines", 
       metastore put recorded yes`);
     await waitUntil("the change is recorded", () =>
       // A recorded change has a time and no author.
-      shell("metastore log recorded --changes /var/lib/metastore-changes | grep -P '^\\d+\\t\\d\\S+\\t-\\t'"),
+      shell(
+        "metastore log recorded --changes /var/lib/metastore-changes | grep -P '^\\d\\S*\\t\\d\\S+\\t-\\t'",
+      ),
     );
     assert.equal(await shell("stat -Lc %a /var/lib/metastore-changes"), "700\n");
   });

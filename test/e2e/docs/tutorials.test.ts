@@ -11,7 +11,7 @@ import { runPage } from "./run-page.ts";
 const expectedOutput: Record<string, readonly RegExp[]> = {
   "docs/getting-started.md": [
     /^demo\/size\tlarge$/m,
-    /^Restored 2 keys at revision 6\.$/m,
+    /^Restored the earlier state of 2 keys at revision 6\.$/m,
     /^demo\/color\tblue\ndemo\/size\tlarge\ndemo\/timeout\t30s$/m,
     /^PUT\tdemo\/color\tgreen$/m,
     /^demo\/color is green$/m,
@@ -40,8 +40,8 @@ const expectedOutput: Record<string, readonly RegExp[]> = {
   ],
   "docs/guides/contexts.md": [/^demo\/shop\/color\tblue$/m, /^rejected with exit code 5$/m, /^green$/m],
   "docs/operations/undo-changes.md": [
-    /^4\t\S+Z\t\S+ \(unverified, 127.0.0.1\)\tremove old keys\tdeleted demo\/db\/host, deleted demo\/db\/pool$/m,
-    /^Restored 2 keys at revision 6\.$/m,
+    /^4\.\S+\t\S+Z\t\S+ \(unverified, 127.0.0.1\)\tremove old keys\tdeleted demo\/db\/host, deleted demo\/db\/pool$/m,
+    /^Restored the earlier state of 2 keys at revision 6\.$/m,
     /^demo\/db\/host\tdb1\ndemo\/db\/pool\t20\ndemo\/timeout\t30s$/m,
     /^4\t\S+Z\tDELETE\t\t\S+ \(unverified, 127.0.0.1\)\tremove old keys$/m,
     /^REMOVED\tdemo\/db\/host$/m,

@@ -111,14 +111,14 @@ export async function growAndShrink(scenario: Scenario, turn: Turn): Promise<voi
   await site.spare.loseDisk();
 }
 
-export async function compactAndRevert(scenario: Scenario): Promise<void> {
+export async function compactAndUndo(scenario: Scenario): Promise<void> {
   const { site } = scenario;
   const key = scenario.newName("data/setting");
   await scenario.put(key, "good");
   const revision = await scenario.put(key, "bad");
-  // The revert then has to read the change log.
+  // The undo then has to read the change log.
   await site.expect(0, "compact", "now", "--yes", ...site.connection());
-  await site.expect(0, "revert", String(revision), "--yes", IN_NAMESPACE);
+  await site.expect(0, "undo", String(revision), "--yes", IN_NAMESPACE);
   scenario.model.certain.set(key, "good");
 }
 

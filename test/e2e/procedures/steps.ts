@@ -72,7 +72,7 @@ const steps: Record<string, Step> = {
   "renew the certificates": { weight: 2, run: routines.renewCertificates, disturbances: online },
   "replace a member": { weight: 2, run: routines.replaceMember, disturbances: online },
   "grow and shrink": { weight: 1, run: routines.growAndShrink, disturbances: [...online, killed] },
-  "compact and revert": { weight: 2, run: routines.compactAndRevert, disturbances: [...offline, down] },
+  "compact and undo": { weight: 2, run: routines.compactAndUndo, disturbances: [...offline, down] },
   "keep a plan and an export": {
     weight: 3,
     run: routines.keepPlanAndExport,

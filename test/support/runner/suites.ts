@@ -196,12 +196,12 @@ export const suites = {
     command: tsx("test/e2e/locks/cron.ts"),
   },
   undo: {
-    summary: "Imports, rollbacks and reverts against other clients and faults, on MetaStore and etcd",
+    summary: "Imports, rollbacks and undos against other clients and faults, on MetaStore and etcd",
     command: tsx("test/e2e/undo/run.ts"),
     needs: ["etcd"],
   },
   "undo-model": {
-    summary: "log, history and revert on three members with faults, against a model that forgets nothing",
+    summary: "log, history and undo on three members with faults, against a model that forgets nothing",
     command: tsx("test/e2e/undo-model/run.ts"),
   },
   "record-model": {

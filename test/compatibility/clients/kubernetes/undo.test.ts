@@ -389,7 +389,7 @@ function defineTests(this: Mocha.Suite, kind: "etcd" | "MetaStore"): void {
     const inShop = log.stdout.split("\n").filter((line) => /namespace shop$|\/shop\/|\/leases\//.test(line));
     assert.match(
       inShop.join("\n"),
-      new RegExp(`^${first}\\+\\d+\t.*\tdeleted the Kubernetes namespace shop$`),
+      new RegExp(`^${first}\\+\\d+\\.\\S+\t.*\tdeleted the Kubernetes namespace shop$`),
       log.describe(),
     );
     const plan = JSON.parse(await follow("undo-namespace", { flags: "--dry-run -o json" }));
@@ -498,8 +498,12 @@ function defineTests(this: Mocha.Suite, kind: "etcd" | "MetaStore"): void {
       const log = await follow("find-object", {
         names: { "shop/app-config": key.split("/").slice(-2).join("/") },
       });
-      const id = String(revisions.get(key) ?? Number.parseInt(log, 10));
-      assert.match(log, new RegExp(`^${id}\t.*\t${revisions.has(key) ? "changed" : "deleted"} ${key}$`, "m"));
+      const revision = revisions.get(key) ?? Number.parseInt(log, 10);
+      const line = new RegExp(
+        `^(${revision}\\b\\S*)\t.*\t${revisions.has(key) ? "changed" : "deleted"} ${key}$`,
+        "m",
+      );
+      const id = line.exec(log)?.[1] ?? assert.fail(log);
       // The controller has updated the status of the overwritten Deployment since.
       const hasLaterChange = key.endsWith("/overwritten");
       if (hasLaterChange) await follow("undo-object", { flags: "--yes", status: 6, names: { $ID: id } });
