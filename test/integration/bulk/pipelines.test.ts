@@ -196,9 +196,9 @@ for (const kind of ["metastore", "etcd"] as const) {
       ]);
       assert.equal(
         diff,
-        "--- /p/a\n+++ /p/a\n@@ -1 +1 @@\n-1\n+2\n--- /p/b\n+++ /dev/null\n@@ -1 +0,0 @@\n-1\n",
+        "--- /p/b\n+++ /dev/null\n@@ -1 +0,0 @@\n-1\n--- /p/a\n+++ /p/a\n@@ -1 +1 @@\n-1\n+2\n",
       );
-      assert.match(withoutYes, /would .* delete 1 key.*\n.*--yes/);
+      assert.match(withoutYes, /would delete 1 key.*\n.*--yes/);
       assert.match(withoutPrefix, /requires a --prefix/);
       assert.deepEqual(await contents("/p"), ["/p/a=1", "/p/b=1", "/p0=1"]);
     });

@@ -1,4 +1,4 @@
-/** Runs `log --auth` and `revert --auth` against a real member. The tests build on each other. */
+/** Runs `log --auth` and `undo --auth` against a real member. The tests build on each other. */
 
 import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
@@ -15,7 +15,7 @@ import {
   temporaryFolder,
 } from "../support/cli-process.ts";
 
-describe("log --auth and revert --auth", function () {
+describe("log --auth and undo --auth", function () {
   this.timeout(120_000);
   const clients: MetaStoreClient[] = [];
   let server: TestServer;
@@ -85,10 +85,10 @@ describe("log --auth and revert --auth", function () {
   });
 
   it("finishes a partly restored role, and returns it to a user that has changed since", async () => {
-    const interrupted = clientOf("root", "pw", "revert").auth;
+    const interrupted = clientOf("root", "pw", "undo").auth;
     await interrupted.roleAdd("app");
     await interrupted.roleGrantPermission("app", "read", "flag");
-    const { lines, stderr } = await run("revert --auth --since 1h --by bob role/app --yes");
+    const { lines, stderr } = await run("undo --auth --since 1h --by bob role/app --yes");
     assert.deepEqual(lines, [
       "changed role/app (+readWrite app/ to app0)",
       "changed user/alice (+role/app)",
@@ -114,7 +114,7 @@ describe("log --auth and revert --auth", function () {
     for (const name of ["alice", "robot", "carol"]) await bob.userDelete(name);
     await bob.roleDelete("app");
     await root.userAdd("carol", "new");
-    const { lines } = await run("revert --auth --by bob --yes -o json", 6);
+    const { lines } = await run("undo --auth --by bob --yes -o json", 6);
     assert.deepEqual(JSON.parse(lines[0]!).conflicts, [
       { name: "user/carol", reason: "it was changed again later" },
     ]);
@@ -133,23 +133,23 @@ describe("log --auth and revert --auth", function () {
     await dave.roleGrantPermission("app", "readWrite", "flag");
     await dave.userGrantRole("alice", "root");
     await dave.userChangePassword("alice", "stolen");
-    await run("revert --auth --by dave --yes");
+    await run("undo --auth --by dave --yes");
     assert.deepEqual(await root.roleGet("app"), permissions);
     assert.deepEqual(await clientOf("alice", "new").auth.userGet("alice"), ["app"]);
-    assert.match((await run("revert --auth --since 1h --yes", 2)).stderr, /setup of the user root/);
+    assert.match((await run("undo --auth --since 1h --yes", 2)).stderr, /setup of the user root/);
   });
 
-  it("keeps a revocation and a removal that followed a revert, and selects no longer names", async () => {
+  it("keeps a revocation and a removal that followed an undo, and selects no longer names", async () => {
     for (const name of ["eve", "evelyn"]) await root.userAdd(name, "pw");
     await root.userGrantRole("eve", "app");
     for (const name of ["eve", "evelyn"]) await bob.userDelete(name);
-    const revert = "revert --auth --by bob user/eve --yes";
-    assert.deepEqual((await run(revert)).lines, ["created user/eve (password set, +role/app)"]);
+    const undo = "undo --auth --by bob user/eve --yes";
+    assert.deepEqual((await run(undo)).lines, ["created user/eve (password set, +role/app)"]);
     await root.userRevokeRole("eve", "app");
-    await run(revert, 6);
+    await run(undo, 6);
     assert.deepEqual(await root.userGet("eve"), []);
     await root.userDelete("eve");
-    await run(revert, 6);
+    await run(undo, 6);
   });
 
   it("shows the permissions and users of a role before removing it on a terminal", async function () {

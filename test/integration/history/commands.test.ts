@@ -56,14 +56,14 @@ for (const kind of ["metastore", "etcd"] as const) {
         "+++ /cfg/b\trevision 4",
         "@@ -0,0 +1 @@",
         "+x",
-        "--- /dev/null",
-        "+++ /cfg/a",
-        "@@ -0,0 +1 @@",
-        "+1",
         "--- /cfg/b",
         "+++ /dev/null",
         "@@ -1 +0,0 @@",
         "-x",
+        "--- /dev/null",
+        "+++ /cfg/a",
+        "@@ -0,0 +1 @@",
+        "+1",
         "",
       ]);
       assert.equal((await client.kv.range("any")).header.revision, 5);
@@ -98,7 +98,7 @@ for (const kind of ["metastore", "etcd"] as const) {
     it("rollback needs --yes in a script, and then restores the prefix in one new revision", async () => {
       const command = "metastore rollback --prefix /cfg/ --rev 2";
       const { stdout, stderr } = await run(`${command}; test $? = 2 && ${command} --yes -o json`);
-      assert.match(stderr, /would create 1 key, overwrite 0 keys and delete 1 key/);
+      assert.match(stderr, /would delete 1 key and create 1\b/);
       const { changes, atomic, revision } = JSON.parse(stdout);
       const expected = [
         { action: "create", key: "/cfg/a" },
@@ -107,17 +107,17 @@ for (const kind of ["metastore", "etcd"] as const) {
       assert.deepEqual([changes, atomic, revision], [expected, true, 6]);
     });
 
-    it("revert keeps a later change and exits with 6, and rollback of a prefix without --prefix exits with 3", async () => {
+    it("undo keeps a later change and exits with 6, and rollback of a prefix without --prefix exits with 3", async () => {
       await client.put("/cfg/a", "hotfix");
       const { stdout, stderr } = await run(
-        "metastore rollback /cfg/ --rev 2 --yes; test $? = 3 && metastore revert 6 /cfg/ --yes",
+        "metastore rollback /cfg/ --rev 2 --yes; test $? = 3 && metastore undo 6 /cfg/ --yes",
         6,
       );
       const totals = "1 created, 0 overwritten, 0 deleted, 0 unchanged, 1 skipped (conflict)";
       assert.equal(stdout, `CREATE\t/cfg/b\nCONFLICT\t/cfg/a\n${totals}\n`);
       assert.match(
         stderr,
-        /rollback \/cfg\/ --prefix --rev 2\nRestored 1 key.*Kept 1 key that was changed again later:\n {2}1 by .*: \/cfg\/a\n/s,
+        /rollback \/cfg\/ --prefix --rev 2\nRestored the earlier state of 1 key.*Kept later changes to 1 key by .*:\n {2}conflict +\/cfg\/a\n/s,
       );
     });
 

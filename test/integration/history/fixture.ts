@@ -3,10 +3,10 @@
 import { PassThrough } from "node:stream";
 import { type MetaStoreClient, OutcomeUnknownError } from "../../../src/client/index.ts";
 import { Output } from "../../../src/tools/cli/output/output.ts";
+import { type WriteOptions, writePlan } from "../../../src/tools/plan/write-plan.ts";
 import { PastReader } from "../../../src/tools/undo/past-reader.ts";
 import { Journal } from "../../../src/undo/plan/journal.ts";
 import type { Plan } from "../../../src/undo/plan/plan.ts";
-import { type WriterOptions, writePlan } from "../../../src/undo/plan/writer.ts";
 
 /** Returns the reader of a cluster, which prints nothing. */
 export function pastReaderOf(client: MetaStoreClient): PastReader {
@@ -22,7 +22,7 @@ export function pastReaderOf(client: MetaStoreClient): PastReader {
 export async function write(
   client: MetaStoreClient,
   planned: Plan | Journal | undefined,
-  options: Partial<WriterOptions> = {},
+  options: Partial<WriteOptions> = {},
 ): Promise<string[]> {
   const journal = planned instanceof Journal ? planned : new Journal(planned!);
   const { signal } = new AbortController();

@@ -48,12 +48,14 @@ describe("metastore undo for a Kubernetes namespace", function () {
     Object.fromEntries(
       (await client.kv.range(prefix("/registry/"))).kvs.map((kv) => [kv.keyString(), kv.string()]),
     );
-  /** Returns the ID and the description of each listed set. */
+  /** Returns the revisions in the ID, and the description, of each listed set. */
   const sets = async (args: string) =>
     (await run(`log ${args}`)).stdout
       .trimEnd()
       .split("\n")
-      .map((line) => line.replace(/\t.*\t/, " "));
+      .map((line) => line.replace(/\.\S+\t.*\t/, " "));
+
+  const firstId = async (args: string) => (await run(`log ${args} --limit 1`)).stdout.split("\t")[0];
 
   async function create(name: string, value = ACTIVE): Promise<void> {
     await client.put(namespaceKey(name), value);
@@ -113,8 +115,7 @@ describe("metastore undo for a Kubernetes namespace", function () {
     await client.put("/registry/configmaps/busy/a", "during");
     await client.put("/registry/leases/busy/a", "during");
     await client.delete(namespaceKey("listed"));
-    const id = `${first}+${(await revision()) - first}`;
-    const deletion = `${id} deleted the Kubernetes namespace listed`;
+    const deletion = `${first}+${(await revision()) - first} deleted the Kubernetes namespace listed`;
 
     assert.deepEqual(await sets(`--rev ${first}..`), [
       `${first + 8} created /registry/configmaps/busy/a`,
@@ -125,6 +126,7 @@ describe("metastore undo for a Kubernetes namespace", function () {
     ]);
     await compact();
     assert.deepEqual(await sets("/registry/namespaces/ --deleted --limit 1"), [deletion]);
+    const id = await firstId("/registry/namespaces/ --deleted");
     await run(`undo ${id} /registry/namespaces/ --deleted --yes`);
     assert.deepEqual(await contents(), {
       ...expected,
@@ -190,14 +192,15 @@ describe("metastore undo for a Kubernetes namespace", function () {
     await compact();
 
     assert.deepEqual(await sets("--match */single/app-config --limit 1"), [`${id} changed ${key}`]);
-    await run(`undo ${id} /registry/leases/ --yes`, 8);
-    await run(`undo ${id} --yes`);
+    await run(`undo ${id}.. /registry/leases/ --yes`, 8);
+    await run(`undo ${id}.. --dry-run`);
+    await run(`undo ${await firstId("--match */single/app-config")} --yes`);
     assert.equal((await contents())[key], "good");
   });
 
   it("restores a removed object as it was before Kubernetes marked it for deletion", async () => {
     const key = "/registry/persistentvolumeclaims/single/data";
-    for (const command of ["undo", "revert --deleted --rev"]) {
+    for (const command of ["undo", "undo --deleted --rev"]) {
       for (const value of [ACTIVE, terminating(1), terminating(2)]) await client.put(key, value);
       await client.delete(key);
       await compact();

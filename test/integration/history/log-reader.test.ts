@@ -5,8 +5,9 @@ import { allKeys, type MetaStoreClient, op, prefix } from "../../../src/client/i
 import { limits } from "../../../src/lib/limits.ts";
 import { watchCatchUpLimits } from "../../../src/server/watch/catch-up.ts";
 import { startCluster, type TestCluster } from "../../../src/testing/index.ts";
-import { keySetOf, Selection } from "../../../src/tools/undo/index.ts";
+import { parseChoice } from "../../../src/tools/undo/index.ts";
 import { type Detail, type LogEntry, LogReader } from "../../../src/tools/undo/log-reader.ts";
+import { selectChoice } from "../../../src/undo/index.ts";
 import { pastReaderOf } from "./fixture.ts";
 
 const lineOf = ({ revision, counts }: LogEntry): string =>
@@ -26,9 +27,12 @@ describe("LogReader", function () {
   ): Promise<LogReader> {
     const { prefixes = [], detail = "summary" } = options;
     const pastReader = pastReaderOf(store);
-    const selection = new Selection(keySetOf(prefixes.map((each) => Buffer.from(each))), options);
-    const period = await pastReader.periodOf(selection);
-    readers.push(new LogReader(pastReader, { selection, period, detail }));
+    const choice = parseChoice(
+      prefixes.map((each) => Buffer.from(each)),
+      options,
+    );
+    const selection = await selectChoice(pastReader, choice);
+    readers.push(new LogReader(pastReader, { selection, detail }));
     return readers.at(-1)!;
   }
 

@@ -22,7 +22,10 @@ forEachServer("log and blame", (server) => {
     const { exitCode, stdout, stderr } = await shell(script, { ...environment(), LINES: input });
     assert.equal(exitCode, expectedCode, stderr);
     const shorten = (text: string): string =>
-      text.replaceAll(server.namespace, "P/").replace(/\d{4}-\d\d-\d\dT[\d:.]+Z/g, "TIME");
+      text
+        .replaceAll(server.namespace, "P/")
+        .replace(/\d{4}-\d\d-\d\dT[\d:.]+Z/g, "TIME")
+        .replace(/^(\d+)\.\w{5}@/gm, "$1.CHECK@");
     return { lines: shorten(stdout.toString()).split("\n").slice(0, -1), stderr: shorten(stderr) };
   }
   const stamp = (author: string, note: string): string =>
@@ -43,9 +46,9 @@ forEachServer("log and blame", (server) => {
     const some = "under P/db/: P/db/100, P/db/101, P/db/102, P/db/103, P/db/104 and 95 more";
     const fix = `${first + 2}\t${stamp("app", "hotfix")}`;
     assert.deepEqual(lines, [
-      `${fix}\tcreated P/fix`,
-      `${first + 1}\t${stamp("root", "a\\tb\\x1b[2J")}\tdeleted 100 keys ${some}`,
-      `${first}\t${stamp("app", "-")}\tcreated 100 keys ${some}`,
+      `${first + 2}.CHECK@P/\t${stamp("app", "hotfix")}\tcreated P/fix`,
+      `${first + 1}.CHECK@P/\t${stamp("root", "a\\tb\\x1b[2J")}\tdeleted 100 keys ${some}`,
+      `${first}.CHECK@P/\t${stamp("app", "-")}\tcreated 100 keys ${some}`,
       `P/fix\t${fix}`,
       `${fix}\tcreated P/fix`,
       `--- /dev/null\trevision ${first + 1}`,
@@ -106,16 +109,16 @@ forEachServer("log and blame", (server) => {
     return;
   }
 
-  it("let the user find and revert a deletion that has been compacted", async () => {
+  it("let the user find and undo a deletion that has been compacted", async () => {
     const revision = await deleteAndCompact();
     const { lines } = await run([
       "log P/ --since 2d --deleted",
       `blame P/ --rev ${revision - 1}`,
-      "revert P/ --since 2d --deleted --yes",
+      "undo --all P/ --since 2d --deleted --yes",
       "get P/ --prefix",
     ]);
     assert.deepEqual(lines, [
-      `${revision}\t${stamp("app", "-")}\tdeleted P/k`,
+      `${revision}.CHECK@P/@only=deleted\t${stamp("app", "-")}\tdeleted P/k`,
       `P/k\t${revision - 1}\t${stamp("app", "-")}`,
       "CREATE\tP/k",
       "1 created, 0 overwritten, 0 deleted, 0 unchanged",

@@ -30,16 +30,24 @@ describe("The commands, if the change log lacks changes", function () {
     return { stdout: stdout.toString(), stderr };
   }
 
-  it("revert writes nothing until the user leaves out an excluded prefix, which log and rollback name", async () => {
+  it("undo --all writes nothing until the user leaves out an excluded prefix, which log and rollback name", async () => {
     await run(["put a/busy/k 1", "put a/k 1", "del a/ --prefix --yes", "compact now --physical"]);
     assert.match((await run(["log a/"])).stderr, /under "a\/busy\/" are left out/);
     assert.match((await run(["rollback a/ --prefix --rev 3 --yes"], 8)).stderr, /--change-log-exclude/);
-    const revert = "revert a/ --since 1d --deleted --yes";
-    assert.match((await run([revert], 8)).stderr, /add --exclude 'a\/busy\/\*'/);
-    assert.match((await run([`${revert} --exclude 'a/busy/*'`])).stdout, /^CREATE\ta\/k\n1 created/);
+    const undo = "undo --all a/ --since 1d --deleted --yes";
+    assert.match((await run([undo], 8)).stderr, /add --exclude 'a\/busy\/\*'/);
+    assert.match((await run([`${undo} --exclude 'a/busy/*'`])).stdout, /^CREATE\ta\/k\n1 created/);
   });
 
-  it("revert without a start names the start of the history, and a restored value that is from the same mistake", async () => {
+  it("the printed undo command works although an unrelated prefix is excluded", async () => {
+    await run(["put e/a good", "put e/b good", "put a/busy/k 1"]);
+    const { stderr } = await run(["del e/ --prefix --yes"]);
+    await run(["put a/busy/k 2", "compact now --physical"]);
+    const { stdout } = await run([`${/metastore (undo .*)/.exec(stderr)![1]} --yes`, "get e/ --prefix"]);
+    assert.match(stdout, /^e\/a\tgood\ne\/b\tgood$/m);
+  });
+
+  it("undo --all without a start names the start of the history, and a restored value that is from the same mistake", async () => {
     await run([
       "put b/k bad -m OPS-1",
       "put c/k good",
@@ -47,17 +55,20 @@ describe("The commands, if the change log lacks changes", function () {
       "put b/k worse -m OPS-1",
       "put c/k bad -m OPS-1",
     ]);
-    const { stderr } = await run(["revert b/ --note OPS-1 --yes"], 8);
-    assert.match(stderr, /Restored 1 key.*Check 1 key: b\/k\n.*before the period that can be read/s);
-    const report = JSON.parse((await run(["revert c/ --note OPS-1 --yes -o json"])).stdout);
+    const { stderr } = await run(["undo --all b/ --note OPS-1 --yes"], 8);
+    assert.match(
+      stderr,
+      /Restored the earlier state of 1 key.*Check 1 key: b\/k\n.*before\s+the period that can be read/s,
+    );
+    const report = JSON.parse((await run(["undo --all c/ --note OPS-1 --yes -o json"])).stdout);
     assert.equal(report.compactRevision, report.fromRevision - 1);
   });
 
-  it("revert writes nothing if its period reaches into a gap, until the user adds --skip-gaps", async () => {
+  it("undo --all writes nothing if its period reaches into a gap, until the user adds --skip-gaps", async () => {
     await run(["put d/k good", "compact now --forget", "put d/k bad"]);
-    const revert = "revert d/ --since 1d --yes";
-    assert.match((await run([revert], 8)).stderr, /before revision \d+ \(\d{4}-.*add --skip-gaps/s);
-    const { stdout, stderr } = await run(["get d/k", `${revert} --skip-gaps -o json`], 8);
+    const undo = "undo --all d/ --since 1d --yes";
+    assert.match((await run([undo], 8)).stderr, /before revision \d+ \(\d{4}-.*add --skip-gaps/s);
+    const { stdout, stderr } = await run(["get d/k", `${undo} --skip-gaps -o json`], 8);
     assert.match(stdout, /^bad.*"overwritten":1/s);
     assert.match(stderr, /^Not examined: the changes before revision/);
   });

@@ -94,10 +94,13 @@ describe("metastore undo", function () {
     await terminal.shows(/deploy created 1 key, changed 2 and deleted 1 under config\/ · "list-2"/);
     terminal.type(`${ARROW_DOWN}\r`);
     await terminal.shows("Continue?");
-    assert.match(terminal.output, /config\/a: "BAD" -> "one".*config\/b: it was changed later, by root/s);
+    assert.match(terminal.output, /config\/a: "BAD" -> "one".*config\/b: keeps a later change by root/s);
     terminal.type("y");
     const { output } = await terminal.end();
-    assert.match(output, /Restored 3 keys.*Kept 1 key.*1 by root: config\/b/s);
+    assert.match(
+      output,
+      /Restored the earlier state of 3 keys.*Kept later changes to 1 key by root:\s+conflict +config\/b/s,
+    );
     assert.doesNotMatch(output, /Error|secret|lock/);
     assert.deepEqual(await contents(), { a: "one", b: "fixed", c: "good", e: "three" });
   });
@@ -110,15 +113,15 @@ describe("metastore undo", function () {
     assert.equal((await run(`log ${id} --keys`)).stdout.trim().split("\n").length, 4);
 
     const first = await run(`undo ${id} --yes`, { code: 6 });
-    assert.match(first.stderr, /^Restored 3 keys/);
+    assert.match(first.stderr, /^Restored the earlier state of 3 keys/);
     assert.doesNotMatch(first.stderr, /Error/);
-    const second = await run(`${suggested(first.stderr, "To restore them too")} --yes`);
+    const second = await run(`${suggested(first.stderr, "To discard those changes too")} --yes`);
     assert.deepEqual(await contents(), { a: "one", b: "one", c: "good", e: "three" });
     await run(`${suggested(second.stderr, "To undo this")} --yes`);
     assert.deepEqual(await contents(), { a: "one", b: "fixed", c: "good", e: "three" });
   });
 
-  it("undoes the whole of a set although --since cuts off its beginning", async function () {
+  it("undoes nothing before --since, and names the beginning of the set that it cuts off", async function () {
     skipIf(this, !PseudoTerminal.isPossible && "requires python3 to create a pseudo-terminal");
     await root.put("config/a", "BAD", { note: "long" });
     const firstMs = Date.now();
@@ -139,9 +142,10 @@ describe("metastore undo", function () {
     await terminal.shows("or earlier");
     terminal.type("\r");
     await terminal.shows("Continue?");
+    assert.match(terminal.output, /Not included: 1 other change set.*changed config\/a/s);
     terminal.type("y");
     await terminal.end();
-    assert.deepEqual(await contents(), { a: "good", b: "good", c: "good" });
+    assert.deepEqual(await contents(), { a: "BAD", b: "good", c: "good" });
   });
 
   it("warns if an ID covers only the end of the changes with its note", async () => {
@@ -149,7 +153,7 @@ describe("metastore undo", function () {
     const { revision } = await root.put("config/b", "BAD", { note: "halves" });
     assert.match(
       (await run(`undo ${revision} --yes`)).stderr,
-      /Not included: earlier changes.*log --note halves/s,
+      /Not included: 1 other change set with the same author and note.*changed config\/a/s,
     );
   });
 
@@ -196,25 +200,27 @@ describe("metastore undo", function () {
   it("lists the deletion of a prefix apart from the author's writes just before", async () => {
     const { revision } = JSON.parse((await run("put config/f 1 --json")).stdout);
     await run("del config/ --prefix");
-    assert.match(
-      (await run(`log --rev ${revision}..`)).stdout,
-      /^\d+\t.*\tdel --prefix\tdeleted config\/a, /,
-    );
+    assert.match((await run(`log --rev ${revision}..`)).stdout, /^\S+\t.*\t-\tdeleted config\/a, /);
   });
 
-  it("deletes what a job has created at a full quota, and finishes after the printed steps", async () => {
+  it("deletes what a job has created at a full quota, and finishes the same operation after the printed steps", async () => {
     const blobs = Array.from({ length: 60 }, (_, index) => `put config/blob${index} ${"x".repeat(100_000)}`);
     const job = await run("batch -m job --keep-going", {
       stdin: ["put config/a BAD", ...blobs].join("\n"),
       code: 7,
     });
     const { stderr } = await run(`${suggested(job.stderr, "To undo this")} --yes`, { code: 7 });
-    assert.match(stderr, /Restored \d+ of \d+ keys so far.*metastore compact now/s);
+    assert.match(stderr, /Restored the earlier state of \d+ of \d+ keys so far.*metastore compact now/s);
     assert.deepEqual(await contents(), { a: "BAD", b: "good", c: "good" });
 
     await compact();
     await until(() => root.put("probe", "").catch(() => undefined), "the alarm has cleared", 60_000);
-    await run(suggested(stderr, "remaining keys with"));
+    const resumed = await run(suggested(stderr, "remaining keys with"));
+    const { sets } = JSON.parse(
+      (await run(`${suggested(resumed.stderr, "To undo this").replace("undo", "log")} --json`)).stdout,
+    );
+    assert.deepEqual([sets.length, sets[0].keyCount], [1, Number(/(\d+) keys so far/.exec(stderr)![1])]);
+    assert.match((await run("log --note job")).stdout, /^.* \(undone\)\n$/);
     assert.deepEqual(await contents(), { a: "good", b: "good", c: "good" });
   });
 
@@ -229,6 +235,33 @@ describe("metastore undo", function () {
     assert.match((await run("undo config/", { code: 2 })).stderr, /"metastore log config\/" prints the IDs/);
     const { revision } = await root.put("secret/k", "1");
     await root.put("config/a", "2");
-    assert.match((await run(`undo ${revision}+1 --yes`, { code: 3 })).stderr, /no change set/);
+    const [id] = (await run(`log ${revision}..`, { user: "root" })).stdout.split("\t");
+    assert.match((await run(`undo ${id} --yes`, { code: 3 })).stderr, /listed with other permissions/);
+    assert.deepEqual(await contents(), { a: "2", b: "good", c: "good" });
+  });
+
+  it("undoes the user's own operation, and only names what another user has written with its ID", async () => {
+    const env = { METASTORE_OPERATION: (await run("operation")).stdout.trim() };
+    await run("batch", { stdin: "put config/a BAD\ndel config/b", env });
+    await root.put("secret/k", "unrelated");
+    await run("put config/c theirs", { user: "root", env });
+    await compact();
+    const { stderr } = await run(`undo ${env.METASTORE_OPERATION} --yes`);
+    assert.match(stderr, /Not included: 1 other change set with the ID of this operation.*config\/c/s);
+    assert.deepEqual(await contents(), { a: "good", b: "good", c: "theirs" });
+  });
+
+  it("needs a prefix for another user's operation that has also changed keys that the user may not read", async () => {
+    const { stderr } = await run("batch", { stdin: "put secret/k BAD\nput config/a BAD", user: "root" });
+    const undo = suggested(stderr, "To undo this");
+    const rejected = await run(`${undo} --yes`, { code: 5 });
+    assert.match(rejected.stderr, /keys that you may not read.*add a prefix/s);
+    assert.doesNotMatch(rejected.stdout + rejected.stderr, /secret/);
+    await compact();
+    await run(`${undo} --yes`, { code: 5 });
+    assert.deepEqual(await contents(), { a: "BAD", b: "good", c: "good" });
+    await run(`${undo} config/ --yes`);
+    assert.deepEqual(await contents(), { a: "good", b: "good", c: "good" });
+    assert.equal((await root.get("secret/k"))?.string(), "BAD");
   });
 });

@@ -1,19 +1,23 @@
-/** Checks that rollbacks and reverts keep other clients' changes, can be resumed, and report exactly. */
+/** Checks that rollbacks and undos keep other clients' changes, can be resumed, and report exactly. */
 
 import assert from "node:assert/strict";
 import { appendFileSync, statSync, truncateSync } from "node:fs";
-import { allKeys, type MetaStoreClient, op } from "../../../src/client/index.ts";
+import { allKeys, type MetaStoreClient, MetaStoreError, op } from "../../../src/client/index.ts";
 import { assertSameCluster } from "../../../src/commands/resume.ts";
+import { ambiguousTimeError } from "../../../src/server/state/commit-times.ts";
 import { PlanFile, SpillFile } from "../../../src/tools/plan/index.ts";
-import { keySetOf, planRevert, planRollback, Selection } from "../../../src/tools/undo/index.ts";
-import type { SelectionFlagValues } from "../../../src/tools/undo/selection.ts";
+import { parseChoice, planRollback } from "../../../src/tools/undo/index.ts";
+import type { SelectionFlagValues } from "../../../src/tools/undo/selection-arguments.ts";
+import { planUndo } from "../../../src/undo/index.ts";
 import { Journal } from "../../../src/undo/plan/journal.ts";
 import { Plan } from "../../../src/undo/plan/plan.ts";
 import { readAll } from "../../contract/client/follow-fixture.ts";
 import { forEachServer } from "../../contract/client/servers.ts";
 import { loseNextResponse, outcomesOf, pastReaderOf, write } from "./fixture.ts";
 
-forEachServer("The plans of rollback and revert", (server) => {
+const purpose = { command: "undo", note: "test", operation: undefined, namespace: "" };
+
+forEachServer("The plans of rollback and undo", (server) => {
   let store: MetaStoreClient;
   let spillFile: SpillFile;
   beforeEach(() => {
@@ -32,13 +36,13 @@ forEachServer("The plans of rollback and revert", (server) => {
   const rollback = async (rev: number) =>
     (await planRollback(pastReaderOf(store), allKeys, { rev }, spillFile)).plan;
   const select = (flags: SelectionFlagValues, ...prefixes: string[]) => {
-    const keys = keySetOf(
+    const choice = parseChoice(
       prefixes.map((each) => Buffer.from(each)),
       flags,
     );
-    return planRevert(pastReaderOf(store), new Selection(keys, flags), spillFile);
+    return planUndo(pastReaderOf(store), choice, { lists: spillFile });
   };
-  const revert = async (from: number, to = from) => (await select({ rev: `${from}..${to}` }))?.plan;
+  const undo = async (from: number, to = from) => (await select({ rev: `${from}..${to}` })).plan;
   /** Erases the history, as every compaction of etcd does. */
   const compact = async () =>
     server
@@ -51,7 +55,7 @@ forEachServer("The plans of rollback and revert", (server) => {
   /** Returns the journal of a plan that restores the deleted keys. */
   async function restoring(keys: Iterable<string>): Promise<Journal> {
     await putAll(keys, "old");
-    return new Journal((await revert((await store.delete(allKeys)).revision))!);
+    return new Journal((await undo((await store.delete(allKeys)).revision))!);
   }
 
   it("skips the keys that another client changes after the planning, and writes the others", async () => {
@@ -104,13 +108,13 @@ forEachServer("The plans of rollback and revert", (server) => {
     await store.put("leader", "second", { lease: second });
     const expected = ["leased leader", `leased lock/${first.toString(16)}`];
     assert.deepEqual(await write(store, await rollback(revision)), expected);
-    assert.deepEqual(await write(store, await revert(revision + 1, revision + 2)), expected);
+    assert.deepEqual(await write(store, await undo(revision + 1, revision + 2)), expected);
   });
 
   it("writes the keys in the order in which they were first created", async () => {
     for (const key of ["namespace", "deployment", "config"]) await store.put(key, "");
     await store.put("namespace", "changed");
-    const plan = await revert((await store.delete(allKeys)).revision);
+    const plan = await undo((await store.delete(allKeys)).revision);
     assert.deepEqual(await write(store, plan), ["create namespace", "create deployment", "create config"]);
   });
 
@@ -122,7 +126,7 @@ forEachServer("The plans of rollback and revert", (server) => {
     ] as const;
     for (const key of keys) await store.put(key, "");
     const mistake = store.txn({ then: [op.delete(keys[0]), op.put(keys[1], "changed"), op.delete(keys[2])] });
-    const plan = await revert((await mistake).header.revision);
+    const plan = await undo((await mistake).header.revision);
     assert.deepEqual(await write(store, plan), [
       `overwrite ${keys[1]}`,
       `create ${keys[2]}`,
@@ -130,19 +134,21 @@ forEachServer("The plans of rollback and revert", (server) => {
     ]);
   });
 
-  it("reverts a change again after its revert was undone", async () => {
+  it("undoes a change again after its undo was undone", async () => {
     await putAll("ab", "old");
     const mistake = (await store.txn({ then: [op.put("a", "bad"), op.delete("b")] })).header.revision;
-    await write(store, await revert(mistake));
-    await write(store, await revert(mistake + 1));
-    assert.deepEqual(await write(store, await revert(mistake)), ["overwrite a", "create b"]);
+    for (const revision of [mistake, mistake + 1]) {
+      const { plan, operation } = await select({ rev: String(revision) });
+      await write(store, plan, { operation });
+    }
+    assert.deepEqual(await write(store, await undo(mistake)), ["overwrite a", "create b"]);
   });
 
   it("selects the keys of several prefixes that pass the patterns", async () => {
     const rev = String(await putAll(["a/db/x", "a/db/secret", "a/web", "b/db/y", "c/db/z"], ""));
     const patterns = { match: [Buffer.from("*/db/*")], exclude: [Buffer.from("*secret")] };
     const planned = await select({ rev, ...patterns }, "a/", "a/db/", "b/");
-    assert.deepEqual(await write(store, planned?.plan), ["delete a/db/x", "delete b/db/y"]);
+    assert.deepEqual(await write(store, planned.plan), ["delete a/db/x", "delete b/db/y"]);
   });
 
   if (server.kind === "metastore") {
@@ -164,17 +170,27 @@ forEachServer("The plans of rollback and revert", (server) => {
       assert.deepEqual(await contents(), { a: "old", b: "theirs", c: "theirs", d: "theirs" });
     });
 
+    it("undoes an ID although a correction of the clock has made the times around it ambiguous", async () => {
+      await store.put("a", "", { note: "deploy" });
+      const { revision } = await store.put("b", "", { note: "deploy" });
+      const { grpc, message } = ambiguousTimeError(0, [1, revision]);
+      store.revisionAt = () =>
+        Promise.reject(new MetaStoreError({ grpc, message, endpoint: "", outcome: "not-applied" }));
+      const { plan, neighbours } = await select({}, String(revision));
+      assert.deepEqual([await write(store, plan), neighbours.length], [["delete b"], 1]);
+    });
+
     it("selects a note by whole words", async () => {
       await store.put("a", "", { note: "OPS-11: pool" });
       await store.put("b", "", { note: "OPS-112" });
-      assert.deepEqual(await write(store, (await select({ note: "OPS-11" }))?.plan), ["delete a"]);
+      assert.deepEqual(await write(store, (await select({ note: "OPS-11" })).plan), ["delete a"]);
     });
 
     it("restores a key that has expired because the mistake gave it a lease", async () => {
       await store.put("a", "old");
       const { revision } = await store.put("a", "bad", { lease: (await store.leases.grant(1)).id });
       for await (const _ of store.watch("a", { startRevision: revision + 1 })) break;
-      assert.deepEqual(await write(store, await revert(revision)), ["create a"]);
+      assert.deepEqual(await write(store, await undo(revision)), ["create a"]);
     });
   }
 
@@ -203,48 +219,63 @@ forEachServer("The plans of rollback and revert", (server) => {
 
   it("makes no plan for a prefix without changes, and rejects a revision that does not exist yet", async () => {
     const { revision } = await store.put("app/a", "");
-    assert.equal((await select({ rev: String(revision) }, "other/")).span, undefined);
+    await assert.rejects(select({ rev: String(revision) }, "other/"), {
+      problem: { kind: "nothingSelected" },
+    });
     await assert.rejects(rollback(1e9), { name: "UsageError" });
-    await assert.rejects(revert(1e9), { name: "UsageError" });
+    await assert.rejects(undo(1e9), { problem: { kind: "futureRevision", latest: revision } });
   });
 
-  it("reverts a deletion except for keys that were created again, even if they are deleted again", async () => {
+  // On etcd, such a deletion cannot be distinguished from an undo. See docs/internals/adr/0017-exact-undo.md.
+  const deletedAgain =
+    server.kind === "etcd"
+      ? { action: "create", author: "another client" }
+      : { action: "conflict", author: "app" };
+  const laterAuthorsOf = (plan: Plan, key: string) =>
+    [...plan].find((step) => step.key === key)?.laterAuthors;
+
+  it("undoes a deletion except for keys that were created again, and reports those that were deleted again", async () => {
     await putAll("abc", "old");
     const { revision } = await store.delete(allKeys);
     await putAll("bcd", "hotfix");
     await store.delete("c");
-    assert.deepEqual(await write(store, await revert(revision)), ["create a", "conflict b", "conflict c"]);
-    assert.deepEqual(await contents(), { a: "old", b: "hotfix", d: "hotfix" });
+    const plan = await undo(revision);
+    const outcomes = ["create a", "conflict b", `${deletedAgain.action} c`];
+    assert.deepEqual(await write(store, plan), outcomes);
+    assert.deepEqual(laterAuthorsOf(plan, "c"), [deletedAgain.author]);
+    assert.deepEqual(await contents(), {
+      a: "old",
+      b: "hotfix",
+      d: "hotfix",
+      ...(server.kind === "etcd" && { c: "old" }),
+    });
   });
 
-  it("reverts a range to the state before it, and finds nothing to do the second time", async () => {
+  it("undoes a range to the state before it, and finds nothing to do the second time", async () => {
     await putAll("ab", "old");
     const from = await putAll("abcd", "first");
     await store.delete("d");
     await store.put("b", "old");
     const to = await putAll("a", "second");
     await putAll("bd", "later");
-    assert.deepEqual(await write(store, await revert(from, to)), ["overwrite a", "delete c"]);
+    assert.deepEqual(await write(store, await undo(from, to)), ["overwrite a", "delete c"]);
     assert.deepEqual(await contents(), { a: "old", b: "later", d: "later" });
-    assert.deepEqual(await write(store, await revert(from, to)), []);
+    assert.deepEqual(await write(store, await undo(from, to)), []);
   });
 
-  it("does not create a key whose later value another client deletes while the changes are read", async () => {
+  it("reports a key whose later value another client deletes while the changes are read", async () => {
     await putAll("ab", "old");
     const { revision } = await store.delete(allKeys);
     await store.put("a", "theirs");
     const pastReader = pastReaderOf(store);
-    const readChanges = pastReader.readChanges.bind(pastReader);
-    pastReader.readChanges = async function* (query) {
-      yield* readChanges(query);
+    const changePages = pastReader.changePages.bind(pastReader);
+    pastReader.changePages = async function* (query) {
+      yield* changePages(query);
       await store.delete("a");
     };
-    const planned = await planRevert(
-      pastReader,
-      new Selection(keySetOf([]), { rev: `${revision}` }),
-      spillFile,
-    );
-    assert.deepEqual(await write(store, planned?.plan), ["conflict a", "create b"]);
+    const planned = await planUndo(pastReader, parseChoice([], { rev: `${revision}` }), { lists: spillFile });
+    assert.deepEqual(await write(store, planned.plan), [`${deletedAgain.action} a`, "create b"]);
+    assert.deepEqual(laterAuthorsOf(planned.plan, "a"), [deletedAgain.author]);
   });
 
   it("does not create a key that another client created and deleted while the user was asked", async () => {
@@ -306,7 +337,7 @@ forEachServer("The plans of rollback and revert", (server) => {
 
   it("resumes from a private file whose last line was cut off, and rejects a file without all steps", async () => {
     const journal = await restoring(["a", "b\u00e9"]);
-    const file = PlanFile.create(journal, { command: "revert", note: "test", namespace: "" })!;
+    const file = PlanFile.create(journal, purpose, spillFile)!;
     const { size, mode } = statSync(file.path);
     try {
       loseNextResponse(store, (commit) => commit());
@@ -334,7 +365,7 @@ forEachServer("The plans of rollback and revert", (server) => {
     ] as const) {
       const other = new Plan(spillFile, { ...plan.base, ...base });
       for (const step of plan) other.addStep(step);
-      const file = PlanFile.create(new Journal(other), { command: "revert", note: "test", namespace: "" })!;
+      const file = PlanFile.create(new Journal(other), purpose, spillFile)!;
       const { journal } = await PlanFile.load(file.path, spillFile).finally(() => file.remove());
       const expected = {
         exitCode: 6,

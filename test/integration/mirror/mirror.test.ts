@@ -449,10 +449,7 @@ describe("metastore mirror (copies keys to another cluster)", function () {
     ]);
     assert.deepEqual([listed.exitCode, unconfirmed.exitCode, same.exitCode], [6, 2, 2]);
     assert.equal(listed.stdout.toString(), `missing\t${tests}/a\nchanged\t${tests}/b\nextra\t${tests}/c\n`);
-    assert.match(
-      unconfirmed.stderr,
-      /would create 1 key, overwrite 1 key and delete 1 key at the destination/,
-    );
+    assert.match(unconfirmed.stderr, /would delete 1 key, overwrite 1 and create 1 at the destination/);
     assert.match(same.stderr, /are the same cluster/);
     assert.deepEqual(await contents(destination, ""), ["b=2", "c=2"]);
   });

@@ -91,7 +91,7 @@ describe("metastore record against etcd", function () {
     assert.match((await run("get app/a --at 1h", 8)).stderr, /before the recorded changes/);
     const undone = await run(`undo ${deleted} --yes`);
     assert.match(undone.stdout + undone.stderr, /metastore undo .*--changes /);
-    await run(`revert ${created} --yes`);
+    await run(`undo ${created} --yes`);
     assert.equal((await run("get app/ --prefix")).stdout, "app/a\t2\napp/old\t0\n");
     await run(`rollback app/a --rev ${good - 1} --yes`);
     assert.equal((await client.get("app/a"))?.string(), "1");
@@ -129,8 +129,8 @@ describe("metastore record against etcd", function () {
       ["lost too", undefined],
       ["on time", undefined],
     ]);
-    assert.match((await run("log --rev 5")).stdout, /^5\tno later than 2/);
-    assert.match((await run("revert 2..5 --yes", 8)).stderr, /revisions 3 to 4/);
+    assert.match((await run("log --rev 5")).stdout, /^5\.\w+\tno later than 2/);
+    assert.match((await run("undo 2..5 --yes", 8)).stderr, /revisions 3 to 4/);
     await run("get a --rev 2", 8);
     assert.equal(await recorder.metric("gaps"), 1);
   });

@@ -18,7 +18,7 @@ describe("questionFor", () => {
       creation("/registry/example.com/regions/north", '{"apiVersion":"example.com/v1"}'),
       creation("/registry/namespaces/shop"),
     ]);
-    assert.equal(action, "create 306 keys, overwrite 0 keys and delete 0 keys");
+    assert.equal(action, "create 306 keys");
     assert.deepEqual(details, [
       "create     configmaps in namespace other: kube-root-ca.crt",
       "create     configmaps in namespace shop: item-0 and 299 more",

@@ -3,7 +3,8 @@
 import assert from "node:assert/strict";
 import { KeyValue } from "../../../../src/client/kv/key-value.ts";
 import { fromUtf8 } from "../../../../src/lib/bytes.ts";
-import { actionFor, type Candidate, type KeyAction } from "../../../../src/undo/plan/plan.ts";
+import { actionFor, type Candidate } from "../../../../src/tools/plan/candidate.ts";
+import type { KeyAction } from "../../../../src/undo/index.ts";
 
 const plain = (value: string, modRevision = 5) => ({ value, hasLease: false, modRevision });
 const leased = (value: string) => ({ value, hasLease: true, modRevision: 5 });
