@@ -1,9 +1,11 @@
 /** Implements `metastore undo`, which takes back the chosen changes and keeps all others. */
 
 import { Flags } from "@oclif/core";
+import { toBytes } from "../lib/bytes.ts";
 import { UsageError } from "../lib/errors.ts";
 import { limits } from "../lib/limits.ts";
 import { CommandError, type Connected, exitCode, keyArgument, type Output } from "../tools/cli/index.ts";
+import { toJsonField } from "../tools/cli/output/escape.ts";
 import { canPrompt } from "../tools/cli/terminal/confirm.ts";
 import { PlanCommand, planFlags, planHelp } from "../tools/plan/index.ts";
 import { leaseHelp, selectionFlags } from "../tools/undo/flags.ts";
@@ -147,6 +149,9 @@ ${planHelp}`;
       ...(gaps.length > 0 && omissionFields(gaps)),
       ...(planned.laterGaps.length > 0 && {
         laterGaps: planned.laterGaps.map(({ from, to }) => ({ from, to })),
+      }),
+      ...(planned.busyKeys.length > 0 && {
+        busyKeys: planned.busyKeys.map((key) => toJsonField("key", toBytes(key))),
       }),
       neighbours: planned.neighbours.map(changeSetRecord),
     };

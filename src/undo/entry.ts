@@ -38,14 +38,18 @@ export async function resolveEntry(
   const stamp = (await firstChangeOf(store, { ...span, to: from }, missing))?.stamp;
   if (stamp === undefined) throw missing.error ?? wrongIdError(id);
 
-  const query = { ...span, ...originFilterOf(stamp), skipsRoutine: from < to };
+  const query = { ...span, ...originFilterOf(stamp) };
   const origin = originOf(stamp, scope.isByNote);
   const joined = new Set([from]);
   const isCandidate: Test = (change) => originOf(change.stamp, scope.isByNote) === origin;
   const isMember: Test = (change) => joined.has(change.revision) && !isRoutine(change);
   const sums = new Map<number, number>();
   let routineSum = 0;
-  for await (const { changes } of readChanges(store, { ...query, ...detail }, missing)) {
+  for await (const { changes } of readChanges(
+    store,
+    { ...query, ...detail, skipsRoutine: from < to },
+    missing,
+  )) {
     for (const change of changes.filter(isCandidate)) {
       if (isRoutine(change)) routineSum = (routineSum + checkOf(change)) | 0;
       else addTo(sums, change.revision, change);

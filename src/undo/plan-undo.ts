@@ -48,6 +48,8 @@ export interface UndoPlan extends BuiltPlan {
   readonly precedingGap: Gap | undefined;
   /** Sets that were not chosen, and that may belong to the same work. */
   readonly neighbours: readonly ChangeSet[];
+  /** Busy keys that the chosen transactions have written too, such as a count. They are in no set, and are left as they are. */
+  readonly busyKeys: readonly ByteString[];
   /** The note that the filter has selected, followed by the others that contain its words. */
   readonly notes: readonly string[];
   /** The number of changes that were left out because they lack the author or the time to compare. */
@@ -78,7 +80,8 @@ export async function planUndo(store: UndoStore, choice: Choice, options: PlanOp
   // The changes of others are read after the keys, because a missing key may have been deleted in the meantime.
   const laterGaps = await facts.readOthers();
   const built = facts.build();
-  built.plan.hasOtherAuthors = parts.some((part) => part.hasOtherAuthors) && facts.neighbours.length > 0;
+  built.plan.leavesOutRelated =
+    facts.busyKeys.size > 0 || (parts.some((part) => part.hasOtherAuthors) && facts.neighbours.length > 0);
   const mayDiscard = built.plan.counts.create > 0 || options.overwrites;
   return {
     ...built,
@@ -89,6 +92,7 @@ export async function planUndo(store: UndoStore, choice: Choice, options: PlanOp
     laterGaps: mayDiscard ? laterGaps.filter(({ to }) => !gaps.some((gap) => gap.to === to)) : [],
     precedingGap: facts.precedingGap,
     neighbours: facts.neighbours,
+    busyKeys: [...facts.busyKeys],
     notes,
     unstampedCount: facts.unstampedCount,
     deletions: parts.flatMap((part) => part.deletion ?? []),
@@ -116,6 +120,7 @@ class UndoFacts {
   readonly spans = new Map<string, Span>();
   /** The IDs that select nothing, although no prefix or pattern narrows them. */
   readonly unusedIds: string[] = [];
+  readonly busyKeys = new Set<ByteString>();
   neighbours: ChangeSet[] = [];
   precedingGap: Gap | undefined;
   unstampedCount = 0;
@@ -252,6 +257,7 @@ class UndoFacts {
       { ...part.query, hasPrevious: true },
       { onGap, onExcluded },
     )) {
+      if (part.isVerified) this.#addBusyKeys(part, changes);
       for (const change of changes) {
         if (lacksStamp(part.query, change.stamp)) this.unstampedCount++;
         isUsed ||= part.includes(change);
@@ -263,6 +269,13 @@ class UndoFacts {
     }
     if (!isUsed && part.id) this.unusedIds.push(part.id.text);
     return [first, last];
+  }
+
+  #addBusyKeys(part: Chosen, changes: readonly Change[]): void {
+    const revisions = new Set(changes.filter(part.includes).map(({ revision }) => revision));
+    for (const change of changes)
+      if (revisions.has(change.revision) && this.#parts.every((each) => !each.includes(change)))
+        this.busyKeys.add(change.key);
   }
 
   #addChosen(change: Change, part?: Chosen): void {

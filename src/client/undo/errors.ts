@@ -59,7 +59,7 @@ export class UndoIncompleteError extends MetaStoreError {
     const left = result.steps.filter(({ isComplete }) => !isComplete);
     const message =
       left.length === 0
-        ? "other authors have written with the ID of this operation too; result.neighbourIds selects their writes"
+        ? 'the writes of other authors with this ID, or of busy keys in the same transactions, were left; "metastore undo ID --dry-run" names them'
         : `${countText(left.length, "key")} could not be restored, starting with ${JSON.stringify(left[0]?.key)}; result.steps has the outcome of each key`;
     super({ grpc: grpcCode.failedPrecondition, message, endpoint: "", operation: "undo" });
     this.result = result;

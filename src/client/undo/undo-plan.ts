@@ -70,7 +70,10 @@ export interface UndoStep {
  * @experimental
  */
 export interface UndoSummary {
-  /** True if every selected change is taken back, and no other author has written with the ID of the operation. */
+  /**
+   * True if every selected change is taken back. It is false if another author has written with the ID of the operation, or if the
+   * transactions of a listed set also wrote busy keys, because those writes are left.
+   */
   readonly isComplete: boolean;
   /** The IDs of nearby change sets with the same author and note. They may belong to the same work, but are not undone. */
   readonly neighbourIds: readonly string[];

@@ -131,7 +131,7 @@ function toPlan(keys: Namespace, scope: Scope, planned: Planned): UndoPlan {
   };
   return {
     ...summary,
-    isComplete: !planned.plan.hasOtherAuthors && steps.every((step) => step.isComplete),
+    isComplete: !planned.plan.leavesOutRelated && steps.every((step) => step.isComplete),
     steps,
     apply,
   };

@@ -44,6 +44,8 @@ export function Limitations({ preview, onUndo }: LimitationsProps) {
       (gap) =>
         `The later changes ${gapText(gap)} can no longer be read, so this undo may discard one without naming it.`,
     ),
+    preview.busyKeys.length > 0 &&
+      `Not included: ${countText(preview.busyKeys.length, "busy key")} that the same transactions wrote. To undo those writes too, choose them under "Busy keys".`,
     unstampedCount > 0 &&
       `Not included: ${countText(unstampedCount, "change")} whose author or time is not recorded.`,
   ];

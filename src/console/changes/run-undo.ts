@@ -70,6 +70,7 @@ export async function writeUndo(
   // The steps are already in memory, so these lists need no limit.
   const plan = new Plan(listsInMemory(Number.POSITIVE_INFINITY), preview.plan.base);
   plan.counts.unchanged = preview.plan.counts.unchanged;
+  plan.leavesOutRelated = preview.plan.leavesOutRelated;
   const leftOut: Step[] = [];
   for (const step of preview.steps) {
     if (isWrite(step.action) && leftOutKeys.has(step.key)) leftOut.push(step);

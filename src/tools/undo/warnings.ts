@@ -16,6 +16,7 @@ import { canPrompt, confirm } from "../cli/terminal/confirm.ts";
 import { LINE_COLUMNS } from "../plan/index.ts";
 import { actionText, periodText } from "./change-set-text.ts";
 import { gapError } from "./omissions.ts";
+import { commandLineFor } from "./selection-arguments.ts";
 
 /** Maximum number of other sets or notes that a warning names. */
 const NAMED_MAX = 5;
@@ -41,7 +42,7 @@ export async function warningsOf(
   planned: UndoPlan,
   suggest: (command: string) => string,
 ): Promise<string[]> {
-  const { precedingGap, laterGaps, notes, neighbours, deletions } = planned;
+  const { precedingGap, laterGaps, notes, neighbours, busyKeys, span, deletions } = planned;
   const [note, ...otherNotes] = notes.slice(0, NAMED_MAX + 1).map((each) => `"${noteText({ note: each })}"`);
   const lines = [
     ...(precedingGap
@@ -60,6 +61,11 @@ export async function warningsOf(
       `Selected the note ${note}${otherNotes.length > 0 ? `, and not ${otherNotes.join(" or ")}` : ""}.`,
     );
   lines.push(...neighbourLines(neighbours, suggest));
+  if (span !== undefined && busyKeys.length > 0)
+    lines.push(
+      `Not included: ${countText(busyKeys.length, "busy key")} that the same transactions wrote.`,
+      `To undo those writes too: ${suggest(commandLineFor({ match: busyKeys }, "undo", `${span.from}..${span.to}`))}`,
+    );
   for (const deletion of deletions) {
     const earlier = await findEarlierDeletions(store, deletion);
     if (earlier === undefined) continue;

@@ -144,7 +144,7 @@ export function writesOf(journal: Journal, label: string | undefined): Writes {
 /** Returns whether every key of a plan has its wanted state, so that every chosen change has been taken back. */
 export function isComplete(journal: Journal): boolean {
   for (const [step, outcome] of journal.results()) if (!isRestored(step, outcome)) return false;
-  return !journal.plan.hasOtherAuthors;
+  return !journal.plan.leavesOutRelated;
 }
 
 /** Returns whether a step with this outcome takes back every chosen change of its key. */

@@ -41,8 +41,11 @@ export class Plan implements Iterable<NumberedStep> {
   };
   /** Number of steps. Keys that already have their wanted state are only counted. */
   length = 0;
-  /** True if the chosen operation has writes of other authors. They are no part of it, but the user may expect them to be. */
-  hasOtherAuthors = false;
+  /**
+   * True if the user may expect the undo to include writes that are no part of the choice: those of other authors with the ID of the
+   * operation, or those of busy keys in the chosen transactions.
+   */
+  leavesOutRelated = false;
   readonly #puts: List<Step>;
   readonly #deletions: List<Step>;
   #writeBytes = 0;

@@ -163,6 +163,14 @@ describe("planUndo", () => {
     await failsWith("nothingSelected", store.undo("1,2"));
   });
 
+  it("is incomplete if it leaves a busy key that the chosen transactions wrote, but not for a separate heartbeat", async () => {
+    const store = storeWith(
+      ...Array.from({ length: 12 }, (_, index) => [`0 job count item${index}`, "0 job beat"]).flat(),
+    );
+    const { busyKeys, isComplete } = await store.undo((await store.list()).ids[0]);
+    assert.deepEqual([busyKeys, isComplete], [["count"], false]);
+  });
+
   it("writes nothing if its lists are full", async () => {
     const store = storeWith("0 ann a b c");
     await failsWith("tooLarge", store.undo("1", { lists: listsInMemory(500) }));
