@@ -15,6 +15,7 @@ import { coverOf, limitedTo, namesIn } from "./key-set.ts";
 import { deletionStepsOf, type NamespaceDeletion } from "./kubernetes/namespace-deletion.ts";
 import { isUnwantedRoutine } from "./kubernetes-key.ts";
 import { findNeighbours } from "./neighbours.ts";
+import { startRevisionOf } from "./operation-id.ts";
 import { inBatches } from "./plan/batches.ts";
 import { filter, type List, type Lists } from "./plan/lists.ts";
 import { type BuiltPlan, LeaseReader, PlanBuilder } from "./plan-builder.ts";
@@ -72,8 +73,11 @@ export async function planUndo(store: UndoStore, choice: Choice, options: PlanOp
   const [unused] = facts.unusedIds;
   if (unused !== undefined && gaps.length === 0)
     throw new UndoError({ kind: "nothingSelected" }, `${unused} selects no change`);
-  // A choice without a start means the changes that are still kept, so the start of the history is no gap in it.
-  const lost = gaps.filter(({ isStart }) => !isStart || parts.some((part) => part.hasStart));
+  // A choice without a start means the changes that are still kept, so the start of the history is no gap in it, unless a
+  // chosen operation began before it.
+  const lost = gaps.filter(
+    ({ isStart, to }) => !isStart || to > facts.operationStart || parts.some((part) => part.hasStart),
+  );
   if (lost.length > 0) await (options.acceptGaps ? options.acceptGaps(lost) : Promise.reject(gapError(lost)));
 
   await facts.readPresent();
@@ -124,6 +128,8 @@ class UndoFacts {
   neighbours: ChangeSet[] = [];
   precedingGap: Gap | undefined;
   unstampedCount = 0;
+  /** The revision after which the oldest chosen operation began. */
+  operationStart = Number.POSITIVE_INFINITY;
   readonly #store: UndoStore;
   readonly #parts: Parts;
   readonly #note: string | undefined;
@@ -295,6 +301,8 @@ class UndoFacts {
       ...(part?.isWholeRuns && overwriteCountOf(streak) > 0 && { isContinuation: true }),
       ...(previous && this.#partOf(previous) && !part?.isVerified && { isBeforeSelected: true }),
     };
+    if (stamp.operation)
+      this.operationStart = Math.min(this.operationStart, startRevisionOf(stamp.operation));
     const followsOwnWrite = beforeStamp !== undefined && isSameWork(beforeStamp, stamp);
     this.#events.push(
       { key: sortKeyOf(change), event, followsOwnWrite },

@@ -171,6 +171,12 @@ describe("planUndo", () => {
     assert.deepEqual([busyKeys, isComplete], [["count"], false]);
   });
 
+  it("fails if an author's operation began before the history", async () => {
+    const store = storeWith("0 ann z", "0 ci#1-aaaaaaaaaa a", "0 ci#1-aaaaaaaaaa b");
+    store.gap = { from: 1, to: 2 };
+    await failsWith("gap", store.undo({ filter: { authors: ["ci"] } }));
+  });
+
   it("writes nothing if its lists are full", async () => {
     const store = storeWith("0 ann a b c");
     await failsWith("tooLarge", store.undo("1", { lists: listsInMemory(500) }));
