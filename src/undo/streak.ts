@@ -15,8 +15,8 @@ import { isKubernetesObject } from "./kubernetes-key.ts";
 
 /** Number of overwrites from which a run is routine. */
 export const ROUTINE_OVERWRITES = 10;
-/** The longest pause within a run. It admits a job that runs every five minutes. */
-export const RUN_PAUSE_MS_MAX = 360_000;
+/** The longest pause within a run. It admits a job that runs every quarter of an hour. */
+export const RUN_PAUSE_MS_MAX = 16 * 60_000;
 /** Number of changes of address from which a key is shared. The count starts again if one address makes the key busy before that. */
 const SHARED_TURNS = 20;
 /** A streak has the changes of address in its low bits, and the overwrites in the others. It stays below 2^30. */

@@ -46,7 +46,7 @@ export async function pickChanges(
         out.notice(`The changes ${gapText(gap)} cannot be read.`);
       if (!reader.isDone && knownCount === 0)
         out.notice(
-          `To shorten the list, add a prefix${pastReader.hasAuthors ? ", --by AUTHOR or --note WORDS" : " or --match"}.`,
+          `To shorten the list, add a prefix${pastReader.hasAuthors ? ", --by, --note" : ", --match"} or --exclude.`,
         );
       const choice = await pickAmong([...complete, ...reader.pendingSets()], knownCount, reader, filter);
       if (choice !== "further") return choice;

@@ -86,7 +86,7 @@ describe("ChangeSetReader", () => {
       [...repeated(11, 0, 1, "app s"), "11 ann s", ...repeated(11, 12, 1, "app s"), "30 app -s"],
       ["24 app deleted 1 key", "12 ann changed 1 key"],
     ],
-    ["folds a job that runs every five minutes", repeated(11, 0, 301, "cron s"), []],
+    ["folds a job that runs every quarter of an hour", repeated(11, 0, 901, "cron s"), []],
     [
       "never folds an operation",
       ["0 ann s", ...repeated(20, 0, 60, "ci#1-aaaaaaaaaa s")],

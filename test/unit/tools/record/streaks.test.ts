@@ -30,7 +30,7 @@ describe("The recorder's streaks", () => {
   });
 
   it("make a key busy from its tenth overwrite until a long pause", () => {
-    assert.deepEqual([receive(10, 100), receive(1, 101), receive(1, 110)], [false, true, false]);
+    assert.deepEqual([receive(10, 100), receive(1, 101), receive(1, 120)], [false, true, false]);
   });
 
   it("do not make a key busy whose changes of a day arrive together", () => {
