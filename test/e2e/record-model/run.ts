@@ -11,14 +11,13 @@ import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { SystemClock } from "../../../src/lib/clock.ts";
 import { checkBuild, findProgram } from "../../support/harness/index.ts";
+import { seedOptions, seedsOf, Tally } from "../../support/harness/seeds.ts";
 import { printSummary, skipSuite } from "../../support/harness/summary.ts";
 import { Site } from "./site.ts";
 import { Trial } from "./trial.ts";
 
-const { values: flags } = parseArgs({
-  options: { seed: { type: "string", default: "1" }, seeds: { type: "string" }, minutes: { type: "string" } },
-});
-const counts = new Map<string, number>();
+const { values: flags } = parseArgs({ options: seedOptions });
+const tally = new Tally();
 const results = { passed: 0, failed: 0, skipped: 0 };
 
 async function runSeed(seed: number): Promise<void> {
@@ -30,9 +29,7 @@ async function runSeed(seed: number): Promise<void> {
     results.skipped++;
   }
   try {
-    const trial = new Trial(site, seed, (what, count = 1) =>
-      counts.set(what, (counts.get(what) ?? 0) + count),
-    );
+    const trial = new Trial(site, seed, tally.count);
     await trial.run().finally(() => site.close());
     rmSync(folder, { recursive: true, force: true });
     results.passed++;
@@ -48,11 +45,6 @@ const missing = ["etcd", "etcdctl", "etcdutl", "prlimit"].find((name) => findPro
 if (missing !== undefined) process.exit(skipSuite("record-model", `${missing} is not on the PATH`));
 checkBuild();
 new SystemClock().holdProcess();
-// The exit kills the processes of the run.
-process.once("SIGTERM", () => process.exit(143));
-const endMs = performance.now() + Number(flags.minutes ?? Infinity) * 60_000;
-const seedCount = Number(flags.seeds ?? (flags.minutes === undefined ? 1 : Infinity));
-for (let index = 0; index < seedCount && performance.now() < endMs; index++)
-  await runSeed(Number(flags.seed) + index);
-for (const what of [...counts.keys()].sort()) console.log(`${String(counts.get(what)).padStart(8)}  ${what}`);
+for (const seed of seedsOf(flags)) await runSeed(seed);
+tally.print();
 process.exit(printSummary(results));

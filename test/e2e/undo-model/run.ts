@@ -11,6 +11,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { checkBuild } from "../../support/harness/index.ts";
+import { seedOptions, seedsOf, Tally } from "../../support/harness/seeds.ts";
 import { storageOf } from "../../support/harness/storages.ts";
 import { printSummary } from "../../support/harness/summary.ts";
 import { Site } from "./site.ts";
@@ -18,16 +19,14 @@ import { Trial } from "./trial.ts";
 
 const { values: flags } = parseArgs({
   options: {
-    seed: { type: "string", default: "1" },
-    seeds: { type: "string" },
-    minutes: { type: "string" },
+    ...seedOptions,
     storage: { type: "string", default: "mixed" },
     rounds: { type: "string", default: "5" },
   },
 });
 const [storage, rounds] = [storageOf(flags.storage), Number(flags.rounds)];
 assert.ok(rounds >= 1, "--rounds must be at least 1");
-const counts = new Map<string, number>();
+const tally = new Tally();
 
 /** Returns whether the seed has passed. */
 async function runSeed(seed: number): Promise<boolean> {
@@ -35,7 +34,7 @@ async function runSeed(seed: number): Promise<boolean> {
   const folder = mkdtempSync(join(tmpdir(), "metastore-undo-model-"));
   const site = await Site.start(folder, engine);
   try {
-    const trial = new Trial(site, seed, (what) => counts.set(what, (counts.get(what) ?? 0) + 1));
+    const trial = new Trial(site, seed, tally.count);
     await trial.run(rounds).finally(() => site.close());
     console.log(`seed ${seed} on ${engine}: ${site.model.changes.length} changes`);
     rmSync(folder, { recursive: true, force: true });
@@ -53,12 +52,7 @@ async function runSeed(seed: number): Promise<boolean> {
 }
 
 checkBuild();
-// The exit kills the processes of the run.
-process.once("SIGTERM", () => process.exit(143));
-const endMs = performance.now() + Number(flags.minutes ?? Infinity) * 60_000;
-const seedCount = Number(flags.seeds ?? (flags.minutes === undefined ? 1 : Infinity));
 const results = { passed: 0, failed: 0 };
-for (let index = 0; index < seedCount && performance.now() < endMs; index++)
-  results[(await runSeed(Number(flags.seed) + index)) ? "passed" : "failed"]++;
-for (const what of [...counts.keys()].sort()) console.log(`${String(counts.get(what)).padStart(8)}  ${what}`);
+for (const seed of seedsOf(flags)) results[(await runSeed(seed)) ? "passed" : "failed"]++;
+tally.print();
 process.exit(printSummary(results));

@@ -4,8 +4,8 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { connect, type MetaStoreClient, prefix } from "../../../src/client/index.ts";
-import { settleIo, until } from "../../support/harness/polling.ts";
-import { metastoreCommand, Program } from "../../support/harness/program.ts";
+import { BatchProcess } from "../../support/harness/batch-process.ts";
+import { until } from "../../support/harness/polling.ts";
 import type { Storage } from "../../support/harness/storages.ts";
 import { Cluster, type Member } from "../cluster/harness/index.ts";
 import { Model } from "./model.ts";
@@ -35,11 +35,10 @@ export class Site {
   root!: MetaStoreClient;
   /** The revision up to which the store has no history. */
   compactRevision = 1;
-  readonly #batch: Program;
+  readonly #batch: BatchProcess;
   /** The number of snapshots that each member had installed when its change log was last known to be complete. */
   readonly #completeAt = new Map<Member, number>();
   #clients: MetaStoreClient[] = [];
-  #lineCount = 0;
   #recorderFailure: unknown;
 
   private constructor(cluster: Cluster, folder: string) {
@@ -52,8 +51,7 @@ export class Site {
       XDG_STATE_HOME: folder,
       METASTORE_USER: `root:${PASSWORD}`,
     };
-    const command = metastoreCommand(["batch", "--keep-going", "--timeout", "1m"]);
-    this.#batch = new Program(command, { cwd: folder, env });
+    this.#batch = new BatchProcess({ cwd: folder, env });
   }
 
   static async start(folder: string, storage: Storage): Promise<Site> {
@@ -100,17 +98,9 @@ export class Site {
 
   /** Runs a command once, whatever its exit code is. */
   async attempt<Json>(member: Member, line: string): Promise<Result<Json>> {
-    const batch = this.#batch;
-    [batch.stdout, batch.stderr, batch.output] = ["", "", ""];
     this.log.push(`$ metastore ${line} # on ${member.name}`);
-    // A batch prints nothing after a command that succeeds, so a line that always fails marks the end.
-    batch.process.stdin.write(`${line} --endpoints ${member.endpoint} -o json\narchive status .\n`);
-    this.#lineCount += 2;
-    await batch.prints(`line ${this.#lineCount} failed`, "stderr");
-    await settleIo();
-    const { stdout, stderr } = batch;
-    const exitCode = Number(
-      new RegExp(`line ${this.#lineCount - 1} failed with exit code (\\d+)`).exec(stderr)?.[1] ?? 0,
+    const { exitCode, stdout, stderr } = await this.#batch.run(
+      `${line} --endpoints ${member.endpoint} -o json`,
     );
     return { exitCode, json: stdout === "" ? undefined : JSON.parse(stdout), stderr };
   }
