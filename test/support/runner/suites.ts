@@ -204,6 +204,12 @@ export const suites = {
     summary: "log, history and undo on three members with faults, against a model that forgets nothing",
     command: tsx("test/e2e/undo-model/run.ts"),
   },
+  "undo-intent": {
+    summary:
+      "Undo in the CLI, the client and the console, judged by what the actors know about their own work",
+    command: tsx("test/e2e/undo-intent/run.ts"),
+    needs: ["etcd", "chromium"],
+  },
   "record-model": {
     summary: "The recorder on three etcd members with faults, against a model that forgets nothing",
     command: tsx("test/e2e/record-model/run.ts"),
