@@ -18,7 +18,7 @@ export const keys = [
   "ab/0",
   ...[..."0123456789"].flatMap((digit) => [`a/${digit}`, `a/x/${digit}`, `b/${digit}`]),
 ];
-export const notes = ["OPS-1", "OPS-11", "after OPS-1 failed", undefined];
+export const notes = ["OPS-1", "OPS-11", "second attempt", undefined];
 
 export class Author {
   readonly name: string;

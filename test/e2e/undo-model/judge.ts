@@ -9,6 +9,7 @@ export interface RevertReport extends Report {
   readonly fromRevision: number;
   readonly toRevision: number;
   readonly authors: readonly { readonly author: string; readonly keys: number }[];
+  readonly changes: readonly (Report["changes"][number] & { readonly keptAuthors?: readonly string[] })[];
 }
 
 export interface Evidence {
@@ -27,7 +28,9 @@ interface Run {
   readonly result: State | undefined;
   /** True if the key still has the result. */
   readonly isStanding: boolean;
-  readonly authors: ReadonlySet<string>;
+  readonly authors: readonly string[];
+  /** The state before the first selected change. It differs from `wanted` if another change has ended an earlier run. */
+  readonly initial: State | undefined;
 }
 
 export function judgeRevert({ exitCode, json: report }: Result<RevertReport>, evidence: Evidence): void {
@@ -53,7 +56,14 @@ export function judgeRevert({ exitCode, json: report }: Result<RevertReport>, ev
       [...keys].filter((key) => actionOf(key) === action).length,
       `the count ${field}`,
     );
-  assert.equal(exitCode, report.conflicts + report.leased > 0 ? 6 : 0, "the exit code");
+  const partial = writes
+    .map(({ key }) => key)
+    .filter((key) => !isSame(runs.get(key)!.wanted, runs.get(key)!.initial));
+  for (const { key } of writes) {
+    const { keptAuthors } = report.changes.find((each) => each.key === key)!;
+    assert.equal(keptAuthors !== undefined, partial.includes(key), `whether ${key} is only partly restored`);
+  }
+  assert.equal(exitCode, report.conflicts + report.leased + partial.length > 0 ? 6 : 0, "the exit code");
   assert.deepEqual(
     [report.fromRevision, report.toRevision, report.revision],
     [[...selected][0]!.revision, [...selected].at(-1)!.revision, writes.at(-1)?.revision ?? null],
@@ -63,7 +73,7 @@ export function judgeRevert({ exitCode, json: report }: Result<RevertReport>, ev
   const isQuiet = later.length === writes.length && evidence.leases[0].size === evidence.leases[1].size;
   for (const author of new Set([...selected].map((change) => model.originOf(change).author))) {
     if (author === expiryOrigin.author) continue;
-    const written = writes.filter(({ key }) => runs.get(key)!.authors.has(author)).length;
+    const written = writes.filter(({ key }) => runs.get(key)!.authors.includes(author)).length;
     const planned = report.authors.find((each) => each.author === author)?.keys ?? 0;
     assert.ok(
       isQuiet ? planned === written : planned >= written,
@@ -101,9 +111,12 @@ function judgeKey(key: string, action: string, evidence: Evidence): Run {
   const first = changes.findLastIndex(({ revision }) => revision <= startRevision);
   const views = changes.slice(first).map((_, index) => changes.slice(0, first + index + 1));
   const actionsIn = (view: readonly Change[]) =>
-    leases.flatMap((alive) => actionsFor(lastRun(view, evidence), view.at(-1)!, alive));
+    lastRuns(view, evidence).flatMap((run) =>
+      leases.flatMap((alive) => actionsFor(run, view.at(-1)!, alive)),
+    );
   const allowed = views.flatMap(actionsIn);
-  const run = lastRun(changes, evidence);
+  const runs = lastRuns(changes, evidence);
+  const run = runs.find(({ wanted }) => isSame(wanted, write?.after)) ?? runs[0]!;
   const last = changes.at(-1)!;
   evidence.count(`revert: ${action}${views.length > 1 ? ", with a concurrent write" : ""}`);
 
@@ -135,27 +148,51 @@ function judgeKey(key: string, action: string, evidence: Evidence): Run {
   return run;
 }
 
-/** Returns the last run in the changes of one key. */
-function lastRun(changes: readonly Change[], { model, selected }: Evidence): Run {
-  let run: Run | undefined;
-  for (const change of changes) {
+/**
+ * Returns the last run in the changes of one key. If a missing key was created and then deleted by its creator or by an undo, the run
+ * depends on what belongs together. Both runs are then returned, and `undo-intent` checks the choice between them.
+ */
+function lastRuns(changes: readonly Change[], { model, selected }: Evidence): Run[] {
+  const start = changes.findIndex((change) => selected.has(change));
+  const initial = changes[start]!.before;
+  let creator: string | undefined;
+  let runs: Run[] = [{ initial, wanted: initial, result: initial, isStanding: true, authors: [] }];
+  for (const change of changes.slice(start)) {
     const { before, after } = change;
     const origin = model.originOf(change);
-    if (selected.has(change) || (origin === expiryOrigin && run?.isStanding)) {
-      const { wanted, authors } = run?.isStanding ? run : { wanted: before, authors: [] };
-      run = { wanted, result: after, isStanding: true, authors: new Set([...authors, origin.author]) };
-    } else if (run !== undefined) {
-      const isStanding = isSame(after, run.result) && (after !== undefined || isSame(before, run.wanted));
-      run = { ...run, isStanding };
-    }
+    if (before === undefined) creator = origin.author;
+    runs = runs.flatMap((run) => {
+      if (selected.has(change) || (origin === expiryOrigin && run.isStanding)) {
+        const { wanted, authors } = run.isStanding ? run : { wanted: before, authors: [] };
+        return {
+          initial,
+          wanted,
+          result: after,
+          isStanding: true,
+          authors: [...new Set([...authors, origin.author])],
+        };
+      }
+      const isBack = isSame(after, run.result);
+      const isOpen = isBack && after === undefined && [commandOrigin.author, creator].includes(origin.author);
+      return (isOpen ? [true, false] : [isBack && after !== undefined]).map((isStanding) => ({
+        ...run,
+        isStanding,
+      }));
+    });
+    runs = [...new Map(runs.map((run) => [JSON.stringify(run), run])).values()];
   }
-  return run!;
+  return runs;
 }
 
 /** Returns the true reasons for skipping a key whose last change is `last`, or else the write. */
-function actionsFor({ wanted, result, isStanding }: Run, last: Change, alive: ReadonlySet<string>): string[] {
+function actionsFor(
+  { initial, wanted, result, isStanding }: Run,
+  last: Change,
+  alive: ReadonlySet<string>,
+): string[] {
   const now = last.after;
-  if (isSame(wanted, result) || isSame(wanted, now)) return ["unchanged"];
+  if (isSame(wanted, result) || isSame(wanted, now))
+    return [isSame(wanted, initial) || isSame(now, initial) || hasLease(now) ? "unchanged" : "conflict"];
   const hasNewHolder =
     hasLease(now) && now!.lease !== wanted?.lease && now!.createRevision !== wanted?.createRevision;
   const isLeased =
@@ -165,7 +202,7 @@ function actionsFor({ wanted, result, isStanding }: Run, last: Change, alive: Re
   // An owner that has registered the wanted value again needs no help.
   if (isLeased && hasLease(now) && now!.value === wanted?.value) return ["unchanged"];
   const reasons = [...(isLeased ? ["leased"] : []), ...(isStanding ? [] : ["conflict"])];
-  if (reasons.length > 0) return reasons;
+  if (reasons.length > 0) return isSame(now, initial) ? ["unchanged"] : reasons;
   return [wanted === undefined ? "delete" : now === undefined ? "create" : "overwrite"];
 }
 

@@ -1,4 +1,4 @@
-/** The record of one seed, which no compaction shortens. It uses none of the code in `src/tools/undo/`. */
+/** The record of one seed, which no compaction shortens. It uses none of the code in `src/undo/`. */
 
 import type { WatchEvent } from "../../../src/client/index.ts";
 
@@ -31,15 +31,12 @@ export interface Selection {
   readonly by?: readonly string[];
   readonly note?: string;
   readonly since?: string;
-  readonly at?: string;
+  readonly until?: string;
   readonly rev?: readonly [from: number, to?: number];
   readonly match?: readonly string[];
   readonly exclude?: readonly string[];
   readonly deleted?: boolean;
 }
-
-/** The longest pause within a change set. */
-const PAUSE_MS_MAX = 10_000;
 
 export const commandOrigin = { author: "root", note: "undo" };
 export const expiryOrigin = { author: "server" };
@@ -81,28 +78,11 @@ export class Model {
     return this.acknowledged.get(revision) ?? other;
   }
 
-  /** Returns the change sets of some changes, in the order of their first changes. */
-  changeSetsOf(changes: readonly Change[]): Change[][] {
-    const hasNoLease = ({ before, after }: Change) => before?.lease === "0" || after?.lease === "0";
-    const revisions = new Set(changes.filter(hasNoLease).map(({ revision }) => revision));
-    const sets: Change[][] = [];
-    for (const change of changes.filter(({ revision }) => revisions.has(revision))) {
-      const { author, note } = this.originOf(change);
-      const set = sets.findLast(
-        ([first]) => this.originOf(first!).author === author && this.originOf(first!).note === note,
-      );
-      if (set !== undefined && Date.parse(change.time) - Date.parse(set.at(-1)!.time) <= PAUSE_MS_MAX)
-        set.push(change);
-      else sets.push([change]);
-    }
-    return sets;
-  }
-
   changesOf(key: string): Change[] {
     return this.changes.filter((change) => change.key === key);
   }
 
-  select({ prefixes, by, note, since, at, rev, match, exclude, deleted }: Selection): Change[] {
+  select({ prefixes, by, note, since, until, rev, match, exclude, deleted }: Selection): Change[] {
     return this.changes.filter((change) => {
       const { key, revision, time, after } = change;
       const origin = this.originOf(change);
@@ -112,9 +92,9 @@ export class Model {
         (match?.some(isMatch) ?? true) &&
         !exclude?.some(isMatch) &&
         (by?.includes(origin.author) ?? true) &&
-        (note === undefined || ` ${origin.note} `.includes(` ${note} `)) &&
+        (note === undefined || origin.note === note) &&
         time >= (since ?? time) &&
-        time <= (at ?? time) &&
+        time <= (until ?? time) &&
         revision >= (rev?.[0] ?? revision) &&
         revision <= (rev?.[1] ?? revision) &&
         !(deleted && after !== undefined)

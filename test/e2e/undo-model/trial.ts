@@ -269,7 +269,7 @@ export class Trial {
     const periods: Partial<Selection>[] = [
       {},
       { since: near(first) },
-      { since: near(first), at: last.time },
+      { since: near(first), until: last.time },
       { rev: [first.revision] },
       { rev: [first.revision, last.revision] },
     ];
@@ -277,7 +277,7 @@ export class Trial {
       prefixes: this.#chance(60) ? some(prefixes) : [],
       ...pick(prng, periods),
       ...(this.#chance(50) && { by: some([...authorNames, ...authorNames, commandOrigin.author]) }),
-      ...(this.#chance(15) && { note: pick(prng, ["OPS-1", "OPS-11", "OPS-1 failed"]) }),
+      ...(this.#chance(15) && { note: pick(prng, ["OPS-1", "OPS-11", "second attempt"]) }),
       ...(this.#chance(15) && { match: some(patterns) }),
       ...(this.#chance(15) && { exclude: some(patterns) }),
       ...(this.#chance(10) && { deleted: true }),
@@ -341,42 +341,31 @@ export class Trial {
     const isClosed = drawn.rev?.[1] !== undefined;
     const selection = isClosed ? drawn : { by: [pick(this.#prng, authorNames)], ...drawn };
     const writers = this.#authors.filter(({ name }) => isClosed || !selection.by!.includes(name));
-    await this.#judge(member, `revert ${wordsOf(selection)}`, () => this.#model.select(selection), writers);
+    await this.#judge(
+      member,
+      `undo --all ${wordsOf(selection)}`,
+      () => this.#model.select(selection),
+      writers,
+    );
   }
 
-  /** Compares the change sets up to now with the model's, and then undoes one of them. */
+  /** Lists the change sets on one member, and reads and undoes one of them on any member. */
   async #checkChangeSets(member: Member): Promise<void> {
     const [site, model] = [this.#site, this.#model];
     const selection = { prefixes: this.#drawSelection().prefixes, rev: [2, await site.settle()] } as const;
     const { sets } = await this.#disturb(() =>
       site.expect<{ sets: Json[] }>(member, `log ${wordsOf(selection)}`),
     );
-    const expected = model.changeSetsOf(model.select(selection)).reverse();
-    assertSameList(
-      sets.map((set) => ({
-        ...stampIn({ ...set, revision: set["fromRevision"] }),
-        to: set["toRevision"],
-        changeCount: Object.values(set["counts"] as Record<string, number>).reduce(
-          (sum, count) => sum + count,
-        ),
-        keyCount: set["keyCount"],
-      })),
-      expected.map((changes) => ({
-        ...this.#stampOf(changes[0]!),
-        to: changes.at(-1)!.revision,
-        changeCount: changes.length,
-        keyCount: new Set(changes.map(({ key }) => key)).size,
-      })),
-    );
     if (sets.length === 0) return;
-    const index = this.#prng.below(Math.min(sets.length, this.#chance(50) ? 5 : sets.length));
-    const changes = expected[index]!;
-    await this.#judge(
-      member,
-      `undo ${sets[index]!["id"]} ${selection.prefixes.join(" ")}`,
-      () => changes,
-      this.#authors,
+    const { id, counts } = pick(this.#prng, this.#chance(50) ? sets.slice(0, 5) : sets);
+    const { revisions } = await this.#disturb(() => site.expect<Log>(this.#drawMember(), `log ${id} --keys`));
+    const listed = new Set(
+      revisions.flatMap(({ revision, changes }) => changes.map(({ key }) => `${revision} ${key}`)),
     );
+    const changes = model.select(selection).filter(({ revision, key }) => listed.has(`${revision} ${key}`));
+    const shownCount = Object.values(counts as Record<string, number>).reduce((sum, count) => sum + count);
+    assert.deepEqual([listed.size, changes.length], [shownCount, shownCount], `the changes of ${id}`);
+    await this.#judge(this.#drawMember(), `undo ${id}`, () => changes, this.#authors);
     this.#count(
       `undo: ${changes[0]!.revision === changes.at(-1)!.revision ? "one revision" : "several revisions"}`,
     );

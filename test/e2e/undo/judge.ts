@@ -77,7 +77,7 @@ function judgeOrder({ history, keys, goalOf }: Evidence): string[] {
   return late === undefined ? [] : [`a key was written after a newer one: ${late.key}`];
 }
 
-/** Returns true if a key's leases forbid the write, by the table in `src/tools/undo/DESIGN.md`. The server rejects an ended lease. */
+/** Returns true if a key's leases forbid the write, by the table in `src/undo/DESIGN.md`. The server rejects an ended lease. */
 function isLeased(wanted: Content | undefined, now: Content | undefined, { command }: Evidence): boolean {
   if (command === "import" || wanted === undefined) return Boolean(wanted?.hasLease || now?.hasLease);
   if (!wanted.hasLease || !now?.hasLease) return false;
