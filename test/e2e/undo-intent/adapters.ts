@@ -88,17 +88,14 @@ export function clientAdapter(site: Site): Adapter {
       site.log.push(`client: undo ${id}, overwrite: ${overwrite}`);
       const plan = await site.clientOf(OPERATOR).previewUndo(id, { overwrite });
       await site.ledger.claim(() => undefined);
-      const { isComplete, undoId } = await plan.apply();
-      return {
-        ...summaryOf(plan.steps.map((step) => ({ ...step, key: String(step.key) }))),
-        isComplete,
-        undoId,
-      };
+      const { isComplete, undoId, steps } = await plan.apply();
+      const { kept } = summaryOf(steps.map((step) => ({ ...step, action: step.outcome })));
+      return { ...summaryOf(plan.steps), kept, isComplete, undoId };
     },
   };
 }
 
-export function summaryOf(steps: readonly Step[]): Pick<Report, "kept" | "warnings"> {
+function summaryOf(steps: readonly Step[]): Pick<Report, "kept" | "warnings"> {
   const discarding = steps.filter(
     ({ action, laterAuthors }) => action !== "conflict" && laterAuthors?.length,
   );

@@ -85,7 +85,9 @@ export const commonStories: Record<string, Story> = {
       await actors.plain(pick(prng, ["alice", "bob", "deploy"]), "hotfix").step(prod);
     await passTime(scene);
     if (isHeads(prng)) await operator.undoTask(job.task, area);
-    await operator.regret(await operator.undoTask(job.task, area, true), area);
+    // Each attempt is likely to use another adapter.
+    for (let count = 0; count < 3; count++)
+      await operator.regret(await operator.undoTask(job.task, area, true), area);
   },
 
   async "filtered list"(scene) {
@@ -248,6 +250,6 @@ export const missingHistory: Story = async ({ site, actors, operator, area, stag
   await job.step(prod);
   const id = `${from}..${site.ledger.revision}`;
   await operator.expectRejection("complete", ["undo", id, area], GAP_EXIT_CODE);
-  await assert.rejects(site.clientOf("deploy").undo(id), /compacted|history|no longer/);
+  await assert.rejects(site.clientOf("deploy").undo(id), { problem: "missingHistory" });
   await site.ledger.claim(() => undefined);
 };

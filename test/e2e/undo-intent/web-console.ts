@@ -1,6 +1,7 @@
 /** Lists and undoes in the web console, and reports what the page has shown. */
 
-import type { Browser, Page } from "playwright-core";
+import type { Browser, Locator, Page } from "playwright-core";
+import { until } from "../../support/harness/polling.ts";
 import type { Adapter, Filter, Listing } from "./adapters.ts";
 import type { Report } from "./judge.ts";
 import { OPERATOR, PASSWORD, type Site, TIMEOUT_MS } from "./site.ts";
@@ -34,10 +35,25 @@ export class WebConsole implements Adapter {
       await page.getByLabel("Password").fill(PASSWORD);
       await page.keyboard.press("Enter");
     }
-    await end.filter({ hasNotText: "Older changes" }).waitFor();
+    const older = end.locator("button:not([aria-busy=true])", { hasText: "Older changes" });
+    await until(
+      async () => {
+        await older.evaluateAll((buttons) => (buttons as unknown as { click(): void }[])[0]?.click());
+        return !(await end.innerText()).includes("Older changes");
+      },
+      "the list is complete",
+      TIMEOUT_MS,
+    );
     this.#site.log.push(`console: ${page.url()}`, await page.innerText(".changes"));
     const ids = await page.locator("article .change-set-id").allInnerTexts();
-    return { sets: ids.map((text) => ({ id: text.replace("ID ", "") })), busyKeys: [] };
+    const effects = await page.locator("article .change-set-heading strong").allInnerTexts();
+    return {
+      sets: ids.map((text, index) => ({
+        id: text.replace("ID ", ""),
+        changeCount: changeCountIn(effects[index]!),
+      })),
+      busyKeys: await page.locator(".busy-keys summary .key-text").allInnerTexts(),
+    };
   }
 
   /** Undoes an entry of the list that is on the page. */
@@ -48,22 +64,46 @@ export class WebConsole implements Adapter {
     await dialog.getByRole("switch").check();
     const overwrite = dialog.getByLabel("Overwrite the later changes");
     if (overwrites && (await overwrite.isVisible())) await overwrite.check();
+    const confirm = dialog.locator(".button-primary:not([aria-busy=true])");
+    const hasWrites = await confirm.isEnabled();
     const planText = await dialog.innerText();
     this.#site.log.push(`console: undo ${id}`, planText);
-    const kept = await dialog
-      .locator("details", { hasText: /^Keep/ })
-      .locator("li > :first-child")
-      .allTextContents();
-    const confirm = dialog.getByRole("button", { name: /^Restore/ });
-    if (await confirm.isEnabled()) {
+    const warnings = await authorsIn(dialog, /discards a later change by ([^;]+)/);
+    await this.#site.ledger.claim(() => undefined);
+    if (hasWrites) {
       await confirm.click();
       await dialog.getByText("Result of the undo").waitFor();
+      this.#site.log.push(await dialog.innerText());
     }
+    const kept = [
+      ...(await authorsIn(dialog, /(?:keeps a later|goes back only to a) change by ([^;]+)/)).keys(),
+    ];
+    const isComplete = hasWrites
+      ? await dialog.locator("strong", { hasText: /^Undone\.$/ }).isVisible()
+      : kept.length === 0;
     await page.keyboard.press("Escape");
-    return { isComplete: kept.length === 0, kept, warnings: new Map(), planText };
+    return { isComplete, kept, warnings, planText };
   }
 
   close(): Promise<void> {
     return this.#page.close();
   }
+}
+
+/** Reads a text such as "Created 1 key and changed 3" or "Made 4 changes to 2 keys". */
+function changeCountIn(effect: string): number {
+  return effect
+    .split(" to ")[0]!
+    .match(/\d+/g)!
+    .reduce((sum, count) => sum + Number(count), 0);
+}
+
+/** Returns the keys under the headings that match `remark`, each with the authors that the pattern captures. */
+async function authorsIn(dialog: Locator, remark: RegExp): Promise<Map<string, string[]>> {
+  const found = new Map<string, string[]>();
+  for (const group of await dialog.locator(".steps", { hasText: remark }).all()) {
+    const authors = remark.exec(await group.locator("h3").innerText())![1]!.split(", ");
+    for (const key of await group.locator("button > .key-text").allInnerTexts()) found.set(key, authors);
+  }
+  return found;
 }
