@@ -115,7 +115,7 @@ export type {
   MemberCallOptions,
   StatusResponse,
 } from "./maintenance.ts";
-export type { Namespace } from "./namespace.ts";
+export type { Namespace, Operation } from "./namespace.ts";
 export type {
   CallOptions,
   ConnectionEvent,
@@ -132,7 +132,7 @@ export { type Endpoint, parseEndpoints } from "./transport/endpoint.ts";
 /** @internal */
 export { ClientStore, failureOf, pointOf } from "./undo/client-store.ts";
 export { UndoIncompleteError, UndoRejectedError } from "./undo/errors.ts";
-export type { Operation, OperationOptions } from "./undo/operation.ts";
+export type { OperationOptions } from "./undo/operation.ts";
 export type {
   AppliedUndoStep,
   UndoAction,

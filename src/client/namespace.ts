@@ -54,7 +54,7 @@ import type { TxnResult } from "./kv/results.ts";
 import { type Txn, toTxnRequest } from "./kv/txn.ts";
 import type { CallOptions, WriteCallOptions } from "./options.ts";
 import type { Scope } from "./scope.ts";
-import { type Operation, type OperationOptions, startOperation } from "./undo/operation.ts";
+import { type OperationOptions, startOperation } from "./undo/operation.ts";
 import { previewUndo, undoChanges } from "./undo/undo.ts";
 import type { UndoOptions, UndoPlan, UndoResult } from "./undo/undo-plan.ts";
 import type { WatchEvent } from "./watch/watch-event.ts";
@@ -745,3 +745,14 @@ export class Namespace {
     return this.#scope.run(operation, key, () => writeKey(this.#scope, operation, key, value, options));
   }
 }
+
+/**
+ * A namespace whose writes can be undone together. They include the writes of its namespaces, views and transactions, and the
+ * fenced writes of its locks. The keys of locks, elections and sessions are not a part of the operation, nor is the end of a lease.
+ *
+ * @experimental
+ */
+export type Operation = Namespace & {
+  /** The ID to pass to {@link Namespace.undo} or to `metastore undo`. Any process can use it. */
+  readonly id: string;
+};

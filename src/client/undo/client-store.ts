@@ -1,5 +1,6 @@
 /** Lets the undo engine reach a cluster through the client, with MetaStore and with etcd. */
 
+import type { Change as StoredChange } from "../../change-log/index.ts";
 import { toChanges, toVersion } from "../../change-log/to-undo.ts";
 import type { ChangePage, ChangeQuery, Interval } from "../../lib/api/change-query.ts";
 import { type JsonStamp, toJsonStamp } from "../../lib/api/stamp.ts";
@@ -18,12 +19,23 @@ import {
   type WriteLabel,
 } from "../../undo/index.ts";
 import { type CompactedError, MetaStoreError } from "../errors.ts";
+import type { Stamp } from "../history/stamps.ts";
 import type { Header } from "../kv/key-value.ts";
+import type { KvClient } from "../kv/kv.ts";
 import type { TxnResult } from "../kv/results.ts";
-import { compare, op } from "../kv/txn.ts";
+import { compare, op, type Txn } from "../kv/txn.ts";
 import type { LeaseClient } from "../lease/lease.ts";
-import type { Namespace } from "../namespace.ts";
-import type { CallOptions } from "../options.ts";
+import type { CallOptions, WriteCallOptions } from "../options.ts";
+
+/** @internal The calls of a namespace that the store makes. `Namespace` itself imports this module. */
+export interface StoreCalls {
+  readonly kv: KvClient;
+  txn(txn: Txn, options: WriteCallOptions): Promise<TxnResult>;
+  changePages(query: ChangeQuery, options: CallOptions): AsyncIterable<ChangePage<StoredChange>>;
+  readableRanges(options: CallOptions): Promise<readonly Interval[]>;
+  revisionAt(time: Date, options: CallOptions): Promise<number>;
+  stamps(versions: { key: Buffer; revision: number }[], options: CallOptions): Promise<(Stamp | undefined)[]>;
+}
 
 const failureKinds: Partial<Record<string, FailureKind>> = {
   tooManyOps: "tooMany",
@@ -42,12 +54,12 @@ export class ClientStore implements UndoStore {
   readonly failureOf = failureOf;
   /** Called with each transaction as it is sent. */
   onSend: ((writes: readonly ConditionalWrite[], result: Promise<TxnResult>) => void) | undefined;
-  readonly #keys: Namespace;
+  readonly #keys: StoreCalls;
   readonly #leases: LeaseClient;
   readonly #options: CallOptions;
   #readable: readonly Interval[] | undefined;
 
-  constructor(keys: Namespace, leases: LeaseClient, options: CallOptions = {}) {
+  constructor(keys: StoreCalls, leases: LeaseClient, options: CallOptions = {}) {
     this.#keys = keys;
     this.#leases = leases;
     this.#options = options;

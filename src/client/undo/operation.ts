@@ -4,7 +4,6 @@ import { grpcCode } from "../../lib/errors.ts";
 import { newOperationId } from "../../undo/index.ts";
 import { MetaStoreError } from "../errors.ts";
 import { toTxnRequest } from "../kv/txn.ts";
-import type { Namespace } from "../namespace.ts";
 import { type CallOptions, callOptionKinds } from "../options.ts";
 import { Scope } from "../scope.ts";
 import type { Caller } from "../transport/unary-caller.ts";
@@ -23,17 +22,6 @@ export interface OperationOptions extends CallOptions {
    */
   readonly note?: string | undefined;
 }
-
-/**
- * A namespace whose writes can be undone together. They include the writes of its namespaces, views and transactions, and the
- * fenced writes of its locks. The keys of locks, elections and sessions are not a part of the operation, nor is the end of a lease.
- *
- * @experimental
- */
-export type Operation = Namespace & {
-  /** The ID to pass to {@link Namespace.undo} or to `metastore undo`. Any process can use it. */
-  readonly id: string;
-};
 
 /** Returns a new ID, and a copy of `scope` that sends it with each write. */
 export async function startOperation(

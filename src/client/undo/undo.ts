@@ -23,11 +23,10 @@ import {
 } from "../../undo/index.ts";
 import { MetaStoreError, OutcomeUnknownError } from "../errors.ts";
 import { allKeys, toSeparatedPrefix } from "../kv/key.ts";
-import type { Namespace } from "../namespace.ts";
 import { callOptionKinds, type WriteCallOptions, writeCallOptionKinds } from "../options.ts";
 import type { Scope } from "../scope.ts";
 import { checkArgument, checkOptions, kinds, type OptionKinds } from "../validate.ts";
-import { ClientStore } from "./client-store.ts";
+import { ClientStore, type StoreCalls } from "./client-store.ts";
 import { UndoIncompleteError, UndoRejectedError } from "./errors.ts";
 import type { UndoAction, UndoOptions, UndoPlan, UndoResult, UndoStep } from "./undo-plan.ts";
 
@@ -56,7 +55,7 @@ const problems: Record<UndoProblem["kind"], readonly [UndoRejectedError["problem
 
 /** Plans an undo, applies it, and fails unless it is complete. */
 export async function undoChanges(
-  keys: Namespace,
+  keys: StoreCalls,
   scope: Scope,
   id: string,
   options: UndoOptions & WriteCallOptions,
@@ -70,7 +69,7 @@ export async function undoChanges(
 }
 
 export async function previewUndo(
-  keys: Namespace,
+  keys: StoreCalls,
   scope: Scope,
   id: string,
   options: UndoOptions,
@@ -81,7 +80,7 @@ export async function previewUndo(
 
 async function makePlan(
   call: string,
-  keys: Namespace,
+  keys: StoreCalls,
   scope: Scope,
   id: string,
   options: UndoOptions,
@@ -103,7 +102,7 @@ async function makePlan(
   return toPlan(keys, scope, planned);
 }
 
-function toPlan(keys: Namespace, scope: Scope, planned: Planned): UndoPlan {
+function toPlan(keys: StoreCalls, scope: Scope, planned: Planned): UndoPlan {
   const journal = new Journal(planned.plan);
   const steps = Array.from(planned.plan, toStep);
   const summary = {
@@ -155,7 +154,7 @@ function toStep(step: Step): UndoStep {
 
 /** Writes the open steps. If this resolves, no step is pending or unknown. */
 async function write(
-  keys: Namespace,
+  keys: StoreCalls,
   scope: Scope,
   { operation, note: defaultNote }: Planned,
   journal: Journal,
