@@ -19,6 +19,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { isDeepStrictEqual, promisify } from "node:util";
 import * as library from "../../src/index.ts";
+import { type DecoyFixture, openTerminalBesideDecoy } from "../e2e/docs/decoy.ts";
 import { checkBuild, repositoryRoot } from "../support/harness/index.ts";
 import { startTestServer, type TestServer } from "./support/cli-process.ts";
 
@@ -61,7 +62,8 @@ const commentExamples = clientSources.flatMap(examplesIn);
 const examples = [...guideExamples, ...commentExamples];
 
 /** Adds the imports and the open client that the examples assume. */
-function toProgram({ code }: Example, endpoint: string): string {
+function toProgram(example: Example, endpoint: string): string {
+  const { code } = example;
   const imports = code.includes('from "metastore-kv"')
     ? ""
     : `import { ${Object.keys(library)
@@ -69,15 +71,21 @@ function toProgram({ code }: Example, endpoint: string): string {
         .join(", ")} } from "metastore-kv";\n`;
   const body = /(const|using) client =/.test(code)
     ? code
-    : `const client = connect("${documentedEndpoint}");\n${code}await client.close();\n`;
-  return `${imports}${body}`.replaceAll(documentedEndpoint, endpoint);
+    : `const client = connect();\n${code}await client.close();\n`;
+  // The reference shows addresses, but an exercise of a guide has to run as it is written.
+  return imports + (commentExamples.includes(example) ? body.replaceAll(documentedEndpoint, endpoint) : body);
 }
 
 describe("The client's documentation", function () {
   this.timeout(120_000);
   let folder: string;
   let server: TestServer;
+  let decoy: DecoyFixture;
 
+  before(async () => {
+    decoy = await openTerminalBesideDecoy();
+  });
+  after(() => decoy.close());
   before(async () => {
     checkBuild();
     folder = mkdtempSync(join(tmpdir(), "metastore-client-guide-"));
@@ -116,7 +124,7 @@ describe("The client's documentation", function () {
     const { stdout } = await run(process.execPath, ["all.mjs"], {
       cwd: folder,
       // The guide's playground sets this variable.
-      env: { ...process.env, METASTORE_ENDPOINTS: server.endpoint },
+      env: { ...process.env, ...decoy.env, METASTORE_ENDPOINTS: server.endpoint },
       timeout: 100_000,
       killSignal: "SIGKILL", // An example handles SIGTERM.
     }).catch((error) => {

@@ -7,11 +7,14 @@ import { createConnection } from "node:net";
 import { join } from "node:path";
 import { type MetaStoreClient, prefix } from "../../src/index.ts";
 import { startCluster, type TestCluster } from "../../src/testing/index.ts";
+import { type DecoyFixture, openTerminalBesideDecoy } from "../e2e/docs/decoy.ts";
 import { checkBuild, repositoryRoot } from "../support/harness/index.ts";
 import { until } from "../support/harness/polling.ts";
 import { Program } from "../support/harness/program.ts";
 
 const read = (name: string): string => readFileSync(join(repositoryRoot, "examples", name), "utf8");
+
+let decoy: DecoyFixture;
 
 /** A running example. */
 class Example extends Program {
@@ -21,7 +24,7 @@ class Example extends Program {
   constructor(args: readonly string[], endpoints: readonly string[]) {
     super([process.execPath, ...args], {
       cwd: repositoryRoot,
-      env: { PATH: process.env["PATH"], METASTORE_ENDPOINTS: endpoints.join() },
+      env: { ...decoy.env, PATH: process.env["PATH"], METASTORE_ENDPOINTS: endpoints.join() },
     });
   }
 
@@ -48,6 +51,10 @@ describe("The example programs", function () {
   const programs: Example[] = [];
 
   before(checkBuild);
+  before(async () => {
+    decoy = await openTerminalBesideDecoy();
+  });
+  after(() => decoy.close());
   beforeEach(async () => {
     cluster = await startCluster();
     client = cluster.connect();

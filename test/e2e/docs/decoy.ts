@@ -20,6 +20,8 @@ prototype.connect = function (...args) {
 export interface DecoyFixture {
   readonly terminal: Terminal;
   readonly decoyPort: number;
+  /** The variables that lead another process to the decoy. */
+  readonly env: Readonly<Record<string, string>>;
   /** Closes the terminal. Rejects if anything has connected to the decoy, or changed its directory or the contexts. */
   close(): Promise<void>;
 }
@@ -42,12 +44,13 @@ export async function openTerminalBesideDecoy(): Promise<DecoyFixture> {
   mkdirSync(settings, { recursive: true });
   writeFileSync(join(settings, "config.yaml"), contexts, { mode: 0o600 });
   writeFileSync(join(home, "redirect.cjs"), redirection(decoyPort));
-  const terminal = new Terminal(home, {
+  const env = {
     NODE_OPTIONS: `--require ${JSON.stringify(join(home, "redirect.cjs"))}`,
     ETCDCTL_ENDPOINTS: `127.0.0.1:${decoyPort}`,
     ETCD_DATA_DIR: join(settings, "data"),
     ETCD_WAL_DIR: join(settings, "wal"),
-  });
+  };
+  const terminal = new Terminal(home, env);
   const close = async (): Promise<void> => {
     await terminal.close();
     decoy.close();
@@ -59,5 +62,5 @@ export async function openTerminalBesideDecoy(): Promise<DecoyFixture> {
       rmSync(home, { recursive: true, force: true });
     }
   };
-  return { terminal, decoyPort, close };
+  return { terminal, decoyPort, env, close };
 }
