@@ -42,11 +42,18 @@ export function stampOf(stamp: ChangeStamp | undefined): JsonStamp {
 
 /** Returns a {@link stampOf} that reuses its last result, because formatting a time is slow and neighbours usually have equal stamps. */
 function stampConverter(): typeof stampOf {
-  const fields = ["timeMs", "author", "authorKind", "note", "operation", "isTimeUpperBound"] as const;
   let last: ChangeStamp | undefined;
   let converted: JsonStamp = {};
   return (stamp) => {
-    if (fields.some((field) => stamp?.[field] !== last?.[field])) converted = stampOf(stamp);
+    if (
+      stamp?.timeMs !== last?.timeMs ||
+      stamp?.author !== last?.author ||
+      stamp?.authorKind !== last?.authorKind ||
+      stamp?.note !== last?.note ||
+      stamp?.operation !== last?.operation ||
+      stamp?.isTimeUpperBound !== last?.isTimeUpperBound
+    )
+      converted = stampOf(stamp);
     last = stamp;
     return converted;
   };

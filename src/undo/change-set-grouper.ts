@@ -76,6 +76,10 @@ export class ChangeSetGrouper {
   #revision = Number.POSITIVE_INFINITY;
   #time: string | undefined;
   #current: Tally | undefined;
+  /** The last added change, which `#current` lacks. Most revisions have only one, which joins its set without a tally of its own. */
+  #held: Change | undefined;
+  /** The stamp of the last joined revision. Consecutive revisions often share that object. */
+  #last: { readonly stamp: JsonStamp; readonly origin: string } | undefined;
   /** What becomes of the current revision, by its changes so far. */
   #role: "leftOut" | "single" | "joined" = "leftOut";
 
@@ -96,7 +100,7 @@ export class ChangeSetGrouper {
       if (joinsSet(change)) this.#role = change.stamp.authorKind === undefined ? "single" : "joined";
       else if (this.#isListedAlone(change)) this.#role = "single";
     }
-    if (!this.busy.absorb(change)) this.#current = this.#count(change, this.#current);
+    if (!this.busy.absorb(change)) this.#hold(change);
     // A user who names a busy key is looking for one of its versions.
     else if (this.#names.includes(change.key)) this.#close(this.#count(change), { match: [change.key] });
   }
@@ -108,11 +112,19 @@ export class ChangeSetGrouper {
 
   /** States that the last added revision has no more changes. */
   endRevision(): void {
-    const [tally, role] = [this.#current, this.#role];
+    const held = this.#held;
+    const current = this.#current;
+    const role = this.#role;
+    this.#held = undefined;
     this.#current = undefined;
     this.#role = "leftOut";
-    if (tally === undefined) return;
-    if (role === "joined") this.#join(tally);
+    if (held === undefined) return;
+    const set = role === "joined" && current === undefined && this.#open.get(this.#originOf(held.stamp));
+    const tally = this.#count(held, set || current);
+    if (set) {
+      set.from = held.revision;
+      set.stamp = held.stamp;
+    } else if (role === "joined") this.#join(tally);
     else if (role === "single") this.#close(tally);
     else {
       this.#keyBytes -= tally.keyBytes;
@@ -149,6 +161,17 @@ export class ChangeSetGrouper {
     if (time === this.#time && time !== undefined) return;
     this.#time = time;
     this.#closeEnded();
+  }
+
+  #hold(change: Change): void {
+    if (this.#held !== undefined) this.#current = this.#count(this.#held, this.#current);
+    this.#held = change;
+  }
+
+  #originOf(stamp: JsonStamp): string {
+    if (this.#last?.stamp !== stamp)
+      this.#last = { stamp, origin: originOf(stamp, this.#selection.scope.isByNote) };
+    return this.#last.origin;
   }
 
   #closeEnded(): void {
@@ -205,7 +228,7 @@ export class ChangeSetGrouper {
   }
 
   #join(revision: Tally): void {
-    const origin = originOf(revision.stamp, this.#selection.scope.isByNote);
+    const origin = this.#originOf(revision.stamp);
     const set = this.#open.get(origin);
     if (set === undefined) {
       this.#open.set(origin, revision);
