@@ -14,8 +14,8 @@ import type { HistoryStore } from "./store.ts";
 
 /** Number of changes in the first page, which is small so that the first sets appear quickly. */
 const FIRST_PAGE_CHANGES = 100;
-/** A search for one screen ends after this time. Once it has looked back far enough, it also ends after this many changes. */
-const SEARCH = { ms: 3_000, changes: 10_000, reachMs: 2 * 86_400_000 };
+/** A search for one screen ends after this time. Once it has covered all of yesterday, it also ends after this many changes. */
+const SEARCH = { ms: 3_000, changes: 10_000 };
 
 export class ChangeSetReader {
   /** What the reader has passed and could not read. A list has to report it. */
@@ -79,11 +79,10 @@ export class ChangeSetReader {
     const endMs = performance.now() + SEARCH.ms;
     const changesMax = this.changeCount + SEARCH.changes;
     let sets: ChangeSet[] = [];
-    const reachMs = () => Date.parse(this.#newestTime ?? "") - Date.parse(this.oldest?.stamp.time ?? "");
     const isEnough = () =>
       sets.length >= count ||
       performance.now() >= endMs ||
-      (this.changeCount >= changesMax && reachMs() >= SEARCH.reachMs);
+      (this.changeCount >= changesMax && this.#hasPassedYesterday());
     while (!this.isDone && (this.isWithinRevision || !isEnough())) sets = sets.concat(await this.readPage());
     return sets;
   }
@@ -96,6 +95,12 @@ export class ChangeSetReader {
   /** Ends the query. Against etcd, that closes its watch. */
   async close(): Promise<void> {
     await this.#pages.return();
+  }
+
+  /** Days are those of the local time zone, as in the list. They count from the newest change. */
+  #hasPassedYesterday(): boolean {
+    const startMs = new Date(this.#newestTime ?? "").setHours(-24, 0, 0, 0);
+    return Date.parse(this.oldest?.stamp.time ?? "") < startMs;
   }
 
   async #add(changes: readonly Change[]): Promise<void> {

@@ -149,6 +149,23 @@ describe("ChangeSetReader", () => {
     );
   });
 
+  it("searches all of yesterday after many changes, and no further", async () => {
+    const at = (day: number, hour: number) => new Date(2026, 0, day, hour).getTime() / 1_000;
+    const store = storeWith(
+      `${at(1, 22)} ann a`,
+      `${at(1, 23)} bob b`,
+      `${at(2, 0)} ci c`,
+      `${at(3, 9)} job d`,
+    );
+    const last = store.changes.at(-1)!;
+    for (let i = 0; i < 10_000; i++) store.changes.push({ ...last, key: bytes(`d${i}`)[0]! });
+    const reader = new ChangeSetReader(store, await select(store, {}));
+    assert.deepEqual(
+      (await reader.search(30)).map(({ stamp }) => stamp.author),
+      ["job", "ci"],
+    );
+  });
+
   it("makes each revision a set if there are no authors", async () => {
     const store = Object.assign(new MemoryStore(), { hasAuthors: false }).write("0 ann a", "0 ann b");
     assert.equal((await store.list()).sets.length, 2);
