@@ -1181,7 +1181,7 @@ export interface ChangesRequest {
   readonly limit: number;
   /** The field next of the preceding page. Not set for the first page. */
   readonly start: ChangePosition | undefined;
-  /** The ID of an operation, or "none" for the writes that belong to no operation. */
+  /** The ID of an operation, "none" for the writes that belong to no operation, or "undo" for those of every undo. */
   readonly operation?: string;
   /**
    * Permits leaving out the routine writes of busy keys, which src/undo/streak.ts defines. The result still has the first

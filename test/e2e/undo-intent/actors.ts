@@ -148,7 +148,7 @@ export class Actors {
   async #finish(program: Program): Promise<string | undefined> {
     const { exitCode, stderr } = await this.#site.resultOf(program);
     assert.equal(exitCode, 0, stderr);
-    return /To undo this: \S+ undo (\S+)/.exec(stderr)?.[1];
+    return /To undo this: .*? undo (\S+)/.exec(stderr)?.[1];
   }
 
   async #commit(task: Task, edits: readonly Edit[], scope?: Namespace): Promise<void> {
