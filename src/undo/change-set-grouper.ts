@@ -78,6 +78,8 @@ export class ChangeSetGrouper {
   #current: Tally | undefined;
   /** The last added change, which `#current` lacks. Most revisions have only one, which joins its set without a tally of its own. */
   #held: Change | undefined;
+  /** The first writes of runs in the current revision, if it has no author. Such a revision is listed as a whole or not at all. */
+  #folded: Change[] = [];
   /** The stamp of the last joined revision. Consecutive revisions often share that object. */
   #last: { readonly stamp: JsonStamp; readonly origin: string } | undefined;
   /** What becomes of the current revision, by its changes so far. */
@@ -103,6 +105,7 @@ export class ChangeSetGrouper {
     if (!this.busy.absorb(change)) this.#hold(change);
     // A user who names a busy key is looking for one of its versions.
     else if (this.#names.includes(change.key)) this.#close(this.#count(change), { match: [change.key] });
+    else if (change.stamp.authorKind === undefined && !isRoutine(change)) this.#folded.push(change);
   }
 
   /** Adds a set that the caller has found itself. It is returned once the search has passed its first change. */
@@ -112,6 +115,8 @@ export class ChangeSetGrouper {
 
   /** States that the last added revision has no more changes. */
   endRevision(): void {
+    if (this.#held !== undefined) for (const change of this.#folded) this.#hold(change);
+    this.#folded = [];
     const held = this.#held;
     const current = this.#current;
     const role = this.#role;

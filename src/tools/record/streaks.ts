@@ -46,15 +46,26 @@ export class Streaks {
     this.#currentAtMs = Math.max(this.#currentAtMs, timeMs);
   }
 
-  /** Returns the streak of the next change, and remembers it. */
-  add(record: ChangeRecord): number {
-    const streak = this.streakOf(record);
-    this.#remember(record, streak, this.#earliestMsOf(record));
-    return streak;
+  /** Returns the streaks of the changes of the next revision, and remembers them. */
+  add(records: readonly ChangeRecord[]): number[] {
+    const streaks = this.streaksOf(records);
+    for (const [index, record] of records.entries())
+      this.#remember(record, streaks[index] ?? 0, this.#earliestMsOf(record));
+    return streaks;
   }
 
-  /** Returns the streak of any later change. The puts of its key in between are taken to be like it. */
-  streakOf(record: ChangeRecord): number {
+  /**
+   * Returns the streaks of the changes of any later revision. Without authors, the only sign of a person's write to a busy key is
+   * that its transaction does other work too. Such a transaction interrupts the runs of all its keys.
+   */
+  streaksOf(records: readonly ChangeRecord[]): number[] {
+    const streaks = records.map((record) => this.#streakOf(record));
+    const routineCount = streaks.filter((streak) => isRoutine({ streak })).length;
+    return routineCount > 0 && routineCount < streaks.length ? streaks.fill(0) : streaks;
+  }
+
+  /** The puts of the key since the last added one are taken to be like this one. */
+  #streakOf(record: ChangeRecord): number {
     const { key, createRevision, version, stamp } = record;
     const last = this.#puts.get(key);
     if (last?.createRevision !== createRevision || stamp === undefined) return 0;

@@ -135,7 +135,8 @@ export class TimelineWriter {
       previous !== undefined || record.createRevision === record.modRevision;
     if (!changes.every(isComplete)) throw new PreviousValueMissing();
     this.#streaks.advanceTo(this.#currentAtMs);
-    for (const { record } of changes) (record as { streak: number }).streak = this.#streaks.add(record);
+    const streaks = this.#streaks.add(changes.map(({ record }) => record));
+    for (const [index, { record }] of changes.entries()) Object.assign(record, { streak: streaks[index] });
     return changes;
   }
 

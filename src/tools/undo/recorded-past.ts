@@ -221,12 +221,21 @@ export class RecordedPast {
     const stamp = stampAt(around.toTimeMs, true);
     if (!mayBeInPeriod(query, around.fromTimeMs, around.toTimeMs)) return;
     let streaks: Streaks | undefined;
-    const stamped = (change: Change): Change => {
+    // A page from etcd has one revision.
+    const stamped = (changes: readonly Change[]): Change[] => {
+      const found = streaks?.streaksOf(
+        changes.map(({ record }) => ({
+          ...record,
+          stamp,
+          key: (this.#namespace + record.key) as ByteString,
+        })),
+      );
       // A change from before the recording can be of any age, so a time would make --since select too much.
-      if (change.record.modRevision <= origin.revision) return change;
-      const record = { ...change.record, stamp };
-      const streak = streaks?.streakOf({ ...record, key: (this.#namespace + record.key) as ByteString }) ?? 0;
-      return { ...change, record: { ...record, streak } };
+      return changes.map(({ record, previous }, index) => ({
+        record:
+          record.modRevision <= origin.revision ? record : { ...record, stamp, streak: found?.[index] ?? 0 },
+        previous,
+      }));
     };
     for await (const page of this.#store.changePages(query)) {
       if (page.changes.some(({ record }) => record.version > 1))
@@ -239,7 +248,7 @@ export class RecordedPast {
         to,
         isStart: to <= start.revision,
       };
-      yield { ...page, changes: page.changes.map(stamped), gap };
+      yield { ...page, changes: stamped(page.changes), gap };
     }
   }
 }

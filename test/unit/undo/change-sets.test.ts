@@ -171,6 +171,14 @@ describe("ChangeSetReader", () => {
     assert.equal((await store.list()).sets.length, 2);
   });
 
+  it("lists the whole of a transaction without an author, although it begins a run", async () => {
+    const store = Object.assign(new MemoryStore(), { hasAuthors: false }).write(
+      "0 ann beat config",
+      ...repeated(12, 0, 1, "app beat"),
+    );
+    assert.deepEqual((await store.undo((await store.list()).ids.join())).keys, ["beat", "config"]);
+  });
+
   const patternRows: [pattern: string, revisions: number[]][] = [
     ["/registry/*", []],
     ["/registry/leases/*", [1]],

@@ -7,10 +7,9 @@ describe("The recorder's streaks", () => {
   let streaks: Streaks;
   let version: number;
 
-  /** Receives puts of one key in a minute, and returns whether the last one is routine. */
-  function receive(count: number, minute: number, isLate = false): boolean {
+  /** Receives transactions in a minute, and returns whether the last put of the first key is routine. */
+  function receive(count: number, minute: number, isLate = false, keys = ["k"]): boolean {
     const fields = {
-      key: fromUtf8("k"),
       value: EMPTY,
       sub: 0,
       createRevision: 1,
@@ -19,8 +18,12 @@ describe("The recorder's streaks", () => {
     };
     const stamp = stampAt(minute * 60_000, isLate);
     let streak = 0;
-    for (let i = 0; i < count; i++)
-      streak = streaks.add({ ...fields, stamp, modRevision: ++version, version });
+    for (let i = 0; i < count; i++) {
+      version++;
+      [streak = 0] = streaks.add(
+        keys.map((key) => ({ ...fields, key: fromUtf8(key), stamp, modRevision: version, version })),
+      );
+    }
     return isRoutine({ streak });
   }
 
@@ -35,6 +38,14 @@ describe("The recorder's streaks", () => {
 
   it("do not make a key busy whose changes of a day arrive together", () => {
     assert.deepEqual([receive(5, 100), receive(50, 1_500, true), receive(1, 1_500)], [false, false, false]);
+  });
+
+  it("interrupt a run at a transaction that does other work, unless that is repeated too", () => {
+    const both = ["k", "config"];
+    assert.deepEqual(
+      [receive(11, 100), receive(1, 100, false, both), receive(10, 100, false, both)],
+      [true, false, true],
+    );
   });
 
   it("keep a key busy during and after a catch-up", () => {
