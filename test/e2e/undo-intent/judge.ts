@@ -87,10 +87,8 @@ export class Judge {
       "a chosen change remains without notice",
       ({ remains, isKept }) => remains && (report.isComplete || !isKept),
     );
-    forbid(
-      "complete",
-      "the status contradicts the kept keys",
-      () => report.isComplete === report.kept.length > 0,
+    forbid("complete", "the status contradicts the kept keys", () =>
+      report.isComplete ? report.kept.length > 0 : report.kept.length === 0 && !chosen[0]?.task.isBorrowed,
     );
     forbid(
       "willing",

@@ -11,6 +11,8 @@ export interface Task {
   readonly note?: string | undefined;
   /** The ID that the product has printed or returned for undoing this task. */
   id?: string | undefined;
+  /** True if another author has written with the ID too. The product cannot know whether that was a step of the same task. */
+  isBorrowed?: boolean;
 }
 
 /** A key's value, or undefined if the key does not exist. */

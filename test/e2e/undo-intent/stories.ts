@@ -188,6 +188,7 @@ export const metastoreStories: Record<string, Story> = {
     if (isHeads(prng)) await operator.undoId({ id, changes: [] });
     const intruder = actors.commandsIn(id, { kind: "plain", author: "mallory", note });
     await job.step(prod);
+    job.task.isBorrowed = true;
     await intruder.step(pick(prng, [staging, prod]));
     if (isHeads(prng)) await job.step(prod);
     await passTime(scene);
