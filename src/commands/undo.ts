@@ -151,7 +151,7 @@ ${planHelp}`;
         laterGaps: planned.laterGaps.map(({ from, to }) => ({ from, to })),
       }),
       ...(planned.busyKeys.length > 0 && {
-        busyKeys: planned.busyKeys.map((key) => toJsonField("key", toBytes(key))),
+        busyKeys: planned.busyKeys.map(({ key, spans }) => ({ ...toJsonField("key", toBytes(key)), spans })),
       }),
       neighbours: planned.neighbours.map(changeSetRecord),
     };

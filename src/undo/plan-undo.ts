@@ -34,6 +34,12 @@ export interface PlanOptions {
   readonly acceptGaps?: ((gaps: readonly Gap[]) => void | Promise<void>) | undefined;
 }
 
+export interface BusyWrites {
+  readonly key: ByteString;
+  /** The spans in which only the chosen transactions wrote the key. */
+  readonly spans: readonly Span[];
+}
+
 export interface UndoPlan extends BuiltPlan {
   /** The first and the last chosen revision. It is undefined for an operation that wrote nothing. */
   readonly span: Span | undefined;
@@ -50,7 +56,7 @@ export interface UndoPlan extends BuiltPlan {
   /** Sets that were not chosen, and that may belong to the same work. */
   readonly neighbours: readonly ChangeSet[];
   /** Busy keys that the chosen transactions have written too, such as a count. They are in no set, and are left as they are. */
-  readonly busyKeys: readonly ByteString[];
+  readonly busyKeys: readonly BusyWrites[];
   /** The note that the filter has selected, followed by the others that contain its words. */
   readonly notes: readonly string[];
   /** The number of changes that were left out because they lack the author or the time to compare. */
@@ -96,7 +102,7 @@ export async function planUndo(store: UndoStore, choice: Choice, options: PlanOp
     laterGaps: mayDiscard ? laterGaps.filter(({ to }) => !gaps.some((gap) => gap.to === to)) : [],
     precedingGap: facts.precedingGap,
     neighbours: facts.neighbours,
-    busyKeys: [...facts.busyKeys],
+    busyKeys: [...facts.busyKeys.values()],
     notes,
     unstampedCount: facts.unstampedCount,
     deletions: parts.flatMap((part) => part.deletion ?? []),
@@ -124,7 +130,7 @@ class UndoFacts {
   readonly spans = new Map<string, Span>();
   /** The IDs that select nothing, although no prefix or pattern narrows them. */
   readonly unusedIds: string[] = [];
-  readonly busyKeys = new Set<ByteString>();
+  readonly busyKeys = new Map<ByteString, BusyWrites & { readonly previous: number | undefined }>();
   neighbours: ChangeSet[] = [];
   precedingGap: Gap | undefined;
   unstampedCount = 0;
@@ -279,9 +285,19 @@ class UndoFacts {
 
   #addBusyKeys(part: Chosen, changes: readonly Change[]): void {
     const revisions = new Set(changes.filter(part.includes).map(({ revision }) => revision));
-    for (const change of changes)
-      if (revisions.has(change.revision) && this.#parts.every((each) => !each.includes(change)))
-        this.busyKeys.add(change.key);
+    for (const change of changes) {
+      const { key, revision, before } = change;
+      if (!revisions.has(revision) || this.#parts.some((each) => each.includes(change))) continue;
+      // The changes arrive newest first.
+      const { spans = [], previous } = this.busyKeys.get(key) ?? {};
+      const joined = previous === revision ? spans[0] : undefined;
+      const span = { from: revision, to: joined?.to ?? revision };
+      this.busyKeys.set(key, {
+        key,
+        spans: [span, ...spans.slice(joined ? 1 : 0)],
+        previous: before?.modRevision,
+      });
+    }
   }
 
   #addChosen(change: Change, part?: Chosen): void {

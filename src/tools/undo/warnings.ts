@@ -42,7 +42,7 @@ export async function warningsOf(
   planned: UndoPlan,
   suggest: (command: string) => string,
 ): Promise<string[]> {
-  const { precedingGap, laterGaps, notes, neighbours, busyKeys, span, deletions } = planned;
+  const { precedingGap, laterGaps, notes, neighbours, busyKeys, deletions } = planned;
   const [note, ...otherNotes] = notes.slice(0, NAMED_MAX + 1).map((each) => `"${noteText({ note: each })}"`);
   const lines = [
     ...(precedingGap
@@ -61,10 +61,13 @@ export async function warningsOf(
       `Selected the note ${note}${otherNotes.length > 0 ? `, and not ${otherNotes.join(" or ")}` : ""}.`,
     );
   lines.push(...neighbourLines(neighbours, suggest));
-  if (span !== undefined && busyKeys.length > 0)
+  if (busyKeys.length > 0)
     lines.push(
       `Not included: ${countText(busyKeys.length, "busy key")} that the same transactions wrote.`,
-      `To undo those writes too: ${suggest(commandLineFor({ match: busyKeys }, "undo", `${span.from}..${span.to}`))}`,
+      ...busyKeys.slice(0, NAMED_MAX).map(({ key, spans }) => {
+        const revisions = spans.map(({ from, to }) => `${from}..${to}`).join();
+        return `To undo those writes too: ${suggest(commandLineFor({ match: [key] }, "undo", revisions))}`;
+      }),
     );
   for (const deletion of deletions) {
     const earlier = await findEarlierDeletions(store, deletion);

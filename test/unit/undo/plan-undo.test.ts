@@ -167,8 +167,12 @@ describe("planUndo", () => {
     const store = storeWith(
       ...Array.from({ length: 12 }, (_, index) => [`0 job count item${index}`, "0 job beat"]).flat(),
     );
-    const { busyKeys, isComplete } = await store.undo((await store.list()).ids[0]);
-    assert.deepEqual([busyKeys, isComplete], [["count"], false]);
+    store.write("0 bob count", ...Array.from({ length: 12 }, (_, index) => `0 job count more${index}`));
+    const { busyKeys, isComplete } = await store.undo((await store.list()).ids.at(-1));
+    assert.deepEqual(
+      [busyKeys.map(({ key, spans }) => [key, ...spans.map(({ from, to }) => `${from}..${to}`)]), isComplete],
+      [[["count", "1..23", "26..37"]], false],
+    );
   });
 
   it("fails if an author's operation began before the history", async () => {
