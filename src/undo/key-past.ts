@@ -24,6 +24,8 @@ export interface KeyEvent
   readonly type: ChangeType;
   /** From `originTagOf`. */
   readonly originTag: string;
+  /** The time of a change by a known author outside an operation. Only such a change can be in a guessed set. */
+  readonly timeMs?: number | undefined;
   /** What the change took back, if it is an undo. */
   readonly undoes?: string | undefined;
   /** True if all changes since the preceding event are chosen too, and were only not read. */
@@ -35,11 +37,14 @@ export interface KeyEvent
 /** What the changes of others amount to, as far as they have not been undone. */
 interface Effect {
   readonly authors: readonly string[];
-  /** The origin of the last creation. */
-  readonly creatorTag?: string | undefined;
-  /** True if one origin has deleted what another had created. */
+  /** The last creation. */
+  readonly creation?: KeyEvent | undefined;
+  /** True if a deletion cannot be in one set with the creation before it. */
   readonly isDeletedOnPurpose: boolean;
 }
+
+/** A guessed set is unlikely to last longer. If one does, the result is a conflict. */
+const SET_MS_MAX = 600_000;
 
 const noEffect: Effect = { authors: [], isDeletedOnPurpose: false };
 
@@ -124,17 +129,19 @@ export class KeyPast {
   }
 
   /** An undo of later changes is no change of its own. It brings back what was in effect before them. */
-  #effectAfter({ undoes, author = UNKNOWN_AUTHOR, type, originTag }: KeyEvent): Effect {
+  #effectAfter(other: KeyEvent): Effect {
+    const { undoes, author = UNKNOWN_AUTHOR, type, originTag, timeMs = 0 } = other;
     const undone = undoes === undefined ? undefined : parseUndone(undoes);
     if (undone !== undefined && !covers(undone, this.#last)) {
       const index = this.#others.findIndex(({ event }) => covers(undone, event));
       if (index >= 0) return this.#others[index - 1]?.effect ?? noEffect;
     }
-    const { authors, creatorTag, isDeletedOnPurpose } = this.#effect;
+    const { authors, creation, isDeletedOnPurpose } = this.#effect;
+    const mayBeOneSet = originTag === creation?.originTag && timeMs - (creation.timeMs ?? 0) <= SET_MS_MAX;
     return {
       authors: authors.includes(author) ? authors : [...authors, author],
-      creatorTag: type === "created" ? originTag : creatorTag,
-      isDeletedOnPurpose: isDeletedOnPurpose || (type === "deleted" && originTag !== creatorTag),
+      creation: type === "created" ? other : creation,
+      isDeletedOnPurpose: isDeletedOnPurpose || (type === "deleted" && !mayBeOneSet),
     };
   }
 }

@@ -360,6 +360,7 @@ function eventOf({ key, revision, after, stamp }: Change, kind: KeyEvent["kind"]
     author: authorOf(stamp),
     originTag: originTagOf(stamp),
     undoes: stamp.undoes,
+    timeMs: stamp.authorKind && stamp.time && !stamp.operation ? Date.parse(stamp.time) : undefined,
   };
 }
 

@@ -138,6 +138,11 @@ describe("planUndo", () => {
     );
   });
 
+  it("keeps a key missing that its author created again and deleted much later", async () => {
+    const store = storeWith("0 ann k", "0 job -k", "0 bob k", "3600 bob -k");
+    assert.deepEqual([(await store.undo("2")).isComplete, store.state()], [false, {}]);
+  });
+
   it("restores a key that one transaction has deleted and written", async () => {
     const store = storeWith("0 ann k=good", "0 job -k k=bad");
     assert.deepEqual([(await store.undo("2")).isComplete, store.state()], [true, { k: "good" }]);
