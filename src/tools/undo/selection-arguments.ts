@@ -35,6 +35,11 @@ export function parseChoice(
   const ids: ChangeId[] = [];
   for (const word of words.map((each) => fromBytes(each))) {
     const parsed = auth || follow ? undefined : parseIds(word);
+    if (parsed !== undefined && rev === undefined && prefixes.length > 0 && /^\d+$/.test(word))
+      throw new UsageError(
+        `${word} can be a revision or a prefix`,
+        "put revisions first, or give them with --rev",
+      );
     if (parsed !== undefined && (rev === undefined || parsed[0]?.kind !== "revisions")) ids.push(...parsed);
     else if (!/^\d+\+\d+(\.\w*)?$/.test(word)) prefixes.push(word);
     else throw new UsageError(`${word} is not a valid ID here`, 'copy the whole ID from "metastore log"');

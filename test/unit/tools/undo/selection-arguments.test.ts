@@ -11,11 +11,15 @@ function parse(line: string, flags = {}) {
 
 describe("parseChoice", () => {
   it("takes an ID that follows a prefix", () => {
-    assert.deepEqual(parse("4 demo/ 9+2.k3j9x@demo/ 12"), [["4", "9+2.k3j9x@demo/", "12"], ["demo/"]]);
+    assert.deepEqual(parse("4 demo/ 9+2.k3j9x@demo/"), [["4", "9+2.k3j9x@demo/"], ["demo/"]]);
   });
 
   it("takes a number as a prefix if --rev gives the revisions", () => {
     assert.deepEqual(parse("2026", { rev: "4" }), [[], ["2026"]]);
+  });
+
+  it("rejects a number after a prefix", () => {
+    assert.throws(() => parse("4 demo/ 2026"), /a revision or a prefix/);
   });
 
   it("rejects an ID that was cut off", () => {
