@@ -14,7 +14,7 @@ import type { Output } from "../cli/output/output.ts";
 import { noteText } from "../cli/output/stamp-text.ts";
 import { canPrompt, confirm } from "../cli/terminal/confirm.ts";
 import { LINE_COLUMNS } from "../plan/index.ts";
-import { actionText, periodText } from "./change-set-text.ts";
+import { actionText, headlineOf, periodText } from "./change-set-text.ts";
 import { gapError } from "./omissions.ts";
 import { commandLineFor } from "./selection-arguments.ts";
 
@@ -98,7 +98,11 @@ function neighbourLines(sets: readonly ChangeSet[], suggest: (command: string) =
     `Not included: ${countText(sets.length, "other change set")} ${operation ? "with the ID of this operation" : guess}:`,
     ...sets
       .slice(0, NAMED_MAX)
-      .flatMap((set) => [`  ${set.id}  ${periodText(set)}`, `    ${actionText(set)}`]),
+      .flatMap((set) => [
+        `  ${set.id}  ${periodText(set)}`,
+        `    ${operation ? headlineOf(set) : actionText(set)}`,
+      ]),
+    ...(operation ? [`To undo a set too: ${suggest("metastore undo ID")}`] : []),
     ...(more.length > 0
       ? [
           `  and ${more.length} more; to list them: ${suggest(`metastore log ${more.at(-1)?.from}..${more[0]?.to}`)}`,
