@@ -101,7 +101,7 @@ function changeCountIn(effect: string): number {
 /** Returns the keys under the headings that match `remark`, each with the authors that the pattern captures. */
 async function authorsIn(dialog: Locator, remark: RegExp): Promise<Map<string, string[]>> {
   const found = new Map<string, string[]>();
-  for (const group of await dialog.locator(".steps", { hasText: remark }).all()) {
+  for (const group of await dialog.locator(".step-group", { hasText: remark }).all()) {
     const authors = remark.exec(await group.locator("h3").innerText())![1]!.split(", ");
     for (const key of await group.locator("button > .key-text").allInnerTexts()) found.set(key, authors);
   }
