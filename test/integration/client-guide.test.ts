@@ -84,9 +84,6 @@ describe("The client's documentation", function () {
 
   before(async () => {
     decoy = await openTerminalBesideDecoy();
-  });
-  after(() => decoy.close());
-  before(async () => {
     checkBuild();
     folder = mkdtempSync(join(tmpdir(), "metastore-client-guide-"));
     mkdirSync(join(folder, "node_modules"));
@@ -98,6 +95,7 @@ describe("The client's documentation", function () {
   after(async () => {
     await server.stop();
     rmSync(folder, { recursive: true, force: true });
+    await decoy.close();
   });
 
   it("has examples that pass the type checker", async () => {

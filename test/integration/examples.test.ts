@@ -50,8 +50,8 @@ describe("The example programs", function () {
   let client: MetaStoreClient;
   const programs: Example[] = [];
 
-  before(checkBuild);
   before(async () => {
+    checkBuild();
     decoy = await openTerminalBesideDecoy();
   });
   after(() => decoy.close());
