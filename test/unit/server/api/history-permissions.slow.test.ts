@@ -122,10 +122,10 @@ for (const place of ["the store", "the change log"]) {
       for (const prefix of ["m/", "m", ""]) {
         const { sets, leasedCount } = (await get(`changes?prefix=${prefix}`)).json;
         assert.deepEqual(
-          sets.map(({ id, counts, commonPrefix }: Json) => [id, counts, commonPrefix.key]),
+          sets.map(({ from, to, counts, commonPrefix }: Json) => [from, to, counts, commonPrefix.key]),
           [
-            ["4+2", { created: 1, changed: 1, deleted: 2 }, "m/"],
-            ["2", { created: 1, changed: 0, deleted: 0 }, "m/"],
+            [4, 6, { created: 1, changed: 1, deleted: 2 }, "m/"],
+            [2, 2, { created: 1, changed: 0, deleted: 0 }, "m/"],
           ],
         );
         assert.equal(leasedCount, 0);
