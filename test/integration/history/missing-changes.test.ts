@@ -48,13 +48,8 @@ describe("The commands, if the change log lacks changes", function () {
   });
 
   it("undo --all without a start names the start of the history, and a restored value that is from the same mistake", async () => {
-    await run([
-      "put b/k bad -m OPS-1",
-      "put c/k good",
-      "compact now --forget",
-      "put b/k worse -m OPS-1",
-      "put c/k bad -m OPS-1",
-    ]);
+    await run(["put b/k bad -m OPS-1", "put c/k good", "compact now --forget"]);
+    await run(["put b/k worse -m OPS-1", "put c/k bad -m OPS-1"]);
     const { stderr } = await run(["undo --all b/ --note OPS-1 --yes"], 8);
     assert.match(
       stderr,
