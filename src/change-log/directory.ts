@@ -9,8 +9,15 @@ import { errorCode } from "../lib/errors.ts";
 import { createDirectoryDurably, writeFully } from "../lib/fs/file-operations.ts";
 import type { Logger } from "../lib/logger.ts";
 import type { ChangeDisk } from "./disk.ts";
-import { type ChangeFile, DamagedFileError, FILE_SUFFIX, fileNameOf } from "./file-format.ts";
+import {
+  type ChangeFile,
+  DamagedFileError,
+  FILE_SUFFIX,
+  fileNameOf,
+  NewerFormatError,
+} from "./file-format.ts";
 import { ChangeFileReader } from "./file-reader.ts";
+import type { Span } from "./types.ts";
 
 const TEMPORARY_SUFFIX = ".tmp";
 
@@ -30,6 +37,9 @@ export class ChangeDirectory {
   /** The names of the temporary files that are in use, each with a promise that resolves when its use ends. */
   readonly #temporaryNames = new Map<string, Promise<void>>();
   #temporaryCount = 0;
+  /** The names of the files that have a newer format. They are not in `files`. */
+  readonly #newerNames = new Set<string>();
+  readonly #unreadable = new WeakSet<ChangeFile>();
 
   /** @param options - With `isReadOnly`, temporary and corrupt files are left to the process that writes the directory. */
   constructor(path: string, disk: ChangeDisk, log: Logger, { isReadOnly = false } = {}) {
@@ -44,6 +54,13 @@ export class ChangeDirectory {
     return this.#files;
   }
 
+  /** Returns false if the disk has failed to read a file, and `verify` has not succeeded since. */
+  readonly isReadable = (file: ChangeFile): boolean => !this.#unreadable.has(file);
+
+  get isEmpty(): boolean {
+    return this.#files.length + this.#newerNames.size === 0;
+  }
+
   get sizeBytes(): number {
     return this.#files.reduce((sum, file) => sum + file.sizeBytes, 0);
   }
@@ -53,6 +70,7 @@ export class ChangeDirectory {
     // A file that is added during the scan is not in this list, and therefore cannot look deleted.
     const listed = this.#files;
     const names = new Set(await this.disk.run((fs) => fs.readDirectory(this.path)).catch(emptyIfMissing));
+    for (const name of this.#newerNames) if (!names.delete(name)) this.#newerNames.delete(name);
     for (const file of listed) if (!names.delete(fileNameOf(file))) this.#dropMissing(file);
     for (const name of names) {
       if (name.endsWith(FILE_SUFFIX)) await this.#adopt(name);
@@ -74,6 +92,7 @@ export class ChangeDirectory {
       await this.#writeTemporary(path, write);
       const reader = await ChangeFileReader.open(this.disk, path);
       await (isVerified ? reader.verify() : Promise.resolve()).finally(() => reader.close());
+      await this.#setNewerAside(fileNameOf(reader.file));
       await this.disk.run((fs) => fs.rename(path, join(this.path, fileNameOf(reader.file))));
       this.#insert(reader.file);
       await this.disk.run((fs) => fs.syncDirectory(this.path));
@@ -104,6 +123,23 @@ export class ChangeDirectory {
     await this.disk.run((fs) => fs.syncDirectory(this.path));
   }
 
+  /** Deletes the files of a newer format that `isUnwanted` selects by the spans in their names. */
+  async removeNewer(isUnwanted: (span: Span) => boolean): Promise<void> {
+    for (const name of this.#newerNames) {
+      const [from = 0, to = 0] = name.split(/[-.]/, 2).map(Number);
+      if (!isUnwanted({ from, to })) continue;
+      await this.#unlink(name);
+      await this.disk.run((fs) => fs.syncDirectory(this.path));
+      this.#newerNames.delete(name);
+    }
+  }
+
+  /** Reads a whole file back. It rejects as `read` does. */
+  async verify(file: ChangeFile): Promise<void> {
+    await this.read(file, (reader) => reader.verify());
+    this.#unreadable.delete(file);
+  }
+
   /**
    * Calls `use` with a reader of `file`. If the file turns out to be damaged or missing, it leaves the list before this rejects.
    * A caller that still finds the file in the list has therefore met a failure that may pass.
@@ -115,6 +151,7 @@ export class ChangeDirectory {
       return await use(reader);
     } catch (error) {
       if (reader === undefined && errorCode(error) === "ENOENT") this.#dropMissing(file);
+      if (errorCode(error) === "EIO" || errorCode(error) === "EACCES") this.#unreadable.add(file);
       if (reader?.isDamaged && this.#files.includes(file)) {
         this.#reportDamage(fileNameOf(file), error);
         await this.remove([file]).catch(() => undefined);
@@ -146,6 +183,14 @@ export class ChangeDirectory {
     }
   }
 
+  /** Frees a name if a file of a newer format has it. */
+  async #setNewerAside(name: string): Promise<void> {
+    if (!this.#newerNames.has(name)) return;
+    const otherName = name.replace(FILE_SUFFIX, `.newer${FILE_SUFFIX}`);
+    await this.disk.run((fs) => fs.rename(join(this.path, name), join(this.path, otherName)));
+    this.#newerNames.add(otherName).delete(name);
+  }
+
   async #adopt(name: string): Promise<void> {
     if (this.#files.some((file) => fileNameOf(file) === name)) return;
     try {
@@ -154,6 +199,13 @@ export class ChangeDirectory {
       if (fileNameOf(reader.file) !== name) throw new DamagedFileError("it has the name of another file");
       this.#insert(reader.file);
     } catch (error) {
+      if (error instanceof NewerFormatError) {
+        this.#newerNames.add(name);
+        this.#log.warn("ignoring a file of the change log that has a newer format", {
+          path: join(this.path, name),
+        });
+        return;
+      }
       // One unreadable file must not hide the others. It is a gap until a later scan can read it.
       if (!(error instanceof DamagedFileError)) return;
       this.#reportDamage(name, error);

@@ -83,6 +83,9 @@ export class DamagedFileError extends Error {
   override readonly name = "DamagedFileError";
 }
 
+/** A file ends like one that a later version of MetaStore has written. */
+export class NewerFormatError extends DamagedFileError {}
+
 /** Returns the name of a file. Names sort by revision. */
 export function fileNameOf({ from, to }: Span): string {
   return `${String(from).padStart(16, "0")}-${String(to).padStart(16, "0")}${FILE_SUFFIX}`;
@@ -110,8 +113,9 @@ export function encodeSummary(summary: FileSummary): Buffer {
 
 /** Returns the place of the summary. @throws DamagedFileError if `trailer` is not the end of a change file. */
 export function decodeTrailer(trailer: Buffer, fileBytes: number): Extent {
-  if (trailer.toString("latin1", 8) !== MAGIC)
-    throw new DamagedFileError("it is cut short, or has an unknown format");
+  const magic = trailer.toString("latin1", 8);
+  if (/^MSCHANG\d$/.test(magic) && magic > MAGIC) throw new NewerFormatError("it has a newer format");
+  if (magic !== MAGIC) throw new DamagedFileError("it is cut short, or has an unknown format");
   const length = trailer.readUInt32LE(0);
   const offset = fileBytes - TRAILER_BYTES - length;
   if (offset < 0) throw new DamagedFileError("its summary is longer than the file");

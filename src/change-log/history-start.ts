@@ -54,6 +54,7 @@ export class HistoryStart {
     // On a full disk, the files must go first. A later call then records the start.
     await this.sync().catch(() => undefined);
     await directory.remove(files);
+    await directory.removeNewer(({ to }) => to <= this.revision);
   }
 
   /** Returns the revision in the file, or undefined if there is no file. */

@@ -4,12 +4,13 @@ export { fileCovering, gapAround, gapsIn, redundantFiles } from "./coverage.ts";
 export { ChangeDirectory } from "./directory.ts";
 export { ChangeDisk } from "./disk.ts";
 export { Exclusions } from "./exclusions.ts";
+export { Expiry } from "./expiry.ts";
 export { type ChangeFile, type FileOrigin, fileNameOf } from "./file-format.ts";
 export { type ChangeFileReader, mayHaveKeysIn } from "./file-reader.ts";
 export { ChangeFileWriter } from "./file-writer.ts";
 export { HistoryStart } from "./history-start.ts";
 export { contains, isSingleKey, keyTestOf, overlapsPrefix } from "./intervals.ts";
-export { chooseMerge, MERGED_PERIOD_SHARE, mergeFiles } from "./merge.ts";
+export { chooseMerge, endTimeMsOf, MERGED_PERIOD_SHARE, mergeFiles } from "./merge.ts";
 export { mayBeInPeriod, PageCollector, type PageQuery, type Position } from "./page-collector.ts";
 export { RecentKeys } from "./recent-keys.ts";
 export {
@@ -17,7 +18,6 @@ export {
   DEFAULT_BYTES_MAX,
   DEFAULT_RETENTION,
   filesOverLimit,
-  isExpired,
   parseRetention,
   sizeLimitOf,
 } from "./retention.ts";

@@ -4,7 +4,6 @@ import type { ByteString } from "../lib/bytes.ts";
 import { UsageError } from "../lib/errors.ts";
 import { parseDuration } from "../lib/settings.ts";
 import type { ChangeFile } from "./file-format.ts";
-import { endTimeMsOf } from "./merge.ts";
 
 export interface ChangeLogSettings {
   /** How long changes are kept. 0 turns the log off. */
@@ -52,11 +51,6 @@ export function sizeLimitOf({ sizeBytesMax }: ChangeLogSettings, space: DiskSpac
   const availableBytes = space.logBytes + space.freeBytes - spareBytes;
   const configuredBytes = sizeBytesMax ?? Math.min(DEFAULT_BYTES_MAX, shareBytes);
   return Math.max(0, Math.floor(Math.min(configuredBytes, availableBytes)));
-}
-
-/** Each file expires on its own, so that a period with a wrong clock does not affect the files around it. */
-export function isExpired(file: ChangeFile, { retentionMs }: ChangeLogSettings, nowMs: number): boolean {
-  return nowMs - endTimeMsOf(file) > retentionMs;
 }
 
 /** Returns the oldest files, without which the others fit in `sizeBytesMax`. */

@@ -6,6 +6,7 @@ import {
   type ChangeFile,
   type ChangeLogSettings,
   DEFAULT_BYTES_MAX,
+  Expiry,
   fileCovering,
   filesOverLimit,
   type Gap,
@@ -48,6 +49,7 @@ export class ChangeLog implements ChangeSaver {
   readonly options: ChangeLogOptions;
   readonly directory: ChangeDirectory;
   readonly start: HistoryStart;
+  readonly expiry: Expiry;
   /** How large the files may be, as of the last look at the disk. */
   sizeLimitBytes = 0;
   /** True if the oldest file was deleted for lack of space, and not because of its age. */
@@ -71,6 +73,7 @@ export class ChangeLog implements ChangeSaver {
     this.#epoch = state.store.epoch;
     this.#savedRevision = state.store.intactRevision;
     this.start = new HistoryStart(options.paths.changeLogStart, this.directory.disk);
+    this.expiry = new Expiry(options.settings.retentionMs, options.clock, options.log);
     if (this.isEnabled) state.store.changeSaver = this;
   }
 
@@ -115,9 +118,9 @@ export class ChangeLog implements ChangeSaver {
     return this.directory.files.filter((file) => this.isOfThisPast(file));
   }
 
-  /** The revisions that are missing from the files, newest first. Forgotten revisions do not count. */
+  /** The revisions that are missing from the readable files, newest first. Forgotten revisions do not count. */
   get gaps(): Gap[] {
-    return gapsIn(this.files, this.span, this.#savedTimeMs);
+    return gapsIn(this.files.filter(this.directory.isReadable), this.span, this.#savedTimeMs);
   }
 
   /** The oldest revision from which on no change is missing, and its commit time or 0. */
@@ -183,6 +186,7 @@ export class ChangeLog implements ChangeSaver {
     if (isLowered && this.sizeLimitBytes === 0 && sizeLimitBytes > 0)
       log.info("lowered the default of --change-log-max-size to fit the disk", { sizeLimitBytes });
     this.sizeLimitBytes = sizeLimitBytes;
+    if (sizeLimitBytes === 0) await directory.removeNewer(() => true);
     const oldest = filesOverLimit(directory.files, this.sizeLimitBytes);
     if (oldest.length === 0) return;
     if (!this.isCutShort) {

@@ -6,7 +6,8 @@
 import {
   type ChangeFile,
   chooseMerge,
-  isExpired,
+  endTimeMsOf,
+  gapsIn,
   MERGED_PERIOD_SHARE,
   mergeFiles,
   redundantFiles,
@@ -99,6 +100,8 @@ export class Upkeep {
     if (isDue) {
       this.#lastRoundMs = options.clock.nowMs();
       await directory.scan();
+      for (const file of directory.files)
+        if (!directory.isReadable(file)) await directory.verify(file).catch(() => undefined);
     }
     await this.#eraseFromListedFiles();
     await this.#removeUnwanted();
@@ -115,6 +118,7 @@ export class Upkeep {
     for (;;) {
       const { firstRevision } = changeLog;
       await directory.remove(directory.files.filter(({ to }) => to < firstRevision));
+      await directory.removeNewer(({ from }) => from < firstRevision);
       const file = directory.files.find(({ from }) => from < firstRevision);
       if (file === undefined) return;
       // Forgetting matters more than the later changes in the file, which the peers may have.
@@ -127,12 +131,14 @@ export class Upkeep {
 
   async #removeUnwanted(): Promise<void> {
     const changeLog = this.#changeLog;
-    const { directory, options } = changeLog;
+    const { directory, expiry } = changeLog;
     await directory.remove(directory.files.filter((file) => !changeLog.isOfThisPast(file)));
-    await directory.remove(redundantFiles(directory.files));
-    const expired = directory.files.filter((file) =>
-      isExpired(file, options.settings, options.clock.wallMs()),
+    const readable = directory.files.filter(directory.isReadable);
+    const replaced = directory.files.filter(
+      (file) => !directory.isReadable(file) && gapsIn(readable, file, 0).length === 0,
     );
+    await directory.remove([...redundantFiles(readable), ...replaced]);
+    const expired = directory.files.filter((file) => expiry.isExpired(endTimeMsOf(file)));
     if (expired.length > 0) changeLog.isCutShort = false;
     await changeLog.start.discard(directory, expired);
     await changeLog.enforceSizeLimit();
@@ -145,7 +151,8 @@ export class Upkeep {
     const { store } = changeLog.state;
     const endMs = clock.nowMs() + ROUND_MS;
     while (clock.nowMs() < endMs && this.#timer !== undefined) {
-      const inputs = chooseMerge(changeLog.files, MERGED_PERIOD_SHARE * settings.retentionMs);
+      const readable = changeLog.files.filter(changeLog.directory.isReadable);
+      const inputs = chooseMerge(readable, MERGED_PERIOD_SHARE * settings.retentionMs);
       const from = inputs?.[0]?.from;
       if (inputs === undefined || from === undefined) return;
       let resumedMs = clock.nowMs();
@@ -170,7 +177,7 @@ export class Upkeep {
     );
     if (file === undefined) return;
     this.#verifiedAtMs.set(file, nowMs);
-    await directory.read(file, (reader) => reader.verify());
+    await directory.verify(file);
   }
 
   #report({ message: reason }: Error): void {

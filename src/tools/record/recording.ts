@@ -5,8 +5,9 @@ import {
   ChangeDisk,
   type ChangeLogSettings,
   chooseMerge,
+  Expiry,
+  endTimeMsOf,
   filesOverLimit,
-  isExpired,
   MERGED_PERIOD_SHARE,
   mergeFiles,
   redundantFiles,
@@ -35,11 +36,13 @@ export class Recording {
   isCutShort = false;
   readonly #options: RecordingOptions;
   readonly #disk: ChangeDisk;
+  readonly #expiry: Expiry;
   #lock: FsLock | undefined;
 
   constructor(options: RecordingOptions) {
     this.#options = options;
     this.#disk = new ChangeDisk(options.fs, options.clock);
+    this.#expiry = new Expiry(options.settings.retentionMs, options.clock, options.log);
   }
 
   get sizeBytes(): number {
@@ -95,11 +98,11 @@ export class Recording {
 
   /** Deletes the files that are too old or exceed the size limit. */
   async removeUnwanted(): Promise<void> {
-    const { settings, clock, log } = this.#options;
+    const { log } = this.#options;
     for (const { directory } of this.timelines) await directory.remove(redundantFiles(directory.files));
     const sizeLimitBytes = await this.#readSizeLimit();
     const files = this.timelines.flatMap(({ directory }) => directory.files);
-    const expired = files.filter((file) => isExpired(file, settings, clock.wallMs()));
+    const expired = files.filter((file) => this.#expiry.isExpired(endTimeMsOf(file)));
     const excess = filesOverLimit(files, sizeLimitBytes);
     if (excess.length > 0 && !this.isCutShort)
       log.warn("the files have reached their size limit, so the oldest are deleted early", {
@@ -111,7 +114,7 @@ export class Recording {
       await start.discard(directory, unwanted);
     }
     const [oldest, next] = this.timelines;
-    if (next === undefined || oldest?.directory.files.length !== 0) return;
+    if (next === undefined || !oldest?.directory.isEmpty) return;
     await this.#disk.run((fs) => fs.removeTree(oldest.directory.path));
     this.timelines.shift();
   }

@@ -238,6 +238,43 @@ describe(`The change log on a faulty disk (METASTORE_SEED=${SEED})`, () => {
     await fixture.assertComplete(member);
   });
 
+  it("fetches a file again that stays unreadable", async () => {
+    let badPath = "";
+    const wrap = (fs: Fs): Fs =>
+      interceptMethods(fs, async (name, [path, target], call) => {
+        if (name === "open" && path === badPath) throw new SimFsError("EIO", name, badPath);
+        if (name === "rename" && target === badPath) badPath = "";
+        return await call();
+      });
+    const fixture = await ChangeLogFixture.start({ members: 3, fs: (fs, id) => (id === 1n ? wrap(fs) : fs) });
+    const member = fixture.cluster.member(1n);
+    await fixture.addFiles(2);
+    badPath = join(DIRECTORY, fileNameOf(member.node.changeLog.files[0]!));
+    assert.equal((await fixture.checkedGaps(member)).length, 1);
+    await fixture.waitForNoGaps(member);
+    await fixture.assertComplete(member);
+  });
+
+  it("keeps a file of a newer format until its changes are forgotten", async () => {
+    const fixture = await ChangeLogFixture.start();
+    const member = fixture.cluster.leader;
+    await fixture.addFiles(1);
+    const path = join(DIRECTORY, fileNameOf(member.node.changeLog.files[0]!));
+    const newer = Buffer.concat([member.fs.contentOf(path).subarray(0, -1), Buffer.from("9")]);
+    const isKept = async () =>
+      (await member.fs.readDirectory(DIRECTORY)).some((name) =>
+        newer.equals(member.fs.contentOf(join(DIRECTORY, name))),
+      );
+    member.fs.place(path, newer);
+    await fixture.restart(member.id, "clean");
+    await fixture.cluster.pass(12_000);
+    await fixture.assertComplete(member);
+    assert.equal(await isKept(), true);
+    await fixture.forget(3);
+    await fixture.cluster.settle(member.node.changeLogUpkeep.eraseForgotten());
+    assert.equal(await isKept(), false);
+  });
+
   it("saves the next compaction after its directory was deleted", async () => {
     const fixture = await ChangeLogFixture.start();
     const member = fixture.cluster.leader;

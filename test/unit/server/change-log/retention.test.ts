@@ -9,18 +9,18 @@ import { ChangeLogFixture, DIRECTORY, frequentSnapshots, SEED, under } from "./c
 const DAY_MS = 86_400_000;
 
 describe(`The limits of the change log (METASTORE_SEED=${SEED})`, () => {
-  it("deletes a file after 30 days, and does not fetch it from a peer that still has it", async () => {
-    const fixture = await ChangeLogFixture.start({ members: 3 });
+  it("deletes a file after its retention, and does not fetch it from a peer that still has it", async () => {
+    const fixture = await ChangeLogFixture.start({ members: 3, changeLog: { retentionMs: 120_000 } });
     const { cluster } = fixture;
     const member = cluster.followers[0]!;
     const { changeLog } = member.node;
     await fixture.addFiles(1);
     const expiredRevision = fixture.revision;
-    await cluster.pass(30_000);
+    await cluster.pass(40_000);
     await fixture.addFiles(1);
     await fixture.assertComplete(member);
 
-    member.clockSkewMs = 30 * DAY_MS - 25_000;
+    member.clockSkewMs = 85_000;
     await cluster.until(() => changeLog.files.length === 1);
     await cluster.pass(3_000);
     const gaps = await fixture.checkedGaps(member);
@@ -30,6 +30,18 @@ describe(`The limits of the change log (METASTORE_SEED=${SEED})`, () => {
     );
     assert.equal((await member.fs.readDirectory(DIRECTORY)).length, 1);
     assert.equal(changeLog.isCutShort, false);
+  });
+
+  it("keeps its files while the clock is briefly 40 days ahead, also across a restart", async () => {
+    const fixture = await ChangeLogFixture.start();
+    const member = fixture.cluster.leader;
+    await fixture.addFiles(1);
+    member.clockSkewMs = 40 * DAY_MS;
+    await fixture.cluster.pass(12_000);
+    await fixture.restart(member.id, "clean");
+    await fixture.cluster.pass(12_000);
+    member.clockSkewMs = 0;
+    await fixture.assertComplete(member);
   });
 
   it("deletes the oldest files at its size limit, and reports that it is cut short", async () => {
