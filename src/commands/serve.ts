@@ -1,5 +1,7 @@
 /** Implements `metastore serve`, which runs one member of a cluster. */
 
+import { existsSync } from "node:fs";
+import { join } from "node:path";
 import { Flags, type Interfaces } from "@oclif/core";
 import { containUncaughtExceptions } from "../lib/exceptions/uncaught-exceptions.ts";
 import {
@@ -18,6 +20,7 @@ import {
   ETCD_API_VERSION,
   largerHeapBytes,
   loadConfig,
+  pathsIn,
   type RunningServer,
   readGoFlags,
   serveFlags,
@@ -92,6 +95,7 @@ SIGTERM and Ctrl-C shut the server down gracefully: it stops accepting requests 
       flags: serverFlags,
       env: process.env,
       readFile: (path: string) => readFileOnce(this.config, path),
+      hasChangeLog: (dataDir: string) => existsSync(pathsIn(join(dataDir, "member")).changeLog),
       isTerminal: process.stderr.isTTY === true,
     };
     const config = loadConfig(input);

@@ -49,5 +49,5 @@ export { createServerLog } from "./logging/index.ts";
 export { MetricsRegistry } from "./metrics/index.ts";
 export { FROM_HEADER } from "./peer/index.ts";
 export { type RunningServer, startServer } from "./server.ts";
-export { DataDir, type RecordStamp, type VersionedRecord } from "./storage/index.ts";
+export { DataDir, pathsIn, type RecordStamp, type VersionedRecord } from "./storage/index.ts";
 export { type DumpedEntry, dumpWal, type WalDump } from "./wal-dump.ts";

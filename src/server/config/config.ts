@@ -118,11 +118,11 @@ export function loadConfig(input: ConfigInput): Config {
   const topology = topologyOf(values, isImageDefault);
   // bin/run.js sets this variable under the name etcd. The image's entry point uses that name without asking for etcd's behaviour.
   const isEtcd = input.env["METASTORE_AS_ETCD"] === "1" && !isImageDefault;
-  const changeLog = changeLogOf(values, isEtcd);
   const settings = values.settings();
   assertConsistent(settings, topology);
   assertNoRestoreRequested(input);
   const dataDir = dataDirOf(values, topology.name);
+  const changeLog = changeLogOf(values, isEtcd, input.hasChangeLog?.(dataDir) ?? false);
   const storageLimits = storageLimitsOf(values, input.memory ?? availableMemory());
   const autoCompaction = autoCompactionOf(values, isEtcd);
   warnAboutLoweredDefaults(values, storageLimits, autoCompaction);

@@ -22,6 +22,8 @@ export interface ConfigInput {
   readonly env: Readonly<Record<string, string | undefined>>;
   /** Returns the contents of the config file or a password file. Throws if the file cannot be read. */
   readonly readFile: (path: string) => string;
+  /** Returns whether a data directory has saved changes. Defaults to false. */
+  readonly hasChangeLog?: (dataDir: string) => boolean;
   /** Whether stderr is a terminal. */
   readonly isTerminal?: boolean;
   /** The amount of memory that the member may use. Defaults to the limits of the current process. */

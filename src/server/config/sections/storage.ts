@@ -184,11 +184,18 @@ export function hasRetention({ kind }: AutoCompaction): boolean {
   return kind === "periodic" || kind === "revision";
 }
 
-/** @param isEtcd - Whether the member runs under the name etcd, where a compaction erases data unless a flag says otherwise. */
-export function changeLogOf(values: FlagValues, isEtcd: boolean): ChangeLogSettings {
-  const isOff = isEtcd && !values.isSet(flags.changeLogRetentionMs);
+/**
+ * @param isEtcd - Whether the member runs under the name etcd, where a compaction erases data unless a flag says otherwise.
+ * @param hasFiles - Whether the member has saved changes, which only an explicit retention of 0 may delete.
+ */
+export function changeLogOf(values: FlagValues, isEtcd: boolean, hasFiles: boolean): ChangeLogSettings {
+  const isOffByDefault = isEtcd && !values.isSet(flags.changeLogRetentionMs);
+  if (isOffByDefault && hasFiles)
+    values.warnings.push(
+      "the change log stays on, because the data directory has one; set --change-log-retention to a duration to keep it, or to 0 to delete it",
+    );
   return {
-    retentionMs: isOff ? 0 : values.get(flags.changeLogRetentionMs),
+    retentionMs: isOffByDefault && !hasFiles ? 0 : values.get(flags.changeLogRetentionMs),
     sizeBytesMax: values.get(flags.changeLogBytesMax),
     excluded: values.get(flags.changeLogExclude).map(fromUtf8).sort(),
   };

@@ -7,15 +7,16 @@ export interface GivenConfig {
   /** File contents by path. */
   readonly files?: Record<string, string>;
   readonly isTerminal?: boolean;
+  readonly hasChangeLog?: () => boolean;
 }
 
-export function load({ flags = {}, env = {}, files = {}, isTerminal = false }: GivenConfig = {}): Config {
+export function load({ flags = {}, env = {}, files = {}, ...others }: GivenConfig = {}): Config {
   return loadConfig({
     // Use fixed memory that fits every quota in these tests, so that they do not depend on the host.
     memory: { totalBytes: 2 ** 37, heapBytes: 2 ** 36 },
     flags,
     env,
-    isTerminal,
+    ...others,
     readFile(path) {
       const text = files[path];
       if (text === undefined) throw new Error(`ENOENT: no such file, open '${path}'`);

@@ -38,6 +38,14 @@ describe("loadConfig", () => {
     assert.deepEqual(config.log, { level: "info", format: "json", isFormatSet: false, outputs: ["stderr"] });
   });
 
+  it("keeps an existing change log under the name etcd and warns, unless the retention is 0", () => {
+    const input = { env: { METASTORE_AS_ETCD: "1" }, hasChangeLog: () => true };
+    const { changeLog, warnings } = load(input);
+    assert.equal(changeLog.retentionMs, 30 * 86_400_000);
+    assert.match(warnings.join(), /the change log stays on/);
+    assert.equal(load({ ...input, flags: { "change-log-retention": "0" } }).changeLog.retentionMs, 0);
+  });
+
   it("keeps a change log and compacts near the quota by default, except under the name etcd", () => {
     const policies = (env = {}, flags = {}) => {
       const { autoCompaction, changeLog } = load({ env, flags });
