@@ -19,7 +19,8 @@ export {
   DEFAULT_RETENTION,
   filesOverLimit,
   parseRetention,
-  sizeLimitOf,
+  type SizeLimits,
+  sizeLimitsOf,
 } from "./retention.ts";
 export { isInRunUpTo, isRepeatedRoutine, RunEnds } from "./run-ends.ts";
 export type { Change, ChangeRecord, ChangeStamp, Gap, Interval, Span, TimeRow } from "./types.ts";

@@ -34,6 +34,8 @@ export const DEFAULT_BYTES_MAX = 4 * GIB;
 /** The share of the file system that the log may take by default, and also the share that it leaves free. */
 const FILE_SYSTEM_SHARE = 0.1;
 const SPARE_BYTES_MAX = GIB;
+/** The size up to which the log may use that free share, because deleting it would not relieve the disk. */
+const SMALL_LOG_BYTES = 64 * 1024 ** 2;
 
 export interface DiskSpace {
   readonly totalBytes: number;
@@ -42,22 +44,41 @@ export interface DiskSpace {
   readonly logBytes: number;
   /** The free space that others are known to need, such as a member for its next snapshot. */
   readonly neededBytes: number;
+  /** The further space that the store needs to keep writing, such as for its write-ahead log. */
+  readonly reservedBytes: number;
 }
 
-/** Returns how large the log may be now. The result falls when the disk runs low, down to 0. */
-export function sizeLimitOf({ sizeBytesMax }: ChangeLogSettings, space: DiskSpace): number {
+/** The limits fall when the disk runs low, down to 0. */
+export interface SizeLimits {
+  /** The size of all files, above which the oldest are deleted. */
+  readonly logBytes: number;
+  /** The size up to which the newest file stays even if it exceeds `logBytes`. */
+  readonly newestFileBytes: number;
+  /** The size of a file that can be written before anything is deleted. */
+  readonly addedFileBytes: number;
+}
+
+export function sizeLimitsOf({ sizeBytesMax }: ChangeLogSettings, space: DiskSpace): SizeLimits {
   const shareBytes = FILE_SYSTEM_SHARE * space.totalBytes;
-  const spareBytes = space.neededBytes + Math.min(shareBytes, SPARE_BYTES_MAX);
-  const availableBytes = space.logBytes + space.freeBytes - spareBytes;
+  const unneededBytes = space.logBytes + space.freeBytes - space.neededBytes;
+  const availableBytes = Math.max(
+    0,
+    unneededBytes - Math.min(shareBytes, SPARE_BYTES_MAX),
+    Math.min(SMALL_LOG_BYTES, unneededBytes - space.reservedBytes),
+  );
   const configuredBytes = sizeBytesMax ?? Math.min(DEFAULT_BYTES_MAX, shareBytes);
-  return Math.max(0, Math.floor(Math.min(configuredBytes, availableBytes)));
+  return {
+    logBytes: Math.floor(Math.min(configuredBytes, availableBytes)),
+    newestFileBytes: availableBytes,
+    addedFileBytes: Math.max(space.freeBytes - space.reservedBytes, space.freeBytes / 2),
+  };
 }
 
-/** Returns the oldest files, without which the others fit in `sizeBytesMax`. */
-export function filesOverLimit(files: readonly ChangeFile[], sizeBytesMax: number): ChangeFile[] {
+/** Returns the oldest files, without which the others are within the limits. */
+export function filesOverLimit(files: readonly ChangeFile[], limits: SizeLimits): ChangeFile[] {
   let sizeBytes = 0;
-  return files.toReversed().filter((file) => {
+  return files.toReversed().filter((file, index) => {
     sizeBytes += file.sizeBytes;
-    return sizeBytes > sizeBytesMax;
+    return sizeBytes > (index === 0 ? limits.newestFileBytes : limits.logBytes);
   });
 }

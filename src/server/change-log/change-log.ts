@@ -13,8 +13,9 @@ import {
   gapAround,
   gapsIn,
   HistoryStart,
+  type SizeLimits,
   type Span,
-  sizeLimitOf,
+  sizeLimitsOf,
 } from "../../change-log/index.ts";
 import { type Clock, yieldToEventLoop } from "../../lib/clock.ts";
 import { RequestError } from "../../lib/errors.ts";
@@ -28,6 +29,8 @@ import { saveFile } from "./save-file.ts";
 /** A compaction waits this long for the log's disk, and longer by the time that its changes need at `DISK_BYTES_PER_MS_MIN`. */
 const DISK_WAIT_MS = 10_000;
 const DISK_BYTES_PER_MS_MIN = 5_000;
+/** The space that a snapshot leaves free, plus a segment of the write-ahead log. RocksDB also needs space for two write buffers. */
+const RESERVED_BYTES = { inMemory: 48 * 1024 * 1024, onDisk: 112 * 1024 * 1024 };
 
 export interface ChangeLogOptions {
   readonly settings: ChangeLogSettings;
@@ -51,7 +54,7 @@ export class ChangeLog implements ChangeSaver {
   readonly start: HistoryStart;
   readonly expiry: Expiry;
   /** How large the files may be, as of the last look at the disk. */
-  sizeLimitBytes = 0;
+  limits: SizeLimits = { logBytes: 0, newestFileBytes: 0, addedFileBytes: 0 };
   /** True if the oldest file was deleted for lack of space, and not because of its age. */
   isCutShort = false;
   #savedRevision: number;
@@ -180,19 +183,21 @@ export class ChangeLog implements ChangeSaver {
       freeBytes,
       logBytes: directory.sizeBytes,
       neededBytes: this.state.contentBytes,
+      reservedBytes: RESERVED_BYTES[this.state.store.isInMemory ? "inMemory" : "onDisk"],
     };
-    const sizeLimitBytes = sizeLimitOf(settings, space);
+    const limits = sizeLimitsOf(settings, space);
+    const sizeLimitBytes = limits.logBytes;
     const isLowered = settings.sizeBytesMax === undefined && sizeLimitBytes < DEFAULT_BYTES_MAX;
-    if (isLowered && this.sizeLimitBytes === 0 && sizeLimitBytes > 0)
+    if (isLowered && this.limits.logBytes === 0 && sizeLimitBytes > 0)
       log.info("lowered the default of --change-log-max-size to fit the disk", { sizeLimitBytes });
-    this.sizeLimitBytes = sizeLimitBytes;
+    this.limits = limits;
     if (sizeLimitBytes === 0) await directory.removeNewer(() => true);
-    const oldest = filesOverLimit(directory.files, this.sizeLimitBytes);
+    const oldest = filesOverLimit(directory.files, limits);
     if (oldest.length === 0) return;
     if (!this.isCutShort) {
       log.warn(
         "the change log has reached its size limit, so undo reaches back less far than --change-log-retention",
-        { sizeLimitBytes: this.sizeLimitBytes, freeBytes },
+        { sizeLimitBytes, freeBytes },
       );
     }
     this.isCutShort = true;
@@ -296,7 +301,7 @@ export class ChangeLog implements ChangeSaver {
       let file = fileCovering(this.files, from);
       if (file === undefined) {
         await this.enforceSizeLimit();
-        if (this.sizeLimitBytes === 0) throw new Error("the disk has too little free space");
+        if (this.limits.logBytes === 0) throw new Error("the disk has too little free space");
         // Meanwhile, a snapshot may have replaced the store, or the first of the revisions may have been forgotten.
         if (epoch !== state.store.epoch || from !== this.savedRevision + 1) continue;
         file = await saveFile(state.store, directory, {
@@ -304,6 +309,7 @@ export class ChangeLog implements ChangeSaver {
           origin: { timelineId: state.timelines.id, writtenAtMs: clock.wallMs() },
           excluded: settings.excluded,
           earlierTimeMs: fileCovering(this.files, from - 1)?.timeMsMax ?? 0,
+          sizeBytesMax: this.limits.addedFileBytes,
           pause,
         });
         savedBytes += file.rawBytes;

@@ -3,7 +3,7 @@
  * every member, so any file that covers a missing revision will do. Members may have cut their files differently.
  */
 
-import { type ChangeFile, endTimeMsOf, type Gap } from "../../change-log/index.ts";
+import { type ChangeFile, endTimeMsOf, filesOverLimit, type Gap } from "../../change-log/index.ts";
 import { DecodeError } from "../../lib/errors.ts";
 import type { ChangeLog } from "./change-log.ts";
 
@@ -118,13 +118,15 @@ export class GapFiller {
 
   /** Returns false if the next round would delete a file, because it has expired or the newer files leave no space for it. */
   #wouldKeep(file: ChangeFile): boolean {
-    const { files, sizeLimitBytes, expiry } = this.#changeLog;
-    const newerBytes = files.reduce((sum, { to, sizeBytes }) => sum + (to > file.to ? sizeBytes : 0), 0);
-    return newerBytes + file.sizeBytes <= sizeLimitBytes && !expiry.isExpired(endTimeMsOf(file));
+    const { files, limits, expiry } = this.#changeLog;
+    const newer = files.filter(({ to }) => to > file.to);
+    return filesOverLimit([file, ...newer], limits).length === 0 && !expiry.isExpired(endTimeMsOf(file));
   }
 
   async #download(peer: bigint, file: ChangeFile): Promise<void> {
     const changeLog = this.#changeLog;
+    if (file.sizeBytes > changeLog.limits.addedFileBytes)
+      throw new Error("the disk has too little free space");
     await changeLog.directory.add(async (target) => {
       while (target.sizeBytes < file.sizeBytes) {
         const request = encodeNumbers(file.from, file.to, target.sizeBytes);

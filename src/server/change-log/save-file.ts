@@ -33,6 +33,8 @@ export interface SaveOptions {
   readonly excluded: readonly ByteString[];
   /** The commit time of the revision before the span, or 0. */
   readonly earlierTimeMs: number;
+  /** The size on disk above which the file is abandoned. */
+  readonly sizeBytesMax: number;
   /** Called between time slices, with the uncompressed size of the file so far. It rejects to abandon the file. */
   readonly pause: (fileBytes: number) => Promise<void>;
 }
@@ -47,7 +49,10 @@ export async function saveFile(
   try {
     return await directory.add(async (target) => {
       const writer = new ChangeFileWriter(target);
-      const pause = () => options.pause(writer.rawBytes);
+      const pause = async (): Promise<void> => {
+        if (target.sizeBytes > options.sizeBytesMax) throw new Error("the disk has too little free space");
+        await options.pause(writer.rawBytes);
+      };
       const run = new Run(store.isInMemory ? FILE_BYTES.inMemory : FILE_BYTES.onDisk);
       const times: TimeRow[] = earlierTimeMs === 0 ? [] : [[span.from - 1, earlierTimeMs]];
       const exclusions = new Exclusions(options.excluded);

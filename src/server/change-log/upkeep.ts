@@ -155,6 +155,7 @@ export class Upkeep {
       const inputs = chooseMerge(readable, MERGED_PERIOD_SHARE * settings.retentionMs);
       const from = inputs?.[0]?.from;
       if (inputs === undefined || from === undefined) return;
+      if (inputs.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0) > changeLog.limits.addedFileBytes) return;
       let resumedMs = clock.nowMs();
       let seenRevision = store.currentRevision;
       await mergeFiles(changeLog.directory, inputs, from, async () => {
@@ -202,7 +203,7 @@ function declareMetrics(changeLog: ChangeLog, metrics: Metrics): void {
   metrics.gaugeFrom(
     "metastore_change_log_limit_bytes",
     "Size at which the change log deletes its oldest files, in bytes. It falls when the disk runs low.",
-    () => changeLog.sizeLimitBytes,
+    () => changeLog.limits.logBytes,
   );
   metrics.gaugeFrom(
     "metastore_change_log_cut_short",

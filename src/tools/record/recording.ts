@@ -11,7 +11,8 @@ import {
   MERGED_PERIOD_SHARE,
   mergeFiles,
   redundantFiles,
-  sizeLimitOf,
+  type SizeLimits,
+  sizeLimitsOf,
 } from "../../change-log/index.ts";
 import type { Header } from "../../client/index.ts";
 import type { Clock } from "../../lib/clock.ts";
@@ -20,6 +21,9 @@ import type { Fs, FsLock } from "../../lib/fs/fs.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { hexId } from "../../lib/text/format.ts";
 import { Timeline } from "./timeline.ts";
+
+/** Two segments of the write-ahead log of etcd, which may share the disk. */
+const RESERVED_BYTES = 128 * 1024 * 1024;
 
 export interface RecordingOptions {
   readonly path: string;
@@ -78,14 +82,20 @@ export class Recording {
 
   /** Rejects if the disk is nearly full, because etcd may need the rest. */
   async assertFreeSpace(): Promise<void> {
-    if ((await this.#readSizeLimit()) === 0) throw new Error("the disk has too little free space");
+    if ((await this.#readLimits()).logBytes === 0) throw new Error("the disk has too little free space");
   }
 
-  async #readSizeLimit(): Promise<number> {
+  async #readLimits(): Promise<SizeLimits> {
     const { path, settings } = this.#options;
     const totalBytes = await this.#disk.run((fs) => fs.totalBytes(path));
     const freeBytes = await this.#disk.run((fs) => fs.freeBytes(path));
-    return sizeLimitOf(settings, { totalBytes, freeBytes, logBytes: this.sizeBytes, neededBytes: 0 });
+    return sizeLimitsOf(settings, {
+      totalBytes,
+      freeBytes,
+      logBytes: this.sizeBytes,
+      neededBytes: 0,
+      reservedBytes: RESERVED_BYTES,
+    });
   }
 
   /** Merges some small files of the current timeline. `pause` rejects to abandon the merge. */
@@ -100,13 +110,13 @@ export class Recording {
   async removeUnwanted(): Promise<void> {
     const { log } = this.#options;
     for (const { directory } of this.timelines) await directory.remove(redundantFiles(directory.files));
-    const sizeLimitBytes = await this.#readSizeLimit();
+    const limits = await this.#readLimits();
     const files = this.timelines.flatMap(({ directory }) => directory.files);
     const expired = files.filter((file) => this.#expiry.isExpired(endTimeMsOf(file)));
-    const excess = filesOverLimit(files, sizeLimitBytes);
+    const excess = filesOverLimit(files, limits);
     if (excess.length > 0 && !this.isCutShort)
       log.warn("the files have reached their size limit, so the oldest are deleted early", {
-        sizeLimitBytes,
+        sizeLimitBytes: limits.logBytes,
       });
     if (expired.length + excess.length > 0) this.isCutShort = excess.length > 0;
     for (const { id, directory, start } of this.timelines) {

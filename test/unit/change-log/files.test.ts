@@ -9,7 +9,7 @@ import {
   fileNameOf,
   gapsIn,
   mergeFiles,
-  sizeLimitOf,
+  sizeLimitsOf,
 } from "../../../src/change-log/index.ts";
 import { type ByteString, EMPTY, fromUtf8 } from "../../../src/lib/bytes.ts";
 import { silentLogger } from "../../../src/lib/logger.ts";
@@ -113,18 +113,24 @@ describe("The files of a change log", () => {
   });
 });
 
-describe("sizeLimitOf", () => {
+describe("sizeLimitsOf", () => {
   const limitGib = (totalGib: number, freeGib: number, maxGib?: number) =>
-    sizeLimitOf(
+    sizeLimitsOf(
       { retentionMs: 1, sizeBytesMax: maxGib && maxGib * GIB, excluded: [] },
-      { totalBytes: totalGib * GIB, freeBytes: freeGib * GIB, logBytes: GIB, neededBytes: GIB },
-    ) / GIB;
+      {
+        totalBytes: totalGib * GIB,
+        freeBytes: freeGib * GIB,
+        logBytes: GIB,
+        neededBytes: GIB,
+        reservedBytes: GIB / 8,
+      },
+    ).logBytes / GIB;
 
   it("is 4 GiB or a tenth of the file system, unless a size is set", () => {
     assert.deepEqual([limitGib(100, 50), limitGib(20, 10), limitGib(100, 50, 30)], [4, 2, 30]);
   });
 
-  it("falls to 0 as the disk fills, even if a size is set", () => {
-    assert.deepEqual([limitGib(100, 3, 30), limitGib(100, 0.5, 30)], [2, 0]);
+  it("falls to 64 MiB as the disk fills, and to 0 once the store needs the space, even if a size is set", () => {
+    assert.deepEqual([limitGib(100, 3, 30), limitGib(100, 0.5, 30), limitGib(100, 0.1, 30)], [2, 1 / 16, 0]);
   });
 });

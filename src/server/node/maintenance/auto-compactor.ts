@@ -134,7 +134,7 @@ export class AutoCompactor {
   #isHarmless(revision: number): boolean {
     const { kv, changeLog, commitTimes, clock } = this.#node;
     const { sizeBytes, sizeInUseBytes } = kv.stats();
-    const isKept = changeLog.isEnabled && changeLog.sizeLimitBytes >= (sizeBytes - sizeInUseBytes) / 2;
+    const isKept = changeLog.isEnabled && changeLog.limits.logBytes >= (sizeBytes - sizeInUseBytes) / 2;
     return isKept && clock.wallMs() - (commitTimes.timeOf(revision) ?? 0) >= SETTLED_MS;
   }
 

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { randomBytes } from "node:crypto";
 import { join } from "node:path";
 import { fromUtf8 } from "../../../../src/lib/bytes.ts";
 import { MissingChangesError } from "../../../../src/server/change-log/index.ts";
@@ -42,6 +43,33 @@ describe(`The limits of the change log (METASTORE_SEED=${SEED})`, () => {
     await fixture.cluster.pass(12_000);
     member.clockSkewMs = 0;
     await fixture.assertComplete(member);
+  });
+
+  it("keeps and extends a small log on a disk that is 92% full", async () => {
+    const fixture = await ChangeLogFixture.start();
+    const member = fixture.cluster.leader;
+    await fixture.addFiles(1);
+    Object.assign(member.fs, { totalBytes: async () => 1e9, freeBytes: async () => 8e7 });
+    await fixture.addFiles(1);
+    await fixture.assertComplete(member);
+  });
+
+  it("keeps a newest file that exceeds the size limit", async () => {
+    const fixture = await ChangeLogFixture.start({ changeLog: { sizeBytesMax: 100 } });
+    await fixture.addFiles(1);
+    await fixture.cluster.pass(3_000);
+    await fixture.assertComplete(fixture.cluster.leader);
+  });
+
+  it("abandons a file that would take the last free space", async () => {
+    const fixture = await ChangeLogFixture.start();
+    const member = fixture.cluster.leader;
+    member.node.changeLogUpkeep.stop();
+    Object.assign(member.fs, { totalBytes: async () => 4e6, freeBytes: async () => 3e6 });
+    for (const key of "abc") await fixture.put(key, randomBytes(600_000).toString("base64"));
+    await fixture.compact();
+    await fixture.waitForCompaction();
+    assert.equal((await fixture.checkedGaps(member)).length, 1);
   });
 
   it("deletes the oldest files at its size limit, and reports that it is cut short", async () => {
