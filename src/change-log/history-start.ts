@@ -7,17 +7,21 @@ import { errorCode } from "../lib/errors.ts";
 import { readWhole, writeAtomically } from "../lib/fs/file-operations.ts";
 import type { ChangeDirectory } from "./directory.ts";
 import type { ChangeDisk } from "./disk.ts";
+import type { Expiry } from "./expiry.ts";
 import type { ChangeFile } from "./file-format.ts";
+import { endTimeMsOf } from "./merge.ts";
 
 /** A member keeps the file outside the folder of the change log, so that deleting that folder leaves a gap too. */
 export class HistoryStart {
-  /** The changes up to this revision were given up on purpose, or were compacted while the log was off. */
+  /** The changes up to this revision have expired, or were compacted while the log was off. */
   revision = 0;
+  /** The end of the newest file that has expired or has found no space. If it is after the start, the changes up to it are a gap. */
+  dropped = { revision: 0, timeMs: 0 };
   readonly #path: string;
   readonly #disk: ChangeDisk;
   #newLogRevision = 0;
-  /** The revision in the file, or undefined until the file has been read. */
-  #storedRevision: number | undefined;
+  /** The text of the file, or undefined until the file has been read. */
+  #storedText: string | undefined;
 
   constructor(path: string, disk: ChangeDisk) {
     this.#path = path;
@@ -35,37 +39,56 @@ export class HistoryStart {
     this.revision = Math.max(this.revision, revision);
   }
 
-  /** Reads the file the first time, and writes it if the start has moved. Rejects with the error of the disk. */
-  async sync(): Promise<void> {
-    if (this.#storedRevision === undefined) {
-      const storedRevision = await this.read();
-      this.advanceTo(storedRevision ?? this.#newLogRevision);
-      this.#storedRevision = storedRevision ?? -1;
-    }
-    const { revision } = this;
-    if (revision === this.#storedRevision) return;
-    await this.#disk.run((fs) => writeAtomically(fs, this.#path, Buffer.from(`${revision}\n`)));
-    this.#storedRevision = revision;
+  /** Notes that the log does not keep a file. Only `sync` makes that durable. */
+  noteDropped(file: ChangeFile): void {
+    if (file.to > this.dropped.revision) this.dropped = { revision: file.to, timeMs: endTimeMsOf(file) };
   }
 
-  /** Deletes files that are too old or too much, so that the history starts after them. */
-  async discard(directory: ChangeDirectory, files: readonly ChangeFile[]): Promise<void> {
+  /** Returns the commit time of a revision if the newest dropped file ended with it, and otherwise 0. */
+  timeOf(revision: number): number {
+    return revision === this.dropped.revision ? this.dropped.timeMs : 0;
+  }
+
+  /** Reads the file the first time, and writes it if it is out of date. Rejects with the error of the disk. */
+  async sync(): Promise<void> {
+    if (this.#storedText === undefined) await this.load();
+    const text = `${this.revision} ${this.dropped.revision} ${Math.ceil(this.dropped.timeMs)}\n`;
+    if (text === this.#storedText) return;
+    await this.#disk.run((fs) => writeAtomically(fs, this.#path, Buffer.from(text)));
+    this.#storedText = text;
+  }
+
+  /** Moves the start past the changes whose retention has ended, and deletes their files. */
+  async expire(directory: ChangeDirectory, expiry: Expiry): Promise<void> {
+    if (expiry.isExpired(this.dropped.timeMs)) this.advanceTo(this.dropped.revision);
+    const files = directory.files.filter((file) => expiry.isExpired(endTimeMsOf(file)));
     for (const { to } of files) this.advanceTo(to);
-    // On a full disk, the files must go first. A later call then records the start.
-    await this.sync().catch(() => undefined);
-    await directory.remove(files);
+    await this.discard(directory, files);
     await directory.removeNewer(({ to }) => to <= this.revision);
   }
 
-  /** Returns the revision in the file, or undefined if there is no file. */
-  async read(): Promise<number | undefined> {
+  /** Deletes files without moving the start. */
+  async discard(directory: ChangeDirectory, files: readonly ChangeFile[]): Promise<void> {
+    for (const file of files) this.noteDropped(file);
+    // On a full disk, the files must go first. A later call then records that.
+    await this.sync().catch(() => undefined);
+    await directory.remove(files);
+  }
+
+  /** Catches up with the file. Rejects with the error of the disk. */
+  async load(): Promise<void> {
     try {
       const text = (await this.#disk.run((fs) => readWhole(fs, this.#path))).toString();
       // A corrupt file counts as 0, which reports every missing change as a gap.
-      return /^\d{1,16}\n$/.test(text) ? Number(text) : 0;
+      const [, start = 0, revision = 0, timeMs = 0] =
+        /^(\d{1,16}) (\d{1,16}) (\d{1,16})\n$/.exec(text)?.map(Number) ?? [];
+      this.advanceTo(start);
+      if (revision > this.dropped.revision) this.dropped = { revision, timeMs };
+      this.#storedText = text;
     } catch (error) {
-      if (errorCode(error) === "ENOENT") return undefined;
-      throw error;
+      if (errorCode(error) !== "ENOENT") throw error;
+      this.advanceTo(this.#newLogRevision);
+      this.#storedText = "";
     }
   }
 }

@@ -55,8 +55,6 @@ export class ChangeLog implements ChangeSaver {
   readonly expiry: Expiry;
   /** How large the files may be, as of the last look at the disk. */
   limits: SizeLimits = { logBytes: 0, newestFileBytes: 0, addedFileBytes: 0 };
-  /** True if the oldest file was deleted for lack of space, and not because of its age. */
-  isCutShort = false;
   #savedRevision: number;
   /** The store's epoch to which `#savedRevision` belongs. */
   #epoch: number;
@@ -124,6 +122,20 @@ export class ChangeLog implements ChangeSaver {
   /** The revisions that are missing from the readable files, newest first. Forgotten revisions do not count. */
   get gaps(): Gap[] {
     return gapsIn(this.files.filter(this.directory.isReadable), this.span, this.#savedTimeMs);
+  }
+
+  /** The gaps after the start of the history, newest first. */
+  get lostSpans(): Span[] {
+    return gapsIn(
+      this.files.filter(this.directory.isReadable),
+      { from: this.startRevision + 1, to: this.savedRevision },
+      0,
+    );
+  }
+
+  /** True while changes are missing that had no space, and whose retention has not ended. */
+  get isCutShort(): boolean {
+    return this.lostSpans.some(({ from }) => from <= this.start.dropped.revision);
   }
 
   /** The oldest revision from which on no change is missing, and its commit time or 0. */
@@ -200,7 +212,6 @@ export class ChangeLog implements ChangeSaver {
         { sizeLimitBytes, freeBytes },
       );
     }
-    this.isCutShort = true;
     await this.start.discard(directory, oldest);
   }
 
@@ -308,7 +319,7 @@ export class ChangeLog implements ChangeSaver {
           span: { from, to: revision },
           origin: { timelineId: state.timelines.id, writtenAtMs: clock.wallMs() },
           excluded: settings.excluded,
-          earlierTimeMs: fileCovering(this.files, from - 1)?.timeMsMax ?? 0,
+          earlierTimeMs: fileCovering(this.files, from - 1)?.timeMsMax ?? this.start.timeOf(from - 1),
           sizeBytesMax: this.limits.addedFileBytes,
           pause,
         });

@@ -93,12 +93,16 @@ export class GapFiller {
     let fetchedCount = 0;
     for (const file of offer.files) {
       if (!this.#fillsGap(file)) continue;
-      if (this.#wouldKeep(file)) {
+      if (changeLog.expiry.isExpired(endTimeMsOf(file))) startRevision = Math.max(startRevision, file.to);
+      else if (this.#fits(file)) {
         await this.#download(peer, file);
         fetchedCount++;
-      } else startRevision = Math.max(startRevision, file.to);
+      } else {
+        changeLog.start.noteDropped(file);
+        break;
+      }
     }
-    // What one member has given up on purpose is not lost. If another peer still has it, the history grows backwards again.
+    // What has expired on one member is not lost. If another peer still has it, the history grows backwards again.
     if (gap.isStart) changeLog.start.advanceTo(Math.min(startRevision, gap.to));
     if (fetchedCount > 0)
       changeLog.options.log.info("fetched missing changes from a peer", {
@@ -116,11 +120,11 @@ export class GapFiller {
     return gaps.some(({ from, to }) => file.to >= from && file.from <= to);
   }
 
-  /** Returns false if the next round would delete a file, because it has expired or the newer files leave no space for it. */
-  #wouldKeep(file: ChangeFile): boolean {
-    const { files, limits, expiry } = this.#changeLog;
+  /** Returns false if the next round would delete a file, because the newer files leave no space for it. */
+  #fits(file: ChangeFile): boolean {
+    const { files, limits } = this.#changeLog;
     const newer = files.filter(({ to }) => to > file.to);
-    return filesOverLimit([file, ...newer], limits).length === 0 && !expiry.isExpired(endTimeMsOf(file));
+    return filesOverLimit([file, ...newer], limits).length === 0;
   }
 
   async #download(peer: bigint, file: ChangeFile): Promise<void> {

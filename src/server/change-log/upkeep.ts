@@ -6,7 +6,6 @@
 import {
   type ChangeFile,
   chooseMerge,
-  endTimeMsOf,
   gapsIn,
   MERGED_PERIOD_SHARE,
   mergeFiles,
@@ -138,9 +137,7 @@ export class Upkeep {
       (file) => !directory.isReadable(file) && gapsIn(readable, file, 0).length === 0,
     );
     await directory.remove([...redundantFiles(readable), ...replaced]);
-    const expired = directory.files.filter((file) => expiry.isExpired(endTimeMsOf(file)));
-    if (expired.length > 0) changeLog.isCutShort = false;
-    await changeLog.start.discard(directory, expired);
+    await changeLog.start.expire(directory, expiry);
     await changeLog.enforceSizeLimit();
   }
 
@@ -213,7 +210,7 @@ function declareMetrics(changeLog: ChangeLog, metrics: Metrics): void {
   metrics.gaugeFrom(
     "metastore_change_log_gaps",
     "Number of spans of revisions that the change log has lost, and that no peer has supplied yet.",
-    () => changeLog.gaps.filter(({ to }) => to > changeLog.startRevision).length,
+    () => changeLog.lostSpans.length,
   );
   metrics.gaugeFrom(
     "metastore_undo_oldest_revision",

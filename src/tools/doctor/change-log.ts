@@ -12,7 +12,8 @@ export function checkChangeLog({ live }: Examination): Finding[] {
 
 function gapFindings(member: LiveMember, live: readonly LiveMember[]): Finding[] {
   const { label, metrics } = member;
-  if (!metrics?.changeLogGaps) return [];
+  // `sizeFindings` reports the gap that the size limit has caused.
+  if (!metrics?.changeLogGaps || metrics.changeLogGaps === metrics.changeLogCutShort) return [];
   const oldestOf = (each: LiveMember) => each.metrics?.undoOldestRevision ?? Number.POSITIVE_INFINITY;
   const better = live.find((other) => oldestOf(other) < oldestOf(member));
   const recovery =

@@ -6,7 +6,6 @@ import {
   type ChangeLogSettings,
   chooseMerge,
   Expiry,
-  endTimeMsOf,
   filesOverLimit,
   MERGED_PERIOD_SHARE,
   mergeFiles,
@@ -36,8 +35,6 @@ export interface RecordingOptions {
 export class Recording {
   /** Oldest first. Changes are added only to the last one. */
   timelines: Timeline[] = [];
-  /** True if the oldest file was deleted for lack of space, and not because of its age. */
-  isCutShort = false;
   readonly #options: RecordingOptions;
   readonly #disk: ChangeDisk;
   readonly #expiry: Expiry;
@@ -109,18 +106,20 @@ export class Recording {
   /** Deletes the files that are too old or exceed the size limit. */
   async removeUnwanted(): Promise<void> {
     const { log } = this.#options;
-    for (const { directory } of this.timelines) await directory.remove(redundantFiles(directory.files));
+    for (const { directory, start } of this.timelines) {
+      await directory.remove(redundantFiles(directory.files));
+      await start.expire(directory, this.#expiry);
+    }
     const limits = await this.#readLimits();
     const files = this.timelines.flatMap(({ directory }) => directory.files);
-    const expired = files.filter((file) => this.#expiry.isExpired(endTimeMsOf(file)));
+    const isCutShort = this.timelines.some(({ start }) => start.dropped.revision > start.revision);
     const excess = filesOverLimit(files, limits);
-    if (excess.length > 0 && !this.isCutShort)
+    if (excess.length > 0 && !isCutShort)
       log.warn("the files have reached their size limit, so the oldest are deleted early", {
         sizeLimitBytes: limits.logBytes,
       });
-    if (expired.length + excess.length > 0) this.isCutShort = excess.length > 0;
     for (const { id, directory, start } of this.timelines) {
-      const unwanted = [...expired, ...excess].filter(({ timelineId }) => timelineId === id);
+      const unwanted = excess.filter(({ timelineId }) => timelineId === id);
       await start.discard(directory, unwanted);
     }
     const [oldest, next] = this.timelines;

@@ -51,13 +51,13 @@ export class Timeline {
 
   /** The revision after which nothing has been recorded. */
   get lastRevision(): number {
-    return Math.max(this.start.revision, this.directory.files.at(-1)?.to ?? 0);
+    return Math.max(this.start.revision, this.start.dropped.revision, this.directory.files.at(-1)?.to ?? 0);
   }
 
   /** Reads the list of files, and then the start, which the recorder advances before it deletes files. */
   async load(): Promise<void> {
     await this.directory.scan();
-    this.start.advanceTo((await this.start.read()) ?? 0);
+    await this.start.load();
   }
 
   /**

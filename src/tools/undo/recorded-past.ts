@@ -106,8 +106,10 @@ export class RecordedPast {
   async revisionAt(timeMs: number): Promise<number | undefined> {
     const { directory, origin, start } = this.#timeline;
     const file = this.#files.findLast(({ timeMsMin }) => timeMsMin <= timeMs);
-    if (file === undefined)
-      return timeMs >= origin.timeMs && start.revision === origin.revision ? origin.revision : undefined;
+    if (file === undefined) {
+      const before = start.dropped.revision > 0 ? start.dropped : origin;
+      return timeMs >= before.timeMs ? before.revision : undefined;
+    }
     const rows = await directory.read(file, (reader) => reader.times()).catch(this.#dropFile(file));
     if (rows === undefined) return this.revisionAt(timeMs);
     return (rows.find(([, rowMs]) => rowMs > timeMs)?.[0] ?? file.to + 1) - 1;
@@ -219,7 +221,7 @@ export class RecordedPast {
     const { directory, start, origin } = this.#timeline;
     const around = gapAround(this.#files, query.to, { from: 1, to: Number.MAX_SAFE_INTEGER }, Date.now());
     const stamp = stampAt(around.toTimeMs, true);
-    if (!mayBeInPeriod(query, around.fromTimeMs, around.toTimeMs)) return;
+    if (!mayBeInPeriod(query, around.fromTimeMs, start.timeOf(query.to) || around.toTimeMs)) return;
     let streaks: Streaks | undefined;
     // A page from etcd has one revision.
     const stamped = (changes: readonly Change[]): Change[] => {

@@ -302,6 +302,18 @@ describe("metastore record against etcd", function () {
     await until(() => files().length === 0);
     assert.match((await run("log")).stderr, /before revision 3 .*is no longer kept/);
     assert.equal(await recorder.metric("gaps"), 0);
+    assert.equal((await run("get a --at 1s")).stdout, "2");
+  });
+
+  it("reports the files that it deletes at its size limit as a gap", async () => {
+    await startRecorder("--change-log-max-size", "100");
+    await put("a", "1").then(recordAndCompact);
+    await put("a", "2").then(recordAndCompact);
+    await put("a", "3").then(recordAndCompact);
+    await until(() => files().length === 1);
+    assert.equal(await recorder.metric("gaps"), 1);
+    await run("log", 8);
+    await run("undo 4 --yes");
   });
 
   it("records a deletion of 120 MiB in one revision with at most 150 MiB of memory", async function () {

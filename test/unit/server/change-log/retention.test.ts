@@ -82,13 +82,13 @@ describe(`The limits of the change log (METASTORE_SEED=${SEED})`, () => {
     const gaps = await fixture.checkedGaps(member);
     assert.deepEqual(
       gaps.map(({ to, isStart }) => [to, isStart]),
-      [[changeLog.reach.revision, true]],
+      [[changeLog.reach.revision, false]],
     );
     assert.ok(changeLog.reach.revision < fixture.revision);
     assert.equal(changeLog.isCutShort, true);
   });
 
-  it("still knows where its history starts after a restart", async () => {
+  it("still knows that it is cut short after a restart", async () => {
     const fixture = await ChangeLogFixture.start({
       settings: frequentSnapshots,
       changeLog: { sizeBytesMax: 3_000 },
@@ -100,7 +100,45 @@ describe(`The limits of the change log (METASTORE_SEED=${SEED})`, () => {
     const gaps = await fixture.checkedGaps(member);
     await fixture.restart(member.id, "dropped");
     assert.deepEqual(await fixture.checkedGaps(member), gaps);
-    assert.equal(gaps[0]?.isStart, true);
+    assert.equal(member.node.changeLog.isCutShort, true);
+  });
+
+  it("has a gap while it lacks space for its peers' files, and none once it has fetched them", async () => {
+    const fixture = await ChangeLogFixture.start({ members: 3 });
+    const member = fixture.cluster.followers[0]!;
+    const { changeLog } = member.node;
+    await fixture.addFiles(2);
+    Object.assign(member.fs, { freeBytes: async () => 0 });
+    await fixture.cluster.pass(14_000);
+    assert.deepEqual([(await fixture.checkedGaps(member))[0]?.isStart, changeLog.isCutShort], [false, true]);
+    Object.assign(member.fs, { freeBytes: async () => 1e12 });
+    await fixture.waitForNoGaps(member);
+    assert.equal(changeLog.isCutShort, false);
+  });
+
+  it("stops reporting an early deletion as a gap when its retention ends", async () => {
+    const fixture = await ChangeLogFixture.start({ changeLog: { sizeBytesMax: 100, retentionMs: 40_000 } });
+    const member = fixture.cluster.leader;
+    const { changeLog } = member.node;
+    await fixture.addFiles(1);
+    await fixture.cluster.pass(20_000);
+    await fixture.addFiles(1);
+    await fixture.cluster.until(() => changeLog.isCutShort);
+    await fixture.cluster.until(() => !changeLog.isCutShort, 35_000);
+    assert.deepEqual([(await fixture.checkedGaps(member))[0]?.isStart, changeLog.files.length], [true, 1]);
+  });
+
+  it("resolves a time in a quiet period that has outlasted the retention", async () => {
+    const fixture = await ChangeLogFixture.start({ changeLog: { retentionMs: 20_000 } });
+    const { cluster } = fixture;
+    const member = cluster.leader;
+    await fixture.addFiles(1);
+    const { revision } = fixture;
+    await cluster.pass(35_000);
+    const sinceMs = member.node.clock.wallMs() - 10_000;
+    await fixture.addFiles(1);
+    assert.equal(await cluster.settle(member.node.changeLog.revisionAt(sinceMs)), revision);
+    assert.deepEqual(await fixture.checkedGaps(member, { sinceMs }), []);
   });
 
   it("starts its history at the last compaction if it is turned on later", async () => {

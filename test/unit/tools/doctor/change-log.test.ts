@@ -35,6 +35,7 @@ describe("checkChangeLog", () => {
   it("reports the limit, the retention and the reach of a log that is cut short", () => {
     const [finding] = check([
       "change_log_cut_short 1",
+      "change_log_gaps 1",
       "change_log_limit_bytes 500000000",
       "change_log_retention_seconds 2592000",
       "undo_oldest_revision 700",
