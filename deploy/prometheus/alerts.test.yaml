@@ -851,3 +851,18 @@ tests:
             exp_annotations:
               summary: "The cert file of n1 for client connections expires soon or has expired. Renew it."
               runbook_url: docs/operations/troubleshooting.md#a-certificate-expires-soon
+
+  - name: MetaStoreUndoImpaired fires unless the peers fill the gap in time
+    interval: 1m
+    input_series:
+      - series: 'metastore_undo_impaired{job="metastore", instance="n1"}'
+        values: 1x20
+    alert_rule_test:
+      - { alertname: MetaStoreUndoImpaired, eval_time: 14m, exp_alerts: [] }
+      - alertname: MetaStoreUndoImpaired
+        eval_time: 16m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: metastore, instance: n1 }
+            exp_annotations:
+              summary: "n1 has lost recent history, or has no space for it. Run metastore doctor."
+              runbook_url: docs/operations/troubleshooting.md#undo-reaches-back-less-than-a-day

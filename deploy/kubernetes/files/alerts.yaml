@@ -207,6 +207,15 @@ groups:
         annotations:
           summary: "The members use different revocation lists for {{ $labels.side }} connections. Copy the current list to all of them."
           runbook_url: docs/operations/troubleshooting.md#the-revocation-lists-differ
+      # The delay leaves a new member time to fetch the history from its peers.
+      - alert: MetaStoreUndoImpaired
+        expr: metastore_undo_impaired{job="metastore"} == 1
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} has lost recent history, or has no space for it. Run metastore doctor."
+          runbook_url: docs/operations/troubleshooting.md#undo-reaches-back-less-than-a-day
   # These rules select a job of their own, because the archiver must not count as a member. Without that job they never fire.
   - name: metastore-archiver
     rules:

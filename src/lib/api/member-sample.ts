@@ -102,6 +102,8 @@ export interface MemberMetrics {
   readonly changeLogLimitBytes: number | undefined;
   /** 1 if the change log has deleted changes for lack of space, otherwise 0. */
   readonly changeLogCutShort: number | undefined;
+  /** 1 if the change log has no space, or has lost changes of the last day, otherwise 0. */
+  readonly undoImpaired: number | undefined;
   /** Number of spans of revisions that the change log has lost. */
   readonly changeLogGaps: number | undefined;
   /** The revision after which every change can be undone. */

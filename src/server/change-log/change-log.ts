@@ -31,6 +31,8 @@ const DISK_WAIT_MS = 10_000;
 const DISK_BYTES_PER_MS_MIN = 5_000;
 /** The space that a snapshot leaves free, plus a segment of the write-ahead log. RocksDB also needs space for two write buffers. */
 const RESERVED_BYTES = { inMemory: 48 * 1024 * 1024, onDisk: 112 * 1024 * 1024 };
+/** How far back undo must reach for a loss not to need an operator. */
+const REACH_MS_MIN = 86_400_000;
 
 export interface ChangeLogOptions {
   readonly settings: ChangeLogSettings;
@@ -55,6 +57,8 @@ export class ChangeLog implements ChangeSaver {
   readonly expiry: Expiry;
   /** How large the files may be, as of the last look at the disk. */
   limits: SizeLimits = { logBytes: 0, newestFileBytes: 0, addedFileBytes: 0 };
+  /** True if that look found no space for the log, so that a compaction would lose its changes. */
+  isWithoutSpace = false;
   #savedRevision: number;
   /** The store's epoch to which `#savedRevision` belongs. */
   #epoch: number;
@@ -138,6 +142,15 @@ export class ChangeLog implements ChangeSaver {
     return this.lostSpans.some(({ from }) => from <= this.start.dropped.revision);
   }
 
+  /** True if the log has no space, or has lost changes of the last day that it should still have. */
+  get isImpaired(): boolean {
+    const { clock, settings } = this.options;
+    // Until the first look at the disk, the limit is 0 and the files may not be listed yet.
+    if (this.limits.logBytes === 0) return this.isWithoutSpace;
+    const isShort = clock.wallMs() - this.reach.timeMs < Math.min(REACH_MS_MIN, settings.retentionMs);
+    return isShort && this.lostSpans.length > 0;
+  }
+
   /** The oldest revision from which on no change is missing, and its commit time or 0. */
   get reach(): { readonly revision: number; readonly timeMs: number } {
     const revision = this.gaps[0]?.to ?? this.firstRevision - 1;
@@ -203,7 +216,8 @@ export class ChangeLog implements ChangeSaver {
     if (isLowered && this.limits.logBytes === 0 && sizeLimitBytes > 0)
       log.info("lowered the default of --change-log-max-size to fit the disk", { sizeLimitBytes });
     this.limits = limits;
-    if (sizeLimitBytes === 0) await directory.removeNewer(() => true);
+    this.isWithoutSpace = sizeLimitBytes === 0;
+    if (this.isWithoutSpace) await directory.removeNewer(() => true);
     const oldest = filesOverLimit(directory.files, limits);
     if (oldest.length === 0) return;
     if (!this.isCutShort) {
@@ -312,7 +326,7 @@ export class ChangeLog implements ChangeSaver {
       let file = fileCovering(this.files, from);
       if (file === undefined) {
         await this.enforceSizeLimit();
-        if (this.limits.logBytes === 0) throw new Error("the disk has too little free space");
+        if (this.isWithoutSpace) throw new Error("the disk has too little free space");
         // Meanwhile, a snapshot may have replaced the store, or the first of the revisions may have been forgotten.
         if (epoch !== state.store.epoch || from !== this.savedRevision + 1) continue;
         file = await saveFile(state.store, directory, {

@@ -213,6 +213,11 @@ function declareMetrics(changeLog: ChangeLog, metrics: Metrics): void {
     () => changeLog.lostSpans.length,
   );
   metrics.gaugeFrom(
+    "metastore_undo_impaired",
+    "1 if the change log has no space, or if lost changes limit undo to less than a day, otherwise 0.",
+    () => Number(changeLog.isImpaired),
+  );
+  metrics.gaugeFrom(
     "metastore_undo_oldest_revision",
     "The oldest revision after which this member can list and undo every change.",
     () => changeLog.reach.revision,

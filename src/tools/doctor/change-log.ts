@@ -7,15 +7,36 @@ import type { Finding } from "./finding.ts";
 
 /** Reports each member whose log has gaps, or has reached its size limit. `checkCompaction` reports missing metrics. */
 export function checkChangeLog({ live }: Examination): Finding[] {
-  return live.flatMap((member) => [...gapFindings(member, live), ...sizeFindings(member)]);
+  return live.flatMap((member) => [
+    ...spaceFindings(member),
+    ...gapFindings(member, live),
+    ...sizeFindings(member, live),
+  ]);
+}
+
+function spaceFindings({ label, metrics }: LiveMember): Finding[] {
+  // The limit is also 0 if the log is off, and until the member has looked at its disk.
+  if (!metrics?.undoImpaired || metrics.changeLogLimitBytes !== 0) return [];
+  return [
+    {
+      id: "change-log-no-space",
+      member: label,
+      message: `The disk of member ${label} has no space for the change log, so the changes that a compaction removes cannot be undone.`,
+      fix: [{ text: `Free space on the disk of ${label}, or enlarge it.` }],
+    },
+  ];
+}
+
+function memberReachingFurther(member: LiveMember, live: readonly LiveMember[]): LiveMember | undefined {
+  const oldestOf = (each: LiveMember) => each.metrics?.undoOldestRevision ?? Number.POSITIVE_INFINITY;
+  return live.find((other) => oldestOf(other) < oldestOf(member));
 }
 
 function gapFindings(member: LiveMember, live: readonly LiveMember[]): Finding[] {
   const { label, metrics } = member;
   // `sizeFindings` reports the gap that the size limit has caused.
   if (!metrics?.changeLogGaps || metrics.changeLogGaps === metrics.changeLogCutShort) return [];
-  const oldestOf = (each: LiveMember) => each.metrics?.undoOldestRevision ?? Number.POSITIVE_INFINITY;
-  const better = live.find((other) => oldestOf(other) < oldestOf(member));
+  const better = memberReachingFurther(member, live);
   const recovery =
     better === undefined
       ? 'No member that responds reaches back further. To undo a change in or before a gap, use "export" with an archive or a backup, and then "import".'
@@ -35,9 +56,10 @@ function gapFindings(member: LiveMember, live: readonly LiveMember[]): Finding[]
   ];
 }
 
-function sizeFindings(member: LiveMember): Finding[] {
+function sizeFindings(member: LiveMember, live: readonly LiveMember[]): Finding[] {
   const { label, metrics } = member;
   if (!metrics?.changeLogCutShort) return [];
+  const better = memberReachingFurther(member, live);
   const limit = formatSize(metrics.changeLogLimitBytes ?? 0);
   const retention = formatAge(1_000 * (metrics.changeLogRetentionSeconds ?? 0));
   return [
@@ -52,6 +74,7 @@ function sizeFindings(member: LiveMember): Finding[] {
         {
           text: "Alternatively, leave out busy prefixes with --change-log-exclude, or accept a shorter --change-log-retention.",
         },
+        ...(better ? [{ text: `To undo an older change, use --endpoints ${better.endpoint}.` }] : []),
       ],
     },
   ];

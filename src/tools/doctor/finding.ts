@@ -42,6 +42,7 @@ export const severities = {
   unprotected: "notice",
   "archive-gap": "notice",
   "archive-key-missing": "notice",
+  "change-log-no-space": "warning",
   "change-log-gap": "notice",
   "change-log-cut-short": "notice",
   "compaction-missing": "notice",

@@ -177,6 +177,23 @@ describe("The Prometheus alert rules that have thresholds, tested on running mem
     }
   });
 
+  it("fire when the size limit of the change log has deleted recent changes", async () => {
+    const server = await ServerProcess.start({
+      kind: "metastore",
+      folder,
+      flags: ["--change-log-max-size=100"],
+    });
+    const client = connect({ endpoints: server.endpoint });
+    try {
+      for (const value of ["1", "2"])
+        await client.kv.compact((await client.kv.put("a", value)).header.revision, { physical: true });
+      await waitUntilFiring("MetaStoreUndoImpaired", server);
+    } finally {
+      client.destroy();
+      await server.kill();
+    }
+  });
+
   it("fire while the disk hangs, when the health checks fail and doctor names the member too", async () => {
     const failpoint = `127.0.0.1:${await freePort()}`;
     const server = await ServerProcess.prepare({ kind: "metastore", folder });

@@ -71,4 +71,16 @@ describe("The commands, if the change log lacks changes", function () {
   it("compact now succeeds if the store is already compacted", async () => {
     await run(["compact now", "compact now --physical"]);
   });
+
+  it("undo fails for changes that the size limit may have deleted, and works for a later one", async () => {
+    server = await startTestServer({
+      flags: ["--listen-peer-urls=http://127.0.0.1:0", "--change-log-max-size=100"],
+    });
+    const puts = ["put f/a bad -m OPS-1", "put g/a good", "put f/b bad -m OPS-1"];
+    await run(puts.flatMap((put) => [put, "compact now --physical"]));
+    await run(["undo --all f/ --note OPS-1 --yes"], 8);
+    const { stderr } = await run(["del f/ --prefix --yes"]);
+    const { stdout } = await run([`${/metastore (undo .*)/.exec(stderr)![1]} --yes`, "get f/a"]);
+    assert.match(stdout, /2 created.*bad/s);
+  });
 });

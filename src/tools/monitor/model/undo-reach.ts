@@ -10,6 +10,8 @@ export interface UndoReach {
   readonly timeMs: number | undefined;
   /** The size of the change log. Undefined if the log is off. */
   readonly logBytes: number | undefined;
+  /** Why the reach is shorter than the retention: a lack of space, or another loss. */
+  readonly cause?: "full" | "gap";
 }
 
 /**
@@ -26,13 +28,17 @@ export function undoReachOf(members: readonly (MemberMetrics | undefined)[]): Un
     revision: Math.max(...reporting.map((each) => each.undoOldestRevision ?? 0)),
     timeMs: 1_000 * Math.max(...reporting.map((each) => each.undoOldestSeconds ?? 0)) || undefined,
     logBytes: sizes.length === 0 ? undefined : Math.max(...sizes),
+    ...(reporting.some((each) => each.changeLogGaps) && {
+      cause: reporting.some((each) => each.changeLogCutShort) ? "full" : "gap",
+    }),
   };
 }
 
 /** Formats the reach as an age such as "12 d". Without a time, it returns the revision, or "all" if no change is missing. */
-export function formatReach({ revision, timeMs }: UndoReach, nowMs: number): string {
-  if (timeMs !== undefined) return formatAge(nowMs - timeMs);
-  return revision <= 1 ? "all" : `rev ${revision}`;
+export function formatReach({ revision, timeMs, cause }: UndoReach, nowMs: number): string {
+  const suffix = cause === undefined ? "" : ` (${cause})`;
+  if (timeMs !== undefined) return formatAge(nowMs - timeMs) + suffix;
+  return revision <= 1 ? "all" : `rev ${revision}${suffix}`;
 }
 
 export function formatLogSize({ logBytes }: UndoReach): string {

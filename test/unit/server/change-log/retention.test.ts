@@ -31,6 +31,7 @@ describe(`The limits of the change log (METASTORE_SEED=${SEED})`, () => {
     );
     assert.equal((await member.fs.readDirectory(DIRECTORY)).length, 1);
     assert.equal(changeLog.isCutShort, false);
+    assert.equal(changeLog.isImpaired, false);
   });
 
   it("keeps its files while the clock is briefly 40 days ahead, also across a restart", async () => {
@@ -86,6 +87,9 @@ describe(`The limits of the change log (METASTORE_SEED=${SEED})`, () => {
     );
     assert.ok(changeLog.reach.revision < fixture.revision);
     assert.equal(changeLog.isCutShort, true);
+    assert.equal(changeLog.isImpaired, true);
+    member.clockSkewMs = DAY_MS;
+    assert.equal(changeLog.isImpaired, false);
   });
 
   it("still knows that it is cut short after a restart", async () => {

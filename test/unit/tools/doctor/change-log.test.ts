@@ -28,6 +28,19 @@ describe("checkChangeLog", () => {
     assert.match(finding!.fix[1]!.text, /--endpoints host2:2379/);
   });
 
+  it("reports a log without space before it has lost anything", () => {
+    const findings = check(["undo_impaired 1", "change_log_limit_bytes 0"], ["change_log_limit_bytes 0"]);
+    assert.deepEqual(
+      findings.map(({ id }) => id),
+      ["change-log-no-space"],
+    );
+  });
+
+  it("names a member that has what the size limit has deleted", () => {
+    const [finding] = check(["change_log_cut_short 1", "undo_oldest_revision 700"], complete);
+    assert.match(finding!.fix.at(-1)!.text, /--endpoints host2:2379/);
+  });
+
   it("suggests an archive or a backup if all members have the gaps", () => {
     for (const { fix } of check(withGaps, withGaps)) assert.match(fix[1]!.text, /an archive or a backup/);
   });

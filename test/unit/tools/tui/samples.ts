@@ -71,6 +71,7 @@ export function metrics(change: Partial<MemberMetrics> = {}): MemberMetrics {
     changeLogBytes: undefined,
     changeLogLimitBytes: undefined,
     changeLogCutShort: undefined,
+    undoImpaired: undefined,
     changeLogGaps: undefined,
     undoOldestRevision: undefined,
     undoOldestSeconds: undefined,

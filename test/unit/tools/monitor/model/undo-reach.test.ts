@@ -21,6 +21,12 @@ describe("undoReachOf", () => {
     assert.deepEqual(textsOf(member(5, 10, 900), member(70, 28, 300), undefined), ["12 d", "900 B"]);
   });
 
+  it("says why the reach is short", () => {
+    const lossy = { ...member(70, 28, 300), changeLogGaps: 1 };
+    assert.equal(textsOf(lossy)?.[0], "12 d (gap)");
+    assert.equal(textsOf({ ...lossy, changeLogCutShort: 1 })?.[0], "12 d (full)");
+  });
+
   it("returns undefined if no member reports a reach", () => {
     assert.equal(textsOf(metrics(), undefined), undefined);
   });

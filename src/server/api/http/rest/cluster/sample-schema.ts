@@ -41,6 +41,9 @@ const metrics = z.object({
   changeLogBytes: reading("The size of the change log's files."),
   changeLogLimitBytes: reading("The size at which the change log deletes its oldest files."),
   changeLogCutShort: reading("1 if the change log has deleted changes for lack of space, otherwise 0."),
+  undoImpaired: reading(
+    "1 if the change log has no space, or has lost changes of the last day, otherwise 0.",
+  ),
   changeLogGaps: reading("Number of spans of revisions that the change log has lost."),
   undoOldestRevision: reading("The revision after which every change can be undone."),
   undoOldestSeconds: reading("Unix time from which on every change can be undone, or 0 if it is unknown."),
