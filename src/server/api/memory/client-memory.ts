@@ -13,6 +13,7 @@ import { ByteSemaphore } from "../../util/byte-semaphore.ts";
 import { ClientAccount, costBytes, type Pools } from "./client-account.ts";
 import { MemoryPool } from "./memory-pool.ts";
 import { ResponsePool } from "./response-pool.ts";
+import { UserShares } from "./user-shares.ts";
 import { YieldQueue } from "./yield-queue.ts";
 
 /** The fraction of the member's client memory that each use gets. */
@@ -70,6 +71,8 @@ export class ClientMemory implements Pools {
   readonly isAuthEnabled: () => boolean;
   /** Reads from disk. Single keys do not wait behind lists, nor lists behind scans of the whole history. */
   readonly diskReads: Readonly<Record<"keys" | "lists" | "scans", ByteSemaphore>>;
+  /** The part of `diskReads.scans` that one user can take. */
+  readonly scanShares: UserShares;
   /** Queues for converting JSON. Responses have their own, so that a flood of requests does not delay them. */
   readonly requestTurns: YieldQueue;
   readonly responseTurns: YieldQueue;
@@ -115,6 +118,7 @@ export class ClientMemory implements Pools {
       lists: new ByteSemaphore(diskBytes),
       scans: new ByteSemaphore(bytesMax * shares.historyScans),
     };
+    this.scanShares = new UserShares(this.diskReads.scans.bytesMax / 2);
     this.requestTurns = new YieldQueue(clock);
     this.responseTurns = new YieldQueue(clock);
     const byUse = (measure: "bytes" | "bytesMax" | "dropCount") => () =>

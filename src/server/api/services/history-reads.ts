@@ -57,14 +57,22 @@ export async function withHistory<T>(
 /**
  * Calls `read` once memory for a page is reserved, so that only a few such reads run at a time. Every read of the change log for a
  * client needs this, because it holds an open file and that file's index. The calls must not be nested.
+ *
+ * A read first waits for its user's share. Without authentication, each host counts as a user.
  */
-export function withHistoryBudget<T>(
-  { call, memory, config }: HistoryCall,
+export async function withHistoryBudget<T>(
+  { operations, call, memory, config }: HistoryCall,
   read: () => Promise<T>,
 ): Promise<T> {
   // A page grows to twice its limit before it is cut, and the changes that it is chosen from take as much again.
   const reservedBytes = 4 * (limits.changePageBytesMax + config.requestSizeBytesMax);
-  return withDiskReadBudget(memory.diskReads.scans, call, reservedBytes, read);
+  const caller = await operations.credentials.identifyCaller(call);
+  const user = caller?.user ?? call.peer.slice(0, call.peer.lastIndexOf(":"));
+  return await memory.scanShares.withShareOf(user, (share) =>
+    withDiskReadBudget(share, call, reservedBytes, () =>
+      withDiskReadBudget(memory.diskReads.scans, call, reservedBytes, read),
+    ),
+  );
 }
 
 /**
