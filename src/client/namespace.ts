@@ -24,7 +24,14 @@ import {
 } from "./history/history.ts";
 import { readStamps, type Stamp } from "./history/stamps.ts";
 import { type Codec, checkCodec, type Decoder, text } from "./keys/codec.ts";
-import { commitTimes, type OldestRevision, oldest, revisionAt } from "./keys/commit-times.ts";
+import {
+  commitTimes,
+  type MemberReach,
+  type OldestRevision,
+  oldest,
+  revisionAt,
+  undoReach,
+} from "./keys/commit-times.ts";
 import { type Listing, type ListOptions, listKeys, readPages } from "./keys/list.ts";
 import type { Page } from "./keys/pager.ts";
 import { type GetOptions, readKey } from "./keys/read.ts";
@@ -251,6 +258,15 @@ export class Namespace {
    */
   oldest(options: CallOptions = {}): Promise<OldestRevision> {
     return oldest(this.#scope, options);
+  }
+
+  /**
+   * Returns how far back undo reaches on the member that responds.
+   *
+   * @internal
+   */
+  undoReach(options: CallOptions = {}): Promise<MemberReach> {
+    return undoReach(this.#scope, options);
   }
 
   /**

@@ -82,6 +82,20 @@ export async function oldest(scope: Scope, options: CallOptions): Promise<Oldest
   });
 }
 
+/** How far back undo reaches on the member that the header names. */
+export interface MemberReach {
+  readonly header: { readonly memberId: bigint; readonly revision: number };
+  /** The oldest revision after which no change is missing. */
+  readonly revision: number;
+  /** The time from which on no change is missing, or 0 if it is unknown. */
+  readonly timeMs: number;
+}
+
+export async function undoReach(scope: Scope, options: CallOptions): Promise<MemberReach> {
+  const response = await call(scope, { revisions: [], timeMs: 0 }, options);
+  return { header: response.header!, revision: response.earliestRevision, timeMs: response.earliestTimeMs };
+}
+
 /** Finds the oldest readable revision by binary search, because no unary call of etcd's API returns it. */
 async function searchOldest(scope: Scope, callOptions: () => CallOptions): Promise<number> {
   const read = (revision: number) => scope.kv.range("\0", { ...callOptions(), revision, countOnly: true });

@@ -3,6 +3,7 @@
 import { Args, Flags } from "@oclif/core";
 import type { Member } from "../../client/index.ts";
 import { UsageError } from "../../lib/errors.ts";
+import { waitForHandover } from "../../tools/cli/cluster/history-handover.ts";
 import {
   CommandError,
   type Connected,
@@ -29,7 +30,7 @@ export default class ClusterResize extends ConnectedCommand {
   static override description =
     `Run it before a rolling restart or a change of size. The members must be named PREFIX-0, PREFIX-1 and so on, like the pods of a StatefulSet. Those numbered SIZE or higher are removed one at a time, even if they are down. The command never adds members. If it is interrupted, run it again.
 
-Exits with code 9 before it removes a member if one that stays is unhealthy, a learner or missing. Members are checked at their advertised addresses, with the schemes of --endpoints. While TLS is being added, list the endpoint with both https:// and http://.`;
+Exits with code 9 before it removes a member if one that stays is unhealthy, a learner or missing, or if those that stay have not copied the history for undo within --wait. Members are checked at their advertised addresses, with the schemes of --endpoints. While TLS is being added, list the endpoint with both https:// and http://.`;
   static override examples = [
     "<%= config.bin %> <%= command.id %> 3",
     "<%= config.bin %> <%= command.id %> 3 --check --wait 0",
@@ -50,7 +51,7 @@ Exits with code 9 before it removes a member if one that stays is unhealthy, a l
     }),
     force: Flags.boolean({
       description:
-        "For repairs: succeed even if members that stay are unhealthy. A removal that would end the quorum is still rejected.",
+        "For repairs: succeed even if members that stay are unhealthy or lack history for undo. A removal that would end the quorum is still rejected.",
     }),
     "if-reachable": Flags.boolean({
       description:
@@ -72,6 +73,8 @@ Exits with code 9 before it removes a member if one that stays is unhealthy, a l
     const removed = new Map<bigint, Member>();
     let plan: ResizePlan | undefined;
     let hasMemberList = false;
+    let isHandedOver = false;
+    const { steady: steadyMs, wait: waitMs = WAIT_MS_DEFAULT } = flags;
     const check = async (): Promise<ResizePlan> => {
       const members = await checkMembers(connected);
       hasMemberList = true;
@@ -82,13 +85,18 @@ Exits with code 9 before it removes a member if one that stays is unhealthy, a l
       const current = await check();
       const [next] = current.leaving;
       if (next === undefined || flags.check) return current;
+      if (!isHandedOver && current.leaving.some(isHealthy)) {
+        await handOver(current, connected, out, { waitMs, isForced: flags.force });
+        isHandedOver = true;
+        // The members' health may have changed during the wait.
+        return undefined;
+      }
       // The member is recorded first, because a removal whose response is lost may still be applied.
       removed.set(next.member.id, next.member);
       await remove(next, current, connected);
       if (!out.isJson) await out.line(`removed ${memberLabel(next.member)}`);
       return undefined;
     };
-    const { steady: steadyMs, wait: waitMs = WAIT_MS_DEFAULT } = flags;
     try {
       if (steadyMs)
         await retryFor(waitMs, connected, () => requireSteady(steadyMs, () => check().then(healthText)));
@@ -115,6 +123,26 @@ function healthText({ staying, leaving }: ResizePlan): string {
   return [...staying, ...leaving]
     .map(({ member, problem }) => `${memberLabel(member)} ${problem === undefined ? "healthy" : "unhealthy"}`)
     .join(", ");
+}
+
+/** Waits until a member that stays has the history for undo. Throws CommandError if none has it in time, unless forced. */
+async function handOver(
+  plan: ResizePlan,
+  connected: Connected,
+  out: Output,
+  { waitMs, isForced }: { waitMs: number; isForced: boolean },
+): Promise<void> {
+  const leaving = plan.leaving.map(({ member }) => member);
+  const members = [...plan.staying, ...plan.leaving].filter(isHealthy).map(({ member }) => member);
+  const loss = await waitForHandover(connected, { members, leaving }, out, waitMs);
+  if (loss === undefined) return;
+  if (isForced) return out.notice(`dropping ${loss}`);
+  throw new CommandError(
+    "FAILED_PRECONDITION",
+    exitCode.partial,
+    `no member was removed, because that would drop ${loss}`,
+    "the members copy it in the background, so retry later. To drop it, add --force (with the Helm chart, set the value force)",
+  );
 }
 
 /** Removes a member through the members that stay. If the leader is to leave too, one of them takes over first. */

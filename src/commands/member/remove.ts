@@ -1,5 +1,6 @@
 /** Implements `metastore member remove`, which permanently removes a member from the cluster. */
 
+import { confirmHandover, dropHistoryFlag } from "../../tools/cli/cluster/history-handover.ts";
 import { MemberChangeCommand, memberArg } from "../../tools/cli/index.ts";
 
 export default class MemberRemove extends MemberChangeCommand {
@@ -11,9 +12,14 @@ export default class MemberRemove extends MemberChangeCommand {
     "<%= config.bin %> <%= command.id %> f47d65768e3e6222",
   ];
   static override args = { member: memberArg };
+  static override flags = { yes: dropHistoryFlag };
 
   protected override async execute(): Promise<void> {
     const { args, flags } = await this.parse(MemberRemove);
-    await this.change(flags, args.member, "removed from", (cluster, { id }) => cluster.memberRemove(id));
+    await this.change(flags, args.member, "removed from", async (cluster, member, context) => {
+      const { connected, members, out } = context;
+      await confirmHandover(connected, { members, leaving: [member] }, out, flags.yes);
+      return await cluster.memberRemove(member.id);
+    });
   }
 }

@@ -10,6 +10,7 @@ import type {
   MetaStoreError,
 } from "../../client/index.ts";
 import { UsageError } from "../../lib/errors.ts";
+import { confirmHandover, dropHistoryFlag } from "../../tools/cli/cluster/history-handover.ts";
 import { assertUnusedName, memberLabel } from "../../tools/cli/cluster/members.ts";
 import { CommandError, exitCode } from "../../tools/cli/errors/exit-codes.ts";
 import {
@@ -57,6 +58,7 @@ Start the new member with an empty data directory while this command is waiting.
       description:
         'Exit as soon as the learner is added. Start it, and then promote it with "metastore member promote".',
     }),
+    yes: dropHistoryFlag,
   };
 
   #remaining: MetaStoreClient | undefined;
@@ -71,6 +73,8 @@ Start the new member with an empty data directory while this command is waiting.
     const list = await connected.client.cluster.memberList({ serializable: true });
     const existingLearner = findReplacement(list.members, args.member, peerUrls);
     const old = existingLearner === undefined ? findMember(list.members, args.member) : undefined;
+    if (old !== undefined)
+      await confirmHandover(connected, { members: list.members, leaving: [old] }, out, flags.yes);
     const { cluster } =
       old === undefined ? connected.client : await this.#remove(old, connected, list, { name, peerUrls });
     if (old !== undefined) {

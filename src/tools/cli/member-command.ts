@@ -6,6 +6,7 @@ import { hexId } from "../../lib/text/format.ts";
 import { type Connected, ConnectedCommand } from "./base-command.ts";
 import { findMember, toMemberRecord } from "./cluster/members.ts";
 import type { ConnectionFlagValues, OutputFlagValues } from "./flags.ts";
+import type { Output } from "./output/output.ts";
 
 export const memberArg = Args.string({
   required: true,
@@ -26,13 +27,18 @@ export abstract class MemberChangeCommand extends ConnectedCommand {
     flags: ConnectionFlagValues & OutputFlagValues,
     text: string,
     participle: string,
-    change: (cluster: Connected["client"]["cluster"], member: Member) => Promise<MemberList>,
+    change: (
+      cluster: Connected["client"]["cluster"],
+      member: Member,
+      context: { connected: Connected; members: readonly Member[]; out: Output },
+    ) => Promise<MemberList>,
   ): Promise<void> {
     const out = this.outputFor(flags);
-    const { client } = await this.connect(flags);
+    const connected = await this.connect(flags);
+    const { client } = connected;
     const { members } = await client.cluster.memberList();
     const member = findMember(members, text);
-    const changed = await change(client.cluster, member);
+    const changed = await change(client.cluster, member, { connected, members, out });
     const clusterId = hexId(changed.header.clusterId);
     if (out.isJson) {
       const now = changed.members.find(({ id }) => id === member.id) ?? member;

@@ -36,7 +36,7 @@ async function checkMember(member: Member, connected: Connected): Promise<Member
  * Returns the member's addresses with the schemes of the user's endpoints, TLS first. The advertised scheme is ignored.
  * It changes while TLS is rolled out, and it must not cause a password to be sent in plain text.
  */
-function urlsOf({ clientUrls }: Member, { client, library, options }: Connected): string[] {
+export function urlsOf({ clientUrls }: Member, { client, library, options }: Connected): string[] {
   const endpoints = library.parseEndpoints(options.endpoints ?? client.endpoints);
   const given = endpoints.map(({ secure }) => ((secure ?? options.tls !== undefined) ? "https:" : "http:"));
   const schemes = (["https:", "http:"] as const).filter((scheme) => given.includes(scheme));

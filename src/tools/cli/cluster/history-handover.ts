@@ -1,0 +1,100 @@
+/** Keeps the commands that remove members from dropping the only copy of the history that undo needs. */
+
+import { setTimeout as sleep } from "node:timers/promises";
+import { Flags } from "@oclif/core";
+import type { Member, MetaStoreClient } from "../../../client/index.ts";
+import type { Connected } from "../base-command.ts";
+import type { Output } from "../output/output.ts";
+import { confirm } from "../terminal/confirm.ts";
+import { urlsOf } from "./member-health.ts";
+import { memberLabel } from "./members.ts";
+import { withNewClient } from "./waiting.ts";
+
+const RETRY_MS = 500;
+/** Time after which a silent member counts as down. */
+const RESPONSE_MS_MAX = 3_000;
+/** Share of the history by which members can differ permanently, because they cut and delete their files independently. */
+const TOLERATED_SHARE = 0.1;
+
+type Reach = Awaited<ReturnType<MetaStoreClient["undoReach"]>>;
+
+interface Removal {
+  /** All members, including those that leave. */
+  readonly members: readonly Member[];
+  readonly leaving: readonly Member[];
+}
+
+export const dropHistoryFlag = Flags.boolean({
+  char: "y",
+  description:
+    "Remove the member even if it has history for undo that no other member has copied within --timeout.",
+});
+
+/** Waits for the handover until `--timeout`, and then asks whether to drop the history. Throws like `confirm`. */
+export async function confirmHandover(
+  connected: Connected,
+  removal: Removal,
+  out: Output,
+  yes: boolean,
+): Promise<void> {
+  const loss = await waitForHandover(connected, removal, out, connected.timeoutMs);
+  if (loss === undefined) return;
+  if (yes) out.notice(`dropping ${loss}`);
+  else
+    out.notice(
+      "the other members copy the history in the background; to keep it, retry later or increase --timeout",
+    );
+  await confirm({ action: `drop ${loss}`, yes });
+}
+
+/**
+ * Waits until undo reaches as far back on a member that stays as on those that leave. Members that do not respond are
+ * ignored, so that a dead member can always be removed.
+ *
+ * @returns A description of the history that the removal would still lose after `waitMs`, if any.
+ */
+export async function waitForHandover(
+  connected: Connected,
+  { members, leaving }: Removal,
+  out: Output,
+  waitMs: number,
+): Promise<string | undefined> {
+  const { client, options } = connected;
+  const endMs = performance.now() + waitMs;
+  const staying = members.filter(({ id }) => !leaving.some((member) => member.id === id));
+  const reaches = new Map<bigint, Reach>();
+  const ask = async (target: MetaStoreClient): Promise<void> => {
+    const timeoutMs = Math.min(connected.timeoutMs, RESPONSE_MS_MAX);
+    const reach = await target.undoReach({ timeoutMs }).catch(() => undefined);
+    if (reach !== undefined) reaches.set(reach.header.memberId, reach);
+  };
+  const longestOf = (group: readonly Member[]) =>
+    group.flatMap(({ id }) => reaches.get(id) ?? []).sort((a, b) => a.revision - b.revision)[0];
+  await ask(client);
+  // Revision 1 is the empty store, so no member can have more.
+  if (longestOf(staying)?.revision === 1) return undefined;
+  // The advertised addresses may be unreachable from this host.
+  const given = [options.endpoints ?? client.endpoints].flat().flatMap((list) => list.split(","));
+  const urls = [...new Set([...given, ...members.flatMap((member) => urlsOf(member, connected))])];
+  for (let isFirst = true; ; isFirst = false) {
+    await Promise.allSettled(urls.map((url) => withNewClient(connected, ask, [url])));
+    const [old, kept] = [longestOf(leaving), longestOf(staying)];
+    if (old === undefined || kept === undefined || kept.revision <= old.revision) return undefined;
+    const owner = memberLabel(leaving.find(({ id }) => id === old.header.memberId)!);
+    const loss = `the history for undo of revisions ${old.revision + 1} to ${kept.revision}, which ${owner} has but the remaining members lack`;
+    if (performance.now() >= endMs) {
+      if (!isTolerated(old, kept)) return loss;
+      out.notice(`dropping ${loss}`);
+      return undefined;
+    }
+    if (isFirst) out.notice(`waiting until another member has copied the history for undo from ${owner}`);
+    await sleep(RETRY_MS);
+  }
+}
+
+function isTolerated(old: Reach, kept: Reach): boolean {
+  return (
+    kept.revision - old.revision <= TOLERATED_SHARE * (old.header.revision - old.revision) &&
+    kept.timeMs - old.timeMs <= TOLERATED_SHARE * (Date.now() - old.timeMs)
+  );
+}
