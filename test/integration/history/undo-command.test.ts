@@ -246,7 +246,7 @@ describe("metastore undo", function () {
     await root.put("secret/k", "unrelated");
     await run("put config/c theirs", { user: "root", env });
     await compact();
-    const { stderr } = await run(`undo ${env.METASTORE_OPERATION} --yes`);
+    const { stderr } = await run(`undo ${env.METASTORE_OPERATION} --yes`, { code: 6 });
     assert.match(stderr, /Not included: 1 other change set with the ID of this operation.*config\/c/s);
     assert.deepEqual(await contents(), { a: "good", b: "good", c: "theirs" });
   });

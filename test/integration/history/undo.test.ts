@@ -227,6 +227,7 @@ forEachServer("The plans of rollback and undo", (server) => {
   });
 
   // On etcd, such a deletion cannot be distinguished from an undo. See docs/internals/adr/0017-exact-undo.md.
+  // The deletions have their own note, because a job that creates a key and deletes it again has taken back its own write.
   const deletedAgain =
     server.kind === "etcd"
       ? { action: "create", author: "another client" }
@@ -238,7 +239,7 @@ forEachServer("The plans of rollback and undo", (server) => {
     await putAll("abc", "old");
     const { revision } = await store.delete(allKeys);
     await putAll("bcd", "hotfix");
-    await store.delete("c");
+    await store.delete("c", { note: "retired" });
     const plan = await undo(revision);
     const outcomes = ["create a", "conflict b", `${deletedAgain.action} c`];
     assert.deepEqual(await write(store, plan), outcomes);
@@ -271,7 +272,7 @@ forEachServer("The plans of rollback and undo", (server) => {
     const changePages = pastReader.changePages.bind(pastReader);
     pastReader.changePages = async function* (query) {
       yield* changePages(query);
-      await store.delete("a");
+      await store.delete("a", { note: "retired" });
     };
     const planned = await planUndo(pastReader, parseChoice([], { rev: `${revision}` }), { lists: spillFile });
     assert.deepEqual(await write(store, planned.plan), [`${deletedAgain.action} a`, "create b"]);
