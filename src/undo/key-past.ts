@@ -60,7 +60,7 @@ export class KeyPast {
   readonly keptAuthors = new Set<string>();
   /** The others that wrote the key between two chosen changes after that, and left its state as it was. */
   readonly passedAuthors = new Set<string>();
-  /** False if the revisions show that nobody else has written the key between the chosen changes. */
+  /** False if the revisions show that no other client has written the key between the chosen changes. */
   mayBeInterleaved = false;
   /** The chosen change that followed the last change of `keptAuthors`, or else the first. */
   #resumed: KeyEvent;

@@ -1,5 +1,5 @@
 /**
- * The result of `undo` and `rollback`, for someone who was paged at night. It starts with what was restored. On a busy
+ * The result of `undo` and `rollback`. It starts with what was restored. On a busy
  * cluster, some keys have usually been changed again. Keeping them is the right outcome, so it is not called an error.
  */
 

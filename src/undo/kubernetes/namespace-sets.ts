@@ -100,7 +100,7 @@ export class NamespaceSets {
     };
   }
 
-  /** Lets the list go on with single revisions if the Namespace is encrypted or forbidden, or the start of its deletion is lost. */
+  /** Lets the list continue with single revisions if the Namespace is encrypted or forbidden, or the start of its deletion is lost. */
   readonly #ignoreUnreadable = (error: unknown): undefined => {
     if (!(error instanceof UndoError) && this.#store.failureOf(error).kind !== "forbidden") throw error;
   };

@@ -161,7 +161,7 @@ function fateOf(all: readonly Change[], { chosen, report, task }: Undo) {
   const lineage = lineageOf(history);
   const isUnbroken = mine.slice(1).every(({ before }, index) => before === mine[index]!.after);
   const hasNoEffect = isUnbroken && first.before === last.after;
-  // If somebody else has deleted the key too, it is open whether the key should return.
+  // If another client has also deleted the key, the undo may restore it or leave it deleted.
   const isDeletedTwice =
     others.some(({ after, task }) => after === undefined && task.kind !== "undo") &&
     mine.some(({ after }) => after === undefined);

@@ -19,7 +19,7 @@ interface List {
   readonly source: Adapter;
 }
 
-/** Number of changes below which nobody would call a key busy. */
+/** Number of changes below which a key must not be listed as busy. */
 const BUSY_CHANGES_MIN = 8;
 
 export class Operator {
