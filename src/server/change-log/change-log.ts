@@ -63,6 +63,7 @@ export class ChangeLog implements ChangeSaver {
   /** The store's epoch to which `#savedRevision` belongs. */
   #epoch: number;
   #saving: Promise<void> = Promise.resolve();
+  #currentSave: AbortController | undefined;
   #opening: Promise<unknown> | undefined;
   #isClosed = false;
 
@@ -191,6 +192,19 @@ export class ChangeLog implements ChangeSaver {
     return this.#saving;
   }
 
+  /**
+   * Lets a compaction that waits for a save remove what has been saved so far. Call this repeatedly while the store needs space.
+   *
+   * @param isLastChance - Whether further waiting would cause a write to be rejected. If no saved change is left to remove, the
+   *   save is then abandoned, which leaves a gap.
+   */
+  yieldToStore(isLastChance: boolean): void {
+    const { store } = this.state;
+    if (!store.isWaitingForSave) return;
+    if (this.savedRevision > store.intactRevision) store.removeSaved(this.savedRevision);
+    else if (isLastChance) this.#currentSave?.abort(new Error("writes need the space in the storage quota"));
+  }
+
   /** Resolves once the files cover the revisions that are compacted now, as far as they ever will by this member's own work. */
   async waitUntilSaved(): Promise<void> {
     await Promise.all([this.open(), this.save(this.state.store.compactRevision)]);
@@ -298,9 +312,13 @@ export class ChangeLog implements ChangeSaver {
     const { epoch, compactRevision } = store;
     const from = this.savedRevision + 1;
     if (from > compactRevision) return;
+    this.#currentSave = new AbortController();
+    const { signal } = this.#currentSave;
     try {
-      await this.open();
-      await this.#saveThrough(compactRevision, epoch);
+      await new Promise((resolve, reject) => {
+        signal.addEventListener("abort", () => reject(signal.reason));
+        this.#saveThrough(compactRevision, epoch, signal).then(resolve, reject);
+      });
     } catch (error) {
       if (this.#isClosed) throw new RequestError("stopped");
       if (epoch !== store.epoch) return;
@@ -310,7 +328,8 @@ export class ChangeLog implements ChangeSaver {
     if (epoch === store.epoch) this.#savedRevision = compactRevision;
   }
 
-  async #saveThrough(revision: number, epoch: number): Promise<void> {
+  async #saveThrough(revision: number, epoch: number, signal: AbortSignal): Promise<void> {
+    await this.open();
     const { directory, state } = this;
     const { settings, clock } = this.options;
     const startBusyMs = directory.disk.busyMs;
@@ -319,6 +338,7 @@ export class ChangeLog implements ChangeSaver {
       const allowedMs = DISK_WAIT_MS + (savedBytes + fileBytes) / DISK_BYTES_PER_MS_MIN;
       if (directory.disk.busyMs - startBusyMs > allowedMs) throw new Error("the disk is too slow");
       await this.pause();
+      signal.throwIfAborted();
     };
     while (this.savedRevision < revision && epoch === state.store.epoch) {
       const from = this.savedRevision + 1;
@@ -335,10 +355,12 @@ export class ChangeLog implements ChangeSaver {
           excluded: settings.excluded,
           earlierTimeMs: fileCovering(this.files, from - 1)?.timeMsMax ?? this.start.timeOf(from - 1),
           sizeBytesMax: this.limits.addedFileBytes,
+          signal,
           pause,
         });
         savedBytes += file.rawBytes;
       }
+      signal.throwIfAborted();
       if (epoch === state.store.epoch) this.#savedRevision = Math.min(file.to, revision);
     }
   }

@@ -35,6 +35,8 @@ export interface SaveOptions {
   readonly earlierTimeMs: number;
   /** The size on disk above which the file is abandoned. */
   readonly sizeBytesMax: number;
+  /** Lets compactions proceed immediately, even if the disk hangs. `pause` must reject from then on. */
+  readonly signal: AbortSignal;
   /** Called between time slices, with the uncompressed size of the file so far. It rejects to abandon the file. */
   readonly pause: (fileBytes: number) => Promise<void>;
 }
@@ -46,6 +48,7 @@ export async function saveFile(
 ): Promise<ChangeFile> {
   const { span, origin, earlierTimeMs } = options;
   const reader = store.openChanges(span.from - 1);
+  options.signal.addEventListener("abort", reader.close);
   try {
     return await directory.add(async (target) => {
       const writer = new ChangeFileWriter(target);
@@ -78,6 +81,7 @@ export async function saveFile(
       await writer.finish({ from: span.from, to }, origin, times, exclusions.losses);
     });
   } finally {
+    options.signal.removeEventListener("abort", reader.close);
     reader.close();
   }
 }

@@ -117,6 +117,8 @@ export class Compactor {
   #isRunning = false;
   #finished: Deferred<void> | undefined = undefined;
   #unpinned: Deferred<void> | undefined = undefined;
+  /** Exists while a compaction waits for `beforeRemoval`. Resolves with the revision up to which it may proceed. */
+  #removable: Deferred<number> | undefined = undefined;
   /**
    * Number of callers that have paused compaction in order to copy the stored data. No compaction batch starts while
    * this is above 0.
@@ -170,6 +172,17 @@ export class Compactor {
     );
     this.#scheduledRevision = revision;
     if (!this.#isRunning) void this.#run();
+  }
+
+  /** True while a compaction waits for `beforeRemoval`. */
+  get isWaitingForSave(): boolean {
+    return this.#removable !== undefined;
+  }
+
+  /** Splits a compaction that waits for `beforeRemoval`, and starts its part up to `revision`. */
+  proceedTo(revision: number): void {
+    assert(revision > this.#finishedRevision, "a compaction was split at a revision that is already removed");
+    this.#removable?.resolve(revision);
   }
 
   /** Resolves when all scheduled compactions have completed, or have been cancelled by reset(). */
@@ -271,8 +284,7 @@ export class Compactor {
     const epoch = this.#epoch;
     // Yield first, so that the response to the Compact request does not wait for the first batch.
     await yieldControl();
-    const revision = this.#scheduledRevision;
-    await this.#options.beforeRemoval?.(revision);
+    const revision = await this.#waitUntilRemovable(this.#scheduledRevision);
     await this.#waitForPins(revision);
     if (epoch !== this.#epoch) return;
     this.#startedRevision = revision;
@@ -332,6 +344,19 @@ export class Compactor {
   get #unremoved(): number {
     const { engine, recordsWritten } = this.#options;
     return engine.stats().records - recordsWritten();
+  }
+
+  async #waitUntilRemovable(revision: number): Promise<number> {
+    const saved = this.#options.beforeRemoval?.(revision);
+    if (saved === undefined) return revision;
+    const removable = createDeferred<number>();
+    this.#removable = removable;
+    saved.then(() => removable.resolve(revision), removable.reject);
+    try {
+      return Math.min(revision, await removable.promise);
+    } finally {
+      this.#removable = undefined;
+    }
   }
 
   async #waitForPins(revision: number): Promise<void> {

@@ -350,6 +350,16 @@ export class Store implements KvReader, KvWriter {
     return Math.max(FIRST_REVISION, this.#compactor.startedRevision);
   }
 
+  /** True while a compaction waits for `changeSaver`. */
+  get isWaitingForSave(): boolean {
+    return this.#compactor.isWaitingForSave;
+  }
+
+  /** Lets such a compaction remove the saved part of its records. `revision` must be above `finishedCompactRevision`. */
+  removeSaved(revision: number): void {
+    this.#compactor.proceedTo(revision);
+  }
+
   /** Opens a reader of the changes after `revision`, which must not be below `intactRevision`. Close it to let compactions proceed. */
   openChanges(revision: number): ChangeReader {
     assert(

@@ -30,8 +30,11 @@ const POLL_MS = 1_000;
 const HISTORY_SHARE_MAX = 0.6;
 /** Share of the quota that such a compaction must be able to free. Otherwise a nearly full store would compact after each write. */
 const FREED_SHARE_MIN = 0.01;
-/** Used share of the quota from which such a compaction starts even if it is harmful. */
-const PRESSING_SHARE = 0.8;
+/**
+ * Share of the quota that stays free for a burst of writes while such a compaction is postponed. It is smallest if the compaction
+ * may lose the newest history.
+ */
+const HEADROOM_SHARE = { usual: 0.2, beforeLoss: 0.1 };
 /** Age from which a revision is unlikely to be needed by a watcher that reconnects. */
 const SETTLED_MS = 60_000;
 
@@ -98,20 +101,29 @@ export class AutoCompactor {
     this.#node.autoCompactor = undefined;
   }
 
-  /** Starts a compaction if this member leads and `isHistoryNearQuota`. Call this whenever the store has grown. */
-  compactNearQuota(): void {
+  /** Starts a compaction if this member leads and `isHistoryNearQuota`. Call this whenever the store has grown or a write waits. */
+  compactNearQuota({ isWriteWaiting = false } = {}): void {
     const node = this.#node;
     const { kv, usedBytes, quotaBytes } = node;
     if (this.#isCompactingNearQuota || node.leaderId !== node.memberId || !isHistoryNearQuota(node)) return;
     // The size says nothing until an earlier compaction has freed its space.
     if (kv.finishedCompactRevision < kv.compactRevision) return;
     const revision = Math.ceil((Math.max(kv.compactRevision, FIRST_REVISION) + kv.currentRevision) / 2);
-    if (usedBytes < PRESSING_SHARE * quotaBytes && !this.#isHarmless(revision)) return;
+    const { sizeBytes, sizeInUseBytes } = kv.stats();
+    // Half of the revisions can have all of the bytes, as with one large deletion.
+    const historyBytes = sizeBytes - sizeInUseBytes;
+    const fitsInChangeLog = historyBytes <= node.changeLog.limits.logBytes;
+    const headroomBytes = Math.max(
+      HEADROOM_SHARE[fitsInChangeLog ? "usual" : "beforeLoss"] * quotaBytes,
+      node.settings.requestSizeBytesMax,
+    );
+    const hasHeadroom = !isWriteWaiting && quotaBytes - usedBytes > headroomBytes;
+    if (hasHeadroom && !this.#isHarmless(revision, historyBytes)) return;
     this.#log.info("compacting the older history, because it is filling the storage quota", {
       revision,
       usedBytes,
       quotaBytes,
-      isKeptInChangeLog: node.changeLog.isEnabled,
+      fitsInChangeLog,
     });
     this.#isCompactingNearQuota = true;
     const request = { revision, physical: false };
@@ -130,11 +142,10 @@ export class AutoCompactor {
     );
   }
 
-  /** Returns whether a compaction of half the history should cost neither undo nor a watch. */
-  #isHarmless(revision: number): boolean {
-    const { kv, changeLog, commitTimes, clock } = this.#node;
-    const { sizeBytes, sizeInUseBytes } = kv.stats();
-    const isKept = changeLog.isEnabled && changeLog.limits.logBytes >= (sizeBytes - sizeInUseBytes) / 2;
+  /** Returns whether a compaction should cost neither a watch nor any history, including the change log's older files. */
+  #isHarmless(revision: number, historyBytes: number): boolean {
+    const { changeLog, commitTimes, clock } = this.#node;
+    const isKept = changeLog.directory.sizeBytes + historyBytes <= changeLog.limits.logBytes;
     return isKept && clock.wallMs() - (commitTimes.timeOf(revision) ?? 0) >= SETTLED_MS;
   }
 

@@ -31,6 +31,8 @@ const POLL_MS = 10;
  * raising NOSPACE while its own compaction is late.
  */
 const OVERSHOOT_FACTOR = 1.25;
+/** The multiple from which the change log must not delay the compaction any longer. */
+const LAST_CHANCE_FACTOR = 1.125;
 
 /** A period near the quota in which no compaction has finished. */
 interface Backlog {
@@ -46,6 +48,8 @@ interface WaitingWrite {
   readonly call: ClientCall;
   /** The time from which the write may use the reserved space. */
   readonly dueMs: number;
+  /** The time from which the change log must not delay the write, so that the compaction can still free space for it. */
+  readonly lastChanceMs: number;
   readonly deadlineMs: number;
   readonly result: Deferred<void>;
 }
@@ -87,10 +91,15 @@ export class WriteThrottle {
 
   /** Whether a store that exceeds its quota can wait for its compaction, instead of raising NOSPACE. */
   get isOvershootTolerated(): boolean {
-    const { durable, usedBytes, quotaBytes, settings } = this.#node;
-    const capacityBytes = durable === undefined ? settings.memory.storeBytes : quotaBytes;
-    if (usedBytes >= OVERSHOOT_FACTOR * capacityBytes) return false;
+    if (this.#node.usedBytes >= OVERSHOOT_FACTOR * this.#capacityBytes) return false;
     return this.#reservedBytes(0) !== undefined;
+  }
+
+  /** Call this after applying entries that made the store larger, because other members' writes do not wait here. */
+  onGrown(): void {
+    if (!this.isCompactionUrgent) return;
+    const { changeLog, usedBytes, quotaBytes } = this.#node;
+    changeLog.yieldToStore(usedBytes >= Math.max(quotaBytes, LAST_CHANCE_FACTOR * this.#capacityBytes));
   }
 
   /** Returns whether a write that adds `costBytes` bytes must call `wait` before the quota is checked. */
@@ -112,10 +121,11 @@ export class WriteThrottle {
     proposals.assertCapacity(costBytes, this.#waiting.length, this.#waitingBytes);
     const waitMsMax = Math.min(limits.throttledWriteMsMax, TIMEOUT_SHARE * timeoutMs);
     const nowMs = clock.nowMs();
-    const dueMs = nowMs + Math.min(DELAY_MS_MAX, waitMsMax / 2);
+    const lastChanceMs = nowMs + waitMsMax / 2;
+    const dueMs = Math.min(nowMs + DELAY_MS_MAX, lastChanceMs);
     const result = createDeferred<void>();
     if (this.#waiting.length === 0) clock.after(POLL_MS, this.#poll);
-    this.#waiting.push({ costBytes, call, dueMs, deadlineMs: nowMs + waitMsMax, result });
+    this.#waiting.push({ costBytes, call, dueMs, lastChanceMs, deadlineMs: nowMs + waitMsMax, result });
     this.#waitingBytes += costBytes;
     this.#throttledTotal.value++;
     await result.promise;
@@ -153,7 +163,10 @@ export class WriteThrottle {
       this.#waitingBytes -= costBytes;
     }
     this.#waiting = remaining;
-    if (remaining.length > 0) clock.after(POLL_MS, this.#poll);
+    if (remaining.length === 0) return;
+    this.#node.autoCompactor?.compactNearQuota({ isWriteWaiting: true });
+    this.#node.changeLog.yieldToStore(remaining.some(({ lastChanceMs }) => nowMs >= lastChanceMs));
+    clock.after(POLL_MS, this.#poll);
   };
 
   #expire({ result }: WaitingWrite): void {
@@ -165,6 +178,11 @@ export class WriteThrottle {
       "rejecting writes until a compaction has freed space; a snapshot or a backup may be delaying it. If this recurs, raise the quota",
       { usedBytes, quotaBytes },
     );
+  }
+
+  get #capacityBytes(): number {
+    const { durable, quotaBytes, settings } = this.#node;
+    return durable === undefined ? settings.memory.storeBytes : quotaBytes;
   }
 
   /** The part of the quota that neither the store nor this member's pending proposals use. */

@@ -65,14 +65,27 @@ describe("A server with the default change log", () => {
     });
   }
 
-  it("leaves the history of a large deletion in the store while the quota has free space, if the change log cannot keep it", async () => {
-    const { node } = await start({ "quota-backend-bytes": String(QUOTA_BYTES), "change-log-retention": "0" });
-    const value = randomBytes(QUOTA_BYTES / 100);
-    for (let index = 0; index < 66; index++) await client.put(`key/${index}`, value);
-    await client.delete("key/", "key0");
-    // Each write that grows the store makes the leader check, and the next write follows a compaction that it has proposed.
-    for (const key of ["first", "second"]) await client.put(key, "");
-    assert.ok(node.kv.compactRevision <= 1);
+  for (const [condition, flags] of Object.entries({
+    "is off": { "change-log-retention": "0" },
+    "is smaller than the deletion": { "change-log-max-size": String(QUOTA_BYTES / 2) },
+  })) {
+    it(`leaves a large deletion in the store until writes need its space, if the change log ${condition}`, async () => {
+      const { node } = await start({ "quota-backend-bytes": String(QUOTA_BYTES), ...flags });
+      const value = randomBytes(QUOTA_BYTES / 100);
+      for (let index = 0; index < 86; index++) await client.put(`key/${index}`, value);
+      await client.delete("key/", "key0");
+      // Each write that grows the store makes the leader check, and the next write follows a compaction that it has proposed.
+      for (const key of ["first", "second"]) await client.put(key, "");
+      assert.ok(node.kv.compactRevision <= 1);
+      await Promise.all(Array.from({ length: 40 }, (_, index) => client.put(`burst/${index}`, value)));
+      assert.deepEqual(node.state.alarms.list(), []);
+    });
+  }
+
+  it("does not postpone a compaction until the next value no longer fits in a small quota", async () => {
+    const { node } = await start({ "quota-backend-bytes": "3900000", "change-log-retention": "0" });
+    for (let index = 0; index < 8; index++) await client.put("key", randomBytes(1_000_000));
+    assert.deepEqual(node.state.alarms.list(), []);
   });
 
   it("lists and takes back a deletion of more keys than fit in a page or are sorted at once (rocksdb)", async () => {

@@ -31,7 +31,7 @@ function setUp(isClearing = true, wasSet = false) {
   };
   const node = Object.assign(fixture, {
     clock,
-    writeThrottle: { isOvershootTolerated: false },
+    writeThrottle: { isOvershootTolerated: false, onGrown() {} },
     settings: { isQuotaAlarmClearing: isClearing },
     state: {
       alarms: { list: () => fixture.raised.map((memberId) => ({ memberId, alarm: alarmType.noSpace })) },
