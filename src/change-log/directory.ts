@@ -134,6 +134,21 @@ export class ChangeDirectory {
     }
   }
 
+  /**
+   * Deletes abandoned temporary files, and the files whose names begin before `revision`. Call this once `files` has none of those,
+   * because that list lacks the files that could not be read or deleted.
+   */
+  async removeUnlisted(revision: number): Promise<void> {
+    const names = await this.disk.run((fs) => fs.readDirectory(this.path)).catch(emptyIfMissing);
+    const unwanted = names.filter((name) =>
+      name.endsWith(TEMPORARY_SUFFIX)
+        ? !this.#temporaryNames.has(name)
+        : Number.parseInt(name, 10) < revision,
+    );
+    for (const name of unwanted) await this.#unlink(name);
+    if (unwanted.length > 0) await this.disk.run((fs) => fs.syncDirectory(this.path));
+  }
+
   /** Reads a whole file back. It rejects as `read` does. */
   async verify(file: ChangeFile): Promise<void> {
     await this.read(file, (reader) => reader.verify());

@@ -30,7 +30,7 @@ MetaStore moves the old versions to its change log, where log, history and undo 
     }),
     forget: Flags.boolean({
       description:
-        "Also erase the changes up to REVISION from the change log of every member. They can then no longer be listed or undone, for any prefix.",
+        "Also erase the changes up to REVISION from the change log of every member, and delete the folder member.removed that a rejoin has left. The changes can then no longer be listed or undone, for any prefix.",
       exclusive: ["physical"],
     }),
     yes: optionalYesFlag,

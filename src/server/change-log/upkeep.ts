@@ -15,6 +15,7 @@ import { pauseAfterWork } from "../../lib/async/throttle.ts";
 import type { Timer } from "../../lib/clock.ts";
 import type { Metrics } from "../../lib/metrics/metrics.ts";
 import type { ChangeLog } from "./change-log.ts";
+import { completeErasure, deleteSetAsideData } from "./erasure-record.ts";
 import { GapFiller, type Peers } from "./gap-filler.ts";
 
 /** Interval between checks whether there is something to do. They need no I/O. */
@@ -39,6 +40,8 @@ export class Upkeep {
   /** The state of the log at the start of the last round. */
   #lastSeen: { files: readonly ChangeFile[]; from: number; to: number } | undefined;
   #lastFailure = "";
+  /** The forgotten revision whose erasure is complete or in flight. */
+  #erasedRevision: number | undefined;
   #forgetting: Promise<void> = Promise.resolve();
 
   constructor(changeLog: ChangeLog, peers: Peers, metrics: Metrics) {
@@ -50,9 +53,13 @@ export class Upkeep {
   /** Call this once the member has caught up. Before that, it does not know its timeline or what is forgotten. */
   start(): void {
     const { isEnabled, directory, options } = this.#changeLog;
+    this.#timer = options.clock.every(CHECK_MS, () => {
+      this.#eraseIfDue();
+      if (isEnabled) this.#check();
+    });
+    this.#eraseIfDue();
     // Files from a time when the log was on would otherwise outlive their retention, and could not be forgotten.
-    if (isEnabled) this.#timer = options.clock.every(CHECK_MS, () => this.#check());
-    else
+    if (!isEnabled)
       for (const path of [directory.path, options.paths.changeLogStart])
         directory.disk.cleanUp((fs) => fs.removeTree(path));
   }
@@ -62,12 +69,33 @@ export class Upkeep {
     this.#timer = undefined;
   }
 
-  /** Removes the forgotten changes from the files. Rejects if the disk fails, and a later round then tries again. */
+  /** Carries out a client's request to forget on this member's disk. Rejects if any of the files may remain. */
   async eraseForgotten(): Promise<void> {
+    await this.#eraseFromAllFiles();
+    await deleteSetAsideData(this.#changeLog);
+  }
+
+  /** Runs outside the rounds, because a long merge or download must not delay it. */
+  #eraseIfDue(): void {
+    const { forgottenRevision: revision, timelines } = this.#changeLog.state;
+    const { fingerprint } = timelines;
+    if (revision === this.#erasedRevision || timelines.isPending) return;
+    this.#erasedRevision = revision;
+    this.#eraseFromAllFiles()
+      .then(() => completeErasure(this.#changeLog, { fingerprint, revision }))
+      .catch((error: Error) => {
+        this.#erasedRevision = undefined;
+        this.#report(error);
+      });
+  }
+
+  async #eraseFromAllFiles(): Promise<void> {
+    const { directory, firstRevision } = this.#changeLog;
     // A save, a merge or a download that began earlier may still add a file with such changes.
-    const pending = this.#changeLog.directory.waitForPendingFiles();
+    const pending = directory.waitForPendingFiles();
     await Promise.all([this.#eraseFromListedFiles(), pending]);
     await this.#eraseFromListedFiles();
+    await directory.removeUnlisted(firstRevision);
   }
 
   #eraseFromListedFiles(): Promise<void> {
@@ -78,8 +106,6 @@ export class Upkeep {
   #check(): void {
     const { directory, span, options } = this.#changeLog;
     const last = this.#lastSeen;
-    // A long merge or download must not delay this.
-    if (last !== undefined && last.from !== span.from) this.eraseForgotten().catch(() => undefined);
     const isUnchanged = last?.files === directory.files && last.from === span.from && last.to === span.to;
     const isDue = options.clock.nowMs() - this.#lastRoundMs >= ROUND_MS;
     if (this.#isRunning || (isUnchanged && !isDue && !this.gapFiller.isDue)) return;

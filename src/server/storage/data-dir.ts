@@ -14,7 +14,7 @@ import { crc32 } from "../../lib/hash/crc32.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { clusterVersionBaseline, clusterVersionKnown } from "./cluster-version.ts";
 import { finishTakeOver, holdsEtcd, holdsSuccessor, replaceEtcd, usedByEtcd } from "./etcd-files.ts";
-import { holdsForeignFiles, type MemberPaths, pathsIn } from "./member-paths.ts";
+import { holdsForeignFiles, type MemberPaths, pathsIn, setAsidePathOf } from "./member-paths.ts";
 import { recoveryHint } from "./recovery-hint.ts";
 import { removeTempSnapshots } from "./snapshot/index.ts";
 
@@ -63,7 +63,7 @@ interface Metadata {
  * - `member/wal-location`: identifies the separate WAL directory, if there is one (wal-dir.ts)
  * - `member/db`: the database of the RocksDB engine
  * - marker files in `member` (see MemberPaths)
- * - `member.removed`: the former `member` of a removed member that has joined again; never read again
+ * - `member.removed`: the former `member` of a removed member that has joined again; `compact --forget` deletes it
  * - `member.etcd`: the files that etcdutl restored, if the member was converted from them; never read again
  *
  * `member` is built under a staging name and renamed once its contents are durable, so it is never
@@ -301,7 +301,7 @@ export class DataDir {
    * directory uninitialized. Throws StorageFailure.
    */
   async setAside(): Promise<string> {
-    const aside = join(this.path, "member.removed");
+    const aside = setAsidePathOf(this.paths.member);
     await guard(this.path, async () => {
       await this.#fs.removeTree(aside);
       await this.#fs.rename(this.paths.member, aside);

@@ -1,6 +1,6 @@
 /** Defines the main paths within a member's data directory. */
 
-import { basename, join } from "node:path";
+import { basename, dirname, join } from "node:path";
 import type { Fs } from "../../lib/fs/fs.ts";
 import { parseSegmentName } from "./wal/index.ts";
 
@@ -22,6 +22,8 @@ export interface MemberPaths {
   readonly changeLog: string;
   /** Path of the file that says where the change log begins. It exists while the change log is on. */
   readonly changeLogStart: string;
+  /** Path of the file that says up to which revision this member has carried out `compact --forget`. */
+  readonly erasure: string;
   /** Path of a marker file that exists while this member considers its storage quota exceeded. */
   readonly quotaMarker: string;
   /**
@@ -44,11 +46,17 @@ export function pathsIn(member: string): MemberPaths {
     database: join(member, "db"),
     changeLog: join(member, "changes"),
     changeLogStart: join(member, "changes-start"),
+    erasure: join(member, "erased"),
     quotaMarker: join(member, "quota-full"),
     dataLossMarker: join(member, "past-forgotten"),
     recoveryMarker: join(member, "recovered"),
     instance: join(member, "instance"),
   };
+}
+
+/** Returns the path to which a removed member moves its folder when it joins again. */
+export function setAsidePathOf(member: string): string {
+  return join(dirname(member), "member.removed");
 }
 
 /**

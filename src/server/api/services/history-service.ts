@@ -157,7 +157,7 @@ async function respondToAuthChanges(
 }
 
 async function respondToForget(
-  { node, operations, log }: ServiceContext,
+  { node, operations }: ServiceContext,
   request: ForgetRequest,
   call: CallContext,
 ): Promise<Buffer> {
@@ -167,12 +167,13 @@ async function respondToForget(
       `the revision to forget must be at least ${FIRST_REVISION}`,
     );
   const response = await operations.propose<"forget">({ kind: "forget", request }, call);
-  // The command has taken effect, so a failure of this member's disk must not be reported as a failure of the call.
-  await node.changeLogUpkeep
-    .eraseForgotten()
-    .catch(({ message: reason }: Error) =>
-      log.warn("could not yet erase the forgotten changes from the change log; will retry", { reason }),
+  await node.changeLogUpkeep.eraseForgotten().catch(({ message }: Error) => {
+    // With this code, a client neither takes the command as rejected nor repeats it on another member.
+    throw new StatusError(
+      grpcCode.internal,
+      `the cluster no longer returns the changes up to revision ${request.revision}, but member ${node.memberId.toString(16)} could not erase them from its disk (${message}); repair that disk, and repeat the request on the same member`,
     );
+  });
   return encodeHeaderOnlyResponse(completeHeader(response, node));
 }
 

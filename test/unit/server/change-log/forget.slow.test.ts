@@ -1,10 +1,12 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { createDeferred } from "../../../../src/lib/async/deferred.ts";
+import { createDirectoryDurably } from "../../../../src/lib/fs/file-operations.ts";
 import { MissingChangesError } from "../../../../src/server/change-log/index.ts";
 import type { ScriptedMember } from "../../../simulation/members/scripted-cluster.ts";
 import { readChangeFile } from "../../change-log/change-files.ts";
 import { ChangeLogFixture, DIRECTORY, SEED } from "./change-log-fixture.ts";
+import { LogFaults } from "./log-faults.ts";
 
 const SECRET = "hunter2";
 
@@ -81,6 +83,82 @@ describe(`The forget command (METASTORE_SEED=${SEED})`, () => {
     assert.equal(await hasSecret(behind), true);
     assert.deepEqual(await leader.fs.readDirectory(DIRECTORY), []);
   });
+
+  it("fails each time while a file cannot be deleted, and erases the file once the disk works", async () => {
+    const faults = new LogFaults();
+    const fixture = await ChangeLogFixture.start({ fs: faults.wrap });
+    const { cluster } = fixture;
+    await leakSecret(fixture);
+    await fixture.addFiles(1);
+    faults.fail("EACCES", "removeTree");
+    await fixture.forget(fixture.revision);
+    for (let i = 0; i < 2; i++)
+      await assert.rejects(cluster.settle(cluster.leader.node.changeLogUpkeep.eraseForgotten()), /EACCES/);
+    await cluster.pass(2_000);
+    faults.heal();
+    await cluster.pass(2_000);
+    assert.equal(await hasSecret(cluster.leader), false);
+  });
+
+  it("erases a file that has been unreadable since the start", async () => {
+    const faults = new LogFaults();
+    const fixture = await ChangeLogFixture.start({ fs: faults.wrap });
+    await leakSecret(fixture);
+    await fixture.addFiles(1);
+    faults.fail("EIO", "open");
+    const member = await fixture.restart(1n, "clean");
+    await fixture.forget(fixture.revision);
+    await fixture.cluster.settle(member.node.changeLogUpkeep.eraseForgotten());
+    assert.deepEqual(await member.fs.readDirectory(DIRECTORY), []);
+  });
+
+  for (const [state, changeLog] of Object.entries({ on: {}, off: { retentionMs: 0 } })) {
+    describe(`with data that a rejoin has set aside, if the change log is ${state}`, () => {
+      const SET_ASIDE = "/data/member.removed";
+      let fixture: ChangeLogFixture;
+      let id: bigint;
+      const fsOf = () => fixture.cluster.members.find((member) => member.id === id)!.fs;
+      const forget = async () => fixture.forget(await leakSecret(fixture));
+
+      async function isKept(): Promise<boolean> {
+        await fixture.cluster.pass(3_000);
+        return (await fsOf().stat(SET_ASIDE)) !== undefined;
+      }
+
+      beforeEach(async () => {
+        fixture = await ChangeLogFixture.start({ members: 3, changeLog });
+        id = fixture.cluster.followers[0]!.id;
+        await forget();
+        await fixture.cluster.pass(3_000);
+        fixture.cluster.kill(id, "clean");
+        await createDirectoryDurably(fsOf(), SET_ASIDE);
+        fsOf().place(`${SET_ASIDE}/erased`, fsOf().contentOf("/data/member/erased"));
+        await fsOf().unlink("/data/member/erased");
+        fsOf().place(`${SET_ASIDE}/metadata`, Buffer.from(SECRET));
+      });
+
+      it("keeps the data after an earlier command, and deletes it at the next one", async () => {
+        await fixture.startMember(id);
+        assert.equal(await isKept(), true);
+        await forget();
+        assert.equal(await isKept(), false);
+      });
+
+      it("deletes the data if the command ran before the member joined again", async () => {
+        await forget();
+        await fixture.startMember(id);
+        assert.equal(await isKept(), false);
+      });
+
+      it("keeps data from before a restore until the next command", async () => {
+        fsOf().place(`${SET_ASIDE}/erased`, Buffer.from("earlier-timeline 0\n"));
+        await fixture.startMember(id);
+        assert.equal(await isKept(), true);
+        await forget();
+        assert.equal(await isKept(), false);
+      });
+    });
+  }
 
   it("never writes the changes that it compacts itself", async () => {
     const fixture = await ChangeLogFixture.start();

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
-import { existsSync, readdirSync } from "node:fs";
+import { existsSync, mkdirSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import type { Position } from "../../../../src/change-log/index.ts";
 import { decodePastRangeResponse } from "../../../../src/codec/index.ts";
@@ -166,10 +166,25 @@ describe("A server with the default change log", () => {
     const rotated = await client.put("password", "rotated");
     await client.compact(rotated);
     assert.equal((await readAt("password", leaked)).records[0]?.value, "hunter2");
+    const setAside = join(fixture.folder, "data/member.removed");
+    mkdirSync(join(setAside, "wal"), { recursive: true });
     await client.call("/metastorepb.History/Forget", new Message().integer(1, rotated));
+    assert.equal(existsSync(setAside), false);
     assert.deepEqual(readdirSync(node.changeLog.directory.path), []);
     const { records, gap } = await readAt("password", leaked);
     assert.deepEqual([records, gap?.to], [[], rotated]);
+  });
+
+  it("responds to Forget with an error if it cannot erase its files", async () => {
+    const { node } = await start();
+    const revision = await client.put("password", "hunter2");
+    await client.compact(revision);
+    await node.changeLog.waitUntilSaved();
+    node.changeLog.directory.disk.run = () => Promise.reject(new Error("EIO"));
+    await assert.rejects(
+      client.call("/metastorepb.History/Forget", new Message().integer(1, revision)),
+      /could not erase them from its disk \(EIO\)/,
+    );
   });
 
   it("starts an empty change log after a restore, and then keeps new changes", async () => {
