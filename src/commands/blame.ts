@@ -38,6 +38,7 @@ In a pipe, prints one KEY<TAB>REVISION<TAB>TIME<TAB>AUTHOR<TAB>NOTE line per key
 
   protected override exitsOnBrokenPipe = true;
   protected override readsPastRevisions = true;
+  protected override readsChangeLog = true;
 
   protected override async execute(): Promise<void> {
     const { args, flags } = await this.parse(Blame);

@@ -55,6 +55,7 @@ export default class Diff extends ConnectedCommand {
 
   protected override exitsOnBrokenPipe = true;
   protected override readsPastRevisions = true;
+  protected override readsChangeLog = true;
   #spillFile: SpillFile | undefined;
 
   protected override async execute(): Promise<void> {

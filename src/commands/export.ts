@@ -104,6 +104,7 @@ If there is no key to export, nothing is written and the exit code is 3. If the 
   };
 
   protected override readsPastRevisions = true;
+  protected override readsChangeLog = true;
   #spillFile: SpillFile | undefined;
 
   protected override async execute(): Promise<void> {

@@ -93,6 +93,7 @@ With --rev or --at, a compacted state is read from the change log. Exits with co
 
   protected override exitsOnBrokenPipe = true;
   protected override readsPastRevisions = true;
+  protected override readsChangeLog = true;
 
   protected override async execute(): Promise<void> {
     const parsed = await this.parse(Get);

@@ -35,6 +35,8 @@ Compacted changes are read from the change log. If still older changes may be mi
 
   protected override exitsOnBrokenPipe = true;
 
+  protected override readsChangeLog = true;
+
   protected override async execute(): Promise<void> {
     const parsed = await this.parse(History);
     const { args, flags } = parsed;

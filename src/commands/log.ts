@@ -95,6 +95,7 @@ In JSON, the field omitted counts the keys that the record of a revision leaves 
   };
 
   protected override readsPastRevisions = true;
+  protected override readsChangeLog = true;
 
   #reader: LogReader | undefined;
 

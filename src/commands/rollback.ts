@@ -38,6 +38,7 @@ ${leaseHelp} ${planHelp}`;
   };
 
   protected override readsPastRevisions = true;
+  protected override readsChangeLog = true;
 
   protected override async execute(): Promise<void> {
     const parsed = await this.parse(Rollback);

@@ -14,6 +14,7 @@ import {
   changeSetRecord,
   commandLineFor,
   gapError,
+  longerHistoryNotice,
   omissionFields,
   PastReader,
   parseChoice,
@@ -88,6 +89,8 @@ ${planHelp}`;
 
   protected readonly impliesAll: boolean = false;
 
+  protected override readsChangeLog = true;
+
   protected override async execute(): Promise<void> {
     const { args, flags } = await this.parse(Undo);
     const out = this.outputFor(flags);
@@ -123,12 +126,13 @@ ${planHelp}`;
   ): Promise<void> {
     const { out } = run;
     const clear = () => pastReader.progress.clear();
+    const nameLongerHistory = longerHistoryNotice(run.connected, out);
     const planned = await planUndo(pastReader, choice, {
       lists: this.spillFile,
       overwrites: flags.overwrite,
       acceptGaps(gaps) {
         clear();
-        return acceptGaps(out, gaps, flags);
+        return acceptGaps(out, gaps, flags, nameLongerHistory);
       },
     })
       .catch(withoutWiderAdvice)
@@ -141,6 +145,7 @@ ${planHelp}`;
     reportUnstamped(out, planned.unstampedCount);
     for (const prefix of planned.excluded) pastReader.reportExcluded(prefix);
     for (const start of gaps.filter(({ isStart }) => isStart)) reportStart(out, start);
+    if (gaps.length + planned.laterGaps.length > 0 || planned.precedingGap) await nameLongerHistory();
     const steps = planned.deletions.map(stepsFor);
     for (const { before } of steps) out.notice(before);
     const fields = {

@@ -84,7 +84,7 @@ export async function oldest(scope: Scope, options: CallOptions): Promise<Oldest
 
 /** How far back undo reaches on the member that the header names. */
 export interface MemberReach {
-  readonly header: { readonly memberId: bigint; readonly revision: number };
+  readonly header: { readonly clusterId: bigint; readonly memberId: bigint; readonly revision: number };
   /** The oldest revision after which no change is missing. */
   readonly revision: number;
   /** The time from which on no change is missing, or 0 if it is unknown. */

@@ -217,6 +217,9 @@ export abstract class ConnectedCommand extends BaseCommand {
    * names the oldest revision that is still available.
    */
   protected readsPastRevisions = false;
+  /** Set by commands that read the change log. An error about missing history then names an endpoint that has more of it. */
+  protected readsChangeLog = false;
+  #historyAdvice: string | undefined;
 
   protected override flagsForHint(): ConnectionFlagValues | undefined {
     return this.#flags;
@@ -225,6 +228,7 @@ export abstract class ConnectedCommand extends BaseCommand {
   /** Also names the variables whose credentials were not sent, if that can be the cause of the error. */
   override hintFor(text: string, error?: unknown): string {
     const hint = super.hintFor(text, error);
+    if (this.#historyAdvice !== undefined) return `${this.#historyAdvice}. Otherwise, ${hint}`;
     if (error === undefined || this.#ignoredVariables.length === 0) return hint;
     const code = toErrorReport(error).exitCode;
     if (code !== exitCode.forbidden && code !== exitCode.unavailable) return hint;
@@ -232,8 +236,12 @@ export abstract class ConnectedCommand extends BaseCommand {
   }
 
   protected override async explain(error: unknown): Promise<never> {
-    if (!this.readsPastRevisions || this.#connected === undefined) throw error;
-    if ((error as MetaStoreError).etcdCode !== "compacted") throw error;
+    if (this.#connected === undefined) throw error;
+    if (this.readsChangeLog && toErrorReport(error).exitCode === exitCode.compacted) {
+      const { longerHistoryAdvice } = await import("./cluster/longer-history.ts");
+      this.#historyAdvice = await longerHistoryAdvice(this.#connected);
+    }
+    if (!this.readsPastRevisions || (error as MetaStoreError).etcdCode !== "compacted") throw error;
     const { explainCompacted } = await import("./input/points.ts");
     return explainCompacted(this.#connected.client, error as MetaStoreError);
   }

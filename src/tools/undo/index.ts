@@ -19,4 +19,4 @@ export { isCompacted, type PastKeys, PastReader } from "./past-reader.ts";
 export { planRollback } from "./rollback.ts";
 export { commandLineFor, parseChoice } from "./selection-arguments.ts";
 export { StampReader } from "./stamp-reader.ts";
-export { acceptGaps, warningsOf } from "./warnings.ts";
+export { acceptGaps, longerHistoryNotice, warningsOf } from "./warnings.ts";

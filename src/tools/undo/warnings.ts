@@ -10,6 +10,8 @@ import {
   type HistoryStore,
   type UndoPlan,
 } from "../../undo/index.ts";
+import type { Connected } from "../cli/base-command.ts";
+import { longerHistoryAdvice } from "../cli/cluster/longer-history.ts";
 import type { Output } from "../cli/output/output.ts";
 import { noteText } from "../cli/output/stamp-text.ts";
 import { canPrompt, confirm } from "../cli/terminal/confirm.ts";
@@ -21,11 +23,23 @@ import { commandLineFor } from "./selection-arguments.ts";
 /** Maximum number of other sets or notes that a warning names. */
 const NAMED_MAX = 5;
 
+/** Returns a function whose first call names another endpoint with a longer history, if the user has one. */
+export function longerHistoryNotice(connected: Connected, out: Output): () => Promise<void> {
+  let isCalled = false;
+  return async () => {
+    if (isCalled) return;
+    isCalled = true;
+    const advice = await longerHistoryAdvice(connected);
+    if (advice !== undefined) out.notice(`To examine more changes, ${advice}.`);
+  };
+}
+
 /** @throws CommandError (exit code 8) if the user cannot be asked, and has not agreed with --skip-gaps. */
 export async function acceptGaps(
   out: Output,
   gaps: readonly Gap[],
   flags: { readonly yes: boolean; readonly "skip-gaps": boolean },
+  beforeQuestion: () => Promise<void>,
 ): Promise<void> {
   const details = gaps
     .map((gap) => `Not examined: the changes ${gapText(gap)}, which can no longer be read.`)
@@ -33,7 +47,10 @@ export async function acceptGaps(
   if (flags["skip-gaps"]) for (const line of details) out.notice(line);
   else if (flags.yes || !canPrompt())
     throw gapError(gaps, "to undo the changes that can be read, add --skip-gaps");
-  else await confirm({ action: "leave those out", details, yes: false });
+  else {
+    await beforeQuestion();
+    await confirm({ action: "leave those out", details, yes: false });
+  }
 }
 
 /** @param suggest - Adapts a command to the program's name and the connection flags. */

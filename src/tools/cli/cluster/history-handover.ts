@@ -2,21 +2,17 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 import { Flags } from "@oclif/core";
-import type { Member, MetaStoreClient } from "../../../client/index.ts";
+import type { Member } from "../../../client/index.ts";
 import type { Connected } from "../base-command.ts";
 import type { Output } from "../output/output.ts";
 import { confirm } from "../terminal/confirm.ts";
+import { givenEndpoints, type Reach, readReach } from "./longer-history.ts";
 import { urlsOf } from "./member-health.ts";
 import { memberLabel } from "./members.ts";
-import { withNewClient } from "./waiting.ts";
 
 const RETRY_MS = 500;
-/** Time after which a silent member counts as down. */
-const RESPONSE_MS_MAX = 3_000;
 /** Share of the history by which members can differ permanently, because they cut and delete their files independently. */
 const TOLERATED_SHARE = 0.1;
-
-type Reach = Awaited<ReturnType<MetaStoreClient["undoReach"]>>;
 
 interface Removal {
   /** All members, including those that leave. */
@@ -59,25 +55,23 @@ export async function waitForHandover(
   out: Output,
   waitMs: number,
 ): Promise<string | undefined> {
-  const { client, options } = connected;
   const endMs = performance.now() + waitMs;
   const staying = members.filter(({ id }) => !leaving.some((member) => member.id === id));
   const reaches = new Map<bigint, Reach>();
-  const ask = async (target: MetaStoreClient): Promise<void> => {
-    const timeoutMs = Math.min(connected.timeoutMs, RESPONSE_MS_MAX);
-    const reach = await target.undoReach({ timeoutMs }).catch(() => undefined);
+  const ask = async (endpoint?: string): Promise<void> => {
+    const reach = await readReach(connected, endpoint);
     if (reach !== undefined) reaches.set(reach.header.memberId, reach);
   };
   const longestOf = (group: readonly Member[]) =>
     group.flatMap(({ id }) => reaches.get(id) ?? []).sort((a, b) => a.revision - b.revision)[0];
-  await ask(client);
+  await ask();
   // Revision 1 is the empty store, so no member can have more.
   if (longestOf(staying)?.revision === 1) return undefined;
   // The advertised addresses may be unreachable from this host.
-  const given = [options.endpoints ?? client.endpoints].flat().flatMap((list) => list.split(","));
+  const given = givenEndpoints(connected);
   const urls = [...new Set([...given, ...members.flatMap((member) => urlsOf(member, connected))])];
   for (let isFirst = true; ; isFirst = false) {
-    await Promise.allSettled(urls.map((url) => withNewClient(connected, ask, [url])));
+    await Promise.all(urls.map(ask));
     const [old, kept] = [longestOf(leaving), longestOf(staying)];
     if (old === undefined || kept === undefined || kept.revision <= old.revision) return undefined;
     const owner = memberLabel(leaving.find(({ id }) => id === old.header.memberId)!);

@@ -68,5 +68,5 @@ function gapHint(gaps: readonly Gap[], remedy: string | undefined): string {
   const later = `--rev ${to + 1}..`;
   return isStart
     ? `${remedy ?? `to select only the later ones, use ${later}`}; ${OLDER_HINT}`
-    : `on MetaStore, another member may have them, or this one may still fetch them; ${remedy ?? `select the later changes with ${later}, or earlier ones with --rev A..${from - 1}`}`;
+    : `${remedy ?? `select the later changes with ${later}, or earlier ones with --rev A..${from - 1}`}; on MetaStore, "metastore doctor" shows whether another member has the missing ones`;
 }
