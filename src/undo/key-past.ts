@@ -37,6 +37,7 @@ export interface KeyEvent
 /** What the changes of others amount to, as far as they have not been undone. */
 interface Effect {
   readonly authors: readonly string[];
+  readonly first?: KeyEvent | undefined;
   /** The last creation. */
   readonly creation?: KeyEvent | undefined;
   /** True if a deletion cannot be in one set with the creation before it. */
@@ -96,6 +97,13 @@ export class KeyPast {
     return [this.#others.at(-1)?.event.author ?? UNKNOWN_AUTHOR];
   }
 
+  /** Returns the first of the later changes if they, and not an undo, have led back to the state before the chosen ones. */
+  reversalAt(state: Version | undefined): KeyEvent | undefined {
+    const { first } = this.#effect;
+    const isReversed = isSameState(state, this.first.before) && !isSameState(state, this.result);
+    return isReversed && !hasLease(this.result) && first?.undoes === undefined ? first : undefined;
+  }
+
   add(event: KeyEvent): void {
     if (event.kind === "chosen") this.#addChosen(event);
     // The expiry follows from the lease that a chosen change attached.
@@ -136,10 +144,11 @@ export class KeyPast {
       const index = this.#others.findIndex(({ event }) => covers(undone, event));
       if (index >= 0) return this.#others[index - 1]?.effect ?? noEffect;
     }
-    const { authors, creation, isDeletedOnPurpose } = this.#effect;
+    const { authors, first = other, creation, isDeletedOnPurpose } = this.#effect;
     const mayBeOneSet = originTag === creation?.originTag && timeMs - (creation.timeMs ?? 0) <= SET_MS_MAX;
     return {
       authors: authors.includes(author) ? authors : [...authors, author],
+      first,
       creation: type === "created" ? other : creation,
       isDeletedOnPurpose: isDeletedOnPurpose || (type === "deleted" && !mayBeOneSet),
     };

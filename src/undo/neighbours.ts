@@ -4,13 +4,14 @@
  */
 
 import type { Gap, Span } from "../lib/api/change-query.ts";
+import type { JsonStamp } from "../lib/api/stamp.ts";
 import type { Change } from "./change.ts";
-import { type ChangeSet, isKubernetesWrite, originOf, PAUSE_MS_MAX } from "./change-set.ts";
+import { type ChangeSet, isKubernetesWrite, joinsSet, originOf, PAUSE_MS_MAX } from "./change-set.ts";
 import { ChangeSetReader } from "./change-set-reader.ts";
 import type { Chosen } from "./choice.ts";
 import { originFilterOf } from "./entry.ts";
 import { startRevisionOf } from "./operation-id.ts";
-import type { KeySetQuery } from "./read-changes.ts";
+import { type KeySetQuery, Missing, readChanges } from "./read-changes.ts";
 import { testOf } from "./selection.ts";
 import type { HistoryStore } from "./store.ts";
 import { isRoutine } from "./streak.ts";
@@ -53,7 +54,13 @@ export async function findNeighbours(
 
   const period = stamp.operation
     ? { from: startRevisionOf(stamp.operation) + 1, to: point.revision }
-    : await periodAround(store, first, last, point.revision);
+    : await periodAround(
+        store,
+        first,
+        last,
+        point.revision,
+        DISTANCE_MS[stamp.note === undefined ? "withoutNote" : "withNote"],
+      );
   const { keys, only } = chosen.query;
   const query = {
     keys,
@@ -71,8 +78,51 @@ export async function findNeighbours(
   return { sets: [...later.sets, ...sets], gap: sets.length === 0 && mayBeginInGap ? gap : undefined };
 }
 
-async function periodAround(store: HistoryStore, { stamp }: Change, last: Change, latest: number) {
-  const distanceMs = stamp.note === undefined ? DISTANCE_MS.withoutNote : DISTANCE_MS.withNote;
+/**
+ * Returns the span of a set with the origin of `stamp` that was in progress at the `first` chosen change. A list shows such a set
+ * as the older one. The span of a guessed set leaves out what precedes `first` by more than a pause.
+ */
+export async function findSetInProgress(
+  store: HistoryStore,
+  { query: { keys }, point }: Chosen,
+  first: Change,
+  stamp: JsonStamp,
+): Promise<Span | undefined> {
+  const { operation } = stamp;
+  const period = operation
+    ? { from: startRevisionOf(operation) + 1 }
+    : await periodAround(store, first, first, point.revision, PAUSE_MS_MAX);
+  const query = { keys, ...period, to: point.revision, untilMs: undefined, ...originFilterOf(stamp) };
+  const detail = {
+    keysOnly: true,
+    hasPrevious: true,
+    isOldestFirst: true,
+    skipsRoutine: true,
+    expectedCount: 100,
+  };
+  const origin = originOf(stamp);
+  let span: Span | undefined;
+  let lastMs = 0;
+  for await (const { changes } of readChanges(store, { ...query, ...detail }, new Missing())) {
+    for (const change of changes) {
+      if (originOf(change.stamp) !== origin || isRoutine(change) || !joinsSet(change)) continue;
+      const timeMs = Date.parse(change.stamp.time ?? "");
+      const continues = span !== undefined && (operation !== undefined || timeMs - lastMs <= PAUSE_MS_MAX);
+      if (!continues && change.revision > first.revision) return span;
+      span = { from: (continues && span?.from) || change.revision, to: change.revision };
+      lastMs = timeMs;
+    }
+  }
+  return span;
+}
+
+async function periodAround(
+  store: HistoryStore,
+  { stamp }: Change,
+  last: Change,
+  latest: number,
+  distanceMs: number,
+) {
   const sinceMs = Date.parse(stamp.time ?? "") - distanceMs;
   const untilMs = Date.parse(last.stamp.time ?? "") + distanceMs;
   // The revisions only save work, so a clock that was set back must not fail the undo.

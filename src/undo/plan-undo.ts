@@ -14,12 +14,12 @@ import { type KeyEvent, type KeyPast, keyPastsOf } from "./key-past.ts";
 import { coverOf, limitedTo, namesIn } from "./key-set.ts";
 import { deletionStepsOf, type NamespaceDeletion } from "./kubernetes/namespace-deletion.ts";
 import { isUnwantedRoutine } from "./kubernetes-key.ts";
-import { findNeighbours } from "./neighbours.ts";
+import { findNeighbours, findSetInProgress } from "./neighbours.ts";
 import { startRevisionOf } from "./operation-id.ts";
 import { inBatches } from "./plan/batches.ts";
 import { filter, type List, type Lists } from "./plan/lists.ts";
 import { type BuiltPlan, LeaseReader, PlanBuilder } from "./plan-builder.ts";
-import { undoStepFor } from "./planner.ts";
+import { type UndoStep, undoStepFor } from "./planner.ts";
 import { Missing, readChanges } from "./read-changes.ts";
 import { lacksStamp } from "./selection.ts";
 import type { UndoStore } from "./store.ts";
@@ -89,6 +89,7 @@ export async function planUndo(store: UndoStore, choice: Choice, options: PlanOp
   await facts.readPresent();
   // The changes of others are read after the keys, because a missing key may have been deleted in the meantime.
   const laterGaps = await facts.readOthers();
+  await facts.readOlderSets();
   const built = facts.build();
   built.plan.leavesOutRelated =
     facts.busyKeys.size > 0 || (parts.some((part) => part.hasOtherAuthors) && facts.neighbours.length > 0);
@@ -154,6 +155,11 @@ class UndoFacts {
   }>;
   readonly #leases: LeaseReader;
   #othersFrom = Number.POSITIVE_INFINITY;
+  /** The oldest chosen change, if one entry of a list is chosen whose author is known, and conflicts matter. */
+  #entryStart: Change | undefined;
+  /** The stamps of the others, and their sets that were in progress at `#entryStart`, by the tags of their origins. */
+  readonly #otherStamps = new Map<string, JsonStamp>();
+  readonly #olderSets = new Map<string, Span | undefined>();
 
   constructor(
     store: UndoStore,
@@ -179,6 +185,8 @@ class UndoFacts {
       const { sets, gap } = await findNeighbours(this.#store, part, first, last);
       this.neighbours.push(...sets.filter(({ to }) => !this.neighbours.some((known) => known.to === to)));
       this.precedingGap ??= gap;
+      if (part.isVerified && this.#parts.length === 1 && first.stamp.authorKind && !this.#overwrites)
+        this.#entryStart = first;
       chosen.push({ from: first.revision, to: last.revision, origin: originOf(first.stamp) });
     }
     this.neighbours = this.neighbours.filter(
@@ -222,9 +230,24 @@ class UndoFacts {
       for (const change of changes.filter((each) => this.#partOf(each) === undefined)) {
         const event = eventOf(change, change.stamp.authorKind === "server" ? "expiry" : "other");
         this.#events.push({ key: sortKeyOf(change), event });
+        if (this.#entryStart) this.#otherStamps.set(event.originTag, change.stamp);
       }
     }
     return missing.gaps;
+  }
+
+  async readOlderSets(): Promise<void> {
+    if (this.#entryStart === undefined || this.#otherStamps.size === 0) return;
+    const states = this.#states[Symbol.iterator]();
+    for (const past of this.#pasts()) {
+      const { originTag = "" } = past.reversalAt(states.next().value?.current) ?? {};
+      const stamp = this.#otherStamps.get(originTag);
+      if (stamp === undefined || this.#olderSets.has(originTag)) continue;
+      this.#olderSets.set(
+        originTag,
+        await findSetInProgress(this.#store, this.#parts[0], this.#entryStart, stamp),
+      );
+    }
   }
 
   build(): BuiltPlan {
@@ -233,7 +256,7 @@ class UndoFacts {
     let unchangedCount = 0;
     let isPartial = false;
     for (const past of this.#pasts()) {
-      const step = undoStepFor(past, states.next().value?.current, this.#leases, this.#overwrites);
+      const step = this.#stepFor(past, states.next().value?.current);
       if (step.action === "unchanged") unchangedCount += past.chosenCount;
       isPartial ||= step.keptAuthors !== undefined;
       builder.add(step);
@@ -243,6 +266,20 @@ class UndoFacts {
       unchangedCount,
       isPartial,
     });
+  }
+
+  /**
+   * A key that an older set has since given its wanted state is a conflict. This undo has nothing to write, and so leaves no record
+   * that could keep the undo of that set from bringing the chosen change back. That undo notices the overlap itself only if its set
+   * has also written the key before.
+   */
+  #stepFor(past: KeyPast, current: Version | undefined): UndoStep {
+    const step = undoStepFor(past, current, this.#leases, this.#overwrites);
+    const reversal = past.reversalAt(current);
+    const set = reversal && this.#olderSets.get(reversal.originTag);
+    const isInterleaved =
+      set && reversal.revision <= set.to && (past.first.before?.modRevision ?? 0) < set.from;
+    return isInterleaved ? { ...step, action: "conflict", laterAuthors: past.laterAuthorsAt(current) } : step;
   }
 
   /** Returns the first part that has a change. */
@@ -331,7 +368,9 @@ class UndoFacts {
   async #addState(past: KeyPast, current: Version | undefined): Promise<void> {
     const { key, first, result } = past;
     const isUntouched = result !== undefined && current?.modRevision === result.modRevision;
-    const mayHaveOthers = past.mayBeInterleaved || !(isUntouched || isSameState(current, first.before));
+    const isSettled =
+      isSameState(current, first.before) && (!this.#entryStart || isSameState(current, result));
+    const mayHaveOthers = past.mayBeInterleaved || !(isUntouched || isSettled);
     if (mayHaveOthers) this.#othersFrom = Math.min(this.#othersFrom, first.revision + 1);
     this.#states.push({ key, current, mayHaveOthers }, current?.value.length);
     await this.#leases.read(first.before);

@@ -90,10 +90,17 @@ export class Judge {
     forbid("complete", "the status contradicts the kept keys", () =>
       report.isComplete ? report.kept.length > 0 : report.kept.length === 0 && !chosen[0]?.task.isBorrowed,
     );
+    // If older work has reversed a chosen change, the two interleave on that key, for which guarantee 4 requires a conflict.
+    const wasAtWork = ({ author, note }: Task) =>
+      this.#hasAuthors &&
+      this.#ledger.changes.some(
+        ({ revision, task }) =>
+          revision < chosen[0]!.revision && task.author === author && task.note === note,
+      );
     forbid(
       "willing",
       "a key is kept without a reason",
-      ({ isKept, isClear }) => isKept && (isClear || overwrites),
+      ({ isKept, isClear, reversers }) => isKept && (overwrites || (isClear && !reversers.some(wasAtWork))),
     );
     if (report.kept.length > 0) this.#verdicts.count(`undos that keep a key: ${this.#adapter}`);
     if (report.warnings.size === 0 && fates.every(({ discarded }) => discarded.length === 0)) return;
@@ -171,6 +178,10 @@ function fateOf(all: readonly Change[], { chosen, report, task }: Undo) {
     isKept: report.kept.includes(first.key),
     isClear:
       isUnbroken && (latest.after === first.before || (latest.after === last.after && !isDeletedTwice)),
+    reversers:
+      latest.after === first.before && !hasNoEffect
+        ? others.map(({ task }) => task).filter(({ kind }) => kind !== "undo")
+        : [],
     isValueForeign: history
       .slice(earlier.length)
       .some(({ after }) => mine.every(({ before }) => before !== after)),

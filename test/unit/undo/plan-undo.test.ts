@@ -129,6 +129,32 @@ describe("planUndo", () => {
     });
   }
 
+  describe("with a listed set whose change another set has reversed", () => {
+    const undoInstaller = async (store: MemoryStore, overwrites = false) => {
+      const set = (await store.list()).sets.find(({ stamp }) => stamp.author === "installer");
+      const { isComplete, steps } = await store.undo(set?.id, { overwrites });
+      return [isComplete, steps.map(({ action, laterAuthors }) => `${action} ${laterAuthors}`)];
+    };
+
+    it("reports a conflict if that set is listed as older, because its undo would bring the change back", async () => {
+      const store = storeWith("0 deploy a", "5 installer k", "9 deploy b", "18 deploy -k");
+      assert.deepEqual(await undoInstaller(store), [false, ["conflict deploy"]]);
+      assert.deepEqual(await undoInstaller(store, true), [true, []]);
+    });
+
+    it("reports a conflict if that set is an older operation", async () => {
+      const store = storeWith("0 ann k=good");
+      const job = `job#${store.newOperation()}`;
+      store.write(`0 ${job} a`, "100 installer k=bad", `200 ${job} k=good`);
+      assert.deepEqual(await undoInstaller(store), [false, ["conflict job"]]);
+    });
+
+    it("succeeds if that set began later", async () => {
+      const store = storeWith("0 deploy a", "5 installer k", "18 deploy -k");
+      assert.deepEqual(await undoInstaller(store), [true, []]);
+    });
+  });
+
   it("keeps a deliberate deletion that a later undo has only restored", async () => {
     const store = storeWith("0 ann k", "0 job -k", "0 bob k", "0 bob:cleanup -k", "0 eve k");
     await store.undo("5");
