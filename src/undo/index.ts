@@ -41,6 +41,7 @@ export {
   Journal,
   type JournalEntry,
   type Outcome,
+  unknownOutcomeText,
   writesOf,
 } from "./plan/journal.ts";
 export { filter, type Keyed, type Lists, listsInMemory } from "./plan/lists.ts";

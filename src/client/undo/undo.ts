@@ -18,6 +18,7 @@ import {
   UndoError,
   type UndoProblem,
   undoIdOf,
+  unknownOutcomeText,
   type Writes,
   writesOf,
 } from "../../undo/index.ts";
@@ -181,7 +182,7 @@ async function write(
   }
   const { unknown } = journal.counts();
   if (unknown === 0) return;
-  const message = `cannot tell whether ${countText(unknown, "key")} had been written, because the history has been compacted`;
+  const message = unknownOutcomeText(unknown);
   throw new OutcomeUnknownError({ grpc: grpcCode.outOfRange, message, endpoint: "", operation: "undo" });
 }
 

@@ -4,7 +4,7 @@ import { Flags } from "@oclif/core";
 import { failureOf, type MetaStoreError } from "../../client/index.ts";
 import { countText } from "../../lib/text/format.ts";
 import type { Plan } from "../../undo/index.ts";
-import { Journal, newOperationId, writesOf } from "../../undo/index.ts";
+import { Journal, newOperationId, unknownOutcomeText, writesOf } from "../../undo/index.ts";
 import { type Connected, ConnectedCommand } from "../cli/base-command.ts";
 import { toErrorReport } from "../cli/errors/error-report.ts";
 import { CommandError, type ExitCode, ExitWith, exitCode } from "../cli/errors/exit-codes.ts";
@@ -288,7 +288,7 @@ function assertOutcomesKnown(journal: Journal, kept: PlanFile | undefined): void
   const { unknown } = journal.counts();
   if (unknown === 0) return;
   throw conflictError(
-    `cannot tell whether ${countText(unknown, "key")} had been written, because the history has been compacted: ${keysWith(journal, "unknown")}`,
+    `${unknownOutcomeText(unknown)}: ${keysWith(journal, "unknown")}`,
     kept === undefined
       ? "check these keys"
       : `to write those that are still in their old state, even if another client has deleted them again, run: ${resumeText(kept)} --force`,

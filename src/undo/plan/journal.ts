@@ -2,6 +2,7 @@
 
 import type { Span } from "../../lib/api/change-query.ts";
 import { splitOperation } from "../../lib/api/stamp.ts";
+import { countText } from "../../lib/text/format.ts";
 import { isWrite, type KeyAction } from "../planner.ts";
 import type { ClusterPoint } from "../store.ts";
 import { type Writes, withRevision } from "../writes.ts";
@@ -150,4 +151,9 @@ export function isComplete(journal: Journal): boolean {
 /** Returns whether a step with this outcome takes back every chosen change of its key. */
 export function isRestored({ keptAuthors, isWantedSelected }: Step, outcome: Outcome): boolean {
   return (isWrite(outcome) || outcome === "unchanged") && !keptAuthors && !isWantedSelected;
+}
+
+/** Returns the message for the keys whose outcome is `unknown`. */
+export function unknownOutcomeText(keyCount: number): string {
+  return `the outcome of writing ${countText(keyCount, "key")} is unknown, because the history has been compacted`;
 }
