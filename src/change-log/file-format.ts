@@ -1,9 +1,9 @@
 /**
  * The layout of a change file, which holds every change of a span of revisions and is never modified.
  *
- *     block, block, ..., times, losses, index, summary, trailer
+ *     blocks and large values, times, losses, index, summary, trailer
  *
- * Each part before the summary is compressed with Brotli, unless it is a raw block, and the part that refers to it has its checksum.
+ * Each part before the summary is compressed with Brotli, unless it is marked as raw, and the part that refers to it has its checksum.
  * The summary is the file's header. It comes last because the file is written in one pass. The trailer has the length and the
  * checksum of the summary.
  */
@@ -23,11 +23,16 @@ export const INDEX_KEY_BYTES_MAX = 256;
 /** The place of a part in its file, and the CRC-32 of its stored bytes. */
 export type Extent = readonly [offset: number, length: number, checksum: number];
 
-/** One entry of the index. It bounds the keys and positions of a block's changes, so a reader need not rely on their order. */
-export interface BlockEntry {
+export interface Part {
   readonly extent: Extent;
-  /** True if the block is stored without compression. */
+  /** True if the part is stored without compression. */
   readonly isRaw?: true;
+}
+
+/** One entry of the index. It bounds the keys and positions of a block's changes, so a reader need not rely on their order. */
+export interface BlockEntry extends Part {
+  /** The values that are stored outside of the block. Two blocks can share one. */
+  readonly values?: readonly Part[];
   /** True if every change is a routine write that is neither the first of its run nor the last one in this file. */
   readonly isInterior?: true;
   /** The IDs of the operations that have changes in the block. Absent if there are too many to list. */
@@ -65,7 +70,7 @@ export interface FileSummary extends Span, FileOrigin {
   readonly lossCount: number;
   /** A JSON list of `LossRow`. */
   readonly losses: Extent;
-  /** Size of the blocks before compression. */
+  /** Size of the blocks and the large values before compression. */
   readonly rawBytes: number;
   /** A JSON list of `TimeRow`, in which each row is the difference to the row before. */
   readonly times: Extent;

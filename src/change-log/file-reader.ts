@@ -1,5 +1,6 @@
 /** Reads a change file, and verifies the checksum of every part that it reads. */
 
+import { type ByteString, EMPTY, fromBytes } from "../lib/bytes.ts";
 import type { FsFile } from "../lib/fs/fs.ts";
 import { crc32 } from "../lib/hash/crc32.ts";
 import { type BlockSelection, decodeBlock } from "./block.ts";
@@ -26,6 +27,8 @@ export class ChangeFileReader {
   isDamaged = false;
   readonly #disk: ChangeDisk;
   readonly #handle: FsFile;
+  /** The last large value that was read. The next block usually has it as a previous version. */
+  #large = { offset: -1, value: EMPTY };
 
   private constructor(disk: ChangeDisk, handle: FsFile, file: ChangeFile) {
     this.file = file;
@@ -68,18 +71,25 @@ export class ChangeFileReader {
     });
   }
 
-  async block({ extent, isRaw }: BlockEntry, selection: BlockSelection): Promise<Change[]> {
-    return decodeBlock(await this.#readPart(extent, isRaw), selection);
+  async block({ extent, isRaw, values = [] }: BlockEntry, selection: BlockSelection): Promise<Change[]> {
+    const records: ({ value: ByteString } | undefined)[] = [];
+    const changes = decodeBlock(await this.#readPart(extent, isRaw), selection, records);
+    for (const [index, part] of values.entries()) {
+      const [record, [offset]] = [records[index], part.extent];
+      if (record === undefined) continue;
+      if (this.#large.offset !== offset)
+        this.#large = { offset, value: fromBytes(await this.#readPart(part.extent, part.isRaw)) };
+      record.value = this.#large.value;
+    }
+    return changes;
   }
 
   /** Verifies every checksum, including that of the summary on disk. */
   async verify(): Promise<void> {
     await readSummary(this.#disk, this.#handle).catch(this.#noteDamage);
-    for (const extent of [
-      this.file.times,
-      this.file.losses,
-      ...(await this.index()).map((entry) => entry.extent),
-    ])
+    const parts = (await this.index()).flatMap((entry) => [entry, ...(entry.values ?? [])]);
+    const extents = new Map(parts.map(({ extent }) => [extent[0], extent]));
+    for (const extent of [this.file.times, this.file.losses, ...extents.values()])
       await readChecked(this.#disk, this.#handle, extent).catch(this.#noteDamage);
   }
 

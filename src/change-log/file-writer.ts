@@ -1,8 +1,8 @@
 /** Writes a change file in one pass, with memory for only a few blocks. */
 
-import type { ByteString } from "../lib/bytes.ts";
+import { type ByteString, EMPTY, toBytes } from "../lib/bytes.ts";
 import { crc32 } from "../lib/hash/crc32.ts";
-import { BlockEncoder } from "./block.ts";
+import { BlockEncoder, isSameVersion } from "./block.ts";
 import type { TemporaryFile } from "./directory.ts";
 import {
   type BlockEntry,
@@ -12,10 +12,11 @@ import {
   type FileOrigin,
   INDEX_KEY_BYTES_MAX,
   type LossRow,
+  type Part,
 } from "./file-format.ts";
 import { KeyOutline, OperationOutline } from "./outline.ts";
 import { isInRunUpTo, isRepeatedRoutine } from "./run-ends.ts";
-import type { Change, Loss, Span, TimeRow } from "./types.ts";
+import type { Change, ChangeRecord, Loss, Span, TimeRow } from "./types.ts";
 
 /**
  * A block ends once it has both `BLOCK_BYTES_MIN` and `BLOCK_CHANGES_MIN`, or at `BLOCK_BYTES_MAX`. A query for one key
@@ -32,6 +33,8 @@ const WRITE_BYTES = 256 * 1024;
  */
 const COMPRESSED_SHARE_MAX = 0.8;
 const RAW_BLOCKS = 15;
+/** Number of large values that are remembered, which is more than the two open blocks can have. */
+const LARGE_VALUES_MAX = 12;
 
 type Bounds = { -readonly [Field in `${"key" | "revision" | "sub"}${"Min" | "Max"}`]: BlockEntry[Field] };
 
@@ -46,8 +49,10 @@ export class ChangeFileWriter {
   readonly #operations = new OperationOutline();
   /** A routine write whose block depends on whether the next change continues its run. */
   #held: Change | undefined;
+  /** The last stored large values. A block begins with the version that another one ends with. */
+  #large: { readonly record: ChangeRecord; readonly part: Part }[] = [];
   #changeCount = 0;
-  #rawBlocksLeft = 0;
+  readonly #rawPartsLeft = { block: 0, value: 0 };
   #unwritten: Buffer[] = [];
   #unwrittenBytes = 0;
 
@@ -91,22 +96,39 @@ export class ChangeFileWriter {
   async #write(open: OpenBlock): Promise<void> {
     const taken = open.take();
     if (taken === undefined) return;
-    const { block, ...entry } = taken;
-    const isRaw = this.#rawBlocksLeft > 0;
-    // The result of a compression is a view of a buffer of the original size, which must not wait for the next write.
-    const stored = isRaw ? block : Buffer.from(compress(block));
-    if (isRaw) this.#rawBlocksLeft--;
-    else if (stored.length > COMPRESSED_SHARE_MAX * block.length) this.#rawBlocksLeft = RAW_BLOCKS;
+    const { block, large, ...entry } = taken;
+    const values = large.map((record) => this.#storeLarge(record));
+    const part = this.#store(block, "block");
     const isInterior = open === this.#interior;
     this.#index.push({
       ...entry,
-      extent: this.#append(stored),
-      ...(isRaw && { isRaw }),
+      ...part,
+      ...(values.length > 0 && { values }),
       ...(isInterior && { isInterior }),
     });
-    this.rawBytes += block.length;
     // A raw block shares its memory with the encoder, so it must be written before the next change is added.
-    if (isRaw || this.#unwrittenBytes >= WRITE_BYTES) await this.#flush();
+    if (part.isRaw || this.#unwrittenBytes >= WRITE_BYTES) await this.#flush();
+  }
+
+  #storeLarge(record: ChangeRecord): Part {
+    const known = this.#large.find((each) => isSameVersion(each.record, record));
+    if (known !== undefined) return known.part;
+    const part = this.#store(toBytes(record.value), "value");
+    this.#large = [{ record: { ...record, value: EMPTY }, part }, ...this.#large].slice(0, LARGE_VALUES_MAX);
+    return part;
+  }
+
+  #store(bytes: Buffer, kind: "block" | "value"): Part {
+    this.rawBytes += bytes.length;
+    if (this.#rawPartsLeft[kind] > 0) {
+      this.#rawPartsLeft[kind]--;
+      return { extent: this.#append(bytes), isRaw: true };
+    }
+    // The result of a compression is a view of a buffer of the original size, which must not wait for the next write.
+    const stored = Buffer.from(compress(bytes));
+    if (bytes.length >= BLOCK_BYTES_MIN && stored.length > COMPRESSED_SHARE_MAX * bytes.length)
+      this.#rawPartsLeft[kind] = RAW_BLOCKS;
+    return { extent: this.#append(stored) };
   }
 
   /**
@@ -215,6 +237,6 @@ class OpenBlock {
     this.#changeCount = 0;
     const cut = (key: ByteString) => key.slice(0, INDEX_KEY_BYTES_MAX) as ByteString;
     const keys = { keyMin: cut(bounds.keyMin), keyMax: cut(bounds.keyMax) };
-    return { ...bounds, ...keys, operations, block: this.#encoder.take() };
+    return { ...bounds, ...keys, operations, large: this.#encoder.large, block: this.#encoder.take() };
   }
 }
