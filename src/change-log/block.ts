@@ -35,7 +35,8 @@ const INITIAL_BYTES = 128 * 1024;
 /** The size from which a value is stored outside. Brotli at quality 1 gains nothing from the neighbours of such a value. */
 const LARGE_VALUE_BYTES = 128 * 1024;
 /** The number before a value. It is `inline` plus the length if the value follows. */
-const valueCode = { large: 1, inline: 2 } as const;
+const valueCode = { thinned: 0, large: 1, inline: 2 } as const;
+const thinnedMark = { isThinned: true };
 
 export class BlockEncoder {
   /** The records whose values the caller has to store, in the order of their entries. */
@@ -56,7 +57,8 @@ export class BlockEncoder {
       this.#addEntry(record, flag.isChange);
       return;
     }
-    if (!isSameVersion(this.#last, previous)) this.#addEntry(previous, 0);
+    const isPresent = isSameVersion(this.#last, previous) && (previous.isThinned || !this.#last?.isThinned);
+    if (!isPresent) this.#addEntry(previous, 0);
     this.#addEntry(record, flag.isChange | flag.hasPrevious);
   }
 
@@ -101,7 +103,8 @@ export class BlockEncoder {
     const { value } = record;
     this.#writeDifference(record.createRevision - (earlier?.createRevision || record.modRevision));
     this.#writeDifference(record.version - (earlier?.version ?? 0));
-    if (value.length < LARGE_VALUE_BYTES) this.#writeText(value, valueCode.inline);
+    if (record.isThinned) this.#writeNumber(valueCode.thinned);
+    else if (value.length < LARGE_VALUE_BYTES) this.#writeText(value, valueCode.inline);
     else {
       this.#writeNumber(valueCode.large);
       this.large.push(record);
@@ -281,7 +284,7 @@ class EntryReader {
       stamp: hasStamp ? toStamp(this.#origin, this.#timeMs, this.flags) : undefined,
       streak: hasStamp ? this.#streak : undefined,
     };
-    return record;
+    return this.valueCode === valueCode.thinned ? Object.assign(record, thinnedMark) : record;
   }
 }
 

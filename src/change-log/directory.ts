@@ -229,8 +229,13 @@ export class ChangeDirectory {
   }
 
   #insert(added: ChangeFile): void {
-    const others = this.#files.filter(({ from, to }) => from !== added.from || to !== added.to);
-    this.#files = [...others, added].sort((left, right) => left.to - right.to || right.from - left.from);
+    const others = this.#files.filter(
+      (file) => file.to !== added.to || fileNameOf(file) !== fileNameOf(added),
+    );
+    this.#files = [...others, added].sort(
+      (left, right) =>
+        left.to - right.to || right.from - left.from || (left.generation ?? 0) - (right.generation ?? 0),
+    );
   }
 
   #dropMissing(file: ChangeFile): void {

@@ -11,6 +11,7 @@
 import { brotliCompressSync, brotliDecompressSync, constants } from "node:zlib";
 import type { ByteString } from "../lib/bytes.ts";
 import { crc32 } from "../lib/hash/crc32.ts";
+import type { Thinnable } from "./thinning-rule.ts";
 import type { Span } from "./types.ts";
 
 /** The last bytes of a file. The digit is the version of the format. */
@@ -53,6 +54,8 @@ export interface FileOrigin {
   readonly timelineId: string;
   /** The time by the writer's clock. It is the age of a file whose changes have no times. */
   readonly writtenAtMs: number;
+  /** How often the file has been thinned. It gives each result a name of its own. */
+  readonly generation?: number | undefined;
 }
 
 /** The JSON document that describes a file. */
@@ -61,6 +64,9 @@ export interface FileSummary extends Span, FileOrigin {
   readonly timeMsMin: number;
   readonly timeMsMax: number;
   readonly changeCount: number;
+  /** The number of changes whose values thinning has dropped. */
+  readonly thinnedCount: number;
+  readonly thinnable: Thinnable;
   /** Prefixes of which the key of every change has one. */
   readonly keyPrefixes: readonly ByteString[];
   /** The IDs of the operations that have changes or losses in the file. Absent if there are too many to list. */
@@ -92,8 +98,8 @@ export class DamagedFileError extends Error {
 export class NewerFormatError extends DamagedFileError {}
 
 /** Returns the name of a file. Names sort by revision. */
-export function fileNameOf({ from, to }: Span): string {
-  return `${String(from).padStart(16, "0")}-${String(to).padStart(16, "0")}${FILE_SUFFIX}`;
+export function fileNameOf({ from, to, generation }: Span & Pick<FileOrigin, "generation">): string {
+  return `${String(from).padStart(16, "0")}-${String(to).padStart(16, "0")}${generation ? `.${generation}` : ""}${FILE_SUFFIX}`;
 }
 
 /** Compression is synchronous, so that the simulator can run it. A block takes less than a millisecond unless it has a large value. */

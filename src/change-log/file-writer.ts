@@ -16,6 +16,7 @@ import {
 } from "./file-format.ts";
 import { KeyOutline, OperationOutline } from "./outline.ts";
 import { isInRunUpTo, isRepeatedRoutine } from "./run-ends.ts";
+import { ThinnableCounter } from "./thinning-rule.ts";
 import type { Change, ChangeRecord, Loss, Span, TimeRow } from "./types.ts";
 
 /**
@@ -33,6 +34,8 @@ const WRITE_BYTES = 256 * 1024;
  */
 const COMPRESSED_SHARE_MAX = 0.8;
 const RAW_BLOCKS = 15;
+/** A smaller block, such as one with only large values, says nothing about the next ones. */
+const PROBE_BYTES_MIN = 1_024;
 /** Number of large values that are remembered, which is more than the two open blocks can have. */
 const LARGE_VALUES_MAX = 12;
 
@@ -52,6 +55,8 @@ export class ChangeFileWriter {
   /** The last stored large values. A block begins with the version that another one ends with. */
   #large: { readonly record: ChangeRecord; readonly part: Part }[] = [];
   #changeCount = 0;
+  #thinnedCount = 0;
+  readonly #thinnable = new ThinnableCounter();
   readonly #rawPartsLeft = { block: 0, value: 0 };
   #unwritten: Buffer[] = [];
   #unwrittenBytes = 0;
@@ -77,6 +82,8 @@ export class ChangeFileWriter {
     this.#keys.add(record.key);
     this.#operations.add(record.stamp?.operation);
     this.#changeCount++;
+    if (record.isThinned) this.#thinnedCount++;
+    this.#thinnable.add(change);
     return this.#main.isFull || this.#interior.isFull;
   }
 
@@ -126,7 +133,7 @@ export class ChangeFileWriter {
     }
     // The result of a compression is a view of a buffer of the original size, which must not wait for the next write.
     const stored = Buffer.from(compress(bytes));
-    if (bytes.length >= BLOCK_BYTES_MIN && stored.length > COMPRESSED_SHARE_MAX * bytes.length)
+    if (bytes.length >= PROBE_BYTES_MIN && stored.length > COMPRESSED_SHARE_MAX * bytes.length)
       this.#rawPartsLeft[kind] = RAW_BLOCKS;
     return { extent: this.#append(stored) };
   }
@@ -162,9 +169,12 @@ export class ChangeFileWriter {
       to: span.to,
       timelineId: origin.timelineId,
       writtenAtMs: origin.writtenAtMs,
+      generation: origin.generation,
       timeMsMin: times.reduce((lowest, [, timeMs]) => Math.min(lowest, timeMs), times[0]?.[1] ?? 0),
       timeMsMax: times.reduce((highest, [, timeMs]) => Math.max(highest, timeMs), 0),
       changeCount: this.#changeCount,
+      thinnedCount: this.#thinnedCount,
+      thinnable: this.#thinnable.finish(),
       keyPrefixes: this.#keys.prefixes,
       operations: this.#operations.ids,
       excluded,

@@ -10,7 +10,7 @@ export { type ChangeFileReader, mayHaveKeysIn } from "./file-reader.ts";
 export { ChangeFileWriter } from "./file-writer.ts";
 export { HistoryStart } from "./history-start.ts";
 export { contains, isSingleKey, keyTestOf, overlapsPrefix } from "./intervals.ts";
-export { chooseMerge, endTimeMsOf, MERGED_PERIOD_SHARE, mergeFiles } from "./merge.ts";
+export { chooseMerge, endTimeMsOf, MERGED_PERIOD_SHARE, mergeFiles, ReplacedInputError } from "./merge.ts";
 export { mayBeInPeriod, PageCollector, type PageQuery, type Position } from "./page-collector.ts";
 export { RecentKeys } from "./recent-keys.ts";
 export {
@@ -21,6 +21,8 @@ export {
   parseRetention,
   type SizeLimits,
   sizeLimitsOf,
+  urgentFiles,
 } from "./retention.ts";
 export { isInRunUpTo, isRepeatedRoutine, RunEnds } from "./run-ends.ts";
+export { Thinner } from "./thinner.ts";
 export type { Change, ChangeRecord, ChangeStamp, Gap, Interval, Span, TimeRow } from "./types.ts";

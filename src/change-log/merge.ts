@@ -3,6 +3,7 @@
  * five minutes would otherwise have 8,640 files after 30 days.
  */
 
+import { assert } from "../lib/assert.ts";
 import type { ChangeDirectory } from "./directory.ts";
 import type { BlockEntry, ChangeFile } from "./file-format.ts";
 import type { ChangeFileReader } from "./file-reader.ts";
@@ -19,6 +20,11 @@ const INPUTS_MIN = 4;
 export const MERGED_PERIOD_SHARE = 1 / 30;
 
 const everything = { hasKey: () => true, keysOnly: false };
+
+type Batches = AsyncIterable<readonly Change[]>;
+
+/** A merge was abandoned, because one of its inputs has been thinned, merged or deleted meanwhile. */
+export class ReplacedInputError extends Error {}
 
 /**
  * Returns consecutive files that are worth merging, or undefined if there are none.
@@ -63,16 +69,20 @@ export function endTimeMsOf({ timeMsMax, writtenAtMs }: ChangeFile): number {
  * Replaces consecutive files by one that has their changes from revision `from` on. With one input, this cuts off its start.
  *
  * @param pause - Called after each block.
+ * @param thin - Rewrites the changes, which it receives by key and then by revision.
+ * @throws ReplacedInputError
  */
 export async function mergeFiles(
   directory: ChangeDirectory,
   inputs: readonly ChangeFile[],
   from: number,
   pause: () => Promise<void>,
-): Promise<void> {
+  thin?: (batches: Batches) => Batches,
+): Promise<ChangeFile> {
   const last = inputs.at(-1);
-  if (last === undefined) return;
-  await withReaders(directory, inputs, [], (readers) =>
+  assert(last !== undefined, "a merge has no inputs");
+  const origin = { ...last, generation: thin && (last.generation ?? 0) + 1 };
+  const merged = await withReaders(directory, inputs, [], (readers) =>
     directory.add(async (target) => {
       const writer = new ChangeFileWriter(target);
       const cursors: Cursor[] = [];
@@ -91,11 +101,16 @@ export async function mergeFiles(
           rows.filter(([revision]) => revision >= firstRevision),
         );
       }
-      await writeInKeyOrder(cursors, writer, pause);
-      await writer.finish({ from, to: last.to }, last, times, losses);
+      const batches = inKeyOrder(cursors);
+      await writeBatches(writer, thin?.(batches) ?? batches, async () => {
+        await pause();
+        if (!inputs.every((file) => directory.files.includes(file))) throw new ReplacedInputError();
+      });
+      await writer.finish({ from, to: last.to }, origin, times, losses);
     }),
   );
   await directory.remove(inputs);
+  return merged;
 }
 
 /** Opens the rest of `files`, and calls `use` with the readers of all of them. */
@@ -110,11 +125,20 @@ function withReaders<T>(
   return directory.read(file, (reader) => withReaders(directory, files, [...readers, reader], use));
 }
 
-async function writeInKeyOrder(
-  cursors: readonly Cursor[],
+async function writeBatches(
   writer: ChangeFileWriter,
+  batches: Batches,
   pause: () => Promise<void>,
 ): Promise<void> {
+  for await (const changes of batches) {
+    for (const change of changes) if (writer.add(change)) await writer.endBlock();
+    await pause();
+  }
+}
+
+/** A batch ends with a block of an input. */
+async function* inKeyOrder(cursors: readonly Cursor[]): Batches {
+  let batch: Change[] = [];
   for (const cursor of cursors) await cursor.refill();
   for (;;) {
     let lowest: { cursor: Cursor; change: Change } | undefined;
@@ -124,8 +148,11 @@ async function writeInKeyOrder(
         lowest = { cursor, change };
     }
     if (lowest === undefined) return;
-    if (writer.add(lowest.change)) await writer.endBlock().then(pause);
-    if (!lowest.cursor.advance()) await lowest.cursor.refill();
+    batch.push(lowest.change);
+    if (lowest.cursor.advance()) continue;
+    yield batch;
+    batch = [];
+    await lowest.cursor.refill();
   }
 }
 

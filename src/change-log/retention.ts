@@ -36,6 +36,8 @@ const FILE_SYSTEM_SHARE = 0.1;
 const SPARE_BYTES_MAX = GIB;
 /** The size up to which the log may use that free share, because deleting it would not relieve the disk. */
 const SMALL_LOG_BYTES = 64 * 1024 ** 2;
+/** The summaries of all files are in memory, and a thinned file can be tiny. This admits about a billion changes. */
+const FILES_MAX = 20_000;
 
 export interface DiskSpace {
   readonly totalBytes: number;
@@ -50,10 +52,12 @@ export interface DiskSpace {
 
 /** The limits fall when the disk runs low, down to 0. */
 export interface SizeLimits {
-  /** The size of all files, above which the oldest are deleted. */
+  /** The size of all files, above which they are thinned, and then the oldest are deleted. */
   readonly logBytes: number;
   /** The size up to which the newest file stays even if it exceeds `logBytes`. */
   readonly newestFileBytes: number;
+  /** The size above which the store needs the space, so that deleting cannot wait for thinning. */
+  readonly urgentBytes: number;
   /** The size of a file that can be written before anything is deleted. */
   readonly addedFileBytes: number;
 }
@@ -70,6 +74,7 @@ export function sizeLimitsOf({ sizeBytesMax }: ChangeLogSettings, space: DiskSpa
   return {
     logBytes: Math.floor(Math.min(configuredBytes, availableBytes)),
     newestFileBytes: availableBytes,
+    urgentBytes: Math.max(availableBytes, unneededBytes - space.reservedBytes),
     addedFileBytes: Math.max(space.freeBytes - space.reservedBytes, space.freeBytes / 2),
   };
 }
@@ -79,6 +84,15 @@ export function filesOverLimit(files: readonly ChangeFile[], limits: SizeLimits)
   let sizeBytes = 0;
   return files.toReversed().filter((file, index) => {
     sizeBytes += file.sizeBytes;
-    return sizeBytes > (index === 0 ? limits.newestFileBytes : limits.logBytes);
+    return index >= FILES_MAX || sizeBytes > (index === 0 ? limits.newestFileBytes : limits.logBytes);
+  });
+}
+
+/** Returns the oldest files that have to be deleted without thinning the others first. */
+export function urgentFiles(files: readonly ChangeFile[], limits: SizeLimits): ChangeFile[] {
+  return filesOverLimit(files, {
+    ...limits,
+    logBytes: limits.urgentBytes,
+    newestFileBytes: limits.urgentBytes,
   });
 }

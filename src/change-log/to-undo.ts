@@ -25,8 +25,15 @@ export function toChanges(
 
 export function toVersion(record: Pick<ChangeRecord, keyof Version> | undefined): Version | undefined {
   if (record === undefined) return undefined;
-  const { value, lease, createRevision, modRevision, version } = record;
-  return { value, lease: lease === 0n ? NO_LEASE : hexId(lease), createRevision, modRevision, version };
+  const { value, lease, createRevision, modRevision, version, isThinned } = record;
+  return {
+    value,
+    lease: lease === 0n ? NO_LEASE : hexId(lease),
+    createRevision,
+    modRevision,
+    version,
+    ...(isThinned && { isThinned }),
+  };
 }
 
 export function stampOf(stamp: ChangeStamp | undefined): JsonStamp {

@@ -32,6 +32,8 @@ export interface ChangeRecord {
   readonly stamp?: ChangeStamp | undefined;
   /** How this put continues the writes before it, from `streakAfter` in src/undo/streak.ts. Absent means 0. */
   readonly streak?: number | undefined;
+  /** True if thinning has dropped the value, which is then empty. */
+  readonly isThinned?: boolean;
 }
 
 /** A record with the version that it replaced. */

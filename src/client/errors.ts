@@ -267,6 +267,8 @@ export class CompactedError extends MetaStoreError {
   readonly isForTime: boolean;
   /** @internal The prefix that the change log leaves out, if that is why the read has failed. */
   readonly excludedPrefix: string | undefined;
+  /** @internal The key whose value the change log has thinned, if that is why the read has failed. */
+  readonly thinnedKey: string | undefined;
   readonly #details: Partial<MetaStoreErrorFields>;
 
   /**
@@ -283,6 +285,7 @@ export class CompactedError extends MetaStoreError {
       isNewTimeline?: boolean;
       isForTime?: boolean;
       excludedPrefix?: string;
+      thinnedKey?: string;
       oldestTime?: Date | undefined;
     } = {},
   ) {
@@ -292,6 +295,7 @@ export class CompactedError extends MetaStoreError {
     this.isNewTimeline = details.isNewTimeline ?? false;
     this.isForTime = details.isForTime ?? false;
     this.excludedPrefix = details.excludedPrefix;
+    this.thinnedKey = details.thinnedKey;
     this.oldestTime = details.oldestTime;
     this.#details = details;
   }

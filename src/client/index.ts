@@ -62,7 +62,13 @@ export type {
 export type { Mirror, MirrorEvents, MirrorOptions } from "./follow/mirror.ts";
 export type { ChangesOptions } from "./history/changes.ts";
 export type { Difference, DiffOptions } from "./history/diff.ts";
-export type { HistoryChange, HistoryCompacted, HistoryGap, HistoryOptions } from "./history/history.ts";
+export type {
+  HistoryChange,
+  HistoryCompacted,
+  HistoryGap,
+  HistoryOptions,
+  HistoryThinned,
+} from "./history/history.ts";
 export type { Stamp } from "./history/stamps.ts";
 export {
   type Codec,
@@ -78,6 +84,7 @@ export type { OldestRevision } from "./keys/commit-times.ts";
 export { ConflictError, ExistsError, InvalidValueError } from "./keys/errors.ts";
 export type { AsyncList, Listing, ListOptions } from "./keys/list.ts";
 export type { Page } from "./keys/pager.ts";
+export { thinnedError } from "./keys/past-range.ts";
 export type { GetOptions } from "./keys/read.ts";
 export type { UpdateOptions, View, ViewGetOptions, ViewListOptions } from "./keys/view.ts";
 export type { ConditionOptions, CreateOptions, Deleted, WriteOptions, Written } from "./keys/write.ts";

@@ -20,6 +20,7 @@ import {
   type HistoryCompacted,
   type HistoryGap,
   type HistoryOptions,
+  type HistoryThinned,
   keyHistory,
 } from "./history/history.ts";
 import { readStamps, type Stamp } from "./history/stamps.ts";
@@ -276,7 +277,8 @@ export class Namespace {
    * @param key - The key.
    * @param options - The revision to start from, the timeout of each request, and cancellation.
    * @returns The changes, including the compacted ones that MetaStore's change log has. If older changes may be
-   *   missing, the last item has the type `"compacted"`. An item of the type `"gap"` marks missing ones in between.
+   *   missing, the last item has the type `"compacted"`. An item of the type `"gap"` marks missing ones in between,
+   *   and one of the type `"thinned"` is a put whose value is no longer kept.
    * @throws {@link CompactedError} from the iterator if the history does not reach back to `revision`.
    *
    * @example Find the last value of a deleted key
@@ -295,7 +297,7 @@ export class Namespace {
   history(
     key: Bytes,
     options: HistoryOptions = {},
-  ): AsyncIterable<HistoryChange | HistoryGap | HistoryCompacted> {
+  ): AsyncIterable<HistoryChange | HistoryThinned | HistoryGap | HistoryCompacted> {
     return keyHistory(this.#scope, key, options);
   }
 

@@ -1472,6 +1472,7 @@ export function readRecordChange(reader: Reader): RecordChange {
       tombstone: false,
       stamp: undefined,
       streak: undefined,
+      isThinned: false,
     },
     previous,
   };
@@ -3858,9 +3859,12 @@ export interface KeyRecord {
    * with stamps are decoded to objects of one shape.
    */
   readonly streak?: number | undefined;
+  /** Set in a response from the change log if thinning has dropped the value. */
+  readonly isThinned?: boolean;
 }
 
 export function writeKeyRecord(writer: Writer, message: KeyRecord): void {
+  writer.bool(88, message.isThinned ?? false);
   if (message.streak !== undefined) writer.presentInt64(80, message.streak);
   writer.message(74, message.stamp, writeStoredStamp);
   writer.bool(64, message.tombstone);
@@ -3884,6 +3888,7 @@ export function readKeyRecord(reader: Reader): KeyRecord {
   let tombstone = false;
   let stamp: StoredStamp | undefined;
   let streak: number | undefined;
+  let isThinned = false;
   while (reader.hasMore) {
     const tag = reader.tag();
     if (tag === 10) key = reader.bytes();
@@ -3896,15 +3901,36 @@ export function readKeyRecord(reader: Reader): KeyRecord {
     else if (tag === 64) tombstone = reader.bool();
     else if (tag === 74) stamp = reader.message(readStoredStamp);
     else if (tag === 80) streak = reader.uint64();
+    else if (tag === 88) isThinned = reader.bool();
     else reader.skip(tag);
   }
   return stamp === undefined
     ? streak === undefined
-      ? { key, modRevision, sub, createRevision, version, value, lease, tombstone }
-      : { key, modRevision, sub, createRevision, version, value, lease, tombstone, streak }
+      ? isThinned === false
+        ? { key, modRevision, sub, createRevision, version, value, lease, tombstone }
+        : { key, modRevision, sub, createRevision, version, value, lease, tombstone, isThinned }
+      : isThinned === false
+        ? { key, modRevision, sub, createRevision, version, value, lease, tombstone, streak }
+        : { key, modRevision, sub, createRevision, version, value, lease, tombstone, streak, isThinned }
     : streak === undefined
-      ? { key, modRevision, sub, createRevision, version, value, lease, tombstone, stamp }
-      : { key, modRevision, sub, createRevision, version, value, lease, tombstone, stamp, streak };
+      ? isThinned === false
+        ? { key, modRevision, sub, createRevision, version, value, lease, tombstone, stamp }
+        : { key, modRevision, sub, createRevision, version, value, lease, tombstone, stamp, isThinned }
+      : isThinned === false
+        ? { key, modRevision, sub, createRevision, version, value, lease, tombstone, stamp, streak }
+        : {
+            key,
+            modRevision,
+            sub,
+            createRevision,
+            version,
+            value,
+            lease,
+            tombstone,
+            stamp,
+            streak,
+            isThinned,
+          };
 }
 
 export const encodeKeyRecord = /* @__PURE__ */ encoder(writeKeyRecord);

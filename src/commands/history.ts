@@ -10,6 +10,7 @@ import {
   type Output,
   quotedKey,
   toEventRecord,
+  toJsonField,
   toLine,
   wholeNumberFlag,
 } from "../tools/cli/index.ts";
@@ -22,7 +23,7 @@ export default class History extends ConnectedCommand {
   static override description =
     `Includes deletions and the values from before a deletion, also if the key does not exist now. In a pipe, prints one REVISION<TAB>TIME<TAB>PUT|DELETE<TAB>VALUE<TAB>AUTHOR<TAB>NOTE line per change. A missing time, author or note is "-", as it always is with etcd. For the keys under a prefix, use log.
 
-Compacted changes are read from the change log. If still older changes may be missing, a message on stderr says from which revision on the history is complete. With -o json, that revision is in the field compactRevision. Exits with code 3 if no change is found, and with code 8 if the change log has a gap.`;
+Compacted changes are read from the change log. THINNED stands for a put of a busy key whose value the log has dropped at its size limit. If still older changes may be missing, a message on stderr says from which revision on the history is complete. With -o json, that revision is in the field compactRevision. Exits with code 3 if no change is found, and with code 8 if the change log has a gap.`;
   static override examples = [
     "<%= config.bin %> <%= command.id %> config/color",
     "<%= config.bin %> <%= command.id %> config/color --limit 5 -o jsonl",
@@ -58,10 +59,7 @@ Compacted changes are read from the change log. If still older changes may be mi
       if (more) break;
       if (count === 0 && out.format === "table")
         await out.line(toRow(["REV", "TIME", "AUTHOR", "CHANGE", "VALUE", "NOTE"]));
-      await printer.add(
-        { ...toEventRecord({ ...item, previous: undefined }), ...item.stamp },
-        changeLine(out, item),
-      );
+      await printer.add({ ...changeRecord(args.key, item), ...item.stamp }, changeLine(out, item));
       count += 1;
     }
     const start = gaps.find(({ isStart }) => isStart);
@@ -82,8 +80,15 @@ Compacted changes are read from the change log. If still older changes may be mi
   }
 }
 
-function changeLine(out: Output, { type, revision, kv, stamp }: HistoryEntry): string {
-  const change = [type.toUpperCase(), toLine(kv.value)];
+function changeRecord(key: Buffer, entry: HistoryEntry) {
+  return entry.type === "thinned"
+    ? { type: entry.type, ...toJsonField("key", key), modRevision: entry.revision }
+    : toEventRecord({ ...entry, previous: undefined });
+}
+
+function changeLine(out: Output, entry: HistoryEntry): string {
+  const { type, revision, stamp } = entry;
+  const change = [type.toUpperCase(), type === "thinned" ? "" : toLine(entry.kv.value)];
   if (out.format === "table")
     return toRow([String(revision), timeText(stamp), authorText(stamp), ...change, noteText(stamp)]);
   return [revision, timeField(stamp), ...change, authorText(stamp), noteText(stamp) || "-"].join("\t");

@@ -43,7 +43,7 @@ The files are as sensitive as etcd's data, and only their owner can read them. T
     }),
     "change-log-max-size": Flags.string({
       description:
-        "Size at which the oldest files are deleted. Default: 4GiB or a tenth of the file system, whichever is less. The files also shrink when the disk runs low.",
+        "Size at which the values of busy keys are thinned, and then the oldest files are deleted. Default: 4GiB or a tenth of the file system, whichever is less. The files also shrink when the disk runs low.",
       helpValue: "<size>",
     }),
     "change-log-exclude": Flags.string({

@@ -14,6 +14,8 @@ export interface Version {
   readonly createRevision: number;
   readonly modRevision: number;
   readonly version: number;
+  /** True if the change log has dropped the value, which is then empty. */
+  readonly isThinned?: boolean;
 }
 
 /** A put or a deletion of one key. */
@@ -46,9 +48,10 @@ export function hasLease(version: Version | undefined): boolean {
 
 /**
  * Returns whether two states of a key are the same to its readers. Revisions are not compared, so a key that has been given
- * the same value again counts as unchanged.
+ * the same value again counts as unchanged. A thinned version equals only itself.
  */
 export function isSameState(left: Version | undefined, right: Version | undefined): boolean {
+  if (left?.isThinned || right?.isThinned) return left?.modRevision === right?.modRevision;
   return left?.value === right?.value && left?.lease === right?.lease;
 }
 

@@ -2,6 +2,7 @@
 
 import type { Gap } from "../lib/api/change-query.ts";
 import type { ByteString } from "../lib/text/byte-string.ts";
+import { countText } from "../lib/text/format.ts";
 
 export type UndoProblem =
   /** Revisions cannot be read. They are ordered newest first. */
@@ -27,22 +28,38 @@ export class UndoError extends Error {
   }
 }
 
+const THINNED_TEXT = "cannot be undone, because the change log has thinned the values before them";
+
+/** Returns the sentence with which a plan names a gap that it leaves out. */
+export function leftOutText(gap: Gap): string {
+  return gap.thinned
+    ? `The changes ${gapText(gap)} ${THINNED_TEXT}.`
+    : `Not examined: the changes ${gapText(gap)}, which can no longer be read.`;
+}
+
 export function gapError(gaps: readonly Gap[]): UndoError {
-  const message = `the changes ${gaps.map(gapText).join(" and ")} have been compacted, and are not in a change log`;
+  const problem = gaps[0]?.thinned ? THINNED_TEXT : "have been compacted, and are not in a change log";
+  const message = `the changes ${gaps.map(gapText).join(" and ")} ${problem}`;
   return new UndoError({ kind: "gap", gaps }, message);
 }
 
 export function excludedError(prefix: ByteString): UndoError {
-  const name = JSON.stringify(
-    new TextDecoder().decode(Uint8Array.from(prefix, (byte) => byte.charCodeAt(0))),
-  );
-  const message = `the changes under ${name} cannot be read, because --change-log-exclude leaves them out of the change log`;
+  const message = `the changes under ${quoted(prefix)} cannot be read, because --change-log-exclude leaves them out of the change log`;
   return new UndoError({ kind: "excluded", prefix }, message);
 }
 
 /** Returns a phrase that continues "the changes", with the times of the gap if they are known. */
-export function gapText({ from, to, fromTimeMs, toTimeMs, isStart }: Gap): string {
+export function gapText({ from, to, fromTimeMs, toTimeMs, isStart, thinned }: Gap): string {
+  if (thinned !== undefined) {
+    const { keys, keyCount } = thinned;
+    const rest = keyCount > keys.length ? ` and ${countText(keyCount - keys.length, "other key")}` : "";
+    return `to ${keys.map(quoted).join(", ")}${rest} from revision ${from} on`;
+  }
   const [first, last] = [fromTimeMs, toTimeMs].map((timeMs) => timeMs > 0 && new Date(timeMs).toISOString());
   if (isStart) return `before revision ${to + 1}${last ? ` (${last})` : ""}`;
   return `of the revisions ${from} to ${to}${last ? ` (${first ? `${first} to` : "before"} ${last})` : ""}`;
+}
+
+function quoted(key: ByteString): string {
+  return JSON.stringify(new TextDecoder().decode(Uint8Array.from(key, (byte) => byte.charCodeAt(0))));
 }

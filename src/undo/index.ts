@@ -22,7 +22,7 @@ export {
 } from "./change-set.ts";
 export { ChangeSetReader } from "./change-set-reader.ts";
 export { type Choice, chooseNote, selectChoice } from "./choice.ts";
-export { excludedError, gapError, gapText, UndoError, type UndoProblem } from "./errors.ts";
+export { excludedError, gapError, gapText, leftOutText, UndoError, type UndoProblem } from "./errors.ts";
 export { type ChangeId, idOf, parseIds } from "./id.ts";
 export { keySetOf, keysIn, onlyKey } from "./key-set.ts";
 export {

@@ -7,7 +7,7 @@ import type { Gap, Span } from "../lib/api/change-query.ts";
 import type { JsonStamp } from "../lib/api/stamp.ts";
 import type { ByteString } from "../lib/text/byte-string.ts";
 import { authorOf, type Change, isSameState, typeOf, type Version } from "./change.ts";
-import { type ChangeSet, originOf, PAUSE_MS_MAX } from "./change-set.ts";
+import { type ChangeSet, originOf, PAUSE_MS_MAX, SAMPLE_KEYS_MAX } from "./change-set.ts";
 import { type Choice, type Chosen, chooseNote, type Parts, resolveChoice } from "./choice.ts";
 import { excludedError, gapError, UndoError } from "./errors.ts";
 import { type KeyEvent, type KeyPast, keyPastsOf } from "./key-past.ts";
@@ -84,13 +84,18 @@ export async function planUndo(store: UndoStore, choice: Choice, options: PlanOp
   const lost = gaps.filter(
     ({ isStart, to }) => !isStart || to > facts.operationStart || parts.some((part) => part.hasStart),
   );
-  if (lost.length > 0) await (options.acceptGaps ? options.acceptGaps(lost) : Promise.reject(gapError(lost)));
+  const { acceptGaps = (missing) => Promise.reject(gapError(missing)) } = options;
+  if (lost.length > 0) await acceptGaps(lost);
 
   await facts.readPresent();
   // The changes of others are read after the keys, because a missing key may have been deleted in the meantime.
   const laterGaps = await facts.readOthers();
   await facts.readOlderSets();
   const built = facts.build();
+  if (facts.thinned !== undefined) {
+    await acceptGaps([facts.thinned]);
+    gaps.push(facts.thinned);
+  }
   built.plan.leavesOutRelated =
     facts.busyKeys.size > 0 || (parts.some((part) => part.hasOtherAuthors) && facts.neighbours.length > 0);
   const mayDiscard = built.plan.counts.create > 0 || options.overwrites;
@@ -134,6 +139,8 @@ class UndoFacts {
   readonly busyKeys = new Map<ByteString, BusyWrites & { readonly previous: number | undefined }>();
   neighbours: ChangeSet[] = [];
   precedingGap: Gap | undefined;
+  /** The keys that the plan leaves out, because their wanted values have been thinned. */
+  thinned: Gap | undefined;
   unstampedCount = 0;
   /** The revision after which the oldest chosen operation began. */
   operationStart = Number.POSITIVE_INFINITY;
@@ -259,7 +266,8 @@ class UndoFacts {
       const step = this.#stepFor(past, states.next().value?.current);
       if (step.action === "unchanged") unchangedCount += past.chosenCount;
       isPartial ||= step.keptAuthors !== undefined;
-      builder.add(step);
+      if (step.wanted?.isThinned) this.#addThinned(past.startOf(this.#overwrites));
+      else builder.add(step);
     }
     return builder.finish({
       parts: [...this.spans].map(([originTag, span]) => ({ ...span, originTag })),
@@ -280,6 +288,17 @@ class UndoFacts {
     const isInterleaved =
       set && reversal.revision <= set.to && (past.first.before?.modRevision ?? 0) < set.from;
     return isInterleaved ? { ...step, action: "conflict", laterAuthors: past.laterAuthorsAt(current) } : step;
+  }
+
+  #addThinned({ key, revision }: KeyEvent): void {
+    const {
+      from = revision,
+      to = revision,
+      thinned: { keys, keyCount } = { keys: [], keyCount: 0 },
+    } = this.thinned ?? {};
+    const thinned = { keys: [...keys, key].slice(0, SAMPLE_KEYS_MAX), keyCount: keyCount + 1 };
+    const span = { from: Math.min(from, revision), to: Math.max(to, revision) };
+    this.thinned = { ...span, fromTimeMs: 0, toTimeMs: 0, isStart: false, thinned };
   }
 
   /** Returns the first part that has a change. */

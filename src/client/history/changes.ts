@@ -1,7 +1,9 @@
 /** Implements `changes()`, which reads the events of a range of past revisions. */
 
+import type { Change } from "../../change-log/index.ts";
 import { CompactedError } from "../errors.ts";
 import { oldest } from "../keys/commit-times.ts";
+import { thinnedError } from "../keys/past-range.ts";
 import { checkTarget, type KeyTarget, toInterval } from "../kv/key.ts";
 import { KeyValue } from "../kv/key-value.ts";
 import { type CallOptions, callOptionKinds } from "../options.ts";
@@ -66,18 +68,23 @@ async function* readEvents(
     new CompactedError(revision, "", { operation: "changes", key: scope.fullKey(target) });
   for await (const { changes, gap, excluded } of readChangePages(scope, "changes", query, options)) {
     if (excluded.length > 0) throw compacted((await oldest(scope, options)).revision + 1);
-    for (const { record, previous } of changes) {
+    for (const change of changes) {
       assertNotAborted(scope, options);
-      const kv = new KeyValue(record);
-      const type = record.tombstone ? "delete" : "put";
-      yield {
-        type,
-        key: kv.keyString(),
-        kv,
-        previous: previous && new KeyValue(previous),
-        revision: kv.revision,
-      };
+      yield toEvent(change);
     }
     if (gap !== undefined) throw compacted(gap.to + 1);
   }
+}
+
+function toEvent({ record, previous }: Change): WatchEvent {
+  for (const version of [record, previous]) if (version?.isThinned) throw thinnedError(version);
+  const kv = new KeyValue(record);
+  const type = record.tombstone ? "delete" : "put";
+  return {
+    type,
+    key: kv.keyString(),
+    kv,
+    previous: previous && new KeyValue(previous),
+    revision: kv.revision,
+  };
 }

@@ -72,7 +72,17 @@ export interface HistoryGap {
   readonly toTime: Date | undefined;
 }
 
-type HistoryItem = HistoryChange | HistoryGap | HistoryCompacted;
+/**
+ * A put of a busy key whose value the change log has dropped at its size limit.
+ *
+ * @experimental
+ */
+export interface HistoryThinned extends Omit<HistoryChange, "type" | "kv"> {
+  /** Always `"thinned"`. */
+  readonly type: "thinned";
+}
+
+type HistoryItem = HistoryChange | HistoryThinned | HistoryGap | HistoryCompacted;
 
 /** Many callers need only a change and the one before it. */
 const FIRST_PAGE_CHANGES = 2;
@@ -116,7 +126,9 @@ async function* queryHistory(
   revision: number,
   options: CallOptions,
 ): AsyncGenerator<HistoryItem, void, undefined> {
-  const first = await scope.run("history", key, () => readPastRange(scope, key, { ...options, revision }));
+  const first = await scope.run("history", key, () =>
+    readPastRange(scope, key, { ...options, revision, acceptsThinned: true }),
+  );
   /** The version before the changes so far, if it has not been reported. It is known even if its own change is missing. */
   let earlier = first.kvs[0]?.message as ChangeRecord | undefined;
   let completeFrom = 1;
@@ -149,8 +161,9 @@ async function* queryHistory(
   if (completeFrom > 1) yield { type: "compacted", revision: completeFrom };
 }
 
-function toChange(record: ChangeRecord): HistoryChange {
+function toChange(record: ChangeRecord): HistoryChange | HistoryThinned {
   const { tombstone, modRevision: revision, stamp: stored } = record;
   const stamp = stored && toStamp({ ...stored, author: toUtf8(stored.author), note: toUtf8(stored.note) });
+  if (record.isThinned) return { type: "thinned", revision, time: stamp?.time, stamp };
   return { type: tombstone ? "delete" : "put", revision, kv: new KeyValue(record), time: stamp?.time, stamp };
 }

@@ -1,6 +1,7 @@
 /** Reads keys at a revision that may be compacted. MetaStore then takes the later changes back with its change log. */
 
-import { EMPTY, toUtf8 } from "../../lib/bytes.ts";
+import { thinnedText } from "../../lib/api/change-query.ts";
+import { type ByteString, EMPTY, toUtf8 } from "../../lib/bytes.ts";
 import { CompactedError, isUnimplemented, MetaStoreError } from "../errors.ts";
 import { type KeyTarget, toInterval } from "../kv/key.ts";
 import { KeyValue, toHeader } from "../kv/key-value.ts";
@@ -43,7 +44,13 @@ export async function readRangeAt(
 export async function readPastRange(
   { parts, prefix }: Scope,
   target: KeyTarget,
-  { revision, limit = 0, keysOnly = false, ...options }: PastRangeOptions,
+  {
+    revision,
+    limit = 0,
+    keysOnly = false,
+    acceptsThinned,
+    ...options
+  }: PastRangeOptions & { readonly acceptsThinned?: boolean },
   isCounted = false,
 ): Promise<RangeResult> {
   const request = prefix.addTo({ ...toInterval(target), revision, limit, keysOnly, isCounted });
@@ -56,5 +63,19 @@ export async function readPastRange(
     throw new CompactedError(gap.to, "", { message, excludedPrefix });
   }
   prefix.removeFrom({ kvs: records });
+  for (const record of records)
+    if (record.isThinned && !keysOnly && !acceptsThinned) throw thinnedError(record);
   return { header: toHeader(header), kvs: records.map((record) => new KeyValue(record)), more, count };
+}
+
+/** @internal Returns the error for a read that needs a value which the change log has thinned. */
+export function thinnedError({
+  key,
+  modRevision,
+}: {
+  readonly key: ByteString;
+  readonly modRevision: number;
+}): CompactedError {
+  const thinnedKey = toUtf8(key);
+  return new CompactedError(0, "", { message: thinnedText(thinnedKey, modRevision), thinnedKey });
 }

@@ -212,7 +212,11 @@ function Diff({ change }: { readonly change: Change }) {
   return (
     <div class="field">
       <ChangedKey bytes={key} label={type} revision={revision} />
-      <DiffLines label={labels[type]} before={before?.value ?? ""} after={after?.value ?? ""} />
+      {before?.isThinned || after?.isThinned ? (
+        <p class="small muted">The change log has thinned a value, so there is no diff.</p>
+      ) : (
+        <DiffLines label={labels[type]} before={before?.value ?? ""} after={after?.value ?? ""} />
+      )}
     </div>
   );
 }

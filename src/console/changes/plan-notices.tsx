@@ -1,7 +1,7 @@
 /** Says what a plan destroys, and what it does not cover. */
 
 import { countText } from "../../lib/text/format.ts";
-import { type ChangeSet, EARLIER_MINUTES, gapText, type Step } from "../../undo/index.ts";
+import { type ChangeSet, EARLIER_MINUTES, gapText, leftOutText, type Step } from "../../undo/index.ts";
 import { Button, Notice } from "../components/index.ts";
 import { PlainText } from "../keys/display.tsx";
 import { OmissionNotices, toOmissions } from "../keys/omissions.tsx";
@@ -37,7 +37,7 @@ interface LimitationsProps {
 export function Limitations({ preview, onUndo }: LimitationsProps) {
   const { gaps, precedingGap, laterGaps, unstampedCount, excluded, earlierDeletions } = preview;
   const lines = [
-    ...gaps.map((gap) => `Not examined: the changes ${gapText(gap)}, which can no longer be read.`),
+    ...gaps.map(leftOutText),
     precedingGap &&
       `The change set may have begun earlier, but the changes ${gapText(precedingGap)} can no longer be read.`,
     ...laterGaps.map(

@@ -239,6 +239,13 @@ function toChange(json: KeyChange): Change {
 
 function toVersion(json: JsonVersion | undefined): Version | undefined {
   if (json === undefined) return undefined;
-  const { lease = NO_LEASE, createRevision, modRevision, version } = json;
-  return { value: valueIn(json) as ByteString, lease, createRevision, modRevision, version };
+  const { lease = NO_LEASE, createRevision, modRevision, version, isThinned } = json;
+  return {
+    value: valueIn(json) as ByteString,
+    lease,
+    createRevision,
+    modRevision,
+    version,
+    ...(isThinned && { isThinned }),
+  };
 }

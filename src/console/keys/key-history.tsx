@@ -135,7 +135,7 @@ function ChangeEntry({ change }: { readonly change: HistoryChange }) {
     <>
       <span class={`dot tone-${tone}`} />
       <strong>{title}</strong> <span class="small muted">revision {revision}</span> <Time stamp={change} />{" "}
-      <Author stamp={change} /> <Note stamp={change} />
+      {change.isThinned && <Badge>Value thinned</Badge>} <Author stamp={change} /> <Note stamp={change} />
     </>
   );
 }
@@ -157,7 +157,7 @@ function SelectedChange(
 function MissingRevision({ revision }: { readonly revision: number }) {
   return (
     <EmptyState title={`Revision ${revision} is no longer kept`} icon="clock">
-      This member's change log does not reach back to the value that the key had at this revision.
+      This member's change log no longer has the value that the key had at this revision.
     </EmptyState>
   );
 }

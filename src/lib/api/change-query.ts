@@ -17,6 +17,8 @@ export interface Gap extends Span {
   readonly toTimeMs: number;
   /** True if nothing older can be read either. */
   readonly isStart: boolean;
+  /** Set in a plan if only the values that some keys had before these revisions are missing. `keys` has the first of them. */
+  readonly thinned?: { readonly keys: readonly ByteString[]; readonly keyCount: number };
 }
 
 /** A key range in etcd's notation. An empty `rangeEnd` means only `key`, and a zero byte means no upper bound. */
@@ -99,4 +101,9 @@ export function originTestOf(
     const { author = "server", unverifiedName } = stamp;
     return authors.some((name) => name === author || (matchesUnverifiedNames && name === unverifiedName));
   };
+}
+
+/** Returns the message of a read that needs a dropped value. */
+export function thinnedText(key: string, revision: number): string {
+  return `the change log has thinned the value that ${JSON.stringify(key)} got in revision ${revision}`;
 }

@@ -67,11 +67,16 @@ export interface WatchEvent extends Partial<KeyValue> {
 }
 
 /** One change in the history of a key. */
-export interface HistoryChange extends JsonValue, JsonStamp {
+export interface HistoryChange extends PastValue, JsonStamp {
   readonly type: "put" | "delete";
   readonly revision: number;
   readonly version?: number;
   readonly lease?: string;
+}
+
+export interface PastValue extends JsonValue {
+  /** True instead of the value if the change log has dropped it. */
+  readonly isThinned?: true;
 }
 
 /** What a page of changes could not list. */
@@ -90,7 +95,7 @@ export interface Omissions {
 }
 
 /** A state of an existing key. */
-export interface JsonVersion extends JsonValue {
+export interface JsonVersion extends PastValue {
   readonly createRevision: number;
   readonly modRevision: number;
   readonly version: number;

@@ -13,10 +13,14 @@ import {
   gapAround,
   gapsIn,
   HistoryStart,
+  redundantFiles,
   type SizeLimits,
   type Span,
   sizeLimitsOf,
+  Thinner,
+  urgentFiles,
 } from "../../change-log/index.ts";
+import { createDeferred } from "../../lib/async/deferred.ts";
 import { type Clock, yieldToEventLoop } from "../../lib/clock.ts";
 import { RequestError } from "../../lib/errors.ts";
 import type { Fs } from "../../lib/fs/fs.ts";
@@ -31,6 +35,8 @@ const DISK_WAIT_MS = 10_000;
 const DISK_BYTES_PER_MS_MIN = 5_000;
 /** The space that a snapshot leaves free, plus a segment of the write-ahead log. RocksDB also needs space for two write buffers. */
 const RESERVED_BYTES = { inMemory: 48 * 1024 * 1024, onDisk: 112 * 1024 * 1024 };
+/** The save of a file waits this long for thinning, so that it neither outruns thinning nor holds up a compaction. */
+const THINNING_WAIT_MS = 1_000;
 /** How far back undo must reach for a loss not to need an operator. */
 const REACH_MS_MIN = 86_400_000;
 
@@ -56,7 +62,7 @@ export class ChangeLog implements ChangeSaver {
   readonly start: HistoryStart;
   readonly expiry: Expiry;
   /** How large the files may be, as of the last look at the disk. */
-  limits: SizeLimits = { logBytes: 0, newestFileBytes: 0, addedFileBytes: 0 };
+  limits: SizeLimits = { logBytes: 0, newestFileBytes: 0, urgentBytes: 0, addedFileBytes: 0 };
   /** True if that look found no space for the log, so that a compaction would lose its changes. */
   isWithoutSpace = false;
   #savedRevision: number;
@@ -64,6 +70,9 @@ export class ChangeLog implements ChangeSaver {
   #epoch: number;
   #saving: Promise<void> = Promise.resolve();
   #currentSave: AbortController | undefined;
+  readonly #thinner: Thinner;
+  #shrinking: Promise<void> | undefined;
+  #endThinningWait: (() => void) | undefined;
   #opening: Promise<unknown> | undefined;
   #isClosed = false;
 
@@ -79,6 +88,7 @@ export class ChangeLog implements ChangeSaver {
     this.#epoch = state.store.epoch;
     this.#savedRevision = state.store.intactRevision;
     this.start = new HistoryStart(options.paths.changeLogStart, this.directory.disk);
+    this.#thinner = new Thinner(this.directory, options.log);
     this.expiry = new Expiry(options.settings.retentionMs, options.clock, options.log);
     if (this.isEnabled) state.store.changeSaver = this;
   }
@@ -201,6 +211,7 @@ export class ChangeLog implements ChangeSaver {
   yieldToStore(isLastChance: boolean): void {
     const { store } = this.state;
     if (!store.isWaitingForSave) return;
+    this.#endThinningWait?.();
     if (this.savedRevision > store.intactRevision) store.removeSaved(this.savedRevision);
     else if (isLastChance) this.#currentSave?.abort(new Error("writes need the space in the storage quota"));
   }
@@ -210,8 +221,44 @@ export class ChangeLog implements ChangeSaver {
     await Promise.all([this.open(), this.save(this.state.store.compactRevision)]);
   }
 
-  /** Deletes the oldest files that exceed the size limit, which falls if the disk runs low. */
-  async enforceSizeLimit(): Promise<void> {
+  /**
+   * Thins the files that exceed the size limit, and deletes the oldest if that is not enough.
+   * @param addedBytes - The size of a further file, for which thinning alone makes space.
+   */
+  enforceSizeLimit(addedBytes = 0): Promise<void> {
+    this.#shrinking ??= this.#shrink(addedBytes).finally(() => {
+      this.#shrinking = undefined;
+    });
+    return this.#shrinking;
+  }
+
+  async #shrink(addedBytes: number): Promise<void> {
+    const { directory } = this;
+    const pause = async (): Promise<void> => {
+      await this.pause();
+      if ((directory.files[0]?.from ?? this.firstRevision) < this.firstRevision)
+        throw new Error("forgotten changes have to be erased before thinning");
+    };
+    do await this.#readLimits();
+    while (
+      directory.sizeBytes + addedBytes > this.limits.logBytes &&
+      (await this.#thinner.thinOneFile(this.limits.addedFileBytes, pause))
+    );
+    await this.#deleteOldest(filesOverLimit);
+  }
+
+  /** A failure is left to the upkeep, which reports it. */
+  async #waitForThinning(): Promise<void> {
+    if (this.directory.sizeBytes <= this.limits.logBytes) return;
+    const { promise, resolve } = createDeferred<void>();
+    this.#endThinningWait = resolve;
+    const timer = this.options.clock.after(THINNING_WAIT_MS, resolve);
+    await Promise.race([promise, this.enforceSizeLimit().catch(() => undefined)]);
+    timer.cancel();
+  }
+
+  /** Updates the limits, which fall if the disk runs low, and frees the space that the store needs. */
+  async #readLimits(): Promise<void> {
     const { directory } = this;
     const { settings, paths, log } = this.options;
     const totalBytes = await directory.disk.run((fs) => fs.totalBytes(paths.member));
@@ -232,12 +279,23 @@ export class ChangeLog implements ChangeSaver {
     this.limits = limits;
     this.isWithoutSpace = sizeLimitBytes === 0;
     if (this.isWithoutSpace) await directory.removeNewer(() => true);
-    const oldest = filesOverLimit(directory.files, limits);
+    await this.#deleteOldest(urgentFiles);
+  }
+
+  async #deleteOldest(select: typeof filesOverLimit): Promise<void> {
+    const { directory, limits } = this;
+    const { log } = this.options;
+    // The inputs of a merge stay in the list for a moment after its result has been added.
+    const replaced = new Set(redundantFiles(directory.files.filter(directory.isReadable)));
+    const oldest = select(
+      directory.files.filter((file) => !replaced.has(file)),
+      limits,
+    );
     if (oldest.length === 0) return;
     if (!this.isCutShort) {
       log.warn(
         "the change log has reached its size limit, so undo reaches back less far than --change-log-retention",
-        { sizeLimitBytes, freeBytes },
+        { sizeLimitBytes: limits.logBytes },
       );
     }
     await this.start.discard(directory, oldest);
@@ -345,7 +403,8 @@ export class ChangeLog implements ChangeSaver {
       // After a restart, the member repeats compactions whose changes it has saved before.
       let file = fileCovering(this.files, from);
       if (file === undefined) {
-        await this.enforceSizeLimit();
+        await this.#readLimits();
+        await this.#waitForThinning();
         if (this.isWithoutSpace) throw new Error("the disk has too little free space");
         // Meanwhile, a snapshot may have replaced the store, or the first of the revisions may have been forgotten.
         if (epoch !== state.store.epoch || from !== this.savedRevision + 1) continue;

@@ -94,7 +94,7 @@ export class GapFiller {
     for (const file of offer.files) {
       if (!this.#fillsGap(file)) continue;
       if (changeLog.expiry.isExpired(endTimeMsOf(file))) startRevision = Math.max(startRevision, file.to);
-      else if (this.#fits(file)) {
+      else if (await this.#makeSpaceFor(file)) {
         await this.#download(peer, file);
         fetchedCount++;
       } else {
@@ -118,6 +118,11 @@ export class GapFiller {
     // A file from before the history that does not adjoin it would open a gap between the two.
     if (file.to < startRevision) return false;
     return gaps.some(({ from, to }) => file.to >= from && file.from <= to);
+  }
+
+  async #makeSpaceFor(file: ChangeFile): Promise<boolean> {
+    if (!this.#fits(file)) await this.#changeLog.enforceSizeLimit(file.sizeBytes);
+    return this.#fits(file);
   }
 
   /** Returns false if the next round would delete a file, because the newer files leave no space for it. */

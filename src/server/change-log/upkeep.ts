@@ -9,6 +9,7 @@ import {
   gapsIn,
   MERGED_PERIOD_SHARE,
   mergeFiles,
+  ReplacedInputError,
   redundantFiles,
 } from "../../change-log/index.ts";
 import { pauseAfterWork } from "../../lib/async/throttle.ts";
@@ -204,8 +205,10 @@ export class Upkeep {
     await directory.verify(file);
   }
 
-  #report({ message: reason }: Error): void {
-    if (this.#timer === undefined || reason === this.#lastFailure) return;
+  #report(error: Error): void {
+    const reason = error.message;
+    if (this.#timer === undefined || error instanceof ReplacedInputError || reason === this.#lastFailure)
+      return;
     this.#lastFailure = reason;
     this.#changeLog.options.log.warn("could not maintain the change log; will retry", { reason });
   }
@@ -225,8 +228,13 @@ function declareMetrics(changeLog: ChangeLog, metrics: Metrics): void {
   );
   metrics.gaugeFrom(
     "metastore_change_log_limit_bytes",
-    "Size at which the change log deletes its oldest files, in bytes. It falls when the disk runs low.",
+    "Size at which the change log thins its files and then deletes the oldest, in bytes. It falls when the disk runs low.",
     () => changeLog.limits.logBytes,
+  );
+  metrics.gaugeFrom(
+    "metastore_change_log_thinned_versions",
+    "Number of short-lived versions in the change log whose values it has dropped at its size limit.",
+    () => directory.files.reduce((sum, { thinnedCount }) => sum + thinnedCount, 0),
   );
   metrics.gaugeFrom(
     "metastore_change_log_cut_short",

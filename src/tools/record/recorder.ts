@@ -108,7 +108,7 @@ export class Recorder {
   }
 
   async #maintain(): Promise<void> {
-    await this.#recording.removeUnwanted();
+    await this.#recording.removeUnwanted(this.#pause);
     // A merge takes about a third of the CPU time, and can wait. Changes cannot, because etcd may compact them.
     if (this.#lagMs() < MERGE_LAG_MS_MAX) await this.#recording.merge(this.#pause);
   }

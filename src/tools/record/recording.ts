@@ -12,6 +12,8 @@ import {
   redundantFiles,
   type SizeLimits,
   sizeLimitsOf,
+  Thinner,
+  urgentFiles,
 } from "../../change-log/index.ts";
 import type { Header } from "../../client/index.ts";
 import type { Clock } from "../../lib/clock.ts";
@@ -38,6 +40,7 @@ export class Recording {
   readonly #options: RecordingOptions;
   readonly #disk: ChangeDisk;
   readonly #expiry: Expiry;
+  readonly #thinners = new WeakMap<Timeline, Thinner>();
   #lock: FsLock | undefined;
 
   constructor(options: RecordingOptions) {
@@ -103,28 +106,44 @@ export class Recording {
     if (directory && inputs?.[0]) await mergeFiles(directory, inputs, inputs[0].from, pause);
   }
 
-  /** Deletes the files that are too old or exceed the size limit. */
-  async removeUnwanted(): Promise<void> {
-    const { log } = this.#options;
+  /** Deletes the files that are too old, and thins or deletes those that exceed the size limit. `pause` rejects to abandon that. */
+  async removeUnwanted(pause: () => Promise<void>): Promise<void> {
     for (const { directory, start } of this.timelines) {
       await directory.remove(redundantFiles(directory.files));
       await start.expire(directory, this.#expiry);
     }
-    const limits = await this.#readLimits();
+    let limits: SizeLimits;
+    do {
+      limits = await this.#readLimits();
+      await this.#deleteOldest(urgentFiles, limits);
+    } while (this.sizeBytes > limits.logBytes && (await this.#thinOneFile(limits, pause)));
+    await this.#deleteOldest(filesOverLimit, limits);
+    const [oldest, next] = this.timelines;
+    if (next === undefined || !oldest?.directory.isEmpty) return;
+    await this.#disk.run((fs) => fs.removeTree(oldest.directory.path));
+    this.timelines.shift();
+  }
+
+  async #thinOneFile({ addedFileBytes }: SizeLimits, pause: () => Promise<void>): Promise<boolean> {
+    for (const timeline of this.timelines) {
+      const thinner = this.#thinners.get(timeline) ?? new Thinner(timeline.directory, this.#options.log);
+      this.#thinners.set(timeline, thinner);
+      if (await thinner.thinOneFile(addedFileBytes, pause)) return true;
+    }
+    return false;
+  }
+
+  async #deleteOldest(select: typeof filesOverLimit, limits: SizeLimits): Promise<void> {
     const files = this.timelines.flatMap(({ directory }) => directory.files);
     const isCutShort = this.timelines.some(({ start }) => start.dropped.revision > start.revision);
-    const excess = filesOverLimit(files, limits);
+    const excess = select(files, limits);
     if (excess.length > 0 && !isCutShort)
-      log.warn("the files have reached their size limit, so the oldest are deleted early", {
+      this.#options.log.warn("the files have reached their size limit, so the oldest are deleted early", {
         sizeLimitBytes: limits.logBytes,
       });
     for (const { id, directory, start } of this.timelines) {
       const unwanted = excess.filter(({ timelineId }) => timelineId === id);
       await start.discard(directory, unwanted);
     }
-    const [oldest, next] = this.timelines;
-    if (next === undefined || !oldest?.directory.isEmpty) return;
-    await this.#disk.run((fs) => fs.removeTree(oldest.directory.path));
-    this.timelines.shift();
   }
 }

@@ -133,5 +133,9 @@ async function mayHaveChange(
 }
 
 function isSameVersion({ message }: KeyValue, record: ChangeRecord): boolean {
-  return !record.tombstone && message.modRevision === record.modRevision && message.value === record.value;
+  return (
+    !record.tombstone &&
+    message.modRevision === record.modRevision &&
+    (record.isThinned || message.value === record.value)
+  );
 }

@@ -7,6 +7,7 @@ import {
   type HistoryChange,
   type HistoryCompacted,
   type HistoryGap,
+  type HistoryThinned,
   type KeyRange,
   KeyValue,
   type Namespace,
@@ -16,7 +17,10 @@ import { fromBytes, keyAfter, toBytes } from "../../lib/bytes.ts";
 import { excludedError, WITHOUT_FILES_HINT } from "./omissions.ts";
 import type { RecordedPast } from "./recorded-past.ts";
 
-export type HistoryEntry = Pick<HistoryChange, "type" | "revision" | "kv"> & { readonly stamp: JsonStamp };
+export type HistoryEntry = (
+  | Pick<HistoryChange, "type" | "revision" | "kv">
+  | Pick<HistoryThinned, "type" | "revision">
+) & { readonly stamp: JsonStamp };
 
 /** Returns the range that contains only `key`. */
 export function rangeOfKey(key: Buffer): KeyRange {
@@ -56,6 +60,7 @@ export async function* recordedHistory(
 
 function toEntry(record: ChangeRecord): HistoryEntry {
   const { tombstone, modRevision: revision, stamp } = record;
+  if (record.isThinned) return { type: "thinned", revision, stamp: stampOf(stamp) };
   return { type: tombstone ? "delete" : "put", revision, kv: new KeyValue(record), stamp: stampOf(stamp) };
 }
 

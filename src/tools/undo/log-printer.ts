@@ -105,6 +105,8 @@ export class LogPrinter {
     const { type, key, before, after } = change;
     if (type !== "created" && before === undefined)
       return `${changeText(change)}, whose previous value has been compacted\n`;
+    if (before?.isThinned || after?.isThinned)
+      return `${changeText(change)}, whose ${after?.isThinned ? "" : "previous "}value has been thinned\n`;
     const options = { from: revision - 1, to: revision, isColored: this.#out.isColored };
     const difference = { key: toBytes(key), before: toKeyValue(key, before), after: toKeyValue(key, after) };
     return diffText(difference, options) || `${changeText(change)}, with the same value\n`;
@@ -113,7 +115,8 @@ export class LogPrinter {
 
 function stateRecord(key: ByteString, version: Version | undefined): JsonRecord | null {
   const kv = toKeyValue(key, version);
-  return kv === undefined ? null : toPutRecord(kv);
+  if (kv === undefined) return null;
+  return version?.isThinned ? { ...toPutRecord(kv, { isKeysOnly: true }), type: "thinned" } : toPutRecord(kv);
 }
 
 function row({ revision, stamp }: LogEntry, text: string): string {

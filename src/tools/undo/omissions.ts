@@ -53,6 +53,8 @@ export function omissionFields(gaps: readonly Gap[]): JsonRecord {
   const start = gaps.find(({ isStart }) => isStart);
   return {
     compactRevision: start === undefined ? null : start.to + 1,
-    gaps: gaps.filter((gap) => gap !== start).map(({ from, to }) => ({ from, to })),
+    gaps: gaps
+      .filter((gap) => gap !== start)
+      .map(({ from, to, thinned }) => ({ from, to, ...(thinned && { thinnedKeyCount: thinned.keyCount }) })),
   };
 }

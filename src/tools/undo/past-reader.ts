@@ -205,7 +205,8 @@ export class PastReader extends ClientStore {
   async #explain(caught: MetaStoreError | ExplainedError): Promise<never> {
     if (!isCompacted(caught)) throw caught;
     const error = caught instanceof ExplainedError ? caught.cause : caught;
-    const { excludedPrefix } = error as CompactedError;
+    const { excludedPrefix, thinnedKey } = error as CompactedError;
+    if (thinnedKey !== undefined) throw error;
     if (excludedPrefix !== undefined) {
       throw new ExplainedError(error, {
         why: `the server's --change-log-exclude leaves ${JSON.stringify(excludedPrefix)} out of the change log`,

@@ -18,7 +18,7 @@ import {
   RunEnds,
   type Span,
 } from "../../change-log/index.ts";
-import { type KeyRange, KeyValue, type Namespace } from "../../client/index.ts";
+import { type KeyRange, KeyValue, type Namespace, thinnedError } from "../../client/index.ts";
 import type { ChangePage, ChangeQuery } from "../../lib/api/change-query.ts";
 import { type ByteString, EMPTY, fromUtf8, OPEN_END, prefixEnd } from "../../lib/bytes.ts";
 import { SystemClock } from "../../lib/clock.ts";
@@ -125,8 +125,9 @@ export class RecordedPast {
     const { revision, keysOnly } = options;
     const spillFile = new SpillFile();
     const kept = new SortedList<Omit<KeyValue["message"], "lease"> & { readonly lease: string }>(spillFile);
-    const keep = (kv: KeyValue["message"] | undefined): void => {
+    const keep = (kv: (KeyValue["message"] & Pick<ChangeRecord, "isThinned">) | undefined): void => {
       if (kv === undefined || kv.modRevision > revision) return;
+      if (kv.isThinned && !keysOnly) throw thinnedError(kv);
       const { key, value, createRevision, modRevision, version, lease } = kv;
       kept.push({ key, value, createRevision, modRevision, version, lease: String(lease) }, value.length);
     };

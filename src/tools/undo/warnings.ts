@@ -8,6 +8,7 @@ import {
   findEarlierDeletions,
   gapText,
   type HistoryStore,
+  leftOutText,
   type UndoPlan,
 } from "../../undo/index.ts";
 import type { Connected } from "../cli/base-command.ts";
@@ -41,9 +42,7 @@ export async function acceptGaps(
   flags: { readonly yes: boolean; readonly "skip-gaps": boolean },
   beforeQuestion: () => Promise<void>,
 ): Promise<void> {
-  const details = gaps
-    .map((gap) => `Not examined: the changes ${gapText(gap)}, which can no longer be read.`)
-    .flatMap(wrapped);
+  const details = gaps.map(leftOutText).flatMap(wrapped);
   if (flags["skip-gaps"]) for (const line of details) out.notice(line);
   else if (flags.yes || !canPrompt())
     throw gapError(gaps, "to undo the changes that can be read, add --skip-gaps");

@@ -38,7 +38,7 @@ async function clientHistory(client: MetaStoreClient, key: string) {
   const changes: Json[] = [];
   for await (const change of client.history(Buffer.from(key, "latin1"))) {
     if (change.type === "compacted") return { changes, compactRevision: change.revision };
-    assert.ok(change.type !== "gap");
+    assert.ok("kv" in change);
     const { type, revision, time, stamp, kv } = change;
     changes.push({
       type,

@@ -182,6 +182,36 @@ describe("planUndo", () => {
     assert.equal((await store.undo("2")).laterGaps.length, 1);
   });
 
+  describe("with a thinned run", () => {
+    function thinnedStore() {
+      const store = storeWith("0 ann k=good", ...repeated(20, 100, 1, "job k"), "200 bob other");
+      for (const { after } of store.changes.slice(2, 20))
+        Object.assign(after!, { value: "", isThinned: true });
+      return store;
+    }
+
+    it("takes back the whole run", async () => {
+      const store = thinnedStore();
+      assert.deepEqual([(await store.undo("2..22")).isComplete, store.state()], [true, { k: "good" }]);
+    });
+
+    it("names the key whose wanted value is gone, and restores the others if the user accepts that", async () => {
+      const store = thinnedStore();
+      await assert.rejects(store.undo("15..22"), /"k" from revision 15 on .* thinned/);
+      await store.undo("15..22", { acceptGaps() {} });
+      assert.deepEqual(store.state(), { k: "v21" });
+    });
+
+    it("does not take a later empty value for the thinned one that the chosen changes left", async () => {
+      const store = thinnedStore();
+      Object.assign(store.changes[20]!.after!, { value: "" });
+      assert.deepEqual(
+        (await store.undo("2..15")).steps.map(({ action }) => action),
+        ["conflict"],
+      );
+    });
+  });
+
   it("reads no later change of the keys between its own", async () => {
     const store = storeWith("0 ann a z", "0 job -a -z", ...repeated(50, 0, 1, "bob m -m"));
     await store.undo("2");

@@ -91,7 +91,8 @@ export const limitFlags = {
   changeLogBytesMax: ruleInput("change-log-max-size", "metastore", "STORAGE", {
     parser: converted(asText, (text, { source }) => (text === "" ? undefined : parseSize(text, source))),
     help:
-      "Size at which the change log deletes its oldest files, such as 500MB or 20GiB. Defaults to 4GiB or a tenth of the " +
+      "Size at which the change log thins the values of busy keys and then deletes its oldest files, such as 500MB or 20GiB. " +
+      "Defaults to 4GiB or a tenth of the " +
       "file system, whichever is less. The log also shrinks when the disk runs low.",
   }),
   changeLogExclude: ruleInput("change-log-exclude", "metastore", "STORAGE", {

@@ -5,6 +5,7 @@
 
 import type { CompactedError, FailureReason, MetaStoreError } from "../../../client/index.ts";
 import { isBug } from "../../../lib/assert.ts";
+import { fromUtf8 } from "../../../lib/bytes.ts";
 import { type ErrorName, errorTable } from "../../../lib/errors.ts";
 import { withSourcePositions } from "../../../lib/source-positions.ts";
 import type { UndoError } from "../../../undo/index.ts";
@@ -14,7 +15,7 @@ import { CommandError, type ExitCode, exitCode } from "./exit-codes.ts";
 import type { ExplainedError } from "./explained-error.ts";
 import { requestErrorTexts } from "./request-errors.ts";
 import { suggest } from "./suggestion.ts";
-import { toCommandError } from "./undo-problems.ts";
+import { thinnedHint, toCommandError } from "./undo-problems.ts";
 
 /** An error as it is shown to the user or script that ran the command. */
 export interface ErrorReport {
@@ -177,6 +178,9 @@ function knownCallReport(error: MetaStoreError): CallText {
   // The client's own messages name the timelines and say what to do.
   const own = { message: error.message, why: undefined, hint: undefined };
   if ((error as CompactedError).isNewTimeline) return { ...own, exitCode: exitCode.compacted };
+  const { thinnedKey } = error as CompactedError;
+  if (thinnedKey !== undefined)
+    return { ...own, exitCode: exitCode.compacted, hint: thinnedHint(fromUtf8(thinnedKey)) };
   if (error.reason === "mixedEndpoints") return { ...own, exitCode: exitCode.runtime };
   const code = isTooLarge(error) ? "requestTooLarge" : error.etcdCode;
   const text = code === undefined ? undefined : requestErrorTexts[code];

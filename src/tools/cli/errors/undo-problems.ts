@@ -1,7 +1,7 @@
 /** Gives each failure of the undo engine its exit code, and advice in the terms of the commands. */
 
 import type { Gap } from "../../../lib/api/change-query.ts";
-import { toBytes } from "../../../lib/bytes.ts";
+import { type ByteString, toBytes } from "../../../lib/bytes.ts";
 import type { UndoError } from "../../../undo/index.ts";
 import { keyText, quotedKey, shellWord } from "../output/escape.ts";
 import { noteText } from "../output/stamp-text.ts";
@@ -63,7 +63,13 @@ export function toCommandError({ problem, message }: UndoError, remedy?: string)
   }
 }
 
+export function thinnedHint(key: ByteString): string {
+  return `the values at every full hour (UTC) are kept, and "metastore history ${shellWord(keyText(toBytes(key)))}" shows which others are`;
+}
+
 function gapHint(gaps: readonly Gap[], remedy: string | undefined): string {
+  const [thinnedKey] = gaps[0]?.thinned?.keys ?? [];
+  if (thinnedKey !== undefined) return [thinnedHint(thinnedKey), remedy].filter(Boolean).join("; ");
   const [{ from, to, isStart } = { from: 0, to: 0, isStart: true }] = gaps;
   const later = `--rev ${to + 1}..`;
   return isStart

@@ -82,7 +82,9 @@ export async function readVersion(
   let change: HistoryChange | undefined;
   try {
     for await (const item of client.history(toBytes(key), { revision: readRevision })) {
-      if (item.type === "compacted" || item.type === "gap") {
+      // The browser steps from one kept value to the next.
+      if (item.type === "thinned" && change === undefined) continue;
+      if (!("kv" in item)) {
         if (change === undefined) return "compacted";
         break;
       }

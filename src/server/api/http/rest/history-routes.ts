@@ -9,7 +9,7 @@ import { limits } from "../../../../lib/limits.ts";
 import { hexId } from "../../../../lib/text/format.ts";
 import { MissingChangesError } from "../../../change-log/index.ts";
 import { readRangeAt, withHistory } from "../../services/history-reads.ts";
-import { ChangePages, omissionFields } from "./changes/change-pages.ts";
+import { ChangePages, isThinnedField, omissionFields, pastValue } from "./changes/change-pages.ts";
 import { invalidRequest } from "./problem.ts";
 import { defineRoute, type RestRequest, type Route } from "./route.ts";
 import {
@@ -17,7 +17,6 @@ import {
   hexIdSchema,
   jsonKey,
   jsonStampOf,
-  jsonValue,
   keyFields,
   revisionSchema,
   stampFields,
@@ -30,6 +29,7 @@ const changeSchema = z
     revision: z.int().describe("The revision of the change."),
     ...stampFields,
     ...valueFields,
+    isThinned: isThinnedField,
     version: z
       .int()
       .optional()
@@ -81,13 +81,13 @@ const getHistory = defineRoute({
 });
 
 function jsonChange(record: ChangeRecord, stamp: JsonStamp, keysOnly: boolean): HistoryChange {
-  const { modRevision: revision, value, version, lease } = record;
+  const { modRevision: revision, version, lease } = record;
   if (record.tombstone) return { type: "delete", revision, ...stamp };
   return {
     type: "put",
     revision,
     ...stamp,
-    ...(!keysOnly && jsonValue(value)),
+    ...pastValue(record, keysOnly),
     version,
     ...(lease !== 0n && { lease: hexId(lease) }),
   };

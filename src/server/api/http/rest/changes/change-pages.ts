@@ -1,14 +1,14 @@
 /** Reads the pages of the query for changes, for the routes under `/v1/changes` and `/v1/history`. */
 
 import { z } from "zod";
-import type { Gap, PageQuery } from "../../../../../change-log/index.ts";
-import type { Omissions } from "../../../../../lib/api/rest-types.ts";
+import type { ChangeRecord, Gap, PageQuery } from "../../../../../change-log/index.ts";
+import type { Omissions, PastValue } from "../../../../../lib/api/rest-types.ts";
 import type { ByteString } from "../../../../../lib/bytes.ts";
 import { limits } from "../../../../../lib/limits.ts";
 import type { ChangeResult } from "../../../../change-log/index.ts";
 import { readChanges } from "../../../services/history-reads.ts";
 import type { RestRequest } from "../route.ts";
-import { jsonKey, keyFields } from "../schemas.ts";
+import { jsonKey, jsonValue, keyFields } from "../schemas.ts";
 
 /** The fields that say which changes a page could not list. */
 export const omissionFields = {
@@ -34,6 +34,16 @@ export const omissionFields = {
       "Prefixes whose compacted changes are not kept (--change-log-exclude), and may be missing from this page.",
     ),
 };
+
+export const isThinnedField = z
+  .boolean()
+  .optional()
+  .describe("True instead of the value if the change log has dropped it at its size limit.");
+
+export function pastValue({ value, isThinned }: ChangeRecord, keysOnly: boolean): PastValue {
+  if (isThinned) return { isThinned };
+  return keysOnly ? {} : jsonValue(value);
+}
 
 /** Returns a time in RFC 3339 format, or undefined for the unknown time 0. */
 export function jsonTime(timeMs: number | undefined): string | undefined {

@@ -24,13 +24,12 @@ import {
   flagOption,
   jsonKey,
   jsonStampOf,
-  jsonValue,
   keyFields,
   keyValueSchema,
   revisionSchema,
   stampFields,
 } from "../schemas.ts";
-import { ChangePages, omissionFields } from "./change-pages.ts";
+import { ChangePages, isThinnedField, omissionFields, pastValue } from "./change-pages.ts";
 import { searchChangeSets } from "./change-set-search.ts";
 import { knownRevisionAt } from "./member-store.ts";
 
@@ -111,7 +110,7 @@ const changeListSchema = z
   })
   .meta({ id: "ChangeList", description: "One page of change sets." });
 
-const versionSchema = keyValueSchema.omit({ key: true, keyB64: true });
+const versionSchema = keyValueSchema.omit({ key: true, keyB64: true }).extend({ isThinned: isThinnedField });
 const streakSchema = z
   .int()
   .optional()
@@ -408,12 +407,10 @@ function jsonBusyRun({
   return { ...jsonKey(key), from, to, count, stamp, endTime, isPartial };
 }
 
-function jsonVersion(
-  { value, createRevision, modRevision, version, lease }: ChangeRecord,
-  keysOnly: boolean,
-): JsonVersion {
+function jsonVersion(record: ChangeRecord, keysOnly: boolean): JsonVersion {
+  const { createRevision, modRevision, version, lease } = record;
   return {
-    ...(!keysOnly && jsonValue(value)),
+    ...pastValue(record, keysOnly),
     createRevision,
     modRevision,
     version,

@@ -6,8 +6,9 @@ import {
   type RangeRequest,
   type RangeResponse,
 } from "../../../../../codec/index.ts";
+import { thinnedText } from "../../../../../lib/api/change-query.ts";
 import type { KeyList } from "../../../../../lib/api/rest-types.ts";
-import { type ByteString, EMPTY, keyAfter, OPEN_END, prefixEnd } from "../../../../../lib/bytes.ts";
+import { type ByteString, EMPTY, keyAfter, OPEN_END, prefixEnd, toUtf8 } from "../../../../../lib/bytes.ts";
 import { RequestError, StatusError } from "../../../../../lib/errors.ts";
 import { limits } from "../../../../../lib/limits.ts";
 import { MissingChangesError } from "../../../../change-log/index.ts";
@@ -159,6 +160,15 @@ async function readBatch(
     const past = await withHistory(request, [range], () => readRangeAt(request, query)).catch((failure) => {
       throw failure instanceof MissingChangesError ? error : failure;
     });
+    const thinned = range.keysOnly ? undefined : past.records.find(({ isThinned }) => isThinned);
+    if (thinned !== undefined) {
+      throw new ProblemError(
+        400,
+        "revision-compacted",
+        thinnedText(toUtf8(thinned.key), thinned.modRevision),
+        "read at a full hour (UTC), or find a kept version with /v1/history",
+      );
+    }
     const header = headerAt(request.operations.node.kv.currentRevision, request.operations.node);
     return { header, kvs: [...past.records], more: past.more, count: past.count };
   }
