@@ -26,3 +26,4 @@ export {
 export { isInRunUpTo, isRepeatedRoutine, RunEnds } from "./run-ends.ts";
 export { Thinner } from "./thinner.ts";
 export type { Change, ChangeRecord, ChangeStamp, Gap, Interval, Span, TimeRow } from "./types.ts";
+export { largestPrefixes } from "./usage.ts";

@@ -207,6 +207,11 @@ export class MaintenanceClient {
     return [...((await this.#timelines(options))?.timelines ?? [])];
   }
 
+  /** @internal Returns the keys and prefixes that take most of a member's change log. It requires the root role. */
+  async changeLogUsage(options: MemberCallOptions = {}) {
+    return (await this.#caller.callWithRetries(methods.changeLogUsage, {}, this.#at(options))).largest;
+  }
+
   /** @internal Returns the end of a member's data and of its log, or undefined with etcd. */
   async logEnd(options: MemberCallOptions = {}) {
     const response = await this.#timelines(options);

@@ -1610,6 +1610,57 @@ export function readPastRangeResponse(reader: Reader): PastRangeResponse {
 export const encodePastRangeResponse = /* @__PURE__ */ encoder(writePastRangeResponse);
 export const decodePastRangeResponse = /* @__PURE__ */ decoder(readPastRangeResponse);
 
+export interface ChangeLogUsageResponse {
+  readonly header: ResponseHeader | undefined;
+  /** The keys and prefixes that take at least a tenth of the log, the largest first. */
+  readonly largest: readonly ChangeLogShare[];
+}
+
+export function writeChangeLogUsageResponse(writer: Writer, message: ChangeLogUsageResponse): void {
+  writer.messages(18, message.largest, writeChangeLogShare);
+  writer.message(10, message.header, writeResponseHeader);
+}
+
+export function readChangeLogUsageResponse(reader: Reader): ChangeLogUsageResponse {
+  let header: ResponseHeader | undefined;
+  const largest: ChangeLogShare[] = [];
+  while (reader.hasMore) {
+    const tag = reader.tag();
+    if (tag === 10) header = reader.message(readResponseHeader);
+    else if (tag === 18) largest.push(reader.message(readChangeLogShare));
+    else reader.skip(tag);
+  }
+  return { header, largest };
+}
+
+export const encodeChangeLogUsageResponse = /* @__PURE__ */ encoder(writeChangeLogUsageResponse);
+export const decodeChangeLogUsageResponse = /* @__PURE__ */ decoder(readChangeLogUsageResponse);
+
+export interface ChangeLogShare {
+  readonly prefix: ByteString;
+  readonly sizeBytes: number;
+}
+
+export function writeChangeLogShare(writer: Writer, message: ChangeLogShare): void {
+  writer.int64(16, message.sizeBytes);
+  writer.bytes(10, message.prefix);
+}
+
+export function readChangeLogShare(reader: Reader): ChangeLogShare {
+  let prefix = EMPTY;
+  let sizeBytes = 0;
+  while (reader.hasMore) {
+    const tag = reader.tag();
+    if (tag === 10) prefix = reader.bytes();
+    else if (tag === 16) sizeBytes = reader.int64();
+    else reader.skip(tag);
+  }
+  return { prefix, sizeBytes };
+}
+
+export const encodeChangeLogShare = /* @__PURE__ */ encoder(writeChangeLogShare);
+export const decodeChangeLogShare = /* @__PURE__ */ decoder(readChangeLogShare);
+
 export interface AuthChangesResponse {
   readonly header: ResponseHeader | undefined;
   /** The current users and roles with their changes, and without the key that signs tokens. */
@@ -6481,6 +6532,12 @@ export const unaryMethods = {
     isRead: true,
     encode: encodeEmptyMessage,
     decode: decodeAuthChangesResponse,
+  },
+  changeLogUsage: {
+    path: "/metastorepb.History/ChangeLogUsage",
+    isRead: true,
+    encode: encodeEmptyMessage,
+    decode: decodeChangeLogUsageResponse,
   },
   forget: {
     path: "/metastorepb.History/Forget",

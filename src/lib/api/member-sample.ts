@@ -100,6 +100,7 @@ export interface MemberMetrics {
   readonly changeLogBytes: number | undefined;
   /** The size at which the change log deletes its oldest files. */
   readonly changeLogLimitBytes: number | undefined;
+  readonly changeLogThinnedVersions: number | undefined;
   /** 1 if the change log has deleted changes for lack of space, otherwise 0. */
   readonly changeLogCutShort: number | undefined;
   /** 1 if the change log has no space, or has lost changes of the last day, otherwise 0. */

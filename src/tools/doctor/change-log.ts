@@ -1,16 +1,19 @@
 /** The check of `metastore doctor` for change logs that reach back less far than their retention. */
 
+import { toBytes } from "../../lib/bytes.ts";
 import { countText } from "../../lib/text/format.ts";
+import { quotedKey } from "../cli/output/escape.ts";
 import { formatAge, formatSize, undoReachOf } from "../monitor/index.ts";
-import type { Examination, LiveMember } from "./examination.ts";
+import type { Deadline, Examination, LiveMember } from "./examination.ts";
 import type { Finding } from "./finding.ts";
 
 /** Reports each member whose log has gaps, or has reached its size limit. `checkCompaction` reports missing metrics. */
-export function checkChangeLog({ live }: Examination): Finding[] {
-  return live.flatMap((member) => [
+export async function checkChangeLog({ live, deadline }: Examination): Promise<Finding[]> {
+  const usages = await Promise.all(live.map((member) => usageText(member, deadline)));
+  return live.flatMap((member, index) => [
     ...spaceFindings(member),
     ...gapFindings(member, live),
-    ...sizeFindings(member, live),
+    ...sizeFindings(member, live, usages[index]),
   ]);
 }
 
@@ -56,17 +59,34 @@ function gapFindings(member: LiveMember, live: readonly LiveMember[]): Finding[]
   ];
 }
 
-function sizeFindings(member: LiveMember, live: readonly LiveMember[]): Finding[] {
+/** Returns a sentence with a leading space, or nothing if the log is not full or the user is not root. */
+async function usageText({ client, metrics }: LiveMember, { timeoutMs }: Deadline): Promise<string> {
+  if (!metrics?.changeLogCutShort && !metrics?.changeLogThinnedVersions) return "";
+  const largest = await client.maintenance.changeLogUsage({ timeoutMs }).catch(() => []);
+  const items = largest.map(
+    ({ prefix, sizeBytes }) => `${quotedKey(toBytes(prefix))} (about ${formatSize(sizeBytes)})`,
+  );
+  return items.length === 0 ? "" : ` The most space is taken by ${items.join(", ")}.`;
+}
+
+function sizeFindings(member: LiveMember, live: readonly LiveMember[], usage = ""): Finding[] {
   const { label, metrics } = member;
-  if (!metrics?.changeLogCutShort) return [];
+  if (!metrics?.changeLogCutShort && !metrics?.changeLogThinnedVersions) return [];
   const better = memberReachingFurther(member, live);
   const limit = formatSize(metrics.changeLogLimitBytes ?? 0);
+  if (!metrics.changeLogCutShort) {
+    const values = countText(metrics.changeLogThinnedVersions ?? 0, "short-lived value");
+    const message = `The change log of member ${label} has thinned ${values} to stay within its size limit of ${limit}. ${reachText(member)}${usage}`;
+    const text =
+      "If a job writes in a loop by mistake, stop it. To keep more values, raise --change-log-max-size.";
+    return [{ id: "change-log-thinned", member: label, message, fix: [{ text }] }];
+  }
   const retention = formatAge(1_000 * (metrics.changeLogRetentionSeconds ?? 0));
   return [
     {
       id: "change-log-cut-short",
       member: label,
-      message: `The change log of member ${label} has reached its size limit of ${limit}, and has deleted changes before their retention of ${retention} ended. ${reachText(member)}`,
+      message: `The change log of member ${label} has reached its size limit of ${limit}, and has deleted changes before their retention of ${retention} ended. ${reachText(member)}${usage}`,
       fix: [
         {
           text: "To keep more, raise --change-log-max-size, and free disk space if the disk is nearly full.",

@@ -46,7 +46,10 @@ const checks: Record<string, (examination: Examination) => Outcome[] | Promise<O
   lag: checkLag,
   alarms: checkAlarms,
   quota: async (examination) => [...checkQuota(examination), ...(await checkPrefixQuotas(examination))],
-  compaction: (examination) => [...checkCompaction(examination), ...checkChangeLog(examination)],
+  compaction: async (examination) => [
+    ...checkCompaction(examination),
+    ...(await checkChangeLog(examination)),
+  ],
   protection: checkProtection,
   heap: checkHeap,
   fsync: checkFsync,

@@ -44,6 +44,7 @@ export const severities = {
   "archive-key-missing": "notice",
   "change-log-no-space": "warning",
   "change-log-gap": "notice",
+  "change-log-thinned": "notice",
   "change-log-cut-short": "notice",
   "compaction-missing": "notice",
   "too-few-voters": "notice",

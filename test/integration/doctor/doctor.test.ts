@@ -68,6 +68,19 @@ describe("The diagnostic command 'metastore doctor'", function () {
     await reported(flags, "change-log-cut-short");
   });
 
+  it("names the keys that fill the change log, and reports no loss if thinning was enough", async () => {
+    const { cluster, flags } = await start({ flags: { "change-log-max-size": "6MB" } });
+    const { kv } = cluster.connect();
+    await kv.put("config/a", "good");
+    for (let i = 0; i < 12; i++) await kv.put(`blobs/${i}/data`, randomBytes(200_000));
+    for (let i = 0; i < 30; i++) await kv.put("job/state", randomBytes(200_000));
+    await kv.compact((await kv.put("config/a", "bad")).header.revision, { physical: true });
+    await reported(flags, "change-log-thinned");
+    const text = (await metastore(["doctor", "--endpoints", cluster.members[0].endpoint, "--timeout", "30s"])).stdout.toString();
+    for (const name of ['"blobs/"', '"job/state"']) assert.ok(text.includes(name), text);
+    assert.doesNotMatch(text, /config\/|has deleted/);
+  });
+
   it("reports a nearly full quota and the NOSPACE alarm, and suggests commands that fix both", async () => {
     const { cluster, flags } = await start({
       flags: {

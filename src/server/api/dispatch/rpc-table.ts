@@ -115,6 +115,7 @@ const services = {
     Changes: unary("user", codec.decodeChangesRequest),
     ReadableRanges: unary("user", codec.decodeKeyInterval),
     PastRange: unary("user", codec.decodePastRangeRequest),
+    ChangeLogUsage: unary("root", noFields),
     AuthChanges: unary("root", noFields),
     Forget: unary("root", codec.decodeForgetRequest),
     CommitTimes: unary("user", codec.decodeCommitTimesRequest),

@@ -1,9 +1,11 @@
 /** The server side of the `metastorepb.History` service, which reports past changes and states, with their times and authors. */
 
+import { largestPrefixes } from "../../../change-log/index.ts";
 import {
   type ChangesRequest,
   type CommitTimesRequest,
   encodeAuthChangesResponse,
+  encodeChangeLogUsageResponse,
   encodeChangesResponse,
   encodeCommitTimesResponse,
   encodeHeaderOnlyResponse,
@@ -63,6 +65,7 @@ export function createHistoryService(context: ServiceContext): Handlers<"metasto
     },
     PastRange: (request, call) => respondToPastRange(context, request, call),
     AuthChanges: (_request, call) => respondToAuthChanges(context, call),
+    ChangeLogUsage: (_request, call) => respondToChangeLogUsage({ ...context, call }),
     Forget: (request, call) => respondToForget(context, request, call),
     CommitTimes: (request, call) => respondToCommitTimes({ ...context, call }, request),
     Stamps: (request, call) => respondToStamps(context, request, call),
@@ -154,6 +157,16 @@ async function respondToAuthChanges(
       records: { ...node.authorizer.users.records(), tokenKey: EMPTY },
     }),
   );
+}
+
+async function respondToChangeLogUsage(history: HistoryCall): Promise<Buffer> {
+  const { operations, call } = history;
+  const { node } = operations;
+  const { directory, files, firstRevision } = node.changeLog;
+  const kept = files.filter(({ from }) => from >= firstRevision);
+  await operations.asRoot(call, () => undefined);
+  const largest = await withHistoryBudget(history, () => largestPrefixes(directory, kept));
+  return encodeChangeLogUsageResponse({ header: headerAt(node.kv.currentRevision, node), largest });
 }
 
 async function respondToForget(

@@ -203,6 +203,7 @@ export const casesOf: Readonly<Record<string, (cluster: ClusterState) => Case[]>
   "History/ReadableRanges": () => [{ request: spanOf("\0", "\0") }],
   "History/PastRange": ({ revision }) =>
     spans.map((span) => ({ request: { ...spanOf(...span), revision }, reads: [span], returnsData: true })),
+  "History/ChangeLogUsage": () => rootOnly(),
   "History/AuthChanges": () => rootOnly(),
   "History/Forget": ({ revision }) => rootOnly({ revision }),
   "History/CommitTimes": () => [{ request: { revisions: [1] } }],

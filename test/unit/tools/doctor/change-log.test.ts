@@ -8,45 +8,50 @@ function check(...members: string[][]) {
   const live = members.map((lines, i) => ({
     label: `n${i + 1}`,
     endpoint: `host${i + 1}:2379`,
+    client: { maintenance: { changeLogUsage: () => Promise.reject(new Error("permission denied")) } },
     metrics: parseMetrics(lines.map((line) => `metastore_${line}`).join("\n")),
   }));
-  return checkChangeLog({ live } as unknown as Examination);
+  return checkChangeLog({ live, deadline: {} } as unknown as Examination);
 }
 
 const complete = ["change_log_gaps 0", "change_log_cut_short 0", "undo_oldest_revision 1"];
 const withGaps = ["change_log_gaps 2", "undo_oldest_revision 700"];
 
 describe("checkChangeLog", () => {
-  it("reports nothing for a complete log, or for a server without one", () => {
-    assert.deepEqual(check(complete, []), []);
+  it("reports nothing for a complete log, or for a server without one", async () => {
+    assert.deepEqual(await check(complete, []), []);
   });
 
-  it("reports a member's gaps, and names a member that reaches back further", () => {
-    const [finding, ...others] = check(withGaps, complete);
+  it("reports a member's gaps, and names a member that reaches back further", async () => {
+    const [finding, ...others] = await check(withGaps, complete);
     assert.deepEqual([finding?.id, finding?.member, others], ["change-log-gap", "n1", []]);
     assert.match(finding!.message, /has 2 gaps.*after revision 700\.$/);
     assert.match(finding!.fix[1]!.text, /--endpoints host2:2379/);
   });
 
-  it("reports a log without space before it has lost anything", () => {
-    const findings = check(["undo_impaired 1", "change_log_limit_bytes 0"], ["change_log_limit_bytes 0"]);
+  it("reports a log without space before it has lost anything", async () => {
+    const findings = await check(
+      ["undo_impaired 1", "change_log_limit_bytes 0"],
+      ["change_log_limit_bytes 0"],
+    );
     assert.deepEqual(
       findings.map(({ id }) => id),
       ["change-log-no-space"],
     );
   });
 
-  it("names a member that has what the size limit has deleted", () => {
-    const [finding] = check(["change_log_cut_short 1", "undo_oldest_revision 700"], complete);
+  it("names a member that has what the size limit has deleted", async () => {
+    const [finding] = await check(["change_log_cut_short 1", "undo_oldest_revision 700"], complete);
     assert.match(finding!.fix.at(-1)!.text, /--endpoints host2:2379/);
   });
 
-  it("suggests an archive or a backup if all members have the gaps", () => {
-    for (const { fix } of check(withGaps, withGaps)) assert.match(fix[1]!.text, /an archive or a backup/);
+  it("suggests an archive or a backup if all members have the gaps", async () => {
+    for (const { fix } of await check(withGaps, withGaps))
+      assert.match(fix[1]!.text, /an archive or a backup/);
   });
 
-  it("reports the limit, the retention and the reach of a log that is cut short", () => {
-    const [finding] = check([
+  it("reports the limit, the retention and the reach of a log that is cut short", async () => {
+    const [finding] = await check([
       "change_log_cut_short 1",
       "change_log_gaps 1",
       "change_log_limit_bytes 500000000",

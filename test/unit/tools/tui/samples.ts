@@ -70,6 +70,7 @@ export function metrics(change: Partial<MemberMetrics> = {}): MemberMetrics {
     changeLogRetentionSeconds: undefined,
     changeLogBytes: undefined,
     changeLogLimitBytes: undefined,
+    changeLogThinnedVersions: undefined,
     changeLogCutShort: undefined,
     undoImpaired: undefined,
     changeLogGaps: undefined,

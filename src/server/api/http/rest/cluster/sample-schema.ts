@@ -39,7 +39,8 @@ const metrics = z.object({
   compactedAtSeconds: reading("Unix time of the last compaction, or 0 if the process has run none."),
   changeLogRetentionSeconds: reading("How long the change log keeps changes, or 0 if it is off."),
   changeLogBytes: reading("The size of the change log's files."),
-  changeLogLimitBytes: reading("The size at which the change log deletes its oldest files."),
+  changeLogLimitBytes: reading("The size at which the change log thins or deletes its files."),
+  changeLogThinnedVersions: reading("The number of versions whose values the change log has dropped."),
   changeLogCutShort: reading("1 if the change log has deleted changes for lack of space, otherwise 0."),
   undoImpaired: reading(
     "1 if the change log has no space, or has lost changes of the last day, otherwise 0.",
