@@ -84,6 +84,7 @@ export type { OldestRevision } from "./keys/commit-times.ts";
 export { ConflictError, ExistsError, InvalidValueError } from "./keys/errors.ts";
 export type { AsyncList, Listing, ListOptions } from "./keys/list.ts";
 export type { Page } from "./keys/pager.ts";
+/** @internal */
 export { thinnedError } from "./keys/past-range.ts";
 export type { GetOptions } from "./keys/read.ts";
 export type { UpdateOptions, View, ViewGetOptions, ViewListOptions } from "./keys/view.ts";

@@ -68,7 +68,7 @@ export async function readPastRange(
   return { header: toHeader(header), kvs: records.map((record) => new KeyValue(record)), more, count };
 }
 
-/** @internal Returns the error for a read that needs a value which the change log has thinned. */
+/** Returns the error for a read that needs a value which the change log has thinned. */
 export function thinnedError({
   key,
   modRevision,
