@@ -27,6 +27,15 @@ export interface NumberedStep extends Step {
   readonly index: number;
 }
 
+/** The end of the deletion is undefined while an object is still terminating, and if it is not known. */
+export interface ControllerManagerNeed {
+  /** The start of the cluster's keys, such as `/registry/`. */
+  readonly prefix: ByteString;
+  readonly deletionEndRevision?: number | undefined;
+  /** In RFC 3339 format. */
+  readonly deletionEndTime?: string | undefined;
+}
+
 export class Plan implements Iterable<NumberedStep> {
   readonly lists: Lists;
   /** The point at which the planning began. */
@@ -46,6 +55,8 @@ export class Plan implements Iterable<NumberedStep> {
    * operation, or those of busy keys in the chosen transactions.
    */
   leavesOutRelated = false;
+  /** Set if a running kube-controller-manager could delete the restored objects again. */
+  controllerManager: ControllerManagerNeed | undefined;
   readonly #puts: List<Step>;
   readonly #deletions: List<Step>;
   #writeBytes = 0;
