@@ -1,0 +1,116 @@
+/**
+ * Decodes the values that kube-apiserver stores. Undo reads the result to decide and to display, and always writes the original
+ * bytes. The protobuf envelope is described at https://kubernetes.io/docs/reference/using-api/api-concepts/#protobuf-encoding.
+ */
+
+import type { ByteString } from "../../lib/text/byte-string.ts";
+import {
+  asText,
+  decodeMessage,
+  isJsonObject,
+  type Json,
+  type JsonObject,
+  type MessageSchema,
+  parseJson,
+  type Schemas,
+} from "./message.ts";
+import { asBytes, DamagedValueError, fieldOf } from "./wire.ts";
+
+/** The bytes before the envelope, whose field 1 has the API version and the kind, and whose field 2 has the object. */
+export const PROTOBUF_MAGIC = "k8s\0";
+const ENCRYPTED_START = /^k8s:enc:(\w{1,32}):v\d+:([^:]{1,256}):/;
+const OBJECT_START = /^(?:k8s\0|k8s:enc:|\{"(?:apiVersion|kind)":)/;
+/** By convention, every kind has its metadata in field 1. That includes the kinds of OpenShift and of later releases. */
+const UNKNOWN_KIND: MessageSchema = { 1: ["metadata", "meta.v1.ObjectMeta"] };
+const LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration";
+
+export type ObjectMetadata = JsonObject & {
+  readonly name?: string;
+  readonly namespace?: string;
+  readonly uid?: string;
+  readonly deletionTimestamp?: string;
+  readonly labels?: Readonly<Record<string, string>>;
+  readonly annotations?: Readonly<Record<string, string>>;
+  readonly finalizers?: readonly string[];
+  readonly ownerReferences?: readonly {
+    readonly apiVersion: string;
+    readonly kind: string;
+    readonly name: string;
+    readonly uid: string;
+    readonly controller?: boolean;
+  }[];
+};
+
+/** An object as `kubectl get -o json` shows it. */
+export type ApiObject = JsonObject & {
+  readonly apiVersion: string;
+  readonly kind: string;
+  readonly metadata: ObjectMetadata;
+};
+
+export type StoredValue =
+  | { readonly kind: "object"; readonly object: ApiObject }
+  | { readonly kind: "encrypted"; readonly provider: string; readonly keyName: string }
+  /** A value that starts like an object, but cannot be decoded. */
+  | { readonly kind: "damaged"; readonly reason: string }
+  /** A value of another program. */
+  | { readonly kind: "foreign" };
+
+export interface Decoder {
+  /** Accepts any bytes, and never throws. */
+  decode(value: ByteString): StoredValue;
+}
+
+/** Loads the table of Kubernetes' messages. Use {@link mayBeObject} to avoid that for other programs' values. */
+export async function loadDecoder(): Promise<Decoder> {
+  const { packages, messages } = await import("./schema.generated.ts");
+  return { decode: (value) => decode(value, packages, messages) };
+}
+
+/** Returns false if a value is certainly foreign. This needs no table. */
+export function mayBeObject(value: string): boolean {
+  // The fields of a custom resource are sorted, so another one can precede `apiVersion`.
+  return OBJECT_START.test(value) || (value.startsWith('{"') && value.includes('"apiVersion":"'));
+}
+
+function decode(value: ByteString, packages: ReadonlyMap<string, string>, messages: Schemas): StoredValue {
+  if (!mayBeObject(value)) return { kind: "foreign" };
+  const [, provider, keyName] = ENCRYPTED_START.exec(value) ?? [];
+  if (provider !== undefined) return { kind: "encrypted", provider, keyName: asText(keyName as ByteString) };
+  try {
+    if (value.startsWith("{")) {
+      const object = parseJson(value);
+      return isApiObject(object) ? { kind: "object", object } : { kind: "foreign" };
+    }
+    if (!value.startsWith(PROTOBUF_MAGIC)) throw new DamagedValueError("its encryption header is invalid");
+    const envelope = value.slice(PROTOBUF_MAGIC.length) as ByteString;
+    const [apiVersion, kind] = [1, 2].map((number) => asText(fieldOf(asBytes(fieldOf(envelope, 1)), number)));
+    const schema = messages.get(`${packages.get(apiVersion ?? "")}.${kind}`) ?? UNKNOWN_KIND;
+    const object = { apiVersion, kind, ...decodeMessage(messages, schema, asBytes(fieldOf(envelope, 2))) };
+    if (!isApiObject(object)) throw new DamagedValueError("its API version, kind or metadata is missing");
+    return { kind: "object", object };
+  } catch (error) {
+    if (!(error instanceof DamagedValueError)) throw error;
+    return OBJECT_START.test(value) ? { kind: "damaged", reason: error.message } : { kind: "foreign" };
+  }
+}
+
+function isApiObject(json: Json): json is ApiObject {
+  if (!isJsonObject(json) || !isJsonObject(json.metadata)) return false;
+  const { name, namespace, uid, finalizers, ownerReferences } = json.metadata;
+  const owners = ownerReferences ?? [];
+  return (
+    [json.apiVersion, json.kind].every((text) => typeof text === "string" && text !== "") &&
+    [name, namespace, uid].every((text) => typeof (text ?? "") === "string") &&
+    Array.isArray(finalizers ?? []) &&
+    Array.isArray(owners) &&
+    owners.every(isJsonObject)
+  );
+}
+
+/** Returns an object without its status, and without the metadata that only records that other fields were written. */
+export function withoutStatus({ status, ...object }: ApiObject): ApiObject {
+  const { managedFields, resourceVersion, generation, annotations, ...metadata } = object.metadata;
+  const { [LAST_APPLIED]: lastApplied, ...kept } = annotations ?? {};
+  return { ...object, metadata: { ...metadata, ...(Object.keys(kept).length > 0 && { annotations: kept }) } };
+}
