@@ -1,18 +1,16 @@
 /**
  * Runs Argo CD's application controller and repository server, with one Application whose source is a Git repository
- * that has a copy of the chart. The program `argocd` contains both, and an environment variable selects one.
+ * that has a copy of a chart. The program `argocd` contains both, and an environment variable selects one.
  */
 import assert from "node:assert/strict";
 import { cpSync, mkdtempSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { freePorts, repositoryRoot } from "../../../support/harness/index.ts";
+import { freePorts } from "../../../support/harness/index.ts";
 import { Program } from "../../../support/harness/program.ts";
-import { CHART, permissiveDefinition } from "../chart.ts";
+import { permissiveDefinition } from "../chart.ts";
 import { run } from "../tools.ts";
 import { stateFolder } from "./cluster.ts";
-import { valuesPath } from "./guide.ts";
 import { apply, eventually, kubectl } from "./kubectl.ts";
-import { NAMESPACE } from "./release.ts";
 
 const OWN_NAMESPACE = "argocd";
 const SYNC_TIMEOUT_MS = 600_000;
@@ -24,13 +22,24 @@ interface Status {
   readonly operationState: { readonly phase: string; readonly message: string };
 }
 
+interface Application {
+  readonly chartFolder: string;
+  readonly valuesPath: string;
+  readonly namespace: string;
+}
+
 export class ArgoCd {
   readonly #folder = mkdtempSync(join(stateFolder, "argo-cd-"));
   readonly #repository = join(this.#folder, "repository");
   readonly #programs: Program[] = [];
+  readonly #application: Application;
+
+  constructor(application: Application) {
+    this.#application = application;
+  }
 
   async start(): Promise<void> {
-    cpSync(join(repositoryRoot, CHART), this.#repository, { recursive: true });
+    cpSync(this.#application.chartFolder, this.#repository, { recursive: true });
     await this.#git("init", "--initial-branch=main");
     await this.#commit();
     await kubectl("delete", "namespace", OWN_NAMESPACE, "--ignore-not-found");
@@ -57,7 +66,7 @@ export class ArgoCd {
     rmSync(this.#folder, { recursive: true });
   }
 
-  /** Commits the guide's values and syncs them. Resolves once the Application is synced and healthy. */
+  /** Commits the values and syncs them. Resolves once the Application is synced and healthy. */
   async sync(): Promise<void> {
     const revision = await this.#commit();
     const patch = {
@@ -85,7 +94,7 @@ export class ArgoCd {
       labels: { "app.kubernetes.io/part-of": "argocd" },
     });
     const apiVersion = "argoproj.io/v1alpha1";
-    const destination = { server: "https://kubernetes.default.svc", namespace: NAMESPACE };
+    const destination = { server: "https://kubernetes.default.svc", namespace: this.#application.namespace };
     const helm = { valueFiles: ["own-values.yaml"] };
     const source = { repoURL: `file://${this.#repository}`, targetRevision: "main", path: ".", helm };
     return [
@@ -130,7 +139,7 @@ export class ArgoCd {
   }
 
   async #commit(): Promise<string> {
-    cpSync(valuesPath, join(this.#repository, "own-values.yaml"));
+    cpSync(this.#application.valuesPath, join(this.#repository, "own-values.yaml"));
     await this.#git("add", "--all");
     await this.#git("commit", "--allow-empty", "--message=Change the values");
     return (await this.#git("rev-parse", "HEAD")).trim();

@@ -2,7 +2,7 @@
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
-/** Holds the cluster's files from `up` until `down`. A host has at most one cluster. */
+/** Holds the cluster's files from `up` until `down`. A second cluster needs another TMPDIR. */
 export const stateFolder = join(tmpdir(), "metastore-kubernetes");
 export const kubeconfigPath = join(stateFolder, "kubeconfig");
 

@@ -34,12 +34,12 @@ export function editValues(changes: Readonly<Record<string, unknown>>): void {
 }
 
 /** Returns the block that follows the comment `<!-- test: NAME -->`. */
-export function blockOf(name: string): string {
+export function blockOf(name: string, pages = PAGES): string {
   const pattern = new RegExp(`^<!-- test: ${name} -->\n\`\`\`sh\n(.*?)^\`\`\`$`, "ms");
   const block = pattern.exec(
-    PAGES.map((page) => readFileSync(join(repositoryRoot, page), "utf8")).join(""),
+    pages.map((page) => readFileSync(join(repositoryRoot, page), "utf8")).join(""),
   )?.[1];
-  assert.ok(block, `${PAGES.join(" and ")} have no block named ${name}`);
+  assert.ok(block, `${pages.join(" and ")} have no block named ${name}`);
   return block;
 }
 

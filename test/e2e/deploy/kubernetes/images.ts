@@ -73,7 +73,10 @@ async function addImage(name: string, config: object, layers: readonly Descripto
   return { ...manifest, annotations: { "io.containerd.image.name": name } };
 }
 
-/** Packs the blobs that were added since the last archive. The nodes already have the earlier ones. */
+const addSandbox = (layer: Descriptor): Promise<object> =>
+  addImage(SANDBOX_IMAGE, { User: "65535:65535", Entrypoint: ["/bin/sleep", "infinity"] }, [layer]);
+
+/** Packs the image of MetaStore under each of its tags, and the `others`. */
 async function writeArchive(
   config: object,
   layers: readonly Descriptor[],
@@ -84,6 +87,11 @@ async function writeArchive(
     manifests.push(
       await addImage(`docker.io/library/metastore:${tag}`, { ...config, Labels: { tag } }, layers),
     );
+  return packLayout(manifests);
+}
+
+/** Packs the blobs that were added since the last archive. The nodes already have the earlier ones. */
+async function packLayout(manifests: readonly object[]): Promise<string> {
   writeFileSync(join(layout, "index.json"), JSON.stringify({ schemaVersion: 2, manifests }));
   writeFileSync(join(layout, "oci-layout"), JSON.stringify({ imageLayoutVersion: "1.0.0" }));
   const path = join(stateFolder, "images.tar");
@@ -97,8 +105,12 @@ export async function packImage({ root, config }: Image): Promise<string> {
   const layer = await addLayer(root);
   writeFileSync(basePath, JSON.stringify({ config, layer }));
   cpSync(join(root, "usr/local/bin/node"), nodePath);
-  const sandbox = { User: "65535:65535", Entrypoint: ["/bin/sleep", "infinity"] };
-  return writeArchive(config, [layer], await addImage(SANDBOX_IMAGE, sandbox, [layer]));
+  return writeArchive(config, [layer], await addSandbox(layer));
+}
+
+/** Packs only a sandbox image, with the files in `root`. Returns the path of the archive. */
+export async function packSandbox(root: string): Promise<string> {
+  return packLayout([await addSandbox(await addLayer(root))]);
 }
 
 /** Packs the checkout's build as a layer on top of the image of `packImage`. Returns the path of the archive. */

@@ -28,7 +28,7 @@ interface Volume {
   readonly status: { readonly phase: string };
 }
 
-const control = new Machine("control");
+export const control = new Machine("control");
 const workers = Array.from({ length: WORKER_COUNT }, (_, i) => new Machine(`worker-${i + 1}`));
 const numberOf = (machine: Machine): number => workers.indexOf(machine) + 1;
 const addressOf = (machine: Machine): string =>
@@ -40,7 +40,15 @@ const cniFolder = (): string | undefined => CNI_FOLDERS.find((folder) => existsS
 const kubeconfigFlag = `--kubeconfig=${kubeconfigPath}`;
 const kubectl = (...args: string[]): Promise<string> => control.run("kubectl", kubeconfigFlag, ...args);
 
-async function startControlPlane(): Promise<void> {
+/** Copies the checkout's build, so that it can be rebuilt while the cluster runs. Returns the command of the copy. */
+export function installMetastore(): [string, string] {
+  for (const name of PACKAGE_FILES)
+    cpSync(join(repositoryRoot, name), join(control.folder, "package", name), { recursive: true });
+  return [process.execPath, join(control.folder, "package/bin/run.js")];
+}
+
+/** Starts the control plane on the store that `storeFlags` name. Several controller managers elect a leader. */
+export async function startControlPlane(storeFlags: readonly string[], managerCount = 1): Promise<void> {
   // The default route leads to a bridge without ports, so packets for a node that is off get no response.
   await control.configureNetwork(
     "link add void up arp off type bridge",
@@ -69,14 +77,9 @@ async function startControlPlane(): Promise<void> {
     `${privateKey.export({ type: "pkcs1", format: "pem" })}`,
   );
 
-  // A copy lets the checkout be rebuilt while the cluster runs.
-  for (const name of PACKAGE_FILES)
-    cpSync(join(repositoryRoot, name), join(control.folder, "package", name), { recursive: true });
-  const metastore = join(control.folder, "package/bin/run.js");
-  control.startDaemon(process.execPath, metastore, "serve", "--data-dir=/var/lib/metastore");
   control.startDaemon(
     "kube-apiserver",
-    "--etcd-servers=http://127.0.0.1:2379",
+    ...storeFlags,
     `--advertise-address=${CONTROL_ADDRESS}`,
     `--service-cluster-ip-range=${SERVICE_RANGE}`,
     "--cert-dir=/var/lib/certificates",
@@ -88,24 +91,26 @@ async function startControlPlane(): Promise<void> {
     "--kubelet-preferred-address-types=InternalIP",
   );
   await eventually(() => kubectl("get", "--raw=/readyz"));
-  const single = [kubeconfigFlag, "--leader-elect=false", "--secure-port=0"];
-  control.startDaemon("kube-scheduler", ...single);
-  control.startDaemon(
+  const common = [kubeconfigFlag, "--secure-port=0"];
+  control.startDaemon("kube-scheduler", ...common, "--leader-elect=false");
+  const manager = [
     "kube-controller-manager",
-    ...single,
+    ...common,
+    `--leader-elect=${managerCount > 1}`,
     `--root-ca-file=${authority}`,
     `--service-account-private-key-file=${signingKey}`,
     "--flex-volume-plugin-dir=/run/volume-plugins",
     // Half of the default, so that the scenario waits less for a dead node to be noticed.
     "--node-monitor-grace-period=25s",
-  );
+  ];
+  for (let i = 1; i <= managerCount; i++) control.keepRunning(`kube-controller-manager-${i}`, manager);
   const zone = ["kubernetes cluster.local {", `kubeconfig ${kubeconfigPath}`, "}"];
   const corefile = [". {", `bind ${CONTROL_ADDRESS}`, ...zone, "}"].join("\n");
   control.startDaemon("coredns", "-conf", control.writeFile("Corefile", corefile));
 }
 
 /** Starts the daemons that make a machine a node. */
-async function startNode(machine: Machine): Promise<void> {
+export async function startNode(machine: Machine): Promise<void> {
   const ipam = { type: "host-local", subnet: podRangeOf(machine), routes: [{ dst: "0.0.0.0/0" }] };
   machine.writeFile("cni/pods.conflist", {
     cniVersion: "0.4.0",
@@ -208,14 +213,15 @@ const storageClass = {
 
 export const localCluster: Cluster = {
   missingSupport() {
-    if (ownCgroups().length === 0) return "requires cgroup v1; with cgroup v2, use --kind";
+    if (ownCgroups().length === 0) return "requires cgroup v1";
     if (cniFolder() === undefined) return `requires the CNI plugins in ${CNI_FOLDERS.join(" or ")}`;
     return missingPrograms(...PROGRAMS);
   },
 
   async up() {
     await control.powerOn();
-    await startControlPlane();
+    control.startDaemon(...installMetastore(), "serve", "--data-dir=/var/lib/metastore");
+    await startControlPlane(["--etcd-servers=http://127.0.0.1:2379"]);
     // The control plane's node has a kube-proxy too, through which the tests reach Services.
     await Promise.all([startNode(control), ...workers.map(startWorker)]);
     const nodes = [control, ...workers].map(({ name }) => `node/${name}`);

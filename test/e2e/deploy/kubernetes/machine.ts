@@ -3,6 +3,7 @@
  * that run in it cannot change the real host's network, mounts or kernel settings.
  */
 import { spawn } from "node:child_process";
+import { randomUUID } from "node:crypto";
 import {
   closeSync,
   existsSync,
@@ -21,6 +22,8 @@ import { stateFolder } from "./cluster.ts";
 const NAMESPACES = ["--net", "--mount", "--pid", "--uts", "--ipc", "--cgroup"];
 /** Process 1 inherits every orphan. The kernel reaps the children of a process that ignores SIGCHLD. */
 const INIT = "env --ignore-signal=CHLD sleep infinity";
+/** The weight of eight processes. By default, all daemons of a machine together get the CPU time of one on a busy host. */
+const CPU_SHARES = 8 * 1_024;
 /** The kernel settings that a kubelet must be able to write. A machine has ordinary files in their place. */
 const KUBELET_SETTINGS = [
   ...["kernel/panic", "kernel/panic_on_oops", "kernel/keys/root_maxkeys", "kernel/keys/root_maxbytes"],
@@ -81,10 +84,11 @@ export class Machine {
   /** Starts the machine with no network link and no daemon. It outlives this process. */
   async powerOn(): Promise<void> {
     for (const name of ["lib", "log"]) mkdirSync(join(this.folder, name), { recursive: true });
+    const cgroupName = `metastore-${this.name}-${randomUUID().slice(0, 8)}`;
     // Cgroups below this process's own keep the machine within the limits that apply to the tests.
     const cgroups = ownCgroups().map((own) => ({
       ...own,
-      folder: join(own.folder, `metastore-${this.name}`),
+      folder: join(own.folder, cgroupName),
     }));
     writeFileSync(this.#recordPath, JSON.stringify(cgroups));
     for (const { controllers, folder } of cgroups) {
@@ -92,6 +96,7 @@ export class Machine {
       // A new cpuset accepts no process until it has CPUs and memory.
       for (const file of controllers === "cpuset" ? ["cpuset.cpus", "cpuset.mems"] : [])
         writeFileSync(join(folder, file), readFileSync(join(dirname(folder), file)));
+      if (controllers.split(",").includes("cpu")) writeFileSync(join(folder, "cpu.shares"), `${CPU_SHARES}`);
     }
     const script = [
       `hostname ${this.name}`,
@@ -143,6 +148,11 @@ export class Machine {
   /** Starts a program that runs until the machine is powered off. */
   startDaemon(program: string, ...args: string[]): void {
     this.#detach(basename(program), this.#inside([program, ...args]));
+  }
+
+  /** Starts a program, and starts it again whenever it exits. */
+  keepRunning(logName: string, command: readonly string[]): void {
+    this.#detach(logName, this.#inside(["sh", "-c", 'while :; do "$@"; sleep 1; done', "sh", ...command]));
   }
 
   /** Writes a configuration file, as JSON unless it is text, and returns its path. */

@@ -11,6 +11,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { connect as connectTls } from "node:tls";
 import { connect } from "../../../../src/client/index.ts";
 import { generateCertificate } from "../../../../src/tls/index.ts";
+import { repositoryRoot } from "../../../support/harness/index.ts";
 import { CHART } from "../chart.ts";
 import { run } from "../tools.ts";
 import { ArgoCd } from "./argo-cd.ts";
@@ -611,7 +612,7 @@ describe(`The Helm chart on Kubernetes, with the ${engine} engine`, function () 
 
     before(async () => {
       await resetNamespace();
-      argo = new ArgoCd();
+      argo = new ArgoCd({ chartFolder: join(repositoryRoot, CHART), valuesPath, namespace: NAMESPACE });
       await argo.start();
     });
 
