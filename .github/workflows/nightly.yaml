@@ -34,12 +34,12 @@ jobs:
           node-version: 26
           cache: npm
       - run: npm ci --ignore-scripts
-      # These runners have cgroup v2, so the Deploy workflow runs deploy-kubernetes on kind instead.
+      # These runners have cgroup v2, and two suites need v1. The Deploy workflow runs deploy-kubernetes on kind instead.
       - name: Draw a seed and list the steps
         id: list
         run: |
           seed=$(shuf --input-range 1-999999 --head-count 1)
-          steps=$(METASTORE_SEED=$seed npm test --silent -- "$TIER" --list | sed 's/.* min  //' | grep -v '^deploy-kubernetes')
+          steps=$(METASTORE_SEED=$seed npm test --silent -- "$TIER" --list | sed 's/.* min  //' | grep -Ev '^(deploy|undo)-kubernetes')
           echo "seed=$seed" >> "$GITHUB_OUTPUT"
           echo "steps=$(jq --raw-input --null-input --compact-output '[inputs]' <<< "$steps")" >> "$GITHUB_OUTPUT"
 

@@ -366,9 +366,26 @@ export const suites = {
     needs: [...CONTROL_PLANE, "etcd"],
   },
   "kubernetes-controllers": {
-    summary: "A Kubernetes control plane at its quotas, and the runbook that undoes its deletions",
+    summary: "A Kubernetes control plane at its quotas",
     ...tests(/compatibility\/clients\/kubernetes\/.*/),
-    needs: [...CONTROL_PLANE, "etcd"],
+    needs: CONTROL_PLANE,
+  },
+  "undo-kubernetes": {
+    summary: "The undo runbook on a real Kubernetes node, with three controller managers",
+    command: tsx("test/e2e/undo-kubernetes/run.ts"),
+    files: matching(/e2e\/undo-kubernetes\/.*/),
+    needs: [
+      ...ETCD,
+      "root",
+      "busybox",
+      "helm",
+      "kubectl",
+      "kubelet",
+      "containerd",
+      "coredns",
+      "argocd",
+      "redis-server",
+    ],
   },
   deploy: {
     summary: "The container image, the Compose file, the systemd unit and the Helm chart's objects",

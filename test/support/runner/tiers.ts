@@ -95,6 +95,8 @@ const table = {
     [2, "capacity --quota 1024 --minutes 1 --restore"],
     [53, "deploy-kubernetes --engine memory"],
     [53, "deploy-kubernetes --engine rocksdb"],
+    [25, "undo-kubernetes"],
+    [8, "undo-kubernetes --store metastore --grep core"],
     [61, "procedures --minutes 60 --seed SEED"],
   ],
   // These steps check code that rarely changes, other projects' programs, or the tests themselves.
@@ -126,7 +128,7 @@ const table = {
     [2, "patroni"],
     [12, "kubernetes"],
     [1, "kubernetes-scale --nodes 20 --pods 500"],
-    [12, "kubernetes-controllers"],
+    [3, "kubernetes-controllers"],
     [6, "prometheus"],
     [14, "etcd-alerts"],
     [4, "hostile-frames"],

@@ -64,7 +64,7 @@ export function startApiServer(folder: string, endpoint: string, flags: Flags): 
 }
 
 /** Starts a controller manager, whose log goes to `folder`. */
-export function startControllerManager(folder: string, apiServer: ApiServer): Program {
+function startControllerManager(folder: string, apiServer: ApiServer): Program {
   const kubeconfig = join(folder, "controller-manager.kubeconfig");
   writeFileSync(kubeconfig, apiServer.kubeconfig);
   const command = commandOf("kube-controller-manager", {

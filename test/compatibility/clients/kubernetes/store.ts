@@ -1,4 +1,4 @@
-/** Runs the MetaStore or etcd cluster of the Kubernetes tests, using only the commands that an operator would use. */
+/** Runs the MetaStore cluster of the Kubernetes tests, using only the commands that an operator would use. */
 
 import { execFile } from "node:child_process";
 import { mkdirSync } from "node:fs";
@@ -30,15 +30,8 @@ export class Store {
   readonly #folder: string;
   readonly #certificates: string;
   readonly #members: readonly Member[];
-  readonly #server: readonly string[];
 
-  private constructor(
-    folder: string,
-    certificates: string,
-    members: readonly Member[],
-    server: readonly string[],
-  ) {
-    this.#server = server;
+  private constructor(folder: string, certificates: string, members: readonly Member[]) {
     this.#folder = folder;
     this.#certificates = certificates;
     this.#members = members;
@@ -46,14 +39,9 @@ export class Store {
 
   /**
    * Chooses the members' names and ports. `certificates` is the folder that `makeCertificates()` writes to;
-   * two clusters may share it. `server` is the command that starts a member.
+   * two clusters may share it.
    */
-  static async prepare(
-    folder: string,
-    size: number,
-    certificates: string,
-    server: readonly string[] = metastoreCommand(["serve"]),
-  ): Promise<Store> {
+  static async prepare(folder: string, size: number, certificates: string): Promise<Store> {
     mkdirSync(folder, { recursive: true });
     const ports = await freePorts(2 * size);
     const members = Array.from({ length: size }, (_, i) => ({
@@ -62,7 +50,7 @@ export class Store {
       peerUrl: `https://${HOST}:${ports[2 * i + 1]}`,
       process: undefined,
     }));
-    return new Store(folder, certificates, members, server);
+    return new Store(folder, certificates, members);
   }
 
   get endpoints(): readonly string[] {
@@ -119,7 +107,7 @@ export class Store {
       "peer-key-file": peer.key,
       "peer-client-cert-auth": true,
     };
-    member.process = new Program([...this.#server, ...argumentsOf(flags)], {
+    member.process = new Program(metastoreCommand(["serve", ...argumentsOf(flags)]), {
       logPath: join(this.#folder, `${name}.log`),
     });
   }

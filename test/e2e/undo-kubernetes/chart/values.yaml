@@ -1,0 +1,3 @@
+enabled: true
+greeting: hello
+image: localhost/sandbox:latest

@@ -1,0 +1,354 @@
+/**
+ * Makes the mistakes of docs/operations/undo-kubernetes.md on a real cluster, and undoes each with the runbook's command.
+ * The expected state is always the one that kubectl showed before the mistake. The last tests check all earlier incidents.
+ */
+import assert from "node:assert/strict";
+import { existsSync, readFileSync, writeFileSync } from "node:fs";
+import { setTimeout as sleep } from "node:timers/promises";
+import { ArgoCd } from "../deploy/kubernetes/argo-cd.ts";
+import { eventually, kubectl } from "../deploy/kubernetes/kubectl.ts";
+import { control } from "../deploy/kubernetes/local-cluster.ts";
+import { run } from "../deploy/tools.ts";
+import { isOnEtcd } from "./cluster.ts";
+import {
+  CHART_FOLDER,
+  type Contents,
+  contentsOf,
+  Namespace,
+  uniqueName,
+  untilGarbageIsCollected,
+  volumeFiles,
+} from "./namespace.ts";
+import { attempt, commandOf, start, suggestions, undo } from "./runbook.ts";
+
+/** Time for which restored objects must stay, and within which the controllers must recover from a killed undo. */
+const TWO_MINUTES_MS = 120_000;
+const ROTATION_AGE_MS = 60_000;
+const LARGE_OBJECT_COUNT = 2_000;
+const CASCADE_TRIALS = 10;
+const EXIT_USAGE = 2;
+const EXIT_CONFLICT = 6;
+const PAUSE = "--pause-controllers";
+
+/** Returns the command of the runbook for the deletions from now on. */
+const periodCommand = (): string => commandOf("undo-period", { "10m": new Date().toISOString() });
+const namespaceCommand = ({ name }: Namespace): string => commandOf("undo-namespace", { shop: name });
+
+/** Waits until Kubernetes has compacted every revision so far, so that only the change log has the mistake. */
+async function untilCompacted(): Promise<void> {
+  const { revision } = JSON.parse(await run("etcdctl", "get", "any", "--write-out=json")).header;
+  await eventually(() => assert.rejects(run("etcdctl", "get", "any", `--rev=${revision}`), /compacted/));
+}
+
+/** Compares the names first, because the difference of the objects would be long. */
+function assertContents(actual: Contents, expected: Contents): void {
+  assert.deepEqual(Object.keys(actual).sort(), Object.keys(expected).sort());
+  for (const name of Object.keys(expected))
+    assert.deepEqual({ [name]: actual[name] }, { [name]: expected[name] });
+}
+
+function assertVolumesHaveData(): void {
+  for (const [name, file] of volumeFiles) assert.equal(readFileSync(file, "utf8"), name);
+}
+
+describe(`The undo runbook for Kubernetes on ${isOnEtcd() ? "etcd" : "MetaStore"}`, function () {
+  this.timeout(900_000);
+  const bystander = new Namespace("bystander");
+  /** The checks that are repeated two minutes after the last undo. */
+  const laterChecks: (() => Promise<void>)[] = [];
+
+  async function checkNowAndLater(check: () => Promise<void>): Promise<void> {
+    await check();
+    laterChecks.push(check);
+  }
+
+  async function assertRestored(namespace: Namespace, expected: Contents): Promise<void> {
+    await checkNowAndLater(async () => {
+      assertContents(await namespace.contents(), expected);
+      await namespace.untilServing();
+    });
+  }
+
+  /** Runs `action`, lets the controllers react, and checks that neither the bystander nor a volume is affected. */
+  async function assertHarmless<T>(action: () => Promise<T>): Promise<T> {
+    const [contents, pods] = [await bystander.contents(), await bystander.pods()];
+    const result = await action();
+    await untilGarbageIsCollected();
+    assertContents(await bystander.contents(), contents);
+    assert.equal(await bystander.pods(), pods);
+    assertVolumesHaveData();
+    return result;
+  }
+
+  /** Runs an undo after an unrelated rollout and restart, which delete pods and an old ReplicaSet in the same period. */
+  async function undoAfterOtherWork(command: string, status = 0): Promise<string> {
+    const greeting = uniqueName("hello");
+    await bystander.kubectl(`set env deployment/web GREETING=${greeting}`);
+    await bystander.kubectl("delete pod db-0");
+    await bystander.untilRolledOut(greeting);
+    await bystander.untilCount("replicasets", 2);
+    return assertHarmless(() => undo(command, status));
+  }
+
+  /** Runs a suggested command, and accepts whatever it would ask. The product may reject the command, but must understand it. */
+  async function followSuggestion(command: string): Promise<void> {
+    const isPlan = /^metastore (undo|rollback|resume)/.test(command);
+    const flags = ["--yes", PAUSE].filter((flag) => isPlan && !command.includes(flag));
+    const program = await assertHarmless(() => attempt([command, ...flags].join(" ")));
+    console.log(`      exit code ${program.status}: ${command}`);
+    assert.notEqual(program.status, EXIT_USAGE, program.describe());
+  }
+
+  before(() => bystander.deploy("Delete"));
+
+  it("restores a namespace, with the new value of a Secret that was rotated a minute earlier [core]", async () => {
+    const shop = await new Namespace("shop").deploy("Retain");
+    await shop.kubectl('patch secret password --patch={"stringData":{"password":"rotated"}}');
+    const expected = await shop.contents();
+    await sleep(ROTATION_AGE_MS);
+    await kubectl("delete", "namespace", shop.name);
+    await untilCompacted();
+
+    const log = await run("metastore", "log", "/registry/", "--limit=20");
+    assert.equal(log.match(new RegExp(`deleted.*${shop.name}`, "g"))?.length, 1, log);
+    await undo(namespaceCommand(shop).replace(PAUSE, ""), EXIT_CONFLICT);
+    await assert.rejects(kubectl("get", "namespace", shop.name), /NotFound/);
+    await undoAfterOtherWork(namespaceCommand(shop));
+    await assertRestored(shop, expected);
+  });
+
+  it("cancels the deletion of a claim and a volume that a pod still uses", async () => {
+    const shop = await new Namespace("claim").deploy("Delete");
+    const [expected, volume] = [await shop.contents(), await contentsOf("pv", shop.volume)];
+    const command = periodCommand();
+    await shop.kubectl(`delete pvc/data pv/${shop.volume} --wait=false`);
+
+    await undoAfterOtherWork(command);
+    await shop.kubectl("delete pod db-0");
+    await assertRestored(shop, expected);
+    await checkNowAndLater(async () => assertContents(await contentsOf("pv", shop.volume), volume));
+  });
+
+  it("restores an uninstalled Helm release, which can then be upgraded [core]", async () => {
+    const shop = new Namespace("helm");
+    await shop.deploy("Retain", () => shop.helm("install", "shop", CHART_FOLDER));
+    await shop.helm("upgrade", "shop", CHART_FOLDER, "--set=greeting=second");
+    await shop.untilRolledOut("second");
+    const expected = await shop.contents();
+    const command = periodCommand();
+    await shop.helm("uninstall", "shop");
+    await shop.untilCount("all,pvc", 0);
+
+    await undoAfterOtherWork(command);
+    await assertRestored(shop, expected);
+    laterChecks.push(async () => {
+      await shop.helm("upgrade", "shop", CHART_FOLDER, "--set=greeting=third");
+      await shop.untilRolledOut("third");
+    });
+  });
+
+  it("restores a CRD with its resources and their dependents from one entry of the log [core]", async () => {
+    const chains = await new Namespace("crd").deployChains();
+    const [expected, definition] = [await chains.contents(), await contentsOf("crd", chains.definition)];
+    await kubectl("delete", "crd", chains.definition);
+    await chains.untilCount("all,secrets", 0);
+    await untilCompacted();
+
+    const { stdout } = await attempt(commandOf("find-deletion", {}));
+    const line = stdout.split("\n").find((each) => each.includes(chains.definition)) ?? assert.fail(stdout);
+    await undoAfterOtherWork(commandOf("undo-deletion", { $ID: line.split("\t")[0]! }));
+    await assertRestored(chains, expected);
+    await checkNowAndLater(async () =>
+      assertContents(await contentsOf("crd", chains.definition), definition),
+    );
+    await chains.untilChainsRun();
+  });
+
+  it("restores the objects of delete all --all, and a Secret that was rotated earlier in the period", async () => {
+    const shop = await new Namespace("all").deploy("Delete");
+    const command = periodCommand();
+    await shop.kubectl('patch secret password --patch={"stringData":{"password":"rotated"}}');
+    const expected = await shop.contents();
+    await sleep(ROTATION_AGE_MS);
+    await shop.kubectl("delete all,secrets --all");
+    await shop.untilCount("all", 0);
+
+    await undoAfterOtherWork(command);
+    await assertRestored(shop, expected);
+  });
+
+  it("restores the objects of a foreground prune", async () => {
+    const shop = await new Namespace("prune").deploy("Retain");
+    const expected = await shop.contents();
+    const command = periodCommand();
+    await shop.kubectl(
+      "delete --cascade=foreground deploy/web sts/db job/migrate svc/web svc/db pvc/data cm/app-config secret/password",
+    );
+
+    await undoAfterOtherWork(command);
+    await assertRestored(shop, expected);
+  });
+
+  it("restores the access that a cluster-admin binding gave", async () => {
+    const name = uniqueName("admin");
+    await kubectl("create", "clusterrolebinding", name, "--clusterrole=cluster-admin", `--user=${name}`);
+    const expected = await contentsOf("clusterrolebinding", name);
+    const readAsUser = () => contentsOf("clusterrolebinding", name, `--as=${name}`);
+    const command = periodCommand();
+    await kubectl("delete", "clusterrolebinding", name);
+    await eventually(() => assert.rejects(readAsUser(), /Forbidden/));
+
+    await undoAfterOtherWork(command);
+    await checkNowAndLater(async () => assertContents(await readAsUser(), expected));
+  });
+
+  it("restores the objects that Argo CD has pruned, which it accepts once the commit is reverted", async () => {
+    const shop = new Namespace("argo");
+    const valuesPath = control.writeFile("values.yaml", "enabled: true");
+    const argo = new ArgoCd({ chartFolder: CHART_FOLDER, valuesPath, namespace: shop.name });
+    try {
+      await argo.start();
+      await shop.deploy("Retain", () => argo.sync());
+      const expected = await shop.contents();
+      const command = periodCommand();
+      writeFileSync(valuesPath, "enabled: false");
+      await argo.sync();
+      await shop.untilCount("all,pvc,secrets", 0);
+
+      await undoAfterOtherWork(command);
+      writeFileSync(valuesPath, "enabled: true");
+      await argo.sync();
+      await assertRestored(shop, expected);
+    } finally {
+      await argo.stop();
+    }
+  });
+
+  it("restores a namespace of 2,000 objects", async () => {
+    const shop = await new Namespace("large").deploy("Retain");
+    await shop.addConfigMaps(LARGE_OBJECT_COUNT);
+    const expected = await shop.contents();
+    await kubectl("delete", "namespace", shop.name);
+
+    await undoAfterOtherWork(namespaceCommand(shop));
+    await assertRestored(shop, expected);
+  });
+
+  it("restores a namespace that a finalizer keeps terminating, after an undo was killed during its pause", async () => {
+    const shop = await new Namespace("stuck").deploy("Retain");
+    await shop.kubectl(
+      'patch configmap app-config --patch={"metadata":{"finalizers":["example.com/never"]}}',
+    );
+    const expected = await shop.contents();
+    await kubectl("delete", "namespace", shop.name, "--wait=false");
+    await shop.untilCount("all,pvc", 0);
+
+    const killed = start(`${namespaceCommand(shop)} --yes`);
+    const lease = ["--namespace=kube-system", "lease/kube-controller-manager"];
+    await eventually(async () =>
+      assert.match(await kubectl("get", ...lease), /metastore/, killed.describe()),
+    );
+    assert.equal(await killed.kill(), "SIGKILL");
+    const deadlineMs = performance.now() + TWO_MINUTES_MS;
+    // The old leader works for some more seconds, so the garbage must be created after the election.
+    await eventually(async () => assert.match(await kubectl("get", ...lease), / control_/), TWO_MINUTES_MS);
+    await untilGarbageIsCollected(deadlineMs - performance.now());
+
+    await undoAfterOtherWork(namespaceCommand(shop));
+    await assertRestored(shop, expected);
+  });
+
+  it("finds a bad apply from its diff, and undoes it", async () => {
+    const shop = await new Namespace("apply").deploy("Delete");
+    const expected = (await shop.contents())["Deployment/web"];
+    await shop.applyChart("--set=greeting=wrong");
+    await shop.untilRolledOut("wrong");
+
+    const { stdout } = await attempt(commandOf("find-edit", { shop: shop.name }));
+    const entry =
+      stdout.split(/^(?=\d)/m).find((each) => /^\s*\+ +value: wrong$/m.test(each)) ?? assert.fail(stdout);
+    await undoAfterOtherWork(commandOf("undo-edit", { $ID: entry.split(/\s/)[0]! }));
+    await shop.untilRolledOut("hello");
+    await checkNowAndLater(async () => assert.deepEqual((await shop.contents())["Deployment/web"], expected));
+  });
+
+  it("names a claim whose volume Kubernetes has erased, and does not report success", async () => {
+    const shop = await new Namespace("erased").deploy("Delete");
+    await kubectl("delete", "namespace", shop.name);
+    await eventually(() => assert.rejects(kubectl("get", "pv", shop.volume), /NotFound/));
+    // This also shows that the other tests would notice an erased volume.
+    assert.ok(!existsSync(volumeFiles.get(shop.volume)!));
+    volumeFiles.delete(shop.volume);
+
+    assert.match(await undoAfterOtherWork(namespaceCommand(shop), EXIT_CONFLICT), new RegExp(shop.volume));
+  });
+
+  it("keeps the objects, pods and volume of a namespace that was deployed again, also with --overwrite", async () => {
+    const shop = await new Namespace("again").deploy("Retain");
+    await shop.kubectl("create configmap manual");
+    const manual = (await shop.contents())["ConfigMap/manual"]!;
+    await kubectl("delete", "namespace", shop.name);
+    await shop.deploy("Delete");
+    const [expected, pods] = [{ ...(await shop.contents()), "ConfigMap/manual": manual }, await shop.pods()];
+
+    await undoAfterOtherWork(namespaceCommand(shop), EXIT_CONFLICT);
+    await assertHarmless(() => undo(`${namespaceCommand(shop)} --overwrite`, EXIT_CONFLICT));
+    await assertRestored(shop, expected);
+    await checkNowAndLater(async () => assert.equal(await shop.pods(), pods));
+  });
+
+  describe("for a cascade of custom resources, StatefulSets and Secrets", () => {
+    const chains = new Namespace("cascade");
+    let expected: Contents;
+
+    before(async () => {
+      await chains.deployChains();
+      expected = await chains.contents();
+    });
+
+    for (let trial = 1; trial <= CASCADE_TRIALS; trial++)
+      it(`loses no object, also when the pods later lose a label (trial ${trial})`, async () => {
+        const command = periodCommand();
+        await chains.kubectl(`delete ${chains.definition} --all`);
+        await chains.untilCount("all,secrets", 0);
+
+        await assertHarmless(() => undo(command));
+        await chains.untilChainsRun();
+        // When a StatefulSet releases its pod, the garbage collector examines the owner of the StatefulSet again.
+        await chains.kubectl("label pods --all app-");
+        await eventually(async () =>
+          assert.doesNotMatch(await chains.kubectl("get pods -o json"), /"ownerReferences"/),
+        );
+        await untilGarbageIsCollected();
+        await chains.kubectl("delete pods --all");
+        await assertRestored(chains, expected);
+        await chains.untilChainsRun();
+      });
+  });
+
+  describe("afterwards [core]", () => {
+    it("still has the restored objects and their data two minutes later", async () => {
+      assert.ok(laterChecks.length > 0, "no earlier test has restored anything");
+      await assertHarmless(() => sleep(TWO_MINUTES_MS));
+      for (const check of laterChecks) await check();
+      await bystander.untilServing();
+    });
+
+    // DECODER
+
+    it("erases no volume and restarts no unrelated pod with the commands that the undos suggested", async () => {
+      assert.ok(suggestions.size > 0, "no earlier test has collected a command");
+      const claims = [
+        "persistentvolumeclaims",
+        "--all-namespaces",
+        "--output=custom-columns=:.metadata.uid,:.metadata.deletionTimestamp",
+      ];
+      const expected = await kubectl("get", ...claims);
+      for (const command of suggestions) {
+        await followSuggestion(command);
+        // A deleted claim would erase its volume only later, or only with another policy.
+        assert.equal(await kubectl("get", ...claims), expected, command);
+      }
+    });
+  });
+});
