@@ -68,7 +68,7 @@ async function printDocument(out: Output, { entries, ...header }: WalDump): Prom
 
 /** Prints the contents of a write-ahead log as one YAML document, writing it entry by entry. */
 async function printYaml(out: Output, { entries, ...header }: WalDump): Promise<void> {
-  const { toYaml } = await import("../../tools/cli/output/yaml.ts");
+  const { toYaml } = await import("../../lib/text/yaml.ts");
   await out.json(header);
   let heading = "entries:\n";
   for (const entry of entries) {

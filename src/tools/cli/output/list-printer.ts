@@ -30,7 +30,7 @@ export class ListPrinter {
     if (!out.isJson) return out.line(text);
     if (out.format === "jsonl") return out.record(record);
     if (!out.isYaml) return out.bytes(`${isFirst ? `{"${this.#field}":[` : ","}\n${toJson(record)}`);
-    const { toYaml } = await import("./yaml.ts");
+    const { toYaml } = await import("../../../lib/text/yaml.ts");
     return out.bytes(`${isFirst ? `---\n${this.#field}:\n` : ""}${toYaml([record])}`);
   }
 
@@ -43,7 +43,7 @@ export class ListPrinter {
     if (out.format !== "json") return;
     if (this.#isEmpty) return out.json({ [this.#field]: [], ...fields });
     if (!out.isYaml) return out.bytes(`\n],${toJson(fields).slice(1)}\n`);
-    const { toYaml } = await import("./yaml.ts");
+    const { toYaml } = await import("../../../lib/text/yaml.ts");
     return out.bytes(toYaml(fields));
   }
 }

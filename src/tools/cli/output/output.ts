@@ -88,7 +88,7 @@ export class Output {
   async #json(document: JsonRecord, isIndented: boolean): Promise<void> {
     const text = JSON.stringify(document, undefined, isIndented ? 2 : undefined);
     if (this.isYaml) {
-      const { toYaml } = await import("./yaml.ts");
+      const { toYaml } = await import("../../../lib/text/yaml.ts");
       // The marker separates the documents of a stream, and those of the commands in a batch.
       return this.bytes(`---\n${toYaml(JSON.parse(text))}`);
     }

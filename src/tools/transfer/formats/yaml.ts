@@ -11,7 +11,7 @@ import {
   parseDocument,
   type Scalar,
 } from "yaml";
-import { toYaml } from "../../cli/output/yaml.ts";
+import { toYaml } from "../../../lib/text/yaml.ts";
 import { inputError } from "../../plan/index.ts";
 import {
   assertEntrySize,
