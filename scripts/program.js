@@ -42,6 +42,16 @@ const externalArchiveLibraries = {
     })),
 };
 
+/** Does the same for the table of Kubernetes' messages. */
+const externalKubernetesSchema = {
+  name: "external-kubernetes-schema",
+  setup: (bundle) =>
+    bundle.onResolve({ filter: /^\.\/schema\.generated\.ts$/ }, () => ({
+      path: "./kubernetes-schema.js",
+      external: true,
+    })),
+};
+
 /** Writes the program and its web console to `root`/dist, and the oclif manifest from which help is rendered to `root`. */
 export async function buildProgram(root) {
   const dist = join(root, "dist");
@@ -70,6 +80,7 @@ const moduleUrl = require("node:url").pathToFileURL(__filename).href;`,
       externalX509,
       externalPkcs12,
       externalArchiveLibraries,
+      externalKubernetesSchema,
       excludeUnusedModules,
     ],
   });
@@ -81,6 +92,7 @@ const moduleUrl = require("node:url").pathToFileURL(__filename).href;`,
       pkcs12: join(source, "tools/cli/certs/pkcs12.ts"),
       x509: join(source, "tls/x509.ts"),
       "archive-libraries": join(source, "tools/archive/store/libraries.ts"),
+      "kubernetes-schema": join(source, "undo/kubernetes/schema.generated.ts"),
       "tools/playground/lifeline": join(source, "tools/playground/lifeline.ts"),
       "password-worker": join(source, "server/api/credentials/password-worker.js"),
     },

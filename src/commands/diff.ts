@@ -30,7 +30,7 @@ import {
 export default class Diff extends ConnectedCommand {
   static override summary = "Show how the keys under a prefix have changed.";
   static override description =
-    `Compares two states and prints a unified diff of each key whose value or lease differs, after a line with the author of its last change. Changes between the two states that cancel out are not shown. Exits with code 0 whether or not there are differences, and with code 8 if a state is older than the change log.`;
+    `Compares two states and prints a unified diff of each key whose value or lease differs, after a line with the author of its last change. Changes between the two states that cancel out are not shown. Kubernetes objects are compared as YAML, without their status and with Secrets masked. Exits with code 0 whether or not there are differences, and with code 8 if a state is older than the change log.`;
   static override examples = [
     "<%= config.bin %> <%= command.id %> config/ --since 1h",
     "<%= config.bin %> <%= command.id %> config/ --rev 100..200",
@@ -90,7 +90,7 @@ export default class Diff extends ConnectedCommand {
         );
       }
       const heading = last?.authorKind ? `Last change: ${revisionText(last.revision, last)}\n` : "";
-      await out.bytes(heading + diffText(each, { from, to, isColored: out.isColored }));
+      await out.bytes(heading + (await diffText(each, { from, to, isColored: out.isColored })));
     };
     const comparison = { range, before, after };
     const spillFile = () => (this.#spillFile ??= new SpillFile());

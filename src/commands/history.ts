@@ -11,17 +11,25 @@ import {
   quotedKey,
   toEventRecord,
   toJsonField,
-  toLine,
   wholeNumberFlag,
 } from "../tools/cli/index.ts";
 import { ListPrinter } from "../tools/cli/output/list-printer.ts";
 import { authorText, noteText, timeField, timeText } from "../tools/cli/output/stamp-text.ts";
-import { gapError, type HistoryEntry, PastReader, reportStart } from "../tools/undo/index.ts";
+import {
+  gapError,
+  type HistoryEntry,
+  objectChangeText,
+  PastReader,
+  reportStart,
+  valueText,
+} from "../tools/undo/index.ts";
 
 export default class History extends ConnectedCommand {
   static override summary = "List the changes of a key, newest first.";
   static override description =
     `Includes deletions and the values from before a deletion, also if the key does not exist now. In a pipe, prints one REVISION<TAB>TIME<TAB>PUT|DELETE<TAB>VALUE<TAB>AUTHOR<TAB>NOTE line per change. A missing time, author or note is "-", as it always is with etcd. For the keys under a prefix, use log.
+
+For a Kubernetes object, VALUE is its name, and a YAML diff follows the line of each PUT. The diff leaves out the status and masks Secrets. JSON output has the stored bytes.
 
 Compacted changes are read from the change log. THINNED stands for a put of a busy key whose value the log has dropped at its size limit. If still older changes may be missing, a message on stderr says from which revision on the history is complete. With -o json, that revision is in the field compactRevision. Exits with code 3 if no change is found, and with code 8 if the change log has a gap.`;
   static override examples = [
@@ -49,12 +57,20 @@ Compacted changes are read from the change log. THINNED stands for a put of a bu
     let count = 0;
     const gaps: Gap[] = [];
     let more = false;
+    // The diff of a change needs the version before it, which is read next.
+    let newer: HistoryEntry | undefined;
+    const printDiff = async (older?: HistoryEntry): Promise<void> => {
+      const text = newer && !out.isJson && (await objectChangeText(newer, older, out));
+      if (text) await out.bytes(text);
+      newer = older;
+    };
     for await (const item of (await PastReader.open(connected, out)).readHistory(args.key)) {
       if ("isStart" in item) {
         // A gap beyond the end of a full list hides nothing that was asked for.
         if (item.isStart || !flags.limit || count < flags.limit) gaps.push(item);
         continue;
       }
+      await printDiff(item);
       more = count > 0 && count === flags.limit;
       if (more) break;
       if (count === 0 && out.format === "table")
@@ -62,6 +78,7 @@ Compacted changes are read from the change log. THINNED stands for a put of a bu
       await printer.add({ ...changeRecord(args.key, item), ...item.stamp }, changeLine(out, item));
       count += 1;
     }
+    if (!more) await printDiff();
     const start = gaps.find(({ isStart }) => isStart);
     const compactRevision = start === undefined ? null : start.to + 1;
     const hasGap = gaps.some((gap) => gap !== start);
@@ -88,7 +105,7 @@ function changeRecord(key: Buffer, entry: HistoryEntry) {
 
 function changeLine(out: Output, entry: HistoryEntry): string {
   const { type, revision, stamp } = entry;
-  const change = [type.toUpperCase(), type === "thinned" ? "" : toLine(entry.kv.value)];
+  const change = [type.toUpperCase(), type === "thinned" ? "" : valueText(entry.kv)];
   if (out.format === "table")
     return toRow([String(revision), timeText(stamp), authorText(stamp), ...change, noteText(stamp)]);
   return [revision, timeField(stamp), ...change, authorText(stamp), noteText(stamp) || "-"].join("\t");

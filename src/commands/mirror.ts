@@ -177,9 +177,9 @@ function progressPrinter(out: Output, label: string): (done: number, total: numb
     out.progress(`${label}: ${done.toLocaleString("en-US")} of ${total.toLocaleString("en-US")} keys`);
 }
 
-function confirmPlan(out: Output, plan: Plan): Promise<void> {
+async function confirmPlan(out: Output, plan: Plan): Promise<void> {
   out.progress(undefined);
-  return confirm({ ...questionFor(plan, " at the destination"), yes: false });
+  return confirm({ ...(await questionFor(plan, " at the destination")), yes: false });
 }
 
 /** @param atDestination - Adds the connection flags of the destination to a suggested command. */

@@ -31,6 +31,8 @@ export {
   type NamespaceDeletion,
   stepsFor,
 } from "./kubernetes/namespace-deletion.ts";
+export { objectNameOf } from "./kubernetes/object-name.ts";
+export { hasObjectView, type ObjectView, viewObject } from "./kubernetes/object-view.ts";
 export { isKubernetesObject, type KubernetesObject, parseKubernetesKey } from "./kubernetes-key.ts";
 export { endedOperationId, isOperationOf, newOperationId, startRevisionOf } from "./operation-id.ts";
 export { BATCH_BYTES, inBatches } from "./plan/batches.ts";

@@ -199,7 +199,7 @@ export abstract class PlanCommand extends ConnectedCommand {
 
 /** Shows the plan and asks. Returns true if every key was shown. Throws like {@link confirm}. */
 async function ask(plan: Plan, authors: Authors, { command, warnings = [] }: PlanRun): Promise<boolean> {
-  const { action, details = [], isWhole } = questionFor(plan);
+  const { action, details = [], isWhole } = await questionFor(plan);
   const more =
     isWhole && plan.fitsOneTransaction ? [] : ["--dry-run shows the whole plan.", ...atomicityLines(plan)];
   if (plan.counts.conflict > 0 && command !== "import")

@@ -5,7 +5,15 @@ import type { MetaStoreError } from "../../client/index.ts";
 import { type ByteString, toBytes } from "../../lib/bytes.ts";
 import { countText } from "../../lib/text/format.ts";
 import type { Journal, KubernetesObject, Outcome } from "../../undo/index.ts";
-import { filter, isHarmful, isWrite, type Plan, type Step, UNKNOWN_AUTHOR } from "../../undo/index.ts";
+import {
+  filter,
+  isHarmful,
+  isWrite,
+  type Plan,
+  type Step,
+  UNKNOWN_AUTHOR,
+  viewObject,
+} from "../../undo/index.ts";
 import { toErrorReport } from "../cli/errors/error-report.ts";
 import { CommandError, type ExitCode, type ExitWith } from "../cli/errors/exit-codes.ts";
 import { ExplainedError } from "../cli/errors/explained-error.ts";
@@ -16,7 +24,7 @@ import type { Output } from "../cli/output/output.ts";
 import { authorsText } from "../cli/output/stamp-text.ts";
 import type { Confirmation } from "../cli/terminal/confirm.ts";
 import { changedFields, unifiedDiff } from "../cli/terminal/unified-diff.ts";
-import { kubernetesObjectOf } from "./kubernetes-object.ts";
+import { kubernetesObjectOf, shortDiffOf, subjectOf } from "./kubernetes-object.ts";
 
 /** Maximum number of keys with each action that are listed above a question. */
 const LISTED_KEYS_MAX = 8;
@@ -99,14 +107,14 @@ async function printDiff(out: Output, step: Step): Promise<void> {
   if (!isWrite(step.action)) return out.line(stepLines(step).join("\n"));
   const key = toBytes(step.key);
   for (const remark of remarksOf(step)) await out.line(`${label(step.action)}${keyText(key)}: ${remark}`);
-  const object = kubernetesObjectOf(step);
-  if (object) return out.line(`${resourceText(step.action, object)}: ${object.name} (${keyText(key)})`);
+  if (kubernetesObjectOf(step)) await out.line(label(step.action) + subjectOf(step));
   if (step.before === step.after)
     return out.line(`Key ${keyText(key)} keeps its value; its lease changes to ${step.lease}`);
   const [before, after] = [step.before, step.after].map((value) =>
     value === undefined ? value : toBytes(value),
   );
-  return out.bytes(unifiedDiff({ key, before, after }, out));
+  const view = await viewObject(step.key, step.before, step.after);
+  return out.bytes(unifiedDiff({ key, before, after, view }, out));
 }
 
 /** Steps that a question lists together, and of which it names only the first. */
@@ -119,19 +127,30 @@ interface Group {
 /**
  * Returns the question for some steps, with their harm first. It lists keys of every action and of every author whose change is
  * discarded, so that many harmless steps hide no harmful one. For the same reason, it has a line for each resource and namespace of
- * Kubernetes. `isWhole` says whether it names every key.
+ * Kubernetes. The first overwritten objects have a diff each. `isWhole` says whether it has every key and every such diff.
  */
-export function questionFor(
+export async function questionFor(
   steps: Iterable<Step>,
   place = "",
-): Omit<Confirmation, "yes"> & { readonly isWhole: boolean } {
+): Promise<Omit<Confirmation, "yes"> & { readonly isWhole: boolean }> {
   const counts: Counts = {};
   const groups = new Map<string, Group>();
+  let diffCount = 0;
+  let hasWholeDiffs = true;
   for (const step of steps) {
     counts[step.action] = (counts[step.action] ?? 0) + 1;
     const object = writtenObjectOf(step);
-    const name = [object ? resourceText(step.action, object) : step.action, ...remarksOf(step)].join();
-    const group = groups.get(name) ?? { first: step, lines: [], count: 0 };
+    const isEdit = object !== undefined && step.action === "overwrite";
+    const diff = isEdit && diffCount++ < LISTED_KEYS_MAX ? await shortDiffOf(step) : undefined;
+    if (isEdit && !diff?.isWhole) hasWholeDiffs = false;
+    const name = [
+      step.action,
+      object?.resource,
+      object?.namespace,
+      diff && object?.name,
+      ...remarksOf(step),
+    ].join();
+    const group = groups.get(name) ?? { first: step, lines: diff?.lines ?? [], count: 0 };
     if (group.count++ < LISTED_KEYS_MAX && !object) group.lines.push(...stepLines(step));
     groups.set(name, group);
   }
@@ -149,7 +168,9 @@ export function questionFor(
   return {
     action: [parts.slice(0, -1).join(", "), ...parts.slice(-1)].filter(Boolean).join(" and ") + place,
     details: sorted.flatMap(([, group]) => groupLines(group)),
-    isWhole: sorted.every(([, { count, lines }]) => count <= (lines.length > 0 ? LISTED_KEYS_MAX : 1)),
+    isWhole:
+      hasWholeDiffs &&
+      sorted.every(([, { count, lines }]) => count <= (lines.length > 0 ? LISTED_KEYS_MAX : 1)),
   };
 }
 
@@ -161,9 +182,10 @@ function groupLines({ first, lines, count }: Group): string[] {
   const object = writtenObjectOf(first);
   const withRemarks = (line: string) => [line, ...remarksOf(first).map(indented)];
   if (object)
-    return withRemarks(
-      `${resourceText(first.action, object)}: ${object.name}${count > 1 ? ` and ${count - 1} more` : ""}`,
-    );
+    return [
+      ...withRemarks(`${label(first.action)}${subjectOf(first)}${count > 1 ? ` and ${count - 1} more` : ""}`),
+      ...lines,
+    ];
   return count > LISTED_KEYS_MAX
     ? [...lines, ...withRemarks(`${label(first.action)}... and ${count - LISTED_KEYS_MAX} more`)]
     : lines;
@@ -181,7 +203,7 @@ function remarksOf({ action, laterAuthors, keptAuthors, isWantedSelected }: Step
 
 /** Describes a step on one line if that fits, and otherwise on several. */
 function stepLines(step: Step): string[] {
-  const start = `${label(step.action)}${keyText(toBytes(step.key))}:`;
+  const start = `${label(step.action)}${subjectOf(step)}:`;
   const { parts, separator } = detailsOf(step);
   const line = `${start} ${parts.join(separator)}`;
   return [
@@ -219,10 +241,6 @@ function detailsOf({ action, before, after, laterAuthors = [UNKNOWN_AUTHOR] }: S
 
 export function indented(line: string): string {
   return `${label("")}  ${line}`;
-}
-
-function resourceText(action: string, { resource, namespace }: KubernetesObject): string {
-  return `${label(action)}${resource}${namespace === undefined ? "" : ` in namespace ${namespace}`}`;
 }
 
 export function label(action: string): string {

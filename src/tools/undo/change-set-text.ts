@@ -9,6 +9,7 @@ import {
   commonFolderOf,
   durationText,
   effectText,
+  objectNameOf,
 } from "../../undo/index.ts";
 import { keyText, toJsonField } from "../cli/output/escape.ts";
 import type { JsonRecord } from "../cli/output/json-records.ts";
@@ -30,7 +31,8 @@ export function headlineOf(set: ChangeSet): string {
 export function actionText(set: ChangeSet): string {
   const [only] = set.sample;
   return (
-    (namespaceText(set) ?? (only && changeCountOf(set) === 1 ? changeText(only) : effectWithPlace(set))) +
+    (namespaceText(set) ??
+      (only && changeCountOf(set) === 1 ? `${only.type} ${subjectText(only.key)}` : effectWithPlace(set))) +
     undoneText(set)
   );
 }
@@ -112,7 +114,7 @@ export function localTimeText(time: string, now = new Date()): string {
 
 /** Returns the keys that a set names, followed by the number of the others. */
 export function sampleText({ sample, keyCount }: ChangeSet): string {
-  const named = sample.map(({ key }) => keyText(bytesOf(key))).join(", ");
+  const named = sample.map(({ key }) => subjectText(key)).join(", ");
   if (keyCount === undefined) return `${named} and others`;
   return keyCount > sample.length ? `${named} and ${keyCount - sample.length} more` : named;
 }
@@ -123,7 +125,7 @@ export function changeSetRow(set: ChangeSet): string {
   const changes =
     namespaceText(set) ??
     (sample.length === changeCountOf(set)
-      ? sample.map(changeText).join(", ")
+      ? sample.map(namedChangeText).join(", ")
       : `${effectWithPlace(set)}: ${sampleText(set)}`);
   const fields = [set.id, timeField(stamp), authorText(stamp), noteText(stamp) || "-", changes];
   return `${fields.join("\t")}${isPartial ? " (may have begun earlier)" : ""}${undoneText(set)}`;
@@ -152,6 +154,16 @@ function namespaceText({ deletedNamespace }: ChangeSet): string | undefined {
 
 export function changeText({ type, key }: ChangeSet["sample"][number]): string {
   return `${type} ${keyText(bytesOf(key))}`;
+}
+
+/** Adds the name of a Kubernetes object to its key, which a script needs. */
+export function namedChangeText(change: ChangeSet["sample"][number]): string {
+  return changeText(change) + (objectNameOf(change.key) ? ` (${subjectText(change.key)})` : "");
+}
+
+/** Returns the name of a Kubernetes object, or else the key. */
+export function subjectText(key: ByteString): string {
+  return keyText(bytesOf(objectNameOf(key) ?? key));
 }
 
 /** Returns a phrase such as "created 1 key and deleted 20 under config/". */

@@ -4,7 +4,7 @@ import { type Difference, type KeyRange, KeyValue } from "../../client/index.ts"
 import type { JsonStamp } from "../../lib/api/stamp.ts";
 import { type ByteString, fromBytes } from "../../lib/bytes.ts";
 import { hexId } from "../../lib/text/format.ts";
-import { keysIn, Missing, readChanges, type Version } from "../../undo/index.ts";
+import { keysIn, Missing, readChanges, type Version, viewObject } from "../../undo/index.ts";
 import { parseLeaseId } from "../cli/input/lease-id.ts";
 import { escapeControls, keyText, toJsonField } from "../cli/output/escape.ts";
 import { type JsonRecord, toPutRecord } from "../cli/output/json-records.ts";
@@ -156,12 +156,16 @@ export function differenceRecord(
 }
 
 /** Returns the unified diff of the values from revision `from` to `to`, and a line about a changed lease. */
-export function diffText(
+export async function diffText(
   { key, before, after }: Omit<KeyDifference, "type">,
   { from, to, isColored }: { readonly from: number; readonly to: number; readonly isColored: boolean },
-): string {
+): Promise<string> {
+  const view = await viewObject(fromBytes(key), before?.message.value, after?.message.value);
   const labels = { beforeLabel: `revision ${from}`, afterLabel: `revision ${to}` };
-  const text = unifiedDiff({ key, before: before?.value, after: after?.value, ...labels }, { isColored });
+  const text = unifiedDiff(
+    { key, before: before?.value, after: after?.value, view, ...labels },
+    { isColored },
+  );
   if (!before || !after || before.lease === after.lease) return text;
   const [oldLease, newLease] = [before, after].map(({ lease }) => (lease === 0n ? "none" : hexId(lease)));
   return `${text}Leases of ${escapeControls(keyText(key))} differ (${oldLease} -> ${newLease})\n`;

@@ -9,7 +9,7 @@ import { type JsonRecord, toPutRecord } from "../cli/output/json-records.ts";
 import { ListPrinter } from "../cli/output/list-printer.ts";
 import type { Output } from "../cli/output/output.ts";
 import { authorText, noteText, revisionText, timeField } from "../cli/output/stamp-text.ts";
-import { changeText, effectWithPlace } from "./change-set-text.ts";
+import { changeText, effectWithPlace, namedChangeText, subjectText } from "./change-set-text.ts";
 import { diffText, toKeyValue } from "./differences.ts";
 import type { Detail, ListedChange, LogEntry, LogReader } from "./log-reader.ts";
 
@@ -43,7 +43,7 @@ export class LogPrinter {
     let heading = this.#heading(entry);
     for (const changes of this.#reader.groupsOf(entry)) {
       omitted -= changes.length;
-      if (!this.#out.isJson) await this.#out.bytes(heading + this.#body(entry, changes));
+      if (!this.#out.isJson) await this.#out.bytes(heading + (await this.#body(entry, changes)));
       else if (this.#options.isEndless) await this.#out.record(this.#record(entry, changes, omitted));
       else await this.#list.add(this.#record(entry, changes, omitted), "");
       heading = "";
@@ -82,17 +82,19 @@ export class LogPrinter {
   #summaryText(entry: LogEntry): string {
     const [first = []] = this.#reader.groupsOf(entry);
     const named = first.slice(0, SAMPLE_KEYS_MAX);
-    if (named.length === changeCountOf(entry)) return named.map(changeText).join(", ");
+    if (named.length === changeCountOf(entry)) return named.map(namedChangeText).join(", ");
     return `${countsText(entry)}: ${named.map(({ key }) => keyText(toBytes(key))).join(", ")}, ...`;
   }
 
-  #body(entry: LogEntry, changes: readonly ListedChange[]): string {
+  async #body(entry: LogEntry, changes: readonly ListedChange[]): Promise<string> {
     const { detail, keysCommand } = this.#options;
-    if (detail === "patch") return changes.map((change) => this.#patch(entry.revision, change)).join("");
+    if (detail === "patch")
+      return (await Promise.all(changes.map((change) => this.#patch(entry.revision, change)))).join("");
     if (this.#out.format !== "table")
       return detail === "keys" ? changes.map((change) => row(entry, changeText(change))).join("") : "";
     const lines = changes.map(
-      ({ type, key }) => `${this.#chalk[changeColors[type]](type)} ${keyText(toBytes(key))}`,
+      ({ type, key }) =>
+        `${this.#chalk[changeColors[type]](type)} ${detail === "keys" ? keyText(toBytes(key)) : subjectText(key)}`,
     );
     if (detail === "summary" && changeCountOf(entry) > changes.length) {
       lines.push(`and ${changeCountOf(entry) - changes.length} more (in total: ${countsText(entry)})`);
@@ -101,7 +103,7 @@ export class LogPrinter {
     return lines.map((line) => `    ${line}\n`).join("");
   }
 
-  #patch(revision: number, change: ListedChange): string {
+  async #patch(revision: number, change: ListedChange): Promise<string> {
     const { type, key, before, after } = change;
     if (type !== "created" && before === undefined)
       return `${changeText(change)}, whose previous value has been compacted\n`;
@@ -109,7 +111,7 @@ export class LogPrinter {
       return `${changeText(change)}, whose ${after?.isThinned ? "" : "previous "}value has been thinned\n`;
     const options = { from: revision - 1, to: revision, isColored: this.#out.isColored };
     const difference = { key: toBytes(key), before: toKeyValue(key, before), after: toKeyValue(key, after) };
-    return diffText(difference, options) || `${changeText(change)}, with the same value\n`;
+    return (await diffText(difference, options)) || `${changeText(change)}, with the same value\n`;
   }
 }
 

@@ -73,6 +73,12 @@ export function mayBeObject(value: string): boolean {
   return OBJECT_START.test(value) || (value.startsWith('{"') && value.includes('"apiVersion":"'));
 }
 
+/** Returns the kind of an object without loading the table, or undefined if the value is not readable. */
+export function kindOf(value: ByteString): string | undefined {
+  const stored = decode(value, new Map(), new Map());
+  return stored.kind === "object" && /^[\w-]+$/.test(stored.object.kind) ? stored.object.kind : undefined;
+}
+
 function decode(value: ByteString, packages: ReadonlyMap<string, string>, messages: Schemas): StoredValue {
   if (!mayBeObject(value)) return { kind: "foreign" };
   const [, provider, keyName] = ENCRYPTED_START.exec(value) ?? [];

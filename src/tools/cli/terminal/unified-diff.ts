@@ -4,6 +4,7 @@ import { isUtf8 } from "node:buffer";
 import { Chalk } from "chalk";
 import { structuredPatch } from "diff";
 import { indentJson } from "../../../lib/text/indent-json.ts";
+import type { ObjectView } from "../../../undo/index.ts";
 import { escapeControls, keyText } from "../output/escape.ts";
 import { isJson } from "./changed-fields.ts";
 
@@ -27,6 +28,8 @@ export interface ValueChange {
   readonly beforeLabel?: string;
   /** Text that follows the key in the `+++` header line of a unified diff, such as "revision 9". */
   readonly afterLabel?: string;
+  /** The texts to compare in place of the values, if those are versions of a Kubernetes object. */
+  readonly view?: ObjectView | undefined;
 }
 
 /**
@@ -49,7 +52,8 @@ export function unifiedDiff(change: ValueChange, options: { readonly isColored: 
     const name = value === undefined ? "/dev/null" : keyText(key);
     return chalk.bold(escapeControls(`${mark} ${name}${label === undefined ? "" : `\t${label}`}`));
   };
-  const body = bodyLines(before, after).map((line) => (colors[line[0]!] ?? String)(escapeControls(line)));
+  const lines = change.view ? objectDiffLines(change.view) : bodyLines(before, after);
+  const body = lines.map((line) => (colors[line[0]!] ?? String)(escapeControls(line)));
   const headings = [heading("---", before, change.beforeLabel), heading("+++", after, change.afterLabel)];
   return `${[...headings, ...body].join("\n")}\n`;
 }
@@ -61,6 +65,15 @@ function bodyLines(before: Buffer | undefined, after: Buffer | undefined): strin
     return [`Binary values differ (${from} -> ${to})`];
   }
   const [from = "", to = ""] = comparedTexts(values);
+  return hunkLines(from, to);
+}
+
+/** Returns the diff of a Kubernetes object without headings. Control characters are not escaped. */
+export function objectDiffLines({ before, after, note }: ObjectView): string[] {
+  return note === undefined ? hunkLines(before, after) : [note];
+}
+
+function hunkLines(from: string, to: string): string[] {
   const isNewlineMarked = from !== "" && to !== "" && from.endsWith("\n") !== to.endsWith("\n");
   const patch = structuredPatch("", "", from, to, "", "", { context: 3, maxEditLength: EDIT_LINES_MAX });
   return (patch?.hunks ?? [replacement(from, to)]).flatMap((hunk) => [

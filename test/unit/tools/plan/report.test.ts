@@ -6,32 +6,67 @@ import type { Step } from "../../../../src/undo/plan/plan.ts";
 
 const creation = (key: string, after = "k8s\0") =>
   ({ action: "create", key, modRevision: 0, before: undefined, after }) as Step;
+const custom = (kind: string, name: string, spec = {}) =>
+  JSON.stringify({ apiVersion: "example.com/v1", kind, metadata: { name, uid: "1" }, spec });
 
 describe("questionFor", () => {
-  it("names every resource and namespace of Kubernetes, however many objects precede it", () => {
-    const { action, details } = questionFor([
+  it("names every resource and namespace of Kubernetes, however many objects precede it", async () => {
+    const { action, details } = await questionFor([
       ...Array.from({ length: 300 }, (_, index) => creation(`/registry/configmaps/shop/item-${index}`)),
       creation("/registry/configmaps/other/kube-root-ca.crt"),
       creation("/registry/secrets/shop/password", "k8s:enc:aescbc:v1:"),
       creation("/registry/services/specs/shop/web"),
-      creation("/registry/example.com/widgets/shop/blue", '{"apiVersion":"example.com/v1"}'),
-      creation("/registry/example.com/regions/north", '{"apiVersion":"example.com/v1"}'),
+      creation("/registry/example.com/widgets/shop/blue", custom("Widget", "blue")),
+      creation("/registry/example.com/regions/north", custom("Region", "north")),
       creation("/registry/namespaces/shop"),
     ]);
     assert.equal(action, "create 306 keys");
     assert.deepEqual(details, [
-      "create     configmaps in namespace other: kube-root-ca.crt",
-      "create     configmaps in namespace shop: item-0 and 299 more",
-      "create     namespaces: shop",
-      "create     regions.example.com: north",
-      "create     secrets in namespace shop: password",
-      "create     services in namespace shop: web",
-      "create     widgets.example.com in namespace shop: blue",
+      "create     ConfigMap other/kube-root-ca.crt",
+      "create     ConfigMap shop/item-0 and 299 more",
+      "create     Namespace shop",
+      "create     Region north",
+      "create     Secret shop/password",
+      "create     Service shop/web",
+      "create     Widget shop/blue",
     ]);
   });
 
-  it("shows the key and the value if another application uses /registry/", () => {
-    const { details } = questionFor([creation("/registry/web/eu/host-1", "10.0.0.1")]);
+  const edit = (name: string, spec: object) =>
+    ({
+      ...creation(`/registry/example.com/widgets/shop/${name}`, custom("Widget", name, spec)),
+      action: "overwrite",
+      before: custom("Widget", name, { size: 0 }),
+    }) as Step;
+
+  it("shows the diff of each object that is overwritten", async () => {
+    const { details, isWhole } = await questionFor([edit("a", { size: 1 }), edit("b", { size: 2 })]);
+    assert.deepEqual(
+      details?.filter((line) => !line.startsWith("   ")),
+      [
+        "overwrite  Widget shop/a",
+        "  -  size: 0",
+        "  +  size: 1",
+        "overwrite  Widget shop/b",
+        "  -  size: 0",
+        "  +  size: 2",
+      ],
+    );
+    assert.equal(isWhole, true);
+  });
+
+  it("does not claim to be whole if it shortens or leaves out a diff", async () => {
+    const many = [..."abcdefghi"].map((name) => edit(name, { size: 1 }));
+    for (const steps of [
+      many,
+      [edit("a", { sizes: Array(100).fill(1) })],
+      [edit("a", { size: "x".repeat(999) })],
+    ])
+      assert.equal((await questionFor(steps)).isWhole, false);
+  });
+
+  it("shows the key and the value if another application uses /registry/", async () => {
+    const { details } = await questionFor([creation("/registry/web/eu/host-1", "10.0.0.1")]);
     assert.deepEqual(details, ['create     /registry/web/eu/host-1: "10.0.0.1"']);
   });
 });
