@@ -18,6 +18,9 @@ export async function buildConsole(dist) {
   const { outputFiles } = await build({
     entryPoints: ["main.tsx", "styles/console.css", "icon.svg"].map((file) => join(source, file)),
     entryNames: "[name]",
+    // What only Kubernetes' objects need is loaded on demand. esbuild names those files, because it writes their imports.
+    splitting: true,
+    chunkNames: "[name]-[hash]",
     outdir: folder,
     write: false,
     bundle: true,
@@ -39,7 +42,8 @@ export async function buildConsole(dist) {
   let page = readFileSync(join(source, "index.html"), "utf8");
   for (const { path, contents } of outputFiles) {
     const hash = createHash("sha256").update(contents).digest("hex").slice(0, 12);
-    const name = basename(path).replace(".", `-${hash}.`);
+    const isInPage = page.includes(`/assets/${basename(path)}`);
+    const name = isInPage ? basename(path).replace(".", `-${hash}.`) : basename(path);
     page = page.replace(`/assets/${basename(path)}`, `/assets/${name}`);
     write(name, contents);
   }

@@ -8,6 +8,7 @@ import {
   changeCountOf,
   durationText,
   effectText,
+  objectNameOf,
   readChanges,
   selectChoice,
   typeOf,
@@ -124,7 +125,7 @@ function ChangedKey({ bytes, label, revision }: ChangedKeyProps) {
     <p class="changed-key">
       <span class={`small tone-${tones[label]}`}>{label}</span>{" "}
       <Link href={urlOf({ key: bytes, tab: "history", revision })}>
-        <KeyText bytes={bytes} />
+        <KeyText bytes={objectNameOf(bytes) ?? bytes} />
       </Link>
     </p>
   );
@@ -215,7 +216,7 @@ function Diff({ change }: { readonly change: Change }) {
       {before?.isThinned || after?.isThinned ? (
         <p class="small muted">The change log has thinned a value, so there is no diff.</p>
       ) : (
-        <DiffLines label={labels[type]} before={before?.value ?? ""} after={after?.value ?? ""} />
+        <DiffLines path={key} label={labels[type]} before={before?.value ?? ""} after={after?.value ?? ""} />
       )}
     </div>
   );

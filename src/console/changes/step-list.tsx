@@ -2,7 +2,15 @@
 
 import { useMemo, useState } from "preact/hooks";
 import { countText } from "../../lib/text/format.ts";
-import { isHarmful, isWrite, type Outcome, type Step, UNKNOWN_AUTHOR } from "../../undo/index.ts";
+import {
+  hasObjectView,
+  isHarmful,
+  isWrite,
+  type Outcome,
+  objectNameOf,
+  type Step,
+  UNKNOWN_AUTHOR,
+} from "../../undo/index.ts";
 import { Badge, Icon } from "../components/index.ts";
 import { DiffLines, KeyText, PlainText } from "../keys/display.tsx";
 import { decodeUtf8 } from "../keys/model/bytes.ts";
@@ -157,17 +165,23 @@ interface StepLineProps {
 function StepLine({ step, isWritten, leftOut }: StepLineProps) {
   const [isOpen, setOpen] = useState(false);
   const { key, before, after } = step;
+  const value = after ?? before;
+  const name = hasObjectView(key, value) ? objectNameOf(key, value) : undefined;
   return (
     <li class={leftOut?.keys.has(key) ? "step step-left-out" : "step"}>
       <div class="check">
-        {leftOut && <Include label={`Include ${decodeUtf8(key) ?? key}`} steps={[step]} leftOut={leftOut} />}
+        {leftOut && (
+          <Include label={`Include ${decodeUtf8(name ?? key) ?? key}`} steps={[step]} leftOut={leftOut} />
+        )}
         <button type="button" aria-expanded={isOpen} onClick={() => setOpen(!isOpen)}>
-          <KeyText bytes={key} /> <span class="step-values muted">{isWritten && <Values step={step} />}</span>
+          <KeyText bytes={name ?? key} />{" "}
+          <span class="step-values muted">{isWritten && !name && <Values step={step} />}</span>
           <Icon name={isOpen ? "chevronDown" : "chevronRight"} />
         </button>
       </div>
       {isOpen && (
         <DiffLines
+          path={key}
           label={isWritten ? "What the undo changes" : "What a write would change"}
           before={before ?? ""}
           after={after ?? ""}

@@ -4,11 +4,13 @@
 
 import type { ComponentChildren } from "preact";
 import { useMemo, useState } from "preact/hooks";
-import { Button } from "../components/index.ts";
+import { hasObjectView, type ObjectView, viewObject } from "../../undo/index.ts";
+import { Button, ErrorState, LoadingState } from "../components/index.ts";
 import { SharedState, useSharedState } from "../shared-state.ts";
+import { useResource } from "../use-resource.ts";
 import type { Bytes } from "./model/bytes.ts";
 import { keySegments, type Segment, valueSegments } from "./model/escapes.ts";
-import { diffValues, type Format, type Pages, valuePages } from "./model/lines.ts";
+import { detectFormat, diffValues, type Format, type Pages, valuePages } from "./model/lines.ts";
 
 const narrowScreen = matchMedia("(max-width: 860px)");
 /**
@@ -133,7 +135,44 @@ function Lines({ label, pages, format, isDiff }: LinesProps) {
   );
 }
 
-export function ValueLines({ value, format }: { readonly value: Bytes; readonly format: Format }) {
+interface ViewProps {
+  readonly path: Bytes;
+  readonly before: Bytes;
+  readonly after: Bytes;
+  readonly children: (view: ObjectView | undefined) => ComponentChildren;
+}
+
+/** Decodes two versions of a Kubernetes object. The stored bytes are not shown meanwhile, because they can be a Secret. */
+function WithObjectView({ path, before, after, children }: ViewProps) {
+  const { data, error } = useResource(
+    async () => ({ view: await viewObject(path, before || undefined, after || undefined) }),
+    [path, before, after],
+  );
+  if (data !== undefined) return <>{children(data.view)}</>;
+  // A browser does not repeat a failed import until the page is loaded again.
+  return error ? <ErrorState error={error} onRetry={() => location.reload()} /> : <LoadingState />;
+}
+
+/** Returns the format in which a key's value is shown unless the user selects another. */
+export function defaultFormatOf(path: Bytes, value: Bytes): Format {
+  return hasObjectView(path, value) ? "yaml" : detectFormat(value);
+}
+
+interface ValueProps {
+  readonly value: Bytes;
+  readonly format: Format;
+}
+
+export function ValueLines({ path, value, format }: ValueProps & { readonly path: Bytes }) {
+  if (format !== "yaml") return <FormattedValue value={value} format={format} />;
+  return (
+    <WithObjectView path={path} before="" after={value}>
+      {(view) => <FormattedValue value={view?.after ?? value} format={view ? format : detectFormat(value)} />}
+    </WithObjectView>
+  );
+}
+
+function FormattedValue({ value, format }: ValueProps) {
   const rowBytes = useSharedState(isNarrow) ? 8 : 16;
   const pages = useMemo(() => valuePages(value, format, rowBytes), [value, format, rowBytes]);
   if (value === "") return <p class="code-empty">The value is empty.</p>;
@@ -146,9 +185,28 @@ interface DiffProps {
   readonly after: Bytes;
 }
 
-export function DiffLines({ label, before, after }: DiffProps) {
+/** Shows the change of the key `path`. Without a key, even Kubernetes objects are compared as they are stored. */
+export function DiffLines({ path, ...props }: DiffProps & { readonly path: Bytes | undefined }) {
+  const { before, after } = props;
+  if (path === undefined || !(hasObjectView(path, before) || hasObjectView(path, after)))
+    return <FormattedDiff {...props} />;
+  return (
+    <WithObjectView path={path} before={before} after={after}>
+      {(view) => <FormattedDiff {...props} view={view} />}
+    </WithObjectView>
+  );
+}
+
+function FormattedDiff({
+  label,
+  before,
+  after,
+  view,
+}: DiffProps & { readonly view?: ObjectView | undefined }) {
   const rowBytes = useSharedState(isNarrow) ? 4 : 8;
-  const diff = useMemo(() => diffValues(before, after, rowBytes), [before, after, rowBytes]);
+  const diff = useMemo(() => diffValues(before, after, rowBytes, view), [before, after, rowBytes, view]);
+  const sameText = after === "" ? "The value is empty." : "The value is the same.";
+  const note = before === after ? sameText : view?.note;
   return (
     <div class="diff">
       <div class="diff-header">
@@ -156,8 +214,8 @@ export function DiffLines({ label, before, after }: DiffProps) {
         <span class="diff-added">+{diff.added}</span>
         <span class="diff-removed">−{diff.removed}</span>
       </div>
-      {before === after ? (
-        <p class="code-empty">{after === "" ? "The value is empty." : "The value is the same."}</p>
+      {note !== undefined ? (
+        <p class="code-empty">{note}</p>
       ) : (
         <Lines label={label} pages={diff.pages} format={diff.format} isDiff />
       )}

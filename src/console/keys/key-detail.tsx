@@ -2,18 +2,19 @@
 
 import { useEffect, useMemo, useRef, useState } from "preact/hooks";
 import { formatSize } from "../../lib/text/format.ts";
+import { hasObjectView } from "../../undo/index.ts";
 import { DisconnectedError } from "../api.ts";
 import { changesUrl } from "../changes/filters.ts";
 import { Button, EmptyState, ErrorState, Icon, LoadingState } from "../components/index.ts";
 import { Link, navigate } from "../router.tsx";
 import { useSession } from "../session.ts";
-import { Choice, isNarrow, KeyText, ValueLines } from "./display.tsx";
+import { Choice, defaultFormatOf, isNarrow, KeyText, ValueLines } from "./display.tsx";
 import { KeyHistory } from "./key-history.tsx";
 import { useLiveResource } from "./live.ts";
 import { isAllowed } from "./model/access.ts";
 import { type Bytes, decodeUtf8, toArray } from "./model/bytes.ts";
 import { escapeKey } from "./model/escapes.ts";
-import { detectFormat, isJson } from "./model/lines.ts";
+import { isJson } from "./model/lines.ts";
 import { type Place, urlOf } from "./place.ts";
 import { readKey, type Stored } from "./requests.ts";
 import { startWrite } from "./write-dialog.tsx";
@@ -109,7 +110,7 @@ export function KeyDetail({ path: key, place }: { readonly path: Bytes; readonly
           )}
         </EmptyState>
       ) : (
-        <Value value={stored.value} place={place} />
+        <Value path={key} value={stored.value} place={place} />
       )}
     </>
   );
@@ -147,23 +148,25 @@ function Metadata({
 }
 
 interface ValueProps {
+  readonly path: Bytes;
   readonly value: Bytes;
   readonly place: Place;
 }
 
 /** Returns the format in the URL if the value can be shown in it, and otherwise the detected format. */
-function useFormat({ value, place: { format } }: ValueProps) {
+function useFormat({ path, value, place: { format } }: ValueProps) {
   return useMemo(
-    () => (format === undefined || (format === "json" && !isJson(value)) ? detectFormat(value) : format),
-    [value, format],
+    () =>
+      format === undefined || (format === "json" && !isJson(value)) ? defaultFormatOf(path, value) : format,
+    [path, value, format],
   );
 }
 
 function Value(props: ValueProps) {
-  return <ValueLines value={props.value} format={useFormat(props)} />;
+  return <ValueLines path={props.path} value={props.value} format={useFormat(props)} />;
 }
 
-function ValueTools({ path, value, place }: ValueProps & { readonly path: Bytes }) {
+function ValueTools({ path, value, place }: ValueProps) {
   const [text, canBeJson] = useMemo(() => [decodeUtf8(value), isJson(value)] as const, [value]);
   const download = () => {
     const href = URL.createObjectURL(new Blob([toArray(value)], { type: "application/octet-stream" }));
@@ -179,11 +182,12 @@ function ValueTools({ path, value, place }: ValueProps & { readonly path: Bytes 
       <Choice
         label="Format"
         options={[
+          ...(hasObjectView(path, value) ? [{ value: "yaml", title: "YAML" } as const] : []),
           { value: "text", title: "Text" },
           { value: "json", title: "JSON", isDisabled: !canBeJson },
           { value: "hex", title: "Hex" },
         ]}
-        value={useFormat({ value, place })}
+        value={useFormat({ path, value, place })}
         onChange={(format) => navigate(urlOf({ ...place, format }), { replace: true })}
       />
       {text !== undefined && <CopyButton label="Copy the value" text={() => text} />}

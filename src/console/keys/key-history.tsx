@@ -7,10 +7,9 @@ import { Badge, Button, EmptyState, ErrorState, LoadingState, Notice } from "../
 import { Link } from "../router.tsx";
 import { useSession } from "../session.ts";
 import { useResource } from "../use-resource.ts";
-import { DiffLines, ValueLines } from "./display.tsx";
+import { DiffLines, defaultFormatOf, ValueLines } from "./display.tsx";
 import { useLiveResource } from "./live.ts";
 import type { Bytes } from "./model/bytes.ts";
-import { detectFormat } from "./model/lines.ts";
 import { OmissionNotices } from "./omissions.tsx";
 import { type Place, urlOf } from "./place.ts";
 import { readHistory, readKey, type Stored, URL_KEY_BYTES_MAX } from "./requests.ts";
@@ -198,12 +197,12 @@ function ChangeDetail({
       {before === undefined ? (
         <>
           <Notice tone="neutral">The previous value is no longer kept, so there is no diff.</Notice>
-          {after && <ValueLines value={after.value} format={detectFormat(after.value)} />}
+          {after && <ValueLines path={key} value={after.value} format={defaultFormatOf(key, after.value)} />}
         </>
       ) : before === null && after === null ? (
         <EmptyState title="The key did not exist at this revision" />
       ) : (
-        <DiffLines label={label} before={before?.value ?? ""} after={after?.value ?? ""} />
+        <DiffLines path={key} label={label} before={before?.value ?? ""} after={after?.value ?? ""} />
       )}
     </>
   );

@@ -305,7 +305,12 @@ function Review({ write, value }: { readonly write: Write; readonly value: Bytes
       {breaksJson && (
         <Notice tone="warning">The current value is JSON, but the new value is not valid JSON.</Notice>
       )}
-      <DiffLines label={label} before={expected?.value ?? ""} after={value ?? ""} />
+      <DiffLines
+        path={write.draft ? undefined : write.key}
+        label={label}
+        before={expected?.value ?? ""}
+        after={value ?? ""}
+      />
       {value !== null && expected?.lease !== undefined && (
         <p class="muted">
           The key stays attached to lease <code>{expected.lease}</code>.
@@ -319,7 +324,7 @@ function Review({ write, value }: { readonly write: Write; readonly value: Bytes
 }
 
 function Conflict({
-  write: { expected, draft, wasUnknown },
+  write: { key, expected, draft, wasUnknown },
   previous,
 }: {
   readonly write: Write;
@@ -342,6 +347,7 @@ function Conflict({
       </Notice>
       {expected !== null && previous !== null && (
         <DiffLines
+          path={draft ? undefined : key}
           label={`What changed since revision ${previous.modRevision}`}
           before={previous.value}
           after={expected.value}

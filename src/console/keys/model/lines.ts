@@ -2,10 +2,11 @@
 
 import { structuredPatch } from "diff";
 import { indentJson } from "../../../lib/text/indent-json.ts";
+import type { ObjectView } from "../../../undo/index.ts";
 import { type Bytes, decodeUtf8, hexOf } from "./bytes.ts";
 import { decodeLossless } from "./escapes.ts";
 
-export type Format = "text" | "json" | "hex";
+export type Format = "text" | "json" | "hex" | "yaml";
 
 export interface Line {
   /** The line number, or the offset in a hex dump. */
@@ -54,6 +55,7 @@ export function detectFormat(value: Bytes): Format {
 }
 
 function toText(value: Bytes, format: Format): string {
+  if (format === "yaml") return value.replace(/\n$/, "");
   return format === "json" ? indentJson(decodeLossless(value)) : decodeLossless(value);
 }
 
@@ -93,7 +95,7 @@ function hexLine(value: Bytes, offset: number, rowBytes: number): Line {
 }
 
 /**
- * Formats a value. The format "json" requires valid JSON.
+ * Formats a value. The format "json" requires valid JSON. The format "yaml" takes the text of an `ObjectView` in place of bytes.
  *
  * @param rowBytes - Number of bytes per line of a hex dump.
  */
@@ -142,9 +144,11 @@ function comparable(before: Bytes, after: Bytes, rowBytes: number): [Format, str
   return ["text", toText(before, "text"), toText(after, "text")];
 }
 
-/** Compares two values line by line. Binary values are compared as hex dumps with `rowBytes` bytes per line. */
-export function diffValues(before: Bytes, after: Bytes, rowBytes: number): Diff {
-  const [format, left, right] = comparable(before, after, rowBytes);
+/** Compares two values, or their `view`, line by line. Binary values are compared as hex dumps with `rowBytes` bytes per line. */
+export function diffValues(before: Bytes, after: Bytes, rowBytes: number, view?: ObjectView): Diff {
+  const [format, left, right] = view
+    ? (["yaml", view.before, view.after] as const)
+    : comparable(before, after, rowBytes);
   const patch = structuredPatch("", "", left, right, "", "", { context: 3, timeout: DIFF_TIMEOUT_MS });
   const hasNewEnding = left !== "" && right !== "" && left.endsWith("\n") !== right.endsWith("\n");
   const label = (line: number): string =>
