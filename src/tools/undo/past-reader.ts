@@ -101,7 +101,7 @@ export class PastReader extends ClientStore {
       "UNIMPLEMENTED",
       exitCode.runtime,
       `cannot use --${stampFlag}: the server does not record times and authors, because it is etcd`,
-      'select revisions with --rev A..B instead; "metastore log" lists them',
+      'add --changes with the directory of "metastore record", or select revisions with --rev A..B instead; "metastore log" lists them',
     );
   }
 
