@@ -5,6 +5,7 @@
 import { randomBytes } from "node:crypto";
 import { cpSync, existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { connect, type MetaStoreClient } from "../../../src/client/index.ts";
 import { findProgram, repositoryRoot } from "../../support/harness/index.ts";
 import { kubeconfigPath, stateFolder } from "../deploy/kubernetes/cluster.ts";
 import { blockOf } from "../deploy/kubernetes/guide.ts";
@@ -32,6 +33,11 @@ const client = {
   key: join(pki, "healthcheck-client.key"),
 };
 
+export function connectToStore(): MetaStoreClient {
+  const tls = { ca: readFileSync(client.ca), cert: readFileSync(client.cert), key: readFileSync(client.key) };
+  return connect({ endpoints: STORE_URL, tls });
+}
+
 export const isOnEtcd = (): boolean => existsSync(changesFolder);
 
 /** Replaces the paths of a kubeadm node with those of this cluster. */
@@ -43,6 +49,9 @@ const localize = (text: string): string =>
 function writeEnterScript(): void {
   mkdirSync(join(stateFolder, "bin"));
   symlinkSync(join(repositoryRoot, "bin/run.js"), join(stateFolder, "bin/metastore"));
+  // ETCDCTL_ENDPOINTS would take precedence over the context of metastore.
+  const etcdctl = `${findProgram("etcdctl")} --cacert ${client.ca} --cert ${client.cert} --key ${client.key}`;
+  writeFileSync(join(stateFolder, "bin/etcdctl"), `#!/bin/sh\nexec ${etcdctl} "$@"\n`, { mode: 0o700 });
   const variables = {
     PATH: `${stateFolder}/bin:${process.env["PATH"]}`,
     KUBECONFIG: kubeconfigPath,
@@ -50,10 +59,6 @@ function writeEnterScript(): void {
     XDG_CONFIG_HOME: join(stateFolder, "config"),
     XDG_STATE_HOME: join(stateFolder, "state"),
     METASTORE_TIMEOUT: "30s",
-    ETCDCTL_ENDPOINTS: STORE_URL,
-    ETCDCTL_CACERT: client.ca,
-    ETCDCTL_CERT: client.cert,
-    ETCDCTL_KEY: client.key,
   };
   const exports = Object.entries(variables).map(([name, value]) => `export ${name}='${value}'`);
   const lines = ["#!/bin/sh", ...exports, `exec nsenter --target=${control.pid} --net "$@"`];

@@ -5,11 +5,13 @@
 import assert from "node:assert/strict";
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
+import type { Program } from "../../support/harness/program.ts";
+import { assertDecoderMatchesKubectl } from "../../support/kubernetes-decoder.ts";
 import { ArgoCd } from "../deploy/kubernetes/argo-cd.ts";
 import { eventually, kubectl } from "../deploy/kubernetes/kubectl.ts";
 import { control } from "../deploy/kubernetes/local-cluster.ts";
 import { run } from "../deploy/tools.ts";
-import { isOnEtcd } from "./cluster.ts";
+import { connectToStore, isOnEtcd } from "./cluster.ts";
 import {
   CHART_FOLDER,
   type Contents,
@@ -38,6 +40,26 @@ const namespaceCommand = ({ name }: Namespace): string => commandOf("undo-namesp
 async function untilCompacted(): Promise<void> {
   const { revision } = JSON.parse(await run("etcdctl", "get", "any", "--write-out=json")).header;
   await eventually(() => assert.rejects(run("etcdctl", "get", "any", `--rev=${revision}`), /compacted/));
+}
+
+const leaseHolder = (): Promise<string> =>
+  kubectl(
+    "get",
+    "--namespace=kube-system",
+    "lease/kube-controller-manager",
+    "--output=jsonpath={.spec.holderIdentity}",
+  );
+
+/** Kills an undo, and checks that the controllers work again within two minutes. */
+async function killDuringPause(program: Program): Promise<void> {
+  assert.equal(await program.kill(), "SIGKILL", program.describe());
+  const startMs = performance.now();
+  // The old leader may work for some more seconds, so the garbage is created after the election.
+  await eventually(async () => assert.match(await leaseHolder(), /^control_/));
+  await untilGarbageIsCollected();
+  const elapsedMs = Math.round(performance.now() - startMs);
+  console.log(`      the controllers worked ${elapsedMs} ms after the kill`);
+  assert.ok(elapsedMs < TWO_MINUTES_MS);
 }
 
 /** Compares the names first, because the difference of the objects would be long. */
@@ -244,15 +266,30 @@ describe(`The undo runbook for Kubernetes on ${isOnEtcd() ? "etcd" : "MetaStore"
     await shop.untilCount("all,pvc", 0);
 
     const killed = start(`${namespaceCommand(shop)} --yes`);
-    const lease = ["--namespace=kube-system", "lease/kube-controller-manager"];
-    await eventually(async () =>
-      assert.match(await kubectl("get", ...lease), /metastore/, killed.describe()),
-    );
-    assert.equal(await killed.kill(), "SIGKILL");
-    const deadlineMs = performance.now() + TWO_MINUTES_MS;
-    // The old leader works for some more seconds, so the garbage must be created after the election.
-    await eventually(async () => assert.match(await kubectl("get", ...lease), / control_/), TWO_MINUTES_MS);
-    await untilGarbageIsCollected(deadlineMs - performance.now());
+    await eventually(async () => assert.match(await leaseHolder(), /metastore/, killed.describe()));
+    await killDuringPause(killed);
+
+    await undoAfterOtherWork(namespaceCommand(shop));
+    await assertRestored(shop, expected);
+  });
+
+  it("finishes an undo that was killed between its transactions", async () => {
+    const shop = await new Namespace("killed").deploy("Retain");
+    await shop.addConfigMaps(LARGE_OBJECT_COUNT);
+    const expected = await shop.contents();
+    await kubectl("delete", "namespace", shop.name);
+
+    const client = connectToStore();
+    const killed = start(`${namespaceCommand(shop)} --yes`);
+    try {
+      for await (const _ of client.watch(`/registry/namespaces/${shop.name}`)) {
+        await killDuringPause(killed);
+        break;
+      }
+    } finally {
+      await client.close();
+    }
+    assert.ok(Object.keys(await shop.contents()).length < LARGE_OBJECT_COUNT, "the undo was killed too late");
 
     await undoAfterOtherWork(namespaceCommand(shop));
     await assertRestored(shop, expected);
@@ -334,7 +371,15 @@ describe(`The undo runbook for Kubernetes on ${isOnEtcd() ? "etcd" : "MetaStore"
       await bystander.untilServing();
     });
 
-    // DECODER
+    it("decodes every readable object as kubectl shows it", async () => {
+      const client = connectToStore();
+      const counts = await assertDecoderMatchesKubectl(client, (args) => kubectl(...args)).finally(() =>
+        client.close(),
+      );
+      console.log(
+        `      compared ${[...counts.values()].reduce((a, b) => a + b)} objects of ${counts.size} kinds`,
+      );
+    });
 
     it("erases no volume and restarts no unrelated pod with the commands that the undos suggested", async () => {
       assert.ok(suggestions.size > 0, "no earlier test has collected a command");

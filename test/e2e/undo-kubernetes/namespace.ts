@@ -220,12 +220,11 @@ export class Namespace {
 }
 
 /** Waits until the garbage collector has deleted a new object whose owner does not exist, and so has worked off its queue. */
-export async function untilGarbageIsCollected(timeoutMs?: number): Promise<void> {
+export async function untilGarbageIsCollected(): Promise<void> {
   const type = { apiVersion: "v1", kind: "ConfigMap" };
   const metadata = dependentOf({ ...type, metadata: { name: uniqueName("garbage"), uid: randomUUID() } });
   await apply([{ ...type, metadata }]);
-  await eventually(
-    async () => assert.equal(await kubectl("get", "configmap", metadata.name, "--ignore-not-found"), ""),
-    timeoutMs,
+  await eventually(async () =>
+    assert.equal(await kubectl("get", "configmap", metadata.name, "--ignore-not-found"), ""),
   );
 }
