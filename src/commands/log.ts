@@ -113,6 +113,7 @@ In JSON, the field omitted counts the keys that the record of a revision leaves 
 
     const pastReader = await PastReader.open(connected, out);
     await pastReader.assertSupports(filter);
+    await pastReader.reportRecorder();
     const selection = await (follow ? select(pastReader, filter) : selectChoice(pastReader, choice));
     const limit = flags.limit ?? defaultLimitOf(selection, follow || out.format === "table");
     const listing = { out, pastReader, selection, limit };

@@ -1,6 +1,6 @@
 /** The recorder's directory, with one folder for each timeline. It applies the retention and the size limit to all of them. */
 
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import {
   ChangeDisk,
   type ChangeLogSettings,
@@ -18,13 +18,14 @@ import {
 import type { Header } from "../../client/index.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { createDirectoryDurably } from "../../lib/fs/file-operations.ts";
-import type { Fs, FsLock } from "../../lib/fs/fs.ts";
+import { DirectoryLocked, type Fs, type FsLock } from "../../lib/fs/fs.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { hexId } from "../../lib/text/format.ts";
 import { Timeline } from "./timeline.ts";
 
 /** Two segments of the write-ahead log of etcd, which may share the disk. */
 const RESERVED_BYTES = 128 * 1024 * 1024;
+const LOCK_NAME = "lock";
 
 export interface RecordingOptions {
   readonly path: string;
@@ -32,6 +33,14 @@ export interface RecordingOptions {
   readonly fs: Fs;
   readonly clock: Clock;
   readonly log: Logger;
+}
+
+/** Returns whether a recorder on this host has locked the directory that contains a timeline. */
+export function isRecording({ directory }: Timeline, fs: Fs): Promise<boolean> {
+  return fs.assertUnlocked(join(dirname(directory.path), LOCK_NAME)).then(
+    () => false,
+    (error) => error instanceof DirectoryLocked,
+  );
 }
 
 export class Recording {
@@ -58,7 +67,7 @@ export class Recording {
     const { fs, path, log } = this.#options;
     // An existing directory keeps its mode, because others may use it. The folders of the timelines are private in any case.
     await createDirectoryDurably(fs, path);
-    this.#lock = await fs.lock(join(path, "lock"));
+    this.#lock = await fs.lock(join(path, LOCK_NAME));
     this.timelines = await Timeline.list(path, this.#disk, log);
     for (const timeline of this.timelines) await timeline.load();
   }

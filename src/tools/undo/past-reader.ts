@@ -223,6 +223,19 @@ export class PastReader extends ClientStore {
     if (!this.#isSilent) this.progress.advance(count);
   }
 
+  /** Says so if the recorder is stopped or behind. Until etcd compacts, the changes themselves do not show that. */
+  async reportRecorder(): Promise<void> {
+    const lag = await this.#recorded?.findLag();
+    if (lag === undefined) return;
+    const { isStopped, recorded, latest, timeMs } = lag;
+    this.#out.notice(
+      `The recorder is ${isStopped ? "not running on this directory" : "behind"}: its files end at revision ${recorded} (${new Date(timeMs).toISOString()}), and etcd is at ${latest}.`,
+    );
+    this.#out.notice(
+      `Later changes can be undone only until etcd compacts them. ${isStopped ? "Start" : "Check the log of"} "metastore record".`,
+    );
+  }
+
   /** Says once that the changes under a prefix are missing. */
   reportExcluded(prefix: ByteString): void {
     const reported = reportedPrefixes.get(this.#out) ?? new Set();

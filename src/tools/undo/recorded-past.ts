@@ -3,6 +3,7 @@
  * in which the recorder may be adding, merging and deleting files.
  */
 
+import { setTimeout as sleep } from "node:timers/promises";
 import {
   type Change,
   ChangeDisk,
@@ -26,7 +27,7 @@ import { errorCode, UsageError } from "../../lib/errors.ts";
 import { NodeFs } from "../../lib/fs/fs.ts";
 import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
 import { SortedList, SpillFile } from "../plan/index.ts";
-import { Streaks, stampAt, Timeline } from "../record/index.ts";
+import { isRecording, readHeader, Streaks, stampAt, Timeline } from "../record/index.ts";
 import { excludedError, gapError, WITHOUT_FILES_HINT } from "./omissions.ts";
 
 /** Each page decodes a file again, so pages are large. */
@@ -34,6 +35,11 @@ const PAGE = { limit: 50_000, sizeBytesMax: 32 * 1024 * 1024 };
 const PAGE_KEYS = 1_000;
 /** Maximum number of times that the directory is listed until two lists agree. */
 const SCANS_MAX = 5;
+/** A recorder is not behind if its last file is this recent, and lacks at most this many revisions. */
+const USUAL_LAG = { timeMs: 10_000, revisions: 10_000 };
+/** The last file of an idle cluster is old. Its recorder gets this long to save a new change, which takes up to 3 s. */
+const SAVE_TIMEOUT_MS = 4_000;
+const SAVE_POLL_MS = 200;
 
 export class RecordedPast {
   readonly #store: Namespace;
@@ -67,6 +73,22 @@ export class RecordedPast {
       `the changes in ${path} are from another cluster, or from before a restore: ${evidence}`,
       "check --endpoints and --changes; after a restore, only the changes that are recorded from then on can be undone",
     );
+  }
+
+  /** Returns the last recorded revision with its time, and etcd's revision, unless a recorder is keeping the files up to date. */
+  async findLag() {
+    const timeline = this.#timeline;
+    const { revision: latest } = await readHeader(this.#store);
+    const isStopped = !(await isRecording(timeline, new NodeFs(process.platform, false)));
+    for (let waitedMs = 0; ; waitedMs += SAVE_POLL_MS) {
+      const recorded = timeline.lastRevision;
+      const timeMs = this.#files.at(-1)?.timeMsMax ?? timeline.origin.timeMs;
+      const isUsual = Date.now() - timeMs <= USUAL_LAG.timeMs && latest - recorded <= USUAL_LAG.revisions;
+      if (!isStopped && (recorded >= latest || isUsual)) return undefined;
+      if (isStopped || waitedMs >= SAVE_TIMEOUT_MS) return { isStopped, recorded, timeMs, latest };
+      await sleep(SAVE_POLL_MS);
+      await this.#refresh();
+    }
   }
 
   /** Yields the pages of a query, as `Namespace.changePages` does. */

@@ -102,6 +102,25 @@ describe("metastore record against etcd", function () {
     assert.equal(await recorder.program.kill("SIGTERM"), 0);
   });
 
+  it("makes log and undo say that the recorder is behind or stopped, and only then", async () => {
+    await startRecorder();
+    const recorded = await put("a", "1");
+    await recorder.caughtUp();
+    assert.doesNotMatch((await run("log")).stderr, /recorder/);
+
+    recorder.program.process.kill("SIGSTOP");
+    const latest = await put("a", "2");
+    const extent = `: its files end at revision ${recorded} .* etcd is at ${latest}`;
+    await until(
+      async () => new RegExp(`recorder is behind${extent}`).test((await run("log")).stderr),
+      () => "log says that the recorder is behind",
+    );
+
+    await recorder.program.kill();
+    for (const command of ["log", `undo ${latest} --yes`])
+      assert.match((await run(command)).stderr, new RegExp(`recorder is not running.*${extent}`));
+  });
+
   it("keeps the mode of an existing directory, which other users may need, and makes its own folder private", async () => {
     mkdirSync(path);
     chmodSync(path, 0o755);
