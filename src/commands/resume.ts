@@ -5,7 +5,14 @@ import type { Namespace } from "../client/index.ts";
 import { toBytes } from "../lib/bytes.ts";
 import { CommandError, exitCode, type Output } from "../tools/cli/index.ts";
 import { ListPrinter } from "../tools/cli/output/list-printer.ts";
-import { listPlans, namespaceOf, PlanCommand, PlanFile, readBase } from "../tools/plan/index.ts";
+import {
+  controllerFlags,
+  listPlans,
+  namespaceOf,
+  PlanCommand,
+  PlanFile,
+  readBase,
+} from "../tools/plan/index.ts";
 import { describeDiscontinuity, type Journal } from "../undo/index.ts";
 
 export default class Resume extends PlanCommand {
@@ -28,6 +35,7 @@ Plans are saved in $XDG_STATE_HOME/metastore/plans, by default under ~/.local/st
       description:
         "Also write the keys whose outcome or deletion a compaction has made unknown, and resume a plan that seems to be in use.",
     }),
+    ...controllerFlags,
   };
 
   protected override async execute(): Promise<void> {
@@ -50,6 +58,7 @@ Plans are saved in $XDG_STATE_HOME/metastore/plans, by default under ~/.local/st
     await assertSameCluster(connected.client, journal);
     const file = open();
     const run = { connected, out, command, note, operation };
+    await this.clearControllers(journal.plan, false, flags, run);
     await this.write(journal, file, run, { isStale: true, repeatsUnknown: flags.force });
   }
 }

@@ -12,7 +12,7 @@ import {
   prefixFlag,
   quotedKey,
 } from "../tools/cli/index.ts";
-import { PlanCommand, planFlags, planHelp } from "../tools/plan/index.ts";
+import { controllerFlags, PlanCommand, planFlags, planHelp } from "../tools/plan/index.ts";
 import { leaseHelp } from "../tools/undo/flags.ts";
 import { PastReader, planRollback, rangeOfKey } from "../tools/undo/index.ts";
 
@@ -35,6 +35,7 @@ ${leaseHelp} ${planHelp}`;
     ...pointFlags("Restore the keys as they were"),
     changes: changesFlag,
     ...planFlags,
+    ...controllerFlags,
   };
 
   protected override readsPastRevisions = true;
@@ -60,12 +61,9 @@ ${leaseHelp} ${planHelp}`;
     const connected = await this.connect(flags, { maxResponseBytes: limits.bulkResponseBytesMax });
     const range = args.key ? rangeOfKey(args.key) : connected.library.prefix(target);
     const pastReader = await PastReader.open(connected, out);
-    const { plan, authors, operation, to } = await planRollback(
-      pastReader,
-      range,
-      flags,
-      this.spillFile,
-    ).finally(() => pastReader.progress.clear());
+    const replan = () =>
+      planRollback(pastReader, range, flags, this.spillFile).finally(() => pastReader.progress.clear());
+    const { plan, authors, operation, to } = await replan();
     if (plan.length + plan.counts.unchanged === 0) {
       const subject = `${args.key ? "key" : "a key with the prefix"} ${quotedKey(target)}`;
       const message = `${subject} exists neither now nor at revision ${to}`;
@@ -82,6 +80,7 @@ ${leaseHelp} ${planHelp}`;
       operation,
       fields: { toRevision: to },
       authors,
+      replan,
     });
   }
 }

@@ -7,7 +7,7 @@ import { limits } from "../lib/limits.ts";
 import { CommandError, type Connected, exitCode, keyArgument, type Output } from "../tools/cli/index.ts";
 import { toJsonField } from "../tools/cli/output/escape.ts";
 import { canPrompt } from "../tools/cli/terminal/confirm.ts";
-import { PlanCommand, planFlags, planHelp } from "../tools/plan/index.ts";
+import { controllerFlags, PlanCommand, planFlags, planHelp } from "../tools/plan/index.ts";
 import { leaseHelp, selectionFlags } from "../tools/undo/flags.ts";
 import {
   acceptGaps,
@@ -85,6 +85,7 @@ ${planHelp}`;
       description:
         "Continue although a part of the selected period can no longer be read. On a terminal, the command asks instead.",
     }),
+    ...controllerFlags,
   };
 
   protected readonly impliesAll: boolean = false;
@@ -110,6 +111,7 @@ ${planHelp}`;
     }
     const pastReader = await PastReader.open(connected, out);
     await pastReader.assertSupports(given.filter);
+    await pastReader.reportRecorder();
     const choice = isNamed || isAll ? given : await pickChanges(out, pastReader, given.filter);
     if (choice === undefined) {
       const hint = `"${commandLineFor(given.filter, "log")} --keys" lists all changes, including those to keys with leases`;
@@ -127,9 +129,9 @@ ${planHelp}`;
     const { out } = run;
     const clear = () => pastReader.progress.clear();
     const nameLongerHistory = longerHistoryNotice(run.connected, out);
+    const options = { lists: this.spillFile, overwrites: flags.overwrite };
     const planned = await planUndo(pastReader, choice, {
-      lists: this.spillFile,
-      overwrites: flags.overwrite,
+      ...options,
       acceptGaps(gaps) {
         clear();
         return acceptGaps(out, gaps, flags, nameLongerHistory);
@@ -170,6 +172,11 @@ ${planHelp}`;
       authors,
       warnings,
       overwriteCommand: overwriteCommandOf(choice),
+      replan: () =>
+        planUndo(pastReader, choice, {
+          ...options,
+          ...(gaps.length > 0 && { acceptGaps: () => undefined }),
+        }).finally(clear),
     });
     if (!flags["dry-run"]) for (const { after } of steps) out.notice(after);
   }

@@ -4,7 +4,17 @@ import type { Gap } from "../lib/api/change-query.ts";
 import type { ByteString } from "../lib/text/byte-string.ts";
 import { countText } from "../lib/text/format.ts";
 
+/** kube-controller-manager could delete the restored objects again. */
+export interface ManagerProblem {
+  readonly kind: "controllerManager";
+  /** Only a manager that is "running" may be paused. */
+  readonly state: "running" | "embedded" | "unreadable" | "paused" | "lost";
+  /** False if the manager has to stay stopped while the plan is written. */
+  readonly isRestartEnough: boolean;
+}
+
 export type UndoProblem =
+  | ManagerProblem
   /** Revisions cannot be read. They are ordered newest first. */
   | { readonly kind: "gap"; readonly gaps: readonly Gap[] }
   | { readonly kind: "excluded"; readonly prefix: ByteString }

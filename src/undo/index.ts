@@ -25,6 +25,9 @@ export { type Choice, chooseNote, selectChoice } from "./choice.ts";
 export { excludedError, gapError, gapText, leftOutText, UndoError, type UndoProblem } from "./errors.ts";
 export { type ChangeId, idOf, parseIds } from "./id.ts";
 export { keySetOf, keysIn, onlyKey } from "./key-set.ts";
+export { limitToConfirmed } from "./kubernetes/confirmed-plan.ts";
+export { type Clearance, checkControllerManager, managerAdvice } from "./kubernetes/controller-manager.ts";
+export { ControllerPause } from "./kubernetes/controller-manager-pause.ts";
 export {
   EARLIER_MINUTES,
   findEarlierDeletions,
@@ -47,7 +50,7 @@ export {
   writesOf,
 } from "./plan/journal.ts";
 export { filter, type Keyed, type Lists, listsInMemory } from "./plan/lists.ts";
-export { isHarmful, Plan, type Step, sizeBytesOf } from "./plan/plan.ts";
+export { type ControllerManagerNeed, isHarmful, Plan, type Step, sizeBytesOf } from "./plan/plan.ts";
 export { findDeletions } from "./plan/reads.ts";
 export { applyPlan, OversizedStepError, type WriterOptions } from "./plan/writer.ts";
 export { type BuiltPlan, LeaseReader, PlanBuilder } from "./plan-builder.ts";
@@ -62,6 +65,7 @@ export type {
   Failure,
   FailureKind,
   HistoryStore,
+  KeyCondition,
   UndoStore,
   WriteLabel,
 } from "./store.ts";

@@ -9,11 +9,14 @@ import type { Change, Version } from "./change.ts";
 /** A cluster with its ID in hexadecimal, its timeline, and a revision that it has reached. */
 export type ClusterPoint = TimelinePoint<string>;
 
-/** A write of one key, on the condition that the key is unchanged. */
-export interface ConditionalWrite {
+export interface KeyCondition {
   readonly key: ByteString;
   /** The modification revision that the key must have, or 0 if the key must not exist. */
   readonly modRevision: number;
+}
+
+/** A write of one key, on the condition that the key is unchanged. */
+export interface ConditionalWrite extends KeyCondition {
   /** The value to write, or undefined for a deletion. */
   readonly after: ByteString | undefined;
   /** The ID of the lease to attach in hexadecimal, or "current" if the key keeps the lease that it has. */
@@ -28,7 +31,7 @@ export interface WriteLabel {
 
 export interface Committed {
   readonly point: ClusterPoint;
-  /** Set if a condition has failed and nothing was written. It has the modification revision of each key, or 0. */
+  /** Set if a condition has failed and nothing was written. It has the modification revision of each key, or 0. The guard's is last. */
   readonly foundRevisions: readonly number[] | undefined;
 }
 
@@ -69,6 +72,6 @@ export interface UndoStore extends HistoryStore {
   isAlive(lease: string): Promise<boolean>;
   /** Returns the stamp of a version that still exists, or undefined if none is recorded. */
   stampOf(key: ByteString, revision: number): Promise<JsonStamp | undefined>;
-  /** Sends one transaction. */
-  commit(writes: readonly ConditionalWrite[], label: WriteLabel): Promise<Committed>;
+  /** Sends one transaction. `guard` is a further condition, on a key that is not written. */
+  commit(writes: readonly ConditionalWrite[], label: WriteLabel, guard?: KeyCondition): Promise<Committed>;
 }

@@ -13,6 +13,7 @@ import {
   type ConditionalWrite,
   type Failure,
   type FailureKind,
+  type KeyCondition,
   NO_LEASE,
   type UndoStore,
   type Version,
@@ -105,15 +106,17 @@ export class ClientStore implements UndoStore {
   async commit(
     writes: readonly ConditionalWrite[],
     { note, operation = "" }: WriteLabel,
+    guard?: KeyCondition,
   ): Promise<Committed> {
+    const conditions = guard ? [...writes, guard] : writes;
     const txn = {
       // Only a put attaches a lease, so this condition also excludes a lease that is newer than the plan.
-      if: writes.map(({ key, modRevision }) => compare.revision(toBytes(key)).equals(modRevision)),
+      if: conditions.map(({ key, modRevision }) => compare.revision(toBytes(key)).equals(modRevision)),
       then: writes.map(({ key, modRevision, after, lease = NO_LEASE }) => {
         const options = lease === "current" ? { keepLease: modRevision > 0 } : { lease: leaseIdOf(lease) };
         return after === undefined ? op.delete(toBytes(key)) : op.put(toBytes(key), toBytes(after), options);
       }),
-      else: writes.map(({ key }) => op.get(toBytes(key), { keysOnly: true })),
+      else: conditions.map(({ key }) => op.get(toBytes(key), { keysOnly: true })),
     };
     const sent = this.#keys.txn(txn, { ...this.#options, note, operation });
     this.onSend?.(writes, sent);

@@ -12,6 +12,7 @@ const problemCodes = {
   otherKeys: grpcCode.permissionDenied,
   tooLarge: grpcCode.resourceExhausted,
   stalePlan: grpcCode.failedPrecondition,
+  controllerManager: grpcCode.failedPrecondition,
 };
 
 /**
@@ -31,8 +32,15 @@ export class UndoRejectedError extends MetaStoreError {
    *   part, set `prefix`.
    * - `"tooLarge"`: the plan exceeds `maxBytes`.
    * - `"stalePlan"`: since the preview, the cluster was restored, or another undo has done the same work. Make a new plan.
+   * - `"controllerManager"`: Kubernetes' controller manager could delete the restored objects again. The message says what to do.
    */
-  readonly problem: "noChanges" | "missingHistory" | "otherKeys" | "tooLarge" | "stalePlan";
+  readonly problem:
+    | "noChanges"
+    | "missingHistory"
+    | "otherKeys"
+    | "tooLarge"
+    | "stalePlan"
+    | "controllerManager";
 
   /** @internal */
   constructor(problem: UndoRejectedError["problem"], message: string) {

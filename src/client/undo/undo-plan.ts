@@ -99,7 +99,7 @@ export interface UndoPlan extends UndoSummary {
    * @returns What has happened to each key.
    * @throws {@link OutcomeUnknownError} if the call fails or is cancelled after keys may have been written. A further call continues
    *   the plan. After any other error, nothing was written.
-   * @throws {@link UndoRejectedError} if the plan is stale.
+   * @throws {@link UndoRejectedError} if the plan is stale, or if Kubernetes' controller manager has to be stopped first.
    * @throws TypeError if another call of this method is in flight.
    */
   apply(options?: WriteCallOptions): Promise<UndoResult>;

@@ -10,6 +10,7 @@ import {
   isRestored,
   Journal,
   listsInMemory,
+  managerAdvice,
   OversizedStepError,
   type UndoPlan as Planned,
   parseIds,
@@ -51,6 +52,7 @@ const problems: Record<UndoProblem["kind"], readonly [UndoRejectedError["problem
   otherKeys: ["otherKeys", "to undo only a part, set the option prefix"],
   tooLarge: ["tooLarge", 'raise the option maxBytes, or run "metastore undo"'],
   discontinuity: ["stalePlan", "make a new plan"],
+  controllerManager: ["controllerManager"],
   carriedOut: ["stalePlan", "make a new plan"],
 };
 
@@ -205,5 +207,7 @@ function toClientError(error: unknown, signal: AbortSignal | undefined): unknown
   if (error instanceof OversizedStepError) return error.cause;
   if (!(error instanceof UndoError)) return error;
   const [problem, ...advice] = problems[error.problem.kind];
+  if (error.problem.kind === "controllerManager")
+    advice.push(managerAdvice(error.problem, '"metastore undo"'));
   return new UndoRejectedError(problem, [error.message, ...advice].join("; "));
 }

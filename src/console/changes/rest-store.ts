@@ -20,6 +20,7 @@ import {
   commonFolderOf,
   type Failure,
   type FailureKind,
+  type KeyCondition,
   keysIn,
   NO_LEASE,
   type UndoStore,
@@ -119,10 +120,15 @@ export class RestStore implements UndoStore {
     return (await this.#request<History>(url)).changes.find((change) => change.revision === revision);
   }
 
-  async commit(writes: readonly ConditionalWrite[], { note, operation }: WriteLabel): Promise<Committed> {
+  async commit(
+    writes: readonly ConditionalWrite[],
+    { note, operation }: WriteLabel,
+    guard?: KeyCondition,
+  ): Promise<Committed> {
+    const conditions = guard ? [...writes, guard] : writes;
     const txn = {
-      if: writes.map(({ key, modRevision }) => ({ keyB64: btoa(key), mod: modRevision })),
-      else: writes.map(({ key }) => ({ get: { keyB64: btoa(key), keysOnly: true } })),
+      if: conditions.map(({ key, modRevision }) => ({ keyB64: btoa(key), mod: modRevision })),
+      else: conditions.map(({ key }) => ({ get: { keyB64: btoa(key), keysOnly: true } })),
     };
     const headers = {
       ...(note && { [noteHeader]: encodeURIComponent(note) }),

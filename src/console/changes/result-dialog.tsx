@@ -1,8 +1,9 @@
 /** Shows what an undo has done to each key. It looks like a success only if every chosen change was taken back. */
 
 import { useMemo } from "preact/hooks";
-import { isComplete, stepsFor, undoIdOf, writesOf } from "../../undo/index.ts";
+import { isComplete, managerAdvice, stepsFor, UndoError, undoIdOf, writesOf } from "../../undo/index.ts";
 import { Button, Dialog, ErrorNotice, Notice } from "../components/index.ts";
+import { capitalized } from "./change-set.tsx";
 import { Limitations } from "./plan-notices.tsx";
 import { failureOf } from "./rest-store.ts";
 import type { Preview, Result } from "./run-undo.ts";
@@ -34,7 +35,7 @@ export function ResultDialog({ subject, preview, result, onUndo, onClose }: Undo
   );
   return (
     <Dialog title="Result of the undo" actions={actions} isWide onClose={onClose}>
-      <Summary preview={preview} result={result} />
+      <Summary subject={subject} preview={preview} result={result} />
       {subject.heading}
       {preview.deletions.map((deletion) => (
         <Notice key={deletion.from} tone="warning">
@@ -47,7 +48,11 @@ export function ResultDialog({ subject, preview, result, onUndo, onClose }: Undo
   );
 }
 
-function Summary({ preview, result: { journal, leftOut, error } }: ResultProps) {
+function Summary({
+  subject,
+  preview,
+  result: { journal, leftOut, error },
+}: ResultProps & Pick<UndoProps, "subject">) {
   const { create, overwrite, delete: deleted, unchanged, pending, unknown } = journal.counts();
   const restoredCount = create + overwrite + deleted;
   const isAll =
@@ -75,6 +80,11 @@ function Summary({ preview, result: { journal, leftOut, error } }: ResultProps) 
         </Notice>
       )}
       {error !== undefined && !isFull && <ErrorNotice error={error} />}
+      {error instanceof UndoError && error.problem.kind === "controllerManager" && (
+        <p>
+          {capitalized(managerAdvice(error.problem, `"${["metastore undo", subject.id].join(" ").trim()}"`))}.
+        </p>
+      )}
     </>
   );
 }

@@ -7,7 +7,6 @@ import {
   isWrite,
   Journal,
   listsInMemory,
-  Plan,
   planUndo,
   type Step,
   UndoError,
@@ -67,15 +66,14 @@ export async function writeUndo(
   leftOutKeys: ReadonlySet<string>,
   options: Pick<WriterOptions, "note" | "stop" | "onProgress">,
 ): Promise<Result> {
+  const isLeftOut = ({ action, key }: Step) => isWrite(action) && leftOutKeys.has(key);
+  const leftOut = preview.steps.filter(isLeftOut);
   // The steps are already in memory, so these lists need no limit.
-  const plan = new Plan(listsInMemory(Number.POSITIVE_INFINITY), preview.plan.base);
-  plan.counts.unchanged = preview.plan.counts.unchanged;
-  plan.leavesOutRelated = preview.plan.leavesOutRelated;
-  const leftOut: Step[] = [];
-  for (const step of preview.steps) {
-    if (isWrite(step.action) && leftOutKeys.has(step.key)) leftOut.push(step);
-    else plan.addStep(step);
-  }
+  const lists = listsInMemory(Number.POSITIVE_INFINITY);
+  const plan = preview.plan.withSteps(
+    preview.steps.filter((step) => !isLeftOut(step)),
+    lists,
+  );
   const journal = new Journal(plan);
   // The store gets no signal, because a stop has to wait for the outcome of the transaction in flight.
   const error = await applyPlan(new RestStore(request), journal, {

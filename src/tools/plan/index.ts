@@ -1,6 +1,7 @@
 /** Shows, saves, writes and reports the plans of `import`, `undo`, `rollback`, `resume` and `mirror`. See DESIGN.md. */
 
 export { addCandidate, type Candidate, contentOf, type KeyContent } from "./candidate.ts";
+export { controllerFlags } from "./controller-manager.ts";
 export { HeldSignals } from "./held-signals.ts";
 export { inputError, type Origin, originText } from "./origin.ts";
 export { namespaceOf, PlanCommand, planFlags, planHelp } from "./plan-command.ts";

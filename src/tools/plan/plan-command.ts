@@ -4,7 +4,7 @@ import { Flags } from "@oclif/core";
 import { failureOf, type MetaStoreError } from "../../client/index.ts";
 import { countText } from "../../lib/text/format.ts";
 import type { Plan } from "../../undo/index.ts";
-import { Journal, newOperationId, unknownOutcomeText, writesOf } from "../../undo/index.ts";
+import { Journal, limitToConfirmed, newOperationId, unknownOutcomeText, writesOf } from "../../undo/index.ts";
 import { type Connected, ConnectedCommand } from "../cli/base-command.ts";
 import { toErrorReport } from "../cli/errors/error-report.ts";
 import { CommandError, type ExitCode, ExitWith, exitCode } from "../cli/errors/exit-codes.ts";
@@ -18,6 +18,7 @@ import { printUndoHint, reportWrites, undoIdOf } from "../cli/output/undo-hint.t
 import { withProgramName } from "../cli/program-name.ts";
 import { confirm, yesFlag } from "../cli/terminal/confirm.ts";
 import { withProgress } from "../cli/terminal/progress.ts";
+import { type ControllerFlags, ControllerManager, MANAGER_NOTICE } from "./controller-manager.ts";
 import { HeldSignals } from "./held-signals.ts";
 import { PlanFile } from "./plan-file.ts";
 import { countsText, keysWith, printPlan, printReport, questionFor, stoppedError } from "./report.ts";
@@ -55,6 +56,8 @@ export interface PlanRun {
   readonly warnings?: readonly string[];
   /** The command line that also restores the keys with later changes, if it is known. */
   readonly overwriteCommand?: string | undefined;
+  /** Makes the plan again, once Kubernetes' controllers have stopped changing its objects. */
+  readonly replan?: () => Promise<{ readonly plan: Plan }>;
   /** The end of the sentence "skipped 3 keys that ...", and the hint of that error. */
   readonly conflicts?: { readonly cause: string; readonly hint: string };
 }
@@ -78,6 +81,7 @@ export abstract class PlanCommand extends ConnectedCommand {
   protected readonly spillFile = new SpillFile();
   /** What the command has written, while it prints the report. */
   #summary: string | undefined;
+  #manager: ControllerManager | undefined;
 
   /**
    * Prints the plan if `--dry-run` is set. Otherwise asks, writes the plan and prints the report.
@@ -85,7 +89,7 @@ export abstract class PlanCommand extends ConnectedCommand {
    */
   protected async carryOut(
     plan: Plan,
-    flags: { readonly "dry-run": boolean; readonly yes: boolean },
+    flags: { readonly "dry-run": boolean; readonly yes: boolean } & ControllerFlags,
     given: PlanRun,
   ): Promise<void> {
     const { connected, out, command, note } = given;
@@ -94,22 +98,36 @@ export abstract class PlanCommand extends ConnectedCommand {
     const operation = given.operation ?? connected.options.operation ?? newOperationId(plan.base);
     const run = { ...given, operation, fields: { ...given.fields, ...authorFields } };
     if (flags["dry-run"]) return this.#printDryRun(plan, run, authors);
-    const journal = new Journal(plan);
-    if (plan.writeCount === 0) return this.#report(journal, run, undefined, undefined);
+    if (plan.writeCount === 0) return this.#report(new Journal(plan), run, undefined, undefined);
 
     const isPlanShown = !flags.yes && (await ask(plan, authors, run)) && out.isTerminal;
+    await this.clearControllers(plan, plan.fitsOneTransaction, flags, run);
+    const clearance = this.#manager?.clearance;
+    const journal = new Journal(clearance && clearance !== "restarted" ? await replanned(plan, run) : plan);
     const file = PlanFile.create(
       journal,
       { command, note, operation, namespace: namespaceOf(connected) },
       this.spillFile,
     );
-    if (file !== undefined && !plan.fitsOneTransaction && !out.isJson)
+    if (file !== undefined && !journal.plan.fitsOneTransaction && !out.isJson)
       out.notice(
         this.withCommands(
-          `This ${command} is not atomic. If it is interrupted, finish it with: ${resumeText(file)}`,
+          `This ${command} is not atomic. If it is interrupted, finish it with: ${resumeText(file)}${this.#manager?.resumeFlag ?? ""}`,
         ),
       );
     await this.write(journal, file, { ...run, isPlanShown }, { isStale: !flags.yes });
+  }
+
+  /** Checks or pauses Kubernetes' controller manager if a plan needs that. A pause lasts until the end of `write`, or of the command. */
+  protected async clearControllers(
+    plan: Plan,
+    isAtomic: boolean,
+    flags: ControllerFlags,
+    run: PlanRun,
+  ): Promise<void> {
+    if (plan.controllerManager === undefined) return;
+    this.#manager = new ControllerManager(run.connected.client, run.out);
+    await this.#manager.clear(plan.controllerManager, isAtomic, flags);
   }
 
   /** Writes the open steps of a plan, and prints the report. The plan's file is kept if steps remain. */
@@ -126,7 +144,9 @@ export abstract class PlanCommand extends ConnectedCommand {
       ...mode,
       stop: signals.stop,
       cancel: signals.cancel,
+      controllerManager: this.#manager?.clearance,
     });
+    await this.#manager?.close();
     signals.close();
     const counts = journal.counts();
     this.#summary = countsText(counts);
@@ -139,7 +159,8 @@ export abstract class PlanCommand extends ConnectedCommand {
     if (isUnfinished) file?.close();
     else file?.remove();
     const kept = isUnfinished ? file : undefined;
-    const error = failure && explainFailure(failure, journal, run, kept, signals.stop.reason);
+    const resume = kept && resumeText(kept) + (this.#manager?.resumeFlag ?? "");
+    const error = failure && explainFailure(failure, journal, run, resume, signals.stop.reason);
     await this.#report(journal, run, kept, error);
   }
 
@@ -150,6 +171,7 @@ export abstract class PlanCommand extends ConnectedCommand {
     for (const line of [...authorLines(authors), ...warnings]) out.notice(line);
     out.notice(`Dry run, nothing was written. Plan: ${countsText(plan.counts)}.`);
     for (const line of atomicityLines(plan)) out.notice(line);
+    if (plan.controllerManager !== undefined) out.notice(MANAGER_NOTICE);
   }
 
   async #report(
@@ -192,6 +214,7 @@ export abstract class PlanCommand extends ConnectedCommand {
   }
 
   protected override async dispose(): Promise<void> {
+    await this.#manager?.close();
     await super.dispose();
     this.spillFile.close();
   }
@@ -212,6 +235,21 @@ async function ask(plan: Plan, authors: Authors, { command, warnings = [] }: Pla
   return isWhole;
 }
 
+/** Brings a confirmed plan up to date, and says how it has changed. */
+async function replanned(confirmed: Plan, { replan, out }: PlanRun): Promise<Plan> {
+  if (replan === undefined) return confirmed;
+  const { plan, addedCount, leftOutCount } = await limitToConfirmed((await replan()).plan, confirmed);
+  if (addedCount > 0 && !out.isJson)
+    out.notice(
+      `Also restoring ${countText(addedCount, "object")} that these deletions took along after the plan was made.`,
+    );
+  if (leftOutCount > 0)
+    out.notice(
+      `Not included: other changes to ${countText(leftOutCount, "key")} after the plan was made. To see them, run the command again with --dry-run.`,
+    );
+  return plan;
+}
+
 function atomicityLines({ fitsOneTransaction }: Plan): string[] {
   return fitsOneTransaction ? [] : ["It needs several transactions, so it is not atomic."];
 }
@@ -229,7 +267,7 @@ function authorLines(authors: Authors): string[] {
 function writeWithProgress(
   journal: Journal,
   { connected, out, command, note, operation }: PlanRun,
-  mode: Pick<WriteOptions, "isStale" | "repeatsUnknown" | "stop" | "cancel">,
+  mode: Pick<WriteOptions, "isStale" | "repeatsUnknown" | "stop" | "cancel" | "controllerManager">,
 ): Promise<Error | undefined> {
   return withProgress(out, "writing", (progress) => {
     progress.total = journal.counts().pending;
@@ -267,12 +305,12 @@ function explainFailure(
   failure: Error,
   journal: Journal,
   { command }: PlanRun,
-  kept: PlanFile | undefined,
+  resume: string | undefined,
   signalled: ExitWith | undefined,
 ): Error {
   const { pending, unknown } = journal.counts();
   const again = pending + unknown > 0 ? `run the same ${command} again` : undefined;
-  const nextStep = kept === undefined ? again : `write the remaining keys with: ${resumeText(kept)}`;
+  const nextStep = resume === undefined ? again : `write the remaining keys with: ${resume}`;
   const hasDeleted = undoCommands.includes(command) && failureOf(failure).kind === "quota" && unknown === 0;
   return stoppedError(failure, journal, nextStep, signalled, hasDeleted ? FULL_QUOTA_REMEDY : undefined);
 }

@@ -44,6 +44,7 @@ interface Header extends PlanPurpose, ClusterPoint {
   readonly time: string;
   readonly length: number;
   readonly unchanged: number;
+  readonly controllerManager: Plan["controllerManager"];
 }
 
 /** Names the process that writes the plan. The ID is 0 once that process has stopped. */
@@ -98,6 +99,7 @@ export class PlanFile {
     const { clusterId, timelineId, revision } = header;
     const plan = new Plan(spillFile, { clusterId, timelineId, revision });
     plan.counts.unchanged = header.unchanged;
+    plan.controllerManager = header.controllerManager;
     while (plan.length < header.length) {
       const step = parse((await lines.next()).value);
       if (step === undefined) {
@@ -145,6 +147,7 @@ export class PlanFile {
       time,
       length,
       unchanged: counts.unchanged,
+      controllerManager: plan.controllerManager,
     };
     let chunk = JSON.stringify(header);
     for (const { index: _, ...step } of plan) {

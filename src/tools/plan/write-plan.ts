@@ -30,7 +30,9 @@ export async function writePlan(
   store.onSend = options.onSend;
   await applyPlan(store, journal, options).catch((error) => {
     if (error instanceof OversizedStepError) throw explainSize(error);
-    if (error instanceof UndoError) throw toCommandError(error);
+    // The command advises resuming the plan, which checks the controller manager again.
+    if (error instanceof UndoError)
+      throw toCommandError(error, error.problem.kind === "controllerManager" ? "" : undefined);
     // With no transaction in flight, the request was the writer's test of a size, which cannot be applied.
     const wasTest =
       error instanceof MetaStoreError && error.outcome === "unknown" && journal.sent === undefined;

@@ -61,9 +61,12 @@ export interface Decoder {
   decode(value: ByteString): StoredValue;
 }
 
+let table: typeof import("./schema.generated.ts") | undefined;
+
 /** Loads the table of Kubernetes' messages. Use {@link mayBeObject} to avoid that for other programs' values. */
 export async function loadDecoder(): Promise<Decoder> {
-  const { packages, messages } = await import("./schema.generated.ts");
+  table ??= await import("./schema.generated.ts");
+  const { packages, messages } = table;
   return { decode: (value) => decode(value, packages, messages) };
 }
 

@@ -25,8 +25,9 @@ export async function inBatches<T>(
   items: Iterable<T>,
   sizeBytesOf: (item: T) => number,
   send: (batch: readonly T[]) => Promise<void>,
+  countMax: number = limits.txnOpsMax,
 ): Promise<void> {
-  let batchLimits: BatchLimits = { countMax: limits.txnOpsMax, bytesMax: BATCH_BYTES };
+  let batchLimits: BatchLimits = { countMax, bytesMax: BATCH_BYTES };
   const iterator = items[Symbol.iterator]();
   /** The items that have been read and not accepted by the server. Those of a rejected batch stay here. */
   const queue: T[] = [];

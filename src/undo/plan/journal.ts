@@ -47,6 +47,8 @@ export interface JournalEntry {
   readonly outcomes?: readonly (readonly [index: number, outcome: Outcome])[];
   /** The revision at which the keys in `outcomes` were written. */
   readonly revision?: number;
+  /** The modification revisions that steps require from now on, instead of those in the plan. */
+  readonly conditions?: readonly (readonly [index: number, modRevision: number])[];
 }
 
 export class Journal {
@@ -63,6 +65,7 @@ export class Journal {
   onEntry: (entry: JournalEntry) => void = () => undefined;
   /** The outcome of each step that the plan would write, as a position in `outcomes`. */
   readonly #codes: Uint8Array;
+  readonly #conditions = new Map<number, number>();
 
   constructor(plan: Plan) {
     this.plan = plan;
@@ -80,6 +83,7 @@ export class Journal {
     const { sent, revision } = entry;
     this.sent = sent;
     for (const [index, outcome] of entry.outcomes ?? []) this.#codes[index] = outcomes.indexOf(outcome);
+    for (const [index, modRevision] of entry.conditions ?? []) this.#conditions.set(index, modRevision);
     if (revision !== undefined) {
       this.revisions = withRevision(this.revisions, revision);
       this.revision = revision;
@@ -102,7 +106,10 @@ export class Journal {
   }
 
   *openSteps(): Generator<NumberedStep> {
-    for (const step of this.plan) if (this.isOpen(step)) yield step;
+    for (const step of this.plan) {
+      const modRevision = this.#conditions.get(step.index);
+      if (this.isOpen(step)) yield modRevision === undefined ? step : { ...step, modRevision };
+    }
   }
 
   /** Yields each step of the plan with what has happened to it. */

@@ -72,9 +72,24 @@ export class Plan implements Iterable<NumberedStep> {
     return this.counts.create + this.counts.overwrite + this.counts.delete;
   }
 
+  /** The default limit of writes in a transaction. The guard on the controller manager's Lease uses one of the conditions. */
+  get batchCountMax(): number {
+    return limits.txnOpsMax - (this.controllerManager ? 1 : 0);
+  }
+
   /** True if a server with the default limits accepts all writes in one transaction. */
   get fitsOneTransaction(): boolean {
-    return this.writeCount <= 1 || (this.writeCount <= limits.txnOpsMax && this.#writeBytes <= BATCH_BYTES);
+    return this.writeCount <= 1 || (this.writeCount <= this.batchCountMax && this.#writeBytes <= BATCH_BYTES);
+  }
+
+  /** Returns a copy of the plan with other steps. */
+  withSteps(steps: Iterable<Step>, lists = this.lists): Plan {
+    const plan = new Plan(lists, this.base);
+    plan.counts.unchanged = this.counts.unchanged;
+    plan.leavesOutRelated = this.leavesOutRelated;
+    plan.controllerManager = this.controllerManager;
+    for (const step of steps) plan.addStep(step);
+    return plan;
   }
 
   /** Keys are written in the order in which they are added. */

@@ -7,7 +7,9 @@
 import { assert } from "../../lib/assert.ts";
 import { hasLease, NO_LEASE, type Version } from "../change.ts";
 import { UndoError } from "../errors.ts";
-import type { ClusterPoint, Committed, UndoStore, WriteLabel } from "../store.ts";
+import { followControllers } from "../kubernetes/confirmed-plan.ts";
+import { type Clearance, checkControllerManager, managerError } from "../kubernetes/controller-manager.ts";
+import type { ClusterPoint, Committed, KeyCondition, UndoStore, WriteLabel } from "../store.ts";
 import { inBatches } from "./batches.ts";
 import { describeDiscontinuity } from "./discontinuity.ts";
 import type { Journal, Outcome } from "./journal.ts";
@@ -41,6 +43,8 @@ export interface WriterOptions extends WriteLabel {
   readonly repeatsUnknown?: boolean;
   /** If true and a quota rejects a put, the deletions are still made. For an undo, they are what frees the space. */
   readonly deletesAtFullQuota?: boolean;
+  /** What the caller has found out about the controller manager. Without it, the writer checks the manager if the plan needs that. */
+  readonly controllerManager?: Clearance | undefined;
   /** Called with the number of keys that were written since the last call. */
   readonly onProgress?: (count: number) => void;
 }
@@ -59,12 +63,14 @@ class Writer {
   readonly #options: WriterOptions;
   /** The highest revision that the cluster is known to have reached. */
   #revision: number;
+  #clearance: Clearance | undefined;
 
   constructor(store: UndoStore, journal: Journal, options: WriterOptions) {
     this.#store = store;
     this.#journal = journal;
     this.#options = options;
     this.#revision = journal.reached.revision;
+    this.#clearance = options.controllerManager;
   }
 
   async run(): Promise<void> {
@@ -72,11 +78,18 @@ class Writer {
     const write = (batch: readonly NumberedStep[]) => this.#retrying(() => this.#write(batch));
     if (journal.sent) await this.#retrying(() => this.#settle(this.#sentSteps()));
     if (this.#options.repeatsUnknown) journal.reopenUnknown();
+    await this.#retrying(() => this.#checkControllers());
     if (this.#options.isStale) await this.#retrying(() => this.#skipStale());
     if (journal.sent) await inBatches(this.#store.failureOf, this.#sentSteps(), sizeBytesOf, write);
     try {
       await this.#retrying(() => this.#assertLargestFits());
-      await inBatches(this.#store.failureOf, journal.openSteps(), sizeBytesOf, write);
+      await inBatches(
+        this.#store.failureOf,
+        journal.openSteps(),
+        sizeBytesOf,
+        write,
+        journal.plan.batchCountMax,
+      );
     } catch (error) {
       // A transaction with an unknown outcome must be settled before another is sent, which `resume` does.
       if (
@@ -92,6 +105,24 @@ class Writer {
         );
       throw error;
     }
+  }
+
+  async #checkControllers(): Promise<void> {
+    const { plan, transactions } = this.#journal;
+    if (plan.controllerManager === undefined || this.#journal.openSteps().next().done) return;
+    this.#clearance ??= await checkControllerManager(this.#store, plan.controllerManager, {
+      isAtomic: plan.fitsOneTransaction && transactions === 0,
+      stop: this.#options.stop,
+    });
+    await followControllers(this.#store, this.#journal);
+  }
+
+  #commit(steps: readonly NumberedStep[]): Promise<Committed> {
+    const clearance = this.#clearance;
+    // A server with lower limits than the default has made the writer divide the plan.
+    if (clearance === "restarted" && this.#journal.counts().pending > 0) throw managerError("running");
+    const send = (guard?: KeyCondition) => this.#store.commit(steps, this.#options, guard);
+    return typeof clearance === "object" ? clearance.commit(send) : send();
   }
 
   #sentSteps(): NumberedStep[] {
@@ -149,7 +180,7 @@ class Writer {
     try {
       if (!isRepeated)
         journal.record({ sent: { indexes: steps.map(({ index }) => index), since: this.#revision } });
-      return await this.#store.commit(steps, this.#options);
+      return await this.#commit(steps);
     } catch (error) {
       const { kind, isUnknown } = this.#store.failureOf(error);
       if (kind === "leaseEnded") return undefined;

@@ -13,6 +13,7 @@ import {
   type Filter,
   isComplete,
   Journal,
+  type KeyCondition,
   keySetOf,
   keysIn,
   listsInMemory,
@@ -137,8 +138,8 @@ export class MemoryStore implements UndoStore {
     }
   }
 
-  async get(keys: readonly ByteString[]) {
-    return keys.map((key) => this.#lastOf(key)?.after);
+  async get(keys: readonly ByteString[], revision?: number) {
+    return keys.map((key) => this.#lastOf(key, revision)?.after);
   }
 
   async isAlive(lease: string) {
@@ -149,15 +150,16 @@ export class MemoryStore implements UndoStore {
     return this.#lastOf(key)?.stamp;
   }
 
-  async commit(writes: readonly ConditionalWrite[], label: WriteLabel) {
-    const found = writes.map(({ key }) => this.#lastOf(key)?.after?.modRevision ?? 0);
-    const isMet = writes.every(({ modRevision }, index) => modRevision === found[index]);
+  async commit(writes: readonly ConditionalWrite[], label: WriteLabel, guard?: KeyCondition) {
+    const conditions = guard ? [...writes, guard] : writes;
+    const found = conditions.map(({ key }) => this.#lastOf(key)?.after?.modRevision ?? 0);
+    const isMet = conditions.every(({ modRevision }, index) => modRevision === found[index]);
     if (isMet) this.#apply(writes, "operator", label);
     return { point: await this.now(), foundRevisions: isMet ? undefined : found };
   }
 
-  #lastOf(key: string): Change | undefined {
-    return this.changes.findLast((change) => change.key === key);
+  #lastOf(key: string, revision = this.revision): Change | undefined {
+    return this.changes.findLast((change) => change.key === key && change.revision <= revision);
   }
 
   #apply(writes: readonly ConditionalWrite[], author: string, { note, operation }: WriteLabel): void {

@@ -2,14 +2,14 @@
 
 import type { Gap } from "../../../lib/api/change-query.ts";
 import { type ByteString, toBytes } from "../../../lib/bytes.ts";
-import type { UndoError } from "../../../undo/index.ts";
+import { managerAdvice, type UndoError } from "../../../undo/index.ts";
 import { keyText, quotedKey, shellWord } from "../output/escape.ts";
 import { noteText } from "../output/stamp-text.ts";
 import { CommandError, exitCode } from "./exit-codes.ts";
 
 export const OLDER_HINT = 'for an older state, use "metastore export" with --archive or --snapshot';
 
-/** @param remedy - What the command offers instead of the usual advice about missing history. */
+/** @param remedy - What the command offers instead of the usual advice about missing history or the controller manager. */
 export function toCommandError({ problem, message }: UndoError, remedy?: string): CommandError {
   const missing = (hint: string) => new CommandError("OUT_OF_RANGE", exitCode.compacted, message, hint);
   const notFound = (hint: string) => new CommandError("NOT_FOUND", exitCode.notFound, message, hint);
@@ -43,6 +43,8 @@ export function toCommandError({ problem, message }: UndoError, remedy?: string)
         message,
         "to select only a part of it, add a prefix",
       );
+    case "controllerManager":
+      return conflict(remedy ?? `nothing was written; ${managerAdvice(problem, "the command again")}`);
     case "discontinuity":
       return conflict("check the keys, and run the original command again to make a new plan");
     case "carriedOut":
