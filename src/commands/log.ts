@@ -52,7 +52,7 @@ interface Listed {
 export default class Log extends ConnectedCommand {
   static override summary = "List who changed the keys under a prefix, newest first.";
   static override description =
-    `Lists change sets, such as a deploy: a recorded operation, or else the changes that one author made with one note, with pauses of at most 10 seconds. Busy keys, such as heartbeats, are folded into one line; name such a key to list its versions. Changes that concern only keys with leases, such as locks, are left out. So are Kubernetes' leases and events, unless a prefix or pattern names them. The deletion of a Kubernetes namespace is one set, and any other change by Kubernetes is a set of its own. To undo a set, pass its ID to undo. With --keys, --patch or --follow, the command lists every revision instead.
+    `Lists change sets, such as a deploy: a recorded operation, or else the changes that one author made with one note, with pauses of at most 10 seconds. Busy keys, such as heartbeats, are folded into one line; name such a key to list its versions. Changes that concern only keys with leases, such as locks, are left out. So are Kubernetes' changes of status, and its pods, leases, events and routine cleanup unless a prefix or pattern names their resource. The deletion of a Kubernetes object is one set with what it took along, and any other change by Kubernetes is a set of its own. To undo a set, pass its ID to undo. With --keys, --patch or --follow, the command lists every revision instead.
 
 Compacted changes are read from the change log, which by default reaches back 30 days. A message on stderr says where the history starts. The exit code is 8 if the change log has a gap, or if nothing was found because the selected changes are too old.
 

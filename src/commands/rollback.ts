@@ -13,13 +13,15 @@ import {
   quotedKey,
 } from "../tools/cli/index.ts";
 import { controllerFlags, PlanCommand, planFlags, planHelp } from "../tools/plan/index.ts";
-import { leaseHelp } from "../tools/undo/flags.ts";
+import { kubernetesHelp, leaseHelp, oldEncryptionKeyFlag } from "../tools/undo/flags.ts";
 import { PastReader, planRollback, rangeOfKey } from "../tools/undo/index.ts";
 
 export default class Rollback extends PlanCommand {
   static override summary = "Restore a key or a prefix to an earlier state.";
   static override description =
     `Restores the old values and deletes the keys that did not exist then. This undoes all later changes; to undo only some, use undo. It reaches back as far as the change log, by default 30 days. The command shows its plan with the authors of the values that it replaces, and asks first. It writes new revisions, so it can be undone too.
+
+${kubernetesHelp}
 
 ${leaseHelp} ${planHelp}`;
   static override examples = [
@@ -34,6 +36,7 @@ ${leaseHelp} ${planHelp}`;
     prefix: prefixFlag({ description: "Restore all keys with this prefix." }),
     ...pointFlags("Restore the keys as they were"),
     changes: changesFlag,
+    "old-encryption-key": oldEncryptionKeyFlag,
     ...planFlags,
     ...controllerFlags,
   };
@@ -61,8 +64,14 @@ ${leaseHelp} ${planHelp}`;
     const connected = await this.connect(flags, { maxResponseBytes: limits.bulkResponseBytesMax });
     const range = args.key ? rangeOfKey(args.key) : connected.library.prefix(target);
     const pastReader = await PastReader.open(connected, out);
+    const options = {
+      isExplicit: args.key !== undefined,
+      acceptsOldEncryptionKey: flags["old-encryption-key"],
+    };
     const replan = () =>
-      planRollback(pastReader, range, flags, this.spillFile).finally(() => pastReader.progress.clear());
+      planRollback(pastReader, range, flags, this.spillFile, options).finally(() =>
+        pastReader.progress.clear(),
+      );
     const { plan, authors, operation, to } = await replan();
     if (plan.length + plan.counts.unchanged === 0) {
       const subject = `${args.key ? "key" : "a key with the prefix"} ${quotedKey(target)}`;

@@ -8,7 +8,7 @@ import { CommandError, type Connected, exitCode, keyArgument, type Output } from
 import { toJsonField } from "../tools/cli/output/escape.ts";
 import { canPrompt } from "../tools/cli/terminal/confirm.ts";
 import { controllerFlags, PlanCommand, planFlags, planHelp } from "../tools/plan/index.ts";
-import { leaseHelp, selectionFlags } from "../tools/undo/flags.ts";
+import { kubernetesHelp, leaseHelp, oldEncryptionKeyFlag, selectionFlags } from "../tools/undo/flags.ts";
 import {
   acceptGaps,
   changeSetRecord,
@@ -24,12 +24,14 @@ import {
   reportUnstamped,
   warningsOf,
 } from "../tools/undo/index.ts";
-import { type Choice, type Filter, planUndo, stepsFor, UndoError } from "../undo/index.ts";
+import { type Choice, type Filter, planUndo, UndoError } from "../undo/index.ts";
 
 /** The default note of changes to users and roles. That of a plan also names its revisions. */
 const AUTH_NOTE = "undo";
 
-type UndoFlags = Readonly<Record<"dry-run" | "yes" | "overwrite" | "skip-gaps", boolean>> & {
+type UndoFlags = Readonly<
+  Record<"dry-run" | "yes" | "overwrite" | "skip-gaps" | "earlier-encrypted" | "old-encryption-key", boolean>
+> & {
   readonly message: string | undefined;
 };
 
@@ -42,7 +44,7 @@ In a script, pass --yes and the ID that a command or "metastore log" has printed
 
 A key that was changed again later is a conflict, and keeps its value unless you add --overwrite. The result names such keys and who changed them, and the exit code is 6. It is 8 if a chosen change can no longer be read. ${leaseHelp}
 
-The deletion of a Kubernetes namespace is one entry. Undoing it restores the namespace's objects, except for pods, events and leases.
+The deletion of a Kubernetes object is one entry, with what it took along. To undo a prune or "helm uninstall", select its period with --all --deleted. ${kubernetesHelp}
 
 --auth implies --all. A removed user gets its password and roles back, and a removed role its permissions and users. That is not atomic. If it is interrupted, run the same command again.
 
@@ -55,6 +57,7 @@ ${planHelp}`;
     "<%= config.bin %> <%= command.id %> --all --note OPS-112",
     "<%= config.bin %> <%= command.id %> --auth --since 2d --deleted role/app",
     "<%= config.bin %> <%= command.id %> --kubernetes-namespace shop",
+    "<%= config.bin %> <%= command.id %> /registry/ --all --deleted --since 10m",
   ];
   static override args = {
     target: keyArgument({
@@ -72,10 +75,15 @@ ${planHelp}`;
     auth: { ...selectionFlags.auth, exclusive: ["rev", "overwrite", "skip-gaps"] },
     "kubernetes-namespace": Flags.string({
       description:
-        "Undo the latest deletion of this Kubernetes namespace. If Namespace objects are encrypted, also pass the revisions of the deletion as FIRST..LAST.",
+        "Undo the latest deletion of this Kubernetes namespace. If the cluster has its own --etcd-prefix, also pass that prefix. If Namespace objects are encrypted, also pass the revisions of the deletion as FIRST..LAST.",
       helpValue: "<name>",
       exclusive: ["since", "until", "rev", "by", "note", "match", "auth"],
     }),
+    "earlier-encrypted": Flags.boolean({
+      description:
+        "If an encrypted Kubernetes object was written just before its removal, restore the version before that, which is not marked for deletion.",
+    }),
+    "old-encryption-key": oldEncryptionKeyFlag,
     ...planFlags,
     overwrite: Flags.boolean({
       description:
@@ -129,7 +137,12 @@ ${planHelp}`;
     const { out } = run;
     const clear = () => pastReader.progress.clear();
     const nameLongerHistory = longerHistoryNotice(run.connected, out);
-    const options = { lists: this.spillFile, overwrites: flags.overwrite };
+    const options = {
+      lists: this.spillFile,
+      overwrites: flags.overwrite,
+      prefersEarlierEncrypted: flags["earlier-encrypted"],
+      acceptsOldEncryptionKey: flags["old-encryption-key"],
+    };
     const planned = await planUndo(pastReader, choice, {
       ...options,
       acceptGaps(gaps) {
@@ -140,16 +153,12 @@ ${planHelp}`;
       .catch(withoutWiderAdvice)
       .finally(clear);
     const { plan, span, gaps, authors, operation } = planned;
-    const warnings = await warningsOf(pastReader, planned, (command) => this.withCommands(command)).finally(
-      clear,
-    );
+    const warnings = warningsOf(planned, (command) => this.withCommands(command));
     if (span === undefined) warnings.push("The operation has written nothing.");
     reportUnstamped(out, planned.unstampedCount);
     for (const prefix of planned.excluded) pastReader.reportExcluded(prefix);
     for (const start of gaps.filter(({ isStart }) => isStart)) reportStart(out, start);
     if (gaps.length + planned.laterGaps.length > 0 || planned.precedingGap) await nameLongerHistory();
-    const steps = planned.deletions.map(stepsFor);
-    for (const { before } of steps) out.notice(before);
     const fields = {
       fromRevision: span?.from ?? null,
       toRevision: span?.to ?? null,
@@ -178,7 +187,6 @@ ${planHelp}`;
           ...(gaps.length > 0 && { acceptGaps: () => undefined }),
         }).finally(clear),
     });
-    if (!flags["dry-run"]) for (const { after } of steps) out.notice(after);
   }
 }
 
@@ -213,15 +221,10 @@ function overwriteCommandOf({ ids = [], filter }: Choice): string | undefined {
 function withNamespace(choice: Choice, namespace: string | undefined): Choice {
   if (namespace === undefined) return choice;
   const { filter, ids: [revisions, ...others] = [] } = choice;
-  if (others.length > 0 || filter.prefixes?.length || revisions?.text.includes("..") === false)
+  if (others.length > 0 || revisions?.text.includes("..") === false)
     throw new UsageError(
-      "--kubernetes-namespace takes no ID or prefix",
+      "--kubernetes-namespace takes no ID",
       "to undo an earlier deletion, pass only its ID",
-    );
-  if (filter.isDeletionsOnly && revisions === undefined)
-    throw new UsageError(
-      "--deleted would restore the namespace as terminating",
-      "omit --deleted, or pass the revisions FIRST..LAST in which objects were deleted before the namespace",
     );
   return { filter: { ...filter, revisions }, namespace };
 }

@@ -27,7 +27,7 @@ import {
 } from "./change-set.ts";
 import { entryId, type Scope, scopeText } from "./id.ts";
 import { namesIn } from "./key-set.ts";
-import { isUnwantedRoutine, routineNameOf } from "./kubernetes-key.ts";
+import { isUnwantedRoutine, routineNameOf } from "./kubernetes/key.ts";
 import { endedOperationId, startRevisionOf } from "./operation-id.ts";
 import type { Selection } from "./selection.ts";
 import { isRoutine } from "./streak.ts";
@@ -64,7 +64,7 @@ export class ChangeSetGrouper {
   readonly undone = new UndoneChanges();
   /** The number of changes that are in no set, because their revisions changed only keys with leases or routine keys of Kubernetes. */
   leasedCount = 0;
-  /** Whether `leasedCount` includes Kubernetes' leases or events. */
+  /** Whether `leasedCount` includes routine changes of Kubernetes. */
   hasLeftOutKubernetes = false;
   readonly #selection: Pick<Selection, "scope" | "query">;
   readonly #names: readonly string[];
@@ -95,17 +95,33 @@ export class ChangeSetGrouper {
     return this.busy.runs.filter(({ key }) => !this.#names.includes(key));
   }
 
-  /** Adds the next older change. It needs its `before`, but not its values. */
-  add(change: Change): void {
-    if (change.revision !== this.#revision) this.#startRevision(change);
+  /**
+   * Adds the next older change. It needs its `before`, but not its values.
+   * @param isObjectWrite - Whether the values have shown that kube-apiserver made the change.
+   */
+  add(change: Change, isObjectWrite = false): void {
+    this.skip(change);
     if (!isRoutine(change) && this.#role !== "joined") {
-      if (joinsSet(change)) this.#role = change.stamp.authorKind === undefined ? "single" : "joined";
+      if (isObjectWrite) this.#role = "single";
+      else if (joinsSet(change)) this.#role = change.stamp.authorKind === undefined ? "single" : "joined";
       else if (this.#isListedAlone(change)) this.#role = "single";
     }
     if (!this.busy.absorb(change)) this.#hold(change);
     // A user who names a busy key is looking for one of its versions.
     else if (this.#names.includes(change.key)) this.#close(this.#count(change), { match: [change.key] });
     else if (change.stamp.authorKind === undefined && !isRoutine(change)) this.#folded.push(change);
+  }
+
+  /** Advances the search to a change without adding it. */
+  skip(change: Change): void {
+    if (change.revision !== this.#revision) this.#startRevision(change);
+  }
+
+  /** Counts the next older change as a routine change of Kubernetes. */
+  fold(change: Change): void {
+    this.skip(change);
+    this.leasedCount++;
+    this.hasLeftOutKubernetes = true;
   }
 
   /** Adds a set that the caller has found itself. It is returned once the search has passed its first change. */

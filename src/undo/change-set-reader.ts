@@ -5,8 +5,8 @@ import type { Change } from "./change.ts";
 import { type ChangeSet, PAUSE_MS_MAX } from "./change-set.ts";
 import { ChangeSetGrouper } from "./change-set-grouper.ts";
 import { namesIn } from "./key-set.ts";
-import { NamespaceSets } from "./kubernetes/namespace-sets.ts";
-import { KUBERNETES_PREFIX } from "./kubernetes-key.ts";
+import { mayBeObjectWrite, ObjectEntries } from "./kubernetes/object-entries.ts";
+import { findClusters } from "./kubernetes/select-deletion.ts";
 import { startRevisionOf } from "./operation-id.ts";
 import { Missing, readChanges } from "./read-changes.ts";
 import { lacksStamp, type Selection } from "./selection.ts";
@@ -33,22 +33,35 @@ export class ChangeSetReader {
   readonly #store: HistoryStore;
   readonly #selection: Selection;
   readonly #pages: ReturnType<typeof readChanges>;
-  readonly #namespaces: NamespaceSets;
+  readonly #objects: ObjectEntries;
   /** The newest revision that has not been searched for undos. Undefined if the selection includes every undo of its keys. */
   #undosTo: number | undefined;
   #newestTime: string | undefined;
 
   constructor(store: HistoryStore, selection: Selection) {
-    const { query, point, scope } = selection;
+    const { query, point } = selection;
     this.#store = store;
     this.#selection = selection;
     this.grouper = new ChangeSetGrouper(selection);
-    this.#namespaces = new NamespaceSets(store, selection, (set) => this.grouper.addSet(set));
+    this.#objects = new ObjectEntries(store, selection, this.grouper);
     const isFiltered =
       query.to < point.revision ||
       (query.authors ?? query.note ?? query.operation ?? query.only ?? query.untilMs) !== undefined;
     this.#undosTo = isFiltered && point.timelineId ? point.revision : undefined;
+    this.#pages = this.#readPages();
+  }
+
+  /** True if the search has not reached the start of a Kubernetes deletion that it has found. */
+  get isWithinDeletion(): boolean {
+    return this.#objects.listedFrom < (this.oldest?.revision ?? 0);
+  }
+
+  async *#readPages(): ReturnType<typeof readChanges> {
+    const { query, scope } = this.#selection;
+    // The deletion of an object that is still terminating has only puts.
+    const needsPuts = query.only && (await findClusters(this.#store, this.#selection)).length > 0;
     const detail = {
+      only: needsPuts ? undefined : query.only,
       keysOnly: true,
       // Only the previous version shows whether a key had a lease.
       hasPrevious: true,
@@ -56,11 +69,7 @@ export class ChangeSetReader {
       // Any other name may be that of a busy key, whose versions are then listed.
       skipsRoutine: namesIn(scope).every((name) => name.endsWith("/") || name.includes("*")),
     };
-    this.#pages = readChanges(
-      store,
-      { ...query, ...detail, expectedCount: FIRST_PAGE_CHANGES },
-      this.missing,
-    );
+    yield* readChanges(this.#store, { ...query, ...detail, expectedCount: FIRST_PAGE_CHANGES }, this.missing);
   }
 
   /** Reads one page. Returns the sets that are now complete, which may be none. */
@@ -112,9 +121,8 @@ export class ChangeSetReader {
     for (const change of changes) {
       if (this.#undosTo === undefined) this.grouper.undone.add(change);
       if (lacksStamp(selection.query, change.stamp)) this.unstampedCount++;
-      if (!selection.includes(change)) continue;
-      if (!(change.key.startsWith(KUBERNETES_PREFIX) && (await this.#namespaces.absorb(change))))
-        this.grouper.add(change);
+      if (mayBeObjectWrite(change)) await this.#objects.absorb(change);
+      else if (selection.includes(change)) this.grouper.add(change);
     }
   }
 

@@ -11,7 +11,8 @@ import { countText } from "../lib/text/format.ts";
 import { type Change, type ChangeType, changeTypes, hasLease } from "./change.ts";
 import { hashOf, hashText } from "./hash.ts";
 import { sharedLengthOf } from "./key-set.ts";
-import { parseKubernetesKey, routineNameOf } from "./kubernetes-key.ts";
+import { holdsObject, locate, routineNameOf } from "./kubernetes/key.ts";
+import { objectNameOf } from "./kubernetes/object-name.ts";
 
 /** The longest pause within a guessed set. It is short, because two sets can be undone one after the other, but one cannot be split. */
 export const PAUSE_MS_MAX = 10_000;
@@ -39,8 +40,8 @@ export interface ChangeSet extends Span {
   readonly sample: readonly { readonly key: ByteString; readonly type: ChangeType }[];
   /** True if the search stopped within the set, which may therefore have begun earlier. */
   readonly isPartial: boolean;
-  /** The name of a Kubernetes namespace, if the set is its deletion. */
-  readonly deletedNamespace?: string;
+  /** The key of a Kubernetes object, if the set is its deletion. The counts and the sample then describe objects, not changes. */
+  readonly deletedObject?: ByteString;
 }
 
 /**
@@ -83,12 +84,26 @@ export function isLeaseTraffic({ before, after }: Pick<Change, "before" | "after
   return (before === undefined || hasLease(before)) && hasLease(after ?? before);
 }
 
-/** Returns whether kube-apiserver has probably made a change. It sends no notes or operations, so an undo of its keys does not count. */
-export function isKubernetesWrite({ key, stamp }: Pick<Change, "key" | "stamp">): boolean {
+/** Returns whether kube-apiserver has probably made a change. Without the values, only leases and events are recognized. */
+export function isKubernetesWrite({ key, stamp, before, after }: Change): boolean {
   return (
-    (stamp.note ?? stamp.operation) === undefined &&
-    (parseKubernetesKey(key) ?? routineNameOf(key)) !== undefined
+    isUnlabelled(stamp) &&
+    (routineNameOf(key) !== undefined || holdsObject(key, before?.value) || holdsObject(key, after?.value))
   );
+}
+
+/** kube-apiserver sends no notes or operations, so an undo of its keys does not count as its write. */
+export function isUnlabelled({ note, operation }: JsonStamp): boolean {
+  return (note ?? operation) === undefined;
+}
+
+/** Describes a deletion that took other Kubernetes objects along. The result is a byte string, so escape it for display. */
+export function deletionText({ deletedObject, counts }: ChangeSet): string | undefined {
+  if (deletedObject === undefined) return undefined;
+  const { resource, name } = locate(deletedObject) ?? {};
+  if (resource === "namespaces") return `deleted the Kubernetes namespace ${name}`;
+  if (counts.deleted === 1) return undefined;
+  return `deleted ${objectNameOf(deletedObject) ?? deletedObject} and ${countText(counts.deleted - 1, "dependent object")}`;
 }
 
 /** Returns the longest prefix of two keys that ends with a slash. */

@@ -8,10 +8,10 @@ import { UndoError } from "./errors.ts";
 import type { ChangeId, Scope } from "./id.ts";
 import { coverOf, namesIn } from "./key-set.ts";
 import {
-  type NamespaceDeletion,
-  selectLatestDeletion,
+  type DeletionSelection,
   selectListedDeletion,
-} from "./kubernetes/namespace-deletion.ts";
+  selectNamespace,
+} from "./kubernetes/select-deletion.ts";
 import { isOperationOf } from "./operation-id.ts";
 import { Missing, readChanges } from "./read-changes.ts";
 import { assertExists, type Filter, narrowed, readableKeys, type Selection, select } from "./selection.ts";
@@ -32,7 +32,7 @@ export interface Choice {
 }
 
 /** One part of a choice. */
-export interface Chosen extends Selection {
+export interface Chosen extends DeletionSelection {
   readonly id?: ChangeId;
   /** True if a check value has proved that none of the changes is missing. */
   readonly isVerified?: boolean;
@@ -42,7 +42,6 @@ export interface Chosen extends Selection {
   readonly hasOtherAuthors?: boolean;
   /** True for whole runs, whose routine writes need not be read. */
   readonly isWholeRuns?: boolean;
-  readonly deletion?: NamespaceDeletion;
 }
 
 export type Parts = readonly [Chosen, ...Chosen[]];
@@ -55,7 +54,7 @@ export async function resolveChoice(
   const [startKey] = ids.flatMap((id) => ("scope" in id && id.scope.prefixes) || []);
   const all = await select(store, filter, startKey);
   assertExists(filter.revisions?.from ?? 1, all.point);
-  if (namespace !== undefined) return [await selectLatestDeletion(store, all, namespace)];
+  if (namespace !== undefined) return [await selectNamespace(store, all, namespace)];
   const parts: Chosen[] = [];
   for (const id of ids) parts.push({ ...(await resolveId(store, all, id)), id });
   if (runs.length > 0) parts.push(await resolveRuns(store, all, runs));
@@ -93,7 +92,7 @@ async function resolveId(store: HistoryStore, all: Selection, id: ChangeId): Pro
   }
   const scope = joinScopes(all.scope, id.scope);
   if (id.kind === "operation") return { ...(await resolveOperation(store, all, id)), scope };
-  if (id.scope.namespace !== undefined) return selectListedDeletion(store, all, id, id.scope.namespace);
+  if (id.scope.object !== undefined) return selectListedDeletion(store, all, id, id.scope.object);
   const { query, includes } = await resolveEntry(store, id, all.point.revision);
   return { ...narrowed(all, query, includes), scope, isVerified: true };
 }

@@ -10,6 +10,7 @@ import type { Change } from "./change.ts";
 import { checkOf, checkText, joinsSet, originOf } from "./change-set.ts";
 import { UndoError } from "./errors.ts";
 import type { ChangeId } from "./id.ts";
+import { locate } from "./kubernetes/key.ts";
 import { type KeySetQuery, Missing, readChanges } from "./read-changes.ts";
 import { readableKeys } from "./selection.ts";
 import type { HistoryStore } from "./store.ts";
@@ -25,6 +26,7 @@ export async function resolveEntry(
   store: HistoryStore,
   id: EntryId,
   latest: number,
+  keysOnly = true,
 ): Promise<{ readonly query: KeySetQuery; readonly includes: Test }> {
   const { from, to, scope } = id;
   if (to > latest) throw wrongIdError(id);
@@ -45,15 +47,17 @@ export async function resolveEntry(
   const isMember: Test = (change) => joined.has(change.revision) && !isRoutine(change);
   const sums = new Map<number, number>();
   let routineSum = 0;
+  let mayHaveObjects = false;
   for await (const { changes } of readChanges(
     store,
-    { ...query, ...detail, skipsRoutine: from < to },
+    { ...query, ...detail, keysOnly, skipsRoutine: from < to },
     missing,
   )) {
     for (const change of changes.filter(isCandidate)) {
       if (isRoutine(change)) routineSum = (routineSum + checkOf(change)) | 0;
       else addTo(sums, change.revision, change);
       if (!isRoutine(change) && joinsSet(change)) joined.add(change.revision);
+      mayHaveObjects ||= locate(change.key) !== undefined;
     }
   }
   const sum = [...joined].reduce((total, revision) => (total + (sums.get(revision) ?? 0)) | 0, 0);
@@ -61,6 +65,8 @@ export async function resolveEntry(
   if (matches(0)) return { query, includes: isMember };
   // One version of a busy key is listed if the user names that key.
   if (from === to && matches(routineSum)) return { query, includes: () => true };
+  // Only the values show which of the author's writes the list has left to Kubernetes.
+  if (keysOnly && mayHaveObjects) return resolveEntry(store, id, latest, false);
   const folded = stamp.operation
     ? undefined
     : await findFoldedRuns(store, { ...span, to: latest }, to, isMember, matches);

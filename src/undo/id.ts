@@ -21,8 +21,8 @@ export interface Scope extends KeyFilter {
   readonly isDeletionsOnly?: boolean | undefined;
   /** If true, an operation's set has only the changes with the note of its first one. */
   readonly isByNote?: boolean | undefined;
-  /** The Kubernetes namespace whose deletion the set is. */
-  readonly namespace?: string | undefined;
+  /** The key of the Kubernetes object whose deletion the set is. */
+  readonly object?: ByteString | undefined;
 }
 
 export type ChangeId = { readonly text: string } & (
@@ -64,7 +64,7 @@ export function scopeText({
   exclude = [],
   isDeletionsOnly,
   isByNote,
-  namespace,
+  object,
 }: Scope): string {
   const items = [
     ...(prefixes.includes("" as ByteString) ? [] : prefixes.map(encode)),
@@ -72,7 +72,7 @@ export function scopeText({
     ...exclude.map((pattern) => `exclude=${encode(pattern)}`),
     ...(isDeletionsOnly ? ["only=deleted"] : []),
     ...(isByNote ? ["only=note"] : []),
-    ...(namespace === undefined ? [] : [`namespace=${encode(namespace)}`]),
+    ...(object === undefined ? [] : [`object=${encode(object)}`]),
   ];
   return items.map((item) => `@${item}`).join("");
 }
@@ -117,7 +117,7 @@ function parseScope(text = ""): Scope {
     exclude: valuesOf("exclude"),
     isDeletionsOnly: items.includes("only=deleted"),
     isByNote: items.includes("only=note"),
-    namespace: valuesOf("namespace")[0],
+    object: valuesOf("object")[0],
   };
 }
 

@@ -16,6 +16,7 @@ export {
   type ChangeSet,
   changeCountOf,
   commonFolderOf,
+  deletionText,
   durationText,
   effectText,
   SAMPLE_KEYS_MAX,
@@ -28,15 +29,10 @@ export { keySetOf, keysIn, onlyKey } from "./key-set.ts";
 export { limitToConfirmed } from "./kubernetes/confirmed-plan.ts";
 export { type Clearance, checkControllerManager, managerAdvice } from "./kubernetes/controller-manager.ts";
 export { ControllerPause } from "./kubernetes/controller-manager-pause.ts";
-export {
-  EARLIER_MINUTES,
-  findEarlierDeletions,
-  type NamespaceDeletion,
-  stepsFor,
-} from "./kubernetes/namespace-deletion.ts";
+export { isKubernetesObject, type KubernetesObject, parseKubernetesKey } from "./kubernetes/key.ts";
 export { objectNameOf } from "./kubernetes/object-name.ts";
 export { hasObjectView, type ObjectView, viewObject } from "./kubernetes/object-view.ts";
-export { isKubernetesObject, type KubernetesObject, parseKubernetesKey } from "./kubernetes-key.ts";
+export { KubernetesPolicy, type PolicyOptions } from "./kubernetes/policy.ts";
 export { endedOperationId, isOperationOf, newOperationId, startRevisionOf } from "./operation-id.ts";
 export { BATCH_BYTES, inBatches } from "./plan/batches.ts";
 export { describeDiscontinuity } from "./plan/discontinuity.ts";

@@ -2,10 +2,11 @@
 
 import type { ByteString } from "../lib/text/byte-string.ts";
 import { hasLease, NO_LEASE, type Version } from "./change.ts";
+import type { KubernetesPolicy } from "./kubernetes/policy.ts";
 import { newOperationId } from "./operation-id.ts";
 import type { List, Lists } from "./plan/lists.ts";
 import { Plan, type Step } from "./plan/plan.ts";
-import { isWrite, type Leases, type UndoStep, writeRankOf } from "./planner.ts";
+import { isWrite, type Leases, type UndoStep } from "./planner.ts";
 import type { ClusterPoint, UndoStore } from "./store.ts";
 import { formatUndone, type Undone } from "./undone.ts";
 
@@ -17,19 +18,32 @@ export interface BuiltPlan {
   readonly operation: string | undefined;
 }
 
-/** Collects steps in any order, and returns a plan that has them in the order of `writeRankOf`. */
+/** Collects steps in any order, and returns a plan that has them in the order of their ranks. */
 export class PlanBuilder {
   readonly #plan: Plan;
   readonly #authors = new Map<string, number>();
   readonly #ranked: List<{ readonly key: ByteString; readonly step: Step }>;
+  #hasSteps = false;
 
   constructor(lists: Lists, base: ClusterPoint) {
     this.#plan = new Plan(lists, base);
     this.#ranked = lists.sortedList();
   }
 
-  add(undoStep: UndoStep): void {
+  /** Adds the steps that a policy has taken. Call this after all other steps have been added. */
+  async addObjects(policy: KubernetesPolicy, from: number): Promise<void> {
+    const { steps, controllerManager } = await policy.decide(
+      { from, to: this.#plan.base.revision },
+      this.#hasSteps,
+    );
+    for (const { step, rank } of steps) this.add(step, rank);
+    this.#plan.controllerManager = controllerManager;
+  }
+
+  /** By default, keys are written in the order in which they were created, because whatever a key depends on is usually older. */
+  add(undoStep: UndoStep, rank = undoStep.wanted?.createRevision ?? 0): void {
     const { wanted, current, authors, ...rest } = undoStep;
+    this.#hasSteps = true;
     if (rest.action === "unchanged") {
       this.#plan.counts.unchanged++;
       return;
@@ -41,7 +55,7 @@ export class PlanBuilder {
       after: wanted?.value,
       lease: hasLease(wanted) || hasLease(current) ? wanted?.lease : undefined,
     };
-    const key = String(writeRankOf(undoStep)).padStart(16, "0") as ByteString;
+    const key = String(rank).padStart(16, "0") as ByteString;
     this.#ranked.push(
       { key, step },
       step.key.length + (step.before?.length ?? 0) + (step.after?.length ?? 0),

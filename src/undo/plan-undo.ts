@@ -12,8 +12,10 @@ import { type Choice, type Chosen, chooseNote, type Parts, resolveChoice } from 
 import { excludedError, gapError, UndoError } from "./errors.ts";
 import { type KeyEvent, type KeyPast, keyPastsOf } from "./key-past.ts";
 import { coverOf, limitedTo, namesIn } from "./key-set.ts";
-import { deletionStepsOf, type NamespaceDeletion } from "./kubernetes/namespace-deletion.ts";
-import { isUnwantedRoutine } from "./kubernetes-key.ts";
+import { ChosenObjects } from "./kubernetes/chosen-objects.ts";
+import { isUnwantedRoutine } from "./kubernetes/key.ts";
+import type { EncryptionOptions } from "./kubernetes/policy.ts";
+import { type EarlierDeletions, earlierDeletionsOf } from "./kubernetes/select-deletion.ts";
 import { findNeighbours, findSetInProgress } from "./neighbours.ts";
 import { startRevisionOf } from "./operation-id.ts";
 import { inBatches } from "./plan/batches.ts";
@@ -26,7 +28,7 @@ import type { UndoStore } from "./store.ts";
 import { overwriteCountOf } from "./streak.ts";
 import { hullOf, originTagOf } from "./undone.ts";
 
-export interface PlanOptions {
+export interface PlanOptions extends EncryptionOptions {
   readonly lists: Lists;
   /** If true, the changes of others do not protect a key. The steps name their authors. */
   readonly overwrites?: boolean | undefined;
@@ -61,7 +63,7 @@ export interface UndoPlan extends BuiltPlan {
   readonly notes: readonly string[];
   /** The number of changes that were left out because they lack the author or the time to compare. */
   readonly unstampedCount: number;
-  readonly deletions: readonly NamespaceDeletion[];
+  readonly earlierDeletions: readonly EarlierDeletions[];
 }
 
 /** @throws UndoError if nothing is chosen, an ID is wrong, several notes match, history is missing, or the lists are full. */
@@ -91,7 +93,7 @@ export async function planUndo(store: UndoStore, choice: Choice, options: PlanOp
   // The changes of others are read after the keys, because a missing key may have been deleted in the meantime.
   const laterGaps = await facts.readOthers();
   await facts.readOlderSets();
-  const built = facts.build();
+  const built = await facts.build(options, span?.from ?? 1);
   if (facts.thinned !== undefined) {
     await acceptGaps([facts.thinned]);
     gaps.push(facts.thinned);
@@ -111,7 +113,7 @@ export async function planUndo(store: UndoStore, choice: Choice, options: PlanOp
     busyKeys: [...facts.busyKeys.values()],
     notes,
     unstampedCount: facts.unstampedCount,
-    deletions: parts.flatMap((part) => part.deletion ?? []),
+    earlierDeletions: await earlierDeletionsOf(store, parts),
   };
 }
 
@@ -161,6 +163,7 @@ class UndoFacts {
     readonly mayHaveOthers: boolean;
   }>;
   readonly #leases: LeaseReader;
+  readonly #objects: ChosenObjects;
   #othersFrom = Number.POSITIVE_INFINITY;
   /** The oldest chosen change, if one entry of a list is chosen whose author is known, and conflicts matter. */
   #entryStart: Change | undefined;
@@ -182,6 +185,7 @@ class UndoFacts {
     this.#events = lists.sortedList();
     this.#states = lists.list();
     this.#leases = new LeaseReader(store);
+    this.#objects = new ChosenObjects(store);
   }
 
   async readChosen(): Promise<void> {
@@ -202,10 +206,7 @@ class UndoFacts {
           ({ from, to, origin }) => from <= set.from && set.to <= to && origin === originOf(set.stamp),
         ),
     );
-    // An object that was already terminating when its namespace was deleted is not a part of that mistake.
-    if (this.#parts.some((part) => part.deletion)) return;
-    for await (const change of deletionStepsOf(this.#store, this.#pasts(), this.missing))
-      this.#addChosen(change);
+    for await (const change of this.#objects.earlierMarks(this.missing)) this.#addChosen(change);
   }
 
   async readPresent(): Promise<void> {
@@ -238,6 +239,7 @@ class UndoFacts {
         const event = eventOf(change, change.stamp.authorKind === "server" ? "expiry" : "other");
         this.#events.push({ key: sortKeyOf(change), event });
         if (this.#entryStart) this.#otherStamps.set(event.originTag, change.stamp);
+        this.#objects.addRemoval(change);
       }
     }
     return missing.gaps;
@@ -257,18 +259,21 @@ class UndoFacts {
     }
   }
 
-  build(): BuiltPlan {
+  async build(options: PlanOptions, from: number): Promise<BuiltPlan> {
+    const policy = await this.#objects.policyFor(this.#parts, options);
     const builder = new PlanBuilder(this.#lists, this.#parts[0].point);
     const states = this.#states[Symbol.iterator]();
     let unchangedCount = 0;
     let isPartial = false;
     for (const past of this.#pasts()) {
       const step = this.#stepFor(past, states.next().value?.current);
+      if (policy.takes(step)) continue;
       if (step.action === "unchanged") unchangedCount += past.chosenCount;
       isPartial ||= step.keptAuthors !== undefined;
       if (step.wanted?.isThinned) this.#addThinned(past.startOf(this.#overwrites));
       else builder.add(step);
     }
+    await builder.addObjects(policy, from);
     return builder.finish({
       parts: [...this.spans].map(([originTag, span]) => ({ ...span, originTag })),
       unchangedCount,
@@ -316,7 +321,7 @@ class UndoFacts {
       if (isUnwantedRoutine(`${prefix}x`, namesIn(part.filter))) this.missing.onExcluded(prefix);
       else if (!part.isVerified) throw excludedError(prefix);
     };
-    for (const gap of part.deletion?.laterGaps ?? []) onGap(gap);
+    for (const gap of part.laterGaps ?? []) onGap(gap);
     let isUsed = part.isEmptyOperation || namesIn(part.filter).length > 0;
     let first: Change | undefined;
     let last: Change | undefined;
@@ -334,6 +339,11 @@ class UndoFacts {
         first = change;
         last ??= change;
       }
+      await this.#objects.decode();
+    }
+    for await (const change of this.#objects.impliedBy(part, this.missing)) {
+      this.#addChosen(change);
+      isUsed = true;
     }
     if (!isUsed && part.id) this.unusedIds.push(part.id.text);
     return [first, last];
@@ -358,6 +368,7 @@ class UndoFacts {
 
   #addChosen(change: Change, part?: Chosen): void {
     const { key, revision, before, after, stamp, beforeStamp, streak } = change;
+    this.#objects.add(change);
     const previous = before &&
       beforeStamp && {
         key,

@@ -12,7 +12,6 @@
 import type { ByteString } from "../lib/text/byte-string.ts";
 import { hasLease, isSameState, NO_LEASE, type Version } from "./change.ts";
 import type { KeyPast } from "./key-past.ts";
-import { NAMESPACES_PREFIX } from "./kubernetes-key.ts";
 
 /**
  * What happens to one key.
@@ -21,8 +20,9 @@ import { NAMESPACES_PREFIX } from "./kubernetes-key.ts";
  * - `unchanged`: the key already has the wanted state.
  * - `leased`: the key is skipped, because the rules for leases forbid the write.
  * - `conflict`: the key is skipped, because it has a later change.
+ * - `kept`: the key is skipped, because the policy for Kubernetes' objects forbids the write.
  */
-export type KeyAction = "create" | "overwrite" | "delete" | "unchanged" | "leased" | "conflict";
+export type KeyAction = "create" | "overwrite" | "delete" | "unchanged" | "leased" | "conflict" | "kept";
 
 export interface Leases {
   /** Returns whether a lease exists. It is called only for the lease of a wanted state. */
@@ -47,6 +47,12 @@ export interface StepRemarks {
   readonly keptAuthors?: readonly string[] | undefined;
   /** True if the value to restore is itself the result of a chosen change, which can no longer be read. */
   readonly isWantedSelected?: boolean | undefined;
+  /** Why a Kubernetes object is kept as it is, or what to check after its write. It can contain names, so escape it for display. */
+  readonly remark?: string | undefined;
+  /** True if no controller will make up for what the remark describes. */
+  readonly isLoss?: boolean | undefined;
+  /** The kubectl command that does what the step has left out. */
+  readonly command?: string | undefined;
 }
 
 /** One key of a plan. A put writes the value and the lease of `wanted`. */
@@ -146,16 +152,4 @@ function hasNewHolder(wanted: Version, current: Version | undefined): boolean {
 
 export function isWrite(action: string): action is "create" | "overwrite" | "delete" {
   return action === "create" || action === "overwrite" || action === "delete";
-}
-
-/**
- * Returns a number by which the puts of a plan are ordered, lowest first.
- *
- * Keys are written in the order in which they were first created, because whatever a key depends on is usually older. For
- * Kubernetes, that puts a definition before its custom resources, and an owner before its dependents.
- */
-export function writeRankOf({ key, wanted, current }: Restoration): number {
-  // Until a namespace exists, kube-apiserver rejects writes to it. No controller can then replace an object that is yet to come.
-  const isMissingNamespace = current === undefined && key.startsWith(NAMESPACES_PREFIX);
-  return isMissingNamespace ? Number.MAX_SAFE_INTEGER : (wanted?.createRevision ?? 0);
 }

@@ -11,7 +11,7 @@
  */
 
 import { authorKinds, splitAuthor } from "../lib/api/stamp.ts";
-import { isKubernetesObject } from "./kubernetes-key.ts";
+import { isKubernetesObject } from "./kubernetes/key.ts";
 
 /** Number of overwrites from which a run is routine. */
 export const ROUTINE_OVERWRITES = 10;

@@ -80,7 +80,7 @@ export class UndoneChanges {
     else this.#byKey.set(change.key, [...(this.#byKey.get(change.key) ?? []), undone]);
   }
 
-  undoOf({ key, revision, stamp }: Change): Undone | undefined {
+  undoOf({ key, revision, stamp }: Pick<Change, "key" | "revision" | "stamp">): Undone | undefined {
     if (this.#large.size === 0 && !this.#byKey.has(key)) return undefined;
     const change = { revision, originTag: originTagOf(stamp) };
     return [...(this.#byKey.get(key) ?? []), ...this.#large].find((undone) => covers(undone, change));

@@ -37,10 +37,11 @@ export interface UndoOptions extends CallOptions {
  * - `"unchanged"`: the key already has the wanted state.
  * - `"conflict"`: the key is skipped, because it has a later change.
  * - `"leased"`: the key is skipped, because the write could release a lock, or bring back a key whose lease has ended.
+ * - `"kept"`: the key is skipped, because it holds a Kubernetes object that cannot be restored safely. `remark` has the reason.
  *
  * @experimental
  */
-export type UndoAction = "create" | "overwrite" | "delete" | "unchanged" | "conflict" | "leased";
+export type UndoAction = "create" | "overwrite" | "delete" | "unchanged" | "conflict" | "leased" | "kept";
 
 /**
  * One key of an {@link UndoPlan}.
@@ -60,7 +61,9 @@ export interface UndoStep {
   readonly laterAuthors: readonly string[];
   /** The authors that changed the key between two selected changes. The key gets their value, unless `overwrite` is set. */
   readonly keptAuthors: readonly string[];
-  /** True if every selected change of the key is taken back. */
+  /** Why a Kubernetes object is kept as it is, or what to check after its write. */
+  readonly remark?: string;
+  /** True if every selected change of the key is taken back, or a controller of Kubernetes makes up for it. */
   readonly isComplete: boolean;
 }
 

@@ -151,6 +151,7 @@ function toStep(step: Step): UndoStep {
     after,
     laterAuthors,
     keptAuthors,
+    ...(step.remark !== undefined && { remark: step.remark }),
     isComplete: isRestored(step, action),
   };
 }

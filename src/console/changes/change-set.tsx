@@ -6,6 +6,7 @@ import {
   type Change,
   type ChangeSet,
   changeCountOf,
+  deletionText,
   durationText,
   effectText,
   objectNameOf,
@@ -45,20 +46,13 @@ export function Period({ of }: { readonly of: Pick<ChangeSet, "stamp" | "endTime
 }
 
 export function ChangeSetHeading({ set }: { readonly set: ChangeSet }) {
-  const { stamp, commonPrefix, deletedNamespace, undone } = set;
+  const { stamp, commonPrefix, undone } = set;
+  const deletion = deletionText(set);
   return (
     <div class="change-set-heading">
       <p>
-        <strong>
-          {deletedNamespace ? (
-            <>
-              Deleted the Kubernetes namespace <KeyText bytes={deletedNamespace} />
-            </>
-          ) : (
-            capitalized(effectText(set))
-          )}
-        </strong>{" "}
-        {commonPrefix !== "" && !deletedNamespace && (
+        <strong>{deletion ? <KeyText bytes={capitalized(deletion)} /> : capitalized(effectText(set))}</strong>{" "}
+        {commonPrefix !== "" && !deletion && (
           <>
             <span class="muted">under</span> <KeyText bytes={commonPrefix} />{" "}
           </>

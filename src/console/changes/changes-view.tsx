@@ -86,7 +86,8 @@ function ChangeSets({ filters, onUndo }: ChangeSetsProps) {
         {grouper.leasedCount > 0 && (
           <p class="small muted">
             Not listed: {countText(grouper.leasedCount, "change")} to keys with leases, such as locks and
-            registrations{grouper.hasLeftOutKubernetes && ", and to Kubernetes' leases and events"}.
+            registrations
+            {grouper.hasLeftOutKubernetes && ", and to Kubernetes' pods, status and other routine data"}.
           </p>
         )}
         {unstampedCount > 0 && (

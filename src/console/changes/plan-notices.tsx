@@ -1,7 +1,7 @@
 /** Says what a plan destroys, and what it does not cover. */
 
 import { countText } from "../../lib/text/format.ts";
-import { type ChangeSet, EARLIER_MINUTES, gapText, leftOutText, type Step } from "../../undo/index.ts";
+import { type ChangeSet, gapText, leftOutText, type Step } from "../../undo/index.ts";
 import { Button, Notice } from "../components/index.ts";
 import { PlainText } from "../keys/display.tsx";
 import { OmissionNotices, toOmissions } from "../keys/omissions.tsx";
@@ -60,11 +60,9 @@ export function Limitations({ preview, onUndo }: LimitationsProps) {
           ),
       )}
       <OmissionNotices omissions={toOmissions([], excluded)} />
-      {earlierDeletions.map(({ namespace, count, from, to }) => (
-        <Notice key={namespace} tone="warning">
-          This leaves out {countText(count, "object")} of {namespace} deleted in the {EARLIER_MINUTES} minutes
-          before the namespace. To restore those too, then run{" "}
-          <code>{`metastore undo ${from}..${to} --kubernetes-namespace ${namespace} --deleted`}</code>.
+      {earlierDeletions.map(({ text, command }) => (
+        <Notice key={command} tone="warning">
+          {text} <code>{command}</code>.
         </Notice>
       ))}
       <Neighbours sets={preview.neighbours} onUndo={onUndo} />

@@ -1,7 +1,7 @@
 /** Shows what an undo has done to each key. It looks like a success only if every chosen change was taken back. */
 
 import { useMemo } from "preact/hooks";
-import { isComplete, managerAdvice, stepsFor, UndoError, undoIdOf, writesOf } from "../../undo/index.ts";
+import { isComplete, managerAdvice, UndoError, undoIdOf, writesOf } from "../../undo/index.ts";
 import { Button, Dialog, ErrorNotice, Notice } from "../components/index.ts";
 import { capitalized } from "./change-set.tsx";
 import { Limitations } from "./plan-notices.tsx";
@@ -37,11 +37,6 @@ export function ResultDialog({ subject, preview, result, onUndo, onClose }: Undo
     <Dialog title="Result of the undo" actions={actions} isWide onClose={onClose}>
       <Summary subject={subject} preview={preview} result={result} />
       {subject.heading}
-      {preview.deletions.map((deletion) => (
-        <Notice key={deletion.from} tone="warning">
-          {stepsFor(deletion).after}
-        </Notice>
-      ))}
       <Limitations preview={preview} onUndo={(set) => onUndo(subjectOfSet(set))} />
       <StepList rows={rows} />
     </Dialog>

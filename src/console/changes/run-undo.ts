@@ -1,9 +1,8 @@
 /** Calls the engine to plan and to write an undo, within the memory that the console allows itself. */
 
-import type { Gap, Span } from "../../lib/api/change-query.ts";
+import type { Gap } from "../../lib/api/change-query.ts";
 import {
   applyPlan,
-  findEarlierDeletions,
   isWrite,
   Journal,
   listsInMemory,
@@ -27,8 +26,6 @@ export interface Preview extends UndoPlan {
   readonly steps: readonly Step[];
   /** Chosen revisions that cannot be read. The user has to accept them before the plan is written. */
   readonly lostGaps: readonly Gap[];
-  /** The objects that were deleted shortly before their Kubernetes namespace. */
-  readonly earlierDeletions: readonly (Span & { readonly namespace: string; readonly count: number })[];
 }
 
 export interface Result {
@@ -52,12 +49,7 @@ export async function previewUndo(
     overwrites,
     acceptGaps: (gaps) => void lostGaps.push(...gaps),
   });
-  const earlierDeletions = [];
-  for (const deletion of planned.deletions) {
-    const earlier = await findEarlierDeletions(store, deletion);
-    if (earlier !== undefined) earlierDeletions.push({ ...earlier, namespace: deletion.namespace });
-  }
-  return { ...planned, steps: [...planned.plan], lostGaps, earlierDeletions };
+  return { ...planned, steps: [...planned.plan], lostGaps };
 }
 
 /** Writes a plan without some of its keys. It reports a failure in its result. */

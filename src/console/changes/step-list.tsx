@@ -28,6 +28,7 @@ const tones = {
   pending: "warning",
   conflict: "warning",
   leased: "warning",
+  kept: "warning",
   "left out": "neutral",
   delete: "bad",
   overwrite: "accent",
@@ -88,16 +89,21 @@ function groupsOf(rows: readonly Row[]): Group[] {
   );
 }
 
-function remarkOf({ action, laterAuthors, keptAuthors, isWantedSelected }: Step, label: Label): string {
+function remarkOf(
+  { action, laterAuthors, keptAuthors, isWantedSelected, remark, isLoss }: Step,
+  label: Label,
+): string {
   if (label === "conflict")
     return action === label
       ? `keeps a later change by ${laterAuthors?.join(", ") || UNKNOWN_AUTHOR}`
       : "keeps a change that was made after the plan was read";
   if (label === "leased") return "only the owner of a lease can write it";
+  if (label === "kept") return `${isLoss ? "not undone" : "left to Kubernetes"}; ${remark}`;
   if (label === "unknown") return "may have been written";
   if (label === "pending") return "not written yet";
   if (!isWrite(label)) return "";
   return [
+    remark,
     laterAuthors && `discards a later change by ${laterAuthors.join(", ")}`,
     keptAuthors && `goes back only to a change by ${keptAuthors.join(", ")}`,
     isWantedSelected && "the restored value may be a part of the mistake",

@@ -28,7 +28,7 @@ export function subjectOfSet(set: ChangeSet, filters?: Filters): Subject {
   const heading = (
     <>
       <ChangeSetHeading set={set} />
-      {filters && set.deletedNamespace === undefined && <Scope filters={filters} />}
+      {filters && set.deletedObject === undefined && <Scope filters={filters} />}
     </>
   );
   return { choice: choiceOf(set.id), id: set.id, changeCount: changeCountOf(set), heading };

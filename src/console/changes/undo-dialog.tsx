@@ -3,7 +3,7 @@
 import type { ComponentChildren } from "preact";
 import { useEffect, useMemo, useRef, useState } from "preact/hooks";
 import { noteProblemOf } from "../../lib/api/stamp.ts";
-import { isHarmful, isWrite, type Step, stepsFor, UndoError } from "../../undo/index.ts";
+import { isHarmful, isWrite, type Step, UndoError } from "../../undo/index.ts";
 import { Button, Dialog, ErrorNotice, ErrorState, LoadingState, Meter, Notice } from "../components/index.ts";
 import { KeyText } from "../keys/display.tsx";
 import { changes } from "../keys/live.ts";
@@ -94,7 +94,7 @@ interface PlanProps extends UndoProps {
 }
 
 function PlanDialog({ subject, preview, isOutdated, onConfirm, onClose, children }: PlanProps) {
-  const { steps, plan, lostGaps, deletions } = preview;
+  const { steps, plan, lostGaps } = preview;
   const session = useSession();
   const [note, setNote] = useState(preview.note);
   const [leftOutKeys, setLeftOutKeys] = useState<ReadonlySet<string>>(new Set());
@@ -133,11 +133,6 @@ function PlanDialog({ subject, preview, isOutdated, onConfirm, onClose, children
           enter a prefix in the view.
         </Notice>
       )}
-      {deletions.map((deletion) => (
-        <Notice key={deletion.from} tone="warning">
-          {stepsFor(deletion).before}
-        </Notice>
-      ))}
       <Limitations preview={preview} />
       {lostGaps.length > 0 && (
         <Option isChecked={acceptsGaps} onChange={setAcceptsGaps}>

@@ -19,7 +19,7 @@ const DIFF_LINE_LENGTH_MAX = 240;
 
 export function kubernetesObjectOf({ key, before, after }: Step): KubernetesObject | undefined {
   return isKubernetesObject(key, after ?? before ?? "")
-    ? parseKubernetesKey(keyText(toBytes(key)))
+    ? parseKubernetesKey(keyText(toBytes(key)), after ?? before)
     : undefined;
 }
 

@@ -49,6 +49,7 @@ const countFields: Record<Outcome, string> = {
   unchanged: "unchanged",
   leased: "leased",
   conflict: "conflicts",
+  kept: "kept",
   unknown: "unknown",
   pending: "pending",
 };
@@ -56,9 +57,12 @@ const countFields: Record<Outcome, string> = {
 /** The kinds of write in the order in which plans and results list them. */
 export const writeActions = ["delete", "overwrite", "create"] as const;
 
+/** Only a plan with Kubernetes' objects can have the field `kept`. */
 export function countsRecord(counts: Counts): JsonRecord {
   return Object.fromEntries(
-    Object.entries(countFields).map(([outcome, field]) => [field, counts[outcome as Outcome] ?? 0]),
+    Object.entries(countFields)
+      .filter(([outcome]) => outcome !== "kept" || counts.kept)
+      .map(([outcome, field]) => [field, counts[outcome as Outcome] ?? 0]),
   );
 }
 
@@ -69,6 +73,7 @@ export function countsText(counts: Counts): string {
     `${create} created, ${overwrite} overwritten, ${deleted} deleted, ${unchanged} unchanged`,
     leased && `${leased} skipped (lease)`,
     conflict && `${conflict} skipped (conflict)`,
+    counts.kept && `${counts.kept} kept (Kubernetes)`,
     unknown && `${unknown} unknown`,
     pending && `${pending} not written yet`,
   ]
@@ -99,8 +104,13 @@ function stepRecord(step: Step): JsonRecord {
   };
 }
 
-function remarkFields({ laterAuthors, keptAuthors }: Step): JsonRecord {
-  return { ...(laterAuthors && { laterAuthors }), ...(keptAuthors && { keptAuthors }) };
+function remarkFields({ laterAuthors, keptAuthors, remark, isLoss = false, command }: Step): JsonRecord {
+  return {
+    ...(laterAuthors && { laterAuthors }),
+    ...(keptAuthors && { keptAuthors }),
+    ...(remark && { remark, loss: isLoss }),
+    ...(command && { command }),
+  };
 }
 
 async function printDiff(out: Output, step: Step): Promise<void> {
@@ -154,7 +164,7 @@ export async function questionFor(
     if (group.count++ < LISTED_KEYS_MAX && !object) group.lines.push(...stepLines(step));
     groups.set(name, group);
   }
-  const order: readonly string[] = [...writeActions, "conflict", "leased"];
+  const order: readonly string[] = [...writeActions, "conflict", "leased", "kept"];
   const rankOf = ({ first }: Group) => order.indexOf(first.action) + (isHarmful(first) ? 0 : order.length);
   const sorted = [...groups].sort(
     ([leftName, left], [rightName, right]) =>
@@ -192,9 +202,11 @@ function groupLines({ first, lines, count }: Group): string[] {
 }
 
 /** Returns what a write does besides changing a value. */
-function remarksOf({ action, laterAuthors, keptAuthors, isWantedSelected }: Step): string[] {
-  if (!isWrite(action)) return [];
+function remarksOf({ action, laterAuthors, keptAuthors, isWantedSelected, remark }: Step): string[] {
+  const remarks = remark === undefined ? [] : [toLine(Buffer.from(remark))];
+  if (!isWrite(action)) return remarks;
   return [
+    ...remarks,
     ...(laterAuthors ? [`discards a later change by ${authorsText(laterAuthors)}`] : []),
     ...(keptAuthors ? [`goes back only to a change by ${authorsText(keptAuthors)}`] : []),
     ...(isWantedSelected ? ["the restored value may be a part of the mistake"] : []),
@@ -222,6 +234,7 @@ function detailsOf({ action, before, after, laterAuthors = [UNKNOWN_AUTHOR] }: S
   separator?: string;
 } {
   if (action === "conflict") return { parts: [`keeps a later change by ${authorsText(laterAuthors)}`] };
+  if (action === "kept") return { parts: ["is not written"] };
   if (action === "leased") return { parts: ["only the owner of a lease can write it"] };
   const fields = before && after ? changedFields(toBytes(before), toBytes(after)) : undefined;
   if (fields !== undefined) {

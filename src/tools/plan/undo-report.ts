@@ -4,14 +4,15 @@
  */
 
 import { toBytes } from "../../lib/bytes.ts";
-import { countText } from "../../lib/text/format.ts";
-import type { Journal } from "../../undo/index.ts";
+import { countText, wrap } from "../../lib/text/format.ts";
+import type { Journal, Step } from "../../undo/index.ts";
 import { isComplete, isWrite, UNKNOWN_AUTHOR } from "../../undo/index.ts";
 import { type ExitCode, exitCode } from "../cli/errors/exit-codes.ts";
-import { keyText } from "../cli/output/escape.ts";
+import { keyText, toLine } from "../cli/output/escape.ts";
 import type { JsonRecord } from "../cli/output/json-records.ts";
 import type { Output } from "../cli/output/output.ts";
 import { authorsText } from "../cli/output/stamp-text.ts";
+import { subjectOf } from "./kubernetes-object.ts";
 import { LINE_COLUMNS, label, printReport, writeActions } from "./report.ts";
 
 /** Maximum number of keys that a line names. */
@@ -71,6 +72,7 @@ export async function printUndoReport(
     ...(kept.size + partial.size > 0 ? [overwriteHint] : []),
     ...leasedLines(leased),
     ...doubtfulLines(doubtful),
+    ...objectLines(journal),
   ];
   if (out.format === "table") {
     for (const line of [headline, ...writtenLines(result), ...remarks]) await out.line(line);
@@ -160,6 +162,32 @@ function leasedLines(leased: KeyGroup): string[] {
     "A lock is never written, a key with a lease is never deleted, and a lease that",
     "has ended cannot come back. Restart the owner if needed.",
   ];
+}
+
+/** Explains each remark of the policy for Kubernetes once. It names every object, unless a controller makes up for it. */
+function objectLines(journal: Journal): string[] {
+  const groups = new Map<string, Step[]>();
+  for (const [step, outcome] of journal.results()) {
+    if (step.remark === undefined || outcome !== step.action) continue;
+    const verdict = isWrite(outcome) ? "Restored, but" : step.isLoss ? "Not undone:" : "Left to Kubernetes:";
+    const sentence = `${verdict} ${toLine(Buffer.from(step.remark))}.`;
+    const steps = groups.get(sentence) ?? [];
+    steps.push(step);
+    groups.set(sentence, steps);
+  }
+  return [...groups].flatMap(([sentence, steps]) => {
+    const named = steps.filter(
+      ({ action, isLoss }, index) => isLoss || isWrite(action) || index < NAMED_KEYS_MAX,
+    );
+    return [
+      ...wrap(sentence, "", LINE_COLUMNS).split("\n"),
+      ...named.flatMap((step) => [
+        `  ${subjectOf(step)}`,
+        ...(step.command ? [`    To delete it: ${step.command}`] : []),
+      ]),
+      ...(steps.length > named.length ? [`  and ${steps.length - named.length} more`] : []),
+    ];
+  });
 }
 
 function doubtfulLines(doubtful: KeyGroup): string[] {

@@ -65,7 +65,7 @@ export async function printChangeSets(
   const gaps = reader.missing.gaps.filter(({ to, isStart }) => isStart || !isFull || to > oldestRevision);
   const { busy, foldedRuns: runs, leasedCount, hasLeftOutKubernetes } = reader.grouper;
   await list.end({ more, busy: busy.runs.map(busyRecord), leased: leasedCount, ...omissionFields(gaps) });
-  const routine = hasLeftOutKubernetes ? " and to Kubernetes' leases and events" : "";
+  const routine = hasLeftOutKubernetes ? " and to Kubernetes' pods, status and other routine data" : "";
   if (leasedCount > 0 && !out.isJson)
     out.notice(
       `Left out ${countText(leasedCount, "change")} to keys with leases${routine}; --keys lists them too.`,

@@ -7,11 +7,12 @@ import {
   type ChangeSet,
   changeCountOf,
   commonFolderOf,
+  deletionText,
   durationText,
   effectText,
   objectNameOf,
 } from "../../undo/index.ts";
-import { keyText, toJsonField } from "../cli/output/escape.ts";
+import { keyText, toJsonField, toLine } from "../cli/output/escape.ts";
 import type { JsonRecord } from "../cli/output/json-records.ts";
 import { authorText, noteText, timeField } from "../cli/output/stamp-text.ts";
 
@@ -31,7 +32,7 @@ export function headlineOf(set: ChangeSet): string {
 export function actionText(set: ChangeSet): string {
   const [only] = set.sample;
   return (
-    (namespaceText(set) ??
+    (cascadeText(set) ??
       (only && changeCountOf(set) === 1 ? `${only.type} ${subjectText(only.key)}` : effectWithPlace(set))) +
     undoneText(set)
   );
@@ -123,7 +124,7 @@ export function sampleText({ sample, keyCount }: ChangeSet): string {
 export function changeSetRow(set: ChangeSet): string {
   const { stamp, sample, isPartial } = set;
   const changes =
-    namespaceText(set) ??
+    cascadeText(set) ??
     (sample.length === changeCountOf(set)
       ? sample.map(namedChangeText).join(", ")
       : `${effectWithPlace(set)}: ${sampleText(set)}`);
@@ -144,12 +145,13 @@ export function changeSetRecord(set: ChangeSet): JsonRecord {
     sample: set.sample.map(({ type, key }) => ({ type, ...toJsonField("key", bytesOf(key)) })),
     partial: set.isPartial,
     ...(set.undone && { undone: set.undone }),
-    ...(set.deletedNamespace !== undefined && { deletedNamespace: set.deletedNamespace }),
+    ...(set.deletedObject !== undefined && toJsonField("deletedObject", bytesOf(set.deletedObject))),
   };
 }
 
-function namespaceText({ deletedNamespace }: ChangeSet): string | undefined {
-  return deletedNamespace && `deleted the Kubernetes namespace ${keyText(bytesOf(deletedNamespace))}`;
+function cascadeText(set: ChangeSet): string | undefined {
+  const text = deletionText(set);
+  return text && toLine(bytesOf(text));
 }
 
 export function changeText({ type, key }: ChangeSet["sample"][number]): string {

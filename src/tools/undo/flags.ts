@@ -49,6 +49,15 @@ export const selectionFlags = {
   deleted: Flags.boolean({ description: "Select only deletions." }),
 };
 
+export const oldEncryptionKeyFlag = Flags.boolean({
+  description:
+    "Also restore Kubernetes objects whose encryption key later writes do not use. kube-apiserver must still have that key.",
+});
+
+/** The sentences of the help that describe how `undo` and `rollback` treat Kubernetes' objects. */
+export const kubernetesHelp =
+  "A Kubernetes object is never deleted, and never replaced by one with another UID. Pods, events and leases are never written. The result names each object that was kept as it is, and the exit code is 6 unless a controller makes up for it.";
+
 /** The sentences of the help that describe how `undo` and `rollback` treat leases. */
 export const leaseHelp =
   "A key that had a lease gets it back if the lease is alive. A lock is never written, and a key with a lease is never deleted. If a key is skipped for one of these reasons, the exit code is 6.";

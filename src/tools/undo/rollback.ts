@@ -4,7 +4,15 @@ import { toVersion } from "../../change-log/to-undo.ts";
 import type { KeyRange, KeyValue } from "../../client/index.ts";
 import { fromBytes } from "../../lib/bytes.ts";
 import { UsageError } from "../../lib/errors.ts";
-import { authorOf, type BuiltPlan, LeaseReader, PlanBuilder, restoreActionFor } from "../../undo/index.ts";
+import {
+  authorOf,
+  type BuiltPlan,
+  KubernetesPolicy,
+  LeaseReader,
+  PlanBuilder,
+  type PolicyOptions,
+  restoreActionFor,
+} from "../../undo/index.ts";
 import type { SpillFile } from "../plan/index.ts";
 import { readBase } from "../plan/index.ts";
 import { withLastChanges } from "./differences.ts";
@@ -19,6 +27,7 @@ export async function planRollback(
   range: KeyRange,
   point: Point,
   spillFile: SpillFile,
+  options: PolicyOptions = {},
 ): Promise<BuiltPlan & { readonly to: number }> {
   const { client } = pastReader;
   const start = await readBase(client, range);
@@ -41,6 +50,7 @@ export async function planRollback(
   const after = { ...past, pages: countedPages() };
   const builder = new PlanBuilder(spillFile, { ...start, revision: before.revision });
   const leases = new LeaseReader(pastReader);
+  const policy = new KubernetesPolicy(pastReader, options);
   for await (const [difference, last] of withLastChanges(
     pastReader,
     { range, before, after },
@@ -52,12 +62,14 @@ export async function planRollback(
     await leases.read(wanted);
     const restoration = { key: fromBytes(difference.key), wanted, current };
     const author = last && authorOf(last);
-    builder.add({
+    const step = {
       ...restoration,
       action: restoreActionFor(restoration, leases),
       authors: author === undefined ? [] : [author],
-    });
+    };
+    if (!policy.takes(step)) builder.add(step);
   }
+  await builder.addObjects(policy, after.revision + 1);
   const planned = builder.finish({
     parts: [{ from: after.revision + 1, to: before.revision }],
     unchangedCount: 0,

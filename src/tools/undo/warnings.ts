@@ -2,15 +2,7 @@
 
 import type { Gap } from "../../lib/api/change-query.ts";
 import { countText, wrap } from "../../lib/text/format.ts";
-import {
-  type ChangeSet,
-  EARLIER_MINUTES,
-  findEarlierDeletions,
-  gapText,
-  type HistoryStore,
-  leftOutText,
-  type UndoPlan,
-} from "../../undo/index.ts";
+import { type ChangeSet, gapText, leftOutText, type UndoPlan } from "../../undo/index.ts";
 import type { Connected } from "../cli/base-command.ts";
 import { longerHistoryAdvice } from "../cli/cluster/longer-history.ts";
 import type { Output } from "../cli/output/output.ts";
@@ -53,12 +45,8 @@ export async function acceptGaps(
 }
 
 /** @param suggest - Adapts a command to the program's name and the connection flags. */
-export async function warningsOf(
-  store: HistoryStore,
-  planned: UndoPlan,
-  suggest: (command: string) => string,
-): Promise<string[]> {
-  const { precedingGap, laterGaps, notes, neighbours, busyKeys, deletions } = planned;
+export function warningsOf(planned: UndoPlan, suggest: (command: string) => string): string[] {
+  const { precedingGap, laterGaps, notes, neighbours, busyKeys, earlierDeletions } = planned;
   const [note, ...otherNotes] = notes.slice(0, NAMED_MAX + 1).map((each) => `"${noteText({ note: each })}"`);
   const lines = [
     ...(precedingGap
@@ -85,17 +73,7 @@ export async function warningsOf(
         return `To undo those writes too: ${suggest(commandLineFor({ match: [key] }, "undo", revisions))}`;
       }),
     );
-  for (const deletion of deletions) {
-    const earlier = await findEarlierDeletions(store, deletion);
-    if (earlier === undefined) continue;
-    const command = suggest(
-      `metastore undo ${earlier.from}..${earlier.to} --kubernetes-namespace ${deletion.namespace} --deleted`,
-    );
-    lines.push(
-      `This leaves out ${countText(earlier.count, "object")} of ${deletion.namespace} deleted in the ${EARLIER_MINUTES} minutes before the namespace. To restore those too, then run "${command}".`,
-    );
-  }
-  return lines;
+  return [...lines, ...earlierDeletions.map(({ text, command }) => `${text} "${suggest(command)}".`)];
 }
 
 function wrapped(sentence: string): string[] {

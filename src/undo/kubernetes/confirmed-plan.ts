@@ -4,7 +4,6 @@
  */
 
 import type { ByteString } from "../../lib/text/byte-string.ts";
-import { parseKubernetesKey } from "../kubernetes-key.ts";
 import { inBatches } from "../plan/batches.ts";
 import type { Journal } from "../plan/journal.ts";
 import { filter } from "../plan/lists.ts";
@@ -12,6 +11,7 @@ import { type Plan, type Step, sizeBytesOf } from "../plan/plan.ts";
 import { readVersions } from "../plan/reads.ts";
 import { isWrite } from "../planner.ts";
 import type { UndoStore } from "../store.ts";
+import { locate } from "./key.ts";
 import { type ApiObject, loadDecoder, withoutStatus } from "./object.ts";
 
 type Read = (value: ByteString | undefined) => ApiObject | undefined;
@@ -105,7 +105,7 @@ function takenAlong(roots: readonly Step[], candidates: readonly Step[], read: R
 
 /** Returns the names by which other objects depend on the object of a step, and the names on which it depends. */
 function linksOf({ key, after }: Step, read: Read): { names: string[]; causes: string[] } {
-  const parsed = parseKubernetesKey(key);
+  const parsed = locate(key);
   if (parsed === undefined) return { names: [], causes: [] };
   const { resource, namespace, name } = parsed;
   const object = read(after);

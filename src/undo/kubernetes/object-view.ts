@@ -2,7 +2,7 @@
 
 import type { ByteString } from "../../lib/text/byte-string.ts";
 import { countText } from "../../lib/text/format.ts";
-import { parseKubernetesKey } from "../kubernetes-key.ts";
+import { parseKubernetesKey } from "./key.ts";
 import { isJsonObject, type Json, UNKNOWN_FIELD } from "./message.ts";
 import { loadDecoder, mayBeObject, type StoredValue, withoutStatus } from "./object.ts";
 
@@ -21,7 +21,7 @@ export interface ObjectView {
 
 /** Returns whether a value is shown as an object. A manifest that another program keeps under its own key is ordinary JSON. */
 export function hasObjectView(key: string, value = ""): boolean {
-  return mayBeObject(value) && (!value.startsWith("{") || parseKubernetesKey(key) !== undefined);
+  return mayBeObject(value) && (!value.startsWith("{") || parseKubernetesKey(key, value) !== undefined);
 }
 
 /** Returns undefined unless one of the values is from Kubernetes. Other values load neither the table nor the YAML library. */

@@ -155,9 +155,10 @@ export function isComplete(journal: Journal): boolean {
   return !journal.plan.leavesOutRelated;
 }
 
-/** Returns whether a step with this outcome takes back every chosen change of its key. */
-export function isRestored({ keptAuthors, isWantedSelected }: Step, outcome: Outcome): boolean {
-  return (isWrite(outcome) || outcome === "unchanged") && !keptAuthors && !isWantedSelected;
+/** Returns whether a step with this outcome takes back every chosen change of its key, or leaves that to a controller. */
+export function isRestored({ keptAuthors, isWantedSelected, isLoss }: Step, outcome: Outcome): boolean {
+  const isDone = isWrite(outcome) || outcome === "unchanged" || outcome === "kept";
+  return isDone && !keptAuthors && !isWantedSelected && !isLoss;
 }
 
 /** Returns the message for the keys whose outcome is `unknown`. */

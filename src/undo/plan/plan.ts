@@ -47,6 +47,7 @@ export class Plan implements Iterable<NumberedStep> {
     unchanged: 0,
     leased: 0,
     conflict: 0,
+    kept: 0,
   };
   /** Number of steps. Keys that already have their wanted state are only counted. */
   length = 0;

@@ -15,9 +15,10 @@ import {
 } from "../support/cli-process.ts";
 
 const CTRL_C = "\u0003";
-const ACTIVE = '{"kind":"Namespace","metadata":{}}';
-const terminating = (step: number) =>
-  `{"kind":"Namespace","metadata":{"deletionTimestamp":"2027"},"step":${step}}`;
+const objectText = (data: string, metadata = {}) =>
+  JSON.stringify({ apiVersion: "v1", kind: "Object", metadata: { uid: "first", ...metadata }, data });
+const ACTIVE = objectText("old");
+const terminating = (step: number) => objectText(`${step}`, { deletionTimestamp: "2027" });
 const namespaceKey = (name: string) => `/registry/namespaces/${name}`;
 const objectsOf = (name: string) =>
   ["configmaps", "services/specs", "example.com/widgets"].map(
@@ -38,7 +39,10 @@ describe("metastore undo for a Kubernetes namespace", function () {
     XDG_STATE_HOME: stateFolder,
   });
   async function run(line: string, code = 0) {
-    const { exitCode, stdout, stderr } = await metastore(line.split(" "), { env: environment() });
+    const { exitCode, stdout, stderr } = await metastore(
+      line.replace(/^undo /, "undo --controllers-stopped ").split(" "),
+      { env: environment() },
+    );
     assert.equal(exitCode, code, stderr);
     return { stdout: stdout.toString(), stderr };
   }
@@ -59,12 +63,13 @@ describe("metastore undo for a Kubernetes namespace", function () {
 
   async function create(name: string, value = ACTIVE): Promise<void> {
     await client.put(namespaceKey(name), value);
-    for (const key of objectsOf(name)) await client.put(key, "old");
+    for (const key of objectsOf(name)) await client.put(key, ACTIVE);
   }
 
   /** Deletes the objects of a namespace, and returns the first revision of that. */
   async function terminate(name: string, valueAt = terminating): Promise<number> {
-    for (const key of transientsOf(name)) await client.put(key, "old");
+    for (const key of transientsOf(name))
+      await client.put(key, objectText("old", { ownerReferences: [{ uid: "controller" }] }));
     await client.put(namespaceKey(name), valueAt(1));
     const first = await revision();
     for (const key of [...objectsOf(name), ...transientsOf(name)]) await client.delete(key);
@@ -91,15 +96,14 @@ describe("metastore undo for a Kubernetes namespace", function () {
   it("restores exactly the objects of the namespace, although the change log excludes leases and events", async () => {
     for (const name of ["specs", "shop"]) await create(name);
     const others = ["/registry/services/specs/shop/web", "/registry/example.com/regions/specs"];
-    await client.put("/registry/configmaps/specs/web", "the last good value");
+    await client.put("/registry/configmaps/specs/web", objectText("the last good value"));
     const expected = await contents();
     await terminate("specs");
     for (const key of others) await client.put(key, "during");
     await client.delete(namespaceKey("specs"));
     await compact();
 
-    const { stderr } = await run("undo --kubernetes-namespace specs --dry-run");
-    assert.match(stderr, /Restart kube-controller-manager before this undo/);
+    await run("undo --kubernetes-namespace specs --dry-run");
     assert.equal(await client.get(namespaceKey("specs")), undefined);
     await run("undo --kubernetes-namespace specs --yes");
     assert.deepEqual(await contents(), {
@@ -140,8 +144,7 @@ describe("metastore undo for a Kubernetes namespace", function () {
     const expected = await contents();
     const first = await terminate("stuck");
     assert.deepEqual(await sets(`--rev ${first}..`), [`${first}+7 deleted the Kubernetes namespace stuck`]);
-    const { stderr } = await run("undo --kubernetes-namespace stuck --yes");
-    assert.match(stderr, /Stop kube-controller-manager before.*Start kube-controller-manager again/s);
+    await run("undo --kubernetes-namespace stuck --yes");
     assert.deepEqual(await contents(), expected);
 
     await client.put("/registry/secrets/stuck/later", "new");
@@ -149,30 +152,46 @@ describe("metastore undo for a Kubernetes namespace", function () {
     assert.deepEqual(await contents(), { ...expected, "/registry/secrets/stuck/later": "new" });
   });
 
-  it("undoes the latest deletion, and replaces an object that exists again only with --overwrite", async () => {
+  it("undoes the latest deletion, and keeps a new object with the same name even with --overwrite", async () => {
     const key = "/registry/configmaps/twice/web";
     for (const value of ["first", "second"]) {
       await create("twice");
-      await client.put(key, value);
+      await client.put(key, objectText(value));
       await terminate("twice");
       await client.delete(namespaceKey("twice"));
     }
-    await create("twice");
-    await run("undo --kubernetes-namespace twice --yes", 6);
-    assert.equal((await contents())[key], "old");
-    await run("undo --kubernetes-namespace twice --yes --overwrite");
-    assert.equal((await contents())[key], "second");
+    const redeployed = objectText("new", { uid: "second" });
+    await client.put(key, redeployed);
+    const { stderr } = await run("undo --kubernetes-namespace twice --yes --overwrite", 6);
+    assert.match(stderr, /Not undone: a new object has its name.*ConfigMap twice\/web/s);
+    assert.equal((await contents())[key], redeployed);
+    await client.delete(key);
+    await run("undo --kubernetes-namespace twice --yes");
+    assert.equal((await contents())[key], objectText("second"));
+  });
+
+  it("keeps a created claim in a rollback and in the client's undo", async () => {
+    const [edited, claim] = ["/registry/configmaps/kept/a", "/registry/persistentvolumeclaims/kept/data"];
+    await client.put(edited, ACTIVE);
+    const before = await revision();
+    for (const key of [claim, edited]) await client.put(key, objectText("new"));
+    const { steps, isComplete } = await (await client.previewUndo(`${before + 1}`)).apply();
+    assert.deepEqual([steps[0]?.outcome, isComplete], ["kept", false]);
+    assert.match(steps[0]?.remark ?? "", /never deletes/);
+    const { stdout } = await run(`rollback /registry/ --prefix --rev ${before} --yes -o json`, 6);
+    assert.equal(JSON.parse(stdout).kept, 1);
+    assert.deepEqual(await contents(), { [edited]: ACTIVE, [claim]: objectText("new") });
   });
 
   it("prints a command that restores only the objects that were deleted just before their namespace", async () => {
     await create("uninstalled");
     const [rotated = "", ...deleted] = objectsOf("uninstalled");
-    const expected = { ...(await contents()), [rotated]: "rotated" };
+    const expected = { ...(await contents()), [rotated]: objectText("rotated") };
     for (const key of deleted) {
       // Kubernetes marks an object that has a finalizer before it removes the object.
       await client.put(key, terminating(1));
       await client.delete(key);
-      await client.put(rotated, "rotated");
+      await client.put(rotated, objectText("rotated"));
     }
     await terminate("uninstalled");
     await client.delete(namespaceKey("uninstalled"));
@@ -186,7 +205,7 @@ describe("metastore undo for a Kubernetes namespace", function () {
 
   it("undoes an overwritten object by its ID, and fails for an excluded prefix only if the user names it", async () => {
     const key = "/registry/configmaps/single/app-config";
-    for (const value of ["good", "bad"]) await client.put(key, value);
+    for (const value of ["good", "bad"]) await client.put(key, objectText(value));
     const id = await revision();
     await client.put("/registry/leases/single/a", "later");
     await compact();
@@ -195,7 +214,7 @@ describe("metastore undo for a Kubernetes namespace", function () {
     await run(`undo ${id}.. /registry/leases/ --yes`, 8);
     await run(`undo ${id}.. --dry-run`);
     await run(`undo ${await firstId("--match */single/app-config")} --yes`);
-    assert.equal((await contents())[key], "good");
+    assert.equal((await contents())[key], objectText("good"));
   });
 
   it("restores a removed object as it was before Kubernetes marked it for deletion", async () => {
@@ -211,7 +230,8 @@ describe("metastore undo for a Kubernetes namespace", function () {
 
   it("offers every change of the objects that a pattern selects, although they have one author", async function () {
     skipIf(this, !PseudoTerminal.isPossible && "requires python3 to create a pseudo-terminal");
-    for (let count = 0; count < 8; count++) await client.put("/registry/deployments/rollout/web", `${count}`);
+    for (let count = 0; count < 8; count++)
+      await client.put("/registry/deployments/rollout/web", objectText(`${count}`));
     for (const name of ["log", "undo"]) {
       const command = [process.execPath, join(await buildCli(), "bin/run.js"), name, "--match=*/rollout/web"];
       const terminal = PseudoTerminal.run(command, { env: environment(), columns: 160 });
@@ -229,7 +249,7 @@ describe("metastore undo for a Kubernetes namespace", function () {
     await client.delete(namespaceKey("secret"));
     const last = await revision();
 
-    assert.deepEqual(await sets("--limit 1"), [`${last} deleted ${namespaceKey("secret")}`]);
+    assert.deepEqual(await sets("--limit 1"), [`${last} deleted the Kubernetes namespace secret`]);
     const { stderr } = await run("undo --kubernetes-namespace secret --yes", 1);
     assert.match(stderr, /is encrypted.*undo FIRST\.\.LAST --kubernetes-namespace secret/s);
     await run(`undo ${first}..${last} --kubernetes-namespace secret --yes`);

@@ -39,17 +39,17 @@ describe("ChangeSetReader", () => {
     ],
     [
       "makes each change by Kubernetes a set",
-      ["0 kube /registry/secrets/a/x", "0 kube /registry/secrets/a/y"],
+      ["0 kube /registry/secrets/a/x=k8s:enc:", "0 kube /registry/secrets/a/y=k8s:enc:"],
       ["2 kube created 1 key /registry/secrets/a/", "1 kube created 1 key /registry/secrets/a/"],
     ],
     [
       "groups the changes to Kubernetes' keys that have a note",
-      ["0 ann:undo /registry/secrets/a/x", "0 ann:undo /registry/leases/a/y"],
+      ["0 ann:undo /registry/secrets/a/x=k8s:enc:", "0 ann:undo /registry/leases/a/y"],
       ["1+1 ann created 2 keys /registry/"],
     ],
     [
       "keeps Kubernetes' changes out of a set with the same author, and lists the sets by their first changes",
-      ["0 ann /registry/minions/m", "1 ann a", "2 ann /registry/minions/n", "3 ann b"],
+      ["0 ann /registry/minions/m=k8s:enc:", "1 ann a", "2 ann /registry/minions/n=k8s:enc:", "3 ann b"],
       [
         "3 ann created 1 key /registry/minions/",
         "2+2 ann created 2 keys",
@@ -58,7 +58,7 @@ describe("ChangeSetReader", () => {
     ],
     [
       "groups a revision that has other keys besides those of Kubernetes",
-      ["0 ann a", "1 ann /registry/minions/n b"],
+      ["0 ann a", "1 ann /registry/minions/n=k8s:enc: b"],
       ["1+1 ann created 3 keys"],
     ],
     [
@@ -106,7 +106,11 @@ describe("ChangeSetReader", () => {
 
   it("never folds an object of Kubernetes", async () => {
     assert.equal(
-      (await storeWith(...repeated(15, 0, 1, "kube /registry/configmaps/a/x=k8s")).list()).sets.length,
+      (
+        await storeWith(
+          ...repeated(15, 0, 1, "kube /registry/configmaps/a/x=k8s:enc:").map((text, index) => text + index),
+        ).list()
+      ).sets.length,
       15,
     );
   });

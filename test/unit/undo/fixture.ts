@@ -90,7 +90,12 @@ export class MemoryStore implements UndoStore {
     const choice = typeof chosen === "object" ? chosen : { filter: {}, ids: [...parseIds(chosen!)!] };
     const planned = await planUndo(this, choice, { lists: listsInMemory(2 ** 24), ...options });
     const journal = new Journal(planned.plan);
-    await applyPlan(this, journal, { ...planned, retryMs: 0, stop: new AbortController().signal });
+    await applyPlan(this, journal, {
+      ...planned,
+      controllerManager: "confirmed",
+      retryMs: 0,
+      stop: new AbortController().signal,
+    });
     const steps = [...planned.plan];
     const undoId = undoIdOf(writesOf(journal, planned.operation));
     return {
@@ -134,7 +139,18 @@ export class MemoryStore implements UndoStore {
         (change) => !isMissing && change.revision === revision && passes(change),
       );
       this.readCount += changes.length;
-      yield { changes, gap, endsWithinRevision: false, excluded: [] };
+      const stripped = (version: Change["after"]) => version && { ...version, value: "" as ByteString };
+      const withoutValues = (change: Change) => ({
+        ...change,
+        before: stripped(change.before),
+        after: stripped(change.after),
+      });
+      yield {
+        changes: query.keysOnly ? changes.map(withoutValues) : changes,
+        gap,
+        endsWithinRevision: false,
+        excluded: [],
+      };
     }
   }
 

@@ -33,7 +33,13 @@ describe("planUndo", () => {
     });
 
     it("leaves out the author's locks, other notes and the writes of kube-apiserver", async () => {
-      const store = storeWith("0 ann a", "0 ann:x b", "0 ann l@a1", "0 ann /registry/minions/n", "0 ann c");
+      const store = storeWith(
+        "0 ann a",
+        "0 ann:x b",
+        "0 ann l@a1",
+        "0 ann /registry/minions/n=k8s:enc:",
+        "0 ann c",
+      );
       assert.deepEqual((await store.undo((await store.list()).ids.at(-1))).keys, ["a", "c"]);
     });
 

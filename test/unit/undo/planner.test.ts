@@ -1,7 +1,5 @@
 import assert from "node:assert/strict";
-import { type ByteString, EMPTY } from "../../../src/lib/bytes.ts";
-import { type KeyAction, NO_LEASE } from "../../../src/undo/index.ts";
-import { writeRankOf } from "../../../src/undo/planner.ts";
+import type { KeyAction } from "../../../src/undo/index.ts";
 import { MemoryStore } from "./fixture.ts";
 
 /**
@@ -150,15 +148,12 @@ describe("undoStepFor", () => {
   });
 });
 
-describe("writeRankOf", () => {
-  it("orders keys by their creation, and a missing namespace of Kubernetes last", () => {
-    const rankOf = (key: string, createRevision: number) =>
-      writeRankOf({
-        key: key as ByteString,
-        wanted: { value: EMPTY, version: 1, lease: NO_LEASE, createRevision, modRevision: 9 },
-        current: undefined,
-      });
-    assert.ok(rankOf("b", 2) < rankOf("a", 3));
-    assert.ok(rankOf("a", 3) < rankOf("/registry/namespaces/shop", 1));
+describe("the order of a plan", () => {
+  it("is that in which the keys were created", async () => {
+    const { steps } = await new MemoryStore().write("0 ann b", "0 ann a", "0 ann -a -b").undo("3");
+    assert.deepEqual(
+      steps.map(({ key }) => key),
+      ["b", "a"],
+    );
   });
 });

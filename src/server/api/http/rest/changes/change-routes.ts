@@ -47,10 +47,10 @@ const changeSetSchema = z
       .enum(["all", "part"])
       .optional()
       .describe("Present if an undo has taken back all of the changes, or some."),
-    deletedNamespace: z
+    deletedObject: z
       .string()
       .optional()
-      .describe("The name of a Kubernetes namespace, if the set is its deletion."),
+      .describe("The key of a Kubernetes object, if the set is its deletion with what that took along."),
     from: z.int().describe("The revision of the first change."),
     to: z.int().describe("The revision of the last change."),
     stamp: stampSchema.describe("The author and the note, with the time of the first change."),

@@ -28,7 +28,7 @@ export async function searchChangeSets(
   const { grouper } = reader;
   const sets: ChangeSet[] = [];
   const isEnough = () =>
-    sets.length >= query.limit ||
+    (sets.length >= query.limit && !reader.isWithinDeletion) ||
     clock.nowMs() >= deadlineMs ||
     reader.pendingSets().length + grouper.busy.runs.length >= PENDING_MAX;
   while (!reader.isDone && !(store.next?.sub === 0 && isEnough())) sets.push(...(await reader.readPage()));

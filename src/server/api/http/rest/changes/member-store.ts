@@ -97,7 +97,7 @@ export class MemberStore implements HistoryStore {
     } while (this.next !== undefined);
   }
 
-  /** If the time is up, sets stay unmarked, and the deletion of a Kubernetes namespace is listed as single revisions. */
+  /** If the time is up, sets stay unmarked, and Kubernetes' changes are listed as single revisions. */
   async *#lookUp(query: ChangeQuery): AsyncGenerator<ChangePage<Change>, void> {
     const request = this.#request;
     const isForUndos = query.operation === ANY_UNDO;

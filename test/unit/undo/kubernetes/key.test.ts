@@ -1,9 +1,7 @@
 import assert from "node:assert/strict";
-import {
-  isOutsideNamespace,
-  isRestoredWithNamespace,
-  parseKubernetesKey,
-} from "../../../src/undo/kubernetes-key.ts";
+import type { ByteString } from "../../../../src/lib/bytes.ts";
+import { keysOfCluster } from "../../../../src/undo/kubernetes/cascades.ts";
+import { holdsObject, parseKubernetesKey } from "../../../../src/undo/kubernetes/key.ts";
 
 describe("parseKubernetesKey", () => {
   const rows: [key: string, resourceNamespaceName: string | undefined][] = [
@@ -28,32 +26,26 @@ describe("parseKubernetesKey", () => {
     });
 });
 
-describe("isRestoredWithNamespace", () => {
-  const rows: [namespace: string, key: string, isRestored: boolean][] = [
-    ["shop", "/registry/namespaces/shop", true],
-    ["shop", "/registry/secrets/shop/a", true],
-    ["shop", "/registry/example.com/pods/shop/a", true],
-    ["shop", "/registry/example.com/namespaces/shop", false],
-    ["shop", "/registry/namespaces/shop-staging", false],
-    ["shop", "/registry/configmaps/other/shop", false],
-    ["shop", "/registry/example.com/regions/shop", false],
-    ["shop", "/registry/pods/shop/a", false],
-    ["shop", "/registry/events/shop/a", false],
-    ["shop", "/registry/leases/shop/a", false],
-    ["specs", "/registry/services/specs/specs/web", true],
-    ["specs", "/registry/services/specs/shop/web", false],
-    ["endpoints", "/registry/services/endpoints/shop/web", false],
-    ["widgets", "/registry/example.com/widgets/widgets/blue", true],
-    ["widgets", "/registry/example.com/widgets/shop/blue", false],
-    ["regions", "/registry/example.com/regions/north", false],
-    ["pods", "/registry/secrets/pods/a", true],
+describe("holdsObject", () => {
+  const stored = '{"apiVersion":"example.com/v1","kind":"Widget","metadata":{"uid":"1"}}';
+  const rows: [what: string, key: string, value: string, isObject: boolean][] = [
+    ["a custom resource", "/registry/example.com/widgets/shop/a", stored, true],
+    ["a kind of OpenShift", "/openshift.io/routes/shop/a", "k8s\0", true],
+    ["an encrypted Secret under a long prefix", "/clusters/a/secrets/shop/a", "k8s:enc:aescbc:v1:k:", true],
+    [
+      "a manifest",
+      "/registry/configmaps/shop/a",
+      '{"apiVersion":"v1","kind":"ConfigMap","metadata":{}}',
+      false,
+    ],
+    ["a host name", "/registry/hosts/web", "k8s-node-1", false],
+    ["an object of Calico", "/calico/resources/v3/projectcalico.org/ippools/a", stored, false],
   ];
-  for (const [namespace, key, expected] of rows)
-    it(`${expected ? "restores" : "leaves out"} ${key} for the namespace ${namespace}`, () =>
-      assert.equal(isRestoredWithNamespace(key, namespace), expected));
+  for (const [what, key, value, expected] of rows)
+    it(`${expected ? "accepts" : "rejects"} ${what}`, () => assert.equal(holdsObject(key, value), expected));
 });
 
-describe("isOutsideNamespace", () => {
+describe("keysOfCluster", () => {
   const outside = [
     "/registry/leases/",
     "/registry/events/",
@@ -75,5 +67,8 @@ describe("isOutsideNamespace", () => {
   ];
   for (const prefix of [...outside, ...overlapping])
     it(`finds that ${prefix} ${outside.includes(prefix) ? "has no" : "may have"} keys of the namespace shop`, () =>
-      assert.equal(isOutsideNamespace(prefix, "shop"), outside.includes(prefix)));
+      assert.equal(
+        keysOfCluster("/registry/" as ByteString, "shop").leavesOut(prefix as ByteString),
+        outside.includes(prefix),
+      ));
 });

@@ -1,0 +1,162 @@
+/**
+ * Finds out what each deletion took along. A **cascade** is the deletion of one object, its root, with the deletions that Kubernetes
+ * made because of it. Lists and plans use the same class, so they agree.
+ */
+
+import type { Span } from "../../lib/api/change-query.ts";
+import type { ByteString } from "../../lib/text/byte-string.ts";
+import type { Change } from "../change.ts";
+import { type KeySet, keySetOf } from "../key-set.ts";
+import { type MissingHandlers, readChanges } from "../read-changes.ts";
+import type { HistoryStore } from "../store.ts";
+import { containerKeysOf, isTransient, keyOf, locate, prefixesOfCluster, routineNameOf } from "./key.ts";
+import { loadDecoder } from "./object.ts";
+import {
+  decodeChange,
+  isLive,
+  isObjectChange,
+  isUsualOwner,
+  type ObjectChange,
+  ownersOf,
+  textAt,
+  uidOf,
+} from "./state.ts";
+
+/** The time after which a cascade without terminating objects is assumed to have ended. */
+export const QUIET_MS = 120_000;
+/** An encrypted object hides its owner. It joins a cascade that deleted a likely owner in its namespace at most this long before. */
+const HIDDEN_OWNER_MS = 10_000;
+
+/** What a change means for cascades. It has no values, so that a list can hold many. */
+export interface CascadeEvent extends Pick<Change, "key" | "revision" | "stamp"> {
+  readonly wasLive: boolean;
+  /** The result of an update is `unknown` if the value is encrypted. */
+  readonly result: "live" | "marked" | "removed" | "unknown";
+  readonly uid: string | undefined;
+  /** The UIDs and the keys of the objects whose deletion takes this one along. */
+  readonly causes: readonly string[];
+  readonly isEncrypted: boolean;
+}
+
+export interface Cascade {
+  readonly first: CascadeEvent;
+  last: CascadeEvent;
+  /** The keys of the deleted objects, without those that undo never writes. The root is the first. */
+  readonly keys: Set<ByteString>;
+}
+
+export function cascadeEventOf({
+  key,
+  revision,
+  stamp,
+  location,
+  before,
+  after,
+}: ObjectChange): CascadeEvent {
+  const causes = [
+    ...ownersOf(before).map(({ uid }) => uid),
+    ...(location.resource === "persistentvolumes" ? [textAt(before, "spec.claimRef.uid")] : []),
+    ...(location.resource === "endpoints" ? [keyOf({ ...location, resource: "services" })] : []),
+    ...containerKeysOf(location),
+  ];
+  const isEncrypted = before?.encryptionKey !== undefined;
+  const written = isLive(after) ? "live" : "marked";
+  const result = after === undefined ? "removed" : isEncrypted ? "unknown" : written;
+  return {
+    key,
+    revision,
+    stamp,
+    wasLive: isLive(before),
+    result,
+    uid: uidOf(after ?? before),
+    causes,
+    isEncrypted,
+  };
+}
+
+/** Returns the time between two changes in milliseconds, or NaN if it is not recorded. */
+export function msBetween(earlier: Pick<Change, "stamp">, later: Pick<Change, "stamp">): number {
+  return Date.parse(later.stamp.time ?? "") - Date.parse(earlier.stamp.time ?? "");
+}
+
+export class Cascades {
+  /** The cascade of each object that is marked and not yet removed. */
+  readonly terminating = new Map<ByteString, Cascade>();
+  /** The cascade of each deleted object, by its UID and by its key. */
+  readonly #deleted = new Map<string, Cascade>();
+  /** For each namespace, the last deletion that an encrypted object can follow. */
+  readonly #likelyOwners = new Map<string, { readonly event: CascadeEvent; readonly cascade: Cascade }>();
+
+  /**
+   * Adds the next newer event, and returns its cascade if it has one.
+   * @param mayBeRoot - Whether the event starts a cascade if it begins a deletion that no other has caused.
+   */
+  add(event: CascadeEvent, mayBeRoot: boolean): Cascade | undefined {
+    const { key, uid, result } = event;
+    const { prefix, namespace, resource = "" } = locate(key) ?? {};
+    const place = `${prefix}${namespace}`;
+    const cascade = this.#cascadeOf(event, place, mayBeRoot);
+    this.terminating.delete(key);
+    if (cascade === undefined) {
+      for (const name of [key, uid || key]) this.#deleted.delete(name);
+      return undefined;
+    }
+    for (const name of [key, uid || key]) this.#deleted.set(name, cascade);
+    if (result === "marked") this.terminating.set(key, cascade);
+    const continuesOwner = event.isEncrypted && cascade.first !== event;
+    if (isUsualOwner(resource) || continuesOwner) this.#likelyOwners.set(place, { event, cascade });
+    if (!isTransient(resource)) cascade.keys.add(key);
+    cascade.last = event;
+    return cascade;
+  }
+
+  #cascadeOf(event: CascadeEvent, place: string, mayBeRoot: boolean): Cascade | undefined {
+    if (event.result === "live") return undefined;
+    if (!event.wasLive) return this.terminating.get(event.key);
+    const caused = event.causes.map((cause) => this.#deleted.get(cause)).find(Boolean);
+    if (caused !== undefined || event.result === "unknown") return caused;
+    const owner = event.isEncrypted ? this.#likelyOwners.get(place) : undefined;
+    if (owner && !(msBetween(owner.event, event) > HIDDEN_OWNER_MS)) return owner.cascade;
+    return mayBeRoot ? { first: event, last: event, keys: new Set() } : undefined;
+  }
+}
+
+/** Returns the keys of a cluster. It does not matter if the change log excludes transient objects, nodes or other namespaces. */
+export function keysOfCluster(prefix: ByteString, namespace?: string): KeySet {
+  const keys = keySetOf({ prefixes: prefixesOfCluster(prefix) });
+  const leavesOut = (start: ByteString) => {
+    // The letter completes the prefix to a key. It changes only the name, unless the prefix is too short to have a resource.
+    const location = locate(`${start}x`);
+    if (location === undefined) return !keys.has(start) && !prefix.startsWith(start);
+    const isElsewhere = namespace !== undefined && (location.namespace ?? namespace) !== namespace;
+    return isElsewhere || isTransient(location.resource) || location.resource === "nodes";
+  };
+  return { ranges: keys.ranges, has: (key) => keys.has(key) && routineNameOf(key) === undefined, leavesOut };
+}
+
+/**
+ * Yields the changes of the cascades of some roots, oldest first.
+ * @param roots - The search does not end before `to`.
+ */
+export async function* followCascades(
+  store: HistoryStore,
+  query: Span & { readonly keys: KeySet },
+  roots: { readonly to: number; has(change: Change): boolean },
+  missing: MissingHandlers,
+): AsyncGenerator<Change, void> {
+  const decoder = await loadDecoder();
+  const cascades = new Cascades();
+  let last: Change | undefined;
+  const detail = { hasPrevious: true, isOldestFirst: true, skipsRoutine: true };
+  for await (const { changes } of readChanges(store, { ...query, ...detail }, missing)) {
+    for (const change of changes.filter(isObjectChange)) {
+      const isQuiet =
+        last === undefined || (cascades.terminating.size === 0 && msBetween(last, change) > QUIET_MS);
+      if (isQuiet && change.revision > roots.to) return;
+      if (cascades.add(cascadeEventOf(decodeChange(decoder, change)), roots.has(change)) === undefined)
+        continue;
+      last = change;
+      yield change;
+    }
+  }
+}

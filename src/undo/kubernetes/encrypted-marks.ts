@@ -1,0 +1,63 @@
+/**
+ * Chooses the version of a removed object whose values are encrypted. Its last write may have been the mark of its deletion, or a
+ * rotated password. The last version is restored, unless there is evidence of a mark.
+ */
+
+import type { ByteString } from "../../lib/text/byte-string.ts";
+import { msBetween } from "./cascades.ts";
+import type { ObjectChange, State } from "./state.ts";
+
+/** A write that precedes a removal by at most this time may be its mark. */
+const MARK_MS_MAX = 30_000;
+/** The time for which `helm uninstall` can wait for hooks and objects before it removes its records. */
+export const UNINSTALL_MS_MAX = 600_000;
+/** A foreground deletion adds a timestamp, a grace period and a finalizer of 32 bytes. Two length prefixes can grow too. */
+const FOREGROUND_BYTES = { min: 32, max: 34 };
+/** Helm writes a record when an installation begins and when it ends. */
+const INSTALL_WRITES = 2;
+const HELM_RECORD = /^(.+\/sh\.helm\.release\.v1\.[^/]+\.v)(\d+)$/;
+
+export interface Evidence {
+  /** The updates that preceded the removal, newest first. */
+  readonly updates: readonly ObjectChange[];
+  /** The revision at which the deletion of the object's namespace or definition began, if that took the object along. */
+  readonly cascadeFrom: number | undefined;
+  /** True for the record of the latest revision of a Helm release. */
+  readonly isLatestRelease: boolean;
+  /** True if the user has asked for the version before a possible mark. */
+  readonly prefersEarlier: boolean;
+}
+
+/** Returns the key of the next revision of a Helm release, or undefined if a key is not that of a release's record. */
+export function nextReleaseKeyOf(key: ByteString): ByteString | undefined {
+  const [, start, number] = HELM_RECORD.exec(key) ?? [];
+  return start === undefined ? undefined : (`${start}${Number(number) + 1}` as ByteString);
+}
+
+export function unmarkedVersionOf(
+  removal: ObjectChange,
+  { updates, cascadeFrom, isLatestRelease, prefersEarlier }: Evidence,
+): { readonly wanted: State | undefined; readonly remark?: string } {
+  const [last] = updates;
+  if (cascadeFrom !== undefined)
+    return { wanted: (updates.findLast(({ revision }) => revision > cascadeFrom) ?? removal).before };
+  if (last?.before === undefined || last.after === undefined) return { wanted: removal.before };
+  const recent = updates.filter((update) => !(msBetween(update, removal) > MARK_MS_MAX));
+  const earlier = ({ before }: ObjectChange, reason: string) => ({
+    wanted: before,
+    remark: `it is encrypted, and gets the version from before ${reason}`,
+  });
+  const isAfterInstall = last.after.version > INSTALL_WRITES && msBetween(last, removal) <= UNINSTALL_MS_MAX;
+  if (isLatestRelease && (recent.length > 0 || isAfterInstall))
+    return earlier(last, "its last write, with which Helm marks a release as uninstalling");
+  if (recent.length === 0 || nextReleaseKeyOf(removal.key) !== undefined) return { wanted: removal.before };
+  if (prefersEarlier) return earlier(recent.at(-1) ?? last, "the writes that directly preceded its removal");
+  const growth = last.after.value.length - last.before.value.length;
+  if (growth >= FOREGROUND_BYTES.min && growth <= FOREGROUND_BYTES.max)
+    return earlier(last, "its last write, whose time and size are those of a foreground deletion's mark");
+  return {
+    wanted: removal.before,
+    remark:
+      "it is encrypted and was written just before its removal, so it may be marked for deletion; to restore the version before that, run the undo command with --earlier-encrypted",
+  };
+}

@@ -1,0 +1,183 @@
+/**
+ * Decides how a list shows the changes of kube-apiserver. A list reads no values, so this module reads them a batch at a time, and
+ * only where a key has the form of an object's key. A batch reaches back to a pause in the deletions, so it has whole cascades.
+ */
+
+import type { Change } from "../change.ts";
+import { type ChangeSet, commonFolderOf, isUnlabelled, SAMPLE_KEYS_MAX } from "../change-set.ts";
+import type { ChangeSetGrouper } from "../change-set-grouper.ts";
+import { UndoError } from "../errors.ts";
+import { entryId } from "../id.ts";
+import { namesIn } from "../key-set.ts";
+import { Missing, readChanges } from "../read-changes.ts";
+import type { Selection } from "../selection.ts";
+import type { HistoryStore } from "../store.ts";
+import {
+  type Cascade,
+  type CascadeEvent,
+  Cascades,
+  cascadeEventOf,
+  msBetween,
+  QUIET_MS,
+} from "./cascades.ts";
+import { isNamedIn, isTransient, locate, routineNameOf } from "./key.ts";
+import { type Decoder, loadDecoder } from "./object.ts";
+import { checkOfRoot } from "./select-deletion.ts";
+import { decodeChange, isDerived, isLive, isMarked, isObjectChange, isSameContent } from "./state.ts";
+
+/** Number of changes that a batch reads at least, and the number after which it ends even within a cascade. */
+const BATCH_CHANGES = { min: 500, max: 50_000 };
+
+/** One change of an object. */
+interface Entry {
+  /** Whether the change is left out of the list, unless it is a part of a listed cascade. */
+  readonly isFolded: boolean;
+  readonly event?: CascadeEvent;
+  cascade?: Cascade | undefined;
+}
+
+/** Returns whether {@link ObjectEntries.absorb} has to see a change. */
+export function mayBeObjectWrite({ key, stamp }: Change): boolean {
+  return locate(key) !== undefined && isUnlabelled(stamp) && routineNameOf(key) === undefined;
+}
+
+export class ObjectEntries {
+  /** The first revision of the oldest listed cascade. */
+  listedFrom = Number.POSITIVE_INFINITY;
+  readonly #store: HistoryStore;
+  readonly #selection: Selection;
+  readonly #grouper: ChangeSetGrouper;
+  readonly #names: readonly string[];
+  readonly #listed = new WeakSet<Cascade>();
+  /** The changes of objects in the current batch, by revision and newest first. */
+  #entries = new Map<number, Entry[]>();
+  #batchFrom = Number.POSITIVE_INFINITY;
+  #hasTimedOut = false;
+
+  constructor(store: HistoryStore, selection: Selection, grouper: ChangeSetGrouper) {
+    this.#store = store;
+    this.#selection = selection;
+    this.#grouper = grouper;
+    this.#names = namesIn(selection.scope);
+  }
+
+  /** Passes the next older change to the grouper, if it is selected. */
+  async absorb(change: Change): Promise<void> {
+    // A mark is a put, but counts as a deletion.
+    if (!this.#selection.includes({ ...change, after: undefined })) return;
+    if (change.revision < this.#batchFrom) await this.#readBatch(change.revision);
+    const entries = this.#entries.get(change.revision) ?? [];
+    // kube-apiserver writes one key at a time, so a larger revision is listed as it is.
+    const { cascade, isFolded } = (entries.length === 1 && entries[0]) || {};
+    if (cascade !== undefined) {
+      if (!this.#listed.has(cascade)) this.#list(cascade);
+      this.#grouper.skip(change);
+    } else if (this.#selection.includes(change)) {
+      if (isFolded) this.#grouper.fold(change);
+      else this.#grouper.add(change, entries.length > 0 || this.#hasTimedOut);
+    }
+  }
+
+  async #readBatch(to: number): Promise<void> {
+    this.#entries = new Map();
+    this.#batchFrom = await this.#readEntries(to).catch((error) => {
+      // A member limits the time of a request. The list then continues with single revisions.
+      if (!(error instanceof UndoError)) throw error;
+      this.#hasTimedOut = true;
+      return 0;
+    });
+    const cascades = new Cascades();
+    for (const entries of [...this.#entries.values()].reverse()) {
+      for (const entry of entries) {
+        const { event, isFolded } = entry;
+        entry.cascade =
+          event && cascades.add(event, !isFolded && entries.length === 1 && isUnlabelled(event.stamp));
+      }
+    }
+  }
+
+  /** Returns the first revision of the batch. */
+  async #readEntries(to: number): Promise<number> {
+    const { keys, from } = this.#selection.query;
+    // The other keys of the ranges show how much time has passed.
+    const query = { keys: { ...keys, has: () => true }, from, to, expectedCount: BATCH_CHANGES.min };
+    const detail = { hasPrevious: true, isPreviousOptional: true };
+    const end = new BatchEnd();
+    let decoder: Decoder | undefined;
+    // The list reports what is missing when it reaches these revisions.
+    for await (const { changes } of readChanges(this.#store, { ...query, ...detail }, new Missing())) {
+      for (const change of changes) {
+        if (end.isBefore(change)) return change.revision + 1;
+        if (!keys.has(change.key) || !isObjectChange(change)) continue;
+        decoder ??= await loadDecoder();
+        const entry = this.#entryOf(decoder, change);
+        if (entry.event !== undefined) end.add(entry.event, entry.isFolded);
+        const entries = this.#entries.get(change.revision) ?? [];
+        entries.push(entry);
+        this.#entries.set(change.revision, entries);
+      }
+    }
+    return from;
+  }
+
+  #entryOf(decoder: Decoder, change: Change): Entry {
+    const { resource = "" } = locate(change.key) ?? {};
+    const isNamed = isNamedIn(this.#names, resource);
+    if (isTransient(resource)) return { isFolded: !isNamed };
+    const decoded = decodeChange(decoder, change);
+    const { location, before, after } = decoded;
+    if (isLive(after) && isSameContent(before, after)) return { isFolded: true };
+    const isFolded =
+      (isMarked(before) && isMarked(after)) || (!isNamed && isDerived(location, before ?? after));
+    return { isFolded, event: cascadeEventOf(decoded) };
+  }
+
+  #list(cascade: Cascade): void {
+    const { first, last } = cascade;
+    const keys = [...cascade.keys];
+    const span = { from: first.revision, to: last.revision };
+    const undo = this.#grouper.undone.undoOf(first);
+    const set: ChangeSet = {
+      id: entryId(span, checkOfRoot(first), { object: first.key, exclude: this.#selection.scope.exclude }),
+      ...span,
+      stamp: first.stamp,
+      endTime: last.stamp.time,
+      counts: { created: 0, changed: 0, deleted: keys.length },
+      keyCount: keys.length,
+      commonPrefix: keys.reduce(commonFolderOf, first.key),
+      sample: keys.slice(0, SAMPLE_KEYS_MAX).map((key) => ({ key, type: "deleted" })),
+      isPartial: false,
+      deletedObject: first.key,
+      ...(undo && { undone: undo.isPartial ? "part" : "all" }),
+    };
+    this.#listed.add(cascade);
+    this.listedFrom = Math.min(this.listedFrom, span.from);
+    this.#grouper.addSet(set);
+  }
+}
+
+/** Finds a point that no cascade spans, while changes are read newest first. */
+class BatchEnd {
+  /** The keys whose deletions began before the changes that have been read. */
+  readonly #unexplained = new Set<string>();
+  #oldestDeletion: CascadeEvent | undefined;
+  #count = 0;
+  #revision = 0;
+
+  add(event: CascadeEvent, isFolded: boolean): void {
+    const isDeletion = event.result === "marked" || event.result === "removed";
+    if (isDeletion && !event.wasLive) this.#unexplained.add(event.key);
+    else this.#unexplained.delete(event.key);
+    // Routine cleanup never pauses on a large cluster.
+    if (isDeletion && !isFolded) this.#oldestDeletion = event;
+  }
+
+  /** Counts the next older change, and returns whether the batch ends without it. */
+  isBefore(change: Change): boolean {
+    const isSameRevision = change.revision === this.#revision;
+    this.#revision = change.revision;
+    if (++this.#count <= BATCH_CHANGES.min || isSameRevision) return false;
+    const isQuiet = this.#oldestDeletion === undefined || msBetween(change, this.#oldestDeletion) > QUIET_MS;
+    return this.#count > BATCH_CHANGES.max || (isQuiet && this.#unexplained.size === 0);
+  }
+}

@@ -1,0 +1,147 @@
+/** The rules of the policy that need only the versions of one object. DESIGN.md gives their reasons. */
+
+import type { Change } from "../change.ts";
+import type { KeyAction, StepRemarks, UndoStep } from "../planner.ts";
+import { holdsObject, isTransient, type Location } from "./key.ts";
+import {
+  isDerived,
+  isLive,
+  isMarked,
+  isReplaceable,
+  isSameContent,
+  isSameObject,
+  ownersOf,
+  type State,
+  textAt,
+  valuesAt,
+} from "./state.ts";
+
+/** The resources that own no volume and run no pod. The deletion of no other object is ever suggested. */
+const harmlessResources = new Set([
+  "configmaps",
+  "secrets",
+  "ingresses",
+  "networkpolicies",
+  "roles",
+  "rolebindings",
+]);
+
+/** What the chosen changes ask for. */
+export interface Intent extends Pick<StepRemarks, "remark" | "keptAuthors"> {
+  readonly wanted: State | undefined;
+  /** The last version that the chosen changes have seen. */
+  readonly last: State | undefined;
+  /** True if a deletion is undone. An absent or terminating object is then no conflict. */
+  readonly isDeletion: boolean;
+  /** True if nothing but a deletion is undone, so that a live object with the same UID needs no write. */
+  readonly isOnlyDeletion?: boolean;
+  readonly removal?: Pick<Change, "revision" | "stamp"> | undefined;
+  /** True if more than the status has changed since the chosen changes. */
+  readonly hasLaterChange?: boolean;
+}
+
+export interface Candidate extends Intent {
+  /** The step that another program's key would get. */
+  readonly step: UndoStep;
+  readonly location: Location;
+  readonly current: State | undefined;
+}
+
+/** An `ignored` object is maintained by Kubernetes, and is named only if the plan has nothing else. */
+export interface Verdict extends Pick<StepRemarks, "remark" | "isLoss" | "command"> {
+  readonly action: Exclude<KeyAction, "delete" | "leased"> | "ignored";
+}
+
+export function kept({ location, wanted, current }: Candidate, remark: string): Verdict {
+  return { action: "kept", remark, isLoss: !isReplaceable(location, wanted ?? current) };
+}
+
+/** @param isExplicit - Whether the user has chosen the object itself, instead of a period. */
+export function verdictFor(candidate: Candidate, overwrites: boolean, isExplicit: boolean): Verdict {
+  const { location, wanted, current, isDeletion } = candidate;
+  if (isTransient(location.resource)) return transientVerdictFor(candidate);
+  if (wanted?.value === current?.value) return { action: "unchanged" };
+  if (isDerived(location, wanted ?? current) && !(isDeletion && isLive(wanted)) && !isExplicit)
+    return { action: "ignored" };
+  if (wanted === undefined)
+    return {
+      ...kept(candidate, "undo never deletes an object, because that would bypass its finalizers"),
+      command: deleteCommandFor(candidate),
+    };
+  if (isMarked(wanted)) return kept(candidate, "its earlier version is marked for deletion");
+  if (!holdsObject(candidate.step.key, wanted.value))
+    return kept(candidate, "its earlier value is not an object");
+  if (current !== undefined && isReplaced(candidate, wanted, current))
+    return kept(
+      candidate,
+      "a new object has its name, and undo never replaces an object that has another UID",
+    );
+  if (isLive(current)) return editVerdictFor(candidate, overwrites);
+  if (!isDeletion) return kept(candidate, "it was deleted later; undo that deletion first");
+  if (isErased(candidate))
+    return kept(
+      candidate,
+      "its reclaim policy was Delete, so its data is gone; restore the data from a backup",
+    );
+  // Administrators set the policy of a terminating volume to Retain in order to save its data.
+  const losesRetain = erasesOnRelease(wanted) && !erasesOnRelease(current ?? candidate.last);
+  const remark = losesRetain
+    ? "its reclaim policy is Delete again, as before its deletion"
+    : candidate.remark;
+  return { action: current === undefined ? "create" : "overwrite", remark };
+}
+
+function transientVerdictFor(candidate: Candidate): Verdict {
+  const { location, wanted, current, isDeletion } = candidate;
+  const isBarePod =
+    location.resource === "pods" && wanted?.object !== undefined && ownersOf(wanted).length === 0;
+  const hasEnded = ["Succeeded", "Failed"].includes(textAt(wanted, "status.phase")) && !isMarked(wanted);
+  return isBarePod && isDeletion && !hasEnded && !isLive(current)
+    ? kept(
+        candidate,
+        "a pod cannot be restored, and no controller owns this one; create it again from its manifest",
+      )
+    : { action: "ignored" };
+}
+
+/** An earlier undo may have restored the last version of an encrypted object, which gave its key another creation revision. */
+function isReplaced({ last }: Candidate, wanted: State, current: State): boolean {
+  return !isSameObject(wanted, current.value === last?.value ? last : current);
+}
+
+function editVerdictFor(candidate: Candidate, overwrites: boolean): Verdict {
+  const { wanted, current, last, isOnlyDeletion, hasLaterChange, remark } = candidate;
+  if (isSameContent(wanted, current) || (isOnlyDeletion && current?.value !== last?.value))
+    return { action: "unchanged" };
+  const isUnbound = ["spec.volumeName", "spec.claimRef.uid"].some(
+    (path) => textAt(current, path) !== "" && textAt(current, path) !== textAt(wanted, path),
+  );
+  if (isUnbound && candidate.location.resource.startsWith("persistentvolume"))
+    return kept(candidate, "its earlier version would separate a claim from its volume");
+  const isScaledDown = Number(textAt(wanted, "spec.replicas")) < Number(textAt(current, "spec.replicas"));
+  if (isScaledDown && textAt(wanted, "spec.persistentVolumeClaimRetentionPolicy.whenScaled") === "Delete")
+    return kept(
+      candidate,
+      "its earlier version has fewer replicas, and Kubernetes would delete the claims of the others",
+    );
+  return hasLaterChange && !overwrites ? { action: "conflict" } : { action: "overwrite", remark };
+}
+
+export function erasesOnRelease(volume: State | undefined): boolean {
+  return textAt(volume, "spec.persistentVolumeReclaimPolicy") === "Delete";
+}
+
+function isErased({ current, last, removal }: Candidate): boolean {
+  // Kubernetes marks an object that has finalizers. Without a mark, the key was deleted directly, which leaves the data.
+  const isDirect = removal !== undefined && isLive(last) && valuesAt(last, "metadata.finalizers").length > 0;
+  return current === undefined && erasesOnRelease(last) && !isDirect;
+}
+
+/** Any object can be the owner of a claim, so the command leaves the dependents. */
+function deleteCommandFor({ location, current }: Candidate): string | undefined {
+  const { resource, namespace, name } = location;
+  const isPlain = [namespace, name].every((word) => /^\w[\w.:-]*$/.test(word ?? ""));
+  return harmlessResources.has(resource) && isPlain && !isReplaceable(location, current)
+    ? `kubectl delete ${resource} ${name} --namespace ${namespace} --cascade=orphan`
+    : undefined;
+}

@@ -1,0 +1,159 @@
+/** Applies the policy for Kubernetes' objects to the steps of an undo or a rollback. DESIGN.md lists its rules. */
+
+import type { Span } from "../../lib/api/change-query.ts";
+import { UNKNOWN_AUTHOR } from "../change.ts";
+import type { ControllerManagerNeed } from "../plan/plan.ts";
+import { isWrite, type UndoStep } from "../planner.ts";
+import type { HistoryStore } from "../store.ts";
+import { COMPACTION_KEY, DEFINITIONS, holdsObject, type Location, locate, routineNameOf } from "./key.ts";
+import { type Decoder, loadDecoder } from "./object.ts";
+import { type Intent, verdictFor } from "./object-rules.ts";
+import { type Decision, type RelationOptions, Relations } from "./relations.ts";
+import {
+  isLive,
+  isMarked,
+  isReplaceable,
+  isUsualOwner,
+  ownersOf,
+  stateOf,
+  uidOf,
+  valuesAt,
+} from "./state.ts";
+import { readSurroundings } from "./surroundings.ts";
+
+/** The resources besides the usual owners whose deletion makes kube-controller-manager delete other objects. */
+const cascadingResources = new Set(["namespaces", "services", "nodes", DEFINITIONS]);
+const IGNORED_REMARK = "Kubernetes maintains pods, events, leases, allocations and status by itself";
+
+export interface EncryptionOptions extends Pick<RelationOptions, "acceptsOldEncryptionKey"> {
+  /** If true, an encrypted object that was written just before its removal gets the version before that. */
+  readonly prefersEarlierEncrypted?: boolean | undefined;
+}
+
+export interface PolicyOptions extends RelationOptions {
+  readonly overwrites?: boolean | undefined;
+  /** Returns what the chosen changes of an object ask for. Without this function, every later change is undone, as in a rollback. */
+  readonly intentOf?: ((step: UndoStep) => Intent | undefined) | undefined;
+}
+
+export interface PolicyResult {
+  readonly steps: readonly { readonly step: UndoStep; readonly rank?: number | undefined }[];
+  readonly controllerManager?: ControllerManagerNeed | undefined;
+}
+
+export class KubernetesPolicy {
+  readonly #store: HistoryStore;
+  readonly #options: PolicyOptions;
+  readonly #taken: { readonly step: UndoStep; readonly intent: Intent | undefined }[] = [];
+  /** One of the steps that the plan does not name. */
+  #ignored: UndoStep | undefined;
+
+  constructor(store: HistoryStore, options: PolicyOptions) {
+    this.#store = store;
+    this.#options = options;
+  }
+
+  /** Returns true if a key is Kubernetes'. {@link decide} then returns its step. */
+  takes(step: UndoStep): boolean {
+    const { key, wanted, current } = step;
+    const { intentOf } = this.#options;
+    const intent = intentOf?.(step);
+    const isObject =
+      intent !== undefined || holdsObject(key, wanted?.value) || holdsObject(key, current?.value);
+    if (!isObject && key !== COMPACTION_KEY) return false;
+    if (routineNameOf(key) !== undefined || (intentOf && !intent)) this.#ignored = step;
+    else this.#taken.push({ step, intent });
+    return true;
+  }
+
+  /**
+   * @param since - The revisions from the first undone change to the present.
+   * @param hasOtherKeys - Whether the plan has keys of other programs.
+   */
+  async decide(since: Span, hasOtherKeys: boolean): Promise<PolicyResult> {
+    const result =
+      this.#taken.length === 0 ? { steps: [] } : await this.#decideTaken(await loadDecoder(), since);
+    if (result.steps.length > 0 || hasOtherKeys || this.#ignored === undefined) return result;
+    // An undo that has nothing else to do must not look like a success.
+    const { key, wanted, current } = this.#ignored;
+    return {
+      steps: [
+        { step: { key, wanted, current, authors: [], action: "kept", remark: IGNORED_REMARK, isLoss: true } },
+      ],
+    };
+  }
+
+  async #decideTaken(decoder: Decoder, since: Span): Promise<PolicyResult> {
+    const { overwrites = false, isExplicit = false } = this.#options;
+    const decisions = this.#taken.map(({ step, intent }): Decision => {
+      const current = stateOf(decoder, step.current);
+      const wanted = intent ? intent.wanted : stateOf(decoder, step.wanted);
+      const location = locate(step.key) as Location;
+      const candidate = {
+        step,
+        location,
+        current,
+        wanted,
+        last: wanted,
+        isDeletion: !isLive(current),
+        ...intent,
+      };
+      return { ...candidate, verdict: verdictFor(candidate, overwrites, isExplicit) };
+    });
+    const writes = decisions.filter(({ verdict }) => isWrite(verdict.action));
+    const surroundings = await readSurroundings(this.#store, decoder, writes, since);
+    const relations = new Relations(decisions, surroundings, this.#options);
+    relations.apply();
+    this.#ignored = decisions.find(({ verdict }) => verdict.action === "ignored")?.step ?? this.#ignored;
+    return { steps: decisions.flatMap(stepsOf), controllerManager: managerNeedOf(decisions, relations) };
+  }
+}
+
+function stepsOf(decision: Decision): PolicyResult["steps"] {
+  const { wanted, current, hasLaterChange, keptAuthors, rank } = decision;
+  const { action, ...remarks } = decision.verdict;
+  if (action === "ignored") return [];
+  const { key, authors, laterAuthors = [UNKNOWN_AUTHOR], isWantedSelected } = decision.step;
+  const isPartial = isWrite(action) && keptAuthors && !isReplaceable(decision.location, wanted);
+  const step = {
+    key,
+    action,
+    wanted,
+    current,
+    authors,
+    ...remarks,
+    ...(hasLaterChange && action !== "kept" && { laterAuthors }),
+    ...(isPartial && { keptAuthors }),
+    ...(isWantedSelected && !decision.isDeletion && { isWantedSelected }),
+  };
+  return [{ step, rank }];
+}
+
+/** The garbage collector remembers deleted owners, and deletes their dependents even if the owners exist again. */
+function managerNeedOf(
+  decisions: readonly Decision[],
+  relations: Relations,
+): ControllerManagerNeed | undefined {
+  const ownerUids = new Set(decisions.flatMap(({ wanted }) => ownersOf(wanted).map(({ uid }) => uid)));
+  const restored = decisions.filter(({ verdict, current }) => isWrite(verdict.action) && !isLive(current));
+  const endangered = restored.find((decision) => {
+    const {
+      location: { resource },
+      wanted,
+      current,
+    } = decision;
+    const isCollected = valuesAt(current, "metadata.finalizers").some(
+      (name) => name === "foregroundDeletion" || name === "orphan",
+    );
+    const isOwner =
+      isUsualOwner(resource) || cascadingResources.has(resource) || ownerUids.has(uidOf(wanted) ?? "");
+    return isOwner || isCollected || relations.hasDeletedOwner(decision);
+  });
+  if (endangered === undefined) return undefined;
+  const { prefix } = endangered.location;
+  if (restored.some(({ current, removal }) => isMarked(current) || removal === undefined)) return { prefix };
+  const end = restored
+    .flatMap(({ removal }) => removal ?? [])
+    .reduce((left, right) => (left.revision > right.revision ? left : right));
+  return { prefix, deletionEndRevision: end.revision, deletionEndTime: end.stamp.time };
+}

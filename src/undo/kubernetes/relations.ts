@@ -1,0 +1,155 @@
+/** The rules of the policy that relate an object to others: its namespace, its definition, its owners, its volume and its addresses. */
+
+import type { ByteString } from "../../lib/text/byte-string.ts";
+import { isWrite } from "../planner.ts";
+import { containerKeysOf, keyOfNamespace, locate, ownerKeysOf } from "./key.ts";
+import { type Candidate, erasesOnRelease, kept, type Verdict } from "./object-rules.ts";
+import { isDerived, isLive, ownersOf, type State, textAt, uidOf } from "./state.ts";
+import { allocationsOf, boundKeyOf, folderOf, type Surroundings } from "./surroundings.ts";
+
+export interface Decision extends Candidate {
+  verdict: Verdict;
+  /** The position in the order of the writes, lowest first. It is set once the relations have been examined. */
+  rank?: number;
+}
+
+export interface RelationOptions {
+  /** True if the user has chosen the objects themselves, instead of a period. */
+  readonly isExplicit?: boolean | undefined;
+  /** If true, a value is restored although later writes have used another encryption key. */
+  readonly acceptsOldEncryptionKey?: boolean | undefined;
+}
+
+export class Relations {
+  readonly #byKey: ReadonlyMap<ByteString, Decision>;
+  readonly #byUid: ReadonlyMap<string | undefined, Decision>;
+  readonly #surroundings: Surroundings;
+  readonly #options: RelationOptions;
+
+  constructor(decisions: readonly Decision[], surroundings: Surroundings, options: RelationOptions) {
+    this.#byKey = new Map(decisions.map((decision) => [decision.step.key, decision]));
+    this.#byUid = new Map(decisions.map((decision) => [uidOf(decision.wanted), decision]));
+    this.#surroundings = surroundings;
+    this.#options = options;
+  }
+
+  /** Revises the verdicts of the writes, and ranks each after those that it depends on. */
+  apply(): void {
+    for (const decision of this.#byKey.values()) this.#examine(decision);
+    for (const decision of this.#byKey.values()) {
+      if (!isWrite(decision.verdict.action)) continue;
+      if (this.#hasLostVolume(decision)) {
+        const remark =
+          "its volume is gone or belongs to another claim, so it has no data; restore the data from a backup";
+        decision.verdict = { ...decision.verdict, remark, isLoss: true };
+      }
+      // Until a namespace exists, kube-apiserver rejects writes to it. No controller can then replace an object that is yet to come.
+      if (decision.location.resource === "namespaces" && decision.current === undefined)
+        decision.rank = Number.MAX_SAFE_INTEGER;
+    }
+  }
+
+  /** Returns whether the deletion of one of an object's owners is chosen too. */
+  hasDeletedOwner({ wanted }: Decision): boolean {
+    return ownersOf(wanted).some(({ uid }) => this.#byUid.get(uid)?.isDeletion);
+  }
+
+  #examine(decision: Decision): void {
+    if (decision.rank !== undefined || !isWrite(decision.verdict.action)) return;
+    // This also ends a cycle of owners.
+    decision.rank = decision.wanted?.createRevision ?? 0;
+    const obstacle =
+      this.#missingContainer(decision) ??
+      this.#missingOwner(decision) ??
+      this.#missingClaim(decision) ??
+      this.#oldEncryptionKey(decision) ??
+      this.#takenAllocation(decision);
+    if (obstacle !== undefined) decision.verdict = kept(decision, obstacle);
+  }
+
+  /** Returns the state that a key has once the plan is written, and ranks `dependent` after that write. */
+  #stateAfter(key: ByteString, dependent?: Decision): State | undefined {
+    const decision = this.#byKey.get(key);
+    if (decision === undefined) return this.#surroundings.states.get(key);
+    this.#examine(decision);
+    if (!isWrite(decision.verdict.action)) return decision.current;
+    if (dependent !== undefined) dependent.rank = Math.max(dependent.rank ?? 0, (decision.rank ?? 0) + 1);
+    return decision.wanted;
+  }
+
+  /** An encrypted object is assumed to have the UID. */
+  #willExist(key: ByteString, uid: string, dependent: Decision): boolean {
+    const state = this.#stateAfter(key, dependent);
+    return isLive(state) && (uidOf(state) ?? uid) === uid;
+  }
+
+  #missingContainer(decision: Decision): string | undefined {
+    const { location, current } = decision;
+    const missing = containerKeysOf(location).find((key) => !isLive(this.#stateAfter(key, decision)));
+    // With --etcd-servers-overrides, the namespaces of a resource are in another store.
+    const hasNamespaces =
+      this.#surroundings.states.get(keyOfNamespace(location.prefix, "default")) !== undefined;
+    if (missing === undefined || isLive(current) || !hasNamespaces) return undefined;
+    const { resource, name } = locate(missing) ?? {};
+    return `its ${resource === "namespaces" ? "namespace" : "definition"} ${name} is deleted; undo that deletion first`;
+  }
+
+  #missingOwner(decision: Decision): string | undefined {
+    const { location, wanted, current } = decision;
+    const owners = ownersOf(wanted);
+    if (owners.length === 0) return undefined;
+    const living = owners.filter((owner) => {
+      const chosen = this.#byUid.get(owner.uid);
+      const keys = chosen ? [chosen.step.key] : ownerKeysOf(location, owner);
+      const isStillOwned = isLive(current) && ownersOf(current).some(({ uid }) => uid === owner.uid);
+      return isStillOwned || keys.some((key) => this.#willExist(key, owner.uid, decision));
+    });
+    if (living.length === 0)
+      return "its owner is deleted or has another UID, so the garbage collector would delete it";
+    const isCleanup =
+      isDerived(location, wanted) && !this.hasDeletedOwner(decision) && !this.#options.isExplicit;
+    return isCleanup ? "its owner was not deleted, so this counts as routine cleanup" : undefined;
+  }
+
+  #missingClaim(decision: Decision): string | undefined {
+    const key = boundKeyOf(decision);
+    if (key === undefined || !erasesOnRelease(decision.wanted)) return undefined;
+    const isBound = textAt(decision.wanted, "status.phase") !== "Released";
+    return isBound && this.#willExist(key, textAt(decision.wanted, "spec.claimRef.uid"), decision)
+      ? undefined
+      : "its earlier version has the reclaim policy Delete and no claim, so Kubernetes would erase its data";
+  }
+
+  #oldEncryptionKey({ location, wanted }: Decision): string | undefined {
+    const used = wanted?.encryptionKey;
+    const latest = this.#surroundings.encryptionKeys.get(folderOf(location)) ?? used;
+    if (used === undefined || used === latest || this.#options.acceptsOldEncryptionKey) return undefined;
+    return `it is encrypted with the key ${used}, which later writes do not use, and one unreadable value breaks every list of ${location.resource}; if kube-apiserver still has that key, run the command with --old-encryption-key`;
+  }
+
+  /** Reserves the allocations if all are free. */
+  #takenAllocation({ step: { key }, location, wanted }: Decision): string | undefined {
+    const { holders } = this.#surroundings;
+    const allocations = allocationsOf(location, wanted);
+    for (const allocation of allocations) {
+      const holder = holders.get(location.prefix + allocation) ?? key;
+      if (holder === key) continue;
+      const { namespace, name } = locate(holder) ?? {};
+      return `its ${allocation} now belongs to ${namespace ? `${namespace}/` : ""}${name}; apply its manifest to get another one`;
+    }
+    for (const allocation of allocations) holders.set(location.prefix + allocation, key);
+    return undefined;
+  }
+
+  #hasLostVolume(decision: Decision): boolean {
+    const key = decision.location.resource === "persistentvolumeclaims" ? boundKeyOf(decision) : undefined;
+    if (key === undefined || isLive(decision.current)) return false;
+    const volume = this.#stateAfter(key);
+    const isBeingErased = erasesOnRelease(volume) && textAt(volume, "status.phase") === "Released";
+    return (
+      volume === undefined ||
+      isBeingErased ||
+      !["", uidOf(decision.wanted)].includes(textAt(volume, "spec.claimRef.uid"))
+    );
+  }
+}

@@ -1,0 +1,104 @@
+/** Reads what the policy has to know about the objects outside a plan. */
+
+import type { Span } from "../../lib/api/change-query.ts";
+import type { ByteString } from "../../lib/text/byte-string.ts";
+import { keySetOf } from "../key-set.ts";
+import { readVersions } from "../plan/reads.ts";
+import { Missing } from "../read-changes.ts";
+import type { HistoryStore } from "../store.ts";
+import { containerKeysOf, keyOf, keyOfNamespace, type Location, ownerKeysOf } from "./key.ts";
+import type { Decoder } from "./object.ts";
+import type { Candidate } from "./object-rules.ts";
+import { objectChanges, ownersOf, type State, stateOf, textAt, valuesAt } from "./state.ts";
+
+/** The fields whose values only one object of a resource can have, with their names in messages. */
+const allocatedFields = new Map<string, Record<string, string>>([
+  [
+    "services",
+    {
+      "spec.clusterIP": "address",
+      "spec.clusterIPs": "address",
+      "spec.ports.nodePort": "node port",
+      "spec.healthCheckNodePort": "node port",
+    },
+  ],
+  ["nodes", { "spec.podCIDRs": "pod range" }],
+]);
+
+export interface Surroundings {
+  /** The current states of the containers, owners, claims and volumes of the objects to write. */
+  readonly states: ReadonlyMap<ByteString, State | undefined>;
+  /** The key of the object that has an allocation, by the cluster's prefix followed by the allocation. */
+  readonly holders: Map<string, ByteString>;
+  /** The encryption key of the latest write in the folder of a resource, or "" if that write was not encrypted. */
+  readonly encryptionKeys: ReadonlyMap<ByteString, string>;
+}
+
+/** Returns texts such as "node port 30080". */
+export function allocationsOf({ resource }: Location, state: State | undefined): string[] {
+  return Object.entries(allocatedFields.get(resource) ?? {}).flatMap(([path, name]) =>
+    valuesAt(state, path)
+      .filter((value) => value && value !== "None")
+      .map((value) => `${name} ${value}`),
+  );
+}
+
+export function folderOf({ prefix, resource }: Location): ByteString {
+  return keyOf({ prefix, resource, name: "" });
+}
+
+/** Returns the key of a claim's volume, or of a volume's claim. */
+export function boundKeyOf({ location: { prefix, resource }, wanted }: Candidate): ByteString | undefined {
+  const [volume, namespace, name] = ["volumeName", "claimRef.namespace", "claimRef.name"].map((path) =>
+    textAt(wanted, `spec.${path}`),
+  );
+  if (resource === "persistentvolumeclaims" && volume)
+    return keyOf({ prefix, resource: "persistentvolumes", name: volume });
+  if (resource !== "persistentvolumes" || !name) return undefined;
+  return keyOf({ prefix, resource: "persistentvolumeclaims", namespace, name });
+}
+
+/**
+ * @param since - The revisions from the first chosen change on. An object that has taken a released address was written in them,
+ *   and so was every object whose encryption key was rotated.
+ */
+export async function readSurroundings(
+  store: HistoryStore,
+  decoder: Decoder,
+  writes: readonly Candidate[],
+  since: Span,
+): Promise<Surroundings> {
+  const related = writes.flatMap((candidate) => [
+    keyOfNamespace(candidate.location.prefix, "default"),
+    ...containerKeysOf(candidate.location),
+    ...ownersOf(candidate.wanted).flatMap((owner) => ownerKeysOf(candidate.location, owner)),
+    ...[boundKeyOf(candidate) ?? []].flat(),
+  ]);
+  const items = [...new Set(related)].map((key) => ({ key }));
+  const versions = await readVersions(store, items);
+  const states = new Map(items.map(({ key }, index) => [key, stateOf(decoder, versions[index])]));
+
+  const holders = new Map<string, ByteString>();
+  const encryptionKeys = new Map<ByteString, string>();
+  const prefixes = writes
+    .filter(
+      ({ location, wanted }) =>
+        wanted?.encryptionKey !== undefined || allocationsOf(location, wanted).length > 0,
+    )
+    .map(({ location }) => folderOf(location));
+  if (prefixes.length === 0) return { states, holders, encryptionKeys };
+  const seen = new Set<ByteString>();
+  // The plan reports the later revisions that cannot be read.
+  for await (const { key, location, after } of objectChanges(
+    store,
+    { keys: keySetOf({ prefixes }), ...since },
+    new Missing(),
+  )) {
+    if (after !== undefined && !encryptionKeys.has(folderOf(location)))
+      encryptionKeys.set(folderOf(location), after.encryptionKey ?? "");
+    if (!seen.has(key))
+      for (const each of allocationsOf(location, after)) holders.set(location.prefix + each, key);
+    seen.add(key);
+  }
+  return { states, holders, encryptionKeys };
+}

@@ -1,0 +1,114 @@
+import assert from "node:assert/strict";
+import { deletionText } from "../../../../src/undo/index.ts";
+import { bytes, repeated } from "../fixture.ts";
+import {
+  Cluster,
+  clusterWithOperator,
+  DEFINITION,
+  encrypted,
+  NAMESPACE,
+  POD,
+  PROXY,
+  SECRET,
+  SET,
+  SETTINGS,
+} from "./cluster.ts";
+
+describe("the list of Kubernetes' changes", () => {
+  const owner = "deleted proxies.example.com shop/edge and 2 dependent objects";
+  const namespace = "deleted the Kubernetes namespace shop";
+  const rows: Record<string, [string, (cluster: Cluster) => Cluster]> = {
+    "a namespace": [namespace, (cluster) => cluster.mark(NAMESPACE).remove(SECRET, PROXY, SET, NAMESPACE)],
+    "a terminating namespace": [namespace, (cluster) => cluster.mark(NAMESPACE, PROXY).remove(SET)],
+    "a namespace that took an hour": [
+      namespace,
+      (cluster) => cluster.mark(NAMESPACE).wait(3_600).remove(SET, NAMESPACE),
+    ],
+    "a definition": [
+      "deleted CustomResourceDefinition proxies.example.com and 3 dependent objects",
+      (cluster) => cluster.mark(DEFINITION).remove(PROXY, DEFINITION, SET, SECRET),
+    ],
+    "an owner in the background": [owner, (cluster) => cluster.remove(PROXY, SET, SECRET)],
+    "an owner in the foreground": [owner, (cluster) => cluster.mark(PROXY, SET).remove(SECRET, SET, PROXY)],
+    "the owner of an encrypted Secret": [
+      owner,
+      (cluster) =>
+        cluster.remove(SECRET).put(SECRET, encrypted("a")).beginMistake().remove(PROXY, SET, SECRET),
+    ],
+    "an owner on a busy cluster": [
+      owner,
+      (cluster) =>
+        cluster
+          .remove(PROXY)
+          .write(...repeated(600, 0, 0.1, "kube /registry/leases/a/b"))
+          .remove("leases/a/b", SET, SECRET),
+    ],
+  };
+  for (const [what, [headline, makeMistake]] of Object.entries(rows))
+    it(`has one entry for the deletion of ${what}, whose ID undoes it`, async () => {
+      const cluster = makeMistake(clusterWithOperator().beginMistake());
+      const { sets, ids } = await cluster.entries();
+      assert.deepEqual(sets.map(deletionText), [headline]);
+      assert.deepEqual((await cluster.entries({ isDeletionsOnly: true })).ids, ids);
+      assert.equal((await cluster.undo(ids[0])).isComplete, true);
+      assert.deepEqual(cluster.state(), cluster.good);
+      assert.equal((await cluster.entries()).sets.at(-1)?.undone, "all");
+    });
+
+  for (const prefix of ["/kubernetes.io/", "/clusters/a/"])
+    it(`finds the deletion of a namespace under ${prefix}`, async () => {
+      const cluster = clusterWithOperator(prefix)
+        .beginMistake()
+        .mark(NAMESPACE)
+        .remove(SECRET, PROXY, SET, NAMESPACE);
+      assert.deepEqual((await cluster.entries()).sets.map(deletionText), [namespace]);
+      await cluster.undo({ namespace: "shop", filter: { prefixes: bytes(prefix) } });
+      assert.deepEqual(cluster.state(), cluster.good);
+    });
+
+  it("keeps a simultaneous deletion out of an entry", async () => {
+    const cluster = clusterWithOperator().create(SETTINGS).beginMistake().remove(PROXY, SETTINGS, SET);
+    const { ids } = await cluster.entries();
+    assert.deepEqual(
+      [ids.length, (await cluster.undo(ids[1])).keys],
+      [2, [`/registry/${PROXY}`, `/registry/${SET}`]],
+    );
+  });
+
+  it("undoes what a deletion took along after it was listed", async () => {
+    const cluster = clusterWithOperator().beginMistake().mark(NAMESPACE);
+    const { ids } = await cluster.entries();
+    await cluster.remove(SET, NAMESPACE).undo(ids[0]);
+    assert.deepEqual(cluster.state(), cluster.good);
+  });
+
+  it("undoes an earlier deletion of a namespace that was deleted again", async () => {
+    const cluster = new Cluster().create(SETTINGS).beginMistake().mark(NAMESPACE).remove(SETTINGS, NAMESPACE);
+    cluster.create(NAMESPACE).create(SECRET).mark(NAMESPACE).remove(SECRET, NAMESPACE);
+    await cluster.undo((await cluster.entries()).ids.at(-1));
+    assert.deepEqual(cluster.state(), cluster.good);
+  });
+
+  it("folds pods, status and routine cleanup, unless their resource is named", async () => {
+    const job = "jobs/shop/backup";
+    const cluster = clusterWithOperator()
+      .beginMistake()
+      .createOwned(POD, SET)
+      .update(SET, { status: 1 })
+      .createOwned(job, PROXY)
+      .remove(job, POD);
+    const { sets, leasedCount } = await cluster.entries();
+    assert.deepEqual([sets, leasedCount], [[], 5]);
+    for (const pattern of ["*/pods/*", "*/jobs/*"])
+      assert.equal((await cluster.entries({ match: bytes(pattern) })).sets.length, 2);
+  });
+
+  it("lists a direct deletion of many keys as one set", async () => {
+    const cluster = clusterWithOperator()
+      .beginMistake()
+      .write(`0 ann -/registry/${SET} -/registry/${SECRET} -/registry/${NAMESPACE}`);
+    const { ids } = await cluster.entries();
+    await cluster.undo(ids[0]);
+    assert.deepEqual([ids.length, cluster.state()], [1, cluster.good]);
+  });
+});

@@ -1,0 +1,354 @@
+import assert from "node:assert/strict";
+import type { Step } from "../../../../src/undo/index.ts";
+import {
+  Cluster,
+  clusterWithOperator,
+  DEFINITION,
+  encrypted,
+  NAMESPACE,
+  POD,
+  PROXY,
+  SECRET,
+  SET,
+  SETTINGS,
+} from "./cluster.ts";
+
+const CLAIM = "persistentvolumeclaims/shop/data";
+const VOLUME = "persistentvolumes/disk";
+const WEB = "deployments/shop/web";
+const SERVICE = "services/specs/shop/web";
+
+function withVolume(policy: string, cluster = new Cluster()): Cluster {
+  cluster.create(CLAIM, { spec: { volumeName: "disk" } });
+  const claimRef = { namespace: "shop", ...cluster.objectAt(CLAIM).metadata };
+  return cluster.create(VOLUME, {
+    metadata: { finalizers: ["protection"] },
+    spec: { persistentVolumeReclaimPolicy: policy, claimRef },
+  });
+}
+
+function remarkOf({ steps }: { readonly steps: readonly Step[] }, path: string): string {
+  return steps.find(({ key }) => key.endsWith(path))?.remark ?? "";
+}
+
+describe("the policy for Kubernetes", () => {
+  describe("restores the state before the mistake, if that is", () => {
+    const RELEASE = "secrets/shop/sh.helm.release.v1.shop.v1";
+    const helm = (status: string) => ({ metadata: { labels: { owner: "helm", status } } });
+    const rows: Record<string, () => Cluster> = {
+      "the deletion of a claim and a volume that are still terminating": () =>
+        withVolume("Delete").beginMistake().mark(CLAIM, VOLUME),
+      "the deletion of a claim whose volume is retained": () =>
+        withVolume("Retain").beginMistake().mark(CLAIM).remove(CLAIM),
+      "a direct deletion of a volume's key": () => withVolume("Delete").beginMistake().remove(VOLUME),
+      "a foreground deletion": () =>
+        clusterWithOperator().beginMistake().mark(PROXY, SET).remove(SECRET, SET, PROXY),
+      "the deletion of an object whose owner exists": () =>
+        clusterWithOperator().beginMistake().remove(SET, SECRET),
+      "helm uninstall": () =>
+        new Cluster()
+          .create(RELEASE, helm("deployed"))
+          .beginMistake()
+          .update(RELEASE, helm("uninstalling"))
+          .remove(RELEASE),
+      "a slow helm uninstall with encrypted records": () =>
+        new Cluster()
+          .put(RELEASE, encrypted("pending"))
+          .put(RELEASE, encrypted("deployed"))
+          .beginMistake()
+          .put(RELEASE, encrypted("uninstalling"))
+          .wait(90)
+          .remove(RELEASE),
+      "the deletion of a namespace with a new, encrypted release": () =>
+        new Cluster()
+          .put(RELEASE, encrypted("pending"))
+          .put(RELEASE, encrypted("deployed"))
+          .beginMistake()
+          .mark(NAMESPACE)
+          .remove(RELEASE, NAMESPACE),
+      "the foreground deletion of an encrypted Secret": () =>
+        new Cluster()
+          .put(SECRET, encrypted("a"))
+          .beginMistake()
+          .put(SECRET, encrypted("a".repeat(33)))
+          .remove(SECRET),
+      "the deletion of a namespace whose encrypted Secret is still terminating": () =>
+        new Cluster()
+          .put(SECRET, encrypted("a"))
+          .beginMistake()
+          .mark(NAMESPACE)
+          .put(SECRET, encrypted("marked")),
+      "the deletion of an encrypted Secret that was rotated a minute before": () =>
+        new Cluster()
+          .put(SECRET, encrypted("a"))
+          .put(SECRET, encrypted("a".repeat(33)))
+          .wait(60)
+          .beginMistake()
+          .remove(SECRET),
+      "a deletion under another prefix": () =>
+        withVolume("Delete", new Cluster("/clusters/a/")).beginMistake().mark(CLAIM),
+    };
+    for (const [mistake, make] of Object.entries(rows))
+      it(mistake, async () => {
+        const cluster = make();
+        assert.equal((await cluster.undoDeletions()).isComplete, true);
+        assert.deepEqual(cluster.state(), cluster.good);
+        const again = await cluster.undoDeletions();
+        assert.deepEqual([again.steps, again.isComplete], [[], true]);
+      });
+  });
+
+  describe("writes nothing even with overwrites, and says why, for", () => {
+    const service = (clusterIP: string, nodePort: number) => ({ spec: { clusterIP, ports: [{ nodePort }] } });
+    const withoutService = () =>
+      new Cluster().create(SERVICE, service("10.0.0.1", 30080)).beginMistake().remove(SERVICE);
+    const scaled = (replicas: number) => ({
+      spec: { replicas, persistentVolumeClaimRetentionPolicy: { whenScaled: "Delete" } },
+    });
+    const rows: Record<string, [RegExp, () => Cluster]> = {
+      "a created claim": [/never deletes/, () => new Cluster().beginMistake().create(CLAIM)],
+      "a created claim of OpenShift": [
+        /never deletes/,
+        () => new Cluster("/kubernetes.io/").beginMistake().create(CLAIM),
+      ],
+      "a claim that exists again": [
+        /another UID/,
+        () => withVolume("Retain").beginMistake().remove(CLAIM).create(CLAIM),
+      ],
+      "an encrypted Secret that exists again": [
+        /another UID/,
+        () =>
+          new Cluster().put(SECRET, encrypted("a")).beginMistake().remove(SECRET).put(SECRET, encrypted("b")),
+      ],
+      "an edit of an object that was deleted since": [
+        /deleted later/,
+        () => new Cluster().create(SETTINGS).beginMistake().update(SETTINGS, { data: 1 }).remove(SETTINGS),
+      ],
+      "a cancelled deletion": [
+        /marked for deletion/,
+        () =>
+          new Cluster()
+            .create(CLAIM)
+            .mark(CLAIM)
+            .beginMistake()
+            .update(CLAIM, { metadata: { deletionTimestamp: undefined } }),
+      ],
+      "an object without its namespace": [
+        /namespace shop is deleted/,
+        () => new Cluster().create(SETTINGS).beginMistake().remove(SETTINGS).mark(NAMESPACE),
+      ],
+      "a resource without its definition": [
+        /definition proxies/,
+        () => clusterWithOperator().beginMistake().remove(PROXY, DEFINITION),
+      ],
+      "an object whose owner was replaced": [
+        /its owner/,
+        () => clusterWithOperator().remove(SET).beginMistake().remove(SECRET).create(SET),
+      ],
+      "an orphan that would get its deleted owner back": [
+        /its owner/,
+        () =>
+          clusterWithOperator()
+            .beginMistake()
+            .update(SET, { metadata: { ownerReferences: [] } })
+            .remove(PROXY),
+      ],
+      "a bare pod": [
+        /no controller owns/,
+        () => new Cluster().create(POD).beginMistake().mark(POD).remove(POD),
+      ],
+      "a Lease": [
+        /maintains/,
+        () => new Cluster().create("leases/shop/a").beginMistake().remove("leases/shop/a"),
+      ],
+      "a taken address": [
+        /address 10.0.0.1 now belongs to default\/new/,
+        () => withoutService().create("services/specs/default/new", service("10.0.0.1", 1)),
+      ],
+      "a taken node port": [
+        /node port 30080/,
+        () => withoutService().create("services/specs/default/new", service("10.0.0.2", 30080)),
+      ],
+      "the binding of a claim": [
+        /separate a claim/,
+        () =>
+          new Cluster()
+            .create(CLAIM)
+            .beginMistake()
+            .update(CLAIM, { spec: { volumeName: "disk" } }),
+      ],
+      "a scale-up whose claims would be deleted": [
+        /fewer replicas/,
+        () => new Cluster().create(SET, scaled(1)).beginMistake().update(SET, scaled(3)),
+      ],
+      "the reclaim policy that saved a volume": [
+        /would erase/,
+        () => {
+          const cluster = withVolume("Delete").beginMistake();
+          return cluster
+            .update(VOLUME, {
+              spec: { ...cluster.objectAt(VOLUME).spec, persistentVolumeReclaimPolicy: "Retain" },
+            })
+            .remove(CLAIM);
+        },
+      ],
+    };
+    for (const [what, [reason, make]] of Object.entries(rows))
+      it(what, async () => {
+        const cluster = make();
+        const state = cluster.state();
+        const { steps, isComplete } = await cluster.undo(`${cluster.from}`, { overwrites: true });
+        assert.deepEqual([cluster.state(), isComplete, steps[0]?.command], [state, false, undefined]);
+        assert.match(steps[0]?.remark ?? "", reason);
+      });
+  });
+
+  it("treats another program's keys under /registry/ like any others", async () => {
+    const cluster = new Cluster()
+      .put("pods/a", "old")
+      .beginMistake()
+      .remove("pods/a")
+      .put("secrets/b", '{"kind":"token"}');
+    const { ids } = await cluster.entries();
+    await cluster.undo(ids[0]);
+    assert.deepEqual([ids.length, cluster.state()], [1, cluster.good]);
+  });
+
+  it("repairs an object that was overwritten with other data", async () => {
+    const cluster = new Cluster().create(SETTINGS).beginMistake().put(SETTINGS, "oops");
+    await cluster.undoPeriod();
+    assert.deepEqual(cluster.state(), cluster.good);
+  });
+
+  it("suggests deleting a created ConfigMap without its dependents", async () => {
+    const { steps } = await new Cluster().beginMistake().create(SETTINGS).undoPeriod();
+    assert.equal(steps[0]?.command, "kubectl delete configmaps settings --namespace shop --cascade=orphan");
+  });
+
+  it("names an erased volume and its claim", async () => {
+    const cluster = withVolume("Delete").beginMistake().mark(CLAIM).remove(CLAIM).mark(VOLUME).remove(VOLUME);
+    const result = await cluster.undo((await cluster.entries()).ids[0]);
+    assert.deepEqual([cluster.valueAt(VOLUME), result.isComplete], [undefined, false]);
+    assert.match(remarkOf(result, VOLUME), /data is gone/);
+    assert.match(remarkOf(result, CLAIM), /has no data/);
+  });
+
+  it("leaves pods and routine cleanup out of a period, and is complete", async () => {
+    const [cron, job] = ["cronjobs/shop/report", "jobs/shop/report-1"];
+    const cluster = new Cluster()
+      .create(cron, { kind: "CronJob" })
+      .createOwned(job, cron)
+      .createOwned(POD, job)
+      .create(SETTINGS);
+    const result = await cluster.beginMistake().remove(job, POD, SETTINGS).undoDeletions();
+    assert.deepEqual(
+      [result.plan.writeCount, result.isComplete, result.plan.controllerManager],
+      [1, true, undefined],
+    );
+    assert.match(remarkOf(result, job), /routine cleanup/);
+    await cluster.undo(`${cluster.from}`);
+    assert.ok(cluster.valueAt(job));
+  });
+
+  it("undoes an edit although a controller has reported on it, but keeps a later edit", async () => {
+    const cluster = new Cluster().create(WEB, { spec: "good" }).beginMistake().update(WEB, { spec: "bad" });
+    cluster.update(WEB, {
+      status: 1,
+      metadata: { annotations: { "deployment.kubernetes.io/revision": "2" } },
+    });
+    const { ids } = await cluster.entries();
+    await cluster.undo(ids[0]);
+    assert.deepEqual([ids.length, cluster.state()], [1, cluster.good]);
+    assert.equal((await cluster.update(WEB, { spec: "later" }).undo(ids[0])).steps[0]?.action, "conflict");
+    await cluster.undo(ids[0], { overwrites: true });
+    assert.deepEqual(cluster.state(), cluster.good);
+  });
+
+  it("keeps an edit that preceded the deletion in the period", async () => {
+    const cluster = new Cluster()
+      .create(SECRET)
+      .beginMistake()
+      .update(SECRET, { data: "rotated" })
+      .mark(SECRET)
+      .remove(SECRET);
+    await cluster.undoDeletions();
+    assert.deepEqual(
+      [cluster.objectAt(SECRET).data, cluster.objectAt(SECRET).metadata.deletionTimestamp],
+      ["rotated", undefined],
+    );
+  });
+
+  it("restores the last version of an object that was deleted, restored, edited and deleted again", async () => {
+    const cluster = new Cluster().create(SECRET).beginMistake().remove(SECRET);
+    await cluster.undoDeletions();
+    const { isComplete } = await cluster.update(SECRET, { data: "rotated" }).remove(SECRET).undoDeletions();
+    assert.deepEqual([cluster.objectAt(SECRET).data, isComplete], ["rotated", true]);
+  });
+
+  it("includes what a deletion took along after the chosen revisions, and nothing else", async () => {
+    const cluster = clusterWithOperator()
+      .beginMistake()
+      .mark(DEFINITION)
+      .create(SETTINGS)
+      .remove(PROXY, SETTINGS, DEFINITION, SET, SECRET);
+    await cluster.undo(`${cluster.from}`);
+    assert.deepEqual(cluster.state(), cluster.good);
+  });
+
+  it("writes an owner before an older dependent, and a missing namespace last", async () => {
+    const cluster = new Cluster().create(SECRET).create(SET).createOwned(SECRET, SET);
+    const { steps } = await cluster
+      .beginMistake()
+      .mark(NAMESPACE)
+      .remove(SECRET, SET, NAMESPACE)
+      .undoDeletions();
+    assert.deepEqual(
+      steps.map(({ key }) => key.slice(cluster.prefix.length)),
+      [SET, SECRET, NAMESPACE],
+    );
+  });
+
+  it("tells the writer when a cascade ended, unless an object is still terminating", async () => {
+    const ended = clusterWithOperator().beginMistake().remove(PROXY, SET, SECRET);
+    assert.equal((await ended.undoDeletions()).plan.controllerManager?.deletionEndRevision, ended.from + 2);
+    const { plan } = await clusterWithOperator().beginMistake().mark(PROXY).remove(SET).undoDeletions();
+    assert.deepEqual(plan.controllerManager, { prefix: "/registry/" });
+  });
+
+  it("restores the last encrypted version if it may be marked, and the earlier one on request", async () => {
+    const cluster = new Cluster()
+      .put(SECRET, encrypted("a"))
+      .beginMistake()
+      .put(SECRET, encrypted("b"))
+      .remove(SECRET);
+    assert.match(remarkOf(await cluster.undoDeletions(), SECRET), /--earlier-encrypted/);
+    assert.equal(cluster.valueAt(SECRET), encrypted("b"));
+    await cluster.undoDeletions({ prefersEarlierEncrypted: true });
+    assert.equal(cluster.valueAt(SECRET), encrypted("a"));
+  });
+
+  it("restores the earlier encrypted version after Kubernetes has deleted the marked one again", async () => {
+    const cluster = new Cluster()
+      .put(SECRET, encrypted("a"))
+      .beginMistake()
+      .put(SECRET, encrypted("b"))
+      .remove(SECRET);
+    await cluster.undoDeletions();
+    await cluster.remove(SECRET).undoDeletions({ prefersEarlierEncrypted: true });
+    assert.equal(cluster.valueAt(SECRET), encrypted("a"));
+  });
+
+  it("restores a value under a rotated encryption key only on request", async () => {
+    const cluster = new Cluster()
+      .put(SECRET, encrypted("a"))
+      .beginMistake()
+      .remove(SECRET)
+      .put("secrets/default/b", encrypted("b", "two"));
+    assert.deepEqual(
+      [(await cluster.undoDeletions()).isComplete, cluster.valueAt(SECRET)],
+      [false, undefined],
+    );
+    await cluster.undoDeletions({ acceptsOldEncryptionKey: true });
+    assert.equal(cluster.valueAt(SECRET), encrypted("a"));
+  });
+});
