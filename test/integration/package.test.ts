@@ -210,6 +210,17 @@ describe("installed npm package", function () {
     assert.deepEqual(["x509.js", "program.cjs"].map(hasLibrary), [true, false]);
   });
 
+  it("keeps the table of Kubernetes' messages out of the main files of the program and the console", () => {
+    const dist = join(folder, "node_modules/metastore-kv/dist");
+    const main = readdirSync(join(dist, "console")).find((name) => /^main-.*\.js$/.test(name));
+    const hasTable = (file: string) => readFileSync(join(dist, file), "latin1").includes("core.v1.PodSpec");
+    assert.deepEqual(["kubernetes-schema.js", "program.cjs", `console/${main}`].map(hasTable), [
+      true,
+      false,
+      false,
+    ]);
+  });
+
   it("keeps the AWS libraries out of the main program file", () => {
     const dist = join(folder, "node_modules/metastore-kv/dist");
     const hasLibrary = (file: string): boolean =>

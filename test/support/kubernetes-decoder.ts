@@ -4,18 +4,21 @@ import assert from "node:assert/strict";
 import { type MetaStoreClient, prefix } from "../../src/client/index.ts";
 import { type ApiObject, loadDecoder } from "../../src/undo/kubernetes/object.ts";
 
-/** The differences that docs/reference/kubernetes-objects.md lists, as patterns for a kind and the path of a field. */
-const LISTED_DIFFERENCES = [
+/** The fields that only kubectl may have, after their kind. docs/reference/kubernetes-objects.md lists them. */
+const ADDED_BY_API_SERVER = [
   /^\w+\.metadata\.resourceVersion$/,
   /^StatefulSet\.spec\.volumeClaimTemplates\.\d+\.(apiVersion|kind)$/,
+  /^PersistentVolumeClaim\.status\.phase$/,
 ];
 
-/** Yields the paths at which two JSON values differ. Null equals an absent field. */
+/** Yields the paths at which a decoded value (`left`) and that of kubectl differ. Null equals an absent field. */
 function* differingPaths(path: string, left: unknown, right: unknown): Generator<string> {
   if (left instanceof Object && right instanceof Object && Array.isArray(left) === Array.isArray(right)) {
     for (const name of new Set([...Object.keys(left), ...Object.keys(right)]))
       yield* differingPaths(`${path}.${name}`, Reflect.get(left, name), Reflect.get(right, name));
-  } else if ((left ?? null) !== (right ?? null)) yield path;
+  } else if ((left ?? null) !== (right ?? null)) {
+    if (left !== undefined || !ADDED_BY_API_SERVER.some((pattern) => pattern.test(path))) yield path;
+  }
 }
 
 /**
@@ -64,7 +67,7 @@ export async function assertDecoderMatchesKubectl(
       const stored = decoder.decode(kv!.message.value);
       assert.ok(stored.kind === "object", `${key} is ${JSON.stringify(stored)}`);
       for (const path of differingPaths(served.kind, partOf(stored.object), partOf(served)))
-        if (!LISTED_DIFFERENCES.some((pattern) => pattern.test(path))) differences.push(`${key}: ${path}`);
+        differences.push(`${key}: ${path}`);
       counts.set(served.kind, (counts.get(served.kind) ?? 0) + 1);
     }
   }

@@ -21,7 +21,8 @@ export interface ObjectView {
 
 /** Returns whether a value is shown as an object. A manifest that another program keeps under its own key is ordinary JSON. */
 export function hasObjectView(key: string, value = ""): boolean {
-  return mayBeObject(value) && (!value.startsWith("{") || parseKubernetesKey(key, value) !== undefined);
+  if (!value.startsWith("{")) return mayBeObject(value);
+  return parseKubernetesKey(key, value) !== undefined && mayBeObject(value) && value.includes('"metadata":{');
 }
 
 /** Returns undefined unless one of the values is from Kubernetes. Other values load neither the table nor the YAML library. */

@@ -5,7 +5,9 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { Page, Route } from "playwright-core";
 import type { MetaStoreClient } from "../../../src/index.ts";
 import type { KeyChangeList } from "../../../src/lib/api/rest-types.ts";
+import { toBytes } from "../../../src/lib/bytes.ts";
 import type { TestCluster } from "../../../src/testing/index.ts";
+import { storedData } from "../../support/kubernetes-protobuf.ts";
 import { op, prefix, startCluster } from "./built-package.ts";
 import { assertAccessibleInBothThemes, useChromium } from "./chromium.ts";
 
@@ -484,5 +486,27 @@ describe("The web console's changes view", function () {
       /^metastore undo \d+\.\w+@shop\/it%27s%20larg%c3%a9\/$/,
     );
     assert.equal(requestCount, 1);
+  });
+
+  it("shows a Kubernetes Secret as masked YAML in the list, the plan, its history and its value", async () => {
+    for (const password of ["hunter1", "hunter2"])
+      await root.kv.put("/registry/secrets/shop/db", toBytes(storedData("Secret", { password })));
+    const assertMasked = async (within: string, line = "password: (hidden, changed)") => {
+      await page.locator(within).getByText(line).waitFor();
+      assert.doesNotMatch(await page.content(), /hunter|aHVudGVy/);
+    };
+    await open("changes?prefix=/registry/secrets/", "root");
+    const change = entry("changed Secret shop/db");
+    await change.getByRole("button", { name: "Show diffs" }).click();
+    await assertMasked("article");
+    await change.getByRole("button", { name: "Undo…" }).click();
+    await button("Secret shop/db").click();
+    await assertMasked("dialog");
+    await page.keyboard.press("Escape");
+    await change.getByRole("link", { name: "Secret shop/db" }).click();
+    await assertMasked(".history");
+    await page.getByRole("link", { name: "Value", exact: true }).click();
+    await button("YAML").waitFor();
+    await assertMasked("main", "password: (hidden)");
   });
 });

@@ -1,0 +1,25 @@
+import assert from "node:assert/strict";
+import type { ByteString } from "../../../../src/lib/bytes.ts";
+import { DamagedValueError, readFields, withField } from "../../../../src/undo/kubernetes/wire.ts";
+import { encoded } from "../../../support/kubernetes-protobuf.ts";
+
+describe("withField", () => {
+  it("replaces or adds one field, and keeps the others", () => {
+    const fields = { 1: "holder", 2: 15, 99: ["a", "b"] };
+    const long = "x".repeat(300) as ByteString;
+    assert.equal(withField(encoded(fields), 1, long), encoded({ ...fields, 1: long }));
+    assert.equal(withField(encoded(fields), 20, -1n), encoded({ ...fields, 20: -1 }));
+  });
+});
+
+describe("readFields", () => {
+  it("reads fields of a fixed size", () => {
+    const values = readFields("\x09abcdefgh\x15ijkl" as ByteString).map(({ value }) => value);
+    assert.deepEqual(values, ["abcdefgh", "ijkl"]);
+  });
+
+  it("rejects a negative length, an endless number, a group and field 0", () => {
+    for (const bytes of [`\x0a${"\xff".repeat(9)}\x01`, `\x08${"\x80".repeat(99)}\x01`, "\x0b", "\0\0"])
+      assert.throws(() => readFields(bytes as ByteString), DamagedValueError);
+  });
+});
