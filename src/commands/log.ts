@@ -85,7 +85,8 @@ In JSON, the field omitted counts the keys that the record of a revision leaves 
     keys: Flags.boolean({ description: "List every revision, with its changed keys.", exclusive: ["patch"] }),
     patch: Flags.boolean({
       char: "p",
-      description: "List every revision, with a unified diff of each changed key.",
+      description:
+        "List every revision, with a unified diff of each changed key. Kubernetes objects are shown as YAML, with Secrets masked.",
     }),
     follow: Flags.boolean({
       char: "f",
