@@ -23,7 +23,15 @@ import {
 import { isNamedIn, isTransient, locate, routineNameOf } from "./key.ts";
 import { type Decoder, loadDecoder } from "./object.ts";
 import { checkOfRoot } from "./select-deletion.ts";
-import { decodeChange, isDerived, isLive, isMarked, isObjectChange, isSameContent } from "./state.ts";
+import {
+  decodeChange,
+  isDerived,
+  isExpiring,
+  isLive,
+  isMarked,
+  isObjectChange,
+  isSameContent,
+} from "./state.ts";
 
 /** Number of changes that a batch reads at least, and the number after which it ends even within a cascade. */
 const BATCH_CHANGES = { min: 500, max: 50_000 };
@@ -127,8 +135,8 @@ export class ObjectEntries {
     const decoded = decodeChange(decoder, change);
     const { location, before, after } = decoded;
     if (isLive(after) && isSameContent(before, after)) return { isFolded: true };
-    const isFolded =
-      (isMarked(before) && isMarked(after)) || (!isNamed && isDerived(location, before ?? after));
+    const isRoutine = isDerived(location, before ?? after) || isExpiring(before);
+    const isFolded = (isMarked(before) && isMarked(after)) || (isRoutine && !isNamed);
     return { isFolded, event: cascadeEventOf(decoded) };
   }
 

@@ -38,11 +38,8 @@ export class Relations {
     for (const decision of this.#byKey.values()) this.#examine(decision);
     for (const decision of this.#byKey.values()) {
       if (!isWrite(decision.verdict.action)) continue;
-      if (this.#hasLostVolume(decision)) {
-        const remark =
-          "its volume is gone or belongs to another claim, so it has no data; restore the data from a backup";
-        decision.verdict = { ...decision.verdict, remark, isLoss: true };
-      }
+      const remark = this.#volumeProblem(decision);
+      if (remark !== undefined) decision.verdict = { ...decision.verdict, remark, isLoss: true };
       // Until a namespace exists, kube-apiserver rejects writes to it. No controller can then replace an object that is yet to come.
       if (decision.location.resource === "namespaces" && decision.current === undefined)
         decision.rank = Number.MAX_SAFE_INTEGER;
@@ -141,15 +138,14 @@ export class Relations {
     return undefined;
   }
 
-  #hasLostVolume(decision: Decision): boolean {
+  #volumeProblem(decision: Decision): string | undefined {
     const key = decision.location.resource === "persistentvolumeclaims" ? boundKeyOf(decision) : undefined;
-    if (key === undefined || isLive(decision.current)) return false;
+    if (key === undefined || isLive(decision.current)) return undefined;
     const volume = this.#stateAfter(key);
     const isBeingErased = erasesOnRelease(volume) && textAt(volume, "status.phase") === "Released";
-    return (
-      volume === undefined ||
-      isBeingErased ||
-      !["", uidOf(decision.wanted)].includes(textAt(volume, "spec.claimRef.uid"))
-    );
+    const isTaken = !["", uidOf(decision.wanted)].includes(textAt(volume, "spec.claimRef.uid"));
+    if (volume === undefined || isBeingErased || isTaken)
+      return "its volume is gone or belongs to another claim, so it has no data; restore the data from a backup";
+    return isLive(volume) ? undefined : "its volume is still terminating; undo that deletion too";
   }
 }

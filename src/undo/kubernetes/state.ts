@@ -138,6 +138,15 @@ export function isDerived({ resource }: Location, state: State | undefined): boo
   );
 }
 
+/** Returns whether an object without an owner is due for removal: a finished Job with a time to live, or an old record of Helm. */
+export function isExpiring(state: State | undefined): boolean {
+  const { owner, status } = state?.object?.metadata.labels ?? {};
+  const isFinishedJob = ["spec.ttlSecondsAfterFinished", "status.completionTime"].every(
+    (path) => textAt(state, path) !== "",
+  );
+  return isFinishedJob || (owner === "helm" && status === "superseded");
+}
+
 /** Returns whether Kubernetes creates an equivalent of an object whenever one is needed. */
 export function isReplaceable(location: Location, state: State | undefined): boolean {
   return isDerived(location, state) || automaticObjects.has(`${location.resource}/${location.name}`);

@@ -103,6 +103,18 @@ describe("the list of Kubernetes' changes", () => {
       assert.equal((await cluster.entries({ match: bytes(pattern) })).sets.length, 2);
   });
 
+  it("folds the removal of a Job with a time to live only if the Job had finished", async () => {
+    const spec = { ttlSecondsAfterFinished: 0 };
+    const cluster = new Cluster()
+      .create("jobs/shop/done", { spec, status: { completionTime: "2026" } })
+      .create("jobs/shop/running", { spec });
+    const { sets } = await cluster.beginMistake().remove("jobs/shop/done", "jobs/shop/running").entries();
+    assert.deepEqual(
+      sets.map(({ deletedObject }) => deletedObject),
+      ["/registry/jobs/shop/running"],
+    );
+  });
+
   it("lists a direct deletion of many keys as one set", async () => {
     const cluster = clusterWithOperator()
       .beginMistake()

@@ -233,6 +233,12 @@ describe("the policy for Kubernetes", () => {
     assert.match(remarkOf(result, CLAIM), /has no data/);
   });
 
+  it("names a claim whose volume stays terminating", async () => {
+    const result = await withVolume("Retain").mark(VOLUME).beginMistake().mark(CLAIM).undoDeletions();
+    assert.match(remarkOf(result, CLAIM), /volume is still terminating/);
+    assert.equal(result.isComplete, false);
+  });
+
   it("leaves pods and routine cleanup out of a period, and is complete", async () => {
     const [cron, job] = ["cronjobs/shop/report", "jobs/shop/report-1"];
     const cluster = new Cluster()
