@@ -123,6 +123,11 @@ describe(`The undo runbook for Kubernetes on ${isOnEtcd() ? "etcd" : "MetaStore"
 
   before(() => bystander.deploy("Delete"));
 
+  // Mocha's own report comes only at the end, when the cluster can no longer be inspected.
+  afterEach(function () {
+    if (this.currentTest?.err) console.log(this.currentTest.err.stack);
+  });
+
   it("restores a namespace, with the new value of a Secret that was rotated a minute earlier [core]", async () => {
     const shop = await new Namespace("shop").deploy("Retain");
     await shop.kubectl('patch secret password --patch={"stringData":{"password":"rotated"}}');
@@ -131,7 +136,7 @@ describe(`The undo runbook for Kubernetes on ${isOnEtcd() ? "etcd" : "MetaStore"
     await kubectl("delete", "namespace", shop.name);
     await untilCompacted();
 
-    const log = await run("metastore", "log", "/registry/", "--limit=20");
+    const { output: log } = await attempt(commandOf("find-deletion", {}));
     assert.equal(log.match(new RegExp(`deleted.*${shop.name}`, "g"))?.length, 1, log);
     await undo(namespaceCommand(shop).replace(PAUSE, ""), EXIT_CONFLICT);
     await assert.rejects(kubectl("get", "namespace", shop.name), /NotFound/);

@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { Program } from "../../support/harness/program.ts";
 import { stateFolder } from "../deploy/kubernetes/cluster.ts";
 import { blockOf } from "../deploy/kubernetes/guide.ts";
+import { enterPath } from "./cluster.ts";
 
 /** Matches a command in quotes, or one that takes up the rest of its line. */
 const COMMAND = /(?<=")(?:metastore|kubectl|helm) [^"\n]+|(?<=^\s*|: +)(?:metastore|kubectl|helm) .+/gm;
@@ -22,8 +23,9 @@ export function commandOf(name: string, examples: Readonly<Record<string, string
   return command;
 }
 
+/** Starts a command. It enters the cluster again, because Mocha's root hooks hide the context. */
 export const start = (command: string): Program =>
-  new Program(["bash", "-c", `exec ${command}`], { cwd: stateFolder });
+  new Program([enterPath, "bash", "-c", `exec ${command}`], { cwd: stateFolder });
 
 /** Runs a command, whatever its exit code. */
 export async function attempt(command: string): Promise<Program> {
