@@ -446,24 +446,32 @@ describe("The web console's changes view", function () {
     await confirm("Delete 1 key", partly("1 key"));
   });
 
-  it("restores a Kubernetes namespace without its deletion marks, and names the further steps", async () => {
+  it("restores a Kubernetes namespace without its deletion marks, and names a bare pod", async () => {
     const keys = ["namespaces/shop", "persistentvolumeclaims/shop/data"];
-    const object = (metadata: object) => JSON.stringify({ apiVersion: "v1", kind: "Any", metadata });
+    const object = (metadata: object) =>
+      JSON.stringify({ apiVersion: "v1", kind: "Any", metadata: { uid: "1", ...metadata } });
+    const elect = (holderIdentity: string) => {
+      const spec = { holderIdentity, acquireTime: new Date().toISOString() };
+      const lease = JSON.stringify({ apiVersion: "v1", kind: "Lease", metadata: {}, spec });
+      return root.kv.put("/registry/leases/kube-system/kube-controller-manager", lease);
+    };
+    await elect("a_1");
+    await root.kv.put("/registry/pods/shop/bare", object({}));
     await write(root, "/registry/", keys, object({}));
     for (const key of keys)
       await root.kv.put(`/registry/${key}`, object({ deletionTimestamp: "2027-01-01T00:00:00Z" }));
-    for (const key of keys.toReversed()) await root.kv.delete(`/registry/${key}`);
+    for (const key of ["pods/shop/bare", ...keys.toReversed()]) await root.kv.delete(`/registry/${key}`);
+    await elect("a_2");
     const response = await fetch(`http://${cluster.endpoints[0]}/v1/changes?prefix=/registry/`, {
       headers: { Authorization: `Basic ${btoa("root:root-secret")}` },
     });
-    assert.match(await response.text(), /"deletedNamespace":"shop"/);
+    assert.match(await response.text(), /"deletedObject":"\/registry\/namespaces\/shop"/);
     await open("changes?prefix=/registry/", "root");
     await startUndo("Deleted the Kubernetes namespace shop");
-    await says("Restart kube-controller-manager before this undo");
-    await confirm("Create 2 keys");
-    await says("kubectl get pods --namespace shop");
+    await says("no controller owns this one");
+    await confirm("Create 2 keys", partly("2 keys"));
     assert.deepEqual(
-      await stored("/registry/"),
+      (await stored("/registry/")).filter((line) => !line.startsWith("leases/")),
       keys.map((key) => `${key}=${object({})}`),
     );
   });

@@ -122,11 +122,11 @@ describe("metastore undo for a Kubernetes namespace", function () {
     const deletion = `${first}+${(await revision()) - first} deleted the Kubernetes namespace listed`;
 
     assert.deepEqual(await sets(`--rev ${first}..`), [
-      `${first + 8} created /registry/configmaps/busy/a`,
+      `${first + 8} created /registry/configmaps/busy/a (ConfigMap busy/a)`,
       deletion,
     ]);
     assert.deepEqual(await sets(`--rev ${first + 8}.. /registry/leases/`), [
-      `${first + 9} created /registry/leases/busy/a`,
+      `${first + 9} created /registry/leases/busy/a (Lease busy/a)`,
     ]);
     await compact();
     assert.deepEqual(await sets("/registry/namespaces/ --deleted --limit 1"), [deletion]);
@@ -210,7 +210,9 @@ describe("metastore undo for a Kubernetes namespace", function () {
     await client.put("/registry/leases/single/a", "later");
     await compact();
 
-    assert.deepEqual(await sets("--match */single/app-config --limit 1"), [`${id} changed ${key}`]);
+    assert.deepEqual(await sets("--match */single/app-config --limit 1"), [
+      `${id} changed ${key} (ConfigMap single/app-config)`,
+    ]);
     await run(`undo ${id}.. /registry/leases/ --yes`, 8);
     await run(`undo ${id}.. --dry-run`);
     await run(`undo ${await firstId("--match */single/app-config")} --yes`);
@@ -235,7 +237,7 @@ describe("metastore undo for a Kubernetes namespace", function () {
     for (const name of ["log", "undo"]) {
       const command = [process.execPath, join(await buildCli(), "bin/run.js"), name, "--match=*/rollout/web"];
       const terminal = PseudoTerminal.run(command, { env: environment(), columns: 160 });
-      await terminal.shows(/created \/registry|Left out/);
+      await terminal.shows(/created Deployment|Left out/);
       if (name === "undo") terminal.type(CTRL_C);
       assert.doesNotMatch((await terminal.end()).output, /Left out \d+ more/);
     }
