@@ -56,7 +56,7 @@ function writeEnterScript(): void {
     PATH: `${stateFolder}/bin:${process.env["PATH"]}`,
     KUBECONFIG: kubeconfigPath,
     KUBECACHEDIR: join(stateFolder, "cache"),
-    XDG_CONFIG_HOME: join(stateFolder, "config"),
+    METASTORE_CONFIG: join(stateFolder, "contexts.yaml"),
     XDG_STATE_HOME: join(stateFolder, "state"),
     METASTORE_TIMEOUT: "30s",
   };

@@ -23,7 +23,7 @@ export function commandOf(name: string, examples: Readonly<Record<string, string
   return command;
 }
 
-/** Starts a command. It enters the cluster again, because Mocha's root hooks hide the context. */
+/** Starts a command. It enters the cluster again, because the test harness hides the context. */
 export const start = (command: string): Program =>
   new Program([enterPath, "bash", "-c", `exec ${command}`], { cwd: stateFolder });
 
