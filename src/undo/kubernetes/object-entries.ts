@@ -109,7 +109,7 @@ export class ObjectEntries {
     const { keys, from } = this.#selection.query;
     // The other keys of the ranges show how much time has passed.
     const query = { keys: { ...keys, has: () => true }, from, to, expectedCount: BATCH_CHANGES.min };
-    const detail = { hasPrevious: true, isPreviousOptional: true };
+    const detail = { hasPrevious: true, isPreviousOptional: true, skipsRoutine: true };
     const end = new BatchEnd();
     let decoder: Decoder | undefined;
     // The list reports what is missing when it reaches these revisions.

@@ -214,6 +214,16 @@ describe("the policy for Kubernetes", () => {
     assert.deepEqual([ids.length, cluster.state()], [1, cluster.good]);
   });
 
+  it("reads only the chosen change for a plan without objects", async () => {
+    const cluster = new Cluster()
+      .put("secrets/a", "good")
+      .beginMistake()
+      .put("secrets/a", "bad")
+      .create(SETTINGS);
+    await cluster.undo(`${cluster.from}`);
+    assert.deepEqual([cluster.valueAt("secrets/a"), cluster.readCount], ["good", 1]);
+  });
+
   it("repairs an object that was overwritten with other data", async () => {
     const cluster = new Cluster().create(SETTINGS).beginMistake().put(SETTINGS, "oops");
     await cluster.undoPeriod();
