@@ -193,7 +193,9 @@ export abstract class PlanCommand extends ConnectedCommand {
     else await printReport(out, journal, { listsWrites: false, isPlanShown, fields });
     if (!out.isJson) for (const line of run.warnings ?? []) out.notice(line);
     if (failure !== undefined) throw failure;
-    (isUndo ? printUndoHint : reportWrites)(this, out, writes);
+    // Taking back the undo of a cascade would have to delete objects, which no undo does.
+    if (journal.plan.controllerManager === undefined)
+      (isUndo ? printUndoHint : reportWrites)(this, out, writes);
     this.#summary = undefined;
 
     assertOutcomesKnown(journal, kept);

@@ -105,7 +105,7 @@ describe("metastore undo for a Kubernetes namespace", function () {
 
     await run("undo --kubernetes-namespace specs --dry-run");
     assert.equal(await client.get(namespaceKey("specs")), undefined);
-    await run("undo --kubernetes-namespace specs --yes");
+    assert.doesNotMatch((await run("undo --kubernetes-namespace specs --yes")).stderr, /To undo this/);
     assert.deepEqual(await contents(), {
       ...expected,
       ...Object.fromEntries(others.map((key) => [key, "during"])),
