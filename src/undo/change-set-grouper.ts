@@ -24,6 +24,7 @@ import {
   originOf,
   PAUSE_MS_MAX,
   SAMPLE_KEYS_MAX,
+  type SampleKey,
 } from "./change-set.ts";
 import { entryId, type Scope, scopeText } from "./id.ts";
 import { namesIn } from "./key-set.ts";
@@ -39,6 +40,8 @@ const KEY_OVERHEAD_BYTES = 50;
 /** Size of the keys in a set's sample, from which no further key is added. */
 const SAMPLE_BYTES = 2_048;
 
+type NamedChange = Change & Pick<SampleKey, "objectName">;
+
 /** The changes of one revision, or of a set whose first change may still be unread. */
 interface Tally {
   from: number;
@@ -48,7 +51,7 @@ interface Tally {
   readonly counts: Record<ChangeType, number>;
   check: number;
   commonPrefix: ByteString;
-  readonly sample: { key: ByteString; type: ChangeType }[];
+  readonly sample: SampleKey[];
   /** The last change of each key. Undefined once the keys no longer fit in memory. */
   keys: Map<ByteString, ChangeType> | undefined;
   keyBytes: number;
@@ -77,7 +80,7 @@ export class ChangeSetGrouper {
   #time: string | undefined;
   #current: Tally | undefined;
   /** The last added change, which `#current` lacks. Most revisions have only one, which joins its set without a tally of its own. */
-  #held: Change | undefined;
+  #held: NamedChange | undefined;
   /** The first writes of runs in the current revision, if it has no author. Such a revision is listed as a whole or not at all. */
   #folded: Change[] = [];
   /** The stamp of the last joined revision. Consecutive revisions often share that object. */
@@ -99,7 +102,7 @@ export class ChangeSetGrouper {
    * Adds the next older change. It needs its `before`, but not its values.
    * @param isObjectWrite - Whether the values have shown that kube-apiserver made the change.
    */
-  add(change: Change, isObjectWrite = false): void {
+  add(change: NamedChange, isObjectWrite = false): void {
     this.skip(change);
     if (!isRoutine(change) && this.#role !== "joined") {
       if (isObjectWrite) this.#role = "single";
@@ -184,7 +187,7 @@ export class ChangeSetGrouper {
     this.#closeEnded();
   }
 
-  #hold(change: Change): void {
+  #hold(change: NamedChange): void {
     if (this.#held !== undefined) this.#current = this.#count(this.#held, this.#current);
     this.#held = change;
   }
@@ -216,13 +219,13 @@ export class ChangeSetGrouper {
     return isLeaseOrEvent ? !isUnwantedRoutine(change.key, this.#names) : !isLeaseTraffic(change);
   }
 
-  #count(change: Change, tally = newTally(change)): Tally {
+  #count(change: NamedChange, tally = newTally(change)): Tally {
     const type = typeOf(change);
     tally.counts[type]++;
     tally.check = (tally.check + checkOf(change)) | 0;
     if (!change.key.startsWith(tally.commonPrefix))
       tally.commonPrefix = commonFolderOf(tally.commonPrefix, change.key);
-    this.#addKey(tally, change.key, type);
+    this.#addKey(tally, change.key, type, change.objectName);
     const undo = this.undone.undoOf(change);
     if (undo !== undefined) {
       tally.hasUndo = true;
@@ -232,10 +235,10 @@ export class ChangeSetGrouper {
     return tally;
   }
 
-  #addKey(tally: Tally, key: ByteString, type: ChangeType): void {
+  #addKey(tally: Tally, key: ByteString, type: ChangeType, objectName?: ByteString): void {
     if (tally.keys === undefined || tally.keys.has(key)) return;
     if (tally.sample.length < SAMPLE_KEYS_MAX && tally.keyBytes < SAMPLE_BYTES)
-      tally.sample.push({ key, type });
+      tally.sample.push({ key, type, ...(objectName && { objectName }) });
     tally.keys.set(key, type);
     tally.keyBytes += key.length + KEY_OVERHEAD_BYTES;
     this.#keyBytes += key.length + KEY_OVERHEAD_BYTES;

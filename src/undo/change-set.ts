@@ -12,7 +12,6 @@ import { type Change, type ChangeType, changeTypes, hasLease } from "./change.ts
 import { hashOf, hashText } from "./hash.ts";
 import { sharedLengthOf } from "./key-set.ts";
 import { holdsObject, locate, routineNameOf } from "./kubernetes/key.ts";
-import { objectNameOf } from "./kubernetes/object-name.ts";
 
 /** The longest pause within a guessed set. It is short, because two sets can be undone one after the other, but one cannot be split. */
 export const PAUSE_MS_MAX = 10_000;
@@ -20,6 +19,13 @@ export const PAUSE_MS_MAX = 10_000;
 export const SAMPLE_KEYS_MAX = 5;
 
 export const CHECK_LENGTH = 5;
+
+export interface SampleKey {
+  readonly key: ByteString;
+  readonly type: ChangeType;
+  /** The kind, the namespace and the name, if the values have shown that kube-apiserver made the change. */
+  readonly objectName?: ByteString | undefined;
+}
 
 export interface ChangeSet extends Span {
   /** Selects the changes that this object describes, at any later time and on any member. */
@@ -37,7 +43,7 @@ export interface ChangeSet extends Span {
   /** The longest prefix of all keys that ends with a slash, or an empty string. */
   readonly commonPrefix: ByteString;
   /** Some of the keys, each with its last change. */
-  readonly sample: readonly { readonly key: ByteString; readonly type: ChangeType }[];
+  readonly sample: readonly SampleKey[];
   /** True if the search stopped within the set, which may therefore have begun earlier. */
   readonly isPartial: boolean;
   /** The key of a Kubernetes object, if the set is its deletion. The counts and the sample then describe objects, not changes. */
@@ -98,12 +104,12 @@ export function isUnlabelled({ note, operation }: JsonStamp): boolean {
 }
 
 /** Describes a deletion that took other Kubernetes objects along. The result is a byte string, so escape it for display. */
-export function deletionText({ deletedObject, counts }: ChangeSet): string | undefined {
+export function deletionText({ sample, deletedObject, counts }: ChangeSet): string | undefined {
   if (deletedObject === undefined) return undefined;
   const { resource, name } = locate(deletedObject) ?? {};
   if (resource === "namespaces") return `deleted the Kubernetes namespace ${name}`;
   if (counts.deleted === 1) return undefined;
-  return `deleted ${objectNameOf(deletedObject) ?? deletedObject} and ${countText(counts.deleted - 1, "dependent object")}`;
+  return `deleted ${sample.find(({ key }) => key === deletedObject)?.objectName ?? deletedObject} and ${countText(counts.deleted - 1, "dependent object")}`;
 }
 
 /** Returns the longest prefix of two keys that ends with a slash. */

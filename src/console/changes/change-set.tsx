@@ -9,6 +9,7 @@ import {
   deletionText,
   durationText,
   effectText,
+  hasObjectView,
   objectNameOf,
   readChanges,
   selectChoice,
@@ -95,8 +96,8 @@ export function ChangeSetEntry({ set, onUndo }: EntryProps) {
         <Diffs key={set.id} set={set} />
       ) : (
         <div class="change-set-keys">
-          {sample.map(({ key, type }) => (
-            <ChangedKey key={key} bytes={key} label={type} />
+          {sample.map(({ key, type, objectName }) => (
+            <ChangedKey key={key} bytes={key} objectName={objectName} label={type} />
           ))}
           {sample.length > 0 && keyCount !== sample.length && (
             <p class="small muted">{keyCount === undefined ? "…" : `and ${keyCount - sample.length} more`}</p>
@@ -109,17 +110,18 @@ export function ChangeSetEntry({ set, onUndo }: EntryProps) {
 
 interface ChangedKeyProps {
   readonly bytes: Bytes;
+  readonly objectName: Bytes | undefined;
   readonly label: keyof typeof tones;
   /** The revision to select in the key's history. */
   readonly revision?: number;
 }
 
-function ChangedKey({ bytes, label, revision }: ChangedKeyProps) {
+function ChangedKey({ bytes, objectName, label, revision }: ChangedKeyProps) {
   return (
     <p class="changed-key">
       <span class={`small tone-${tones[label]}`}>{label}</span>{" "}
       <Link href={urlOf({ key: bytes, tab: "history", revision })}>
-        <KeyText bytes={objectNameOf(bytes) ?? bytes} />
+        <KeyText bytes={objectName ?? bytes} />
       </Link>
     </p>
   );
@@ -199,6 +201,8 @@ function Diffs({ set }: { readonly set: ChangeSet }) {
 function Diff({ change }: { readonly change: Change }) {
   const { key, revision, before, after } = change;
   const type = typeOf(change);
+  const value = (after ?? before)?.value;
+  const objectName = hasObjectView(key, value) ? objectNameOf(key, value) : undefined;
   const labels = {
     created: "First value",
     changed: `Changes since revision ${before?.modRevision}`,
@@ -206,7 +210,7 @@ function Diff({ change }: { readonly change: Change }) {
   };
   return (
     <div class="field">
-      <ChangedKey bytes={key} label={type} revision={revision} />
+      <ChangedKey bytes={key} objectName={objectName} label={type} revision={revision} />
       {before?.isThinned || after?.isThinned ? (
         <p class="small muted">The change log has thinned a value, so there is no diff.</p>
       ) : (

@@ -168,6 +168,7 @@ function Value(props: ValueProps) {
 
 function ValueTools({ path, value, place }: ValueProps) {
   const [text, canBeJson] = useMemo(() => [decodeUtf8(value), isJson(value)] as const, [value]);
+  const shownFormat = useFormat({ path, value, place });
   const download = () => {
     const href = URL.createObjectURL(new Blob([toArray(value)], { type: "application/octet-stream" }));
     const name = path
@@ -187,10 +188,13 @@ function ValueTools({ path, value, place }: ValueProps) {
           { value: "json", title: "JSON", isDisabled: !canBeJson },
           { value: "hex", title: "Hex" },
         ]}
-        value={useFormat({ path, value, place })}
+        value={shownFormat}
         onChange={(format) => navigate(urlOf({ ...place, format }), { replace: true })}
       />
-      {text !== undefined && <CopyButton label="Copy the value" text={() => text} />}
+      {/* The copy has the stored bytes, which a user who sees a masked Secret does not expect. */}
+      {text !== undefined && shownFormat !== "yaml" && (
+        <CopyButton label="Copy the value" text={() => text} />
+      )}
       <Button variant="ghost" icon="download" label="Download the value" onClick={download} />
     </div>
   );

@@ -3,12 +3,11 @@
  * cluster, some keys have usually been changed again. Keeping them is the right outcome, so it is not called an error.
  */
 
-import { toBytes } from "../../lib/bytes.ts";
 import { countText, wrap } from "../../lib/text/format.ts";
 import type { Journal, Step } from "../../undo/index.ts";
 import { isComplete, isWrite, UNKNOWN_AUTHOR } from "../../undo/index.ts";
 import { type ExitCode, exitCode } from "../cli/errors/exit-codes.ts";
-import { keyText, toLine } from "../cli/output/escape.ts";
+import { toLine } from "../cli/output/escape.ts";
 import type { JsonRecord } from "../cli/output/json-records.ts";
 import type { Output } from "../cli/output/output.ts";
 import { authorsText } from "../cli/output/stamp-text.ts";
@@ -23,8 +22,8 @@ class KeyGroup {
   count = 0;
   readonly #names: string[] = [];
 
-  add(key: Buffer): void {
-    if (this.count++ < NAMED_KEYS_MAX) this.#names.push(keyText(key));
+  add(step: Step): void {
+    if (this.count++ < NAMED_KEYS_MAX) this.#names.push(subjectOf(step));
   }
 
   /** Returns a line that names as many of the keys as fit after `start`, and at least one. */
@@ -104,24 +103,23 @@ function resultOf(journal: Journal): UndoResult {
     doubtful: new KeyGroup(),
   };
   for (const [step, outcome] of journal.results()) {
-    const key = toBytes(step.key);
     if (isWrite(outcome)) {
-      written[outcome].add(key);
-      addKey(result.discarded, key, step.laterAuthors);
-      addKey(result.partial, key, step.keptAuthors);
-      if (step.isWantedSelected) result.doubtful.add(key);
-    } else if (outcome === "leased") result.leased.add(key);
+      written[outcome].add(step);
+      addKey(result.discarded, step, step.laterAuthors);
+      addKey(result.partial, step, step.keptAuthors);
+      if (step.isWantedSelected) result.doubtful.add(step);
+    } else if (outcome === "leased") result.leased.add(step);
     // The plan has no author for a change that was made after the planning.
     else if (outcome === "conflict")
-      addKey(result.kept, key, step.action === outcome ? step.laterAuthors : [UNKNOWN_AUTHOR]);
+      addKey(result.kept, step, step.action === outcome ? step.laterAuthors : [UNKNOWN_AUTHOR]);
   }
   return result;
 }
 
-function addKey(groups: KeysByAuthor, key: Buffer, authors: readonly string[] = []): void {
+function addKey(groups: KeysByAuthor, step: Step, authors: readonly string[] = []): void {
   for (const author of authors) {
     const group = groups.get(author) ?? new KeyGroup();
-    group.add(key);
+    group.add(step);
     groups.set(author, group);
   }
 }

@@ -10,7 +10,6 @@ import {
   deletionText,
   durationText,
   effectText,
-  objectNameOf,
 } from "../../undo/index.ts";
 import { keyText, toJsonField, toLine } from "../cli/output/escape.ts";
 import type { JsonRecord } from "../cli/output/json-records.ts";
@@ -33,7 +32,7 @@ export function actionText(set: ChangeSet): string {
   const [only] = set.sample;
   return (
     (cascadeText(set) ??
-      (only && changeCountOf(set) === 1 ? `${only.type} ${subjectText(only.key)}` : effectWithPlace(set))) +
+      (only && changeCountOf(set) === 1 ? `${only.type} ${subjectText(only)}` : effectWithPlace(set))) +
     undoneText(set)
   );
 }
@@ -115,7 +114,7 @@ export function localTimeText(time: string, now = new Date()): string {
 
 /** Returns the keys that a set names, followed by the number of the others. */
 export function sampleText({ sample, keyCount }: ChangeSet): string {
-  const named = sample.map(({ key }) => subjectText(key)).join(", ");
+  const named = sample.map(subjectText).join(", ");
   if (keyCount === undefined) return `${named} and others`;
   return keyCount > sample.length ? `${named} and ${keyCount - sample.length} more` : named;
 }
@@ -159,13 +158,13 @@ export function changeText({ type, key }: ChangeSet["sample"][number]): string {
 }
 
 /** Adds the name of a Kubernetes object to its key, which a script needs. */
-export function namedChangeText(change: ChangeSet["sample"][number]): string {
-  return changeText(change) + (objectNameOf(change.key) ? ` (${subjectText(change.key)})` : "");
+function namedChangeText(change: ChangeSet["sample"][number]): string {
+  return changeText(change) + (change.objectName ? ` (${subjectText(change)})` : "");
 }
 
 /** Returns the name of a Kubernetes object, or else the key. */
-export function subjectText(key: ByteString): string {
-  return keyText(bytesOf(objectNameOf(key) ?? key));
+function subjectText({ key, objectName }: ChangeSet["sample"][number]): string {
+  return keyText(bytesOf(objectName ?? key));
 }
 
 /** Returns a phrase such as "created 1 key and deleted 20 under config/". */

@@ -9,7 +9,7 @@ import { type JsonRecord, toPutRecord } from "../cli/output/json-records.ts";
 import { ListPrinter } from "../cli/output/list-printer.ts";
 import type { Output } from "../cli/output/output.ts";
 import { authorText, noteText, revisionText, timeField } from "../cli/output/stamp-text.ts";
-import { changeText, effectWithPlace, namedChangeText, subjectText } from "./change-set-text.ts";
+import { changeText, effectWithPlace } from "./change-set-text.ts";
 import { diffText, toKeyValue } from "./differences.ts";
 import type { Detail, ListedChange, LogEntry, LogReader } from "./log-reader.ts";
 
@@ -82,7 +82,7 @@ export class LogPrinter {
   #summaryText(entry: LogEntry): string {
     const [first = []] = this.#reader.groupsOf(entry);
     const named = first.slice(0, SAMPLE_KEYS_MAX);
-    if (named.length === changeCountOf(entry)) return named.map(namedChangeText).join(", ");
+    if (named.length === changeCountOf(entry)) return named.map(changeText).join(", ");
     return `${countsText(entry)}: ${named.map(({ key }) => keyText(toBytes(key))).join(", ")}, ...`;
   }
 
@@ -93,8 +93,7 @@ export class LogPrinter {
     if (this.#out.format !== "table")
       return detail === "keys" ? changes.map((change) => row(entry, changeText(change))).join("") : "";
     const lines = changes.map(
-      ({ type, key }) =>
-        `${this.#chalk[changeColors[type]](type)} ${detail === "keys" ? keyText(toBytes(key)) : subjectText(key)}`,
+      ({ type, key }) => `${this.#chalk[changeColors[type]](type)} ${keyText(toBytes(key))}`,
     );
     if (detail === "summary" && changeCountOf(entry) > changes.length) {
       lines.push(`and ${changeCountOf(entry) - changes.length} more (in total: ${countsText(entry)})`);

@@ -3,6 +3,7 @@
  * only where a key has the form of an object's key. A batch reaches back to a pause in the deletions, so it has whole cascades.
  */
 
+import type { ByteString } from "../../lib/text/byte-string.ts";
 import type { Change } from "../change.ts";
 import { type ChangeSet, commonFolderOf, isUnlabelled, SAMPLE_KEYS_MAX } from "../change-set.ts";
 import type { ChangeSetGrouper } from "../change-set-grouper.ts";
@@ -22,6 +23,7 @@ import {
 } from "./cascades.ts";
 import { isNamedIn, isTransient, locate, routineNameOf } from "./key.ts";
 import { type Decoder, loadDecoder } from "./object.ts";
+import { objectNameOf } from "./object-name.ts";
 import { checkOfRoot } from "./select-deletion.ts";
 import {
   decodeChange,
@@ -59,6 +61,8 @@ export class ObjectEntries {
   readonly #listed = new WeakSet<Cascade>();
   /** The changes of objects in the current batch, by revision and newest first. */
   #entries = new Map<number, Entry[]>();
+  /** The names of the objects in the current batch, by key. */
+  readonly #objectNames = new Map<ByteString, ByteString | undefined>();
   #batchFrom = Number.POSITIVE_INFINITY;
   #hasTimedOut = false;
 
@@ -82,12 +86,17 @@ export class ObjectEntries {
       this.#grouper.skip(change);
     } else if (this.#selection.includes(change)) {
       if (isFolded) this.#grouper.fold(change);
-      else this.#grouper.add(change, entries.length > 0 || this.#hasTimedOut);
+      else
+        this.#grouper.add(
+          { ...change, objectName: this.#objectNames.get(change.key) },
+          entries.length > 0 || this.#hasTimedOut,
+        );
     }
   }
 
   async #readBatch(to: number): Promise<void> {
     this.#entries = new Map();
+    this.#objectNames.clear();
     this.#batchFrom = await this.#readEntries(to).catch((error) => {
       // A member limits the time of a request. The list then continues with single revisions.
       if (!(error instanceof UndoError)) throw error;
@@ -118,6 +127,8 @@ export class ObjectEntries {
         if (end.isBefore(change)) return change.revision + 1;
         if (!keys.has(change.key) || !isObjectChange(change)) continue;
         decoder ??= await loadDecoder();
+        if (!this.#objectNames.has(change.key))
+          this.#objectNames.set(change.key, objectNameOf(change.key, (change.after ?? change.before)?.value));
         const entry = this.#entryOf(decoder, change);
         if (entry.event !== undefined) end.add(entry.event, entry.isFolded);
         const entries = this.#entries.get(change.revision) ?? [];
@@ -153,7 +164,9 @@ export class ObjectEntries {
       counts: { created: 0, changed: 0, deleted: keys.length },
       keyCount: keys.length,
       commonPrefix: keys.reduce(commonFolderOf, first.key),
-      sample: keys.slice(0, SAMPLE_KEYS_MAX).map((key) => ({ key, type: "deleted" })),
+      sample: keys
+        .slice(0, SAMPLE_KEYS_MAX)
+        .map((key) => ({ key, type: "deleted", objectName: this.#objectNames.get(key) })),
       isPartial: false,
       deletedObject: first.key,
       ...(undo && { undone: undo.isPartial ? "part" : "all" }),

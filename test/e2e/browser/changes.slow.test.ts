@@ -516,5 +516,6 @@ describe("The web console's changes view", function () {
     await page.getByRole("link", { name: "Value", exact: true }).click();
     await button("YAML").waitFor();
     await assertMasked("main", "password: (hidden)");
+    assert.equal(await button("Copy the value").count(), 0);
   });
 });

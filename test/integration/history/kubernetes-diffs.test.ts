@@ -71,4 +71,13 @@ describe("The CLI with Kubernetes' objects", function () {
     await run(`${undo} --yes`);
     assert.deepEqual((await client.kv.range(SECRET)).kvs[0]?.value, secretOf("good"));
   });
+
+  it("lists the kind of a custom resource under any prefix, and no kind for another program's key", async () => {
+    const widget = { apiVersion: "example.com/v1", kind: "Widget", metadata: { name: "blue", uid: "1" } };
+    await client.kv.put("/east/example.com/widgets/shop/blue", JSON.stringify(widget));
+    await client.delete("/east/example.com/widgets/shop/blue");
+    await client.kv.put("/registry/jobs/nightly", "03:00");
+    assert.match(await run("log /east/"), /deleted .*Widget shop\/blue.*\n.*created .*Widget shop\/blue/);
+    assert.match(await run("log /registry/jobs/"), /\tcreated \/registry\/jobs\/nightly\n$/);
+  });
 });

@@ -15,7 +15,7 @@ import {
 } from "./cluster.ts";
 
 describe("the list of Kubernetes' changes", () => {
-  const owner = "deleted proxies.example.com shop/edge and 2 dependent objects";
+  const owner = "deleted Proxy shop/edge and 2 dependent objects";
   const namespace = "deleted the Kubernetes namespace shop";
   const rows: Record<string, [string, (cluster: Cluster) => Cluster]> = {
     "a namespace": [namespace, (cluster) => cluster.mark(NAMESPACE).remove(SECRET, PROXY, SET, NAMESPACE)],

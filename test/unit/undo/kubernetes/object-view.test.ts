@@ -82,7 +82,7 @@ describe("objectNameOf", () => {
     "apiextensions.k8s.io/customresourcedefinitions/widgets.example.com":
       "CustomResourceDefinition widgets.example.com",
     "serving.knative.dev/services/shop/web": "services.serving.knative.dev shop/web",
-    "web/eu/host-1": undefined,
   }))
-    it(`returns ${name} for /registry/${path}`, () => assert.equal(objectNameOf(`/registry/${path}`), name));
+    it(`returns ${name} for the encrypted /registry/${path}`, () =>
+      assert.equal(objectNameOf(`/registry/${path}`, "k8s:enc:aescbc:v1:k:"), name));
 });
