@@ -124,10 +124,12 @@ forEachServer("The plans of rollback and undo", (server) => {
       "/registry/namespaces/terminating",
       "/registry/secrets/gone/a",
     ] as const;
-    for (const key of keys) await store.put(key, "");
-    const mistake = store.txn({ then: [op.delete(keys[0]), op.put(keys[1], "changed"), op.delete(keys[2])] });
+    const object = (metadata: object) => JSON.stringify({ apiVersion: "v1", kind: "Any", metadata });
+    for (const key of keys) await store.put(key, object({ uid: key }));
+    const marked = object({ uid: keys[1], deletionTimestamp: "2027" });
+    const mistake = store.txn({ then: [op.delete(keys[0]), op.put(keys[1], marked), op.delete(keys[2])] });
     const plan = await undo((await mistake).header.revision);
-    assert.deepEqual(await write(store, plan), [
+    assert.deepEqual(await write(store, plan, { controllerManager: "confirmed" }), [
       `overwrite ${keys[1]}`,
       `create ${keys[2]}`,
       `create ${keys[0]}`,

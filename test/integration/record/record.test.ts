@@ -262,8 +262,11 @@ describe("metastore record against etcd", function () {
   it("does not undo a namespace's deletion unasked if a later one may be in a gap", async () => {
     const key = "/registry/namespaces/shop";
     const createAndDelete = async () => {
-      await put(key, '{"kind":"Namespace","metadata":{}}');
-      await put(key, '{"kind":"Namespace","metadata":{"deletionTimestamp":"2027"}}');
+      await put(key, '{"apiVersion":"v1","kind":"Namespace","metadata":{"uid":"1"}}');
+      await put(
+        key,
+        '{"apiVersion":"v1","kind":"Namespace","metadata":{"uid":"1","deletionTimestamp":"2027"}}',
+      );
       await client.delete(key);
     };
     await startRecorder();
