@@ -46,7 +46,7 @@ export class ControllerManager {
 
   /** The end of the command line that resumes the plan. */
   get resumeFlag(): string {
-    return this.clearance === "confirmed" ? " --controllers-stopped" : " --pause-controllers";
+    return this.#pause === undefined ? "" : " --pause-controllers";
   }
 
   /** @throws UndoError if the manager could delete objects again, or like {@link confirm}. */

@@ -101,9 +101,7 @@ export abstract class PlanCommand extends ConnectedCommand {
     if (plan.writeCount === 0) return this.#report(new Journal(plan), run, undefined, undefined);
 
     const isPlanShown = !flags.yes && (await ask(plan, authors, run)) && out.isTerminal;
-    await this.clearControllers(plan, plan.fitsOneTransaction, flags, run);
-    const clearance = this.#manager?.clearance;
-    const journal = new Journal(clearance && clearance !== "restarted" ? await replanned(plan, run) : plan);
+    const journal = new Journal(await this.#settled(plan, flags, run));
     const file = PlanFile.create(
       journal,
       { command, note, operation, namespace: namespaceOf(connected) },
@@ -116,6 +114,17 @@ export abstract class PlanCommand extends ConnectedCommand {
         ),
       );
     await this.write(journal, file, { ...run, isPlanShown }, { isStale: !flags.yes });
+  }
+
+  /** Returns a confirmed plan in the form that it has once Kubernetes' controllers can no longer interfere. */
+  async #settled(confirmed: Plan, flags: ControllerFlags, run: PlanRun): Promise<Plan> {
+    if (confirmed.controllerManager === undefined) return confirmed;
+    await this.clearControllers(confirmed, confirmed.fitsOneTransaction, flags, run);
+    const plan = await replanned(confirmed, run);
+    // A restarted manager can have continued the deletion while the user read the plan.
+    const hasContinued =
+      plan.controllerManager?.deletionEndRevision !== confirmed.controllerManager.deletionEndRevision;
+    return hasContinued && this.#manager?.clearance === "restarted" ? this.#settled(plan, flags, run) : plan;
   }
 
   /** Checks or pauses Kubernetes' controller manager if a plan needs that. A pause lasts until the end of `write`, or of the command. */

@@ -9,7 +9,15 @@ import type { Change } from "../change.ts";
 import { type KeySet, keySetOf } from "../key-set.ts";
 import { type MissingHandlers, readChanges } from "../read-changes.ts";
 import type { HistoryStore } from "../store.ts";
-import { containerKeysOf, isTransient, keyOf, locate, prefixesOfCluster, routineNameOf } from "./key.ts";
+import {
+  containerKeysOf,
+  isTransient,
+  keyOf,
+  type Location,
+  locate,
+  prefixesOfCluster,
+  routineNameOf,
+} from "./key.ts";
 import { loadDecoder } from "./object.ts";
 import {
   decodeChange,
@@ -18,6 +26,7 @@ import {
   isUsualOwner,
   type ObjectChange,
   ownersOf,
+  type State,
   textAt,
   uidOf,
 } from "./state.ts";
@@ -45,6 +54,16 @@ export interface Cascade {
   readonly keys: Set<ByteString>;
 }
 
+/** Returns the `causes` of the deletion of an object. */
+export function causesOf(location: Location, state: State | undefined): string[] {
+  return [
+    ...ownersOf(state).map(({ uid }) => uid),
+    ...(location.resource === "persistentvolumes" ? [textAt(state, "spec.claimRef.uid")] : []),
+    ...(location.resource === "endpoints" ? [keyOf({ ...location, resource: "services" })] : []),
+    ...containerKeysOf(location),
+  ];
+}
+
 export function cascadeEventOf({
   key,
   revision,
@@ -53,12 +72,6 @@ export function cascadeEventOf({
   before,
   after,
 }: ObjectChange): CascadeEvent {
-  const causes = [
-    ...ownersOf(before).map(({ uid }) => uid),
-    ...(location.resource === "persistentvolumes" ? [textAt(before, "spec.claimRef.uid")] : []),
-    ...(location.resource === "endpoints" ? [keyOf({ ...location, resource: "services" })] : []),
-    ...containerKeysOf(location),
-  ];
   const isEncrypted = before?.encryptionKey !== undefined;
   const written = isLive(after) ? "live" : "marked";
   const result = after === undefined ? "removed" : isEncrypted ? "unknown" : written;
@@ -69,7 +82,7 @@ export function cascadeEventOf({
     wasLive: isLive(before),
     result,
     uid: uidOf(after ?? before),
-    causes,
+    causes: causesOf(location, before),
     isEncrypted,
   };
 }

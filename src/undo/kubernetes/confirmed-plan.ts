@@ -4,6 +4,7 @@
  */
 
 import type { ByteString } from "../../lib/text/byte-string.ts";
+import { NO_LEASE } from "../change.ts";
 import { inBatches } from "../plan/batches.ts";
 import type { Journal } from "../plan/journal.ts";
 import { filter } from "../plan/lists.ts";
@@ -11,15 +12,14 @@ import { type Plan, type Step, sizeBytesOf } from "../plan/plan.ts";
 import { readVersions } from "../plan/reads.ts";
 import { isWrite } from "../planner.ts";
 import type { UndoStore } from "../store.ts";
+import { causesOf } from "./cascades.ts";
 import { locate } from "./key.ts";
-import { type ApiObject, loadDecoder, withoutStatus } from "./object.ts";
+import { loadDecoder } from "./object.ts";
+import { erasesOnRelease } from "./object-rules.ts";
+import { isLive, isMarked, isSameContent, type State, stateOf, uidOf } from "./state.ts";
 
-type Read = (value: ByteString | undefined) => ApiObject | undefined;
-
-interface VolumeSpec {
-  readonly claimRef?: { readonly uid?: string };
-  readonly persistentVolumeReclaimPolicy?: string;
-}
+/** Decodes a value of a step. The revisions of the result have no meaning. */
+type Read = (value: ByteString | undefined) => State | undefined;
 
 export interface LimitedPlan {
   readonly plan: Plan;
@@ -36,7 +36,7 @@ export interface LimitedPlan {
 export async function limitToConfirmed(fresh: Plan, confirmed: Plan): Promise<LimitedPlan> {
   const read = await loadReader();
   const known = new Map(Array.from(confirmed, (step) => [step.key, step]));
-  const isDeletion = (step: Step) => isWrite(step.action) && undoesDeletion(step, read);
+  const isDeletion = (step: Step) => isWrite(step.action) && !isLive(read(step.before));
   const steps: Step[] = [];
   let [addedCount, leftOutCount] = [0, 0];
   const added = takenAlong(
@@ -60,9 +60,10 @@ export async function limitToConfirmed(fresh: Plan, confirmed: Plan): Promise<Li
 function isCovered(step: Step, old: Step, read: Read): boolean {
   if (!isWrite(old.action)) return false;
   if (step.modRevision === old.modRevision) return true;
+  const [seen, now] = [read(old.before), read(step.before)];
   // An encrypted value may have been marked for deletion.
-  if (undoesDeletion(old, read) || read(old.before) === undefined) return undoesDeletion(step, read);
-  return differsOnlyInStatus(read(old.before), read(step.before));
+  const wasDeleted = !isLive(seen) || seen?.encryptionKey !== undefined;
+  return wasDeleted ? !isLive(now) : isSameContent(seen, now);
 }
 
 /** Lets the open steps of a saved plan apply to objects that only the controllers have changed since. */
@@ -82,10 +83,9 @@ export async function followControllers(store: UndoStore, journal: Journal): Pro
 
 function isControllersWork({ before }: Step, current: ByteString | undefined, read: Read): boolean {
   const [seen, now] = [read(before), read(current)];
-  if (seen?.metadata.deletionTimestamp === undefined) return differsOnlyInStatus(seen, now);
-  // A volume with this policy is removed only after its data has been erased.
-  if (current === undefined) return volumeSpecOf(seen)?.persistentVolumeReclaimPolicy !== "Delete";
-  return now?.metadata.deletionTimestamp !== undefined && now.metadata.uid === seen.metadata.uid;
+  if (!isMarked(seen)) return isSameContent(seen, now);
+  // Such a volume is removed only after its data has been erased.
+  return now === undefined ? !erasesOnRelease(seen) : isMarked(now) && uidOf(now) === uidOf(seen);
 }
 
 /** Returns the keys of the candidates that Kubernetes has deleted because of the roots, directly or not. */
@@ -105,38 +105,19 @@ function takenAlong(roots: readonly Step[], candidates: readonly Step[], read: R
 
 /** Returns the names by which other objects depend on the object of a step, and the names on which it depends. */
 function linksOf({ key, after }: Step, read: Read): { names: string[]; causes: string[] } {
-  const parsed = locate(key);
-  if (parsed === undefined) return { names: [], causes: [] };
-  const { resource, namespace, name } = parsed;
-  const object = read(after);
+  const location = locate(key);
+  if (location === undefined) return { names: [], causes: [] };
+  const state = read(after);
   // The owner of an encrypted object is unreadable, so it can be any object of its namespace.
-  const anyOwner = `owner in ${namespace}`;
-  const owners = object ? (object.metadata.ownerReferences ?? []).map(({ uid }) => uid) : [anyOwner];
-  const claim = object && volumeSpecOf(object)?.claimRef?.uid;
-  const definition = `customresourcedefinitions.apiextensions.k8s.io/${resource}`;
+  const anyOwner = `owner in ${location.namespace}`;
   return {
-    names: [`${resource}/${name}`, anyOwner, object?.metadata.uid ?? key],
-    causes: [`namespaces/${namespace}`, definition, ...owners, ...(claim ? [claim] : [])],
+    names: [key, uidOf(state) ?? key, anyOwner],
+    causes: [...causesOf(location, state), ...(state?.encryptionKey === undefined ? [] : [anyOwner])],
   };
-}
-
-function undoesDeletion({ before }: Step, read: Read): boolean {
-  return before === undefined || read(before)?.metadata.deletionTimestamp !== undefined;
-}
-
-function differsOnlyInStatus(left: ApiObject | undefined, right: ApiObject | undefined): boolean {
-  if (left === undefined || right === undefined) return false;
-  return JSON.stringify(withoutStatus(left)) === JSON.stringify(withoutStatus(right));
-}
-
-function volumeSpecOf({ kind, spec }: ApiObject): VolumeSpec | undefined {
-  return kind === "PersistentVolume" ? (spec as VolumeSpec | undefined) : undefined;
 }
 
 async function loadReader(): Promise<Read> {
   const decoder = await loadDecoder();
-  return (value) => {
-    const stored = value === undefined ? undefined : decoder.decode(value);
-    return stored?.kind === "object" ? stored.object : undefined;
-  };
+  const unused = { lease: NO_LEASE, createRevision: 0, modRevision: 0, version: 0 };
+  return (value) => stateOf(decoder, value === undefined ? undefined : { ...unused, value });
 }

@@ -14,8 +14,8 @@ export function toCommandError({ problem, message }: UndoError, remedy?: string)
   const missing = (hint: string) => new CommandError("OUT_OF_RANGE", exitCode.compacted, message, hint);
   const notFound = (hint: string) => new CommandError("NOT_FOUND", exitCode.notFound, message, hint);
   const usage = (hint: string) => new CommandError("USAGE", exitCode.usage, message, hint);
-  const conflict = (hint: string) =>
-    new CommandError("CONDITION_FAILED", exitCode.conditionFailed, message, hint);
+  const conflict = (hint: string, text = message) =>
+    new CommandError("CONDITION_FAILED", exitCode.conditionFailed, text, hint);
   switch (problem.kind) {
     case "gap":
       return missing(gapHint(problem.gaps, remedy));
@@ -44,7 +44,9 @@ export function toCommandError({ problem, message }: UndoError, remedy?: string)
         "to select only a part of it, add a prefix",
       );
     case "controllerManager":
-      return conflict(remedy ?? `nothing was written; ${managerAdvice(problem, "the command again")}`);
+      return remedy === undefined
+        ? conflict(managerAdvice(problem, "the command again"), `${message}; nothing was written`)
+        : conflict(remedy);
     case "discontinuity":
       return conflict("check the keys, and run the original command again to make a new plan");
     case "carriedOut":
