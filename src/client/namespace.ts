@@ -391,7 +391,7 @@ export class Namespace {
   /** @internal Lists a range at a revision that may be compacted. The count of the pages is then -1. */
   pastPages(
     range: KeyRange,
-    options: { readonly revision: number; readonly keysOnly: boolean },
+    options: { readonly revision: number; readonly keysOnly: boolean; readonly acceptsThinned?: boolean },
   ): AsyncGenerator<Page, void> {
     return readPages(this.#scope, "list", range, { ...options, changeLog: "uncounted" });
   }

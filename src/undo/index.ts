@@ -29,7 +29,12 @@ export { keySetOf, keysIn, onlyKey } from "./key-set.ts";
 export { limitToConfirmed } from "./kubernetes/confirmed-plan.ts";
 export { type Clearance, checkControllerManager, managerAdvice } from "./kubernetes/controller-manager.ts";
 export { ControllerPause } from "./kubernetes/controller-manager-pause.ts";
-export { isKubernetesObject, type KubernetesObject, parseKubernetesKey } from "./kubernetes/key.ts";
+export {
+  isKubernetesObject,
+  isUnwantedRoutine,
+  type KubernetesObject,
+  parseKubernetesKey,
+} from "./kubernetes/key.ts";
 export { objectNameOf } from "./kubernetes/object-name.ts";
 export { hasObjectView, type ObjectView, viewObject } from "./kubernetes/object-view.ts";
 export { KubernetesPolicy, type PolicyOptions } from "./kubernetes/policy.ts";

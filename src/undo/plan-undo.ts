@@ -267,7 +267,7 @@ class UndoFacts {
     let isPartial = false;
     for (const past of this.#pasts()) {
       const step = this.#stepFor(past, states.next().value?.current);
-      if (policy.takes(step)) continue;
+      if (policy.takes(step) || (step.wanted?.isThinned && isUnwantedRoutine(step.key))) continue;
       if (step.action === "unchanged") unchangedCount += past.chosenCount;
       isPartial ||= step.keptAuthors !== undefined;
       if (step.wanted?.isThinned) this.#addThinned(past.startOf(this.#overwrites));

@@ -41,6 +41,7 @@ export interface PagerOptions extends CallOptions {
   readonly pageSize?: number | undefined;
   /** Reads a compacted revision through the change log. With "uncounted", which is faster, `Page.count` may be -1. */
   readonly changeLog?: "counted" | "uncounted" | undefined;
+  readonly acceptsThinned?: boolean | undefined;
   /** The limit to which the timeout doubles while a page of one key times out, in milliseconds. By default it stays. */
   readonly timeoutMsMax?: number;
   /** Receives the error of each page that is requested again after a timeout. */
@@ -77,7 +78,7 @@ export class Pager {
     signal = this.#options.signal,
   ): AsyncGenerator<Page, void> {
     const { clock, kv } = this.#scope;
-    const { keysOnly = false, changeLog } = this.#options;
+    const { keysOnly = false, changeLog, acceptsThinned } = this.#options;
     let { key, rangeEnd } = toInterval(target);
     let limit = this.#firstLimit;
     let count: number | undefined;
@@ -90,7 +91,12 @@ export class Pager {
         result = await run(() =>
           changeLog === undefined
             ? kv.range(range, options)
-            : readRangeAt(this.#scope, range, options, changeLog === "counted" && count === undefined),
+            : readRangeAt(
+                this.#scope,
+                range,
+                { ...options, acceptsThinned },
+                changeLog === "counted" && count === undefined,
+              ),
         );
       } catch (error) {
         limit = this.#limitAfter(error, rangeEnd === EMPTY ? 1 : limit);

@@ -14,6 +14,8 @@ export interface PastRangeOptions extends CallOptions {
   readonly revision: number;
   readonly limit?: number;
   readonly keysOnly?: boolean;
+  /** If true, a thinned version is no error, and the caller has to check `isThinned` of each record. */
+  readonly acceptsThinned?: boolean | undefined;
 }
 
 /**
@@ -26,8 +28,9 @@ export async function readRangeAt(
   options: PastRangeOptions,
   isCounted = false,
 ): Promise<RangeResult> {
+  const { acceptsThinned, ...rangeOptions } = options;
   try {
-    return await scope.kv.range(target, options);
+    return await scope.kv.range(target, rangeOptions);
   } catch (error) {
     const isCompacted = error instanceof MetaStoreError && error.etcdCode === "compacted";
     if (!isCompacted || (error as CompactedError).isNewTimeline || options.revision === 0) throw error;
@@ -44,13 +47,7 @@ export async function readRangeAt(
 export async function readPastRange(
   { parts, prefix }: Scope,
   target: KeyTarget,
-  {
-    revision,
-    limit = 0,
-    keysOnly = false,
-    acceptsThinned,
-    ...options
-  }: PastRangeOptions & { readonly acceptsThinned?: boolean },
+  { revision, limit = 0, keysOnly = false, acceptsThinned, ...options }: PastRangeOptions,
   isCounted = false,
 ): Promise<RangeResult> {
   const request = prefix.addTo({ ...toInterval(target), revision, limit, keysOnly, isCounted });

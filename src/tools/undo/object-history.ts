@@ -14,10 +14,12 @@ export function valueText({ message: { key, value } }: KeyValue): string {
 
 /** Returns the diff that follows the line of a change, or "" if the change did not write an object. */
 export async function objectChangeText(
-  { kv, revision }: HistoryEntry,
+  entry: HistoryEntry,
   older: HistoryEntry | undefined,
   { isColored }: { readonly isColored: boolean },
 ): Promise<string> {
+  if (entry.type === "thinned") return "";
+  const { kv, revision } = entry;
   if (!hasObjectView(kv.message.key, kv.message.value)) return "";
   const before = older?.type === "put" && older.kv.version === kv.version - 1 ? older.kv : undefined;
   const diff = await diffText(

@@ -138,10 +138,14 @@ export class PastReader extends ClientStore {
   }
 
   /** @throws ExplainedError (exit code 8) if the history does not reach back to the point. */
-  async readKeys(range: KeyRange, point: Point, { keysOnly = false } = {}): Promise<PastKeys> {
+  async readKeys(
+    range: KeyRange,
+    point: Point,
+    { keysOnly = false, acceptsThinned = false } = {},
+  ): Promise<PastKeys> {
     const wanted = await this.#resolve(range, point).catch((error) => this.#explain(error));
     const start = async (source: Namespace | RecordedPast) => {
-      const rest = source.pastPages(range, { revision: wanted ?? 0, keysOnly });
+      const rest = source.pastPages(range, { revision: wanted ?? 0, keysOnly, acceptsThinned });
       // The first page shows whether the revision can be read.
       const { done, value: first } = await rest.next();
       assert(!done, "a read of past keys has returned no page");

@@ -143,15 +143,29 @@ export class RecordedPast {
    *
    * @throws CommandError (exit code 8) if a later change is missing.
    */
-  async *pastPages(range: KeyRange, options: { readonly revision: number; readonly keysOnly: boolean }) {
+  async *pastPages(
+    range: KeyRange,
+    options: { readonly revision: number; readonly keysOnly: boolean; readonly acceptsThinned?: boolean },
+  ) {
     const { revision, keysOnly } = options;
     const spillFile = new SpillFile();
     const kept = new SortedList<Omit<KeyValue["message"], "lease"> & { readonly lease: string }>(spillFile);
     const keep = (kv: (KeyValue["message"] & Pick<ChangeRecord, "isThinned">) | undefined): void => {
       if (kv === undefined || kv.modRevision > revision) return;
-      if (kv.isThinned && !keysOnly) throw thinnedError(kv);
-      const { key, value, createRevision, modRevision, version, lease } = kv;
-      kept.push({ key, value, createRevision, modRevision, version, lease: String(lease) }, value.length);
+      if (kv.isThinned && !keysOnly && !options.acceptsThinned) throw thinnedError(kv);
+      const { key, value, createRevision, modRevision, version, lease, isThinned } = kv;
+      kept.push(
+        {
+          key,
+          value,
+          createRevision,
+          modRevision,
+          version,
+          lease: String(lease),
+          ...(isThinned && { isThinned }),
+        },
+        value.length,
+      );
     };
     try {
       // The live keys are read first and in one go, because etcd may soon compact their revision too.

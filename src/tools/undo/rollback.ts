@@ -1,12 +1,13 @@
 /** Makes the plan of `rollback`, which restores a past state and so undoes every later change. */
 
 import { toVersion } from "../../change-log/to-undo.ts";
-import type { KeyRange, KeyValue } from "../../client/index.ts";
+import { type KeyRange, type KeyValue, thinnedError } from "../../client/index.ts";
 import { fromBytes } from "../../lib/bytes.ts";
 import { UsageError } from "../../lib/errors.ts";
 import {
   authorOf,
   type BuiltPlan,
+  isUnwantedRoutine,
   KubernetesPolicy,
   LeaseReader,
   PlanBuilder,
@@ -37,13 +38,14 @@ export async function planRollback(
       `specify revision ${start.revision} or an earlier one`,
     );
   }
-  const past = await pastReader.readKeys(range, point);
+  const past = await pastReader.readKeys(range, point, { acceptsThinned: true });
   const before = await pastReader.readKeys(range, {});
   // The keys of the past state that have no difference are unchanged.
   let unchanged = 0;
   async function* countedPages(): AsyncGenerator<readonly KeyValue[]> {
     for await (const page of past.pages) {
       unchanged += page.length;
+      for (const { message } of page) assertKept(message);
       yield page;
     }
   }
@@ -59,6 +61,7 @@ export async function planRollback(
     const current = toVersion(difference.before?.message);
     const wanted = toVersion(difference.after?.message);
     if (wanted !== undefined) unchanged--;
+    if (wanted?.isThinned) continue;
     await leases.read(wanted);
     const restoration = { key: fromBytes(difference.key), wanted, current };
     const author = last && authorOf(last);
@@ -76,4 +79,9 @@ export async function planRollback(
   });
   planned.plan.counts.unchanged += unchanged;
   return { ...planned, to: after.revision };
+}
+
+/** Kubernetes' leases are the first values that a full log drops, and a rollback never writes them. */
+function assertKept(version: KeyValue["message"]): void {
+  if (toVersion(version)?.isThinned && !isUnwantedRoutine(version.key)) throw thinnedError(version);
 }

@@ -177,8 +177,8 @@ export function holdsObject(key: string, value = ""): boolean {
   return isObject && locate(key) !== undefined;
 }
 
-/** The start of a value in protobuf, encrypted, or in JSON. */
-const VALUE_START = /^(?:k8s|\{"(?:apiVersion|kind)")/;
+/** The start of a value in protobuf, encrypted, in CBOR or in JSON. */
+const VALUE_START = /^(?:k8s|\xd9\xd9\xf7|\{"(?:apiVersion|kind)")/;
 
 /** Returns whether a key holds an object that a person may have changed, under any prefix. Leases are only renewed. */
 export function isKubernetesObject(key: string, value: string): boolean {
