@@ -277,7 +277,7 @@ describe("metastore record against etcd", function () {
     await put("later", "1").then(compact);
     assert.match((await run("undo --kubernetes-namespace shop --yes", 8)).stderr, /--skip-gaps/);
     assert.equal(await client.get(key), undefined);
-    await run("undo --kubernetes-namespace shop --yes --skip-gaps");
+    await run("undo --kubernetes-namespace shop --yes --skip-gaps --controllers-stopped");
   });
 
   it("costs etcd little CPU time for a deletion of 25,000 small keys, and stays within 150 MiB", async function () {
