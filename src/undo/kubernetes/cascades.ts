@@ -11,6 +11,7 @@ import { type MissingHandlers, readChanges } from "../read-changes.ts";
 import type { HistoryStore } from "../store.ts";
 import {
   containerKeysOf,
+  isCustomResource,
   isTransient,
   keyOf,
   type Location,
@@ -23,7 +24,6 @@ import {
   decodeChange,
   isLive,
   isObjectChange,
-  isUsualOwner,
   type ObjectChange,
   ownersOf,
   type State,
@@ -116,8 +116,9 @@ export class Cascades {
     }
     for (const name of [key, uid || key]) this.#deleted.set(name, cascade);
     if (result === "marked") this.terminating.set(key, cascade);
-    const continuesOwner = event.isEncrypted && cascade.first !== event;
-    if (isUsualOwner(resource) || continuesOwner) this.#likelyOwners.set(place, { event, cascade });
+    // Secrets are usually owned by an operator's resource, or by the StatefulSet that it owns.
+    const continuesOwner = (event.isEncrypted || resource === "statefulsets") && cascade.first !== event;
+    if (isCustomResource(resource) || continuesOwner) this.#likelyOwners.set(place, { event, cascade });
     if (!isTransient(resource)) cascade.keys.add(key);
     cascade.last = event;
     return cascade;

@@ -26,6 +26,7 @@ const workloads = new Set([
   "cronjobs",
   "replicationcontrollers",
 ]);
+const AUTOMATIC_API_SERVICE = "kube-aggregator.kubernetes.io/automanaged";
 const ROLLOUT_COUNTER = "deployment.kubernetes.io/revision";
 
 /** A version, with its object unless the value is encrypted or cannot be decoded. */
@@ -130,6 +131,7 @@ function contentOf(object: ApiObject): string {
 
 /** Returns whether a controller computes an object from another one. */
 export function isDerived({ resource }: Location, state: State | undefined): boolean {
+  if (state?.object?.metadata.labels?.[AUTOMATIC_API_SERVICE]) return true;
   if (resource !== "endpoints")
     return ownersOf(state).some(({ kind }) => kind === "Pod" || derivedResources.has(resource));
   const { labels, annotations } = state?.object?.metadata ?? {};

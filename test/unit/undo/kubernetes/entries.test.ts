@@ -115,6 +115,19 @@ describe("the list of Kubernetes' changes", () => {
     );
   });
 
+  it("lists an encrypted Secret on its own if no operator's object preceded it", async () => {
+    const cluster = new Cluster().create(SET).put(SECRET, encrypted("a")).beginMistake().remove(SET, SECRET);
+    const { ids } = await cluster.entries();
+    assert.deepEqual([ids.length, (await cluster.undo(ids.at(-1))).keys], [2, [`/registry/${SET}`]]);
+  });
+
+  it("folds the APIService that kube-apiserver removes with a definition", async () => {
+    const service = "apiregistration.k8s.io/apiservices/v1.example.com";
+    const labels = { "kube-aggregator.kubernetes.io/automanaged": "true" };
+    const cluster = new Cluster().create(DEFINITION).create(service, { metadata: { labels } });
+    assert.equal((await cluster.beginMistake().remove(DEFINITION, service).entries()).sets.length, 1);
+  });
+
   it("lists a direct deletion of many keys as one set", async () => {
     const cluster = clusterWithOperator()
       .beginMistake()
