@@ -21,7 +21,7 @@ import {
 } from "./thinning-rule.ts";
 import type { Change, ChangeRecord, TimeRow } from "./types.ts";
 
-/** The share of a file that a rewrite must be expected to drop. */
+/** The share of a file's size on disk that a rewrite must be able to save, if the dropped values do not compress. */
 const GAIN_SHARE_MIN = 0.1;
 /**
  * The share of the log from which the versions before a key is busy are dropped too. A loop over many keys can fill the log before
@@ -109,7 +109,7 @@ export class Thinner {
     for (let rank = 0; rank < rankCount; rank++) {
       const threshold = { rank, hasEarly };
       const file = files.find(
-        (each) => bytesUpTo(this.#thinnableOf(each), threshold) > GAIN_SHARE_MIN * each.rawBytes,
+        (each) => bytesUpTo(this.#thinnableOf(each), threshold) > GAIN_SHARE_MIN * each.sizeBytes,
       );
       if (file !== undefined) return { file, threshold };
     }

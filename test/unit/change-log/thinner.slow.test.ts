@@ -158,6 +158,13 @@ describe("Thinner", () => {
     });
   }
 
+  it("thins a loop in a file whose other values are larger but compress well", async () => {
+    log.put("text", 1);
+    Object.assign(log.changes[0]!.record, { value: "a".repeat(2_000_000) });
+    log.loop(50, 0, () => log.put("k", 1_000));
+    await log.save(51, 25_000);
+  });
+
   it("leaves less than a byte of each write to a counter", async () => {
     log.loop(3_000, 0, () => log.put("counter", 8));
     await log.save(3_000, 0);
