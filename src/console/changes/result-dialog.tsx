@@ -22,7 +22,7 @@ export function ResultDialog({ subject, preview, result, onUndo, onClose }: Undo
     [result],
   );
   const writes = writesOf(journal, preview.operation);
-  const undoId = undoIdOf(writes);
+  const undoId = journal.plan.isReversible && undoIdOf(writes);
   const actions = (
     <>
       <Button onClick={onClose}>Close</Button>

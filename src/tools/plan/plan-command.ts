@@ -202,9 +202,7 @@ export abstract class PlanCommand extends ConnectedCommand {
     else await printReport(out, journal, { listsWrites: false, isPlanShown, fields });
     if (!out.isJson) for (const line of run.warnings ?? []) out.notice(line);
     if (failure !== undefined) throw failure;
-    // Taking back the undo of a cascade would have to delete objects, which no undo does.
-    if (journal.plan.controllerManager === undefined)
-      (isUndo ? printUndoHint : reportWrites)(this, out, writes);
+    if (journal.plan.isReversible) (isUndo ? printUndoHint : reportWrites)(this, out, writes);
     this.#summary = undefined;
 
     assertOutcomesKnown(journal, kept);

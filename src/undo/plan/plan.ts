@@ -5,6 +5,7 @@
 
 import { limits } from "../../lib/limits.ts";
 import type { ByteString } from "../../lib/text/byte-string.ts";
+import { holdsObject } from "../kubernetes/key.ts";
 import { isWrite, type KeyAction, type StepRemarks } from "../planner.ts";
 import type { ClusterPoint, ConditionalWrite } from "../store.ts";
 import { BATCH_BYTES } from "./batches.ts";
@@ -61,6 +62,7 @@ export class Plan implements Iterable<NumberedStep> {
   readonly #puts: List<Step>;
   readonly #deletions: List<Step>;
   #writeBytes = 0;
+  #createsObject = false;
 
   constructor(lists: Lists, base: ClusterPoint) {
     this.lists = lists;
@@ -71,6 +73,11 @@ export class Plan implements Iterable<NumberedStep> {
 
   get writeCount(): number {
     return this.counts.create + this.counts.overwrite + this.counts.delete;
+  }
+
+  /** False if taking the plan back would have to delete Kubernetes objects, which no undo does. */
+  get isReversible(): boolean {
+    return !this.#createsObject && this.controllerManager === undefined;
   }
 
   /** The default limit of writes in a transaction. The guard on the controller manager's Lease uses one of the conditions. */
@@ -98,6 +105,7 @@ export class Plan implements Iterable<NumberedStep> {
     (step.after === undefined ? this.#deletions : this.#puts).push(step);
     this.counts[step.action]++;
     this.length++;
+    this.#createsObject ||= step.action === "create" && holdsObject(step.key, step.after);
     if (isWrite(step.action)) this.#writeBytes += sizeBytesOf(step);
   }
 
