@@ -446,7 +446,7 @@ describe("The web console's changes view", function () {
     await confirm("Delete 1 key", partly("1 key"));
   });
 
-  it("restores a Kubernetes namespace without its deletion marks, and names a bare pod", async () => {
+  it("restores a Kubernetes namespace unmarked once the manager has restarted, and names a bare pod", async () => {
     const keys = ["namespaces/shop", "persistentvolumeclaims/shop/data"];
     const object = (metadata: object) =>
       JSON.stringify({ apiVersion: "v1", kind: "Any", metadata: { uid: "1", ...metadata } });
@@ -461,12 +461,17 @@ describe("The web console's changes view", function () {
     for (const key of keys)
       await root.kv.put(`/registry/${key}`, object({ deletionTimestamp: "2027-01-01T00:00:00Z" }));
     for (const key of ["pods/shop/bare", ...keys.toReversed()]) await root.kv.delete(`/registry/${key}`);
-    await elect("a_2");
+    await root.kv.delete("/registry/leases/kube-system/kube-controller-manager");
     const response = await fetch(`http://${cluster.endpoints[0]}/v1/changes?prefix=/registry/`, {
       headers: { Authorization: `Basic ${btoa("root:root-secret")}` },
     });
     assert.match(await response.text(), /"deletedObject":"\/registry\/namespaces\/shop"/);
     await open("changes?prefix=/registry/", "root");
+    await startUndo("Deleted the Kubernetes namespace shop");
+    await confirm("Create 2 keys", "with --controllers-stopped");
+    assert.deepEqual(await stored("/registry/"), []);
+    await page.keyboard.press("Escape");
+    await elect("a_2");
     await startUndo("Deleted the Kubernetes namespace shop");
     await says("no controller owns this one");
     await confirm("Create 2 keys", partly("2 keys"));
