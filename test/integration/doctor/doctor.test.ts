@@ -76,7 +76,9 @@ describe("The diagnostic command 'metastore doctor'", function () {
     for (let i = 0; i < 30; i++) await kv.put("job/state", randomBytes(200_000));
     await kv.compact((await kv.put("config/a", "bad")).header.revision, { physical: true });
     await reported(flags, "change-log-thinned");
-    const text = (await metastore(["doctor", "--endpoints", cluster.members[0].endpoint, "--timeout", "30s"])).stdout.toString();
+    const text = (
+      await metastore(["doctor", "--endpoints", cluster.members[0].endpoint, "--timeout", "30s"])
+    ).stdout.toString();
     for (const name of ['"blobs/"', '"job/state"']) assert.ok(text.includes(name), text);
     assert.doesNotMatch(text, /config\/|has deleted/);
   });
