@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { gunzipSync } from "node:zlib";
 import { connect } from "../../../src/client/index.ts";
@@ -8,6 +8,7 @@ import { exitCode } from "../../../src/tools/cli/errors/exit-codes.ts";
 import { rocksSkipReason } from "../../contract/rocks-module.ts";
 import { run } from "../../integration/grammar/in-process.ts";
 import {
+  describeChanges,
   describeStore,
   filesIn,
   recordedDirectories,
@@ -34,7 +35,7 @@ describe("The data that earlier releases have written", function () {
   });
   afterEach(() => fixture.end());
 
-  const recorded = (release: string, name: string): StoreContents =>
+  const recorded = <Contents = StoreContents>(release: string, name: string): Contents =>
     JSON.parse(readFileSync(join(fixtures, release, `${name}.json`), "utf8"));
 
   function unpackBackup(release: string): string {
@@ -64,6 +65,21 @@ describe("The data that earlier releases have written", function () {
         assert.deepEqual(await serve(engine), recorded(release, name));
       });
     }
+
+    it(`has the same changes in a change log of ${release}`, async () => {
+      unpackDirectory(join(fixtures, release, "changes.member.gz"), join(dataDir, "member"));
+      const server = await fixture.start({ "change-log-retention": "36500d" });
+      assert.deepEqual(
+        await describeChanges(fixture.connect(server)),
+        recorded<string[]>(release, "changes"),
+      );
+    });
+
+    it(`has those changes of ${release} nowhere but in the change log`, async () => {
+      unpackDirectory(join(fixtures, release, "changes.member.gz"), join(dataDir, "member"));
+      rmSync(join(dataDir, "member/changes"), { recursive: true });
+      assert.match((await describeChanges(fixture.connect(await fixture.start()))).join(), /^gap 2\.\.\d+$/);
+    });
 
     it(`has the same contents, except for stamps, after a restore of a backup of ${release}`, async () => {
       const restored = await run([
