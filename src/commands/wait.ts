@@ -5,7 +5,7 @@ import type { KeyValue, MetaStoreError } from "../client/index.ts";
 import { TIMER_MS_MAX } from "../lib/clock.ts";
 import { UsageError } from "../lib/errors.ts";
 import { formatDuration } from "../lib/settings.ts";
-import type { Connected } from "../tools/cli/base-command.ts";
+import type { Connected } from "../tools/cli/connected.ts";
 import { CommandError, exitCode } from "../tools/cli/errors/exit-codes.ts";
 import {
   ConnectedCommand,

@@ -5,8 +5,9 @@
 
 import { setImmediate as nextLoopIteration } from "node:timers/promises";
 import { Command, type Interfaces } from "@oclif/core";
-import type { MetaStoreClient, MetaStoreError } from "../../client/index.ts";
-import { type ClientLibrary, securedLibrary } from "./cluster/further-clients.ts";
+import type { MetaStoreError } from "../../client/index.ts";
+import { securedLibrary } from "./cluster/further-clients.ts";
+import type { Connected } from "./connected.ts";
 import { withConnectionFlags } from "./contexts/forwarding.ts";
 import { resolveCluster } from "./contexts/selection.ts";
 import { toErrorReport } from "./errors/error-report.ts";
@@ -28,22 +29,6 @@ import { readInput } from "./input/stdin.ts";
 import { watchForReaderGone } from "./output/broken-pipe.ts";
 import { Output, wantsColor } from "./output/output.ts";
 import { batchFlags } from "./running-batch.ts";
-
-/**
- * A client that is connected to the cluster, together with the module of the client library. CLI commands
- * import that module only when they connect, so that they start faster.
- */
-export interface Connected {
-  readonly client: MetaStoreClient;
-  readonly library: ClientLibrary;
-  readonly timeoutMs: number;
-  /** False if `timeoutMs` is only the default, so that a command may choose a more suitable one. */
-  readonly isTimeoutSet: boolean;
-  /** The options that the client was created with, for commands that create more clients. */
-  readonly options: CliConnectOptions;
-  /** The directory of a recorder, from `--changes` or the context. */
-  readonly changesPath?: string | undefined;
-}
 
 /**
  * Base class of every command. It provides the output flags and runs `dispose()` after the command. Unless

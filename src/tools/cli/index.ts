@@ -5,7 +5,7 @@
 
 export { formatDuration, parseDuration, parseSize } from "../../lib/settings.ts";
 export { countText, formatSize, hexId } from "../../lib/text/format.ts";
-export { BaseCommand, type Connected, ConnectedCommand } from "./base-command.ts";
+export { BaseCommand, ConnectedCommand } from "./base-command.ts";
 export { makeCertificates, parseOwner } from "./certs/certificate-directory.ts";
 export {
   certificateHeaders,
@@ -29,6 +29,7 @@ export {
   snapshotRows,
 } from "./cluster/snapshot-summary.ts";
 export { requireSteady, retryFor, waitFlag, withNewClient } from "./cluster/waiting.ts";
+export type { Connected } from "./connected.ts";
 export { commandNotFound } from "./dispatch/command-not-found.ts";
 export type { PackageConfig } from "./dispatch/package-config.ts";
 export { showHelp } from "./dispatch/top-level-args.ts";

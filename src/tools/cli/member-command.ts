@@ -3,8 +3,9 @@
 import { Args } from "@oclif/core";
 import type { Member, MemberList } from "../../client/index.ts";
 import { hexId } from "../../lib/text/format.ts";
-import { type Connected, ConnectedCommand } from "./base-command.ts";
+import { ConnectedCommand } from "./base-command.ts";
 import { findMember, toMemberRecord } from "./cluster/members.ts";
+import type { Connected } from "./connected.ts";
 import type { ConnectionFlagValues, OutputFlagValues } from "./flags.ts";
 import type { Output } from "./output/output.ts";
 

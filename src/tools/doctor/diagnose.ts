@@ -2,7 +2,7 @@
 
 import type { EndpointStatus, MetaStoreError } from "../../client/index.ts";
 import type { TimelineRecord } from "../../lib/timeline.ts";
-import type { Connected } from "../cli/base-command.ts";
+import type { Connected } from "../cli/connected.ts";
 import { causeText } from "../cli/errors/connection-diagnosis.ts";
 import {
   ClusterObserver,

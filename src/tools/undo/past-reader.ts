@@ -18,7 +18,7 @@ import { assert } from "../../lib/assert.ts";
 import { type ByteString, toBytes } from "../../lib/bytes.ts";
 import { UsageError } from "../../lib/errors.ts";
 import type { Change, Filter } from "../../undo/index.ts";
-import type { Connected } from "../cli/base-command.ts";
+import type { Connected } from "../cli/connected.ts";
 import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
 import { ExplainedError } from "../cli/errors/explained-error.ts";
 import { OLDER_HINT } from "../cli/errors/undo-problems.ts";

@@ -3,8 +3,8 @@
 import type { Gap } from "../../lib/api/change-query.ts";
 import { countText, wrap } from "../../lib/text/format.ts";
 import { type ChangeSet, gapText, leftOutText, type UndoPlan } from "../../undo/index.ts";
-import type { Connected } from "../cli/base-command.ts";
 import { longerHistoryAdvice } from "../cli/cluster/longer-history.ts";
+import type { Connected } from "../cli/connected.ts";
 import type { Output } from "../cli/output/output.ts";
 import { noteText } from "../cli/output/stamp-text.ts";
 import { canPrompt, confirm } from "../cli/terminal/confirm.ts";

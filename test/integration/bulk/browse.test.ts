@@ -9,8 +9,8 @@ import { editKey } from "../../../src/commands/edit.ts";
 import { treeLines } from "../../../src/commands/ls.ts";
 import { fromUtf8 } from "../../../src/lib/bytes.ts";
 import { startCluster, type TestCluster } from "../../../src/testing/index.ts";
-import type { Connected } from "../../../src/tools/cli/base-command.ts";
 import { Hierarchy, type HierarchyEntry } from "../../../src/tools/cli/browse/index.ts";
+import type { Connected } from "../../../src/tools/cli/connected.ts";
 import { formatErrorReport, toErrorReport } from "../../../src/tools/cli/errors/error-report.ts";
 import { cleanUp, temporaryFolder } from "../support/cli-process.ts";
 

@@ -2,7 +2,7 @@
 
 import type { MetaStoreClient } from "../../../client/index.ts";
 import { type ByteString, EMPTY, keyAfter, OPEN_END, prefixEnd, toBytes } from "../../../lib/bytes.ts";
-import type { Connected } from "../base-command.ts";
+import type { Connected } from "../connected.ts";
 import { toJsonField } from "../output/escape.ts";
 import type { JsonRecord } from "../output/json-records.ts";
 

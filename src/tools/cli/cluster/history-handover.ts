@@ -3,7 +3,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { Flags } from "@oclif/core";
 import type { Member } from "../../../client/index.ts";
-import type { Connected } from "../base-command.ts";
+import type { Connected } from "../connected.ts";
 import type { Output } from "../output/output.ts";
 import { confirm } from "../terminal/confirm.ts";
 import { givenEndpoints, type Reach, readReach } from "./longer-history.ts";

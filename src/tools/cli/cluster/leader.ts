@@ -1,7 +1,7 @@
 /** Finds the current leader by querying the status of every endpoint. */
 
 import type { EndpointStatus, Member } from "../../../client/index.ts";
-import type { Connected } from "../base-command.ts";
+import type { Connected } from "../connected.ts";
 import { quorumHint } from "../errors/error-report.ts";
 import { CommandError, exitCode } from "../errors/exit-codes.ts";
 

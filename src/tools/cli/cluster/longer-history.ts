@@ -1,7 +1,7 @@
 /** Compares how far back undo reaches at several endpoints. Each member has its own change log, so one can have what another lacks. */
 
 import type { MetaStoreClient } from "../../../client/index.ts";
-import type { Connected } from "../base-command.ts";
+import type { Connected } from "../connected.ts";
 import { shellWord } from "../output/escape.ts";
 import { withNewClient } from "./waiting.ts";
 

@@ -1,7 +1,7 @@
 /** Checks the health of every member in the member list, for `cluster resize` and `cluster health --members`. */
 
 import type { EndpointHealth, Member } from "../../../client/index.ts";
-import type { Connected } from "../base-command.ts";
+import type { Connected } from "../connected.ts";
 import { withNewClient } from "./waiting.ts";
 
 export interface MemberHealth {

@@ -4,7 +4,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { Flags } from "@oclif/core";
 import type { MetaStoreClient } from "../../../client/index.ts";
 import { parseDuration } from "../../../lib/settings.ts";
-import type { Connected } from "../base-command.ts";
+import type { Connected } from "../connected.ts";
 import { isForbidden } from "../errors/error-report.ts";
 import { CommandError, exitCode } from "../errors/exit-codes.ts";
 

@@ -6,7 +6,7 @@
 import type { Interfaces } from "@oclif/core";
 import { fromBytes, prefixBelow, toBytes } from "../../../lib/bytes.ts";
 import { countText } from "../../../lib/text/format.ts";
-import type { Connected } from "../base-command.ts";
+import type { Connected } from "../connected.ts";
 import { keyText, quotedKey, shellWord } from "../output/escape.ts";
 import type { Output } from "../output/output.ts";
 import { withProgramName } from "../program-name.ts";

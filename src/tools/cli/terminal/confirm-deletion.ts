@@ -2,7 +2,7 @@
 
 import type { KeyTarget, MetaStoreError } from "../../../client/index.ts";
 import { countText } from "../../../lib/text/format.ts";
-import type { Connected } from "../base-command.ts";
+import type { Connected } from "../connected.ts";
 import { keyText } from "../output/escape.ts";
 import { confirm, shouldAsk } from "./confirm.ts";
 

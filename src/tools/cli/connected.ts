@@ -1,0 +1,21 @@
+/** What a command has once it has connected. */
+
+import type { MetaStoreClient } from "../../client/index.ts";
+import type { ClientLibrary } from "./cluster/further-clients.ts";
+import type { CliConnectOptions } from "./flags.ts";
+
+/**
+ * A client that is connected to the cluster, together with the module of the client library. CLI commands
+ * import that module only when they connect, so that they start faster.
+ */
+export interface Connected {
+  readonly client: MetaStoreClient;
+  readonly library: ClientLibrary;
+  readonly timeoutMs: number;
+  /** False if `timeoutMs` is only the default, so that a command may choose a more suitable one. */
+  readonly isTimeoutSet: boolean;
+  /** The options that the client was created with, for commands that create more clients. */
+  readonly options: CliConnectOptions;
+  /** The directory of a recorder, from `--changes` or the context. */
+  readonly changesPath?: string | undefined;
+}
