@@ -3,10 +3,9 @@
  * sets that aside, so it shows whether the cluster has forgotten anything since.
  */
 
-import { basename, dirname, join } from "node:path";
 import { errorCode } from "../../lib/errors.ts";
 import { readWhole, writeAtomically } from "../../lib/fs/file-operations.ts";
-import { pathsIn, setAsidePathOf } from "../storage/index.ts";
+import { dataDirOf, dataPathsIn, pathsIn, setAsidePathOf } from "../storage/index.ts";
 import type { ChangeLog } from "./change-log.ts";
 
 export interface Erasure {
@@ -33,10 +32,9 @@ export async function deleteSetAsideData({ directory: { disk }, options }: Chang
   const names = await disk.run((fs) => fs.readDirectory(path)).catch(ignoreMissing);
   if (names === undefined) return;
   // The record is deleted last, so that an interrupted deletion is repeated.
-  for (const name of names)
-    if (name !== basename(pathsIn(path).erasure)) await disk.run((fs) => fs.removeTree(join(path, name)));
+  for (const each of dataPathsIn(path, names)) await disk.run((fs) => fs.removeTree(each));
   await disk.run((fs) => fs.removeTree(path));
-  await disk.run((fs) => fs.syncDirectory(dirname(path)));
+  await disk.run((fs) => fs.syncDirectory(dataDirOf(path)));
   options.log.info("deleted the data from before this member's removal, because of compact --forget", {
     path,
   });

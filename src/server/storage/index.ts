@@ -29,7 +29,7 @@ export { DiskActivity } from "./disk-activity.ts";
 export * from "./engine.ts";
 export { recordOf } from "./engine.ts";
 export { etcdPathsIn, usedByEtcd, wasTakenOver } from "./etcd-files.ts";
-export { type MemberPaths, pathsIn, setAsidePathOf } from "./member-paths.ts";
+export { dataDirOf, dataPathsIn, type MemberPaths, pathsIn, setAsidePathOf } from "./member-paths.ts";
 export * from "./memory-engine.ts";
 export { contentBytesOf, costOf, labelBytesOf, RECORD_OVERHEAD_BYTES } from "./record-cost.ts";
 export { recoveryHint } from "./recovery-hint.ts";

@@ -73,3 +73,12 @@ export async function holdsForeignFiles(fs: Fs, paths: MemberPaths): Promise<boo
     !(await fs.readDirectory(paths.wal)).every(isOwnLog)
   );
 }
+
+/** Returns the paths of some entries of a member's folder, without the record of erasures. */
+export function dataPathsIn(member: string, names: readonly string[]): string[] {
+  return names.map((name) => join(member, name)).filter((path) => path !== pathsIn(member).erasure);
+}
+
+export function dataDirOf(member: string): string {
+  return join(member, "..");
+}
