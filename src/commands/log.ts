@@ -4,6 +4,7 @@ import { Flags } from "@oclif/core";
 import type { Gap } from "../change-log/index.ts";
 import { UsageError } from "../lib/errors.ts";
 import { limits } from "../lib/limits.ts";
+import { countText } from "../lib/text/format.ts";
 import {
   ConnectedCommand,
   keyArgument,
@@ -86,7 +87,7 @@ In JSON, the field omitted counts the keys that the record of a revision leaves 
     patch: Flags.boolean({
       char: "p",
       description:
-        "List every revision, with a unified diff of each changed key. Kubernetes objects are shown as YAML, with Secrets masked.",
+        "List every revision, with a unified diff of each changed key. Kubernetes objects are shown as YAML, with Secrets masked. Their routine changes are left out, except with --follow or a single revision.",
     }),
     follow: Flags.boolean({
       char: "f",
@@ -140,7 +141,7 @@ In JSON, the field omitted counts the keys that the record of a revision leaves 
 
   async #listRevisions(listing: Listing, detail: "keys" | "patch"): Promise<Listed> {
     const { out, pastReader, selection, limit } = listing;
-    const reader = new LogReader(pastReader, { selection, detail });
+    const reader = new LogReader(pastReader, { selection, detail, foldsRoutine: detail === "patch" });
     this.#reader = reader;
     const printer = this.#printerFor(listing, reader, detail, false);
     let count = 0;
@@ -153,7 +154,16 @@ In JSON, the field omitted counts the keys that the record of a revision leaves 
       break;
     }
     pastReader.progress.clear();
-    await printer.end({ more: stoppedAt !== undefined, ...omissionFields(reader.gaps) });
+    const folded = reader.foldedCount;
+    await printer.end({
+      more: stoppedAt !== undefined,
+      ...(folded > 0 && { folded }),
+      ...omissionFields(reader.gaps),
+    });
+    if (folded > 0 && !out.isJson)
+      out.notice(
+        `Left out ${countText(folded, "change")} to Kubernetes' pods, status and other routine data; --keys lists them, and "log REV --patch" shows one.`,
+      );
     if (stoppedAt !== undefined) out.remark(`stopped at revision ${stoppedAt}; add --limit 0 to list all`);
     return { count, gaps: reader.gaps, unstampedCount: reader.unstampedCount };
   }

@@ -35,6 +35,7 @@ export {
   type KubernetesObject,
   parseKubernetesKey,
 } from "./kubernetes/key.ts";
+export { isFoldedWrite } from "./kubernetes/object-entries.ts";
 export { objectNameOf } from "./kubernetes/object-name.ts";
 export { hasObjectView, type ObjectView, viewObject } from "./kubernetes/object-view.ts";
 export { KubernetesPolicy, type PolicyOptions } from "./kubernetes/policy.ts";

@@ -3,7 +3,7 @@
 import { Chalk, type ChalkInstance } from "chalk";
 import { type ByteString, toBytes } from "../../lib/bytes.ts";
 import type { Version } from "../../undo/index.ts";
-import { changeCountOf, SAMPLE_KEYS_MAX } from "../../undo/index.ts";
+import { changeCountOf, hasObjectView, objectNameOf, SAMPLE_KEYS_MAX } from "../../undo/index.ts";
 import { keyText, toJsonField } from "../cli/output/escape.ts";
 import { type JsonRecord, toPutRecord } from "../cli/output/json-records.ts";
 import { ListPrinter } from "../cli/output/list-printer.ts";
@@ -74,9 +74,13 @@ export class LogPrinter {
   }
 
   #heading(entry: LogEntry): string {
+    const [only] = changeCountOf(entry) === 1 ? entry.changes : [];
+    const value = (only?.after ?? only?.before)?.value;
+    const name = only && value && hasObjectView(only.key, value) && objectNameOf(only.key, value);
+    const subject = name ? ` (${keyText(toBytes(name))})` : "";
     if (this.#out.format === "table")
-      return `${this.#chalk.bold(revisionText(entry.revision, entry.stamp))}\n`;
-    return this.#options.detail === "keys" ? "" : row(entry, this.#summaryText(entry));
+      return `${this.#chalk.bold(revisionText(entry.revision, entry.stamp) + subject)}\n`;
+    return this.#options.detail === "keys" ? "" : row(entry, this.#summaryText(entry) + subject);
   }
 
   #summaryText(entry: LogEntry): string {

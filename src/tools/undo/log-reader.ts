@@ -8,6 +8,7 @@ import {
   type Change,
   type ChangeType,
   commonFolderOf,
+  isFoldedWrite,
   lacksStamp,
   Missing,
   readChanges,
@@ -52,6 +53,8 @@ const RETRY_DELAY_MS = 1_000;
 export interface LogQuery {
   readonly selection: Selection;
   readonly detail: Detail;
+  /** If true, Kubernetes' routine changes are only counted. That needs the values of a patch. */
+  readonly foldsRoutine?: boolean;
 }
 
 export interface FollowListener {
@@ -67,6 +70,7 @@ export class LogReader {
   readonly gaps: Gap[] = this.#missing.gaps;
   /** The number of changes that lack the author or the time that the selection compares. */
   unstampedCount = 0;
+  foldedCount = 0;
   readonly #pastReader: PastReader;
   readonly #query: LogQuery;
   /** The size of the `changes` of the entry that is being read. */
@@ -190,6 +194,10 @@ export class LogReader {
     for await (const { changes, endsWithinRevision } of readChanges(this.#pastReader, query, handlers)) {
       this.unstampedCount += changes.filter(({ stamp }) => lacksStamp(query, stamp)).length;
       for (const change of changes.filter(includes)) {
+        if (this.#query.foldsRoutine && (await isFoldedWrite(change, selection))) {
+          this.foldedCount++;
+          continue;
+        }
         if (entry?.revision !== change.revision) {
           if (entry !== undefined) yield entry;
           entry = this.#newEntry(change);

@@ -5,7 +5,13 @@
 
 import type { ByteString } from "../../lib/text/byte-string.ts";
 import type { Change } from "../change.ts";
-import { type ChangeSet, commonFolderOf, isUnlabelled, SAMPLE_KEYS_MAX } from "../change-set.ts";
+import {
+  type ChangeSet,
+  commonFolderOf,
+  isKubernetesWrite,
+  isUnlabelled,
+  SAMPLE_KEYS_MAX,
+} from "../change-set.ts";
 import type { ChangeSetGrouper } from "../change-set-grouper.ts";
 import { UndoError } from "../errors.ts";
 import { entryId } from "../id.ts";
@@ -21,7 +27,7 @@ import {
   msBetween,
   QUIET_MS,
 } from "./cascades.ts";
-import { isNamedIn, isTransient, locate, routineNameOf } from "./key.ts";
+import { isNamedIn, isTransient, isUnwantedRoutine, locate, routineNameOf } from "./key.ts";
 import { type Decoder, loadDecoder } from "./object.ts";
 import { objectNameOf } from "./object-name.ts";
 import { checkOfRoot } from "./select-deletion.ts";
@@ -129,7 +135,7 @@ export class ObjectEntries {
         decoder ??= await loadDecoder();
         if (!this.#objectNames.has(change.key))
           this.#objectNames.set(change.key, objectNameOf(change.key, (change.after ?? change.before)?.value));
-        const entry = this.#entryOf(decoder, change);
+        const entry = entryOf(decoder, change, this.#names);
         if (entry.event !== undefined) end.add(entry.event, entry.isFolded);
         const entries = this.#entries.get(change.revision) ?? [];
         entries.push(entry);
@@ -137,18 +143,6 @@ export class ObjectEntries {
       }
     }
     return from;
-  }
-
-  #entryOf(decoder: Decoder, change: Change): Entry {
-    const { resource = "" } = locate(change.key) ?? {};
-    const isNamed = isNamedIn(this.#names, resource);
-    if (isTransient(resource)) return { isFolded: !isNamed };
-    const decoded = decodeChange(decoder, change);
-    const { location, before, after } = decoded;
-    if (isLive(after) && isSameContent(before, after)) return { isFolded: true };
-    const isRoutine = isDerived(location, before ?? after) || isExpiring(before);
-    const isFolded = (isMarked(before) && isMarked(after)) || (isRoutine && !isNamed);
-    return { isFolded, event: cascadeEventOf(decoded) };
   }
 
   #list(cascade: Cascade): void {
@@ -175,6 +169,26 @@ export class ObjectEntries {
     this.listedFrom = Math.min(this.listedFrom, span.from);
     this.#grouper.addSet(set);
   }
+}
+
+function entryOf(decoder: Decoder, change: Change, names: readonly string[]): Entry {
+  const { resource = "" } = locate(change.key) ?? {};
+  const isNamed = isNamedIn(names, resource);
+  if (isTransient(resource)) return { isFolded: !isNamed };
+  const decoded = decodeChange(decoder, change);
+  const { location, before, after } = decoded;
+  if (isLive(after) && isSameContent(before, after)) return { isFolded: true };
+  const isRoutine = isDerived(location, before ?? after) || isExpiring(before);
+  const isFolded = (isMarked(before) && isMarked(after)) || (isRoutine && !isNamed);
+  return { isFolded, event: cascadeEventOf(decoded) };
+}
+
+/** Returns whether a change is Kubernetes' routine work, and the selection does not ask for it. The change needs its values. */
+export async function isFoldedWrite(change: Change, { scope, query }: Selection): Promise<boolean> {
+  if (query.from === query.to || !isKubernetesWrite(change)) return false;
+  const names = namesIn(scope);
+  if (routineNameOf(change.key) !== undefined) return isUnwantedRoutine(change.key, names);
+  return entryOf(await loadDecoder(), change, names).isFolded;
 }
 
 /** Finds a point that no cascade spans, while changes are read newest first. */

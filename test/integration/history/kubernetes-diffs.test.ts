@@ -80,4 +80,21 @@ describe("The CLI with Kubernetes' objects", function () {
     assert.match(await run("log /east/"), /deleted .*Widget shop\/blue.*\n.*created .*Widget shop\/blue/);
     assert.match(await run("log /registry/jobs/"), /\tcreated \/registry\/jobs\/nightly\n$/);
   });
+
+  it("folds pods and status in log --patch, unless their resource or their revision is named", async () => {
+    const put = (resource: string, fields: object) =>
+      client.kv.put(
+        `/registry/${resource}/fold/web`,
+        JSON.stringify({ apiVersion: "v1", kind: "Object", metadata: { name: "web", uid: "1" }, ...fields }),
+      );
+    await put("deployments", { spec: "good" });
+    await put("deployments", { spec: "bad" });
+    const { header } = await put("deployments", { spec: "bad", status: 1 });
+    await put("pods", {});
+    const { stdout, stderr } = await metastore("log --match */fold/* --patch --limit 1".split(" "), { env });
+    assert.match(stdout.toString(), /^[^\n]*\(Deployment fold\/web\)\n.*\+spec: bad/s);
+    assert.match(stderr, /Left out 2 changes/);
+    assert.match(await run("log /registry/pods/ --patch -o table"), /Pod fold\/web/);
+    assert.match(await run(`log ${header.revision} --patch`), /Deployment fold\/web/);
+  });
 });
