@@ -135,7 +135,7 @@ In JSON, the field omitted counts the keys that the record of a revision leaves 
       isOneScreen: isDefaultLimit && limit > 0,
     });
     await reader.close();
-    for (const prefix of reader.missing.excluded) pastReader.reportExcluded(prefix);
+    for (const prefix of reader.missing.excluded) pastReader.reportExcluded(prefix, selection.filter);
     return { ...listed, unstampedCount: reader.unstampedCount };
   }
 

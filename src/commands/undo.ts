@@ -156,7 +156,6 @@ ${planHelp}`;
     const warnings = warningsOf(planned, (command) => this.withCommands(command));
     if (span === undefined) warnings.push("The operation has written nothing.");
     reportUnstamped(out, planned.unstampedCount);
-    for (const prefix of planned.excluded) pastReader.reportExcluded(prefix);
     for (const start of gaps.filter(({ isStart }) => isStart)) reportStart(out, start);
     if (gaps.length + planned.laterGaps.length > 0 || planned.precedingGap) await nameLongerHistory();
     const fields = {

@@ -25,13 +25,14 @@ export { ChangeSetReader } from "./change-set-reader.ts";
 export { type Choice, chooseNote, selectChoice } from "./choice.ts";
 export { excludedError, gapError, gapText, leftOutText, UndoError, type UndoProblem } from "./errors.ts";
 export { type ChangeId, idOf, parseIds } from "./id.ts";
-export { keySetOf, keysIn, onlyKey } from "./key-set.ts";
+export { keySetOf, keysIn, namesIn, onlyKey } from "./key-set.ts";
 export { limitToConfirmed } from "./kubernetes/confirmed-plan.ts";
 export { type Clearance, checkControllerManager, managerAdvice } from "./kubernetes/controller-manager.ts";
 export { ControllerPause } from "./kubernetes/controller-manager-pause.ts";
 export {
   isKubernetesObject,
   isUnwantedRoutine,
+  isUnwantedRoutinePrefix,
   type KubernetesObject,
   parseKubernetesKey,
 } from "./kubernetes/key.ts";

@@ -13,7 +13,7 @@ import { excludedError, gapError, UndoError } from "./errors.ts";
 import { type KeyEvent, type KeyPast, keyPastsOf } from "./key-past.ts";
 import { coverOf, limitedTo, namesIn } from "./key-set.ts";
 import { ChosenObjects } from "./kubernetes/chosen-objects.ts";
-import { isUnwantedRoutine } from "./kubernetes/key.ts";
+import { isUnwantedRoutine, isUnwantedRoutinePrefix } from "./kubernetes/key.ts";
 import type { EncryptionOptions } from "./kubernetes/policy.ts";
 import { type EarlierDeletions, earlierDeletionsOf } from "./kubernetes/select-deletion.ts";
 import { findNeighbours, findSetInProgress } from "./neighbours.ts";
@@ -318,7 +318,7 @@ class UndoFacts {
     const { onGap } = this.missing;
     const onExcluded = (prefix: ByteString): void => {
       // Kubernetes' leases and events are usually excluded. They would otherwise block every undo that has no prefix.
-      if (isUnwantedRoutine(`${prefix}x`, namesIn(part.filter))) this.missing.onExcluded(prefix);
+      if (isUnwantedRoutinePrefix(prefix, namesIn(part.filter))) this.missing.onExcluded(prefix);
       else if (!part.isVerified) throw excludedError(prefix);
     };
     for (const gap of part.laterGaps ?? []) onGap(gap);

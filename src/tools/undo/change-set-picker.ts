@@ -41,7 +41,7 @@ export async function pickChanges(
       const [knownCount, knownGapCount] = [complete.length, reader.missing.gaps.length];
       complete = complete.concat(await reader.search(SEARCH_SETS));
       pastReader.progress.clear();
-      for (const prefix of reader.missing.excluded) pastReader.reportExcluded(prefix);
+      for (const prefix of reader.missing.excluded) pastReader.reportExcluded(prefix, filter);
       for (const gap of reader.missing.gaps.slice(knownGapCount))
         out.notice(`The changes ${gapText(gap)} cannot be read.`);
       if (!reader.isDone && knownCount === 0)

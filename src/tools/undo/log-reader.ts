@@ -188,7 +188,7 @@ export class LogReader {
     const includes = to > selection.query.to ? testOf(query) : selection.includes;
     const handlers = {
       onGap: this.#missing.onGap,
-      onExcluded: this.#pastReader.reportExcluded.bind(this.#pastReader),
+      onExcluded: (prefix: Change["key"]) => this.#pastReader.reportExcluded(prefix, selection.filter),
     };
     let entry: LogEntry | undefined;
     for await (const { changes, endsWithinRevision } of readChanges(this.#pastReader, query, handlers)) {

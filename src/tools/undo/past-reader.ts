@@ -18,6 +18,7 @@ import { assert } from "../../lib/assert.ts";
 import { type ByteString, toBytes } from "../../lib/bytes.ts";
 import { UsageError } from "../../lib/errors.ts";
 import type { Change, Filter } from "../../undo/index.ts";
+import { isUnwantedRoutinePrefix, namesIn } from "../../undo/index.ts";
 import type { Connected } from "../cli/connected.ts";
 import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
 import { ExplainedError } from "../cli/errors/explained-error.ts";
@@ -240,8 +241,9 @@ export class PastReader extends ClientStore {
     );
   }
 
-  /** Says once that the changes under a prefix are missing. */
-  reportExcluded(prefix: ByteString): void {
+  /** Says once that the changes under a prefix are missing. Kubernetes' leases and events count only if the filter names them. */
+  reportExcluded(prefix: ByteString, filter: Filter): void {
+    if (isUnwantedRoutinePrefix(prefix, namesIn(filter))) return;
     const reported = reportedPrefixes.get(this.#out) ?? new Set();
     if (reported.has(prefix)) return;
     reportedPrefixes.set(this.#out, reported.add(prefix));

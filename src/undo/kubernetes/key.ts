@@ -165,6 +165,11 @@ export function isUnwantedRoutine(key: string, patterns: readonly string[] = [])
   return name !== undefined && !isNamedIn(patterns, name);
 }
 
+/** Applies {@link isUnwantedRoutine} to the folder of a resource or of one of its namespaces. */
+export function isUnwantedRoutinePrefix(prefix: string, patterns: readonly string[]): boolean {
+  return ["name", "namespace/name"].some((rest) => isUnwantedRoutine(prefix + rest, patterns));
+}
+
 /** The start of a value in protobuf, encrypted, or in CBOR. */
 const BINARY_START = /^(?:k8s\0|k8s:enc:|\xd9\xd9\xf7)/;
 

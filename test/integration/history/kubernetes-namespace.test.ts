@@ -214,7 +214,9 @@ describe("metastore undo for a Kubernetes namespace", function () {
       `${id} changed ${key} (ConfigMap single/app-config)`,
     ]);
     await run(`undo ${id}.. /registry/leases/ --yes`, 8);
-    await run(`undo ${id}.. --dry-run`);
+    for (const line of [`undo ${id}.. --dry-run`, `log --rev ${id}..`, `log --rev ${id}.. --patch`])
+      assert.doesNotMatch((await run(line)).stderr, /change-log-exclude/);
+    assert.match((await run(`log /registry/leases/ --rev ${id}..`)).stderr, /change-log-exclude/);
     await run(`undo ${await firstId("--match */single/app-config")} --yes`);
     assert.equal((await contents())[key], objectText("good"));
   });
