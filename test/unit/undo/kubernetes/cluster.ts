@@ -1,5 +1,11 @@
 /** A store in memory to which a test writes objects as kube-apiserver would. A path is a key without the cluster's prefix. */
 
+import { KeyRange } from "../../../../src/client/index.ts";
+import type { ByteString } from "../../../../src/lib/bytes.ts";
+import { SpillFile } from "../../../../src/tools/plan/index.ts";
+import { toKeyValue } from "../../../../src/tools/undo/differences.ts";
+import type { PastReader } from "../../../../src/tools/undo/past-reader.ts";
+import { planRollback } from "../../../../src/tools/undo/rollback.ts";
 import type { Filter, PlanOptions } from "../../../../src/undo/index.ts";
 import { bytes, MemoryStore } from "../fixture.ts";
 
@@ -84,6 +90,32 @@ export class Cluster extends MemoryStore {
       { filter: { prefixes: bytes(this.prefix), revisions: { from: this.from }, ...filter } },
       options,
     );
+  }
+
+  /** Returns the steps of a rollback to the state before the mistake. */
+  async rollbackSteps(start = "") {
+    const prefix = this.prefix + start;
+    const keys = [...new Set(this.changes.map(({ key }) => key))]
+      .filter((key) => key.startsWith(prefix))
+      .sort();
+    const reader = Object.assign(this, {
+      client: { kv: { range: async () => ({ header: { clusterId: 1n, revision: this.revision } }) } },
+      stampsOf: async () => [],
+      readKeys: async (_range: KeyRange, { rev = this.revision }) => {
+        const versions = await this.get(keys, rev);
+        return {
+          revision: rev,
+          pages: [keys.flatMap((key, index) => toKeyValue(key, versions[index]) ?? [])],
+        };
+      },
+    }) as unknown as PastReader;
+    const range = new KeyRange(prefix as ByteString, `${prefix}\xff` as ByteString);
+    const spillFile = new SpillFile();
+    try {
+      return [...(await planRollback(reader, range, { rev: this.from - 1 }, spillFile)).plan];
+    } finally {
+      spillFile.close();
+    }
   }
 
   undoDeletions(options: Partial<PlanOptions> = {}) {

@@ -367,4 +367,27 @@ describe("the policy for Kubernetes", () => {
     await cluster.undoDeletions({ acceptsOldEncryptionKey: true });
     assert.equal(cluster.valueAt(SECRET), encrypted("a"));
   });
+
+  describe("with a thinned value", () => {
+    function withThinned(path: string): Cluster {
+      const cluster = new Cluster().create(SETTINGS).create(path);
+      Object.assign(cluster.changes.at(-1)!.after!, { value: "", isThinned: true });
+      return cluster.beginMistake().remove(path, SETTINGS);
+    }
+
+    it("restores the other objects if it is that of a Lease", async () => {
+      const cluster = withThinned("leases/shop/leader");
+      const expected = [cluster.prefix + SETTINGS];
+      assert.deepEqual(
+        (await cluster.rollbackSteps()).map(({ key }) => key),
+        expected,
+      );
+      const { keys, isComplete } = await cluster.undoPeriod();
+      assert.deepEqual([keys, isComplete], [expected, true]);
+    });
+
+    it("rejects a rollback if it is that of a plain key", async () => {
+      await assert.rejects(withThinned("counter").rollbackSteps(), { thinnedKey: "/registry/counter" });
+    });
+  });
 });
