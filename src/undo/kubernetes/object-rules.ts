@@ -10,6 +10,7 @@ import {
   isReplaceable,
   isSameContent,
   isSameObject,
+  type ObjectChange,
   ownersOf,
   type State,
   textAt,
@@ -45,6 +46,10 @@ export interface Candidate extends Intent {
   readonly step: UndoStep;
   readonly location: Location;
   readonly current: State | undefined;
+  /** The last version of a deleted object, whether or not its change is chosen. */
+  lastStored?: State | undefined;
+  /** The change with which the object's latest deletion began. */
+  lastDeletion?: ObjectChange;
 }
 
 /** An `ignored` object is maintained by Kubernetes, and is named only if the plan has nothing else. */
@@ -84,7 +89,7 @@ export function verdictFor(candidate: Candidate, overwrites: boolean, isExplicit
       "its reclaim policy was Delete, so its data is gone; restore the data from a backup",
     );
   // Administrators set the policy of a terminating volume to Retain in order to save its data.
-  const losesRetain = erasesOnRelease(wanted) && !erasesOnRelease(current ?? candidate.last);
+  const losesRetain = erasesOnRelease(wanted) && !erasesOnRelease(current ?? candidate.lastStored ?? wanted);
   const remark = losesRetain
     ? "its reclaim policy is Delete again, as before its deletion"
     : candidate.remark;
@@ -131,10 +136,10 @@ export function erasesOnRelease(volume: State | undefined): boolean {
   return textAt(volume, "spec.persistentVolumeReclaimPolicy") === "Delete";
 }
 
-function isErased({ current, last, removal }: Candidate): boolean {
+function isErased({ current, wanted, lastStored }: Candidate): boolean {
   // Kubernetes marks an object that has finalizers. Without a mark, the key was deleted directly, which leaves the data.
-  const isDirect = removal !== undefined && isLive(last) && valuesAt(last, "metadata.finalizers").length > 0;
-  return current === undefined && erasesOnRelease(last) && !isDirect;
+  const isDirect = isLive(lastStored) && valuesAt(lastStored, "metadata.finalizers").length > 0;
+  return current === undefined && erasesOnRelease(lastStored ?? wanted) && !isDirect;
 }
 
 /** Any object can be the owner of a claim, so the command leaves the dependents. */

@@ -6,8 +6,9 @@ import type { ControllerManagerNeed } from "../plan/plan.ts";
 import { isWrite, type UndoStep } from "../planner.ts";
 import type { HistoryStore } from "../store.ts";
 import { COMPACTION_KEY, DEFINITIONS, holdsObject, type Location, locate, routineNameOf } from "./key.ts";
+import { readLastVersions } from "./last-versions.ts";
 import { type Decoder, loadDecoder } from "./object.ts";
-import { type Intent, verdictFor } from "./object-rules.ts";
+import { type Candidate, type Intent, verdictFor } from "./object-rules.ts";
 import { type Decision, type RelationOptions, Relations } from "./relations.ts";
 import {
   isLive,
@@ -85,11 +86,11 @@ export class KubernetesPolicy {
 
   async #decideTaken(decoder: Decoder, since: Span): Promise<PolicyResult> {
     const { overwrites = false, isExplicit = false } = this.#options;
-    const decisions = this.#taken.map(({ step, intent }): Decision => {
+    const candidates = this.#taken.map(({ step, intent }): Candidate => {
       const current = stateOf(decoder, step.current);
       const wanted = intent ? intent.wanted : stateOf(decoder, step.wanted);
       const location = locate(step.key) as Location;
-      const candidate = {
+      return {
         step,
         location,
         current,
@@ -98,8 +99,11 @@ export class KubernetesPolicy {
         isDeletion: !isLive(current),
         ...intent,
       };
-      return { ...candidate, verdict: verdictFor(candidate, overwrites, isExplicit) };
     });
+    await readLastVersions(this.#store, candidates, since);
+    const decisions = candidates.map(
+      (candidate): Decision => ({ ...candidate, verdict: verdictFor(candidate, overwrites, isExplicit) }),
+    );
     const writes = decisions.filter(({ verdict }) => isWrite(verdict.action));
     const surroundings = await readSurroundings(this.#store, decoder, writes, since);
     const relations = new Relations(decisions, surroundings, this.#options);

@@ -390,4 +390,14 @@ describe("the policy for Kubernetes", () => {
       await assert.rejects(withThinned("counter").rollbackSteps(), { thinnedKey: "/registry/counter" });
     });
   });
+
+  it("does not roll back a volume that was erased after a change of its reclaim policy", async () => {
+    const cluster = withVolume("Retain").beginMistake();
+    cluster.update(VOLUME, {
+      spec: { ...cluster.objectAt(VOLUME).spec, persistentVolumeReclaimPolicy: "Delete" },
+    });
+    const steps = await cluster.remove(CLAIM).mark(VOLUME).remove(VOLUME).rollbackSteps();
+    assert.match(remarkOf({ steps }, VOLUME), /data is gone/);
+    assert.match(remarkOf({ steps }, CLAIM), /has no data/);
+  });
 });

@@ -1,0 +1,39 @@
+/** Reads the versions with which deleted objects ended. A rollback does not see them, and they can follow the changes of an undo. */
+
+import type { Span } from "../../lib/api/change-query.ts";
+import { compare } from "../../lib/text/byte-string.ts";
+import { coverOf, limitedTo } from "../key-set.ts";
+import { Missing } from "../read-changes.ts";
+import type { HistoryStore } from "../store.ts";
+import { isTransient } from "./key.ts";
+import type { Candidate } from "./object-rules.ts";
+import { beginsDeletion, isLive, objectChanges, uidOf } from "./state.ts";
+
+/** Sets `lastStored` and `lastDeletion` of each readable object that is terminating or removed. */
+export async function readLastVersions(
+  store: HistoryStore,
+  candidates: readonly Candidate[],
+  since: Span,
+): Promise<void> {
+  const open = new Map(
+    candidates
+      .filter(
+        ({ location, wanted, current }) =>
+          uidOf(wanted) && !isLive(current) && !isTransient(location.resource),
+      )
+      .map((candidate) => [candidate.step.key, candidate]),
+  );
+  if (open.size === 0) return;
+  const cover = coverOf([...open.keys()].sort(compare).map((key) => ({ key })));
+  const keys = limitedTo(cover, await store.readableRanges());
+  // The plan reports the later revisions that cannot be read.
+  for await (const change of objectChanges(store, { keys, ...since }, new Missing())) {
+    const candidate = open.get(change.key);
+    if (candidate === undefined || uidOf(change.before) !== uidOf(candidate.wanted)) continue;
+    candidate.lastStored ??= change.after ?? change.before;
+    if (!beginsDeletion(change)) continue;
+    candidate.lastDeletion = change;
+    open.delete(change.key);
+    if (open.size === 0) return;
+  }
+}
