@@ -28,7 +28,7 @@ const harmlessResources = new Set([
 ]);
 
 /** What the chosen changes ask for. */
-export interface Intent extends Pick<StepRemarks, "remark" | "keptAuthors"> {
+export interface Intent extends Pick<StepRemarks, "remark" | "isLoss" | "keptAuthors"> {
   readonly wanted: State | undefined;
   /** The last version that the chosen changes have seen. */
   readonly last: State | undefined;
@@ -90,10 +90,11 @@ export function verdictFor(candidate: Candidate, overwrites: boolean, isExplicit
     );
   // Administrators set the policy of a terminating volume to Retain in order to save its data.
   const losesRetain = erasesOnRelease(wanted) && !erasesOnRelease(current ?? candidate.lastStored ?? wanted);
-  const remark = losesRetain
-    ? "its reclaim policy is Delete again, as before its deletion"
-    : candidate.remark;
-  return { action: current === undefined ? "create" : "overwrite", remark };
+  const remark = joinRemarks(
+    candidate.remark,
+    losesRetain && "its reclaim policy is Delete again, as before its deletion",
+  );
+  return { action: current === undefined ? "create" : "overwrite", remark, isLoss: candidate.isLoss };
 }
 
 function transientVerdictFor(candidate: Candidate): Verdict {
@@ -118,18 +119,38 @@ function editVerdictFor(candidate: Candidate, overwrites: boolean): Verdict {
   const { wanted, current, last, isOnlyDeletion, hasLaterChange, remark } = candidate;
   if (isSameContent(wanted, current) || (isOnlyDeletion && current?.value !== last?.value))
     return { action: "unchanged" };
-  const isUnbound = ["spec.volumeName", "spec.claimRef.uid"].some(
-    (path) => textAt(current, path) !== "" && textAt(current, path) !== textAt(wanted, path),
-  );
-  if (isUnbound && candidate.location.resource.startsWith("persistentvolume"))
-    return kept(candidate, "its earlier version would separate a claim from its volume");
-  const isScaledDown = Number(textAt(wanted, "spec.replicas")) < Number(textAt(current, "spec.replicas"));
-  if (isScaledDown && textAt(wanted, "spec.persistentVolumeClaimRetentionPolicy.whenScaled") === "Delete")
-    return kept(
-      candidate,
-      "its earlier version has fewer replicas, and Kubernetes would delete the claims of the others",
-    );
+  const hazard = hazardOf(candidate, current);
+  if (hazard !== undefined) return kept(candidate, hazard);
   return hasLaterChange && !overwrites ? { action: "conflict" } : { action: "overwrite", remark };
+}
+
+/** Returns the harm of going back from the latest live version to the wanted one, if there is any. */
+function hazardOf(
+  { location: { resource }, wanted }: Candidate,
+  latest: State | undefined,
+): string | undefined {
+  const hasChanged = (...paths: string[]) =>
+    paths.some((path) => !["", textAt(wanted, path)].includes(textAt(latest, path)));
+  const isStorage = resource.startsWith("persistentvolume");
+  if (isStorage && hasChanged("spec.volumeName", "spec.claimRef.uid"))
+    return "its earlier version would separate a claim from its volume";
+  const isScaledDown = Number(textAt(wanted, "spec.replicas")) < Number(textAt(latest, "spec.replicas"));
+  if (isScaledDown && textAt(wanted, "spec.persistentVolumeClaimRetentionPolicy.whenScaled") === "Delete")
+    return "its earlier version has fewer replicas, and Kubernetes would delete the claims of the others";
+  return undefined;
+}
+
+/** Gives a deleted object its last live version, if the wanted one would do harm. */
+export function withSafeVersion(candidate: Candidate): Candidate {
+  const latest = candidate.lastDeletion?.before;
+  const hazard = hazardOf(candidate, latest);
+  if (hazard === undefined) return candidate;
+  const remark = `it gets its last version from before the deletion, because ${hazard}`;
+  return { ...candidate, wanted: latest, remark, isLoss: !isSameContent(candidate.wanted, latest) };
+}
+
+export function joinRemarks(...remarks: (string | false | undefined)[]): string | undefined {
+  return remarks.filter(Boolean).join("; also, ") || undefined;
 }
 
 export function erasesOnRelease(volume: State | undefined): boolean {

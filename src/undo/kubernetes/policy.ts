@@ -8,7 +8,7 @@ import type { HistoryStore } from "../store.ts";
 import { COMPACTION_KEY, DEFINITIONS, holdsObject, type Location, locate, routineNameOf } from "./key.ts";
 import { readLastVersions } from "./last-versions.ts";
 import { type Decoder, loadDecoder } from "./object.ts";
-import { type Candidate, type Intent, verdictFor } from "./object-rules.ts";
+import { type Candidate, type Intent, verdictFor, withSafeVersion } from "./object-rules.ts";
 import { type Decision, type RelationOptions, Relations } from "./relations.ts";
 import {
   isLive,
@@ -101,9 +101,11 @@ export class KubernetesPolicy {
       };
     });
     await readLastVersions(this.#store, candidates, since);
-    const decisions = candidates.map(
-      (candidate): Decision => ({ ...candidate, verdict: verdictFor(candidate, overwrites, isExplicit) }),
-    );
+    const decisions = candidates
+      .map(withSafeVersion)
+      .map(
+        (candidate): Decision => ({ ...candidate, verdict: verdictFor(candidate, overwrites, isExplicit) }),
+      );
     const writes = decisions.filter(({ verdict }) => isWrite(verdict.action));
     const surroundings = await readSurroundings(this.#store, decoder, writes, since);
     const relations = new Relations(decisions, surroundings, this.#options);

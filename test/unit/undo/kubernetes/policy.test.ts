@@ -18,6 +18,10 @@ const VOLUME = "persistentvolumes/disk";
 const WEB = "deployments/shop/web";
 const SERVICE = "services/specs/shop/web";
 
+const scaled = (replicas: number) => ({
+  spec: { replicas, persistentVolumeClaimRetentionPolicy: { whenScaled: "Delete" } },
+});
+
 function withVolume(policy: string, cluster = new Cluster()): Cluster {
   cluster.create(CLAIM, { spec: { volumeName: "disk" } });
   const claimRef = { namespace: "shop", ...cluster.objectAt(CLAIM).metadata };
@@ -102,9 +106,6 @@ describe("the policy for Kubernetes", () => {
     const service = (clusterIP: string, nodePort: number) => ({ spec: { clusterIP, ports: [{ nodePort }] } });
     const withoutService = () =>
       new Cluster().create(SERVICE, service("10.0.0.1", 30080)).beginMistake().remove(SERVICE);
-    const scaled = (replicas: number) => ({
-      spec: { replicas, persistentVolumeClaimRetentionPolicy: { whenScaled: "Delete" } },
-    });
     const rows: Record<string, [RegExp, () => Cluster]> = {
       "a created claim": [/never deletes/, () => new Cluster().beginMistake().create(CLAIM)],
       "a created claim of OpenShift": [
@@ -400,4 +401,14 @@ describe("the policy for Kubernetes", () => {
     assert.match(remarkOf({ steps }, VOLUME), /data is gone/);
     assert.match(remarkOf({ steps }, CLAIM), /has no data/);
   });
+
+  for (const deletion of ["mark", "remove"] as const)
+    it(`keeps the replicas that have claims if a scale-up is undone with a deletion (${deletion})`, async () => {
+      const cluster = new Cluster().create(SET, scaled(1)).beginMistake().update(SET, scaled(2));
+      const lastLive = cluster.valueAt(SET);
+      assert.equal((await cluster[deletion](SET).rollbackSteps())[0]?.after, lastLive);
+      const result = await cluster.undoPeriod();
+      assert.deepEqual([cluster.valueAt(SET), result.isComplete], [lastLive, false]);
+      assert.match(remarkOf(result, SET), /last version.*fewer replicas/);
+    });
 });
