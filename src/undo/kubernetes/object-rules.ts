@@ -2,7 +2,7 @@
 
 import type { Change } from "../change.ts";
 import type { KeyAction, StepRemarks, UndoStep } from "../planner.ts";
-import { holdsObject, isTransient, type Location } from "./key.ts";
+import { DEFINITIONS, holdsObject, isTransient, type Location } from "./key.ts";
 import {
   isDerived,
   isLive,
@@ -137,6 +137,10 @@ function hazardOf(
   const isScaledDown = Number(textAt(wanted, "spec.replicas")) < Number(textAt(latest, "spec.replicas"));
   if (isScaledDown && textAt(wanted, "spec.persistentVolumeClaimRetentionPolicy.whenScaled") === "Delete")
     return "its earlier version has fewer replicas, and Kubernetes would delete the claims of the others";
+  const versions = valuesAt(wanted, "spec.versions.name");
+  const lost = valuesAt(latest, "status.storedVersions").find((name) => !versions.includes(name));
+  if (resource === DEFINITIONS && lost !== undefined)
+    return `its earlier definition lacks the stored version ${lost}, which would break every list of its resources`;
   return undefined;
 }
 

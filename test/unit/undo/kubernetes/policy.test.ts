@@ -170,6 +170,19 @@ describe("the policy for Kubernetes", () => {
         /node port 30080/,
         () => withoutService().create("services/specs/default/new", service("10.0.0.2", 30080)),
       ],
+      "the upgrade of a definition": [
+        /stored version v2/,
+        () => {
+          const versions = (...names: string[]) => ({
+            spec: { versions: names.map((name) => ({ name })) },
+            status: { storedVersions: names },
+          });
+          return new Cluster()
+            .create(DEFINITION, versions("v1"))
+            .beginMistake()
+            .update(DEFINITION, versions("v1", "v2"));
+        },
+      ],
       "the binding of a claim": [
         /separate a claim/,
         () =>
