@@ -88,12 +88,7 @@ export function verdictFor(candidate: Candidate, overwrites: boolean, isExplicit
       candidate,
       "its reclaim policy was Delete, so its data is gone; restore the data from a backup",
     );
-  // Administrators set the policy of a terminating volume to Retain in order to save its data.
-  const losesRetain = erasesOnRelease(wanted) && !erasesOnRelease(current ?? candidate.lastStored ?? wanted);
-  const remark = joinRemarks(
-    candidate.remark,
-    losesRetain && "its reclaim policy is Delete again, as before its deletion",
-  );
+  const remark = remarkFor(candidate);
   return { action: current === undefined ? "create" : "overwrite", remark, isLoss: candidate.isLoss };
 }
 
@@ -116,12 +111,14 @@ function isReplaced({ last }: Candidate, wanted: State, current: State): boolean
 }
 
 function editVerdictFor(candidate: Candidate, overwrites: boolean): Verdict {
-  const { wanted, current, last, isOnlyDeletion, hasLaterChange, remark } = candidate;
+  const { wanted, current, last, isOnlyDeletion, hasLaterChange } = candidate;
   if (isSameContent(wanted, current) || (isOnlyDeletion && current?.value !== last?.value))
     return { action: "unchanged" };
   const hazard = hazardOf(candidate, current);
   if (hazard !== undefined) return kept(candidate, hazard);
-  return hasLaterChange && !overwrites ? { action: "conflict" } : { action: "overwrite", remark };
+  return hasLaterChange && !overwrites
+    ? { action: "conflict" }
+    : { action: "overwrite", remark: remarkFor(candidate) };
 }
 
 /** Returns the harm of going back from the latest live version to the wanted one, if there is any. */
@@ -134,6 +131,10 @@ function hazardOf(
   const isStorage = resource.startsWith("persistentvolume");
   if (isStorage && hasChanged("spec.volumeName", "spec.claimRef.uid"))
     return "its earlier version would separate a claim from its volume";
+  if (isStorage && hasChanged("spec.resources.requests.storage", "spec.capacity.storage"))
+    return "its earlier version has another size, and undo cannot resize a volume";
+  if (resource === "jobs" && progressOf(latest) > progressOf(wanted))
+    return "its earlier version has an older status, so finished work would run again";
   const isScaledDown = Number(textAt(wanted, "spec.replicas")) < Number(textAt(latest, "spec.replicas"));
   if (isScaledDown && textAt(wanted, "spec.persistentVolumeClaimRetentionPolicy.whenScaled") === "Delete")
     return "its earlier version has fewer replicas, and Kubernetes would delete the claims of the others";
@@ -142,6 +143,28 @@ function hazardOf(
   if (resource === DEFINITIONS && lost !== undefined)
     return `its earlier definition lacks the stored version ${lost}, which would break every list of its resources`;
   return undefined;
+}
+
+/** Returns a number that grows whenever a Job or one of its pods finishes. */
+function progressOf(job: State | undefined): number {
+  const countOf = (result: string) =>
+    Number(textAt(job, `status.${result}`)) +
+    valuesAt(job, `status.uncountedTerminatedPods.${result}`).length;
+  const hasEnded = /Complete|Failed/.test(textAt(job, "status.conditions.type"));
+  return countOf("succeeded") + countOf("failed") + Number(hasEnded);
+}
+
+/** Returns what to check after a write. */
+function remarkFor({ wanted, current, lastStored, remark }: Candidate): string | undefined {
+  const latest = current ?? lastStored ?? wanted;
+  // Administrators set the policy of a terminating volume to Retain in order to save its data.
+  const losesRetain = erasesOnRelease(wanted) && !erasesOnRelease(latest);
+  const losesRun = textAt(latest, "status.lastScheduleTime") > textAt(wanted, "status.lastScheduleTime");
+  return joinRemarks(
+    remark,
+    losesRetain && "its reclaim policy is Delete again, so deleting its claim erases its data",
+    losesRun && "it has an older lastScheduleTime, so it may repeat its latest run if that Job is gone",
+  );
 }
 
 /** Gives a deleted object its last live version, if the wanted one would do harm. */

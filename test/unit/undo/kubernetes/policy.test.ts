@@ -15,6 +15,7 @@ import {
 
 const CLAIM = "persistentvolumeclaims/shop/data";
 const VOLUME = "persistentvolumes/disk";
+const JOB = "jobs/shop/migrate";
 const WEB = "deployments/shop/web";
 const SERVICE = "services/specs/shop/web";
 
@@ -181,6 +182,22 @@ describe("the policy for Kubernetes", () => {
             .create(DEFINITION, versions("v1"))
             .beginMistake()
             .update(DEFINITION, versions("v1", "v2"));
+        },
+      ],
+      "an edit of a Job that has completed since": [
+        /run again/,
+        () =>
+          new Cluster()
+            .create(JOB)
+            .beginMistake()
+            .update(JOB, { spec: 1 })
+            .update(JOB, { status: { succeeded: 1 } }),
+      ],
+      "the expansion of a claim": [
+        /resize/,
+        () => {
+          const sized = (storage: string) => ({ spec: { resources: { requests: { storage } } } });
+          return new Cluster().create(CLAIM, sized("1Gi")).beginMistake().update(CLAIM, sized("2Gi"));
         },
       ],
       "the binding of a claim": [
@@ -424,4 +441,28 @@ describe("the policy for Kubernetes", () => {
       assert.deepEqual([cluster.valueAt(SET), result.isComplete], [lastLive, false]);
       assert.match(remarkOf(result, SET), /last version.*fewer replicas/);
     });
+
+  it("rolls back the deletion of a Job to its completed version", async () => {
+    const cluster = new Cluster()
+      .create(JOB)
+      .beginMistake()
+      .update(JOB, { status: { succeeded: 1 } });
+    const completed = cluster.valueAt(JOB);
+    const [step] = await cluster.remove(JOB).rollbackSteps();
+    assert.deepEqual([step?.after, step?.isLoss], [completed, false]);
+  });
+
+  it("says that a CronJob may repeat a run that followed the undone edit", async () => {
+    const cron = "cronjobs/shop/report";
+    const cluster = new Cluster().create(cron).beginMistake().update(cron, { spec: "bad" });
+    const result = await cluster.update(cron, { status: { lastScheduleTime: "2026" } }).undoPeriod();
+    assert.deepEqual(cluster.state(), cluster.good);
+    assert.match(remarkOf(result, cron), /repeat/);
+  });
+
+  it("says that a terminating volume loses the policy Retain", async () => {
+    const cluster = withVolume("Delete").beginMistake().mark(VOLUME);
+    cluster.update(VOLUME, { spec: { persistentVolumeReclaimPolicy: "Retain" } });
+    assert.match(remarkOf(await cluster.undoDeletions(), VOLUME), /Delete again/);
+  });
 });
