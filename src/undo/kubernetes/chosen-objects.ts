@@ -192,6 +192,7 @@ export class ChosenObjects {
       last: last.after ?? last.before,
       isDeletion: deletion !== undefined || !isLive(last.after),
       isOnlyDeletion: isRestored === true && deletion === start,
+      deleted: deletion?.before,
       removal: this.#removals.get(step.key),
       hasLaterChange: isLive(current) && !isSameContent(current, isRestored ? deletion.before : last.after),
       keptAuthors: this.#isPartial(first, wanted) ? (step.keptAuthors ?? [UNKNOWN_AUTHOR]) : undefined,

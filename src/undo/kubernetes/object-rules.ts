@@ -36,6 +36,8 @@ export interface Intent extends Pick<StepRemarks, "remark" | "isLoss" | "keptAut
   readonly isDeletion: boolean;
   /** True if nothing but a deletion is undone, so that a live object with the same UID needs no write. */
   readonly isOnlyDeletion?: boolean;
+  /** The live version that the last chosen deletion ended. */
+  readonly deleted?: State | undefined;
   readonly removal?: Pick<Change, "revision" | "stamp"> | undefined;
   /** True if more than the status has changed since the chosen changes. */
   readonly hasLaterChange?: boolean;
@@ -88,6 +90,7 @@ export function verdictFor(candidate: Candidate, overwrites: boolean, isExplicit
       candidate,
       "its reclaim policy was Delete, so its data is gone; restore the data from a backup",
     );
+  if (candidate.hasLaterChange && !overwrites) return { action: "conflict" };
   const remark = remarkFor(candidate);
   return { action: current === undefined ? "create" : "overwrite", remark, isLoss: candidate.isLoss };
 }
@@ -165,6 +168,14 @@ function remarkFor({ wanted, current, lastStored, remark }: Candidate): string |
     losesRetain && "its reclaim policy is Delete again, so deleting its claim erases its data",
     losesRun && "it has an older lastScheduleTime, so it may repeat its latest run if that Job is gone",
   );
+}
+
+/** Notes the later change of an object that was restored, edited and deleted again. */
+export function withLaterEdit(candidate: Candidate): Candidate {
+  const { location, wanted, deleted, lastDeletion } = candidate;
+  if (!deleted || !lastDeletion || isReplaceable(location, wanted)) return candidate;
+  const hasLaterChange = ![wanted, deleted].some((known) => isSameContent(known, lastDeletion.before));
+  return { ...candidate, hasLaterChange };
 }
 
 /** Gives a deleted object its last live version, if the wanted one would do harm. */

@@ -8,7 +8,7 @@ import type { HistoryStore } from "../store.ts";
 import { COMPACTION_KEY, DEFINITIONS, holdsObject, type Location, locate, routineNameOf } from "./key.ts";
 import { readLastVersions } from "./last-versions.ts";
 import { type Decoder, loadDecoder } from "./object.ts";
-import { type Candidate, type Intent, verdictFor, withSafeVersion } from "./object-rules.ts";
+import { type Candidate, type Intent, verdictFor, withLaterEdit, withSafeVersion } from "./object-rules.ts";
 import { type Decision, type RelationOptions, Relations } from "./relations.ts";
 import {
   isLive,
@@ -102,6 +102,7 @@ export class KubernetesPolicy {
     });
     await readLastVersions(this.#store, candidates, since);
     const decisions = candidates
+      .map(withLaterEdit)
       .map(withSafeVersion)
       .map(
         (candidate): Decision => ({ ...candidate, verdict: verdictFor(candidate, overwrites, isExplicit) }),

@@ -465,4 +465,16 @@ describe("the policy for Kubernetes", () => {
     cluster.update(VOLUME, { spec: { persistentVolumeReclaimPolicy: "Retain" } });
     assert.match(remarkOf(await cluster.undoDeletions(), VOLUME), /Delete again/);
   });
+
+  for (const deletion of ["mark", "remove"] as const)
+    it(`reports a conflict for an old ID after an edit and another deletion (${deletion})`, async () => {
+      const cluster = new Cluster().create(SETTINGS).beginMistake()[deletion](SETTINGS);
+      const [id] = (await cluster.entries()).ids;
+      await cluster.undo(id);
+      assert.equal((await cluster[deletion](SETTINGS).undo(id)).isComplete, true);
+      cluster.update(SETTINGS, { data: "new" })[deletion](SETTINGS);
+      assert.equal((await cluster.undo(id)).steps[0]?.action, "conflict");
+      await cluster.undo(id, { overwrites: true });
+      assert.deepEqual(cluster.state(), cluster.good);
+    });
 });
