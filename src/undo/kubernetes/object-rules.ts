@@ -4,6 +4,7 @@ import type { Change } from "../change.ts";
 import type { KeyAction, StepRemarks, UndoStep } from "../planner.ts";
 import { DEFINITIONS, holdsObject, isTransient, type Location } from "./key.ts";
 import {
+  hasFinalizer,
   isDerived,
   isLive,
   isMarked,
@@ -158,7 +159,7 @@ function progressOf(job: State | undefined): number {
 }
 
 /** Returns what to check after a write. */
-function remarkFor({ wanted, current, lastStored, remark }: Candidate): string | undefined {
+function remarkFor({ wanted, current, lastStored, lastDeletion, remark }: Candidate): string | undefined {
   const latest = current ?? lastStored ?? wanted;
   // Administrators set the policy of a terminating volume to Retain in order to save its data.
   const losesRetain = erasesOnRelease(wanted) && !erasesOnRelease(latest);
@@ -167,6 +168,8 @@ function remarkFor({ wanted, current, lastStored, remark }: Candidate): string |
     remark,
     losesRetain && "its reclaim policy is Delete again, so deleting its claim erases its data",
     losesRun && "it has an older lastScheduleTime, so it may repeat its latest run if that Job is gone",
+    hasFinalizer(lastDeletion?.after, "orphan") &&
+      "its deletion orphaned its dependents, which have no owner unless a controller adopts them or their changes are undone too",
   );
 }
 

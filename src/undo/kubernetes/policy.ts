@@ -11,6 +11,7 @@ import { type Decoder, loadDecoder } from "./object.ts";
 import { type Candidate, type Intent, verdictFor, withLaterEdit, withSafeVersion } from "./object-rules.ts";
 import { type Decision, type RelationOptions, Relations } from "./relations.ts";
 import {
+  hasFinalizer,
   isLive,
   isMarked,
   isReplaceable,
@@ -18,7 +19,6 @@ import {
   ownersOf,
   stateOf,
   uidOf,
-  valuesAt,
 } from "./state.ts";
 import { readSurroundings } from "./surroundings.ts";
 
@@ -149,9 +149,7 @@ function managerNeedOf(
       wanted,
       current,
     } = decision;
-    const isCollected = valuesAt(current, "metadata.finalizers").some(
-      (name) => name === "foregroundDeletion" || name === "orphan",
-    );
+    const isCollected = hasFinalizer(current, "foregroundDeletion") || hasFinalizer(current, "orphan");
     const isOwner =
       isUsualOwner(resource) || cascadingResources.has(resource) || ownerUids.has(uidOf(wanted) ?? "");
     return isOwner || isCollected || relations.hasDeletedOwner(decision);

@@ -97,6 +97,10 @@ export function isMarked(state: State | undefined): boolean {
   return Boolean(deletionTimestamp) || (labels?.owner === "helm" && /^uninstall/.test(labels.status ?? ""));
 }
 
+export function hasFinalizer(state: State | undefined, name: "orphan" | "foregroundDeletion"): boolean {
+  return valuesAt(state, "metadata.finalizers").includes(name);
+}
+
 export function isLive(state: State | undefined): boolean {
   return state !== undefined && !isMarked(state);
 }

@@ -19,6 +19,9 @@ const JOB = "jobs/shop/migrate";
 const WEB = "deployments/shop/web";
 const SERVICE = "services/specs/shop/web";
 
+const markedWith = (finalizer: string) => ({
+  metadata: { deletionTimestamp: "2026", finalizers: [finalizer] },
+});
 const scaled = (replicas: number) => ({
   spec: { replicas, persistentVolumeClaimRetentionPolicy: { whenScaled: "Delete" } },
 });
@@ -477,4 +480,10 @@ describe("the policy for Kubernetes", () => {
       await cluster.undo(id, { overwrites: true });
       assert.deepEqual(cluster.state(), cluster.good);
     });
+
+  it("says that the dependents of an orphaning deletion stay without an owner", async () => {
+    const cluster = clusterWithOperator().beginMistake().update(SET, markedWith("orphan"));
+    cluster.update(SECRET, { metadata: { ownerReferences: [] } }).remove(SET);
+    assert.match(remarkOf(await cluster.undoDeletions(), SET), /orphaned/);
+  });
 });
