@@ -7,9 +7,9 @@ import type { ByteString } from "../../lib/text/byte-string.ts";
 import { msBetween } from "./cascades.ts";
 import type { ObjectChange, State } from "./state.ts";
 
-/** A write that precedes a removal by at most this time may be its mark. */
+/** The time within which an object is removed after its mark, unless a finalizer delays that. */
 const MARK_MS_MAX = 30_000;
-/** The time for which `helm uninstall` can wait for hooks and objects before it removes its records. */
+/** The time for which `helm uninstall` can wait for hooks and objects before it removes its records. No older write counts as a mark. */
 export const UNINSTALL_MS_MAX = 600_000;
 /** A foreground deletion adds a timestamp, a grace period and a finalizer of 32 bytes. Two length prefixes can grow too. */
 const FOREGROUND_BYTES = { min: 32, max: 34 };
@@ -41,7 +41,11 @@ export function unmarkedVersionOf(
   const [last] = updates;
   if (cascadeFrom !== undefined)
     return { wanted: (updates.findLast(({ revision }) => revision > cascadeFrom) ?? removal).before };
-  if (last?.before === undefined || last.after === undefined) return { wanted: removal.before };
+  if (last?.before === undefined || last.after === undefined || msBetween(last, removal) > UNINSTALL_MS_MAX) {
+    const remark =
+      "--earlier-encrypted does not apply, because no write was found in the 10 minutes before its removal; to get an earlier version, undo a period that includes its last write, without --deleted";
+    return { wanted: removal.before, ...(prefersEarlier && { remark }) };
+  }
   const recent = updates.filter((update) => !(msBetween(update, removal) > MARK_MS_MAX));
   const earlier = ({ before }: ObjectChange, reason: string) => ({
     wanted: before,
@@ -50,14 +54,14 @@ export function unmarkedVersionOf(
   const isAfterInstall = last.after.version > INSTALL_WRITES && msBetween(last, removal) <= UNINSTALL_MS_MAX;
   if (isLatestRelease && (recent.length > 0 || isAfterInstall))
     return earlier(last, "its last write, with which Helm marks a release as uninstalling");
-  if (recent.length === 0 || nextReleaseKeyOf(removal.key) !== undefined) return { wanted: removal.before };
+  if (nextReleaseKeyOf(removal.key) !== undefined) return { wanted: removal.before };
   if (prefersEarlier) return earlier(recent.at(-1) ?? last, "the writes that directly preceded its removal");
   const growth = last.after.value.length - last.before.value.length;
-  if (growth >= FOREGROUND_BYTES.min && growth <= FOREGROUND_BYTES.max)
+  if (recent.length > 0 && growth >= FOREGROUND_BYTES.min && growth <= FOREGROUND_BYTES.max)
     return earlier(last, "its last write, whose time and size are those of a foreground deletion's mark");
   return {
     wanted: removal.before,
     remark:
-      "it is encrypted and was written just before its removal, so it may be marked for deletion; to restore the version before that, run the undo command with --earlier-encrypted",
+      "it is encrypted and was written shortly before its removal, so it may be marked for deletion; to restore the version before that, run the undo command with --earlier-encrypted",
   };
 }

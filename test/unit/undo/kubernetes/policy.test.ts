@@ -486,4 +486,20 @@ describe("the policy for Kubernetes", () => {
     cluster.update(SECRET, { metadata: { ownerReferences: [] } }).remove(SET);
     assert.match(remarkOf(await cluster.undoDeletions(), SET), /orphaned/);
   });
+
+  it("offers the earlier encrypted version if a finalizer delayed the removal", async () => {
+    const delayed = (seconds: number) =>
+      new Cluster()
+        .put(SECRET, encrypted("a"))
+        .beginMistake()
+        .put(SECRET, encrypted("b"))
+        .wait(seconds)
+        .remove(SECRET);
+    const options = { prefersEarlierEncrypted: true };
+    const cluster = delayed(90);
+    assert.match(remarkOf(await cluster.undoDeletions(), SECRET), /may be marked/);
+    await cluster.undoDeletions(options);
+    assert.deepEqual(cluster.state(), cluster.good);
+    assert.match(remarkOf(await delayed(3_600).undoDeletions(options), SECRET), /does not apply/);
+  });
 });
