@@ -6,7 +6,7 @@
 import type { Span } from "../../lib/api/change-query.ts";
 import type { ByteString } from "../../lib/text/byte-string.ts";
 import type { Change } from "../change.ts";
-import { type KeySet, keySetOf } from "../key-set.ts";
+import { type KeySet, keySetOf, limitedTo } from "../key-set.ts";
 import { type MissingHandlers, readChanges } from "../read-changes.ts";
 import type { HistoryStore } from "../store.ts";
 import {
@@ -146,6 +146,16 @@ export function keysOfCluster(prefix: ByteString, namespace?: string): KeySet {
     return isElsewhere || isTransient(location.resource) || location.resource === "nodes";
   };
   return { ranges: keys.ranges, has: (key) => keys.has(key) && routineNameOf(key) === undefined, leavesOut };
+}
+
+/** Returns the keys of the clusters of some objects that the user may read, without transient objects. */
+export async function readableKeysAround(
+  store: HistoryStore,
+  objects: readonly { readonly location: Location }[],
+): Promise<KeySet> {
+  const prefixes = [...new Set(objects.flatMap(({ location }) => prefixesOfCluster(location.prefix)))];
+  const keys = limitedTo(keySetOf({ prefixes }), await store.readableRanges());
+  return { ...keys, has: (key) => !isTransient(locate(key)?.resource) };
 }
 
 /**

@@ -8,7 +8,12 @@ import type { UndoStep } from "../planner.ts";
 import { Missing } from "../read-changes.ts";
 import type { HistoryStore } from "../store.ts";
 import { followCascades, keysOfCluster } from "./cascades.ts";
-import { nextReleaseKeyOf, UNINSTALL_MS_MAX, unmarkedVersionOf } from "./encrypted-marks.ts";
+import {
+  nextReleaseKeyOf,
+  readForegroundMarks,
+  UNINSTALL_MS_MAX,
+  unmarkedVersionOf,
+} from "./encrypted-marks.ts";
 import { containerKeysOf, locate, routineNameOf } from "./key.ts";
 import { type Decoder, loadDecoder } from "./object.ts";
 import type { Intent } from "./object-rules.ts";
@@ -131,7 +136,7 @@ export class ChosenObjects {
     options: EncryptionOptions & PolicyOptions,
   ): Promise<KubernetesPolicy> {
     await this.#sort();
-    await this.#findUnmarked(options.prefersEarlierEncrypted === true);
+    await this.#findUnmarked(options.prefersEarlierEncrypted === true, parts[0]?.point.revision ?? 0);
     return new KubernetesPolicy(this.#store, {
       ...options,
       isExplicit: parts.every(({ id }) => id !== undefined && (id.kind !== "revisions" || id.from === id.to)),
@@ -140,12 +145,13 @@ export class ChosenObjects {
   }
 
   /** Reads what preceded the removals of encrypted objects. */
-  async #findUnmarked(prefersEarlier: boolean): Promise<void> {
+  async #findUnmarked(prefersEarlier: boolean, present: number): Promise<void> {
     const removals = [...this.#changes.values()]
       .flat()
       .filter(({ before, after }) => !after && before?.encryptionKey !== undefined && before.version > 1)
       .sort((left, right) => left.revision - right.revision);
     const updates = await this.#updatesBefore(removals);
+    const foregroundMarks = await readForegroundMarks(this.#store, [...updates.values()].flat(), present);
     for (const removal of removals) {
       const { key, location, revision, before } = removal;
       const next = nextReleaseKeyOf(key);
@@ -160,6 +166,7 @@ export class ChosenObjects {
         updates: (updates.get(key) ?? []).filter(
           (update) => update.before?.createRevision === before?.createRevision,
         ),
+        foregroundMarks,
         cascadeFrom: cascade?.revision,
         isLatestRelease:
           next !== undefined && !this.#changes.has(next) && !(await this.#store.get([next]))[0],

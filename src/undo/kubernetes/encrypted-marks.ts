@@ -4,8 +4,11 @@
  */
 
 import type { ByteString } from "../../lib/text/byte-string.ts";
-import { msBetween } from "./cascades.ts";
-import type { ObjectChange, State } from "./state.ts";
+import { Missing } from "../read-changes.ts";
+import type { HistoryStore } from "../store.ts";
+import { msBetween, readableKeysAround } from "./cascades.ts";
+import { isSameNamespace } from "./key.ts";
+import { beginsDeletion, hasFinalizer, type ObjectChange, objectChanges, type State } from "./state.ts";
 
 /** The time within which an object is removed after its mark, unless a finalizer delays that. */
 const MARK_MS_MAX = 30_000;
@@ -20,6 +23,8 @@ const HELM_RECORD = /^(.+\/sh\.helm\.release\.v1\.[^/]+\.v)(\d+)$/;
 export interface Evidence {
   /** The updates that preceded the removal, newest first. */
   readonly updates: readonly ObjectChange[];
+  /** From {@link readForegroundMarks}. */
+  readonly foregroundMarks: readonly ObjectChange[];
   /** The revision at which the deletion of the object's namespace or definition began, if that took the object along. */
   readonly cascadeFrom: number | undefined;
   /** True for the record of the latest revision of a Helm release. */
@@ -36,7 +41,7 @@ export function nextReleaseKeyOf(key: ByteString): ByteString | undefined {
 
 export function unmarkedVersionOf(
   removal: ObjectChange,
-  { updates, cascadeFrom, isLatestRelease, prefersEarlier }: Evidence,
+  { updates, foregroundMarks, cascadeFrom, isLatestRelease, prefersEarlier }: Evidence,
 ): { readonly wanted: State | undefined; readonly remark?: string } {
   const [last] = updates;
   if (cascadeFrom !== undefined)
@@ -56,12 +61,38 @@ export function unmarkedVersionOf(
     return earlier(last, "its last write, with which Helm marks a release as uninstalling");
   if (nextReleaseKeyOf(removal.key) !== undefined) return { wanted: removal.before };
   if (prefersEarlier) return earlier(recent.at(-1) ?? last, "the writes that directly preceded its removal");
-  const growth = last.after.value.length - last.before.value.length;
-  if (recent.length > 0 && growth >= FOREGROUND_BYTES.min && growth <= FOREGROUND_BYTES.max)
+  const isInForeground = foregroundMarks.some(
+    (mark) => isSameNamespace(mark.location, last.location) && Math.abs(msBetween(mark, last)) <= MARK_MS_MAX,
+  );
+  if (recent.length > 0 && isInForeground && hasSizeOfMark(last))
     return earlier(last, "its last write, whose time and size are those of a foreground deletion's mark");
   return {
     wanted: removal.before,
     remark:
       "it is encrypted and was written shortly before its removal, so it may be marked for deletion; to restore the version before that, run the undo command with --earlier-encrypted",
   };
+}
+
+function hasSizeOfMark({ before, after }: ObjectChange): boolean {
+  const growth = (after?.value.length ?? 0) - (before?.value.length ?? 0);
+  return growth >= FOREGROUND_BYTES.min && growth <= FOREGROUND_BYTES.max;
+}
+
+/** Returns the marks of readable objects' foreground deletions, from around the updates that have the size of such a mark. */
+export async function readForegroundMarks(
+  store: HistoryStore,
+  updates: readonly ObjectChange[],
+  to: number,
+): Promise<ObjectChange[]> {
+  const suspects = updates.filter(hasSizeOfMark).sort((left, right) => left.revision - right.revision);
+  const [first, last] = [suspects[0], suspects.at(-1)];
+  if (first?.stamp.time === undefined || last === undefined) return [];
+  const from = (await store.revisionAt(Date.parse(first.stamp.time) - MARK_MS_MAX)) || 1;
+  const keys = await readableKeysAround(store, suspects);
+  const marks: ObjectChange[] = [];
+  for await (const change of objectChanges(store, { keys, from, to, isOldestFirst: true }, new Missing())) {
+    if (msBetween(last, change) > MARK_MS_MAX) break;
+    if (beginsDeletion(change) && hasFinalizer(change.after, "foregroundDeletion")) marks.push(change);
+  }
+  return marks;
 }

@@ -112,6 +112,10 @@ export function prefixesOfCluster(prefix: ByteString): ByteString[] {
   return prefix === USUAL_PREFIXES[1] ? [prefix, OPENSHIFT_PREFIX] : [prefix];
 }
 
+export function isSameNamespace(left: Location, right: Location): boolean {
+  return left.prefix === right.prefix && left.namespace === right.namespace;
+}
+
 export function isCustomResource(resource: string): boolean {
   return resource.includes(".") && !/\.api(?:extensions|registration)\.k8s\.io$/.test(resource);
 }

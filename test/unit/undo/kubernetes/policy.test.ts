@@ -74,11 +74,19 @@ describe("the policy for Kubernetes", () => {
           .beginMistake()
           .mark(NAMESPACE)
           .remove(RELEASE, NAMESPACE),
-      "the foreground deletion of an encrypted Secret": () =>
+      "the foreground deletion of an encrypted Secret and a readable object": () =>
         new Cluster()
+          .create(WEB)
           .put(SECRET, encrypted("a"))
           .beginMistake()
           .put(SECRET, encrypted("a".repeat(33)))
+          .remove(SECRET)
+          .update(WEB, markedWith("foregroundDeletion")),
+      "the deletion of an encrypted Secret that had just grown by the size of a mark": () =>
+        new Cluster()
+          .put(SECRET, encrypted("a"))
+          .put(SECRET, encrypted("a".repeat(33)))
+          .beginMistake()
           .remove(SECRET),
       "the deletion of a namespace whose encrypted Secret is still terminating": () =>
         new Cluster()
