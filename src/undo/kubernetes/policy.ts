@@ -32,7 +32,6 @@ export interface EncryptionOptions extends Pick<RelationOptions, "acceptsOldEncr
 }
 
 export interface PolicyOptions extends RelationOptions {
-  readonly overwrites?: boolean | undefined;
   /** Returns what the chosen changes of an object ask for. Without this function, every later change is undone, as in a rollback. */
   readonly intentOf?: ((step: UndoStep) => Intent | undefined) | undefined;
 }

@@ -2,6 +2,7 @@
 
 import type { ByteString } from "../../lib/text/byte-string.ts";
 import { isWrite } from "../planner.ts";
+import { verdictWithout } from "./hidden-owners.ts";
 import { containerKeysOf, keyOfNamespace, locate, ownerKeysOf } from "./key.ts";
 import { type Candidate, erasesOnRelease, kept, type Verdict } from "./object-rules.ts";
 import { isDerived, isLive, ownersOf, type State, textAt, uidOf } from "./state.ts";
@@ -14,6 +15,7 @@ export interface Decision extends Candidate {
 }
 
 export interface RelationOptions {
+  readonly overwrites?: boolean | undefined;
   /** True if the user has chosen the objects themselves, instead of a period. */
   readonly isExplicit?: boolean | undefined;
   /** If true, a value is restored although later writes have used another encryption key. */
@@ -61,7 +63,14 @@ export class Relations {
       this.#missingClaim(decision) ??
       this.#oldEncryptionKey(decision) ??
       this.#takenAllocation(decision);
-    if (obstacle !== undefined) decision.verdict = kept(decision, obstacle);
+    decision.verdict = obstacle === undefined ? this.#checkHiddenOwners(decision) : kept(decision, obstacle);
+  }
+
+  #checkHiddenOwners(decision: Decision): Verdict {
+    const missing = (this.#surroundings.hiddenOwners.get(decision) ?? []).filter(
+      ({ key, before }) => !this.#willExist(key, uidOf(before) ?? "", decision),
+    );
+    return verdictWithout(missing, decision, decision.verdict, this.#options.overwrites === true);
   }
 
   /** Returns the state that a key has once the plan is written, and ranks `dependent` after that write. */

@@ -6,10 +6,19 @@ import { keySetOf } from "../key-set.ts";
 import { readVersions } from "../plan/reads.ts";
 import { Missing } from "../read-changes.ts";
 import type { HistoryStore } from "../store.ts";
+import { readHiddenOwners } from "./hidden-owners.ts";
 import { containerKeysOf, keyOf, keyOfNamespace, type Location, ownerKeysOf } from "./key.ts";
 import type { Decoder } from "./object.ts";
 import type { Candidate } from "./object-rules.ts";
-import { objectChanges, ownersOf, type State, stateOf, textAt, valuesAt } from "./state.ts";
+import {
+  type ObjectChange,
+  objectChanges,
+  ownersOf,
+  type State,
+  stateOf,
+  textAt,
+  valuesAt,
+} from "./state.ts";
 
 /** The fields whose values only one object of a resource can have, with their names in messages. */
 const allocatedFields = new Map<string, Record<string, string>>([
@@ -26,6 +35,8 @@ const allocatedFields = new Map<string, Record<string, string>>([
 ]);
 
 export interface Surroundings {
+  /** The removals of the possible owners of each encrypted object. */
+  readonly hiddenOwners: ReadonlyMap<Candidate, readonly ObjectChange[]>;
   /** The current states of the containers, owners, claims and volumes of the objects to write. */
   readonly states: ReadonlyMap<ByteString, State | undefined>;
   /** The key of the object that has an allocation, by the cluster's prefix followed by the allocation. */
@@ -68,10 +79,12 @@ export async function readSurroundings(
   writes: readonly Candidate[],
   since: Span,
 ): Promise<Surroundings> {
+  const hiddenOwners = await readHiddenOwners(store, writes, since);
   const related = writes.flatMap((candidate) => [
     keyOfNamespace(candidate.location.prefix, "default"),
     ...containerKeysOf(candidate.location),
     ...ownersOf(candidate.wanted).flatMap((owner) => ownerKeysOf(candidate.location, owner)),
+    ...(hiddenOwners.get(candidate) ?? []).map(({ key }) => key),
     ...[boundKeyOf(candidate) ?? []].flat(),
   ]);
   const items = [...new Set(related)].map((key) => ({ key }));
@@ -86,7 +99,7 @@ export async function readSurroundings(
         wanted?.encryptionKey !== undefined || allocationsOf(location, wanted).length > 0,
     )
     .map(({ location }) => folderOf(location));
-  if (prefixes.length === 0) return { states, holders, encryptionKeys };
+  if (prefixes.length === 0) return { states, hiddenOwners, holders, encryptionKeys };
   const seen = new Set<ByteString>();
   // The plan reports the later revisions that cannot be read.
   for await (const { key, location, after } of objectChanges(
@@ -100,5 +113,5 @@ export async function readSurroundings(
       for (const each of allocationsOf(location, after)) holders.set(location.prefix + each, key);
     seen.add(key);
   }
-  return { states, holders, encryptionKeys };
+  return { states, hiddenOwners, holders, encryptionKeys };
 }

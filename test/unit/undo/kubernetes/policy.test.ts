@@ -510,4 +510,37 @@ describe("the policy for Kubernetes", () => {
     assert.deepEqual(cluster.state(), cluster.good);
     assert.match(remarkOf(await delayed(3_600).undoDeletions(options), SECRET), /does not apply/);
   });
+
+  describe("with an encrypted Secret whose possible owner is deleted", () => {
+    const owned = () => new Cluster().create(WEB).put(SECRET, encrypted("owned")).beginMistake();
+
+    it("keeps an orphan, unless the owner is restored too", async () => {
+      const cluster = owned().update(WEB, markedWith("orphan")).put(SECRET, encrypted("free")).remove(WEB);
+      const [step] = await cluster.rollbackSteps("secrets/");
+      assert.deepEqual([step?.action, step?.isLoss], ["kept", true]);
+      assert.equal((await cluster.undo(`${cluster.from + 1}`, { overwrites: true })).plan.writeCount, 0);
+      assert.equal((await cluster.undoPeriod()).isComplete, true);
+      assert.deepEqual(cluster.state(), cluster.good);
+    });
+
+    it("undoes an edit only with overwrites, if the deletion orphaned nothing", async () => {
+      const cluster = owned().put(SECRET, encrypted("bad")).remove(WEB);
+      assert.equal((await cluster.undo(`${cluster.from}`)).plan.writeCount, 0);
+      await cluster.undo(`${cluster.from}`, { overwrites: true });
+      assert.equal(cluster.valueAt(SECRET), encrypted("owned"));
+    });
+
+    it("is incomplete if both were deleted together, and the owner has another UID", async () => {
+      const result = await owned().remove(WEB).beginMistake().remove(SECRET).create(WEB).undoDeletions();
+      assert.deepEqual([result.plan.writeCount, result.isComplete], [1, false]);
+      assert.match(remarkOf(result, SECRET), /Deployment shop\/web.*garbage collector/);
+    });
+
+    it("ignores deletions before an edit, of younger objects and in other namespaces", async () => {
+      const other = "deployments/default/web";
+      const cluster = new Cluster().create(other).create(WEB).put(SECRET, encrypted("a")).remove(WEB);
+      cluster.beginMistake().put(SECRET, encrypted("bad")).create(SET).remove(other, SET);
+      assert.equal((await cluster.undo(`${cluster.from}`)).isComplete, true);
+    });
+  });
 });
