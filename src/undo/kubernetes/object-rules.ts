@@ -48,6 +48,8 @@ export interface Candidate extends Intent {
   /** The step that another program's key would get. */
   readonly step: UndoStep;
   readonly location: Location;
+  /** True if the prefix is not known to be that of a cluster. kubectl would then act on another object. */
+  readonly mayBeCopy: boolean;
   readonly current: State | undefined;
   /** The last version of a deleted object, whether or not its change is chosen. */
   lastStored?: State | undefined;
@@ -74,7 +76,7 @@ export function verdictFor(candidate: Candidate, overwrites: boolean, isExplicit
   if (wanted === undefined)
     return {
       ...kept(candidate, "undo never deletes an object, because that would bypass its finalizers"),
-      command: deleteCommandFor(candidate),
+      command: candidate.mayBeCopy ? undefined : deleteCommandFor(candidate),
     };
   if (isMarked(wanted)) return kept(candidate, "its earlier version is marked for deletion");
   if (!holdsObject(candidate.step.key, wanted.value))

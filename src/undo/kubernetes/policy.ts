@@ -3,9 +3,19 @@
 import type { Span } from "../../lib/api/change-query.ts";
 import { UNKNOWN_AUTHOR } from "../change.ts";
 import type { ControllerManagerNeed } from "../plan/plan.ts";
+import { readVersions } from "../plan/reads.ts";
 import { isWrite, type UndoStep } from "../planner.ts";
 import type { HistoryStore } from "../store.ts";
-import { COMPACTION_KEY, DEFINITIONS, holdsObject, type Location, locate, routineNameOf } from "./key.ts";
+import {
+  COMPACTION_KEY,
+  DEFINITIONS,
+  holdsObject,
+  keyOfNamespace,
+  type Location,
+  locate,
+  routineNameOf,
+  USUAL_PREFIXES,
+} from "./key.ts";
 import { readLastVersions } from "./last-versions.ts";
 import { type Decoder, loadDecoder } from "./object.ts";
 import { type Candidate, type Intent, verdictFor, withLaterEdit, withSafeVersion } from "./object-rules.ts";
@@ -85,20 +95,28 @@ export class KubernetesPolicy {
 
   async #decideTaken(decoder: Decoder, since: Span): Promise<PolicyResult> {
     const { overwrites = false, isExplicit = false } = this.#options;
-    const candidates = this.#taken.map(({ step, intent }): Candidate => {
-      const current = stateOf(decoder, step.current);
-      const wanted = intent ? intent.wanted : stateOf(decoder, step.wanted);
-      const location = locate(step.key) as Location;
-      return {
-        step,
-        location,
-        current,
-        wanted,
-        last: wanted,
-        isDeletion: !isLive(current),
-        ...intent,
-      };
-    });
+    const foreign = await this.#foreignPrefixes();
+    const isManifest = ({ key, wanted, current }: UndoStep) =>
+      foreign.has((locate(key) as Location).prefix) &&
+      [wanted, current].every((version) => version === undefined || version.value.startsWith("{"));
+    const manifests = this.#taken.filter(({ step }) => isManifest(step));
+    const candidates = this.#taken
+      .filter(({ step }) => !isManifest(step))
+      .map(({ step, intent }): Candidate => {
+        const current = stateOf(decoder, step.current);
+        const wanted = intent ? intent.wanted : stateOf(decoder, step.wanted);
+        const location = locate(step.key) as Location;
+        return {
+          step,
+          location,
+          current,
+          wanted,
+          last: wanted,
+          mayBeCopy: foreign.has(location.prefix),
+          isDeletion: !isLive(current),
+          ...intent,
+        };
+      });
     await readLastVersions(this.#store, candidates, since);
     const decisions = candidates
       .map(withLaterEdit)
@@ -111,7 +129,21 @@ export class KubernetesPolicy {
     const relations = new Relations(decisions, surroundings, this.#options);
     relations.apply();
     this.#ignored = decisions.find(({ verdict }) => verdict.action === "ignored")?.step ?? this.#ignored;
-    return { steps: decisions.flatMap(stepsOf), controllerManager: managerNeedOf(decisions, relations) };
+    return {
+      steps: [...manifests, ...decisions.flatMap(stepsOf)],
+      controllerManager: managerNeedOf(decisions, relations),
+    };
+  }
+
+  /** Returns the unusual prefixes that lack the namespace `default`, which every cluster has. */
+  async #foreignPrefixes(): Promise<Set<string>> {
+    const prefixes = new Set(this.#taken.flatMap(({ step }) => locate(step.key)?.prefix ?? []));
+    const taken = new Set(this.#taken.map(({ step }) => step.key));
+    const items = [...prefixes]
+      .map((prefix) => ({ prefix, key: keyOfNamespace(prefix, "default") }))
+      .filter(({ prefix, key }) => !USUAL_PREFIXES.includes(prefix) && !taken.has(key));
+    const versions = await readVersions(this.#store, items);
+    return new Set(items.filter((_, index) => versions[index] === undefined).map(({ prefix }) => prefix));
   }
 }
 

@@ -543,4 +543,11 @@ describe("the policy for Kubernetes", () => {
       assert.equal((await cluster.undo(`${cluster.from}`)).isComplete, true);
     });
   });
+
+  it("treats a manifest as a plain key under a prefix that has no default namespace", async () => {
+    const cluster = new Cluster("/backup/").remove("namespaces/default").beginMistake().create(SETTINGS);
+    assert.deepEqual([(await cluster.undoPeriod()).isComplete, cluster.state()], [true, cluster.good]);
+    const { steps } = await cluster.beginMistake().put(SECRET, encrypted("a")).undoPeriod();
+    assert.deepEqual([steps[0]?.action, steps[0]?.command], ["kept", undefined]);
+  });
 });
