@@ -154,8 +154,9 @@ export function isTransient(resource = ""): boolean {
 /** Returns the word by which a user asks for a key that Kubernetes writes all the time, or undefined for any other key. */
 export function routineNameOf(key: string): string | undefined {
   if (key === COMPACTION_KEY) return key;
-  const resource = key.startsWith("/") ? USUAL_KEY.exec(key)?.[4] : undefined;
-  return routineResources.has(resource ?? "") ? resource : undefined;
+  const [resource = "", namespace] = (key.startsWith("/") && USUAL_KEY.exec(key)?.slice(4)) || [];
+  const hasLayout = namespace !== undefined || resource === "masterleases";
+  return hasLayout && routineResources.has(resource) ? resource : undefined;
 }
 
 /** Returns whether one of the user's prefixes and patterns has a word as a segment. */

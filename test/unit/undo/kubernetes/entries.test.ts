@@ -136,4 +136,9 @@ describe("the list of Kubernetes' changes", () => {
     await cluster.undo(ids[0]);
     assert.deepEqual([ids.length, cluster.state()], [1, cluster.good]);
   });
+
+  it("lists another program's events and leases, which have no namespace", async () => {
+    const cluster = new Cluster().beginMistake().put("events/signup", "a").put("leases/car", "b");
+    assert.equal((await cluster.entries()).sets[0]?.keyCount, 2);
+  });
 });
