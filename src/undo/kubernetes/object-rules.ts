@@ -15,6 +15,7 @@ import {
   ownersOf,
   type State,
   textAt,
+  uidOf,
   valuesAt,
 } from "./state.ts";
 
@@ -84,7 +85,9 @@ export function verdictFor(candidate: Candidate, overwrites: boolean, isExplicit
   if (current !== undefined && isReplaced(candidate, wanted, current))
     return kept(
       candidate,
-      "a new object has its name, and undo never replaces an object that has another UID",
+      uidOf(wanted) && uidOf(current)
+        ? "a new object has its name, and undo never replaces an object that has another UID"
+        : "it exists again with an unreadable UID, so it may have been restored and edited, or be a new object",
     );
   if (isLive(current)) return editVerdictFor(candidate, overwrites);
   if (!isDeletion) return kept(candidate, "it was deleted later; undo that deletion first");

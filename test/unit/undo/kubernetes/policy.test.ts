@@ -129,7 +129,7 @@ describe("the policy for Kubernetes", () => {
         () => withVolume("Retain").beginMistake().remove(CLAIM).create(CLAIM),
       ],
       "an encrypted Secret that exists again": [
-        /another UID/,
+        /restored and edited, or be a new object/,
         () =>
           new Cluster().put(SECRET, encrypted("a")).beginMistake().remove(SECRET).put(SECRET, encrypted("b")),
       ],
