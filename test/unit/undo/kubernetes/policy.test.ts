@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { toErrorReport } from "../../../../src/tools/cli/errors/error-report.ts";
 import type { Step } from "../../../../src/undo/index.ts";
 import {
   Cluster,
@@ -429,7 +430,10 @@ describe("the policy for Kubernetes", () => {
     });
 
     it("rejects a rollback if it is that of a plain key", async () => {
-      await assert.rejects(withThinned("counter").rollbackSteps(), { thinnedKey: "/registry/counter" });
+      await assert.rejects(withThinned("counter").rollbackSteps(), (error) => {
+        const { exitCode, message } = toErrorReport(error);
+        return exitCode === 8 && message.includes("/registry/counter");
+      });
     });
   });
 
