@@ -34,15 +34,27 @@ export interface ReplayOptions extends CallOptions {
 export async function* replay(
   scope: Scope,
   target: KeyTarget,
-  { from, to, timeoutMs = scope.parts.timeoutMs, signal, ...watchOptions }: ReplayOptions,
+  options: ReplayOptions,
 ): AsyncGenerator<readonly WatchEvent[], void, undefined> {
-  if (from > to) return;
+  let { from } = options;
+  while (from <= options.to) from = 1 + (yield* replayOnOneStream(scope, target, { ...options, from }));
+}
+
+/** Returns the revision up to which the events are known to be complete. */
+async function* replayOnOneStream(
+  scope: Scope,
+  target: KeyTarget,
+  { from, to, timeoutMs = scope.parts.timeoutMs, signal, ...watchOptions }: ReplayOptions,
+): AsyncGenerator<readonly WatchEvent[], number, undefined> {
   const stop = new AbortController();
   abortWith(stop, signal, scope.closing);
   // On the shared stream, any other watch that lags would hold back the progress notification.
   const own = scope.withOwnWatchStream();
   const watcher = own.watch(target, { ...watchOptions, startRevision: from, signal: stop.signal });
   let isComplete = false;
+  let lastRevision = from - 1;
+  /** Number of creations on the current gRPC call. A watch is created again after a full buffer has paused it. */
+  let creationCount = 0;
   let failure: unknown;
   let disconnection: MetaStoreError | undefined;
   let searchMs = 0;
@@ -68,6 +80,7 @@ export async function* replay(
     searchMs = 0;
   });
   watcher.on("created", (revision) => {
+    creationCount = disconnection === undefined ? creationCount + 1 : 1;
     disconnection = undefined;
     searchMs = Math.max(revision - from, 0) * searchMsPerRevision;
     watcher.requestProgress();
@@ -83,14 +96,16 @@ export async function* replay(
   try {
     for await (const events of watcher.revisions()) {
       const { revision } = events[0]!;
-      if (revision > to) return;
+      if (revision > to) return to;
       if (stop.signal.aborted) break;
       waitedMs = undefined;
       yield events;
-      if (revision === to) return;
+      if (revision === to) return to;
+      lastRevision = revision;
       waitedMs = 0;
     }
-    if (isComplete) return;
+    // etcd can confirm the new watch before it sends a notification for the paused one, whose last events were discarded.
+    if (isComplete) return creationCount > 1 ? lastRevision : to;
     if (scope.closing.aborted) throw closedError();
     throw (
       failure ??

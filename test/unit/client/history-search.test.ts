@@ -11,7 +11,7 @@ import { EMPTY, fromUtf8 } from "../../../src/lib/bytes.ts";
 import { until } from "../../support/harness/polling.ts";
 import { TestClock } from "../../support/harness/test-clock.ts";
 import { openClients, startFakeServer } from "./fake-server.ts";
-import { respond, scripted } from "./fake-watch.ts";
+import { put, respond, scripted } from "./fake-watch.ts";
 
 const timeouts = { timeoutMs: 600_000, connectTimeoutMs: 600_000 };
 
@@ -34,6 +34,27 @@ describe("MetaStoreClient.changes with etcd", () => {
     const first = events[Symbol.asyncIterator]().next();
     await until(() => isSearching, "the search has begun");
     await assert.rejects(clock.advanceUntil(first, 25), { code: "DEADLINE_EXCEEDED", endpoint });
+  });
+
+  it("returns the changes after a large revision if the progress notification of the paused watch arrives late", async () => {
+    const large = put("a", 2);
+    large.kv.value = fromUtf8("x".repeat(1_000_000));
+    let watchId = 0;
+    const watch = scripted((request, call, callNumber) => {
+      if (request.case !== "create") return;
+      respond(call, 3, { created: true, watchId: ++watchId });
+      if (request.request.startRevision === 2) {
+        respond(call, 3, { watchId, events: Array(20).fill(large) });
+        return;
+      }
+      if (callNumber === 1) respond(call, 3, { watchId: -1 });
+      respond(call, 3, { watchId, events: [put("a", 3)] });
+    });
+    const { endpoint } = await startFakeServer({ duplex: { "Watch/Watch": watch } });
+    const client = open({ endpoints: endpoint, ...timeouts });
+    const revisions: number[] = [];
+    for await (const { revision } of client.changes("a", { from: 2, to: 3 })) revisions.push(revision);
+    assert.deepEqual(revisions, [...Array(20).fill(2), 3]);
   });
 });
 
