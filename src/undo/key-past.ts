@@ -55,8 +55,6 @@ export class KeyPast {
   /** The state after the last chosen change. */
   result: Version | undefined;
   chosenCount = 0;
-  /** The authors of the chosen changes. */
-  readonly authors = new Set<string>();
   /** The others that changed the key's state between two chosen changes. */
   readonly keptAuthors = new Set<string>();
   /** The others that wrote the key between two chosen changes after that, and left its state as it was. */
@@ -66,6 +64,8 @@ export class KeyPast {
   /** The chosen change that followed the last change of `keptAuthors`, or else the first. */
   #resumed: KeyEvent;
   #last: KeyEvent;
+  /** The revision of each author's last chosen change. */
+  readonly #authors = new Map<string, number>();
   /** The changes since the last chosen one, each with what was in effect after it. */
   #others: { readonly event: KeyEvent; readonly effect: Effect }[] = [];
 
@@ -80,6 +80,12 @@ export class KeyPast {
   /** Returns the change whose previous state is restored. Unless the user overwrites, that keeps what others wrote in between. */
   startOf(overwrites: boolean): KeyEvent {
     return overwrites ? this.first : this.#resumed;
+  }
+
+  /** Returns the authors of the chosen changes that are taken back. */
+  authorsOf(overwrites: boolean): string[] {
+    const { revision } = this.startOf(overwrites);
+    return [...this.#authors].filter(([, last]) => last >= revision).map(([author]) => author);
   }
 
   /**
@@ -129,7 +135,7 @@ export class KeyPast {
         this.#resumed = event;
       }
     }
-    if (author !== undefined) this.authors.add(author);
+    if (author !== undefined) this.#authors.set(author, revision);
     this.chosenCount++;
     this.result = event.after;
     this.#last = event;

@@ -73,7 +73,7 @@ export function undoStepFor(
   overwrites: boolean,
 ): UndoStep {
   const { before: wanted, isBeforeSelected } = past.startOf(overwrites);
-  const step = { key: past.key, wanted, current, authors: [...past.authors] };
+  const step = { key: past.key, wanted, current, authors: past.authorsOf(overwrites) };
   const action = undoActionFor(past, step, leases, overwrites);
   const later = past.laterAuthorsAt(current);
   const isPartial = !isSameState(wanted, past.first.before);

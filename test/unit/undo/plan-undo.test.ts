@@ -248,6 +248,15 @@ describe("planUndo", () => {
     await failsWith("gap", store.undo({ filter: { authors: ["ci"] } }));
   });
 
+  it("names the author of a change before a kept write only if it overwrites that write", async () => {
+    const authorsWith = async (overwrites: boolean) => {
+      const store = storeWith("0 ann k=1", "0 bob k=2", "0 ci k=3");
+      const { authors } = await store.undo({ filter: { authors: ["ann", "ci"] } }, { overwrites });
+      return [...authors.keys()];
+    };
+    assert.deepEqual([await authorsWith(false), await authorsWith(true)], [["ci"], ["ann", "ci"]]);
+  });
+
   it("writes nothing if its lists are full", async () => {
     const store = storeWith("0 ann a b c");
     await failsWith("tooLarge", store.undo("1", { lists: listsInMemory(500) }));
