@@ -1,7 +1,13 @@
 /** Every change of one timeline, as read from etcd before each compaction, and the comparisons with a recorder's directory. */
 
 import assert from "node:assert/strict";
-import { type Change, ChangeDisk, redundantFiles, type Span } from "../../../src/change-log/index.ts";
+import {
+  type Change,
+  ChangeDisk,
+  type ChangeRecord,
+  redundantFiles,
+  type Span,
+} from "../../../src/change-log/index.ts";
 import { allKeys, type MetaStoreClient } from "../../../src/client/index.ts";
 import { SystemClock } from "../../../src/lib/clock.ts";
 import { NodeFs } from "../../../src/lib/fs/fs.ts";
@@ -10,13 +16,8 @@ import { Timeline } from "../../../src/tools/record/index.ts";
 import { RecordedPast } from "../../../src/tools/undo/recorded-past.ts";
 import { untilSucceeds } from "../../support/harness/polling.ts";
 
-function textOf({ record, previous }: Change): string {
-  const states = [record, previous].map(
-    (kv) =>
-      kv && [kv.modRevision, kv.createRevision, kv.version, kv.lease, crc32(Buffer.from(kv.value))].join("/"),
-  );
-  return `${record.tombstone ? "delete" : "put"} ${record.key} ${states.join(" ")}`;
-}
+/** The keys that a job rewrites in a loop. Only they may be thinned. */
+export const JOB_PREFIX = "job/";
 
 const isIn = (spans: readonly Span[], revision: number) =>
   spans.some(({ from, to }) => from <= revision && revision <= to);
@@ -26,6 +27,9 @@ export class Model {
   revision: number;
   /** The revisions that were compacted when the recorder may not have had them, or deleted for lack of space. */
   readonly mayBeLost: Span[] = [];
+  /** The revisions whose values a check has found to be thinned. */
+  readonly thinnedRevisions = new Set<number>();
+  readonly #jobChecksums = new Map<number, number | undefined>();
   readonly #client: MetaStoreClient;
   readonly #from: number;
   readonly #changes = new Map<number, string[]>();
@@ -49,7 +53,12 @@ export class Model {
       };
       for await (const { changes, gap } of this.#client.changePages(query)) {
         assert.equal(gap, undefined);
-        this.#changes.set(++this.revision, changes.map(textOf));
+        this.#changes.set(
+          ++this.revision,
+          changes.map((change) => this.#textOf(change)),
+        );
+        for (const kv of changes.flatMap(({ record, previous }) => [record, previous]))
+          if (kv?.key.startsWith(JOB_PREFIX)) this.#jobChecksums.set(kv.modRevision, this.#checksumOf(kv));
       }
       assert.equal(this.revision, to);
     });
@@ -69,7 +78,7 @@ export class Model {
     const gaps: Span[] = [];
     for await (const { changes, gap } of past.changePages(query)) {
       if (gap !== undefined) gaps.push(gap);
-      for (const change of changes) addTo(found, change);
+      for (const change of changes) this.#addTo(found, change);
     }
     for (let revision = query.from; revision <= query.to; revision++) {
       const isLost = isIn(gaps, revision);
@@ -96,7 +105,7 @@ export class Model {
       await directory.read(file, async (reader) => {
         for (const entry of await reader.index())
           for (const change of await reader.block(entry, { hasKey: () => true, keysOnly: false }))
-            addTo(found, change);
+            this.#addTo(found, change);
       });
     }
     assert.ok(timeline.lastRevision <= this.revision, "the folder has revisions of another timeline");
@@ -109,10 +118,29 @@ export class Model {
       );
     }
   }
-}
 
-function addTo(found: Map<number, string[]>, change: Change): void {
-  const texts = found.get(change.record.modRevision) ?? [];
-  texts.push(textOf(change));
-  found.set(change.record.modRevision, texts);
+  #addTo(found: Map<number, string[]>, change: Change): void {
+    const texts = found.get(change.record.modRevision) ?? [];
+    texts.push(this.#textOf(change));
+    found.set(change.record.modRevision, texts);
+  }
+
+  #textOf({ record, previous }: Change): string {
+    assert.ok(
+      !(record.tombstone && previous?.isThinned),
+      `the value that revision ${record.modRevision} deleted is thinned`,
+    );
+    const states = [record, previous].map(
+      (kv) => kv && [kv.modRevision, kv.createRevision, kv.version, kv.lease, this.#checksumOf(kv)].join("/"),
+    );
+    return `${record.tombstone ? "delete" : "put"} ${record.key} ${states.join(" ")}`;
+  }
+
+  /** A version that is marked as thinned gets the checksum of its true value. */
+  #checksumOf({ key, modRevision, version, value, isThinned }: ChangeRecord): number | undefined {
+    if (!isThinned) return crc32(Buffer.from(value));
+    assert.ok(key.startsWith(JOB_PREFIX) && version > 1, `${key} is thinned at revision ${modRevision}`);
+    this.thinnedRevisions.add(modRevision);
+    return this.#jobChecksums.get(modRevision);
+  }
 }

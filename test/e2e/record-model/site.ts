@@ -8,6 +8,7 @@ import { freePorts } from "../../support/harness/index.ts";
 import { untilSucceeds } from "../../support/harness/polling.ts";
 import { Program } from "../../support/harness/program.ts";
 import { RecorderProcess } from "../../support/harness/recorder-process.ts";
+import type { FaultFs } from "../disk/fault-fs.ts";
 
 export const MEMBERS = [0, 1, 2];
 
@@ -17,12 +18,15 @@ export class Site {
   readonly path: string;
   /** True if that directory is on a small file system of its own, which needs root. */
   readonly hasOwnDisk: boolean;
+  /** The file system for crashes during thinning. If it is set, the size limit forces thinning. */
+  readonly faultFs: FaultFs | undefined;
   readonly #folder: string;
   readonly #ports: readonly number[];
   readonly #members = new Map<number, Program>();
   #recorder: RecorderProcess | undefined;
 
-  private constructor(folder: string, ports: readonly number[]) {
+  private constructor(folder: string, ports: readonly number[], faultFs: FaultFs | undefined) {
+    this.faultFs = faultFs;
     this.#folder = folder;
     this.#ports = ports;
     this.path = join(folder, "disk", "changes");
@@ -33,8 +37,8 @@ export class Site {
     this.client = connect({ endpoints: this.#endpoints, timeoutMs: 20_000 });
   }
 
-  static async prepare(folder: string): Promise<Site> {
-    return new Site(folder, await freePorts(2 * MEMBERS.length));
+  static async prepare(folder: string, faultFs: FaultFs | undefined): Promise<Site> {
+    return new Site(folder, await freePorts(2 * MEMBERS.length), faultFs);
   }
 
   get recorder(): RecorderProcess {
@@ -48,7 +52,11 @@ export class Site {
 
   async startRecorder(): Promise<void> {
     // The default limit, a tenth of the small disk, would delete files without a fault.
-    const flags = ["--endpoints", this.#endpoints, "--change-log-max-size=1GiB"];
+    const flags = [
+      "--endpoints",
+      this.#endpoints,
+      `--change-log-max-size=${this.faultFs ? "12MiB" : "1GiB"}`,
+    ];
     this.#recorder ??= await RecorderProcess.start(this.path, flags);
   }
 

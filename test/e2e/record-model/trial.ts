@@ -7,7 +7,8 @@ import { allKeys, type KeyValue, op, prefix } from "../../../src/client/index.ts
 import { createPrng, type Prng } from "../../../src/lib/prng.ts";
 import { RecordedPast } from "../../../src/tools/undo/recorded-past.ts";
 import { until, untilSucceeds } from "../../support/harness/polling.ts";
-import { Model } from "./model.ts";
+import { crashes, crashWhileThinning } from "../disk/thinning-crash.ts";
+import { JOB_PREFIX, Model } from "./model.ts";
 import { MEMBERS, type Site } from "./site.ts";
 
 const restoreFlags = {
@@ -23,6 +24,7 @@ export class Trial {
   #model: Model;
   /** The recorder has every revision up to this one. */
   #safeRevision = 1;
+  #hasThinned = false;
 
   constructor(site: Site, seed: number, count: (what: string, count?: number) => void) {
     this.#site = site;
@@ -37,7 +39,7 @@ export class Trial {
     await site.startMembers();
     await site.startRecorder();
     await site.recorder.caughtUp();
-    const rounds = Object.entries(this.#faults()).map(([name, fault]) => ({
+    const rounds = Object.entries({ ...this.#faults(), ...this.#thinningFaults() }).map(([name, fault]) => ({
       name,
       run: () => this.#round(fault),
     }));
@@ -52,6 +54,27 @@ export class Trial {
     const folder = String(site.recorder.folders.at(-1));
     await site.killRecorder();
     await this.#model.checkFiles(folder);
+    assert.equal(this.#hasThinned, site.faultFs !== undefined, "whether the reader has met thinned versions");
+  }
+
+  #thinningFaults(): Record<string, () => Promise<void>> {
+    const site = this.#site;
+    const { faultFs } = site;
+    if (faultFs === undefined) return {};
+    const faults = Object.entries(crashes).map(([name, survivors]) => {
+      const crash = async () => {
+        const victim = {
+          folder: String(site.recorder.folders.at(-1)),
+          start: () => site.startRecorder(),
+          kill: () => site.killRecorder(),
+          load: () =>
+            Promise.allSettled([sleep(100), ...Array.from({ length: 10 }, () => this.#writeAsJob())]),
+        };
+        this.#count(`crash after ${await crashWhileThinning(faultFs, victim, survivors, this.#prng)}`);
+      };
+      return [`${name} during thinning`, crash];
+    });
+    return Object.fromEntries(faults);
   }
 
   #faults(): Record<string, () => Promise<void>> {
@@ -92,7 +115,7 @@ export class Trial {
       "failing writes": () => during((isOn) => site.setWritesFailing(isOn)),
       "kill during a large deletion": async () => {
         for (let key = 0; key < 40; key++)
-          await untilSucceeds(() => site.client.put(`large/${key}`, randomBytes(400_000)));
+          await untilSucceeds(() => site.client.put(`large/${key}`, this.#valueOf(400_000)));
         await untilSucceeds(() => site.client.kv.delete(prefix("large/")));
         await sleep(this.#prng.below(300));
         await restartRecorder(async () => undefined);
@@ -129,12 +152,24 @@ export class Trial {
     const { read, lost } = await this.#model.checkReader(path, false);
     this.#count("revisions compared", read);
     this.#count("revisions found in a reported gap", lost);
+    this.#hasThinned ||= this.#model.thinnedRevisions.size > 0;
     const { revision } = before.header;
     if (this.#model.mayBeLost.some(({ to }) => to > revision)) return;
+    await this.#checkPastState("", revision, before.kvs).catch(async (error: Error) => {
+      if (!/thinned/.test(error.message) || error instanceof assert.AssertionError) throw error;
+      assert.ok(error.message.includes(JOB_PREFIX), error.message);
+      this.#count("past states that name a thinned key");
+      await this.#checkPastState("k/", revision, before.kvs);
+    });
+  }
+
+  async #checkPastState(under: string, revision: number, state: readonly KeyValue[]): Promise<void> {
     const kvs: KeyValue[] = [];
-    const past = await RecordedPast.open(path, client);
-    for await (const page of past.pastPages(allKeys, { revision, keysOnly: false })) kvs.push(...page.kvs);
-    assert.equal(JSON.stringify(kvs), JSON.stringify(before.kvs), `the state at revision ${revision}`);
+    const past = await RecordedPast.open(this.#site.path, this.#site.client);
+    for await (const page of past.pastPages(prefix(under), { revision, keysOnly: false }))
+      kvs.push(...page.kvs);
+    const expected = state.filter((kv) => kv.keyString().startsWith(under));
+    assert.equal(JSON.stringify(kvs), JSON.stringify(expected), `the state at revision ${revision}`);
     this.#count("past states compared");
   }
 
@@ -198,11 +233,23 @@ export class Trial {
     await Promise.all(writers);
   }
 
+  /** Under a small size limit, the value compresses well, so that only the job fills the log. */
+  #valueOf(sizeBytes: number): Buffer {
+    return this.#site.faultFs ? Buffer.alloc(sizeBytes, randomBytes(8)) : randomBytes(sizeBytes);
+  }
+
+  #writeAsJob(): Promise<unknown> {
+    const { kv } = this.#site.client;
+    const key = JOB_PREFIX + this.#prng.below(3);
+    return this.#prng.below(300) === 0 ? kv.delete(key) : kv.put(key, randomBytes(20_000));
+  }
+
   async #write(): Promise<unknown> {
     const { client } = this.#site;
     const below = (bound: number) => this.#prng.below(bound);
     const folder = `k/${below(8)}/`;
-    const value = () => randomBytes(below(2_000));
+    const value = () => this.#valueOf(below(2_000));
+    if (this.#site.faultFs !== undefined && below(10) === 0) return this.#writeAsJob();
     const choice = below(20);
     if (choice === 0) return client.kv.delete(prefix(folder));
     if (choice < 3) return client.kv.delete(folder + below(20));

@@ -1,5 +1,6 @@
 /** A user that makes random writes, and tells the model which revisions the cluster has acknowledged. */
 
+import { randomBytes } from "node:crypto";
 import {
   type Lease,
   type Lock,
@@ -11,13 +12,14 @@ import {
 } from "../../../src/client/index.ts";
 import type { Prng } from "../../../src/lib/prng.ts";
 import { pick } from "../undo/scenario.ts";
-import type { Model } from "./model.ts";
+import { JOB_NOTE, JOB_PREFIX, type Model } from "./model.ts";
 
 export const keys = [
   "a",
   "ab/0",
   ...[..."0123456789"].flatMap((digit) => [`a/${digit}`, `a/x/${digit}`, `b/${digit}`]),
 ];
+export const jobKeys = [`${JOB_PREFIX}0`, `${JOB_PREFIX}1`];
 export const notes = ["OPS-1", "OPS-11", "second attempt", undefined];
 
 export class Author {
@@ -67,6 +69,15 @@ export class Author {
   /** Writes a key that the random writes do not touch. */
   put(key: string, value: string): Promise<void> {
     return this.#commit([op.put(key, value)], undefined);
+  }
+
+  /** Gives the job's keys large values, `count` times. */
+  async loop(count: number): Promise<void> {
+    for (let index = 0; index < count; index++)
+      await this.#commit(
+        jobKeys.map((key) => op.put(key, randomBytes(6_000).toString("base64"))),
+        JOB_NOTE,
+      );
   }
 
   async #commit(operations: readonly RequestOp[], note: string | undefined): Promise<void> {

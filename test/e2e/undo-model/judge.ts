@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { countFields, type Report } from "../undo/judge.ts";
 import { type Change, commandOrigin, expiryOrigin, isSame, type Model, type State } from "./model.ts";
-import type { Result } from "./site.ts";
+import { needsThinnedValue, type Result } from "./site.ts";
 
 export interface RevertReport extends Report {
   readonly fromRevision: number;
@@ -33,10 +33,16 @@ interface Run {
   readonly initial: State | undefined;
 }
 
-export function judgeRevert({ exitCode, json: report }: Result<RevertReport>, evidence: Evidence): void {
+export function judgeRevert(result: Result<RevertReport>, evidence: Evidence): void {
+  const { exitCode, json: report } = result;
   const { model, selected, startRevision } = evidence;
   const later = model.changes.filter(({ revision }) => revision > startRevision);
   const writes = later.filter((change) => model.originOf(change) === commandOrigin);
+  if (needsThinnedValue(result)) {
+    assert.deepEqual(writes, [], "the writes of a command that lacks a value");
+    judgeThinned(result.stderr, evidence);
+    return;
+  }
   const keys = new Set([...selected].map(({ key }) => key));
   const actions = new Map(report?.changes.map(({ key, action }) => [key, action]));
   for (const key of [...writes.map(({ key }) => key), ...actions.keys()])
@@ -87,6 +93,17 @@ export function judgeRevert({ exitCode, json: report }: Result<RevertReport>, ev
     "the order of the writes",
   );
   if (writes[0]?.revision !== writes.at(-1)?.revision) evidence.count("revert: several transactions");
+}
+
+/** The command may fail only by naming a key whose selected changes begin within a loop. */
+function judgeThinned(stderr: string, { model, selected, count }: Evidence): void {
+  const revisions = new Set([...selected].map(({ revision }) => revision));
+  const isCause = ({ key, before }: Change) =>
+    stderr.includes(key) &&
+    model.isWithinLoop(key, before?.modRevision) &&
+    !revisions.has(before!.modRevision);
+  assert.ok([...selected].some(isCause), `no value from within a loop is needed: ${stderr}`);
+  count("revert: names a thinned key");
 }
 
 function judgeKey(key: string, action: string, evidence: Evidence): Run {

@@ -38,6 +38,9 @@ export interface Selection {
   readonly deleted?: boolean;
 }
 
+/** The keys that a job rewrites in a loop. */
+export const JOB_PREFIX = "job/";
+export const JOB_NOTE = "loop";
 export const commandOrigin = { author: "root", note: "undo" };
 export const expiryOrigin = { author: "server" };
 
@@ -80,6 +83,14 @@ export class Model {
 
   changesOf(key: string): Change[] {
     return this.changes.filter((change) => change.key === key);
+  }
+
+  /** Returns whether the job has written a version, the one before it and the one after it. Only such a value may be thinned. */
+  isWithinLoop(key: string, revision: number | undefined): boolean {
+    const changes = this.changesOf(key);
+    const at = changes.findIndex((change) => change.revision === revision);
+    const isOfJob = (change: Change | undefined) => change && this.originOf(change).note === JOB_NOTE;
+    return [changes[at - 1], changes[at], changes[at + 1]].every(isOfJob);
   }
 
   select({ prefixes, by, note, since, until, rev, match, exclude, deleted }: Selection): Change[] {

@@ -2,7 +2,7 @@
  * Entry point of `npm test -- undo-model`. Compares `log`, `history`, `get`, `diff` and `revert` on three members
  * with a model that forgets nothing. README.md describes the checks.
  *
- * Options: `[--seed 1] [--seeds 1 | --minutes N] [--storage memory|rocksdb|mixed] [--rounds 5]`.
+ * Options: `[--seed 1] [--seeds 1 | --minutes N] [--storage memory|rocksdb|mixed] [--rounds 5] [--thinning]`.
  */
 
 import assert from "node:assert/strict";
@@ -14,6 +14,7 @@ import { checkBuild } from "../../support/harness/index.ts";
 import { seedOptions, seedsOf, Tally } from "../../support/harness/seeds.ts";
 import { storageOf } from "../../support/harness/storages.ts";
 import { printSummary } from "../../support/harness/summary.ts";
+import { mountOrSkip } from "../disk/thinning-crash.ts";
 import { Site } from "./site.ts";
 import { Trial } from "./trial.ts";
 
@@ -22,6 +23,7 @@ const { values: flags } = parseArgs({
     ...seedOptions,
     storage: { type: "string", default: "mixed" },
     rounds: { type: "string", default: "5" },
+    thinning: { type: "boolean" },
   },
 });
 const [storage, rounds] = [storageOf(flags.storage), Number(flags.rounds)];
@@ -32,7 +34,7 @@ const tally = new Tally();
 async function runSeed(seed: number): Promise<boolean> {
   const engine = storage === "mixed" ? (["memory", "rocksdb"] as const)[seed % 2]! : storage;
   const folder = mkdtempSync(join(tmpdir(), "metastore-undo-model-"));
-  const site = await Site.start(folder, engine);
+  const site = await Site.start(folder, engine, faultFs);
   try {
     const trial = new Trial(site, seed, tally.count);
     await trial.run(rounds).finally(() => site.close());
@@ -46,13 +48,17 @@ async function runSeed(seed: number): Promise<boolean> {
     writeFileSync(join(folder, "model.log"), [...site.log, ...changes, ""].join("\n"));
     console.log(`FAILED: ${site.log.findLast((line) => line.startsWith("$"))}\n${(error as Error).stack}`);
     console.log(`The members' data, their output and model.log are in ${folder}.`);
-    console.log(`Replay: npm test -- undo-model --seed ${seed} --storage ${engine} --rounds ${rounds}`);
+    console.log(
+      `Replay: npm test -- undo-model --seed ${seed} --storage ${engine} --rounds ${rounds}${flags.thinning ? " --thinning" : ""}`,
+    );
     return false;
   }
 }
 
 checkBuild();
+const faultFs = flags.thinning ? await mountOrSkip("undo-model") : undefined;
 const results = { passed: 0, failed: 0 };
 for (const seed of seedsOf(flags)) results[(await runSeed(seed)) ? "passed" : "failed"]++;
+await faultFs?.close();
 tally.print();
 process.exit(printSummary(results));

@@ -5,9 +5,10 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { connect, type MetaStoreClient, prefix } from "../../../src/client/index.ts";
 import { BatchProcess } from "../../support/harness/batch-process.ts";
-import { until } from "../../support/harness/polling.ts";
+import { until, untilSucceeds } from "../../support/harness/polling.ts";
 import type { Storage } from "../../support/harness/storages.ts";
 import { Cluster, type Member } from "../cluster/harness/index.ts";
+import type { FaultFs } from "../disk/fault-fs.ts";
 import { Model } from "./model.ts";
 
 export const authorNames = ["deploy", "alice", "bob"];
@@ -25,8 +26,14 @@ export interface Result<Json> {
   readonly stderr: string;
 }
 
+export function needsThinnedValue({ exitCode, stderr }: Result<unknown>): boolean {
+  return exitCode === GAP_EXIT_CODE && stderr.includes("thinned");
+}
+
 export class Site {
   readonly cluster: Cluster;
+  /** The file system for crashes during thinning. If it is set, the size limit forces thinning. */
+  readonly faultFs: FaultFs | undefined;
   readonly model = new Model();
   /** The commands and the faults so far, for a failure report. */
   readonly log: string[] = [];
@@ -41,7 +48,8 @@ export class Site {
   #clients: MetaStoreClient[] = [];
   #recorderFailure: unknown;
 
-  private constructor(cluster: Cluster, folder: string) {
+  private constructor(cluster: Cluster, folder: string, faultFs: FaultFs | undefined) {
+    this.faultFs = faultFs;
     this.cluster = cluster;
     this.home = cluster.members[0]!;
     for (const member of cluster.members) this.#completeAt.set(member, 0);
@@ -54,7 +62,7 @@ export class Site {
     this.#batch = new BatchProcess({ cwd: folder, env });
   }
 
-  static async start(folder: string, storage: Storage): Promise<Site> {
+  static async start(folder: string, storage: Storage, faultFs: FaultFs | undefined): Promise<Site> {
     const cluster = await Cluster.start({
       kind: "metastore",
       size: 3,
@@ -68,9 +76,10 @@ export class Site {
         "--bcrypt-cost=4",
         `--snapshot-catchup-entries=${CATCH_UP_ENTRIES}`,
         "--strict-reconfig-check=false",
+        ...(faultFs ? ["--change-log-max-size=1MiB"] : []),
       ],
     });
-    return new Site(cluster, folder);
+    return new Site(cluster, folder, faultFs);
   }
 
   async enableAuth(): Promise<void> {
@@ -117,7 +126,7 @@ export class Site {
     let lastGap = "";
     const probe = async () => {
       const result = await this.attempt<Json>(member, line);
-      if (result.exitCode !== GAP_EXIT_CODE) return result;
+      if (result.exitCode !== GAP_EXIT_CODE || needsThinnedValue(result)) return result;
       const isFetching = this.#completeAt.get(member) !== this.snapshotCountOf(member);
       assert.ok(isFetching, `${member.name} has no reason for a gap: ${result.stderr}`);
       lastGap = result.stderr;
@@ -125,7 +134,7 @@ export class Site {
       return undefined;
     };
     const result = await until(probe, () => `${member.name} has filled its gap: ${lastGap}`, FETCH_MS_MAX);
-    assert.ok([0, 3, 6].includes(result.exitCode), result.stderr);
+    assert.ok([0, 3, 6].includes(result.exitCode) || needsThinnedValue(result), result.stderr);
     // Every change of a seed is recent, so no command may leave out older ones.
     assert.doesNotMatch(result.stderr, /is no longer kept/);
     return result;
@@ -155,6 +164,13 @@ export class Site {
     await until(() => this.model.revision >= revision || this.#recorderFailure, "the watch has every write");
     assert.ifError(this.#recorderFailure);
     return this.model.revision;
+  }
+
+  moveLeaderHome(): Promise<void> {
+    return untilSucceeds(async () => {
+      const leader = await this.cluster.waitForLeader();
+      if (leader !== this.home) await leader.admin.moveLeader(this.home.id!);
+    });
   }
 
   async addMember(): Promise<Member> {

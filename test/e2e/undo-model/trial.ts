@@ -1,23 +1,27 @@
 /** Runs one seed: rounds of writes, compactions and faults, and random commands that are compared with the model. */
 
 import assert from "node:assert/strict";
+import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { createPrng, type Prng } from "../../../src/lib/prng.ts";
 import type { Member } from "../cluster/harness/index.ts";
+import type { FaultFs } from "../disk/fault-fs.ts";
+import { crashes, crashWhileThinning } from "../disk/thinning-crash.ts";
 import { pick } from "../undo/scenario.ts";
-import { Author, keys } from "./author.ts";
+import { Author, jobKeys, keys } from "./author.ts";
 import { judgeRevert, type RevertReport } from "./judge.ts";
 import {
   byKey,
   type Change,
   commandOrigin,
   isSame,
+  JOB_PREFIX,
   lastChanges,
   type Model,
   type Selection,
   type State,
 } from "./model.ts";
-import { authorNames, CATCH_UP_ENTRIES, GAP_EXIT_CODE, type Site } from "./site.ts";
+import { authorNames, CATCH_UP_ENTRIES, GAP_EXIT_CODE, needsThinnedValue, type Site } from "./site.ts";
 
 const prefixes = ["a", "a/", "a/x/", "b/", "locks/"];
 const patterns = ["a/*", "*/0", "*/x/*", "b/1", "a*1", "*many*"];
@@ -42,6 +46,7 @@ export class Trial {
   #firstRevision = 1;
   /** The number of members that one replacement fault replaces. */
   readonly #replacedCount: number;
+  #hasThinned = false;
 
   constructor(site: Site, seed: number, count: (what: string) => void) {
     this.#site = site;
@@ -66,6 +71,7 @@ export class Trial {
     const extra = Array.from({ length: Math.max(0, rounds - 2) }, () => pick(prng, kinds));
     const faults = [...kinds, ...extra].map((inject) => ({ inject, step: prng.below(3 * rounds) }));
     for (let round = 0; round < rounds; round++) {
+      if (site.faultFs !== undefined) await this.#runJob(site.faultFs);
       for (let step = 3 * round; step < 3 * round + 3; step++) {
         await this.#write(prng.below(60));
         if (this.#chance(40)) await this.#compact(prng);
@@ -80,6 +86,78 @@ export class Trial {
       await this.#checkDiff(this.#drawMember());
     }
     for (const member of site.cluster.members) await this.#checkWholeLog(member);
+    assert.equal(this.#hasThinned, site.faultFs !== undefined, "whether a list has had thinned versions");
+  }
+
+  /** Lets a job loop until a member crashes during thinning. Then reads the job's keys, and undoes all or a part of its loop. */
+  async #runJob(faultFs: FaultFs): Promise<void> {
+    const [site, prng] = [this.#site, this.#prng];
+    const member = this.#drawMember();
+    this.#moveHomeFrom(member);
+    const job = pick(prng, this.#authors);
+    for (const key of jobKeys) await job.put(key, `good ${this.#model.revision}`);
+    const from = (await site.settle()) + 1;
+    const load = async () => {
+      await job.loop(20);
+      await this.#write(2);
+      await this.#compact(prng);
+    };
+    await load();
+    await this.#checkWholeLog(member);
+    const start = async () => {
+      member.spawn();
+      await member.ready(60_000);
+      // If the leader crashed during a write, its outcome would be unknown.
+      await site.moveLeaderHome();
+    };
+    const victim = {
+      folder: join(member.folder, "data/member/changes"),
+      kill: () => member.kill(),
+      start,
+      load,
+    };
+    const [name, survivors] = pick(prng, Object.entries(crashes));
+    site.log.push(`${member.name} has a ${name} during thinning`);
+    this.#count(`thinning: crash after ${await crashWhileThinning(faultFs, victim, survivors, prng)}`);
+    this.#count(`thinning: ${name}`);
+    await this.#checkWholeLog(member);
+    await this.#checkHistory(member, jobKeys);
+    await this.#checkGet(member, JOB_PREFIX);
+    await this.#checkDiff(member, JOB_PREFIX);
+    const to = this.#model.revision;
+    const first = this.#chance(50) ? from : from + prng.below(to - from);
+    await this.#checkRevert(member, { prefixes: [JOB_PREFIX], rev: [first, to] });
+  }
+
+  /** Returns the state in a list. If it is marked as thinned, that must be permitted, and its value comes from the model. */
+  #listedState(key: string, record: unknown): State | undefined {
+    const state = stateIn(record);
+    if (state === undefined || (record as Json)["type"] !== "thinned") return state;
+    return { ...state, value: this.#thinnedState(key, state.modRevision).value };
+  }
+
+  #thinnedState(key: string, revision: number): State {
+    assert.ok(this.#model.isWithinLoop(key, revision), `${key} is thinned at revision ${revision}`);
+    this.#hasThinned = true;
+    return this.#model.changesOf(key).find((change) => change.revision === revision)!.after!;
+  }
+
+  /** Runs a command that reads the states at `revisions`. It may fail by naming a key whose value there may be thinned. */
+  async #readStates<T>(
+    member: Member,
+    line: string,
+    under: string,
+    revisions: number[],
+  ): Promise<T | "thinned"> {
+    const model = this.#model;
+    const result = await this.#disturb(() => this.#site.run<T>(member, line));
+    if (result.exitCode === 0) return result.json;
+    const isNamed = revisions
+      .flatMap((revision) => [...lastChanges(model.changes, under, revision).values()])
+      .some(({ key, revision }) => result.stderr.includes(key) && model.isWithinLoop(key, revision));
+    assert.ok(needsThinnedValue(result) && isNamed, result.stderr);
+    this.#count(`${line.split(" ")[0]}: names a thinned key`);
+    return "thinned";
   }
 
   #moveHome(member: Member): void {
@@ -314,8 +392,8 @@ export class Trial {
       entry.changes.sort(byKey).map(({ key, type, before, after }) => ({
         key,
         type,
-        before: stateIn(before),
-        after: stateIn(after),
+        before: this.#listedState(key, before),
+        after: this.#listedState(key, after),
         ...stampIn(entry),
       })),
     );
@@ -385,17 +463,21 @@ export class Trial {
     this.#count(`reverts: ${this.#reachOf(selected[0]?.revision)}`);
   }
 
-  async #checkHistory(member: Member): Promise<void> {
+  async #checkHistory(member: Member, among = keys): Promise<void> {
     const start = this.#model.revision;
     const { key } = pick(
       this.#prng,
-      this.#model.changes.filter((change) => keys.includes(change.key)),
+      this.#model.changes.filter((change) => among.includes(change.key)),
     );
     const { changes, ...rest } = await this.#disturb(() =>
       this.#site.expect<{ changes: Json[] }>(member, `history ${key}`),
     );
+    const stateAfter = (each: Json) => {
+      if (each["type"] === "thinned") return this.#thinnedState(key, Number(each["modRevision"]));
+      return each["type"] === "put" ? stateIn(each) : undefined;
+    };
     const listed = changes.map((each) => ({
-      after: each["type"] === "put" ? stateIn(each) : undefined,
+      after: stateAfter(each),
       ...stampIn({ ...each, revision: each["modRevision"] }),
     }));
     const end = Math.max(start, Number(listed[0]?.revision));
@@ -408,24 +490,26 @@ export class Trial {
     this.#count(`history: ${this.#reachOf(expected.at(-1)!.revision)}`);
   }
 
-  async #checkGet(member: Member): Promise<void> {
+  async #checkGet(member: Member, under = pick(this.#prng, prefixes)): Promise<void> {
     const { changes } = this.#model;
-    const [change, under] = [pick(this.#prng, changes), pick(this.#prng, prefixes)];
+    const change = pick(this.#prng, changes);
     const line = `get ${under} --prefix --rev ${change.revision}`;
-    const { kvs } = await this.#disturb(() => this.#site.expect<{ kvs: Json[] }>(member, line));
+    const result = await this.#readStates<{ kvs: Json[] }>(member, line, under, [change.revision]);
+    if (result === "thinned") return;
     const expected = [...lastChanges(changes, under, change.revision).values()].filter(({ after }) => after);
     assertSameList(
-      kvs.map((kv) => [kv["key"], stateIn(kv)]),
+      result.kvs.map((kv) => [kv["key"], stateIn(kv)]),
       expected.map(({ key, after }) => [key, after]),
     );
     this.#count(`get: ${this.#reachOf(change.revision)}`);
   }
 
-  async #checkDiff(member: Member): Promise<void> {
-    const [[{ revision: from }, { revision: to }], under] = [this.#drawChanges(), pick(this.#prng, prefixes)];
-    const { changes } = await this.#disturb(() =>
-      this.#site.expect<{ changes: Json[] }>(member, `diff ${under} --rev ${from}..${to}`),
-    );
+  async #checkDiff(member: Member, under = pick(this.#prng, prefixes)): Promise<void> {
+    const [{ revision: from }, { revision: to }] = this.#drawChanges();
+    const line = `diff ${under} --rev ${from}..${to}`;
+    const result = await this.#readStates<{ changes: Json[] }>(member, line, under, [from, to]);
+    if (result === "thinned") return;
+    const { changes } = result;
     const old = lastChanges(this.#model.changes, under, from);
     const expected = [...lastChanges(this.#model.changes, under, to).values()].filter(
       ({ key, after }) => !isSame(old.get(key)?.after, after),
