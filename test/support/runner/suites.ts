@@ -215,6 +215,12 @@ export const suites = {
     command: tsx("test/e2e/record-model/run.ts"),
     needs: ETCD,
   },
+  "looping-job": {
+    summary:
+      "Undo after a job has written three times the limit of the change log, on members and a recorder",
+    ...tests(/e2e\/looping-job\/.*/),
+    needs: ["etcd", "python3"],
+  },
   procedures: {
     summary:
       "Random restores, forced recoveries and other procedures under long-lived clients, against a model",
