@@ -11,6 +11,7 @@ const benchmarks = new Map([
   ["client", "./client-gets.ts"],
   ["authors", "./authors.ts"],
   ["change-log", "./change-log.ts"],
+  ["change-log-reach", "./change-log-reach.ts"],
   ["undo", "./undo.ts"],
   ["record", "./record.ts"],
   ["profile", "./profiling/profile.ts"],

@@ -65,9 +65,7 @@ export async function runScenario(scenario: Scenario): Promise<void> {
   // In a clone, every command first checks whether the build is current. That would lower the ratios.
   for (const name of ["bin", "dist", "package.json", "oclif.manifest.json"])
     cpSync(join(repositoryRoot, name), join(folder, "package", name), { recursive: true });
-  writeFileSync(join(folder, "clock.cjs"), CLOCK_HOOK);
   writeFileSync(join(folder, "usage.cjs"), USAGE_HOOK);
-  writeFileSync(join(folder, "clock"), JSON.stringify([scenario.startMs, scenario.startMs]));
   const withMember = async (nodeFlags: string[], use: (server: ServerProcess) => Promise<void>) => {
     const server = await ServerProcess.prepare({
       kind: "metastore",
@@ -89,7 +87,7 @@ export async function runScenario(scenario: Scenario): Promise<void> {
     rmSync(data, { recursive: true, force: true });
     if (existsSync(built)) cpSync(built, data, { recursive: true });
     else {
-      await withMember(["--require", join(folder, "clock.cjs")], async (server) => {
+      await withMember(installClock(folder, scenario.startMs), async (server) => {
         await scenario.build(server);
         await settledFiles(server);
         printResult("member's CPU time to build the log", `${(server.usage().cpuMs / 1_000).toFixed(0)} s`);
@@ -100,6 +98,13 @@ export async function runScenario(scenario: Scenario): Promise<void> {
   } finally {
     if (scenario.folder === undefined) rmSync(folder, { recursive: true, force: true });
   }
+}
+
+/** Returns the flags of Node with which the member in `folder` takes its wall clock from `setClock`. */
+export function installClock(folder: string, startMs: number): string[] {
+  writeFileSync(join(folder, "clock.cjs"), CLOCK_HOOK);
+  writeFileSync(join(folder, "clock"), JSON.stringify([startMs, startMs]));
+  return ["--require", join(folder, "clock.cjs")];
 }
 
 /** Steps the member's clock to `fromMs`. Each reading then advances it by a second, until it reaches `toMs`. */
