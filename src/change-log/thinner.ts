@@ -4,7 +4,7 @@
  */
 
 import type { Logger } from "../lib/logger.ts";
-import { RUN_PAUSE_MS_MAX } from "../undo/index.ts";
+import { overwriteCountOf, RUN_PAUSE_MS_MAX } from "../undo/index.ts";
 import { isSameVersion } from "./block.ts";
 import { fileCovering } from "./coverage.ts";
 import type { ChangeDirectory } from "./directory.ts";
@@ -69,13 +69,13 @@ export class Thinner {
     const lastRevision = 2 * (directory.files.at(-1)?.to ?? 0) - file.to;
     const pass = new ThinningPass(threshold);
     try {
-      const isFinal = await this.#successors.readAfter(file, pause);
+      this.#successors.startAt(file);
       const thinned = await mergeFiles(directory, [file], file.from, pause, (blocks) =>
-        this.#thinned(blocks, pass),
+        this.#thinned(blocks, pass, pause),
       );
       this.#attempts.set(thinned, {
         remaining: pass.remaining,
-        lastRevision: isFinal ? Number.POSITIVE_INFINITY : lastRevision,
+        lastRevision: this.#successors.lacksFiles ? lastRevision : Number.POSITIVE_INFINITY,
       });
       if (isFirst && thinned.thinnedCount > 0)
         this.#log.info(
@@ -124,65 +124,98 @@ export class Thinner {
   }
 
   /** Each change is held back until the next one shows what has replaced its version. */
-  async *#thinned(batches: AsyncIterable<readonly Change[]>, pass: ThinningPass): AsyncGenerator<Change[]> {
+  async *#thinned(
+    batches: AsyncIterable<readonly Change[]>,
+    pass: ThinningPass,
+    pause: Pause,
+  ): AsyncGenerator<Change[]> {
     const times = new CommitTimes(this.#directory);
-    const completed = ({ record, previous }: Change, next?: Change): Change => ({
-      record: pass.thin(
-        record,
-        isSameVersion(record, next?.previous) ? next?.record : this.#successors.of(record),
-      ),
+    const completed = ({ record, previous }: Change, successor: Successor | undefined): Change => ({
+      record: pass.thin(record, successor),
       previous,
     });
+    const successors = this.#successors;
     let held: Change | undefined;
     for await (const changes of batches) {
       const result: Change[] = [];
       for (const change of changes) {
         const { record, previous } = change;
-        const last = held && completed(held, change);
-        if (last !== undefined) result.push(last);
-        if (isSameVersion(last?.record, previous)) held = { record, previous: last?.record };
-        else if (!previous?.value || !followsInnerVersion(record)) held = change;
-        else held = { record, previous: pass.thin(previous, record, await times.of(previous)) };
+        if (held !== undefined && isSameVersion(held.record, previous)) {
+          result.push(completed(held, record));
+          held = { record, previous: result.at(-1)?.record };
+          continue;
+        }
+        if (held !== undefined) result.push(completed(held, await successors.find(held.record, pause)));
+        held = await withThinnedPrevious(change, pass, times);
       }
       yield result;
     }
-    if (held !== undefined) yield [completed(held)];
+    if (held !== undefined) yield [completed(held, await successors.find(held.record, pause))];
   }
+}
+
+async function withThinnedPrevious(change: Change, pass: ThinningPass, times: CommitTimes): Promise<Change> {
+  const { record, previous } = change;
+  if (!previous?.value || !followsInnerVersion(record)) return change;
+  return { record, previous: pass.thin(previous, record, await times.of(previous)) };
 }
 
 /** The changes in later files that continue the runs of one file. Files are thinned in order, so most of the search is reused. */
 class Successors {
+  /** True if a search for the current file has failed that a file which does not exist yet could satisfy. */
+  lacksFiles = false;
   readonly #directory: ChangeDirectory;
   readonly #found = new Map<string, Successor & { readonly replacedRevision: number }>();
   #sizeBytes = 0;
   /** The first revision whose successors are collected, and the last one that has been searched. */
   #from = 0;
   #to = 0;
+  /** The files that may still be searched for the current one, and whether they reach as far as a search may. */
+  #unread: ChangeFile[] = [];
+  #isComplete = false;
 
   constructor(directory: ChangeDirectory) {
     this.#directory = directory;
   }
 
-  of({ modRevision, key }: ChangeRecord): Successor | undefined {
-    return this.#found.get(`${modRevision} ${key}`);
+  /** Searches only as many files as it needs. Returns undefined for a version that is kept in any case. */
+  async find(
+    { modRevision, key, value, streak }: ChangeRecord,
+    pause: Pause,
+  ): Promise<Successor | undefined> {
+    if (value === "" || overwriteCountOf(streak) === 0) return undefined;
+    for (;;) {
+      const found = this.#found.get(`${modRevision} ${key}`);
+      if (found !== undefined) return found;
+      const next = this.#unread.shift();
+      if (next === undefined) break;
+      // A file that has been merged or is unreadable only means that more versions are kept for now.
+      await this.#read(next, pause).catch(() => {
+        this.#unread = [];
+        this.#isComplete = false;
+      });
+    }
+    this.lacksFiles ||= !this.#isComplete;
+    return undefined;
   }
 
-  /** Returns false if files that do not exist yet could add to the result. */
-  async readAfter(file: ChangeFile, pause: Pause): Promise<boolean> {
-    this.#startAt(file);
+  startAt(file: ChangeFile): void {
+    this.#forgetBefore(file);
+    this.lacksFiles = false;
+    this.#isComplete = false;
+    this.#unread = [];
     let [changes, rawBytes] = [0, 0];
     for (const later of this.#directory.files.filter(({ to }) => to > file.to)) {
-      // An unreadable file only means that more versions are kept.
-      if (later.to > this.#to && !(await this.#read(later, pause).catch(() => false))) return false;
+      if (later.to > this.#to) this.#unread.push(later);
       changes += later.changeCount;
       rawBytes += later.rawBytes;
       const isLate = later.timeMsMax > file.timeMsMax + RUN_PAUSE_MS_MAX;
-      if (isLate || changes >= LOOKAHEAD.changes || rawBytes >= LOOKAHEAD.rawBytes) return true;
+      this.#isComplete = isLate || changes >= LOOKAHEAD.changes || rawBytes >= LOOKAHEAD.rawBytes;
+      if (this.#isComplete) return;
     }
-    return false;
   }
 
-  #startAt({ from, to }: ChangeFile): void {
+  #forgetBefore({ from, to }: ChangeFile): void {
     const isReusable = from >= this.#from && this.#sizeBytes < SUCCESSOR_BYTES.max;
     for (const [id, { replacedRevision }] of this.#found) {
       if (isReusable && replacedRevision >= from) continue;
@@ -193,7 +226,7 @@ class Successors {
     if (!isReusable) this.#to = to;
   }
 
-  #read(file: ChangeFile, pause: Pause): Promise<boolean> {
+  #read(file: ChangeFile, pause: Pause): Promise<void> {
     // Files from different members can overlap.
     const firstRevision = Math.max(
       file.from,
@@ -206,7 +239,6 @@ class Successors {
         await pause();
       }
       this.#to = file.to;
-      return true;
     });
   }
 
