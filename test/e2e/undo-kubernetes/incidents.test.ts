@@ -5,6 +5,7 @@
 import assert from "node:assert/strict";
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
+import { prefix } from "../../../src/client/index.ts";
 import type { Program } from "../../support/harness/program.ts";
 import { assertDecoderMatchesKubectl } from "../../support/kubernetes-decoder.ts";
 import { ArgoCd } from "../deploy/kubernetes/argo-cd.ts";
@@ -26,6 +27,8 @@ import { attempt, commandOf, start, suggestions, undo } from "./runbook.ts";
 /** Time for which restored objects must stay, and within which the controllers must recover from a killed undo. */
 const TWO_MINUTES_MS = 120_000;
 const ROTATION_AGE_MS = 60_000;
+/** Time by which a period starts before its mistake, as the runbook asks. */
+const PERIOD_MARGIN_MS = 2_000;
 const LARGE_OBJECT_COUNT = 2_000;
 const CASCADE_TRIALS = 10;
 const EXIT_USAGE = 2;
@@ -33,7 +36,12 @@ const EXIT_CONFLICT = 6;
 const PAUSE = "--pause-controllers";
 
 /** Returns the command of the runbook for the deletions from now on. */
-const periodCommand = (): string => commandOf("undo-period", { "10m": new Date().toISOString() });
+async function periodCommand(): Promise<string> {
+  const command = commandOf("undo-period", { "10m": new Date().toISOString() });
+  await sleep(PERIOD_MARGIN_MS);
+  return command;
+}
+
 const namespaceCommand = ({ name }: Namespace): string => commandOf("undo-namespace", { shop: name });
 
 /** Waits until Kubernetes has compacted every revision so far, so that only the change log has the mistake. */
@@ -147,7 +155,7 @@ describe(`The undo runbook for Kubernetes on ${isOnEtcd() ? "etcd" : "MetaStore"
   it("cancels the deletion of a claim and a volume that a pod still uses", async () => {
     const shop = await new Namespace("claim").deploy("Delete");
     const [expected, volume] = [await shop.contents(), await contentsOf("pv", shop.volume)];
-    const command = periodCommand();
+    const command = await periodCommand();
     await shop.kubectl(`delete pvc/data pv/${shop.volume} --wait=false`);
 
     await undoAfterOtherWork(command);
@@ -162,7 +170,7 @@ describe(`The undo runbook for Kubernetes on ${isOnEtcd() ? "etcd" : "MetaStore"
     await shop.helm("upgrade", "shop", CHART_FOLDER, "--set=greeting=second");
     await shop.untilRolledOut("second");
     const expected = await shop.contents();
-    const command = periodCommand();
+    const command = await periodCommand();
     await shop.helm("uninstall", "shop");
     await shop.untilCount("all,pvc", 0);
 
@@ -193,7 +201,7 @@ describe(`The undo runbook for Kubernetes on ${isOnEtcd() ? "etcd" : "MetaStore"
 
   it("restores the objects of delete all --all, and a Secret that was rotated earlier in the period", async () => {
     const shop = await new Namespace("all").deploy("Delete");
-    const command = periodCommand();
+    const command = await periodCommand();
     await shop.kubectl('patch secret password --patch={"stringData":{"password":"rotated"}}');
     const expected = await shop.contents();
     await sleep(ROTATION_AGE_MS);
@@ -207,7 +215,7 @@ describe(`The undo runbook for Kubernetes on ${isOnEtcd() ? "etcd" : "MetaStore"
   it("restores the objects of a foreground prune", async () => {
     const shop = await new Namespace("prune").deploy("Retain");
     const expected = await shop.contents();
-    const command = periodCommand();
+    const command = await periodCommand();
     await shop.kubectl(
       "delete --cascade=foreground deploy/web sts/db job/migrate svc/web svc/db pvc/data cm/app-config secret/password",
     );
@@ -221,7 +229,7 @@ describe(`The undo runbook for Kubernetes on ${isOnEtcd() ? "etcd" : "MetaStore"
     await kubectl("create", "clusterrolebinding", name, "--clusterrole=cluster-admin", `--user=${name}`);
     const expected = await contentsOf("clusterrolebinding", name);
     const readAsUser = () => contentsOf("clusterrolebinding", name, `--as=${name}`);
-    const command = periodCommand();
+    const command = await periodCommand();
     await kubectl("delete", "clusterrolebinding", name);
     await eventually(() => assert.rejects(readAsUser(), /Forbidden/));
 
@@ -237,7 +245,7 @@ describe(`The undo runbook for Kubernetes on ${isOnEtcd() ? "etcd" : "MetaStore"
       await argo.start();
       await shop.deploy("Retain", () => argo.sync());
       const expected = await shop.contents();
-      const command = periodCommand();
+      const command = await periodCommand();
       writeFileSync(valuesPath, "enabled: false");
       await argo.sync();
       await shop.untilCount("all,pvc,secrets", 0);
@@ -287,16 +295,19 @@ describe(`The undo runbook for Kubernetes on ${isOnEtcd() ? "etcd" : "MetaStore"
     const client = connectToStore();
     const killed = start(`${namespaceCommand(shop)} --yes`);
     try {
-      for await (const _ of client.watch(`/registry/namespaces/${shop.name}`)) {
+      for await (const _ of client.watch(prefix(`/registry/configmaps/${shop.name}/`))) {
         await killDuringPause(killed);
         break;
       }
     } finally {
       await client.close();
     }
-    assert.ok(Object.keys(await shop.contents()).length < LARGE_OBJECT_COUNT, "the undo was killed too late");
+    const written = await contentsOf("configmaps", `--namespace=${shop.name}`);
+    assert.ok(Object.keys(written).length < LARGE_OBJECT_COUNT, "the undo was killed too late");
 
-    await undoAfterOtherWork(namespaceCommand(shop));
+    await undoAfterOtherWork(
+      /metastore resume .*/.exec(killed.output)?.[0] ?? assert.fail(killed.describe()),
+    );
     await assertRestored(shop, expected);
   });
 
@@ -350,7 +361,7 @@ describe(`The undo runbook for Kubernetes on ${isOnEtcd() ? "etcd" : "MetaStore"
 
     for (let trial = 1; trial <= CASCADE_TRIALS; trial++)
       it(`loses no object, also when the pods later lose a label (trial ${trial})`, async () => {
-        const command = periodCommand();
+        const command = await periodCommand();
         await chains.kubectl(`delete ${chains.definition} --all`);
         await chains.untilCount("all,secrets", 0);
 
@@ -394,11 +405,15 @@ describe(`The undo runbook for Kubernetes on ${isOnEtcd() ? "etcd" : "MetaStore"
         "--output=custom-columns=:.metadata.uid,:.metadata.deletionTimestamp",
       ];
       const expected = await kubectl("get", ...claims);
-      for (const command of suggestions) {
-        await followSuggestion(command);
-        // A deleted claim would erase its volume only later, or only with another policy.
-        assert.equal(await kubectl("get", ...claims), expected, command);
-      }
+      // The second round runs what the first has suggested. There is no last round, because each undo can be undone.
+      const followed = new Set<string>();
+      for (let round = 1; round <= 2; round++)
+        for (const command of [...suggestions].filter((each) => !followed.has(each))) {
+          followed.add(command);
+          await followSuggestion(command);
+          // A deleted claim would erase its volume only later, or only with another policy.
+          assert.equal(await kubectl("get", ...claims), expected, command);
+        }
     });
   });
 });

@@ -10,7 +10,7 @@ import { enterPath } from "./cluster.ts";
 /** Matches a command in quotes, or one that takes up the rest of its line. */
 const COMMAND = /(?<=")(?:metastore|kubectl|helm) [^"\n]+|(?<=^\s*|: +)(?:metastore|kubectl|helm) .+/gm;
 
-/** The suggested commands that have not run yet. */
+/** The commands that any output has suggested. */
 export const suggestions = new Set<string>();
 
 /** Returns a command of the runbook, in which the values of `examples` replace their keys. */
@@ -32,13 +32,13 @@ export async function attempt(command: string): Promise<Program> {
   const program = start(command);
   await program.exited;
   appendFileSync(join(stateFolder, "commands.log"), `$ ${command}\n${program.output}[${program.status}]\n\n`);
+  for (const [suggestion] of program.output.matchAll(COMMAND)) suggestions.add(suggestion);
   return program;
 }
 
 /** Runs an undo, confirms its plan, checks its exit code, and returns its output. */
 export async function undo(command: string, status = 0): Promise<string> {
   const program = await attempt(`${command} --yes`);
-  for (const [suggestion] of program.output.matchAll(COMMAND)) suggestions.add(suggestion);
   assert.equal(program.status, status, `${command}: ${program.describe()}`);
   return program.output;
 }
