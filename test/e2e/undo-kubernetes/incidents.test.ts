@@ -126,7 +126,10 @@ describe(`The undo runbook for Kubernetes on ${isOnEtcd() ? "etcd" : "MetaStore"
     const flags = ["--yes", PAUSE].filter((flag) => isPlan && !command.includes(flag));
     const program = await assertHarmless(() => attempt([command, ...flags].join(" ")));
     console.log(`      exit code ${program.status}: ${command}`);
-    assert.notEqual(program.status, EXIT_USAGE, program.describe());
+    if (command.startsWith("kubectl")) assert.equal(program.status, 0, program.describe());
+    // The plan of a finished undo no longer exists, which resume reports as a usage error.
+    else if (!command.startsWith("metastore resume"))
+      assert.notEqual(program.status, EXIT_USAGE, program.describe());
   }
 
   before(() => bystander.deploy("Delete"));
