@@ -519,6 +519,8 @@ export class MemberNode {
       this.commitTimeProposer.afterApply();
       if (this.state.sizeBytes <= bytesBefore) return;
       this.autoCompactor?.compactNearQuota();
+      // A replay has fitted before, and no peer may have the changes that an abandoned save would lose.
+      if (this.appliedIndex > this.#recoveredCommitIndex) this.writeThrottle.onGrown();
       this.quotaMonitor?.onGrown();
     });
   }

@@ -90,7 +90,6 @@ export class QuotaMonitor {
 
   /** Call this after applying entries that made the store larger. */
   onGrown(): void {
-    this.#node.writeThrottle.onGrown();
     if (this.#node.quotaUsedRatio >= 1 && !this.#node.writeThrottle.isOvershootTolerated) void this.#raise();
   }
 
