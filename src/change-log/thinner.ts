@@ -25,9 +25,9 @@ import type { Change, ChangeRecord, TimeRow } from "./types.ts";
 const GAIN_SHARE_MIN = 0.1;
 /**
  * The share of the log from which the versions before a key is busy are dropped too. A loop over many keys can fill the log before
- * its tenth round. A person's few edits never take that much.
+ * its tenth round. A person's few edits never take that much. Thinning lowers the share, so it continues down to a second one.
  */
-const EARLY_SHARE_MIN = 1 / 3;
+const EARLY_SHARE = { start: 1 / 5, end: 1 / 50 };
 /** Limits on the later files that are searched for the changes which replaced a file's last versions. */
 const LOOKAHEAD = { changes: 50_000, rawBytes: 256 * 1024 * 1024 };
 /** Memory for the result of that search. A version whose successor is unknown is kept. */
@@ -46,6 +46,7 @@ export class Thinner {
   readonly #log: Logger;
   readonly #attempts = new WeakMap<ChangeFile, Attempt>();
   readonly #successors: Successors;
+  #hasEarly = false;
   #lastFailure = "";
 
   constructor(directory: ChangeDirectory, log: Logger) {
@@ -105,9 +106,9 @@ export class Thinner {
       for (const bytes of thinnable.early) earlyBytes += (bytes * file.sizeBytes) / file.rawBytes;
       rankCount = Math.max(rankCount, thinnable.busy.length, thinnable.early.length);
     }
-    const hasEarly = earlyBytes >= EARLY_SHARE_MIN * directory.sizeBytes;
+    this.#hasEarly = earlyBytes >= EARLY_SHARE[this.#hasEarly ? "end" : "start"] * directory.sizeBytes;
     for (let rank = 0; rank < rankCount; rank++) {
-      const threshold = { rank, hasEarly };
+      const threshold = { rank, hasEarly: this.#hasEarly };
       const file = files.find(
         (each) => bytesUpTo(this.#thinnableOf(each), threshold) > GAIN_SHARE_MIN * each.sizeBytes,
       );

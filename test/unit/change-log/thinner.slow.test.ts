@@ -158,6 +158,12 @@ describe("Thinner", () => {
     });
   }
 
+  it("stays within the limit if older history leaves less space than the first rounds of a loop take", async () => {
+    log.put("older", 800_000);
+    log.loop(200, 0, (index) => log.put(`k${index % 10}`, 5_000));
+    await log.save(10, 1_200_000);
+  });
+
   it("thins a loop in a file whose other values are larger but compress well", async () => {
     log.put("text", 1);
     Object.assign(log.changes[0]!.record, { value: "a".repeat(2_000_000) });
