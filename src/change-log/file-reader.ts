@@ -122,7 +122,9 @@ async function readSummary(disk: ChangeDisk, handle: FsFile): Promise<ChangeFile
   const sizeBytes = await disk.run(() => handle.size());
   const trailer = await readAt(disk, handle, Math.max(0, sizeBytes - TRAILER_BYTES), TRAILER_BYTES);
   const json = await readChecked(disk, handle, decodeTrailer(trailer, sizeBytes));
-  return { ...(JSON.parse(json.toString()) as FileSummary), sizeBytes };
+  const summary: FileSummary = JSON.parse(json.toString());
+  if (summary.thinnable === undefined) throw new DamagedFileError("it has an unknown format");
+  return { ...summary, sizeBytes };
 }
 
 async function readChecked(disk: ChangeDisk, handle: FsFile, extent: Extent): Promise<Buffer> {
