@@ -23,7 +23,7 @@ const everything = { hasKey: () => true, keysOnly: false };
 
 type Batches = AsyncIterable<readonly Change[]>;
 
-/** A merge was abandoned, because one of its inputs has been thinned, merged or deleted meanwhile. */
+/** A merge was abandoned, because one of its inputs has been thinned, merged, deleted or forgotten meanwhile. */
 export class ReplacedInputError extends Error {}
 
 /**

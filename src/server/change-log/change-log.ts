@@ -13,6 +13,7 @@ import {
   gapAround,
   gapsIn,
   HistoryStart,
+  ReplacedInputError,
   redundantFiles,
   type SizeLimits,
   type Span,
@@ -237,7 +238,7 @@ export class ChangeLog implements ChangeSaver {
     const pause = async (): Promise<void> => {
       await this.pause();
       if ((directory.files[0]?.from ?? this.firstRevision) < this.firstRevision)
-        throw new Error("forgotten changes have to be erased before thinning");
+        throw new ReplacedInputError("forgotten changes have to be erased before thinning");
     };
     do await this.#readLimits();
     while (

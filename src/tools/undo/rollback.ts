@@ -2,7 +2,7 @@
 
 import { toVersion } from "../../change-log/to-undo.ts";
 import { type KeyRange, type KeyValue, thinnedError } from "../../client/index.ts";
-import { fromBytes } from "../../lib/bytes.ts";
+import { EMPTY, fromBytes, OPEN_END, prefixEnd, toBytes } from "../../lib/bytes.ts";
 import { UsageError } from "../../lib/errors.ts";
 import {
   authorOf,
@@ -14,6 +14,9 @@ import {
   type PolicyOptions,
   restoreActionFor,
 } from "../../undo/index.ts";
+import { ExplainedError } from "../cli/errors/explained-error.ts";
+import { thinnedHint } from "../cli/errors/undo-problems.ts";
+import { keyText, shellWord } from "../cli/output/escape.ts";
 import type { SpillFile } from "../plan/index.ts";
 import { readBase } from "../plan/index.ts";
 import { withLastChanges } from "./differences.ts";
@@ -45,7 +48,7 @@ export async function planRollback(
   async function* countedPages(): AsyncGenerator<readonly KeyValue[]> {
     for await (const page of past.pages) {
       unchanged += page.length;
-      for (const { message } of page) assertKept(message);
+      for (const { message } of page) assertKept(message, range, past.revision);
       yield page;
     }
   }
@@ -82,6 +85,13 @@ export async function planRollback(
 }
 
 /** Kubernetes' leases are the first values that a full log drops, and a rollback never writes them. */
-function assertKept(version: KeyValue["message"]): void {
-  if (toVersion(version)?.isThinned && !isUnwantedRoutine(version.key)) throw thinnedError(version);
+function assertKept(version: KeyValue["message"], { key, rangeEnd }: KeyRange, revision: number): void {
+  if (!toVersion(version)?.isThinned || isUnwantedRoutine(version.key)) return;
+  const error = thinnedError(version);
+  const prefix = key === OPEN_END ? EMPTY : key;
+  if (rangeEnd !== prefixEnd(prefix)) throw error;
+  const command = `metastore undo --all ${shellWord(keyText(toBytes(prefix)))} --rev ${revision + 1}.. --skip-gaps`;
+  throw new ExplainedError(error, {
+    hint: `${thinnedHint(version.key)}; to restore the other keys, run "${command}"`,
+  });
 }

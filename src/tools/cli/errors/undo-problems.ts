@@ -68,7 +68,7 @@ export function toCommandError({ problem, message }: UndoError, remedy?: string)
 }
 
 export function thinnedHint(key: ByteString): string {
-  return `the values at every full hour (UTC) are kept, and "metastore history ${shellWord(keyText(toBytes(key)))}" shows which others are`;
+  return `the values at every full hour (UTC) are kept, and "metastore history ${shellWord(keyText(toBytes(key)))}" prints the others that are`;
 }
 
 function gapHint(gaps: readonly Gap[], remedy: string | undefined): string {
@@ -76,7 +76,8 @@ function gapHint(gaps: readonly Gap[], remedy: string | undefined): string {
   if (thinnedKey !== undefined) return [thinnedHint(thinnedKey), remedy].filter(Boolean).join("; ");
   const [{ from, to, isStart } = { from: 0, to: 0, isStart: true }] = gaps;
   const later = `--rev ${to + 1}..`;
+  const earlier = from > 2 ? `, or earlier ones with --rev A..${from - 1}` : "";
   return isStart
     ? `${remedy ?? `to select only the later ones, use ${later}`}; ${OLDER_HINT}`
-    : `${remedy ?? `select the later changes with ${later}, or earlier ones with --rev A..${from - 1}`}; on MetaStore, "metastore doctor" shows whether another member has the missing ones`;
+    : `${remedy ?? `select the later changes with ${later}${earlier}`}; on MetaStore, "metastore doctor" shows whether another member has the missing ones`;
 }

@@ -106,7 +106,8 @@ export function revisionSince(store: Namespace, target: KeyTarget, time: Date): 
  */
 export async function explainCompacted(store: Namespace, error: MetaStoreError): Promise<never> {
   if (error.etcdCode !== "compacted" || ("isNewTimeline" in error && error.isNewTimeline)) throw error;
-  const { isForTime, compactRevision, oldestTime } = error as CompactedError;
+  const { isForTime, compactRevision, oldestTime, thinnedKey } = error as CompactedError;
+  if (thinnedKey !== undefined) throw error;
   if (isForTime) {
     const earliest = oldestTime
       ? `the earliest available time is ${oldestTime.toISOString()}`
