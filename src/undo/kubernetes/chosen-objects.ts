@@ -187,7 +187,7 @@ export class ChosenObjects {
     );
     const first = changes[0] as ObjectChange;
     const start = overwrites ? first : (resumed ?? first);
-    const { wanted, remark } = this.#unmarked.get(start) ?? { wanted: start.before };
+    const { wanted, remark, isLoss } = this.#unmarked.get(start) ?? { wanted: start.before };
     const deletion = changes.findLast(
       (change) => wanted && change.before && beginsDeletion(change) && isSameObject(wanted, change.before),
     );
@@ -196,6 +196,7 @@ export class ChosenObjects {
     return {
       wanted,
       remark,
+      isLoss,
       last: last.after ?? last.before,
       isDeletion: deletion !== undefined || !isLive(last.after),
       isOnlyDeletion: isRestored === true && deletion === start,

@@ -42,7 +42,7 @@ export function nextReleaseKeyOf(key: ByteString): ByteString | undefined {
 export function unmarkedVersionOf(
   removal: ObjectChange,
   { updates, foregroundMarks, cascadeFrom, isLatestRelease, prefersEarlier }: Evidence,
-): { readonly wanted: State | undefined; readonly remark?: string } {
+): { readonly wanted: State | undefined; readonly remark?: string; readonly isLoss?: boolean } {
   const [last] = updates;
   if (cascadeFrom !== undefined)
     return { wanted: (updates.findLast(({ revision }) => revision > cascadeFrom) ?? removal).before };
@@ -68,6 +68,7 @@ export function unmarkedVersionOf(
     return earlier(last, "its last write, whose time and size are those of a foreground deletion's mark");
   return {
     wanted: removal.before,
+    isLoss: recent.length > 0 && hasSizeOfMark(last),
     remark:
       "it is encrypted and was written shortly before its removal, so it may be marked for deletion; to restore the version before that, run the undo command with --earlier-encrypted",
   };

@@ -45,8 +45,10 @@ export async function readHiddenOwners(
   const mayOwn = (owner: ObjectChange, { location, wanted, isDeletion }: Candidate) => {
     const written = wanted?.modRevision ?? 0;
     const isOlder = (owner.before?.createRevision ?? 0) <= written;
+    const isClusterScoped =
+      owner.location.namespace === undefined && owner.location.prefix === location.prefix;
     return (
-      isSameNamespace(owner.location, location) &&
+      (isSameNamespace(owner.location, location) || (isClusterScoped && isOrphaning(owner))) &&
       (isOlder || isOrphaning(owner)) &&
       owner.revision >= Math.max(written, isDeletion ? 0 : since.from)
     );
@@ -61,10 +63,12 @@ export function verdictWithout(
   verdict: Verdict,
   overwrites: boolean,
 ): Verdict {
-  const { isDeletion, removal } = candidate;
-  const likely = owners.find((owner) =>
-    isDeletion ? !(removal && Math.abs(msBetween(owner, removal)) > COLLECTION_MS) : isOrphaning(owner),
-  );
+  const { isDeletion, removal, wanted } = candidate;
+  const wasOrphanedBy = (owner: ObjectChange) =>
+    isOrphaning(owner) && (!isDeletion || (wanted?.modRevision ?? 0) < (owner.before?.modRevision ?? 0));
+  const wasRemovedWith = (owner: ObjectChange) =>
+    isDeletion && !(removal && Math.abs(msBetween(owner, removal)) > COLLECTION_MS);
+  const likely = owners.find((owner) => wasOrphanedBy(owner) || wasRemovedWith(owner));
   const owner = likely ?? owners[0];
   if (owner === undefined) return verdict;
   const risk = `it is encrypted, and if the deleted ${objectNameOf(owner.key, owner.before?.value)} owns its earlier version, the garbage collector deletes it`;
@@ -72,7 +76,7 @@ export function verdictWithout(
     return {
       ...verdict,
       remark: joinRemarks(verdict.remark, `${risk}; check that it still exists`),
-      isLoss: likely !== undefined,
+      isLoss: verdict.isLoss || likely !== undefined,
     };
   return kept(
     candidate,

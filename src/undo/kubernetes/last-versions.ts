@@ -9,7 +9,7 @@ import { isTransient } from "./key.ts";
 import type { Candidate } from "./object-rules.ts";
 import { beginsDeletion, isLive, objectChanges, uidOf } from "./state.ts";
 
-/** Sets `lastStored` and `lastDeletion` of each readable object that is terminating or removed. */
+/** Sets `lastStored` and `lastDeletion` of each readable object that is terminating or removed, and `removal` of an encrypted one. */
 export async function readLastVersions(
   store: HistoryStore,
   candidates: readonly Candidate[],
@@ -19,7 +19,7 @@ export async function readLastVersions(
     candidates
       .filter(
         ({ location, wanted, current }) =>
-          uidOf(wanted) && !isLive(current) && !isTransient(location.resource),
+          (uidOf(wanted) || wanted?.encryptionKey) && !isLive(current) && !isTransient(location.resource),
       )
       .map((candidate) => [candidate.step.key, candidate]),
   );
@@ -30,9 +30,11 @@ export async function readLastVersions(
   for await (const change of objectChanges(store, { keys, ...since }, new Missing())) {
     const candidate = open.get(change.key);
     if (candidate === undefined || uidOf(change.before) !== uidOf(candidate.wanted)) continue;
+    const isEncrypted = candidate.wanted?.encryptionKey !== undefined;
     candidate.lastStored ??= change.after ?? change.before;
     if (!beginsDeletion(change)) continue;
-    candidate.lastDeletion = change;
+    if (isEncrypted) candidate.removal ??= change;
+    else candidate.lastDeletion = change;
     open.delete(change.key);
     if (open.size === 0) return;
   }

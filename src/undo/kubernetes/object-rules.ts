@@ -40,7 +40,7 @@ export interface Intent extends Pick<StepRemarks, "remark" | "isLoss" | "keptAut
   readonly isOnlyDeletion?: boolean;
   /** The live version that the last chosen deletion ended. */
   readonly deleted?: State | undefined;
-  readonly removal?: Pick<Change, "revision" | "stamp"> | undefined;
+  removal?: Pick<Change, "revision" | "stamp"> | undefined;
   /** True if more than the status has changed since the chosen changes. */
   readonly hasLaterChange?: boolean;
 }
@@ -204,6 +204,7 @@ export function erasesOnRelease(volume: State | undefined): boolean {
 }
 
 function isErased({ current, wanted, lastStored }: Candidate): boolean {
+  if (erasesOnRelease(current) && textAt(current, "status.phase") === "Released") return true;
   // Kubernetes marks an object that has finalizers. Without a mark, the key was deleted directly, which leaves the data.
   const isDirect = isLive(lastStored) && valuesAt(lastStored, "metadata.finalizers").length > 0;
   return current === undefined && erasesOnRelease(lastStored ?? wanted) && !isDirect;

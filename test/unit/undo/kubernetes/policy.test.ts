@@ -83,12 +83,6 @@ describe("the policy for Kubernetes", () => {
           .put(SECRET, encrypted("a".repeat(33)))
           .remove(SECRET)
           .update(WEB, markedWith("foregroundDeletion")),
-      "the deletion of an encrypted Secret that had just grown by the size of a mark": () =>
-        new Cluster()
-          .put(SECRET, encrypted("a"))
-          .put(SECRET, encrypted("a".repeat(33)))
-          .beginMistake()
-          .remove(SECRET),
       "the deletion of a namespace whose encrypted Secret is still terminating": () =>
         new Cluster()
           .put(SECRET, encrypted("a"))
@@ -437,6 +431,16 @@ describe("the policy for Kubernetes", () => {
     });
   });
 
+  it("does not roll back a volume that is being erased", async () => {
+    const cluster = withVolume("Delete").beginMistake().remove(CLAIM);
+    const steps = await cluster
+      .update(VOLUME, { status: { phase: "Released" } })
+      .mark(VOLUME)
+      .rollbackSteps();
+    assert.match(remarkOf({ steps }, VOLUME), /data is gone/);
+    assert.match(remarkOf({ steps }, CLAIM), /has no data/);
+  });
+
   it("does not roll back a volume that was erased after a change of its reclaim policy", async () => {
     const cluster = withVolume("Retain").beginMistake();
     cluster.update(VOLUME, {
@@ -499,6 +503,12 @@ describe("the policy for Kubernetes", () => {
     assert.match(remarkOf(await cluster.undoDeletions(), SET), /orphaned/);
   });
 
+  it("restores an encrypted Secret that had just grown by the size of a mark, and asks for attention", async () => {
+    const cluster = new Cluster().put(SECRET, encrypted("a")).put(SECRET, encrypted("a".repeat(33)));
+    const { isComplete } = await cluster.beginMistake().remove(SECRET).undoDeletions();
+    assert.deepEqual([cluster.state(), isComplete], [cluster.good, false]);
+  });
+
   it("offers the earlier encrypted version if a finalizer delayed the removal", async () => {
     const delayed = (seconds: number) =>
       new Cluster()
@@ -525,6 +535,23 @@ describe("the policy for Kubernetes", () => {
       assert.equal((await cluster.undo(`${cluster.from + 1}`, { overwrites: true })).plan.writeCount, 0);
       assert.equal((await cluster.undoPeriod()).isComplete, true);
       assert.deepEqual(cluster.state(), cluster.good);
+    });
+
+    it("keeps the orphan of a cluster-scoped owner", async () => {
+      const owner = "example.com/providers/main";
+      const cluster = new Cluster().create(owner).put(SECRET, encrypted("owned")).beginMistake();
+      cluster.update(owner, markedWith("orphan")).put(SECRET, encrypted("free")).remove(owner);
+      assert.equal((await cluster.rollbackSteps("secrets/"))[0]?.action, "kept");
+    });
+
+    it("reports a loss if an orphan that was deleted later gets its owned version", async () => {
+      const cluster = owned().update(WEB, markedWith("orphan")).put(SECRET, encrypted("free")).remove(WEB);
+      assert.ok((await cluster.wait(900).remove(SECRET).rollbackSteps("secrets/"))[0]?.isLoss);
+    });
+
+    it("reports no loss in a rollback if the workload was deleted much later", async () => {
+      const [step] = await owned().remove(SECRET).wait(3_600).remove(WEB).rollbackSteps("secrets/");
+      assert.deepEqual([step?.action, Boolean(step?.isLoss)], ["create", false]);
     });
 
     it("undoes an edit only with overwrites, if the deletion orphaned nothing", async () => {
