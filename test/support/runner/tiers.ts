@@ -98,8 +98,8 @@ const table = {
     [2, "capacity --quota 1024 --minutes 1 --restore"],
     [53, "deploy-kubernetes --engine memory"],
     [53, "deploy-kubernetes --engine rocksdb"],
-    [25, "undo-kubernetes"],
-    [8, "undo-kubernetes --store metastore --grep core"],
+    [35, "undo-kubernetes"],
+    [10, "undo-kubernetes --store metastore --grep core"],
     [61, "procedures --minutes 60 --seed SEED"],
   ],
   // These steps check code that rarely changes, other projects' programs, or the tests themselves.
