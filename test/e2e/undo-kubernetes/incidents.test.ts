@@ -401,7 +401,6 @@ describe(`The undo runbook for Kubernetes on ${isOnEtcd() ? "etcd" : "MetaStore"
     });
 
     it("erases no volume and restarts no unrelated pod with the commands that the undos suggested", async () => {
-      assert.ok(suggestions.size > 0, "no earlier test has collected a command");
       const claims = [
         "persistentvolumeclaims",
         "--all-namespaces",
@@ -417,6 +416,7 @@ describe(`The undo runbook for Kubernetes on ${isOnEtcd() ? "etcd" : "MetaStore"
           // A deleted claim would erase its volume only later, or only with another policy.
           assert.equal(await kubectl("get", ...claims), expected, command);
         }
+      assert.match([...followed].join("\n"), /^kubectl /m);
     });
   });
 });

@@ -10,7 +10,7 @@ import { enterPath } from "./cluster.ts";
 /** Matches a command in quotes, or one that takes up the rest of its line. */
 const COMMAND = /(?<=")(?:metastore|kubectl|helm) [^"\n]+|(?<=^\s*|: +)(?:metastore|kubectl|helm) .+/gm;
 
-/** The commands that any output has suggested. */
+/** The commands that any output has suggested, and those that take back an undo. */
 export const suggestions = new Set<string>();
 
 /** Returns a command of the runbook, in which the values of `examples` replace their keys. */
@@ -40,5 +40,8 @@ export async function attempt(command: string): Promise<Program> {
 export async function undo(command: string, status = 0): Promise<string> {
   const program = await attempt(`${command} --yes`);
   assert.equal(program.status, status, `${command}: ${program.describe()}`);
+  // Undoing an undo would delete objects, so that is where the product suggests commands for kubectl.
+  const revision = /^Restored .* at revision (\d+)/m.exec(program.output)?.[1];
+  if (revision !== undefined) suggestions.add(`metastore undo ${revision}`);
   return program.output;
 }
