@@ -308,9 +308,7 @@ describe(`The undo runbook for Kubernetes on ${isOnEtcd() ? "etcd" : "MetaStore"
     const written = await contentsOf("configmaps", `--namespace=${shop.name}`);
     assert.ok(Object.keys(written).length < LARGE_OBJECT_COUNT, "the undo was killed too late");
 
-    await undoAfterOtherWork(
-      /metastore resume .*/.exec(killed.output)?.[0] ?? assert.fail(killed.describe()),
-    );
+    await undoAfterOtherWork(namespaceCommand(shop));
     await assertRestored(shop, expected);
   });
 
