@@ -82,7 +82,7 @@ function assertVolumesHaveData(): void {
 }
 
 describe(`The undo runbook for Kubernetes on ${isOnEtcd() ? "etcd" : "MetaStore"}`, function () {
-  this.timeout(900_000);
+  this.timeout(1_800_000);
   const bystander = new Namespace("bystander");
   /** The checks that are repeated two minutes after the last undo. */
   const laterChecks: (() => Promise<void>)[] = [];

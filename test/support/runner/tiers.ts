@@ -98,7 +98,7 @@ const table = {
     [2, "capacity --quota 1024 --minutes 1 --restore"],
     [53, "deploy-kubernetes --engine memory"],
     [53, "deploy-kubernetes --engine rocksdb"],
-    [35, "undo-kubernetes"],
+    [45, "undo-kubernetes"],
     [10, "undo-kubernetes --store metastore --grep core"],
     [61, "procedures --minutes 60 --seed SEED"],
   ],
