@@ -16,9 +16,6 @@ import { Timeline } from "../../../src/tools/record/index.ts";
 import { RecordedPast } from "../../../src/tools/undo/recorded-past.ts";
 import { untilSucceeds } from "../../support/harness/polling.ts";
 
-/** The keys that a job rewrites in a loop. Only they may be thinned. */
-export const JOB_PREFIX = "job/";
-
 const isIn = (spans: readonly Span[], revision: number) =>
   spans.some(({ from, to }) => from <= revision && revision <= to);
 
@@ -29,7 +26,7 @@ export class Model {
   readonly mayBeLost: Span[] = [];
   /** The revisions whose values a check has found to be thinned. */
   readonly thinnedRevisions = new Set<number>();
-  readonly #jobChecksums = new Map<number, number | undefined>();
+  readonly #checksums = new Map<string, number | undefined>();
   readonly #client: MetaStoreClient;
   readonly #from: number;
   readonly #changes = new Map<number, string[]>();
@@ -58,7 +55,7 @@ export class Model {
           changes.map((change) => this.#textOf(change)),
         );
         for (const kv of changes.flatMap(({ record, previous }) => [record, previous]))
-          if (kv?.key.startsWith(JOB_PREFIX)) this.#jobChecksums.set(kv.modRevision, this.#checksumOf(kv));
+          if (kv !== undefined) this.#checksums.set(`${kv.modRevision} ${kv.key}`, this.#checksumOf(kv));
       }
       assert.equal(this.revision, to);
     });
@@ -139,8 +136,8 @@ export class Model {
   /** A version that is marked as thinned gets the checksum of its true value. */
   #checksumOf({ key, modRevision, version, value, isThinned }: ChangeRecord): number | undefined {
     if (!isThinned) return crc32(Buffer.from(value));
-    assert.ok(key.startsWith(JOB_PREFIX) && version > 1, `${key} is thinned at revision ${modRevision}`);
+    assert.ok(version > 1, `${key} is thinned at revision ${modRevision}`);
     this.thinnedRevisions.add(modRevision);
-    return this.#jobChecksums.get(modRevision);
+    return this.#checksums.get(`${modRevision} ${key}`);
   }
 }

@@ -8,7 +8,7 @@ import { createPrng, type Prng } from "../../../src/lib/prng.ts";
 import { RecordedPast } from "../../../src/tools/undo/recorded-past.ts";
 import { until, untilSucceeds } from "../../support/harness/polling.ts";
 import { crashes, crashWhileThinning } from "../disk/thinning-crash.ts";
-import { JOB_PREFIX, Model } from "./model.ts";
+import { Model } from "./model.ts";
 import { MEMBERS, type Site } from "./site.ts";
 
 const restoreFlags = {
@@ -155,20 +155,20 @@ export class Trial {
     this.#hasThinned ||= this.#model.thinnedRevisions.size > 0;
     const { revision } = before.header;
     if (this.#model.mayBeLost.some(({ to }) => to > revision)) return;
-    await this.#checkPastState("", revision, before.kvs).catch(async (error: Error) => {
+    await this.#checkPastState(revision, before.kvs).catch((error: Error) => {
       if (!/thinned/.test(error.message) || error instanceof assert.AssertionError) throw error;
-      assert.ok(error.message.includes(JOB_PREFIX), error.message);
+      assert.ok(
+        before.kvs.some((kv) => kv.version > 1 && error.message.includes(kv.keyString())),
+        error.message,
+      );
       this.#count("past states that name a thinned key");
-      await this.#checkPastState("k/", revision, before.kvs);
     });
   }
 
-  async #checkPastState(under: string, revision: number, state: readonly KeyValue[]): Promise<void> {
+  async #checkPastState(revision: number, expected: readonly KeyValue[]): Promise<void> {
     const kvs: KeyValue[] = [];
     const past = await RecordedPast.open(this.#site.path, this.#site.client);
-    for await (const page of past.pastPages(prefix(under), { revision, keysOnly: false }))
-      kvs.push(...page.kvs);
-    const expected = state.filter((kv) => kv.keyString().startsWith(under));
+    for await (const page of past.pastPages(allKeys, { revision, keysOnly: false })) kvs.push(...page.kvs);
     assert.equal(JSON.stringify(kvs), JSON.stringify(expected), `the state at revision ${revision}`);
     this.#count("past states compared");
   }
@@ -240,7 +240,7 @@ export class Trial {
 
   #writeAsJob(): Promise<unknown> {
     const { kv } = this.#site.client;
-    const key = JOB_PREFIX + this.#prng.below(3);
+    const key = `job/${this.#prng.below(3)}`;
     return this.#prng.below(300) === 0 ? kv.delete(key) : kv.put(key, randomBytes(20_000));
   }
 
