@@ -28,6 +28,11 @@ const GAIN_SHARE_MIN = 0.1;
  * its tenth round. A person's few edits never take that much. Thinning lowers the share, so it continues down to a second one.
  */
 const EARLY_SHARE = { start: 1 / 5, end: 1 / 50 };
+/**
+ * A log that is far over its limit has no time for several passes over each file. It uses the rank that yields most of the possible
+ * gain, because the estimates of new files are too optimistic.
+ */
+const BEHIND = { excessShare: 0.2, gainShare: 0.9 };
 /** Limits on the later files that are searched for the changes which replaced a file's last versions. */
 const LOOKAHEAD = { changes: 50_000, rawBytes: 256 * 1024 * 1024 };
 /** Memory for the result of that search. A version whose successor is unknown is kept. */
@@ -56,14 +61,15 @@ export class Thinner {
   }
 
   /**
-   * Thins the oldest file among those with the lowest rank. Returns false if no file is worth it. Calls must not overlap.
+   * Thins the oldest file that has values of the lowest ranks which together could free `excessBytes`. Returns false if no file is
+   * worth it. Calls must not overlap.
    *
    * @param fileBytesMax - The free space for the new file, which is written before the old one is deleted.
    * @param pause - Called after each block. Only its rejection rejects the result.
    */
-  async thinOneFile(fileBytesMax: number, pause: Pause): Promise<boolean> {
+  async thinOneFile(excessBytes: number, fileBytesMax: number, pause: Pause): Promise<boolean> {
     const directory = this.#directory;
-    const { file, threshold } = this.#choose(fileBytesMax) ?? {};
+    const { file, threshold } = this.#choose(excessBytes, fileBytesMax) ?? {};
     if (file === undefined || threshold === undefined) return false;
     const isFirst = directory.files.every(({ thinnedCount }) => thinnedCount === 0);
     // The distance doubles with each attempt, so that a steady supply of new files cannot keep the thinner on the same old ones.
@@ -94,7 +100,10 @@ export class Thinner {
     return true;
   }
 
-  #choose(fileBytesMax: number): { file: ChangeFile; threshold: Threshold } | undefined {
+  #choose(
+    excessBytes: number,
+    fileBytesMax: number,
+  ): { file: ChangeFile | undefined; threshold: Threshold } | undefined {
     const directory = this.#directory;
     const files = directory.files.filter(
       (file) => directory.isReadable(file) && file.sizeBytes <= fileBytesMax,
@@ -107,14 +116,21 @@ export class Thinner {
       rankCount = Math.max(rankCount, thinnable.busy.length, thinnable.early.length);
     }
     this.#hasEarly = earlyBytes >= EARLY_SHARE[this.#hasEarly ? "end" : "start"] * directory.sizeBytes;
-    for (let rank = 0; rank < rankCount; rank++) {
+    const options = Array.from({ length: rankCount }, (_, rank) => {
       const threshold = { rank, hasEarly: this.#hasEarly };
-      const file = files.find(
-        (each) => bytesUpTo(this.#thinnableOf(each), threshold) > GAIN_SHARE_MIN * each.sizeBytes,
-      );
-      if (file !== undefined) return { file, threshold };
-    }
-    return undefined;
+      const gainOf = (file: ChangeFile) =>
+        Math.min(file.sizeBytes, bytesUpTo(this.#thinnableOf(file), threshold));
+      const worthwhile = files.filter((file) => gainOf(file) > GAIN_SHARE_MIN * file.sizeBytes);
+      return {
+        threshold,
+        file: worthwhile[0],
+        gainBytes: worthwhile.reduce((sum, file) => sum + gainOf(file), 0),
+      };
+    });
+    const totalBytes = options.at(-1)?.gainBytes ?? 0;
+    const isBehind = excessBytes > BEHIND.excessShare * directory.sizeBytes;
+    const wantedBytes = isBehind ? BEHIND.gainShare * totalBytes : Math.min(excessBytes, totalBytes);
+    return options.find(({ gainBytes }) => gainBytes >= wantedBytes);
   }
 
   #thinnableOf(file: ChangeFile): Thinnable {

@@ -240,10 +240,11 @@ export class ChangeLog implements ChangeSaver {
       if ((directory.files[0]?.from ?? this.firstRevision) < this.firstRevision)
         throw new ReplacedInputError("forgotten changes have to be erased before thinning");
     };
+    const excessBytes = () => directory.sizeBytes + addedBytes - this.limits.logBytes;
     do await this.#readLimits();
     while (
-      directory.sizeBytes + addedBytes > this.limits.logBytes &&
-      (await this.#thinner.thinOneFile(this.limits.addedFileBytes, pause))
+      excessBytes() > 0 &&
+      (await this.#thinner.thinOneFile(excessBytes(), this.limits.addedFileBytes, pause))
     );
     await this.#deleteOldest(filesOverLimit);
   }

@@ -133,11 +133,11 @@ export class Recording {
     this.timelines.shift();
   }
 
-  async #thinOneFile({ addedFileBytes }: SizeLimits, pause: () => Promise<void>): Promise<boolean> {
+  async #thinOneFile({ logBytes, addedFileBytes }: SizeLimits, pause: () => Promise<void>): Promise<boolean> {
     for (const timeline of this.timelines) {
       const thinner = this.#thinners.get(timeline) ?? new Thinner(timeline.directory, this.#options.log);
       this.#thinners.set(timeline, thinner);
-      if (await thinner.thinOneFile(addedFileBytes, pause)) return true;
+      if (await thinner.thinOneFile(this.sizeBytes - logBytes, addedFileBytes, pause)) return true;
     }
     return false;
   }

@@ -72,7 +72,10 @@ class LogFixture {
           times,
         );
       });
-      while (this.directory.sizeBytes > limitBytes && (await this.thinner.thinOneFile(2 ** 30, noPause)));
+      while (
+        this.directory.sizeBytes > limitBytes &&
+        (await this.thinner.thinOneFile(this.directory.sizeBytes - limitBytes, 2 ** 30, noPause))
+      );
       if (limitBytes > 0)
         assert.ok(this.directory.sizeBytes <= limitBytes, `too large after revision ${start}`);
     }
@@ -164,6 +167,17 @@ describe("Thinner", () => {
     await log.save(10, 1_200_000);
   });
 
+  it("stays near the limit if it has time for only one file between two new ones", async () => {
+    log.isRecorder = true;
+    for (let round = 0; round < 120; round++) {
+      log.loop(5, 3_000, (index) => log.put(`k${index}`, 5_000));
+      await log.save(5);
+      const excessBytes = log.directory.sizeBytes - 1_500_000;
+      if (excessBytes > 0) await log.thinner.thinOneFile(excessBytes, 2 ** 30, noPause);
+    }
+    assert.ok(log.directory.sizeBytes < 4_000_000, `${log.directory.sizeBytes} of 6 MB remain`);
+  });
+
   it("thins a loop in a file whose other values are larger but compress well", async () => {
     log.put("text", 1);
     Object.assign(log.changes[0]!.record, { value: "a".repeat(2_000_000) });
@@ -182,7 +196,7 @@ describe("Thinner", () => {
     log.loop(40, 0, () => log.put("k", 1_000));
     await log.save(40);
     log.fs.removeTree = () => Promise.reject(new Error("the disk has failed"));
-    await log.thinner.thinOneFile(2 ** 30, noPause);
+    await log.thinner.thinOneFile(1, 2 ** 30, noPause);
     await log.directory.scan();
     assert.deepEqual(
       redundantFiles(log.directory.files).map(({ thinnedCount }) => thinnedCount),
