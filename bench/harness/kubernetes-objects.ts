@@ -1,4 +1,4 @@
-/** Encodes Kubernetes objects as kube-apiserver stores them. The field numbers are those of k8s.io/api's `generated.proto` files. */
+/** Encodes Kubernetes objects as kube-apiserver stores them. The field numbers are those of k8s.io/api's protobuf schema files. */
 
 import { createHash } from "node:crypto";
 

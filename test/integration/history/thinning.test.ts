@@ -12,8 +12,8 @@ describe("The commands after the change log has thinned a loop", function () {
   const run = (line: string) =>
     metastore([...line.split(" "), "--endpoints", cluster.members[0].endpoint, "--timeout", "30s"]);
 
-  before(buildCli);
-  before(async () => {
+  before(async function () {
+    await buildCli.call(this);
     cluster = await startCluster({ flags: { "change-log-max-size": "300kB" } });
     const client = cluster.connect();
     await client.put("app/config", "good");
@@ -25,8 +25,10 @@ describe("The commands after the change log has thinned a loop", function () {
       return undefined;
     });
   });
-  after(() => cluster.close());
-  after(cleanUp);
+  after(async () => {
+    await cluster.close();
+    await cleanUp();
+  });
 
   it("fail a read of a dropped value, and point to the kept ones", async () => {
     for (const command of ["get app/status", "export app/"]) {
