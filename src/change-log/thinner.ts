@@ -30,7 +30,7 @@ const GAIN_SHARE_MIN = 0.1;
 const EARLY_SHARE = { start: 1 / 5, end: 1 / 50 };
 /**
  * A log that is far over its limit has no time for several passes over each file. It uses the rank that yields most of the possible
- * gain, because the estimates of new files are too optimistic.
+ * gain, and does not lower it until it has caught up, because the estimates of new files are too optimistic.
  */
 const BEHIND = { excessShare: 0.2, gainShare: 0.9 };
 /** Limits on the later files that are searched for the changes which replaced a file's last versions. */
@@ -52,6 +52,7 @@ export class Thinner {
   readonly #attempts = new WeakMap<ChangeFile, Attempt>();
   readonly #successors: Successors;
   #hasEarly = false;
+  #catchUpRank = 0;
   #lastFailure = "";
 
   constructor(directory: ChangeDirectory, log: Logger) {
@@ -109,7 +110,7 @@ export class Thinner {
       (file) => directory.isReadable(file) && file.sizeBytes <= fileBytesMax,
     );
     let earlyBytes = 0;
-    let rankCount = 0;
+    let rankCount = this.#catchUpRank + 1;
     for (const file of files) {
       const thinnable = this.#thinnableOf(file);
       for (const bytes of thinnable.early) earlyBytes += (bytes * file.sizeBytes) / file.rawBytes;
@@ -130,7 +131,9 @@ export class Thinner {
     const totalBytes = options.at(-1)?.gainBytes ?? 0;
     const isBehind = excessBytes > BEHIND.excessShare * directory.sizeBytes;
     const wantedBytes = isBehind ? BEHIND.gainShare * totalBytes : Math.min(excessBytes, totalBytes);
-    return options.find(({ gainBytes }) => gainBytes >= wantedBytes);
+    const rank = options.findIndex(({ gainBytes }) => gainBytes >= wantedBytes);
+    this.#catchUpRank = isBehind ? Math.max(rank, this.#catchUpRank) : 0;
+    return options[Math.max(rank, this.#catchUpRank)];
   }
 
   #thinnableOf(file: ChangeFile): Thinnable {
