@@ -13,6 +13,8 @@ export interface RevertReport extends Report {
 }
 
 export interface Evidence {
+  /** True if the selection is one entry of a list, which other entries can overlap. */
+  readonly isEntry?: boolean;
   readonly model: Model;
   /** The selected changes, which all precede the command. */
   readonly selected: ReadonlySet<Change>;
@@ -131,7 +133,10 @@ function judgeKey(key: string, action: string, evidence: Evidence): Run {
     lastRuns(view, evidence).flatMap((run) =>
       leases.flatMap((alive) => actionsFor(run, view.at(-1)!, alive)),
     );
-  const allowed = views.flatMap(actionsIn);
+  const allowed = views.flatMap((view) => [
+    ...actionsIn(view),
+    ...(mayConflict(view, evidence) ? ["conflict"] : []),
+  ]);
   const runs = lastRuns(changes, evidence);
   const run = runs.find(({ wanted }) => isSame(wanted, write?.after)) ?? runs[0]!;
   const last = changes.at(-1)!;
@@ -163,6 +168,18 @@ function judgeKey(key: string, action: string, evidence: Evidence): Run {
     );
   if (hasLease(write.before) || hasLease(write.after)) evidence.count(`revert: ${made} with a lease`);
   return run;
+}
+
+/** Returns whether the later changes of others permit a conflict, although the key's state alone would not. */
+function mayConflict(changes: readonly Change[], { model, selected, isEntry }: Evidence): boolean {
+  const later = changes.slice(changes.findLastIndex((change) => selected.has(change)) + 1);
+  const [next] = later;
+  if (next === undefined || model.originOf(next) === expiryOrigin) return false;
+  // The expiry ends a write of another client, even if that has only repeated the mistake.
+  if (hasLease(next.before) && later.some((change) => model.originOf(change) === expiryOrigin)) return true;
+  // An overlapping entry may have reversed the chosen one. `undo-intent` checks which entries overlap.
+  const initial = changes.find((change) => selected.has(change))?.before;
+  return isEntry === true && isSame(later.at(-1)?.after, initial) && !isSame(next.before, initial);
 }
 
 /**

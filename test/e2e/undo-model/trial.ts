@@ -443,14 +443,20 @@ export class Trial {
     const changes = model.select(selection).filter(({ revision, key }) => listed.has(`${revision} ${key}`));
     const shownCount = Object.values(counts as Record<string, number>).reduce((sum, count) => sum + count);
     assert.deepEqual([listed.size, changes.length], [shownCount, shownCount], `the changes of ${id}`);
-    await this.#judge(this.#drawMember(), `undo ${id}`, () => changes, this.#authors);
+    await this.#judge(this.#drawMember(), `undo ${id}`, () => changes, this.#authors, true);
     this.#count(
       `undo: ${changes[0]!.revision === changes.at(-1)!.revision ? "one revision" : "several revisions"}`,
     );
   }
 
   /** Runs a command that undoes the changes that `select` returns, while `writers` may write. */
-  async #judge(member: Member, command: string, select: () => Change[], writers: Author[]): Promise<void> {
+  async #judge(
+    member: Member,
+    command: string,
+    select: () => Change[],
+    writers: Author[],
+    isEntry = false,
+  ): Promise<void> {
     const [site, model] = [this.#site, this.#model];
     const readLeases = async () => new Set((await site.root.leases.list()).map((id) => id.toString(16)));
     const aliveBefore = await readLeases();
@@ -459,7 +465,14 @@ export class Trial {
     const line = `${command} --yes -m ${commandOrigin.note}`;
     const result = await this.#disturb(() => site.run<RevertReport>(member, line), writers);
     const leases = [aliveBefore, await readLeases()] as const;
-    judgeRevert(result, { model, selected: new Set(selected), startRevision, leases, count: this.#count });
+    judgeRevert(result, {
+      model,
+      selected: new Set(selected),
+      startRevision,
+      leases,
+      isEntry,
+      count: this.#count,
+    });
     this.#count(`reverts: ${this.#reachOf(selected[0]?.revision)}`);
   }
 
