@@ -15,8 +15,12 @@ export function newOperationId(point: {
   readonly revision: number;
 }): string | undefined {
   if (!point.timelineId) return undefined;
+  return withCheck(`${point.revision}-${randomText()}`, point.timelineId);
+}
+
+export function randomText(): string {
   const [random = 0] = crypto.getRandomValues(new Uint32Array(1));
-  return withCheck(`${point.revision}-${hashText(random, RANDOM_LENGTH)}`, point.timelineId);
+  return hashText(random, RANDOM_LENGTH);
 }
 
 /** Returns the revision that precedes all writes of an operation. */

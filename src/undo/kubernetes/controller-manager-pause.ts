@@ -4,6 +4,7 @@
  */
 
 import type { ByteString } from "../../lib/text/byte-string.ts";
+import { randomText } from "../operation-id.ts";
 import type { Committed, KeyCondition, UndoStore } from "../store.ts";
 import {
   hasFailedGuard,
@@ -32,7 +33,7 @@ export class ControllerPause implements LeaseGuard {
   readonly #store: UndoStore;
   readonly #key: ByteString;
   readonly #time: Time;
-  readonly #identity = PAUSE_HOLDER + crypto.randomUUID();
+  readonly #identity = PAUSE_HOLDER + randomText();
   readonly #ended = new AbortController();
   /** The Lease before the pause. */
   #taken: ManagerLease | undefined;
