@@ -190,6 +190,7 @@ function toWire({ meta, leases, records }: StateChunk): object {
       key: toBytes(each.key),
       mod_revision: String(each.modRevision),
       sub: String(each.sub),
+      is_thinned: false,
       create_revision: String(each.createRevision),
       version: String(each.version),
       value: toBytes(each.value),
