@@ -69,12 +69,13 @@ describe("The diagnostic command 'metastore doctor'", function () {
   });
 
   it("names the keys that fill the change log, and reports no loss if thinning was enough", async () => {
-    const { cluster, flags } = await start({ flags: { "change-log-max-size": "6MB" } });
+    const { cluster, flags } = await start({ flags: { "change-log-max-size": "4MB" } });
     const { kv } = cluster.connect();
     await kv.put("config/a", "good");
-    for (let i = 0; i < 12; i++) await kv.put(`blobs/${i}/data`, randomBytes(200_000));
+    for (let i = 0; i < 30; i++) await kv.put(`blobs/${i}/data`, randomBytes(40_000));
+    await kv.compact((await kv.range("any")).header.revision, { physical: true });
     for (let i = 0; i < 30; i++) await kv.put("job/state", randomBytes(200_000));
-    await kv.compact((await kv.put("config/a", "bad")).header.revision, { physical: true });
+    await kv.compact((await kv.range("any")).header.revision, { physical: true });
     await reported(flags, "change-log-thinned");
     const text = (
       await metastore(["doctor", "--endpoints", cluster.members[0].endpoint, "--timeout", "30s"])

@@ -122,11 +122,11 @@ describe("metastore undo for a Kubernetes namespace", function () {
     const deletion = `${first}+${(await revision()) - first} deleted the Kubernetes namespace listed`;
 
     assert.deepEqual(await sets(`--rev ${first}..`), [
-      `${first + 8} created /registry/configmaps/busy/a (ConfigMap busy/a)`,
+      `${first + 8} created /registry/configmaps/busy/a`,
       deletion,
     ]);
     assert.deepEqual(await sets(`--rev ${first + 8}.. /registry/leases/`), [
-      `${first + 9} created /registry/leases/busy/a (Lease busy/a)`,
+      `${first + 9} created /registry/leases/busy/a`,
     ]);
     await compact();
     assert.deepEqual(await sets("/registry/namespaces/ --deleted --limit 1"), [deletion]);
