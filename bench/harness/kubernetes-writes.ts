@@ -85,7 +85,7 @@ function eventOf(pod: Pod, reason: string, now: number): [key: string, value: Bu
   return [`/registry/events/${pod.namespace}/${name}`, encodeEvent(name, pod, reason, now)];
 }
 
-/** Yields a hundredth of the updates of `loadgen/kubernetes.go` at 50 writes per second. Its values are random, and have 2 to 50 KB. */
+/** Yields 1% of the updates of `loadgen/kubernetes.go` at 50 writes per second. Its values are random, and have 2 to 50 KB. */
 export function* randomWrites(): Generator<Writes, never> {
   const sizesBytes = [...Array(40).fill(3_500), ...Array(9).fill(12_500), 35_000];
   for (;;) {

@@ -361,7 +361,7 @@ describe("the policy for Kubernetes", () => {
     );
   });
 
-  it("tells the writer when a cascade ended, unless an object is still terminating", async () => {
+  it("records in the plan when a cascade ended, unless an object is still terminating", async () => {
     const ended = clusterWithOperator().beginMistake().remove(PROXY, SET, SECRET);
     assert.equal((await ended.undoDeletions()).plan.controllerManager?.deletionEndRevision, ended.from + 2);
     const { plan } = await clusterWithOperator().beginMistake().mark(PROXY).remove(SET).undoDeletions();
