@@ -4,6 +4,7 @@
  */
 
 import { performance } from "node:perf_hooks";
+import { TimeSlices } from "./async/time-slices.ts";
 
 /** A scheduled callback that can be cancelled. */
 export interface Timer {
@@ -26,12 +27,11 @@ export interface Clock {
    * Runs `fn` at the end of the current event-loop iteration, after pending I/O events (like `setImmediate`).
    */
   defer(fn: () => void): void;
+  /** The time that all long work on this clock shares. */
+  readonly timeSlices: TimeSlices;
 }
 
-/**
- * Resolves after pending I/O events have been handled. Long-running work awaits this so that it does not
- * block requests.
- */
+/** Resolves after pending I/O events have been handled. Work with many steps uses `Clock.timeSlices` instead. */
 export function yieldToEventLoop(clock: Pick<Clock, "defer">): Promise<void> {
   return new Promise((resolve) => clock.defer(resolve));
 }
@@ -84,6 +84,8 @@ export function cancelTimer(handle: NodeJS.Timeout, delayMs: number): void {
 }
 
 export class SystemClock implements Clock {
+  readonly timeSlices: TimeSlices = new TimeSlices(this);
+
   nowMs(): number {
     return performance.now();
   }

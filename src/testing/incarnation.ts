@@ -2,6 +2,7 @@
 
 import { readFileSync } from "node:fs";
 import { createDeferred } from "../lib/async/deferred.ts";
+import { TimeSlices } from "../lib/async/time-slices.ts";
 import { type Clock, SystemClock, type Timer } from "../lib/clock.ts";
 import { isError } from "../lib/errors.ts";
 import type { Fs } from "../lib/fs/fs.ts";
@@ -89,6 +90,7 @@ function toError(error: unknown): Error {
  * `onError`, because an uncaught exception would end the process.
  */
 class MemberClock implements Clock {
+  readonly timeSlices: TimeSlices = new TimeSlices(this);
   readonly #system = new SystemClock();
   readonly #timers = new Set<Timer>();
   readonly #onError: (error: unknown) => void;

@@ -173,5 +173,6 @@ export function guardClock(clock: Clock, log: Logger): Clock {
     after: (delayMs, fn) => clock.after(delayMs, bound(fn)),
     every: (periodMs, fn) => clock.every(periodMs, bound(fn)),
     defer: (fn) => clock.defer(bound(fn)),
+    timeSlices: clock.timeSlices,
   };
 }

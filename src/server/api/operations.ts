@@ -24,7 +24,7 @@ import {
   type TxnResponse,
 } from "../../codec/index.ts";
 import { type ByteString, EMPTY } from "../../lib/bytes.ts";
-import { type Clock, yieldToEventLoop } from "../../lib/clock.ts";
+import type { Clock } from "../../lib/clock.ts";
 import { RequestError } from "../../lib/errors.ts";
 import { limits } from "../../lib/limits.ts";
 import { type Metrics, noMetrics } from "../../lib/metrics/metrics.ts";
@@ -410,7 +410,7 @@ export class Operations {
     check: (caller: Caller | undefined) => Steps<void>,
   ): Promise<void> {
     const caller = await this.credentials.identifyCaller(call);
-    await runSliced(check(caller), () => yieldToEventLoop(this.#clock));
+    await runSliced(check(caller), () => this.#clock.timeSlices.next());
   }
 
   /** Returns the most recent change to a key that is still in the history. The read is linearizable. */

@@ -2,7 +2,7 @@
 
 import { tmpdir } from "node:os";
 import type { Member } from "../../codec/index.ts";
-import { type Clock, SystemClock, yieldToEventLoop } from "../../lib/clock.ts";
+import { type Clock, SystemClock } from "../../lib/clock.ts";
 import { UsageError } from "../../lib/errors.ts";
 import type { Fs } from "../../lib/fs/fs.ts";
 import { limits } from "../../lib/limits.ts";
@@ -106,7 +106,7 @@ export async function* encodeStateBackup(
   };
   try {
     const header = { clusterId, memberId, metadata: state.position };
-    yield* encodeBackup({ header, state: view, note }, () => yieldToEventLoop(clock)).pieces;
+    yield* encodeBackup({ header, state: view, note }, () => clock.timeSlices.next()).pieces;
   } finally {
     view.close();
   }

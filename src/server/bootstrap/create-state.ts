@@ -197,7 +197,7 @@ export async function openDurableState(
       delayFlush: options.delayFlush,
       metrics: options.metrics,
       isReadOnly: options.isReadOnly ?? false,
-      yieldControl: () => yieldToEventLoop(clock),
+      yieldControl: () => clock.timeSlices.next(),
       onFailure,
       onRewriteSkipped: options.onRewriteSkipped,
     });
@@ -230,7 +230,7 @@ function createStateMachine(engine: Engine, options: MemberStateOptions): StateM
   const store = new Store({
     engine,
     leases: lessor,
-    yieldControl: () => yieldToEventLoop(clock),
+    yieldControl: () => clock.timeSlices.next(),
     pauseCompaction,
     compactionBatchRecordsMax: config?.compactionBatchRecordsMax,
     compactionObserver,

@@ -22,7 +22,7 @@ import {
   urgentFiles,
 } from "../../change-log/index.ts";
 import { createDeferred } from "../../lib/async/deferred.ts";
-import { type Clock, yieldToEventLoop } from "../../lib/clock.ts";
+import type { Clock } from "../../lib/clock.ts";
 import { RequestError } from "../../lib/errors.ts";
 import type { Fs } from "../../lib/fs/fs.ts";
 import type { Logger } from "../../lib/logger.ts";
@@ -38,6 +38,8 @@ const DISK_BYTES_PER_MS_MIN = 5_000;
 const RESERVED_BYTES = { inMemory: 48 * 1024 * 1024, onDisk: 112 * 1024 * 1024 };
 /** The save of a file waits this long for thinning, so that it neither outruns thinning nor holds up a compaction. */
 const THINNING_WAIT_MS = 1_000;
+/** The share of the size limit by which the files exceed it when thinning gets the most time. */
+const THINNING_BACKLOG_SHARE = 1 / 4;
 /** How far back undo must reach for a loss not to need an operator. */
 const REACH_MS_MIN = 86_400_000;
 
@@ -71,6 +73,8 @@ export class ChangeLog implements ChangeSaver {
   #epoch: number;
   #saving: Promise<void> = Promise.resolve();
   #currentSave: AbortController | undefined;
+  /** True once the store has needed the space that the current save holds. */
+  #isSaveUrgent = false;
   readonly #thinner: Thinner;
   #shrinking: Promise<void> | undefined;
   #endThinningWait: (() => void) | undefined;
@@ -212,6 +216,7 @@ export class ChangeLog implements ChangeSaver {
   yieldToStore(isLastChance: boolean): void {
     const { store } = this.state;
     if (!store.isWaitingForSave) return;
+    this.#isSaveUrgent = true;
     this.#endThinningWait?.();
     if (this.savedRevision > store.intactRevision) store.removeSaved(this.savedRevision);
     else if (isLastChance) this.#currentSave?.abort(new Error("writes need the space in the storage quota"));
@@ -235,12 +240,12 @@ export class ChangeLog implements ChangeSaver {
 
   async #shrink(addedBytes: number): Promise<void> {
     const { directory } = this;
+    const excessBytes = () => directory.sizeBytes + addedBytes - this.limits.logBytes;
     const pause = async (): Promise<void> => {
-      await this.pause();
+      await this.pause(Math.max(0, excessBytes()) / (THINNING_BACKLOG_SHARE * this.limits.logBytes + 1));
       if ((directory.files[0]?.from ?? this.firstRevision) < this.firstRevision)
         throw new ReplacedInputError("forgotten changes have to be erased before thinning");
     };
-    const excessBytes = () => directory.sizeBytes + addedBytes - this.limits.logBytes;
     do await this.#readLimits();
     while (
       excessBytes() > 0 &&
@@ -348,9 +353,9 @@ export class ChangeLog implements ChangeSaver {
     return isBeforeGap || revision < this.firstRevision - 1 ? undefined : revision;
   }
 
-  /** Yields to the event loop between the time slices of background work. Rejects once the log is closed. */
-  readonly pause = async (): Promise<void> => {
-    await yieldToEventLoop(this.options.clock);
+  /** Ends a step of background work, as `TimeSlices.next` does. Rejects once the log is closed. */
+  readonly pause = async (backlog = 0): Promise<void> => {
+    await this.options.clock.timeSlices.next(backlog);
     if (this.#isClosed) throw new RequestError("stopped");
   };
 
@@ -373,6 +378,7 @@ export class ChangeLog implements ChangeSaver {
     const from = this.savedRevision + 1;
     if (from > compactRevision) return;
     this.#currentSave = new AbortController();
+    this.#isSaveUrgent = false;
     const { signal } = this.#currentSave;
     try {
       await new Promise((resolve, reject) => {
@@ -393,11 +399,15 @@ export class ChangeLog implements ChangeSaver {
     const { directory, state } = this;
     const { settings, clock } = this.options;
     const startBusyMs = directory.disk.busyMs;
+    const startRevision = state.store.currentRevision;
+    const revisionCount = Math.max(1, revision - this.savedRevision);
     let savedBytes = 0;
     const pause = async (fileBytes: number): Promise<void> => {
       const allowedMs = DISK_WAIT_MS + (savedBytes + fileBytes) / DISK_BYTES_PER_MS_MIN;
       if (directory.disk.busyMs - startBusyMs > allowedMs) throw new Error("the disk is too slow");
-      await this.pause();
+      // The save keeps up if it ends before clients have written as many revisions again.
+      const writtenShare = (state.store.currentRevision - startRevision) / revisionCount;
+      await this.pause(this.#isSaveUrgent ? 1 : writtenShare);
       signal.throwIfAborted();
     };
     while (this.savedRevision < revision && epoch === state.store.epoch) {

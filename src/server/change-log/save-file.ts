@@ -14,11 +14,12 @@ import {
   type Span,
   type TimeRow,
 } from "../../change-log/index.ts";
-import { type ByteString, compare } from "../../lib/bytes.ts";
+import { type ByteString, EMPTY } from "../../lib/bytes.ts";
 import type { ChangeReader, Store } from "../mvcc/index.ts";
 import type { VersionedRecord } from "../storage/index.ts";
+import { SortedMap } from "../util/sorted-map.ts";
 
-/** Number of records from which a file ends with the current revision. Sorting them is one step of up to about 30 ms. */
+/** Number of records from which a file ends with the current revision. */
 const FILE_RECORDS = 16_000;
 /** The same limit in bytes. It is lower if the records are copies from disk, and not the store's own objects. */
 const FILE_BYTES = { inMemory: 32 * 1024 * 1024, onDisk: 8 * 1024 * 1024 };
@@ -37,7 +38,7 @@ export interface SaveOptions {
   readonly sizeBytesMax: number;
   /** Lets compactions proceed immediately, even if the disk hangs. `pause` must reject from then on. */
   readonly signal: AbortSignal;
-  /** Called between time slices, with the uncompressed size of the file so far. It rejects to abandon the file. */
+  /** Called between steps, with the uncompressed size of the file so far. It rejects to abandon the file. */
   readonly pause: (fileBytes: number) => Promise<void>;
 }
 
@@ -89,7 +90,9 @@ export async function saveFile(
 /** Consecutive records of the store that are sorted together. */
 class Run {
   readonly #sizeBytesMax: number;
-  #records: VersionedRecord[] = [];
+  /** The records of each key, oldest first. */
+  #records = new SortedMap<VersionedRecord[]>();
+  #count = 0;
   #sizeBytes = 0;
 
   constructor(sizeBytesMax: number) {
@@ -97,28 +100,32 @@ class Run {
   }
 
   get usedShare(): number {
-    return Math.max(this.#records.length / FILE_RECORDS, this.#sizeBytes / this.#sizeBytesMax);
+    return Math.max(this.#count / FILE_RECORDS, this.#sizeBytes / this.#sizeBytesMax);
   }
 
   add(record: VersionedRecord): void {
-    this.#records.push(record);
+    const earlier = this.#records.get(record.key);
+    if (earlier === undefined) this.#records.set(record.key, [record]);
+    else earlier.push(record);
+    this.#count++;
     this.#sizeBytes += record.key.length + record.value.length;
   }
 
   /** Writes the records by key, and empties the run. Only the first record of a key needs a lookup of its previous version. */
   async writeTo(writer: ChangeFileWriter, reader: ChangeReader, pause: () => Promise<void>): Promise<void> {
-    // The sort is stable, so the records of a key stay in the order of their revisions.
-    const records = this.#records.sort((left, right) => compare(left.key, right.key));
-    this.#records = [];
+    const groups: VersionedRecord[][] = [];
+    for (const cursor = this.#records.seek(EMPTY); !cursor.isDone; cursor.advance())
+      groups.push(cursor.value);
+    const firstRecords = groups.map((records) => records[0]!);
+    this.#records = new SortedMap();
+    this.#count = 0;
     this.#sizeBytes = 0;
     await pause();
-    const firstRecords = records.filter(({ key }, index) => index === 0 || key !== records[index - 1]?.key);
     let next = 0;
     for await (const firstChanges of reader.withPrevious(firstRecords)) {
       for (const first of firstChanges) {
         let { record: last, previous } = first;
-        while (records[next]?.key === last.key) {
-          const record = records[next++] as VersionedRecord;
+        for (const record of groups[next++]!) {
           // If a transaction changes a key twice, both changes replace the version from before that transaction.
           if (record.modRevision > last.modRevision) previous = last.tombstone ? undefined : last;
           last = record;

@@ -6,7 +6,7 @@ import type { Engine, VersionedRecord } from "../storage/index.ts";
 import { prefetchAtRevision } from "./prefetch.ts";
 import { PageReader, type RecordPage, viewOf } from "./range/pagination.ts";
 
-const PAGE_RECORDS = 1_024;
+const PAGE_RECORDS = 512;
 
 /**
  * Unlike other reads, this one is not limited by the compact revision, because it reads what a compaction is about to remove.

@@ -81,7 +81,7 @@ export interface StoreOptions {
   /** The storage engine, for this store's exclusive use. If it is not empty, call recover() first. */
   readonly engine: Engine;
   readonly leases: LeaseDirectory;
-  /** Yields to the event loop. Called between the time slices of long-running work. */
+  /** Called between the steps of long work. Yields to the event loop if the time slice has ended. */
   readonly yieldControl: () => Promise<void>;
   /**
    * Maximum number of keys to delete before yielding to the event loop, when a large range is deleted or a
@@ -513,7 +513,7 @@ export class Store implements KvReader, KvWriter {
 
   *#readTxnIn(view: EngineView, request: TxnRequest, window: RevisionWindow): WriteSteps<TxnResponse> {
     const { currentRevision } = window;
-    const timeSlice = new TxnTimeSlice(view.keysPerSlice);
+    const timeSlice = new TxnTimeSlice(view.keysPerStep);
     const chosen = yield* chooseTxn(request, view, currentRevision, timeSlice);
     yield* assertRunnable(chosen, view, this.#leases, window);
     this.operations.txn(chosen);
@@ -580,7 +580,7 @@ export class Store implements KvReader, KvWriter {
     const prefetcher = isLoaded
       ? undefined
       : new TxnPrefetcher({ engine, writes, visited, keysPerPageMax, responseBytesMax });
-    const timeSlice = new TxnTimeSlice(engine.keysPerSlice);
+    const timeSlice = new TxnTimeSlice(engine.keysPerStep);
     const chosen = yield* chooseTxn(request, engine, this.#currentRevision, timeSlice, visited, prefetcher);
     if (full !== undefined) assertNoPutUnder(full, chosen);
     const copiedBytes = yield* assertRunnable(chosen, engine, this.#leases, this, prefetcher);

@@ -118,19 +118,16 @@ export function isBeforeEnd(key: ByteString, end: ByteString): boolean {
   return end === OPEN_END || key < end;
 }
 
-/**
- * Default number of keys that a range read fetches, copies or sorts before it yields to the event loop. That
- * many keys take a few milliseconds.
- */
-export const keysPerSliceMax = 10_000;
+/** Default number of keys that one step of a range read fetches or copies. They take less than a millisecond. */
+export const keysPerStepMax = 5_000;
 
 /**
  * Reads keys synchronously, either directly from a storage engine or from data that was loaded from disk in
  * advance.
  */
 export interface EngineView {
-  /** Number of keys that a long range read processes before it yields to the event loop. */
-  readonly keysPerSlice: number;
+  /** Number of keys in one step of a long range read. */
+  readonly keysPerStep: number;
   /** Returns the newest record of `key`, or undefined if the key does not exist. */
   latest(key: ByteString): VersionedRecord | undefined;
   /** Returns the record of `key` at `revision`, or undefined if the key did not exist then. */

@@ -18,7 +18,7 @@ import {
   type KeptCursor,
   type KeyInterval,
   type KeyPage,
-  keysPerSliceMax,
+  keysPerStepMax,
   type RangeRead,
   type RangeSelection,
   type RecordCursor,
@@ -70,7 +70,7 @@ interface TableBackfill {
  */
 export class MemoryEngine implements Engine {
   readonly loader = undefined;
-  readonly keysPerSlice: number;
+  readonly keysPerStep: number;
   #table = new KeyTable();
   #live = new SortedMap<KeyHistory>();
   #dead = new SortedMap<KeyHistory>();
@@ -96,8 +96,8 @@ export class MemoryEngine implements Engine {
   #releasedStats: EngineStats | undefined = undefined;
 
   /** Only tests pass an argument. */
-  constructor(keysPerSlice = keysPerSliceMax) {
-    this.keysPerSlice = keysPerSlice;
+  constructor(keysPerStep = keysPerStepMax) {
+    this.keysPerStep = keysPerStep;
   }
 
   append(records: readonly VersionedRecord[]): void {
@@ -129,10 +129,10 @@ export class MemoryEngine implements Engine {
 
   *rangeSliced(interval: KeyInterval, revision: number, limit: number, isCounted = true): Steps<RangeRead> {
     const isLatest = this.#isLatest(revision);
-    const isShort = isLatest && limit > 0 && limit <= this.keysPerSlice;
+    const isShort = isLatest && limit > 0 && limit <= this.keysPerStep;
     if (interval.end === EMPTY || isShort) return this.range(interval, revision, limit);
     const { records, count } = isLatest
-      ? this.#latestRange(interval, this.keysPerSlice)
+      ? this.#latestRange(interval, this.keysPerStep)
       : { records: [], count: 0 };
     const last = records.at(-1);
     if (isLatest && (last === undefined || records.length === count)) return { records, count };
@@ -458,7 +458,7 @@ export class MemoryEngine implements Engine {
       const isLive = dead === undefined || dead.isDone || (!live.isDone && live.key < dead.key);
       const cursor = isLive ? live : dead;
       if (cursor.isDone || !isBeforeEnd(cursor.key, end)) return undefined;
-      if (keys === this.keysPerSlice) return cursor.key;
+      if (keys === this.keysPerStep) return cursor.key;
       const record = alive(cursor.value.newest(revision));
       if (record !== undefined && !visit(record)) return undefined;
       cursor.advance();

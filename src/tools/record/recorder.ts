@@ -3,7 +3,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { gapsIn } from "../../change-log/index.ts";
 import { CompactedError, type MetaStoreClient, type MetaStoreError } from "../../client/index.ts";
-import { yieldToEventLoop } from "../../lib/clock.ts";
 import type { Metrics } from "../../lib/metrics/metrics.ts";
 import { hexId } from "../../lib/text/format.ts";
 import { Recording, type RecordingOptions } from "./recording.ts";
@@ -119,7 +118,7 @@ export class Recorder {
   }
 
   readonly #pause = async (): Promise<void> => {
-    await yieldToEventLoop(this.#options.clock);
+    await this.#options.clock.timeSlices.next();
     this.#stop.signal.throwIfAborted();
   };
 

@@ -1,3 +1,4 @@
+import { TimeSlices } from "../../../src/lib/async/time-slices.ts";
 import type { Clock, Timer } from "../../../src/lib/clock.ts";
 
 interface Alarm {
@@ -12,6 +13,7 @@ interface Alarm {
  * a deterministic order.
  */
 export class SimClock implements Clock {
+  readonly timeSlices: TimeSlices = new TimeSlices(this);
   #nowMs = 0;
   #sequence = 0;
   readonly #alarms = new Set<Alarm>();

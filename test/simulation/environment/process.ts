@@ -1,5 +1,6 @@
 /** A simulated operating system process with its own clock and event loop, driven by virtual time. */
 
+import { TimeSlices } from "../../../src/lib/async/time-slices.ts";
 import type { Clock, Timer } from "../../../src/lib/clock.ts";
 import type { Random } from "../random.ts";
 import { lateByMs } from "./latency.ts";
@@ -237,6 +238,7 @@ function bySocket(waiting: readonly Waiting[], random: Random): Waiting[] {
 }
 
 class ProcessClock implements Clock {
+  readonly timeSlices: TimeSlices = new TimeSlices(this);
   readonly #process: SimProcess;
 
   constructor(process: SimProcess) {

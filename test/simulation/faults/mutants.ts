@@ -189,7 +189,7 @@ export const mutants: Readonly<Record<number, Mutant>> = {
   248: {
     rule: "a large range is read in time slices",
     file: "src/server/storage/memory-engine.ts",
-    from: "const isShort = isLatest && limit > 0 && limit <= this.keysPerSlice;",
+    from: "const isShort = isLatest && limit > 0 && limit <= this.keysPerStep;",
     to: "const isShort = isLatest;",
   },
   249: {

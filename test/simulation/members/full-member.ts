@@ -184,7 +184,7 @@ export class FullMember {
    * Keys that a read processes per time slice. Undefined selects the default, which exceeds the number of
    * keys in a simulation.
    */
-  get keysPerSlice(): number | undefined {
+  get keysPerStep(): number | undefined {
     return this.database === undefined && this.#hasGreedyClient ? KEYS_PER_SLICE : undefined;
   }
 
@@ -410,7 +410,7 @@ export class FullMember {
             yieldControl,
             onFailure,
           });
-    const engine = disk ?? new MemoryEngine(this.keysPerSlice);
+    const engine = disk ?? new MemoryEngine(this.keysPerStep);
     const { append, page } = engine;
     engine.append = (records) => {
       append.call(engine, records);

@@ -4,6 +4,7 @@
  */
 
 import type { ChangeLogSettings } from "../../../src/change-log/index.ts";
+import { TimeSlices } from "../../../src/lib/async/time-slices.ts";
 import { fromUtf8 } from "../../../src/lib/bytes.ts";
 import type { Clock } from "../../../src/lib/clock.ts";
 import { RequestError } from "../../../src/lib/errors.ts";
@@ -309,13 +310,14 @@ export class ScriptedCluster {
     const live = (work: () => void): void => {
       if (member.run === run) work();
     };
-    return {
+    const timers: Omit<Clock, "timeSlices"> = {
       nowMs: () => clock.nowMs(),
       wallMs: () => clock.wallMs() + member.clockSkewMs,
       after: (delayMs, fn) => clock.after(delayMs, () => live(() => member.runTimer(fn, fn))),
       every: (periodMs, fn) => clock.every(periodMs, () => live(() => member.runTimer(fn, fn))),
       defer: (fn) => clock.defer(() => live(() => member.runTimer(fn, fn))),
     };
+    return { ...timers, timeSlices: new TimeSlices(timers) };
   }
 
   #networkOf(from: ScriptedMember, run: number): PeerNetwork {

@@ -3,6 +3,7 @@
  * explorer controls.
  */
 
+import { TimeSlices } from "../../../src/lib/async/time-slices.ts";
 import type { Clock } from "../../../src/lib/clock.ts";
 import { silentLogger } from "../../../src/lib/logger.ts";
 import { type LogWriter, RaftLoop } from "../../../src/server/node/raft-loop.ts";
@@ -162,6 +163,7 @@ export class ExploredMember {
       after: never,
       every: never,
       defer: (fn) => this.#deferred.push(fn),
+      timeSlices: new TimeSlices({ nowMs: () => 0, defer: never }),
     };
     const none = (): void => {};
     const node = partialNode({

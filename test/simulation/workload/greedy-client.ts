@@ -118,8 +118,8 @@ export class GreedyClient {
   async #readAll(isSorted: boolean): Promise<void> {
     const { transport, violationRecorder } = this.#context;
     const member = transport.pick(this.#random);
-    if (member?.keysPerSlice === undefined) return;
-    const { keysPerSlice, eventLoop } = member;
+    if (member?.keysPerStep === undefined) return;
+    const { keysPerStep, eventLoop } = member;
     const order = isSorted ? { sortOrder: sortOrder.ascend, sortTarget: sortTarget.value } : {};
     const request = { ...rangeRequest("a", "z", 0), ...order };
     const outcome = await transport.call(
@@ -133,7 +133,7 @@ export class GreedyClient {
     );
     if (outcome.kind !== "completed") return;
     const { keys, ended } = outcome.value;
-    if (ended >= (isSorted ? 2 : 1) * (Math.ceil(keys / keysPerSlice) - 1)) return;
+    if (ended >= (isSorted ? 2 : 1) * (Math.ceil(keys / keysPerStep) - 1)) return;
     const detail = `member ${member.id} read ${keys} keys${isSorted ? " and sorted them" : ""} in only ${ended + 1} event-loop iterations`;
     violationRecorder.guard(() => violationRecorder.fail("long work yields to the event loop", detail));
   }

@@ -162,9 +162,9 @@ async function readFromStore({ operations, call, config, memory }: HistoryCall, 
   }
 }
 
-/** Ends a time slice. Concurrent reads take turns, so that only one runs in each event-loop iteration. */
+/** Ends a step of a search. */
 async function pause({ memory, call }: HistoryCall): Promise<void> {
-  await memory.responseTurns.next(call);
+  await memory.clock.timeSlices.nextInTurn();
   if (call.isCancelled) throw new StatusError(grpcCode.canceled, "the client closed the connection");
   // An HTTP/1.1 client that gives up only half-closes its connection, which does not cancel the call.
   if (call.isAbandoned)

@@ -39,13 +39,10 @@ import {
   toStoredLease,
 } from "./values.ts";
 
-/**
- * Number of leases that the backup encoder processes before it yields to the event loop. Sorting takes about
- * a microsecond per lease.
- */
-const LEASES_PER_BATCH = 1_000;
-/** Number of encoded backup bytes after which the encoder yields to the event loop. */
-const BATCH_BYTES = 1 << 18;
+/** Number of leases in one step. Sorting takes about a microsecond per lease. */
+const LEASES_PER_BATCH = 256;
+/** Number of bytes that one step adds to the digest. */
+const DIGESTED_BYTES = 1 << 16;
 const leaseKeyBytes = 8;
 
 export interface BackupContent {
@@ -83,7 +80,7 @@ export function encodeBackup(content: BackupContent, yieldControl: () => Promise
       meta.removed.map((id) => [memberKey(id), Buffer.from(removedValue)]),
     ),
     bucketOf(bucketName.meta, metaPairs(header, meta, content.note)),
-    keyBucket(pages, meta.currentRevision, { ...stats, contentBytes: contentBytesOf(stats) }),
+    keyBucket(pages, meta.currentRevision, { ...stats, contentBytes: contentBytesOf(stats) }, yieldControl),
   ]);
   return { sizeBytes: sizeBytes + digestBytes, pieces: withDigest(pieces, yieldControl) };
 }
@@ -99,14 +96,12 @@ async function* withDigest(
   yieldControl: () => Promise<void>,
 ): AsyncGenerator<Uint8Array, void> {
   const digest = createDigest();
-  let batchBytes = 0;
   for await (const piece of pieces) {
-    digest.update(piece);
+    for (let at = 0; at < piece.length; at += DIGESTED_BYTES) {
+      digest.update(piece.subarray(at, at + DIGESTED_BYTES));
+      await yieldControl();
+    }
     yield piece;
-    batchBytes += piece.length;
-    if (batchBytes < BATCH_BYTES) continue;
-    batchBytes = 0;
-    await yieldControl();
   }
   yield digest.finish();
 }
@@ -201,6 +196,7 @@ function keyBucket(
   pages: MaybeAsyncIterable<readonly VersionedRecord[]>,
   currentRevision: number,
   { records, contentBytes }: RecordTotals,
+  yieldControl: () => Promise<void>,
 ): BoltBucket {
   const keyBytes = revisionBytes + 1;
   // Per record: six tags, three varints up to the revision, a lease id, and the first byte of two lengths.
@@ -210,7 +206,7 @@ function keyBucket(
   return {
     name: bucketName.key,
     sizeMax: { entries: records + 1, bytes: bytes + keyBytes, keyBytes },
-    pages: entriesOf(pages, currentRevision),
+    pages: entriesOf(pages, currentRevision, yieldControl),
   };
 }
 
@@ -223,11 +219,13 @@ function keyBucket(
 async function* entriesOf(
   pages: MaybeAsyncIterable<readonly VersionedRecord[]>,
   currentRevision: number,
+  yieldControl: () => Promise<void>,
 ): AsyncGenerator<BoltEntry[]> {
   let lastRevision = FIRST_REVISION;
   for await (const page of pages) {
     lastRevision = page.at(-1)?.modRevision ?? lastRevision;
     yield page.map((record) => new RecordEntry(record));
+    await yieldControl();
   }
   if (lastRevision < currentRevision) yield [bytesEntry(encodeRevision(currentRevision), noBytes)];
 }

@@ -49,9 +49,9 @@ export function* readRange(
   let records = fetched.records;
   if (interval.end === EMPTY && records[0] !== undefined && !passesFilters(records[0], request)) records = [];
   const more = selected?.hasMore ?? (request.limit > 0 && records.length > request.limit);
-  if (isReordered(request)) records = yield* sortRecords(records, request, engine.keysPerSlice, onCompared);
+  if (isReordered(request)) records = yield* sortRecords(records, request, engine.keysPerStep, onCompared);
   if (request.limit > 0 && records.length > request.limit) records = records.slice(0, request.limit);
-  if (request.keysOnly) records = yield* withoutValues(records, engine.keysPerSlice);
+  if (request.keysOnly) records = yield* withoutValues(records, engine.keysPerStep);
   return { header, kvs: records, more, count: fetched.count };
 }
 

@@ -42,11 +42,11 @@ export class TxnTimeSlice {
   /**
    * Creates a counter of processed keys that tells a long transaction when to yield to the event loop.
    *
-   * @param keysPerSlice - How many keys a Range request reads before it yields. The transaction's limit is a
+   * @param keysPerStep - How many keys a Range request reads before it yields. The transaction's limit is a
    *   multiple of this number.
    */
-  constructor(keysPerSlice: number) {
-    this.#keysMax = VISITS_PER_READ * keysPerSlice;
+  constructor(keysPerStep: number) {
+    this.#keysMax = VISITS_PER_READ * keysPerStep;
   }
 
   visited(keys: number): void {

@@ -5,7 +5,7 @@
 
 import type { LeaseGrantResponse, LeaseTimeToLiveResponse } from "../../../codec/index.ts";
 import { createDeferred, type Deferred } from "../../../lib/async/deferred.ts";
-import { type Clock, type Timer, yieldToEventLoop } from "../../../lib/clock.ts";
+import type { Clock, Timer } from "../../../lib/clock.ts";
 import { type ErrorName, RequestError } from "../../../lib/errors.ts";
 import { limits } from "../../../lib/limits.ts";
 import { doublingBounds, type Histogram, type Series } from "../../../lib/metrics/metrics.ts";
@@ -317,7 +317,7 @@ export class LeaseManager {
     if (this.#nextListing === undefined) {
       const listing = this.#listed.then(() => {
         this.#nextListing = undefined;
-        return runSliced(this.#lessor.leases(this.#nowMs()), () => yieldToEventLoop(this.#clock));
+        return runSliced(this.#lessor.leases(this.#nowMs()), () => this.#clock.timeSlices.next());
       });
       this.#nextListing = listing;
       this.#listed = listing.then(

@@ -79,11 +79,6 @@ const CHUNK_PAUSE_FACTOR = 3;
  */
 const CHUNK_PAUSE_MS_MAX = 50;
 /**
- * Time after which an urgent snapshot, which makes no pauses, yields to the event loop. Its writes to the disk do that too
- * rarely: one can hold 100,000 small records, which take seconds to encode while a large heap is being collected.
- */
-const URGENT_SLICE_MS = 50;
-/**
  * Minimum delay before retrying a snapshot that ran out of disk space or file descriptors. Each attempt may
  * fill the disk again, so retries must be rare.
  */
@@ -351,15 +346,12 @@ export class Snapshotter {
   async *#throttled(chunks: MaybeAsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
     const { clock } = this.#node;
     let fromMs = clock.nowMs();
-    let sliceStartMs = fromMs;
     for await (const chunk of chunks) {
       if (clock.nowMs() >= this.#abandonAtMs) throw new SnapshotAbandoned();
       yield chunk;
       await pauseAfterWork(this.#throttle, fromMs, CHUNK_PAUSE_FACTOR, CHUNK_PAUSE_MS_MAX);
-      if (this.#throttle.isUrgent() && clock.nowMs() - sliceStartMs >= URGENT_SLICE_MS) {
-        await yieldToEventLoop(clock);
-        sliceStartMs = clock.nowMs();
-      }
+      // The writes of an urgent snapshot yield too rarely, because one can hold 100,000 small records.
+      if (this.#throttle.isUrgent()) await clock.timeSlices.next(1);
       fromMs = clock.nowMs();
     }
   }

@@ -14,7 +14,7 @@ import {
   type EngineStats,
   type KeyInterval,
   type KeyPage,
-  keysPerSliceMax,
+  keysPerStepMax,
   type RangeRead,
   type RangeSelection,
   type RecordCursor,
@@ -137,7 +137,7 @@ export interface DiskEngineOptions {
  * possibly older state together with its applied index, and the member replays the log from there.
  */
 export class DiskEngine implements Engine {
-  readonly keysPerSlice = keysPerSliceMax;
+  readonly keysPerStep = keysPerStepMax;
   readonly loader: EngineLoader;
   readonly recovered: RecoveredEngine;
   readonly #options: DiskEngineOptions;

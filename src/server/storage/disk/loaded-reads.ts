@@ -12,7 +12,7 @@ import {
   isBeforeEnd,
   type KeyInterval,
   type KeyPage,
-  keysPerSliceMax,
+  keysPerStepMax,
   type RangeRead,
   type RangeSelection,
   type SelectedRead,
@@ -35,7 +35,7 @@ interface Change {
  * `MissedPrefetchError`.
  */
 export class LoadedReads implements EngineView {
-  readonly keysPerSlice = keysPerSliceMax;
+  readonly keysPerStep = keysPerStepMax;
   /** The store's newest revision at the time when these keys were prefetched from disk. */
   readonly revision: number;
   /** Size of the records that were read for the keys and ranges, including those that were discarded. */
@@ -201,7 +201,7 @@ export class LoadedReads implements EngineView {
     const records = [...unchanged, ...changed.values()].sort((left, right) => compare(left.key, right.key));
     const selector = new RecordSelector(selection);
     for (const [i, record] of records.entries()) {
-      if (i > 0 && i % this.keysPerSlice === 0) yield;
+      if (i > 0 && i % this.keysPerStep === 0) yield;
       if (!record.tombstone) selector.add(record);
     }
     const selected = selector.finish(read.count + this.#countChange(interval, revision));

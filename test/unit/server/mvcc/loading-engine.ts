@@ -10,7 +10,7 @@ import {
   type EngineView,
   type KeyInterval,
   type KeyPage,
-  keysPerSliceMax,
+  keysPerStepMax,
   MemoryEngine,
   type PrefetchRequest,
   type RangeRead,
@@ -42,7 +42,7 @@ export class LoadingEngine implements Engine {
     beginIncrementalWrite: () => ({ load: (readSet) => this.#load(readSet), end: () => {}, fail: () => {} }),
     responseBytesMax: Number.POSITIVE_INFINITY,
   };
-  readonly keysPerSlice = keysPerSliceMax;
+  readonly keysPerStep = keysPerStepMax;
   readonly #memory = new MemoryEngine();
   readonly #prng: Prng;
   readonly #yieldControl: () => Promise<void>;
@@ -355,7 +355,7 @@ class Scope {
  * A view that holds the results of a read set as of its creation, and fails an assertion on any other read.
  */
 class FrozenView implements EngineView {
-  readonly keysPerSlice = keysPerSliceMax;
+  readonly keysPerStep = keysPerStepMax;
   readonly #newestRevision: number;
   readonly #keys = new Map<string, VersionedRecord | undefined>();
   readonly #ranges = new Map<string, RangeRead>();

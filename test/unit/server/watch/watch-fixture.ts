@@ -5,6 +5,7 @@
 
 import { setImmediate as yieldToEventLoop } from "node:timers/promises";
 import type { WatchCreateRequest } from "../../../../src/codec/index.ts";
+import { TimeSlices } from "../../../../src/lib/async/time-slices.ts";
 import type { ByteString } from "../../../../src/lib/bytes.ts";
 import { EMPTY } from "../../../../src/lib/bytes.ts";
 import type { Clock, Timer } from "../../../../src/lib/clock.ts";
@@ -26,6 +27,7 @@ import { type CatchUpLimits, WatchHub, watchCatchUpLimits } from "../../../../sr
 
 /** A clock that advances only on request, and by `readStepMs` each time it is read. */
 export class ManualClock implements Clock {
+  readonly timeSlices: TimeSlices = new TimeSlices(this);
   readStepMs = 0;
   #nowMs = 1_000;
   #timers: { atMs: number; periodMs: number | undefined; fn: () => void }[] = [];

@@ -5,7 +5,7 @@
 
 import type { LeaseTimeToLiveResponse } from "../../../../codec/index.ts";
 import { type ByteString, EMPTY } from "../../../../lib/bytes.ts";
-import { type Clock, yieldToEventLoop } from "../../../../lib/clock.ts";
+import type { Clock } from "../../../../lib/clock.ts";
 import { RequestError } from "../../../../lib/errors.ts";
 import { limits } from "../../../../lib/limits.ts";
 import { runSliced, type Steps } from "../../../util/time-slicing.ts";
@@ -48,7 +48,7 @@ export async function readLeases(
   await node.reads.waitForReadIndex();
   const all = await operations.leases(call);
   const request = { after: after === undefined ? undefined : BigInt.asUintN(64, after), limit };
-  const page = await runSliced(selectPage(unsigned(all), request), () => yieldToEventLoop(clock));
+  const page = await runSliced(selectPage(unsigned(all), request), () => clock.timeSlices.next());
   const ids = page.items.map((id) => BigInt.asIntN(64, id));
   const leases: LeaseTimeToLiveResponse[] = [];
   for (let at = 0; at < ids.length; at += LOOKUPS_IN_FLIGHT) {
@@ -108,7 +108,7 @@ export async function pageOfKeys(
   request: PageRequest<ByteString>,
   clock: Clock,
 ): Promise<{ readonly keys: readonly ByteString[]; readonly more: boolean }> {
-  const { items, more } = await runSliced(selectPage(keys, request), () => yieldToEventLoop(clock));
+  const { items, more } = await runSliced(selectPage(keys, request), () => clock.timeSlices.next());
   let count = 0;
   for (let bytes = 0; count < items.length && bytes < limits.httpPageBytesMax; count++)
     bytes += items[count]!.length;

@@ -10,7 +10,7 @@ import {
   encodeLeaseTimeToLiveResponse,
   type ResponseHeader,
 } from "../../../../codec/index.ts";
-import { type Clock, yieldToEventLoop } from "../../../../lib/clock.ts";
+import type { Clock } from "../../../../lib/clock.ts";
 import type { Handlers } from "../../dispatch/rpc-table.ts";
 import { mapResult } from "../../operations.ts";
 import { completeHeader, headerAt } from "../../response-header.ts";
@@ -85,7 +85,7 @@ export class LeaseListEncoder {
   async #encodeInBatches(ids: readonly bigint[]): Promise<Buffer> {
     const parts: Buffer[] = [];
     for (let from = 0; from < ids.length; from += IDS_PER_BATCH) {
-      if (from > 0) await yieldToEventLoop(this.#clock);
+      if (from > 0) await this.#clock.timeSlices.next();
       const leases = ids.slice(from, from + IDS_PER_BATCH).map((id) => ({ id }));
       parts.push(encodeLeaseLeasesResponse({ header: undefined, leases }));
     }

@@ -6,7 +6,6 @@ import {
   type FollowRequest,
   type FollowResponse,
 } from "../../../../codec/index.ts";
-import { yieldToEventLoop } from "../../../../lib/clock.ts";
 import { grpcCode, StatusError } from "../../../../lib/errors.ts";
 import type { ArchiveBase, ArchiveReader } from "../../../node/index.ts";
 import type { Handlers } from "../../dispatch/rpc-table.ts";
@@ -77,7 +76,7 @@ async function sendBase(
   async function* sliced(): AsyncGenerator<Uint8Array> {
     for await (const piece of base.bytes) {
       yield piece;
-      await yieldToEventLoop(clock);
+      await clock.timeSlices.next();
     }
   }
   const buffer = new BackupBuffer(openFile, { clock, isUrgent });

@@ -8,7 +8,6 @@
 
 import { encodeSnapshotResponse } from "../../../../codec/index.ts";
 import { asBuffer } from "../../../../lib/bytes.ts";
-import { yieldToEventLoop } from "../../../../lib/clock.ts";
 import { corruptSourceText, grpcCode, RequestError, StatusError } from "../../../../lib/errors.ts";
 import { limits } from "../../../../lib/limits.ts";
 import type { Caller } from "../../../auth/index.ts";
@@ -84,9 +83,11 @@ async function sendSnapshot(stream: ServerStream, context: ServiceContext): Prom
   const writable = createWritableWaiter(stream);
   let sentBytes = 0;
   const header = { clusterId, memberId, metadata };
-  // The backup's total size is known before any data is read.
-  const { sizeBytes, pieces } = encodeBackup({ header, state, note }, () => yieldToEventLoop(clock));
   const isUrgent = (): boolean => node.writeThrottle.isCompactionUrgent;
+  // The backup's total size is known before any data is read.
+  const { sizeBytes, pieces } = encodeBackup({ header, state, note }, () =>
+    clock.timeSlices.next(isUrgent() ? 1 : 0),
+  );
   const buffer = new BackupBuffer(async () => spillFiles?.open(sizeBytes), { clock, isUrgent });
   const filled = buffer.fill(pieces).finally(() => state.close());
   stream.context.onCancel(() => buffer.close());

@@ -26,21 +26,15 @@ import type { Steps } from "../../../util/time-slicing.ts";
 
 /** Approximate size up to which a response is encoded in one step, in bytes. This takes a few milliseconds. */
 export const BATCH_BYTES = 1 << 20;
-/**
- * Approximate number of bytes of a longer response that are encoded before yielding to the event loop. A
- * linearizable get needs several event-loop iterations, and waits for one time slice in each.
- */
-const SLICE_BYTES = 1 << 17;
-/**
- * Approximate number of bytes copied before yielding to the event loop when the encoded parts of a response
- * are joined. Most of the time goes into page faults in the new buffer.
- */
+/** Approximate number of bytes of a longer response that one step encodes. */
+const STEP_BYTES = 1 << 17;
+/** Approximate number of bytes that one step copies to join the parts of a response. Page faults take most of its time. */
 const COPIED_BYTES = 1 << 19;
-/** Number of key-value pairs that are measured before yielding to the event loop. */
+/** Number of key-value pairs that one step measures. */
 const MEASURED_KEYS = 2_048;
 /** Upper bound on the bytes that a key-value pair adds to a response beyond its key and value. */
 const KEY_OVERHEAD_BYTES = 64;
-/** Size from which a response, or a part of one, is worth its own event-loop iteration, in bytes. */
+/** Size from which a response, or a part of one, is worth its own step, in bytes. */
 export const LARGE_BYTES = 1 << 16;
 
 /**
@@ -235,7 +229,7 @@ function* inBatches<T>(
   take: (batch: T[]) => void,
 ): Steps<void> {
   for (let from = 0; from < items.length; ) {
-    const end = batchEnd(items, from, bytesOf, SLICE_BYTES);
+    const end = batchEnd(items, from, bytesOf, STEP_BYTES);
     take(items.slice(from, end));
     if (from > 0 || end < items.length) yield;
     from = end;

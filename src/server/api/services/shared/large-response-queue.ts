@@ -3,7 +3,7 @@
  * take.
  */
 
-import { type Clock, yieldToEventLoop } from "../../../../lib/clock.ts";
+import type { Clock } from "../../../../lib/clock.ts";
 import type { MaybePromise } from "../../../util/maybe-promise.ts";
 import type { Steps } from "../../../util/time-slicing.ts";
 import { type Waiter, WaitList } from "../../../util/wait-list.ts";
@@ -94,6 +94,6 @@ async function buildInSteps<T>(response: Steps<T>, call: Call, clock: Clock): Pr
     if (call.isCancelled) return NOTHING;
     const step = response.next();
     if (step.done === true) return step.value;
-    await yieldToEventLoop(clock);
+    await clock.timeSlices.next();
   }
 }

@@ -39,12 +39,14 @@ describe("The routes under /v1/changes", () => {
   /** Unless a test records commit times, each revision is a set of its own. */
   const numbers = async (query: string) => (await list(query)).sets.map(({ from }) => from);
 
-  /** Calls `action` at the end of each time slice of a request, and once before the first. */
+  /** Calls `action` at the end of each step of a request, and once before the first. */
   function onSlice(action: (count: number) => void): void {
-    const { responseTurns } = fixture.memory;
+    const { responseTurns, clock } = fixture.memory;
+    const nextInTurn = clock.timeSlices.nextInTurn.bind(clock.timeSlices);
     const next = responseTurns.next.bind(responseTurns);
     let count = 0;
     responseTurns.next = (call) => next(call).then(() => action(count++));
+    clock.timeSlices.nextInTurn = () => nextInTurn().then(() => action(count++));
   }
 
   it("select the changes of several ranges and of an operation, in either order", async () => {
