@@ -13,7 +13,7 @@ import { doublingBounds, type Histogram, noMetrics } from "../../../lib/metrics/
 import type { Entry, HardState, SnapshotMetadata } from "../../raft/index.ts";
 import { readCommitted } from "./committed-reader.ts";
 import { walFailure } from "./failure.ts";
-import { FrameBuilder } from "./format/frame-builder.ts";
+import { FrameBuilder, MERGED_BODY_BYTES_MAX } from "./format/frame-builder.ts";
 import { entriesRecordBytes } from "./format/record.ts";
 import type { LiveSegment } from "./recovery.ts";
 import type { SegmentPreparer } from "./segment-preparer.ts";
@@ -21,11 +21,6 @@ import type { SegmentWriter } from "./segment-writer.ts";
 import type { SnapshotLocation, WalBatch, WalOptions, WalState, WalStats } from "./types.ts";
 
 const DEFAULT_IDLE_MARKER_MS = 50;
-/**
- * Approximate maximum number of bytes in one write to the write-ahead log when queued batches of entries are
- * merged. A single batch that is larger is not split.
- */
-const MERGED_BODY_BYTES_MAX = 4 * 1024 * 1024;
 const SPARE_BUFFERS_MAX = 2;
 
 /**
@@ -439,6 +434,7 @@ export class Wal {
       this.#frameHardState(this.#frameFor(0));
       this.#writeNext();
     } else if (!this.#writer.endsWithMarker) {
+      this.#spareBuffers.length = 0;
       this.#isBusy = true;
       this.#perform(this.#writer.writeMarker());
     }

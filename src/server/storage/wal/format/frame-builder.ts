@@ -12,8 +12,12 @@ import {
 } from "./record.ts";
 
 const INITIAL_BYTES = 16 * 1024;
-/** Maximum size of a buffer that is kept for reuse after a write to the write-ahead log, in bytes. */
-const KEPT_BYTES_MAX = 1 << 20;
+/** Size up to which queued batches of entries are merged into one write. A larger batch is not split. */
+export const MERGED_BODY_BYTES_MAX = 4 * 1024 * 1024;
+/** Space for the hard state, padding and trailer, so that they do not cause a copy of large entries. */
+const SLACK_BYTES = 1_024;
+/** Maximum size of a buffer that is kept for the next write. */
+const KEPT_BYTES_MAX = MERGED_BODY_BYTES_MAX + 2 * SLACK_BYTES;
 
 /**
  * Collects records for the next write to the write-ahead log while the previous write is still in progress
@@ -83,7 +87,8 @@ export class FrameBuilder {
   #reserve(bytes: number): void {
     const needed = this.#end + bytes;
     if (needed <= this.#buffer.length) return;
-    const grown = Buffer.allocUnsafeSlow(Math.max(needed, this.#buffer.length * 2));
+    const doubled = Math.min(2 * this.#buffer.length, KEPT_BYTES_MAX);
+    const grown = Buffer.allocUnsafeSlow(Math.max(needed + SLACK_BYTES, doubled));
     this.#buffer.copy(grown, 0, 0, this.#end);
     this.#buffer = grown;
   }
