@@ -1,6 +1,6 @@
 /** Writes a change file in one pass, with memory for only a few blocks. */
 
-import { type ByteString, EMPTY, toBytes } from "../lib/bytes.ts";
+import { type ByteString, EMPTY, writeInto } from "../lib/bytes.ts";
 import { crc32 } from "../lib/hash/crc32.ts";
 import { BlockEncoder, isSameVersion } from "./block.ts";
 import type { TemporaryFile } from "./directory.ts";
@@ -36,6 +36,8 @@ const COMPRESSED_SHARE_MAX = 0.8;
 const RAW_BLOCKS = 15;
 /** A smaller block, such as one with only large values, says nothing about the next ones. */
 const PROBE_BYTES_MIN = 1_024;
+/** Size of the sample that shows whether a large value is worth compressing. */
+const SAMPLE_BYTES = 8 * 1024;
 /** Number of large values that are remembered, which is more than the two open blocks can have. */
 const LARGE_VALUES_MAX = 12;
 
@@ -57,7 +59,9 @@ export class ChangeFileWriter {
   #changeCount = 0;
   #thinnedCount = 0;
   readonly #thinnable = new ThinnableCounter();
-  readonly #rawPartsLeft = { block: 0, value: 0 };
+  #rawBlocksLeft = 0;
+  /** Holds the large values of one block until they are written. */
+  #valueBuffer = Buffer.alloc(0);
   #unwritten: Buffer[] = [];
   #unwrittenBytes = 0;
 
@@ -104,8 +108,8 @@ export class ChangeFileWriter {
     const taken = open.take();
     if (taken === undefined) return;
     const { block, large, ...entry } = taken;
-    const values = large.map((record) => this.#storeLarge(record));
-    const part = this.#store(block, "block");
+    const values = this.#storeLarge(large);
+    const part = this.#storeBlock(block);
     const isInterior = open === this.#interior;
     this.#index.push({
       ...entry,
@@ -113,29 +117,45 @@ export class ChangeFileWriter {
       ...(values.length > 0 && { values }),
       ...(isInterior && { isInterior }),
     });
-    // A raw block shares its memory with the encoder, so it must be written before the next change is added.
-    if (part.isRaw || this.#unwrittenBytes >= WRITE_BYTES) await this.#flush();
+    // The memory of a raw part is used again for the next block.
+    if ([part, ...values].some(({ isRaw }) => isRaw) || this.#unwrittenBytes >= WRITE_BYTES)
+      await this.#flush();
   }
 
-  #storeLarge(record: ChangeRecord): Part {
-    const known = this.#large.find((each) => isSameVersion(each.record, record));
-    if (known !== undefined) return known.part;
-    const part = this.#store(toBytes(record.value), "value");
-    this.#large = [{ record: { ...record, value: EMPTY }, part }, ...this.#large].slice(0, LARGE_VALUES_MAX);
+  #storeLarge(records: readonly ChangeRecord[]): Part[] {
+    const sizeBytes = records.reduce((sum, { value }) => sum + value.length, 0);
+    if (sizeBytes > this.#valueBuffer.length) this.#valueBuffer = Buffer.allocUnsafeSlow(sizeBytes);
+    let at = 0;
+    return records.map((record) => {
+      const known = this.#large.find((each) => isSameVersion(each.record, record));
+      if (known !== undefined) return known.part;
+      const bytes = this.#valueBuffer.subarray(at, at + record.value.length);
+      at += bytes.length;
+      writeInto(bytes, record.value, 0);
+      const sample = bytes.subarray(bytes.length >> 1).subarray(0, SAMPLE_BYTES);
+      const part = this.#store(bytes, compress(sample).length > COMPRESSED_SHARE_MAX * sample.length);
+      this.#large = [{ record: { ...record, value: EMPTY }, part }, ...this.#large].slice(
+        0,
+        LARGE_VALUES_MAX,
+      );
+      return part;
+    });
+  }
+
+  #storeBlock(bytes: Buffer): Part {
+    const part = this.#store(bytes, this.#rawBlocksLeft > 0);
+    const [, storedBytes] = part.extent;
+    if (part.isRaw) this.#rawBlocksLeft--;
+    else if (bytes.length >= PROBE_BYTES_MIN && storedBytes > COMPRESSED_SHARE_MAX * bytes.length)
+      this.#rawBlocksLeft = RAW_BLOCKS;
     return part;
   }
 
-  #store(bytes: Buffer, kind: "block" | "value"): Part {
+  #store(bytes: Buffer, isRaw: boolean): Part {
     this.rawBytes += bytes.length;
-    if (this.#rawPartsLeft[kind] > 0) {
-      this.#rawPartsLeft[kind]--;
-      return { extent: this.#append(bytes), isRaw: true };
-    }
+    if (isRaw) return { extent: this.#append(bytes), isRaw };
     // The result of a compression is a view of a buffer of the original size, which must not wait for the next write.
-    const stored = Buffer.from(compress(bytes));
-    if (bytes.length >= PROBE_BYTES_MIN && stored.length > COMPRESSED_SHARE_MAX * bytes.length)
-      this.#rawPartsLeft[kind] = RAW_BLOCKS;
-    return { extent: this.#append(stored) };
+    return { extent: this.#append(Buffer.from(compress(bytes))) };
   }
 
   /**
