@@ -98,6 +98,7 @@ export async function deployFor(
   const {
     section,
     peerDelayMs,
+    isMemoryUnlimited,
     to = settings.to,
     isRoot = false,
     isInitiallyEmpty,
@@ -108,6 +109,7 @@ export async function deployFor(
     security: isProduction(section) ? "mutual TLS" : isTls ? "TLS" : "plaintext",
     isProfiled,
     members: point.members,
+    isMemoryUnlimited,
     startRelay: peerDelayMs === undefined ? undefined : (port) => generator.startRelay(port, peerDelayMs),
   });
   try {

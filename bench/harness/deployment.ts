@@ -56,6 +56,8 @@ export interface DeploymentOptions {
   readonly startRelay?: ((port: number) => Promise<Relay>) | undefined;
   readonly security: Security;
   readonly isProfiled?: boolean;
+  /** Whether the members of the production cluster may use all of the host's memory. */
+  readonly isMemoryUnlimited?: boolean | undefined;
 }
 
 export function startDeployment(
@@ -245,7 +247,7 @@ class ClusterDeployment extends ProbedDeployment implements Deployment {
       hasPeerTls: certificates !== undefined,
       nodeFlags: isProbed ? nodeFlagsOf(serverUnderTest, folder) : [],
       createWrapper: () => {
-        if (certificates === undefined) return [];
+        if (certificates === undefined || options.isMemoryUnlimited) return [];
         const cgroup = createMemberCgroup();
         surroundings.cgroups.push(cgroup);
         return cgroup.wrapper;

@@ -46,6 +46,8 @@ export interface Workload {
   readonly isInitiallyEmpty?: true;
   /** Whether the client has the root role, which a compaction needs. */
   readonly isRoot?: true;
+  /** Whether the production cluster runs without its memory limit. */
+  readonly isMemoryUnlimited?: true;
   /** One-way delay between the members. */
   readonly peerDelayMs?: number;
   /** The members that clients connect to, instead of `--to`. */
@@ -85,6 +87,14 @@ const during = {
   group: "during",
 } as const;
 const bulk = { section: "bulk", clients: [1], hasWholeRuns: true } as const;
+const footprint = {
+  ...put,
+  title: "100,000 puts",
+  section: "footprint",
+  isInitiallyEmpty: true,
+  clients: [100],
+  firstRequests: { total: 100_000, perSlice: 100_000 },
+} as const;
 
 const definitions = {
   "cold-range": { ...cold, ...get, title: "get, cold" },
@@ -110,13 +120,12 @@ const definitions = {
   },
   "zones-range": { ...zones, ...get, title: "get on a follower, 1 ms delay" },
   "zones-put": { ...zones, ...put, title: "put on a follower, 1 ms delay" },
-  footprint: {
-    ...put,
-    title: "100,000 puts",
-    section: "footprint",
-    isInitiallyEmpty: true,
-    clients: [100],
-    firstRequests: { total: 100_000, perSlice: 100_000 },
+  footprint,
+  "footprint-unlimited": {
+    ...footprint,
+    title: "100,000 puts, no memory limit",
+    isMemoryUnlimited: true,
+    isOptional: true,
   },
   // The load generator creates this workload's objects itself.
   kubernetes: {
