@@ -53,4 +53,19 @@ describe("ChangeFileWriter", () => {
       assert.equal(change?.record.value, values[block]);
     }
   });
+
+  it("compresses exactly the large values that gain from it, and returns each of them", async () => {
+    const random = () => randomBytes(140_000).toString("latin1");
+    const values = [random(), random(), "a".repeat(200_000), random(), "b".repeat(140_000)];
+    const reader = await fileOf(values);
+    const index = await reader.index();
+    assert.deepEqual(
+      index.map((entry) => entry.values?.[0]?.isRaw === true),
+      [true, true, false, true, false],
+    );
+    for (const [block, entry] of index.entries()) {
+      const [change] = await reader.block(entry, { hasKey: () => true, keysOnly: false });
+      assert.ok(change?.record.value === values[block], `value ${block} differs`);
+    }
+  });
 });
