@@ -49,7 +49,8 @@ const SEMI_SPACE_FLAGS = { min: "--min-semi-space-size", max: "--max-semi-space-
  * Size of each half of the young generation. A request's garbage dies within milliseconds, so a larger one saves little
  * time. Under a memory limit of 2 GiB, V8's default takes about 40 MiB more, and half this size costs 2 % more CPU time.
  */
-const SEMI_SPACE = { memoryShare: 1 / 256, mibMin: 2, mibMax: 16 } as const;
+const SEMI_SPACE = { memoryShare: 1 / 256, mibMin: 2, mibMax: 8 } as const;
+const LARGE_HEAP_SEMI_SPACE_MIB = 16;
 
 /**
  * Returns the flags that keep V8 from shrinking a heap that may hold more than 2 GiB of data, and none for a smaller heap.
@@ -58,7 +59,10 @@ const SEMI_SPACE = { memoryShare: 1 / 256, mibMin: 2, mibMax: 16 } as const;
  */
 export function largeHeapFlags(nodeOptions: readonly string[], dataBytesMax: number): string[] {
   if (dataBytesMax <= LARGE_HEAP_BYTES || isGiven(REDUCER_FLAG, nodeOptions)) return [];
-  return [REDUCER_FLAG.replace("--", "--no-"), ...semiSpaceFlags(nodeOptions, "min", SEMI_SPACE.mibMax)];
+  return [
+    REDUCER_FLAG.replace("--", "--no-"),
+    ...semiSpaceFlags(nodeOptions, "min", LARGE_HEAP_SEMI_SPACE_MIB),
+  ];
 }
 
 /** Returns the flags that fit the young generation of a new heap to a memory limit. */
@@ -73,8 +77,8 @@ function semiSpaceFlags(nodeOptions: readonly string[], bound: "min" | "max", mi
   return isChosen ? [] : [`${SEMI_SPACE_FLAGS[bound]}=${mib}`];
 }
 
-/** Memory limit up to which the free memory that glibc keeps is a noticeable share. */
-const TUNED_ALLOCATOR_BYTES_MAX = 4_096 * MIB;
+/** Memory limit above which glibc chooses its thresholds itself. Fixed ones made a list of 30 MB take a fifth more CPU time. */
+const FIXED_THRESHOLD_TOTAL_BYTES_MAX = 4_096 * MIB;
 /**
  * Share of the memory limit from which a block gets its own mapping, so that freeing it returns the memory. Each use of such
  * a block causes page faults, so a low threshold slows down requests with large values.
@@ -89,7 +93,8 @@ export function allocatorVariables(env: NodeJS.ProcessEnv, totalBytes: number): 
   const isChosen =
     Object.keys(env).some((name) => name.startsWith("MALLOC_")) ||
     env["GLIBC_TUNABLES"]?.includes("glibc.malloc.");
-  if (isChosen || totalBytes > TUNED_ALLOCATOR_BYTES_MAX) return {};
+  if (isChosen) return {};
+  if (totalBytes > FIXED_THRESHOLD_TOTAL_BYTES_MAX) return { MALLOC_ARENA_MAX: "1" };
   const mappedBytesMin = Math.floor(totalBytes * MAPPED_BLOCK_SHARE);
   return {
     MALLOC_ARENA_MAX: "1",

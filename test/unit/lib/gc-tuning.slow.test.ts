@@ -69,10 +69,10 @@ describe("The settings of a new heap", () => {
     assert.deepEqual(largeHeapFlags([], 2 * GIB + 1), ["--no-memory-reducer", "--min-semi-space-size=16"]);
   });
 
-  it("give a larger memory limit a larger young generation", () => {
+  it("give a larger memory limit a larger young generation, up to 8 MiB", () => {
     assert.deepEqual(
       [0.25, 1, 2, 64].flatMap((gib) => youngGenerationFlags([], gib * GIB)),
-      [2, 4, 8, 16].map((mib) => `--max-semi-space-size=${mib}`),
+      [2, 4, 8, 8].map((mib) => `--max-semi-space-size=${mib}`),
     );
   });
 
@@ -82,9 +82,12 @@ describe("The settings of a new heap", () => {
     assert.deepEqual(youngGenerationFlags(["--max_semi_space_size=64"], GIB), []);
   });
 
-  it("leave the allocator alone if the user has configured it, or if memory is plentiful", () => {
+  it("give the allocator one arena, but no fixed thresholds, if memory is plentiful", () => {
+    assert.deepEqual(allocatorVariables({}, 16 * GIB), { MALLOC_ARENA_MAX: "1" });
+  });
+
+  it("leave the allocator alone if the user has configured it", () => {
     assert.notDeepEqual(allocatorVariables({}, 2 * GIB), {});
-    assert.deepEqual(allocatorVariables({}, 16 * GIB), {});
     assert.deepEqual(allocatorVariables({ MALLOC_ARENA_MAX: "4" }, 2 * GIB), {});
     assert.deepEqual(allocatorVariables({ GLIBC_TUNABLES: "glibc.malloc.arena_max=4" }, 2 * GIB), {});
   });
