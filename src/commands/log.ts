@@ -15,11 +15,13 @@ import {
 import { selectionFlags } from "../tools/undo/flags.ts";
 import {
   commandLineFor,
+  findPeriodEdges,
   LogPrinter,
   LogReader,
   omissionFields,
   PastReader,
   parseChoice,
+  periodEdgeLines,
   printChangeSets,
   reportOmissions,
 } from "../tools/undo/index.ts";
@@ -117,6 +119,12 @@ In JSON, the field omitted counts the keys that the record of a revision leaves 
     await pastReader.assertSupports(filter);
     await pastReader.reportRecorder();
     const selection = await (follow ? select(pastReader, filter) : selectChoice(pastReader, choice));
+    const suggest = (command: string) => withProgramName(this.hintFor(command));
+    pastReader.progress.clear();
+    // A heartbeat is at the edge of nearly every period.
+    for (const edge of await findPeriodEdges(pastReader, choice))
+      if (!edge.isIncluded && edge.sets.length > 0)
+        for (const line of periodEdgeLines(edge, choice, "log", suggest)) out.notice(line);
     const limit = flags.limit ?? defaultLimitOf(selection, follow || out.format === "table");
     const listing = { out, pastReader, selection, limit };
     const detail = detailOf(flags);

@@ -13,11 +13,14 @@ import {
   acceptGaps,
   changeSetRecord,
   commandLineFor,
+  findPeriodEdges,
   gapError,
   longerHistoryNotice,
   omissionFields,
   PastReader,
+  type PeriodEdge,
   parseChoice,
+  periodEdgeLines,
   pickChanges,
   pickNote,
   reportStart,
@@ -120,16 +123,24 @@ ${planHelp}`;
     const pastReader = await PastReader.open(connected, out);
     await pastReader.assertSupports(given.filter);
     await pastReader.reportRecorder();
-    const choice = isNamed || isAll ? given : await pickChanges(out, pastReader, given.filter);
+    const edges = await findPeriodEdges(pastReader, given);
+    const isPicked = !isNamed && !isAll;
+    if (isPicked) for (const line of this.#edgeLines(edges, given)) out.notice(line);
+    const choice = isPicked ? await pickChanges(out, pastReader, given.filter) : given;
     if (choice === undefined) {
       const hint = `"${commandLineFor(given.filter, "log")} --keys" lists all changes, including those to keys with leases`;
       throw new CommandError("NOT_FOUND", exitCode.notFound, "found no change set to undo", hint);
     }
-    await withOneNote(choice, flags, (each) => this.#undo(each, flags, pastReader, { connected, out }));
+    await withOneNote(choice, flags, (each) => this.#undo(each, isPicked ? [] : edges, flags, pastReader, { connected, out }));
+  }
+
+  #edgeLines(edges: readonly PeriodEdge[], choice: Choice): string[] {
+    return edges.flatMap((edge) => periodEdgeLines(edge, choice, "undo", (command) => this.withCommands(command)));
   }
 
   async #undo(
     choice: Choice,
+    edges: readonly PeriodEdge[],
     flags: UndoFlags,
     pastReader: PastReader,
     run: { readonly connected: Connected; readonly out: Output },
@@ -150,10 +161,17 @@ ${planHelp}`;
         return acceptGaps(out, gaps, flags, nameLongerHistory);
       },
     })
-      .catch(withoutWiderAdvice)
-      .finally(clear);
+      .finally(clear)
+      .catch((error) => {
+        if (error instanceof UndoError && error.problem.kind === "nothingSelected")
+          for (const line of this.#edgeLines(edges, choice)) out.notice(line);
+        return withoutWiderAdvice(error);
+      });
     const { plan, span, gaps, authors, operation } = planned;
     const warnings = warningsOf(planned, (command) => this.withCommands(command));
+    warnings.push(...this.#edgeLines(edges, choice));
+    // A recorder is usually late by milliseconds, so the changes after --until are only named.
+    plan.leavesOutRelated ||= edges.some(({ flag }) => flag === "since");
     if (span === undefined) warnings.push("The operation has written nothing.");
     reportUnstamped(out, planned.unstampedCount);
     for (const start of gaps.filter(({ isStart }) => isStart)) reportStart(out, start);
@@ -167,6 +185,9 @@ ${planHelp}`;
       }),
       ...(planned.busyKeys.length > 0 && {
         busyKeys: planned.busyKeys.map(({ key, spans }) => ({ ...toJsonField("key", toBytes(key)), spans })),
+      }),
+      ...(edges.length > 0 && {
+        periodEdges: edges.map(({ flag, isIncluded, from, to }) => ({ flag, included: isIncluded, from, to })),
       }),
       neighbours: planned.neighbours.map(changeSetRecord),
     };

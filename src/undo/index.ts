@@ -80,4 +80,5 @@ export {
   type StreakSource,
   streakAfter,
 } from "./streak.ts";
+export { hullOf } from "./undone.ts";
 export { undoIdOf, type Writes, withRevision } from "./writes.ts";

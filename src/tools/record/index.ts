@@ -5,3 +5,4 @@ export { isRecording } from "./recording.ts";
 export { stampAt } from "./runs.ts";
 export { Streaks } from "./streaks.ts";
 export { readHeader, Timeline } from "./timeline.ts";
+export { DELAY_MS_MAX } from "./timeline-writer.ts";

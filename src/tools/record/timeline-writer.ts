@@ -16,7 +16,7 @@ import type { Timeline } from "./timeline.ts";
 /** Time for which changes are collected for one file. */
 const FLUSH_MS = 2_000;
 /** A change that may have been received later than this after its commit has a time that is only an upper bound. */
-const DELAY_MS_MAX = 5_000;
+export const DELAY_MS_MAX = 5_000;
 
 /** etcd leaves out a previous value that it has compacted. An update would then look like a creation. */
 class PreviousValueMissing extends Error {}

@@ -17,6 +17,7 @@ export { LogReader } from "./log-reader.ts";
 export { objectChangeText, valueText } from "./object-history.ts";
 export { gapError, omissionFields, reportOmissions, reportStart, reportUnstamped } from "./omissions.ts";
 export { isCompacted, type PastKeys, PastReader } from "./past-reader.ts";
+export { findPeriodEdges, type PeriodEdge, periodEdgeLines } from "./period-edges.ts";
 export { planRollback } from "./rollback.ts";
 export { commandLineFor, parseChoice } from "./selection-arguments.ts";
 export { StampReader } from "./stamp-reader.ts";

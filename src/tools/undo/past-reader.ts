@@ -63,6 +63,7 @@ export class PastReader extends ClientStore {
 
   /** The files of a recorder, which then take the place of the server's change log. */
   #recorded: RecordedPast | undefined;
+  #reportsLateTimes = true;
 
   /** Returns a reader that also uses the directory of a recorder, if the command or its context names one. */
   static async open({ client, changesPath }: Connected, out: Output, options = {}): Promise<PastReader> {
@@ -84,6 +85,14 @@ export class PastReader extends ClientStore {
     this.progress = new ProgressLine(out, "reading");
     this.#out = out;
     this.#isSilent = isSilent;
+  }
+
+  /** Returns a reader of the same history for times that the user has not given. It prints neither progress nor notices about them. */
+  quiet(): PastReader {
+    const reader = new PastReader(this.client, this.#out, { isSilent: true });
+    reader.#recorded = this.#recorded;
+    reader.#reportsLateTimes = false;
+    return reader;
   }
 
   /** @throws UsageError or CommandError if the server is etcd, and the filter needs what etcd does not record. */
@@ -123,7 +132,7 @@ export class PastReader extends ClientStore {
     };
     const { value: next } = await recorded.changePages(query).next();
     if (next?.gap !== undefined) return undefined;
-    if (next?.changes[0]?.record.stamp?.isTimeUpperBound) {
+    if (this.#reportsLateTimes && next?.changes[0]?.record.stamp?.isTimeUpperBound) {
       this.#out.notice(
         `Revision ${revision + 1} was recorded late or not yet, so it and later ones may be older than ${new Date(timeMs).toISOString()}. They count as newer.`,
       );

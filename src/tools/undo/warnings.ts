@@ -14,7 +14,7 @@ import { gapError } from "./omissions.ts";
 import { commandLineFor } from "./selection-arguments.ts";
 
 /** Maximum number of other sets or notes that a warning names. */
-const NAMED_MAX = 5;
+export const NAMED_MAX = 5;
 
 /** Returns a function whose first call names another endpoint with a longer history, if the user has one. */
 export function longerHistoryNotice(connected: Connected, out: Output): () => Promise<void> {

@@ -53,7 +53,9 @@ export async function limitToConfirmed(fresh: Plan, confirmed: Plan): Promise<Li
       addedCount++;
     } else leftOutCount++;
   }
-  return { plan: fresh.withSteps(steps), addedCount, leftOutCount };
+  const plan = fresh.withSteps(steps);
+  plan.leavesOutRelated ||= confirmed.leavesOutRelated;
+  return { plan, addedCount, leftOutCount };
 }
 
 /** If this is false, the old step stays. It is skipped, or its condition fails. */

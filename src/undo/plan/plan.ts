@@ -54,7 +54,7 @@ export class Plan implements Iterable<NumberedStep> {
   length = 0;
   /**
    * True if the user may expect the undo to include writes that are no part of the choice: those of other authors with the ID of the
-   * operation, or those of busy keys in the chosen transactions.
+   * operation, those of busy keys in the chosen transactions, or those in the second in which the period starts.
    */
   leavesOutRelated = false;
   /** Set if a running kube-controller-manager could delete the restored objects again. */

@@ -27,7 +27,7 @@ import { attempt, commandOf, start, suggestions, undo } from "./runbook.ts";
 /** Time for which restored objects must stay, and within which the controllers must recover from a killed undo. */
 const TWO_MINUTES_MS = 120_000;
 const ROTATION_AGE_MS = 60_000;
-/** Time by which a period starts before its mistake, as the runbook asks. */
+/** Time to wait for the start of a period, which is a whole second so that it excludes the setup. */
 const PERIOD_MARGIN_MS = 2_000;
 const LARGE_OBJECT_COUNT = 2_000;
 const CASCADE_TRIALS = 10;
@@ -37,7 +37,8 @@ const PAUSE = "--pause-controllers";
 
 /** Returns the command of the runbook for the deletions from now on. */
 async function periodCommand(): Promise<string> {
-  const command = commandOf("undo-period", { "10m": new Date().toISOString() });
+  const nextSecond = new Date(new Date().setMilliseconds(1_000));
+  const command = commandOf("undo-period", { "10m": nextSecond.toISOString() });
   await sleep(PERIOD_MARGIN_MS);
   return command;
 }

@@ -148,6 +148,43 @@ describe("metastore undo", function () {
     assert.deepEqual(await contents(), { a: "BAD", b: "good", c: "good" });
   });
 
+  describe("with a time inside the second of a change", () => {
+    /** Changes `config/a`, and returns a time that is after that change's commit time, but in the same second. */
+    async function mistake(note: string): Promise<string> {
+      for (;;) {
+        const { revision } = await root.put("config/a", "BAD", { note });
+        const [time] = await root.commitTimes([revision]);
+        if (time!.getMilliseconds() < 998) return new Date(time!.getTime() + 1).toISOString();
+        await root.put("config/a", "good");
+      }
+    }
+
+    it("names what --since may have missed, exits with 6, and prints a command that undoes only that", async () => {
+      const since = await mistake("edge");
+      await root.put("config/c", "intended");
+      await until(() => Date.now() > Date.parse(since) + 1_000, "the next second has begun");
+      await root.put("config/b", "BAD", { note: "edge" });
+      const { stderr } = await run(`revert --note edge --since ${since} --yes`, { code: 6 });
+      assert.match(stderr, /Not included: .* after --since.*changed config\/a/s);
+      assert.deepEqual(await contents(), { a: "BAD", b: "good", c: "intended" });
+      await run(`${suggested(stderr, "To undo those too")} --yes`);
+      assert.deepEqual(await contents(), { a: "good", b: "good", c: "intended" });
+    });
+
+    it("names it in a list and if nothing else is selected, but not for other keys", async () => {
+      const flags = `--note alone --since ${await mistake("alone")}`;
+      assert.match((await run(`revert ${flags} --yes`, { code: 3 })).stderr, /changed config\/a/);
+      const { stderr } = await run(`log ${flags}`);
+      assert.match((await run(suggested(stderr, "To list those"))).stdout, /config\/a/);
+      assert.doesNotMatch((await run(`log config/b ${flags}`)).stderr, /Not included/);
+    });
+
+    it("names what a plan includes although it may be after --until", async () => {
+      const { stderr } = await run(`revert --note end --until ${await mistake("end")} --yes`);
+      assert.match(stderr, /Included: .* after --until.*changed config\/a/s);
+    });
+  });
+
   it("warns if an ID covers only the end of the changes with its note", async () => {
     await root.put("config/a", "BAD", { note: "halves" });
     const { revision } = await root.put("config/b", "BAD", { note: "halves" });
