@@ -3,7 +3,7 @@
 import { Args, Flags } from "@oclif/core";
 import type { Namespace } from "../client/index.ts";
 import { toBytes } from "../lib/bytes.ts";
-import { CommandError, exitCode, type Output } from "../tools/cli/index.ts";
+import { CommandError, changesFlag, exitCode, type Output } from "../tools/cli/index.ts";
 import { ListPrinter } from "../tools/cli/output/list-printer.ts";
 import {
   controllerFlags,
@@ -13,6 +13,7 @@ import {
   PlanFile,
   readBase,
 } from "../tools/plan/index.ts";
+import { PastReader } from "../tools/undo/index.ts";
 import { describeDiscontinuity, type Journal } from "../undo/index.ts";
 
 export default class Resume extends PlanCommand {
@@ -35,6 +36,7 @@ Plans are saved in $XDG_STATE_HOME/metastore/plans, by default under ~/.local/st
       description:
         "Also write the keys whose outcome or deletion a compaction has made unknown, and resume a plan that seems to be in use.",
     }),
+    changes: changesFlag,
     ...controllerFlags,
   };
 
@@ -56,10 +58,11 @@ Plans are saved in $XDG_STATE_HOME/metastore/plans, by default under ~/.local/st
     if (namespace !== namespaceOf(connected))
       throw otherClusterError(`it was made in the namespace ${JSON.stringify(namespace)}`);
     await assertSameCluster(connected.client, journal);
+    const history = connected.changesPath === undefined ? undefined : await PastReader.open(connected, out, { isSilent: true });
     const file = open();
     const run = { connected, out, command, note, operation };
     await this.clearControllers(journal.plan, false, flags, run);
-    await this.write(journal, file, run, { isStale: true, repeatsUnknown: flags.force });
+    await this.write(journal, file, run, { isStale: true, repeatsUnknown: flags.force, history });
   }
 }
 

@@ -145,7 +145,7 @@ export abstract class PlanCommand extends ConnectedCommand {
     journal: Journal,
     file: PlanFile | undefined,
     run: PlanRun,
-    mode: Pick<WriteOptions, "isStale" | "repeatsUnknown">,
+    mode: Pick<WriteOptions, "isStale" | "repeatsUnknown" | "history">,
   ): Promise<void> {
     const signals = new HeldSignals((isHeld) => {
       this.handlesSignals = isHeld;
@@ -277,7 +277,7 @@ function authorLines(authors: Authors): string[] {
 function writeWithProgress(
   journal: Journal,
   { connected, out, command, note, operation }: PlanRun,
-  mode: Pick<WriteOptions, "isStale" | "repeatsUnknown" | "stop" | "cancel" | "controllerManager">,
+  mode: Pick<WriteOptions, "isStale" | "repeatsUnknown" | "history" | "stop" | "cancel" | "controllerManager">,
 ): Promise<Error | undefined> {
   return withProgress(out, "writing", (progress) => {
     progress.total = journal.counts().pending;

@@ -17,6 +17,8 @@ import { inputError } from "./origin.ts";
 export interface WriteOptions extends WriterOptions {
   /** Cancels the requests in flight. */
   readonly cancel: AbortSignal;
+  /** The source of past changes, if that is not the cluster alone. */
+  readonly history?: Pick<ClientStore, "changePages"> | undefined;
   readonly onSend?: ClientStore["onSend"];
 }
 
@@ -28,6 +30,8 @@ export async function writePlan(
 ): Promise<void> {
   const store = new ClientStore(client, client.leases, { signal: options.cancel });
   store.onSend = options.onSend;
+  const { history } = options;
+  if (history) store.changePages = (query) => history.changePages(query);
   await applyPlan(store, journal, options).catch((error) => {
     if (error instanceof OversizedStepError) throw explainSize(error);
     // The command advises resuming the plan, which checks the controller manager again.

@@ -4,9 +4,10 @@
  */
 
 import { type JsonStamp, splitOperation } from "../../lib/api/stamp.ts";
+import { compare } from "../../lib/text/byte-string.ts";
 import type { Version } from "../change.ts";
 import { UndoError } from "../errors.ts";
-import { onlyKey } from "../key-set.ts";
+import { coverOf, limitedTo, onlyKey } from "../key-set.ts";
 import { readChanges } from "../read-changes.ts";
 import type { UndoStore, WriteLabel } from "../store.ts";
 import type { Step } from "./plan.ts";
@@ -36,7 +37,9 @@ export async function findTransaction(
   try {
     return await findInHistory(store, transaction);
   } catch (error) {
-    if (!(error instanceof UndoError) && store.failureOf(error).kind !== "compacted") throw error;
+    const { kind } = store.failureOf(error);
+    // etcd does not say which ranges a user may read.
+    if (!(error instanceof UndoError) && kind !== "compacted" && kind !== "forbidden") throw error;
     return findWithoutHistory(store, transaction, current);
   }
 }
@@ -51,7 +54,11 @@ async function findInHistory(store: UndoStore, transaction: LostTransaction): Pr
     for (const { after, stamp, revision } of changes) {
       // Another client may have made the same changes. Without stamps, the two transactions cannot be distinguished.
       if (after?.value !== first.after || isOwn(stamp, transaction) === false) continue;
-      if (await hasEffectOf(store, steps, revision)) return revision;
+      const isMatch = await hasEffectOf(store, steps, revision).catch((error) => {
+        if (store.failureOf(error).kind !== "compacted") throw error;
+        return hasChangesOf(store, steps, revision);
+      });
+      if (isMatch) return revision;
     }
   }
   return "absent";
@@ -63,6 +70,20 @@ async function hasEffectOf(store: UndoStore, steps: readonly Step[], revision: n
   if (steps.some(({ modRevision }, index) => modRevision !== (before[index]?.modRevision ?? 0))) return false;
   const after = await readVersions(store, steps, revision);
   return steps.every((step, index) => isResultOf(step, after[index], revision));
+}
+
+/** Does the same as `hasEffectOf` for a compacted revision, whose changes a change log or a recorder still has. */
+async function hasChangesOf(store: UndoStore, steps: readonly Step[], revision: number): Promise<boolean> {
+  const unmatched = new Map(steps.map((step) => [step.key, step]));
+  const cover = coverOf([...steps].sort((left, right) => compare(left.key, right.key)));
+  const keys = limitedTo(cover, await store.readableRanges());
+  for await (const { changes } of readChanges(store, { keys, from: revision, to: revision, hasPrevious: true })) {
+    for (const { key, before, after } of changes) {
+      const step = unmatched.get(key);
+      if (step?.modRevision === (before?.modRevision ?? 0) && isResultOf(step, after, revision)) unmatched.delete(key);
+    }
+  }
+  return unmatched.size === 0;
 }
 
 /** Looks for a put of the transaction among the current versions, which a compaction keeps. */

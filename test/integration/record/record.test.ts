@@ -2,8 +2,9 @@ import assert from "node:assert/strict";
 import { chmodSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { connect, type MetaStoreClient, op, prefix } from "../../../src/client/index.ts";
+import { PlanFile, readBase, SpillFile } from "../../../src/tools/plan/index.ts";
 import { RecordedPast } from "../../../src/tools/undo/recorded-past.ts";
-import { overwriteCountOf } from "../../../src/undo/index.ts";
+import { Journal, overwriteCountOf, Plan, type Step } from "../../../src/undo/index.ts";
 import { findProgram, ServerProcess } from "../../support/harness/index.ts";
 import { until } from "../../support/harness/polling.ts";
 import { RecorderProcess } from "../../support/harness/recorder-process.ts";
@@ -102,6 +103,19 @@ describe("metastore record against etcd", function () {
     assert.equal(await recorder.program.kill("SIGTERM"), 0);
   });
 
+  it("names a change that was made before --until and received after it", async () => {
+    await startRecorder();
+    await put("a", "1");
+    await recorder.caughtUp();
+    await put("b", "1");
+    await recordAndCompact();
+    const [{ time }] = JSON.parse((await run("history b --json")).stdout).changes;
+    const { stderr } = await run(`revert --since 1h --until ${new Date(Date.parse(time) - 1).toISOString()} --yes`);
+    assert.match(stderr, /Not included: .* before --until.*created b/s);
+    await run(`${/To undo those too: metastore (.*)/.exec(stderr)![1]} --yes`, 0, []);
+    assert.equal(await client.get("b"), undefined);
+  });
+
   it("makes log and undo say that the recorder is behind or stopped, and only then", async () => {
     await startRecorder();
     const recorded = await put("a", "1");
@@ -120,6 +134,33 @@ describe("metastore record against etcd", function () {
     for (const command of ["log", `undo ${latest} --yes`])
       assert.match((await run(command)).stderr, new RegExp(`recorder is not running.*${extent}`));
   });
+
+  for (const isApplied of [false, true]) {
+    it(`resumes after a compaction if the transaction in flight was ${isApplied ? "" : "not "}applied`, async () => {
+      await startRecorder();
+      const spillFile = new SpillFile();
+      const plan = new Plan(spillFile, await readBase(client, Buffer.from("a")));
+      for (const key of ["b", "a", "c"]) plan.addStep({ key, action: "create", after: "1", modRevision: 0 } as Step);
+      const journal = new Journal(plan);
+      const file = PlanFile.create(journal, { command: "undo", note: "undo", namespace: "" }, spillFile)!;
+      try {
+        journal.record({ sent: { indexes: [0, 1], since: plan.base.revision } });
+        file.close();
+        if (isApplied) {
+          await client.txn({ then: [op.put("b", "1"), op.put("a", "1")] });
+          await client.delete("a");
+        }
+        for (const value of ["1", "2"]) await put("other", value);
+        await recordAndCompact();
+        await run(`resume ${file.path}`);
+        const { kvs } = await client.kv.range(prefix(""));
+        assert.deepEqual(kvs.map((kv) => kv.keyString()), [...(isApplied ? [] : ["a"]), "b", "c", "other"]);
+      } finally {
+        file.remove();
+        spillFile.close();
+      }
+    });
+  }
 
   it("keeps the mode of an existing directory, which other users may need, and makes its own folder private", async () => {
     mkdirSync(path);

@@ -18,7 +18,7 @@ const suggestedCommand =
   / '[^']*'|(?<![.\w/-])(metastore (?:(?:alarm|auth|cluster|leader|lease|member|quota|role|user) [a-z-]+|archive (?:run|verify)|snapshot save|bench|blame|browse|compact|defrag|del|diff|doctor|du|edit|elect|export|get|history|import|lock|log|ls|operation|put|record|resume|revert|rollback|txn|undo|version|wait|watch))(?![\w,-]| --help)/g;
 
 /** Matches the suggested commands that have the flag `--changes`. */
-const readerOfChanges = /^metastore (diff|get|history|log|revert|rollback|undo)$/;
+const readerOfChanges = /^metastore (diff|get|history|log|resume|revert|rollback|undo)$/;
 
 /**
  * Returns the connection flags as command-line arguments, such as `["--endpoints", "a:2379"]`. A password is
