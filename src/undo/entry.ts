@@ -50,7 +50,7 @@ export async function resolveEntry(
   let mayHaveObjects = false;
   for await (const { changes } of readChanges(
     store,
-    { ...query, ...detail, keysOnly, skipsRoutine: from < to },
+    { ...query, ...detail, keysOnly, skipsRoutine: from < to, acceptsThinned: true },
     missing,
   )) {
     for (const change of changes.filter(isCandidate)) {

@@ -327,7 +327,7 @@ class UndoFacts {
     let last: Change | undefined;
     for await (const { changes } of readChanges(
       this.#store,
-      { ...part.query, hasPrevious: true },
+      { ...part.query, hasPrevious: true, acceptsThinned: true },
       { onGap, onExcluded },
     )) {
       if (part.isVerified) this.#addBusyKeys(part, changes);

@@ -7,7 +7,11 @@ import { excludedError, gapError } from "./errors.ts";
 import type { KeySet } from "./key-set.ts";
 import type { HistoryStore } from "./store.ts";
 
-export type KeySetQuery = Omit<ChangeQuery, "ranges"> & { readonly keys: KeySet };
+export type KeySetQuery = Omit<ChangeQuery, "ranges"> & {
+  readonly keys: KeySet;
+  /** If true, a thinned version is no error, and the caller must not use its empty value. */
+  readonly acceptsThinned?: boolean;
+};
 
 export interface MissingHandlers {
   /** Called after the changes that precede the gap in the query's order. */
@@ -41,11 +45,11 @@ export class Missing implements MissingHandlers {
 
 /**
  * Yields the pages of a query, newest first unless it says otherwise.
- * @throws UndoError for a gap or an excluded prefix that has no handler.
+ * @throws UndoError for a gap or an excluded prefix that has no handler, and for a thinned value that the query does not accept.
  */
 export async function* readChanges(
   store: Pick<HistoryStore, "changePages">,
-  { keys, ...query }: KeySetQuery,
+  { keys, acceptsThinned, ...query }: KeySetQuery,
   { onGap, onExcluded }: MissingHandlers = {},
 ): AsyncGenerator<Omit<ChangePage<Change>, "gap" | "excluded">, void> {
   if (query.from > query.to || keys.ranges.length === 0) return;
@@ -54,9 +58,18 @@ export async function* readChanges(
       if (onExcluded === undefined) throw excludedError(prefix);
       onExcluded(prefix);
     }
-    yield { ...page, changes: page.changes.filter(({ key }) => keys.has(key)) };
+    const changes = page.changes.filter(({ key }) => keys.has(key));
+    if (!query.keysOnly && !acceptsThinned) for (const change of changes) assertHasValues(change);
+    yield { ...page, changes };
     if (gap === undefined) continue;
     if (onGap === undefined) throw gapError([gap]);
     onGap(gap);
   }
+}
+
+function assertHasValues({ key, revision, before, after }: Change): void {
+  if (!before?.isThinned && !after?.isThinned) return;
+  const from = before?.isThinned ? revision : revision + 1;
+  const thinned = { keys: [key], keyCount: 1 };
+  throw gapError([{ from, to: from, fromTimeMs: 0, toTimeMs: 0, isStart: false, thinned }]);
 }

@@ -182,6 +182,7 @@ export class LogReader {
       keysOnly: detail !== "patch",
       hasPrevious: detail === "patch",
       isPreviousOptional: true,
+      acceptsThinned: true,
     };
     const query = { ...selection.query, ...values, ...order, from, to };
     // The revisions that --follow reads did not exist when the selection was made.

@@ -25,6 +25,7 @@ import {
   isLive,
   isObjectChange,
   type ObjectChange,
+  objectDetail,
   ownersOf,
   type State,
   textAt,
@@ -171,7 +172,7 @@ export async function* followCascades(
   const decoder = await loadDecoder();
   const cascades = new Cascades();
   let last: Change | undefined;
-  const detail = { hasPrevious: true, isOldestFirst: true, skipsRoutine: true };
+  const detail = { ...objectDetail, isOldestFirst: true };
   for await (const { changes } of readChanges(store, { ...query, ...detail }, missing)) {
     for (const change of changes.filter(isObjectChange)) {
       const isQuiet =

@@ -38,8 +38,7 @@ import {
   isLive,
   isMarked,
   isObjectChange,
-  isSameContent,
-} from "./state.ts";
+  isSameContent, objectDetail } from "./state.ts";
 
 /** Number of changes that a batch reads at least, and the number after which it ends even within a cascade. */
 const BATCH_CHANGES = { min: 500, max: 50_000 };
@@ -124,7 +123,7 @@ export class ObjectEntries {
     const { keys, from } = this.#selection.query;
     // The other keys of the ranges show how much time has passed.
     const query = { keys: { ...keys, has: () => true }, from, to, expectedCount: BATCH_CHANGES.min };
-    const detail = { hasPrevious: true, isPreviousOptional: true, skipsRoutine: true };
+    const detail = { ...objectDetail, isPreviousOptional: true };
     const end = new BatchEnd();
     let decoder: Decoder | undefined;
     // The list reports what is missing when it reaches these revisions.

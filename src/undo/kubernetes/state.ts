@@ -163,6 +163,9 @@ export function isUsualOwner(resource: string): boolean {
   return workloads.has(resource) || isCustomResource(resource);
 }
 
+/** The options of a query for objects. Leases are the only objects that are thinned, and no rule needs their past values. */
+export const objectDetail = { hasPrevious: true, skipsRoutine: true, acceptsThinned: true };
+
 /** Yields the decoded changes of the objects in a query. */
 export async function* objectChanges(
   store: HistoryStore,
@@ -172,7 +175,7 @@ export async function* objectChanges(
   let decoder: Decoder | undefined;
   for await (const { changes } of readChanges(
     store,
-    { ...query, hasPrevious: true, skipsRoutine: true },
+    { ...query, ...objectDetail },
     missing,
   )) {
     for (const change of changes.filter(isObjectChange)) {
