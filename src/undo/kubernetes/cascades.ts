@@ -56,7 +56,7 @@ export interface Cascade {
 }
 
 /** Returns the `causes` of the deletion of an object. */
-export function causesOf(location: Location, state: State | undefined): string[] {
+function causesOf(location: Location, state: State | undefined): string[] {
   return [
     ...ownersOf(state).map(({ uid }) => uid),
     ...(location.resource === "persistentvolumes" ? [textAt(state, "spec.claimRef.uid")] : []),

@@ -12,7 +12,7 @@ import { type Plan, type Step, sizeBytesOf } from "../plan/plan.ts";
 import { readVersions } from "../plan/reads.ts";
 import { isWrite } from "../planner.ts";
 import type { UndoStore } from "../store.ts";
-import { causesOf } from "./cascades.ts";
+import { type CascadeEvent, Cascades, cascadeEventOf } from "./cascades.ts";
 import { locate } from "./key.ts";
 import { loadDecoder } from "./object.ts";
 import { erasesOnRelease } from "./object-rules.ts";
@@ -92,30 +92,25 @@ function isControllersWork({ before }: Step, current: ByteString | undefined, re
 
 /** Returns the keys of the candidates that Kubernetes has deleted because of the roots, directly or not. */
 function takenAlong(roots: readonly Step[], candidates: readonly Step[], read: Read): Set<ByteString> {
-  const names = new Set(roots.flatMap((step) => linksOf(step, read).names));
-  const linked = candidates.map((step) => ({ key: step.key, ...linksOf(step, read) }));
+  const cascades = new Cascades();
+  for (const event of removalsOf(roots, read)) cascades.add(event, true);
+  const events = removalsOf(candidates, read);
   const found = new Set<ByteString>();
+  // A plan is not in the order of the deletions, so an object can precede its cause.
   for (let size = -1; size < found.size; ) {
     size = found.size;
-    for (const each of linked.filter(({ causes }) => causes.some((cause) => names.has(cause)))) {
-      found.add(each.key);
-      for (const name of each.names) names.add(name);
-    }
+    for (const event of events) if (!found.has(event.key) && cascades.add(event, false)) found.add(event.key);
   }
   return found;
 }
 
-/** Returns the names by which other objects depend on the object of a step, and the names on which it depends. */
-function linksOf({ key, after }: Step, read: Read): { names: string[]; causes: string[] } {
-  const location = locate(key);
-  if (location === undefined) return { names: [], causes: [] };
-  const state = read(after);
-  // The owner of an encrypted object is unreadable, so it can be any object of its namespace.
-  const anyOwner = `owner in ${location.namespace}`;
-  return {
-    names: [key, uidOf(state) ?? key, anyOwner],
-    causes: [...causesOf(location, state), ...(state?.encryptionKey === undefined ? [] : [anyOwner])],
-  };
+/** Returns the removals that some steps take back. A step has neither the revision nor the time of its removal. */
+function removalsOf(steps: readonly Step[], read: Read): CascadeEvent[] {
+  return steps.flatMap(({ key, after }) => {
+    const location = locate(key);
+    if (location === undefined) return [];
+    return cascadeEventOf({ key, location, revision: 0, stamp: {}, before: read(after), after: undefined });
+  });
 }
 
 async function loadReader(): Promise<Read> {

@@ -327,6 +327,13 @@ describe("undo under Kubernetes' controller manager", () => {
       assert.deepEqual(counts, { addedCount: 4, leftOutCount: 1 });
     });
 
+    it("adds an encrypted Secret only if a likely owner in its namespace was deleted", async () => {
+      const roots = [step("example.com/dbs/bank/db", objectOf("db")), step("configmaps/shop/a", objectOf("a"))];
+      const secretIn = (namespace: string) => step(`secrets/${namespace}/s`, "k8s:enc:aescbc:v1:key1:data");
+      const { plan } = await limitToConfirmed(planOf([...roots, secretIn("bank"), secretIn("shop")]), planOf(roots));
+      assert.deepEqual([...plan], [...planOf([...roots, secretIn("bank")])]);
+    });
+
     it("overwrites a new status, but not an edit that the user has not seen", async () => {
       const stepsAt = async (status: number, spec: number) => {
         const steps = [];
