@@ -58,7 +58,10 @@ Plans are saved in $XDG_STATE_HOME/metastore/plans, by default under ~/.local/st
     if (namespace !== namespaceOf(connected))
       throw otherClusterError(`it was made in the namespace ${JSON.stringify(namespace)}`);
     await assertSameCluster(connected.client, journal);
-    const history = connected.changesPath === undefined ? undefined : await PastReader.open(connected, out, { isSilent: true });
+    const history =
+      connected.changesPath === undefined
+        ? undefined
+        : await PastReader.open(connected, out, { isSilent: true });
     const file = open();
     const run = { connected, out, command, note, operation };
     await this.clearControllers(journal.plan, false, flags, run);

@@ -131,11 +131,15 @@ ${planHelp}`;
       const hint = `"${commandLineFor(given.filter, "log")} --keys" lists all changes, including those to keys with leases`;
       throw new CommandError("NOT_FOUND", exitCode.notFound, "found no change set to undo", hint);
     }
-    await withOneNote(choice, flags, (each) => this.#undo(each, isPicked ? [] : edges, flags, pastReader, { connected, out }));
+    await withOneNote(choice, flags, (each) =>
+      this.#undo(each, isPicked ? [] : edges, flags, pastReader, { connected, out }),
+    );
   }
 
   #edgeLines(edges: readonly PeriodEdge[], choice: Choice): string[] {
-    return edges.flatMap((edge) => periodEdgeLines(edge, choice, "undo", (command) => this.withCommands(command)));
+    return edges.flatMap((edge) =>
+      periodEdgeLines(edge, choice, "undo", (command) => this.withCommands(command)),
+    );
   }
 
   async #undo(
@@ -187,7 +191,12 @@ ${planHelp}`;
         busyKeys: planned.busyKeys.map(({ key, spans }) => ({ ...toJsonField("key", toBytes(key)), spans })),
       }),
       ...(edges.length > 0 && {
-        periodEdges: edges.map(({ flag, isIncluded, from, to }) => ({ flag, included: isIncluded, from, to })),
+        periodEdges: edges.map(({ flag, isIncluded, from, to }) => ({
+          flag,
+          included: isIncluded,
+          from,
+          to,
+        })),
       }),
       neighbours: planned.neighbours.map(changeSetRecord),
     };

@@ -155,7 +155,12 @@ function Pager({ offset, count, onMove }: PagerProps): ComponentChildren {
 async function* changesOf({ id }: ChangeSet, signal: AbortSignal): AsyncGenerator<Change[], void> {
   const store = new RestStore(request, signal);
   const { query, includes } = await selectChoice(store, choiceOf(id));
-  const detail = { hasPrevious: true, acceptsThinned: true, isOldestFirst: true, expectedCount: 2 * PAGE_KEYS };
+  const detail = {
+    hasPrevious: true,
+    acceptsThinned: true,
+    isOldestFirst: true,
+    expectedCount: 2 * PAGE_KEYS,
+  };
   // The list names the excluded prefixes, and has not counted their changes either.
   for await (const { changes } of readChanges(
     store,

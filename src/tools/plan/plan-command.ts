@@ -277,7 +277,10 @@ function authorLines(authors: Authors): string[] {
 function writeWithProgress(
   journal: Journal,
   { connected, out, command, note, operation }: PlanRun,
-  mode: Pick<WriteOptions, "isStale" | "repeatsUnknown" | "history" | "stop" | "cancel" | "controllerManager">,
+  mode: Pick<
+    WriteOptions,
+    "isStale" | "repeatsUnknown" | "history" | "stop" | "cancel" | "controllerManager"
+  >,
 ): Promise<Error | undefined> {
   return withProgress(out, "writing", (progress) => {
     progress.total = journal.counts().pending;

@@ -4,7 +4,14 @@
  */
 
 import type { Span } from "../../lib/api/change-query.ts";
-import { type BusyRun, type ChangeSet, ChangeSetReader, type Choice, hullOf, selectChoice } from "../../undo/index.ts";
+import {
+  type BusyRun,
+  type ChangeSet,
+  ChangeSetReader,
+  type Choice,
+  hullOf,
+  selectChoice,
+} from "../../undo/index.ts";
 import { shellWord } from "../cli/output/escape.ts";
 import { DELAY_MS_MAX } from "../record/index.ts";
 import { busyText, headlineOf } from "./change-set-text.ts";
@@ -35,7 +42,12 @@ export async function findPeriodEdges(pastReader: PastReader, choice: Choice): P
     await add({ flag: "since", isIncluded: false }, startOfSecond(sinceMs), sinceMs - 1);
   if (untilMs === undefined) return edges;
   if (isRecorded) await add({ flag: "until", isIncluded: false }, untilMs + 1, untilMs + DELAY_MS_MAX);
-  else await add({ flag: "until", isIncluded: true }, Math.max(startOfSecond(untilMs + 1), sinceMs ?? 0), untilMs);
+  else
+    await add(
+      { flag: "until", isIncluded: true },
+      Math.max(startOfSecond(untilMs + 1), sinceMs ?? 0),
+      untilMs,
+    );
   return edges;
 }
 
@@ -73,7 +85,12 @@ function commandFor({ from, to, sets }: PeriodEdge, { filter, ids = [] }: Choice
   return commandLineFor(filter, command, "--rev", `${from}..${to}`, ...origin.map(shellWord));
 }
 
-async function changesBetween(store: PastReader, { filter, ids = [] }: Choice, firstMs: number, lastMs: number) {
+async function changesBetween(
+  store: PastReader,
+  { filter, ids = [] }: Choice,
+  firstMs: number,
+  lastMs: number,
+) {
   const period = { since: new Date(firstMs), until: new Date(lastMs) };
   const selection = await selectChoice(store, { ids, filter: { ...filter, ...period } });
   const reader = new ChangeSetReader(store, selection);
@@ -85,7 +102,12 @@ async function changesBetween(store: PastReader, { filter, ids = [] }: Choice, f
   // A time that cannot be converted to a revision leaves that end of the query open.
   const { from, to, sinceMs, untilMs } = selection.query;
   const listed = hullOf([...sets, ...runs]);
-  return { sets, runs, from: sinceMs === undefined ? from : listed.from, to: untilMs === undefined ? to : listed.to };
+  return {
+    sets,
+    runs,
+    from: sinceMs === undefined ? from : listed.from,
+    to: untilMs === undefined ? to : listed.to,
+  };
 }
 
 function startOfSecond(timeMs: number): number {

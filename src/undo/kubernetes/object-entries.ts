@@ -38,7 +38,9 @@ import {
   isLive,
   isMarked,
   isObjectChange,
-  isSameContent, objectDetail } from "./state.ts";
+  isSameContent,
+  objectDetail,
+} from "./state.ts";
 
 /** Number of changes that a batch reads at least, and the number after which it ends even within a cascade. */
 const BATCH_CHANGES = { min: 500, max: 50_000 };

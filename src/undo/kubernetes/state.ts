@@ -173,11 +173,7 @@ export async function* objectChanges(
   missing: MissingHandlers,
 ): AsyncGenerator<ObjectChange, void> {
   let decoder: Decoder | undefined;
-  for await (const { changes } of readChanges(
-    store,
-    { ...query, ...objectDetail },
-    missing,
-  )) {
+  for await (const { changes } of readChanges(store, { ...query, ...objectDetail }, missing)) {
     for (const change of changes.filter(isObjectChange)) {
       decoder ??= await loadDecoder();
       yield decodeChange(decoder, change);

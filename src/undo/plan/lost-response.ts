@@ -77,10 +77,16 @@ async function hasChangesOf(store: UndoStore, steps: readonly Step[], revision: 
   const unmatched = new Map(steps.map((step) => [step.key, step]));
   const cover = coverOf([...steps].sort((left, right) => compare(left.key, right.key)));
   const keys = limitedTo(cover, await store.readableRanges());
-  for await (const { changes } of readChanges(store, { keys, from: revision, to: revision, hasPrevious: true })) {
+  for await (const { changes } of readChanges(store, {
+    keys,
+    from: revision,
+    to: revision,
+    hasPrevious: true,
+  })) {
     for (const { key, before, after } of changes) {
       const step = unmatched.get(key);
-      if (step?.modRevision === (before?.modRevision ?? 0) && isResultOf(step, after, revision)) unmatched.delete(key);
+      if (step?.modRevision === (before?.modRevision ?? 0) && isResultOf(step, after, revision))
+        unmatched.delete(key);
     }
   }
   return unmatched.size === 0;

@@ -110,7 +110,9 @@ describe("metastore record against etcd", function () {
     await put("b", "1");
     await recordAndCompact();
     const [{ time }] = JSON.parse((await run("history b --json")).stdout).changes;
-    const { stderr } = await run(`revert --since 1h --until ${new Date(Date.parse(time) - 1).toISOString()} --yes`);
+    const { stderr } = await run(
+      `revert --since 1h --until ${new Date(Date.parse(time) - 1).toISOString()} --yes`,
+    );
     assert.match(stderr, /Not included: .* before --until.*created b/s);
     await run(`${/To undo those too: metastore (.*)/.exec(stderr)![1]} --yes`, 0, []);
     assert.equal(await client.get("b"), undefined);
@@ -140,7 +142,8 @@ describe("metastore record against etcd", function () {
       await startRecorder();
       const spillFile = new SpillFile();
       const plan = new Plan(spillFile, await readBase(client, Buffer.from("a")));
-      for (const key of ["b", "a", "c"]) plan.addStep({ key, action: "create", after: "1", modRevision: 0 } as Step);
+      for (const key of ["b", "a", "c"])
+        plan.addStep({ key, action: "create", after: "1", modRevision: 0 } as Step);
       const journal = new Journal(plan);
       const file = PlanFile.create(journal, { command: "undo", note: "undo", namespace: "" }, spillFile)!;
       try {
@@ -154,7 +157,10 @@ describe("metastore record against etcd", function () {
         await recordAndCompact();
         await run(`resume ${file.path}`);
         const { kvs } = await client.kv.range(prefix(""));
-        assert.deepEqual(kvs.map((kv) => kv.keyString()), [...(isApplied ? [] : ["a"]), "b", "c", "other"]);
+        assert.deepEqual(
+          kvs.map((kv) => kv.keyString()),
+          [...(isApplied ? [] : ["a"]), "b", "c", "other"],
+        );
       } finally {
         file.remove();
         spillFile.close();

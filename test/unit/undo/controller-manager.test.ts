@@ -328,9 +328,15 @@ describe("undo under Kubernetes' controller manager", () => {
     });
 
     it("adds an encrypted Secret only if a likely owner in its namespace was deleted", async () => {
-      const roots = [step("example.com/dbs/bank/db", objectOf("db")), step("configmaps/shop/a", objectOf("a"))];
+      const roots = [
+        step("example.com/dbs/bank/db", objectOf("db")),
+        step("configmaps/shop/a", objectOf("a")),
+      ];
       const secretIn = (namespace: string) => step(`secrets/${namespace}/s`, "k8s:enc:aescbc:v1:key1:data");
-      const { plan } = await limitToConfirmed(planOf([...roots, secretIn("bank"), secretIn("shop")]), planOf(roots));
+      const { plan } = await limitToConfirmed(
+        planOf([...roots, secretIn("bank"), secretIn("shop")]),
+        planOf(roots),
+      );
       assert.deepEqual([...plan], [...planOf([...roots, secretIn("bank")])]);
     });
 

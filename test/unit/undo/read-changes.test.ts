@@ -17,6 +17,7 @@ describe("readChanges with a thinned version", () => {
   });
 
   it("succeeds if the query accepts thinned versions, or needs no values", async () => {
-    for (const options of [{ acceptsThinned: true }, { keysOnly: true }]) assert.equal(await countAt(2, options), 2);
+    for (const options of [{ acceptsThinned: true }, { keysOnly: true }])
+      assert.equal(await countAt(2, options), 2);
   });
 });
