@@ -9,6 +9,7 @@ import type {
   MetaStoreClient,
   MetaStoreError,
 } from "../../client/index.ts";
+import { docsPointer } from "../../lib/docs-pointer.ts";
 import { UsageError } from "../../lib/errors.ts";
 import { confirmHandover, dropHistoryFlag } from "../../tools/cli/cluster/history-handover.ts";
 import { assertUnusedName, memberLabel } from "../../tools/cli/cluster/members.ts";
@@ -122,11 +123,10 @@ Start the new member with an empty data directory while this command is waiting.
     { members }: Pick<MemberList, "members">,
     successor: Parameters<typeof assertReplaceable>[2],
   ): Promise<MetaStoreClient> {
-    const { running, unknown } = await contactMembers(connected, members, old);
-    const contactWith = ({ id }: Member): Contact =>
-      running.has(id) ? "running" : unknown.has(id) ? "unknown" : "down";
-    assertReplaceable(members, old, successor, contactWith);
-    await assertQuorumWithout(old, members, contactWith, () => confirmQuorum(connected));
+    const running = await contactMembers(connected, members, old);
+    const isReachable = ({ id }: Member): boolean => running.has(id);
+    assertReplaceable(members, old, successor, isReachable);
+    await assertQuorumWithout(old, members, isReachable, () => confirmQuorum(connected));
     running.delete(old.id);
     const { library, options } = connected;
     this.#remaining = library.connect({ ...options, endpoints: [...running.values()] });
@@ -140,18 +140,15 @@ Start the new member with an empty data directory while this command is waiting.
   }
 }
 
-/** What a request for a member's status has shown. A timeout or a failed lookup leaves it unknown whether the member is running. */
-type Contact = "running" | "unknown" | "down";
-
 /**
- * Returns the endpoint of each member that responds, by member id, and the ids of the members whose state is
- * unknown. The given endpoints are tried too, because the advertised ones may be unreachable from this host.
+ * Returns the endpoint of each member that responds, by member id. The given endpoints are tried too, because the
+ * advertised ones may be unreachable from this host.
  */
 async function contactMembers(
   { client, library, options }: Connected,
   members: readonly Member[],
   old: Member,
-): Promise<{ running: Map<bigint, string>; unknown: Set<bigint> }> {
+): Promise<Map<bigint, string>> {
   const advertised = members.flatMap(({ clientUrls }) => clientUrls.slice(0, 1));
   const all = library.connect({ ...options, endpoints: [...client.endpoints, ...advertised] });
   // The old member's host is often gone, and waiting for it would use up the whole timeout.
@@ -159,18 +156,9 @@ async function contactMembers(
     members.every(({ id }) => id === old.id || results.some(({ status }) => status?.header?.memberId === id));
   const results = await all.maintenance.endpointStatusUntil(haveOthersResponded).finally(() => all.destroy());
   const running = new Map<bigint, string>();
-  const silentEndpoints = new Set<string>();
-  // A proxy in front of a stopped member accepts the connection and drops it. A failed TLS handshake looks the same, so that
-  // counts only if no member has a leader.
-  const hasLeader = results.some(({ status }) => status !== undefined && status.leader !== 0n);
-  const downReasons = ["connectionRefused", ...(hasLeader ? [] : ["connectionFailed", "connectionClosed"])];
-  for (const { endpoint, status, error } of results) {
+  for (const { endpoint, status } of results)
     if (status?.header !== undefined) running.set(status.header.memberId, endpoint);
-    else if (!downReasons.includes(error?.reason ?? "")) silentEndpoints.add(endpoint);
-  }
-  const isSilent = ({ clientUrls: [url] }: Member): boolean =>
-    url !== undefined && silentEndpoints.has(library.parseEndpoints(url)[0]!.name);
-  return { running, unknown: new Set(members.filter(isSilent).map(({ id }) => id)) };
+  return running;
 }
 
 /**
@@ -273,7 +261,7 @@ export function assertReplaceable(
   members: readonly Member[],
   old: Member,
   { name, peerUrls }: Successor,
-  contactWith: (member: Member) => Contact,
+  isReachable: (member: Member) => boolean,
 ): void {
   const others = members.filter(({ id }) => id !== old.id);
   const owner = others.find((member) => member.peerUrls.some((url) => peerUrls.includes(url)));
@@ -291,7 +279,7 @@ export function assertReplaceable(
       `run "metastore member promote ${learner.id.toString(16)}" or "metastore member remove ${learner.id.toString(16)}", then retry`,
     );
   }
-  if (haveSameUrls(old, peerUrls) && contactWith(old) === "running") assertNotAlreadyReplaced(old, name);
+  if (haveSameUrls(old, peerUrls) && isReachable(old)) assertNotAlreadyReplaced(old, name);
   if (others.length === 0) {
     throw new CommandError(
       "FAILED_PRECONDITION",
@@ -323,38 +311,39 @@ function assertNotAlreadyReplaced(old: Member, name: string): void {
 }
 
 /**
- * Checks that the other voters form a quorum, because the old member is removed before the new one is added. A member
- * that this host cannot reach may still be running, so only the cluster itself can show that it has lost its quorum.
+ * Checks that the other voters form a quorum, because the old member is removed before the new one is added. The members
+ * that this host cannot reach may have a quorum even if the connected member knows no leader, so no error suggests a forced recovery.
  * @param hasQuorum - Asks the cluster, and resolves with undefined if that shows nothing.
- * @throws CommandError if the cluster has no quorum or might lose it, or if that could not be checked.
+ * @throws CommandError if no quorum is reachable, if the cluster might lose its quorum, or if that could not be checked.
  */
 export async function assertQuorumWithout(
   old: Member,
   members: readonly Member[],
-  contactWith: (member: Member) => Contact,
+  isReachable: (member: Member) => boolean,
   hasQuorum: () => Promise<boolean | undefined>,
 ): Promise<void> {
   const count = (voters: readonly Member[]) => {
     const needed = Math.floor(voters.length / 2) + 1;
-    const missing = voters.filter((member) => contactWith(member) !== "running");
+    const missing = voters.filter((member) => !isReachable(member));
     const running = voters.length - missing.length;
     return {
       isEnough: running >= needed,
-      mayBeEnough: voters.filter((member) => contactWith(member) !== "down").length >= needed,
       names: missing.map(memberLabel).join(", "),
       text: `${needed} of ${voters.length} voting members are needed, but ${running} ${running === 1 ? "is" : "are"} reachable from this host`,
     };
   };
   const voters = members.filter(({ isLearner }) => !isLearner);
   const now = count(voters);
+  const reachHint =
+    "If a member is already running, increase --timeout, or add an address at which this host reaches it to --endpoints";
   if (!now.isEnough) {
     const isConfirmed = await hasQuorum();
-    if (isConfirmed === false && !now.mayBeEnough) {
+    if (isConfirmed === false) {
       throw new CommandError(
         "FAILED_PRECONDITION",
         exitCode.unavailable,
-        `no quorum now: ${now.text}`,
-        `start ${now.names} first. If a majority is permanently lost, run "metastore serve --force-new-cluster" on a surviving member`,
+        `no quorum is reachable: ${now.text}, and the connected member knows no leader; nothing was changed`,
+        `start ${now.names} first. ${reachHint}. If a majority cannot be started, see ${docsPointer("operations/troubleshooting.md", "A majority is permanently lost")}`,
       );
     }
     if (!isConfirmed) {
@@ -372,7 +361,7 @@ export async function assertQuorumWithout(
     "FAILED_PRECONDITION",
     exitCode.unavailable,
     `the cluster has a quorum, but might lose it without ${memberLabel(old)}: ${left.text}; nothing was changed`,
-    `start ${left.names} first. If a member is already running, increase --timeout, or add an address at which this host reaches it to --endpoints`,
+    `start ${left.names} first. ${reachHint}`,
   );
 }
 

@@ -14,21 +14,16 @@ function members(count: number, learner?: bigint): Member[] {
 
 function replace(all: readonly Member[], running: readonly bigint[], url = "http://h:9", name = "new"): void {
   const next = { name, peerUrls: [url] };
-  assertReplaceable(all, all[1] ?? (all[0] as Member), next, ({ id }) =>
-    running.includes(id) ? "running" : "down",
-  );
+  assertReplaceable(all, all[1] ?? (all[0] as Member), next, ({ id }) => running.includes(id));
 }
 
 /** Checks the quorum for a replacement of m2. `contacts` has the state of each member, and `hasQuorum` is the cluster's response. */
-function checkQuorum(
-  contacts: readonly ("running" | "down" | "unknown")[],
-  hasQuorum?: boolean,
-): Promise<void> {
+function checkQuorum(contacts: readonly ("running" | "silent")[], hasQuorum?: boolean): Promise<void> {
   const all = members(contacts.length);
   return assertQuorumWithout(
     all[1]!,
     all,
-    ({ id }) => contacts[Number(id) - 1]!,
+    ({ id }) => contacts[Number(id) - 1] === "running",
     async () => hasQuorum,
   );
 }
@@ -39,15 +34,15 @@ describe('The safety check of "metastore member replace"', () => {
     replace(members(3), [1n, 2n, 3n], "http://h:2");
     replace(members(5), [1n, 3n, 4n]);
     replace(members(2, 2n), [1n]);
-    await checkQuorum(["running", "down", "running"]);
-    await checkQuorum(["running", "down", "running", "running", "unknown"]);
-    await checkQuorum(["running", "unknown", "running", "down"], true);
+    await checkQuorum(["running", "silent", "running"]);
+    await checkQuorum(["running", "silent", "running", "running", "silent"]);
+    await checkQuorum(["running", "silent", "running", "silent"], true);
   });
 
   it("reports how many voters are needed and how many are reachable if there is no quorum", async () => {
-    await assert.rejects(checkQuorum(["running", "down"], false), {
-      message: /^no quorum now: 2 of 2 .* 1 is reachable/,
-      hint: /^start m2 \(2\) first.*--force-new-cluster/,
+    await assert.rejects(checkQuorum(["running", "silent"], false), {
+      message: /^no quorum is reachable: 2 of 2 .* 1 is reachable/,
+      hint: /^start m2 \(2\) first.*troubleshooting/,
     });
     assert.throws(() => replace(members(1), [1n]), { message: /the only voting member/, hint: /member add/ });
   });
@@ -55,18 +50,21 @@ describe('The safety check of "metastore member replace"', () => {
   const withoutRecovery = /^(?!.*force-new-cluster).*--endpoints/;
 
   it("suggests no recovery if the cluster has a quorum, but too few of the other members respond", async () => {
-    for (const old of ["running", "down"] as const) {
-      await assert.rejects(checkQuorum(["running", old, "down"], true), {
+    for (const old of ["running", "silent"] as const) {
+      await assert.rejects(checkQuorum(["running", old, "silent"], true), {
         message: /^the cluster has a quorum, but might lose it without m2 \(2\): 2 of 2 .* 1 is reachable/,
         hint: withoutRecovery,
       });
     }
   });
 
-  it("says that it could not check, and suggests no recovery, if the cluster or the missing members may only be slow", async () => {
+  it("suggests no recovery if the only reachable member has no leader, because the others may have one", async () => {
+    await assert.rejects(checkQuorum(["running", "silent", "silent"], false), { hint: withoutRecovery });
+  });
+
+  it("says that it could not check, and suggests no recovery, if the cluster may only be slow", async () => {
     const error = { message: /^could not check .*m3 \(3\) did not respond/, hint: withoutRecovery };
-    await assert.rejects(checkQuorum(["running", "down", "down"], undefined), error);
-    await assert.rejects(checkQuorum(["running", "down", "unknown"], false), error);
+    await assert.rejects(checkQuorum(["running", "silent", "silent"], undefined), error);
   });
 
   it("rejects the replacement if the command is repeated after the new member has started", () => {
