@@ -55,10 +55,12 @@ The batch stops at the first command that fails and exits with that command's ex
       user: user && `${user.name}:${user.password}`,
       "force-write": flags["force-write"],
       // The environment has these too, but the commands that hints suggest run outside the batch.
+      config: flags.config,
       endpoints: flags.endpoints,
       cacert: flags.cacert,
       cert: flags.cert,
       key: flags.key,
+      "insecure-skip-tls-verify": flags["insecure-skip-tls-verify"],
     });
     await withBatchHint(out, () => this.#runLines(lines, out, flags["keep-going"]));
   }

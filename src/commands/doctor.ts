@@ -78,7 +78,8 @@ Exits with code 4 if the cluster is unreachable or has no quorum, with code 9 if
     ]);
     // `diagnose` awaits the sources once it has examined the members.
     sources.catch(() => undefined);
-    const report = await diagnose(connected, await commandLines(flags, process.env), sources, archive);
+    const commands = await commandLines(this.flagsForHint()!, process.env);
+    const report = await diagnose(connected, commands, sources, archive);
     if (this.isOver) return;
     const columns = out.isTerminal ? Math.min(process.stdout.columns || columnsMax, columnsMax) : undefined;
     if (out.isJson) await out.json(reportRecord(report));

@@ -48,7 +48,10 @@ export async function commandLines(
     connected: (words, changes) =>
       local([
         ...words,
-        ...flagWords({ ...given, ...(changes?.endpoints && credentialsFor(changes.endpoints)), ...changes }),
+        ...flagWords(
+          { ...given, ...(changes?.endpoints && credentialsFor(changes.endpoints)), ...changes },
+          variables,
+        ),
       ]),
     caDirectory: caPath === undefined ? undefined : dirname(caPath),
   };

@@ -34,6 +34,33 @@ describe("CLI commands in scripts and pipelines", function () {
     assert.match((await shell(script, env)).stderr, /Try: +metastore get --endpoints \S+ e\n/);
   });
 
+  for (const [source, batchOf, line] of [
+    ["the batch's --endpoints", () => `--endpoints ${server.endpoints[0]}`, "doctor"],
+    ["the batch's --config and --context", () => `--config ${env["METASTORE_CONFIG"]} -C b`, "doctor"],
+    [
+      "the batch's --config and the line's --context",
+      () => `--config ${env["METASTORE_CONFIG"]}`,
+      "doctor -C b",
+    ],
+  ] as const) {
+    it(`'doctor' in a batch suggests commands that reach the cluster of ${source}`, async () => {
+      const { METASTORE_CONFIG: _, ...outside } = env;
+      const report = String((await shell(`echo ${line} | metastore batch ${batchOf()}`, outside)).stdout);
+      const flags = / auth enable(.*)/.exec(report)?.[1] ?? assert.fail(report);
+      const { exitCode, stderr } = await shell(`metastore auth status ${flags}`, outside);
+      assert.equal(exitCode, 0, stderr);
+    });
+  }
+
+  it("'batch' adds its --config and its choice of TLS verification to the commands that its error hints suggest", async () => {
+    const flags = `--context b --config ${env["METASTORE_CONFIG"]} --no-insecure-skip-tls-verify`;
+    const { stderr } = await shell(
+      `printf 'put c 1\\nput c 2 --if-absent\\n' | metastore batch ${flags}`,
+      env,
+    );
+    assert.ok(stderr.includes(`metastore get ${flags} c\n`), stderr);
+  });
+
   it("an error names the variables whose credentials were set for other servers", async () => {
     const { stderr } = await shell("METASTORE_USER=u:p metastore get k --endpoints 127.0.0.1:2", env);
     assert.match(stderr, /the credentials in METASTORE_USER were not used/);

@@ -8,6 +8,7 @@ import { resolve } from "node:path";
 import { type Environment, environmentSetting } from "../../../lib/settings.ts";
 import type { ConnectionFlagValues } from "../flags.ts";
 import { shellWord } from "../output/escape.ts";
+import { batchFlags } from "../running-batch.ts";
 import { resolveCluster } from "./selection.ts";
 
 /**
@@ -21,14 +22,17 @@ const suggestedCommand =
 const readerOfChanges = /^metastore (diff|get|history|log|resume|revert|rollback|undo)$/;
 
 /**
- * Returns the connection flags as command-line arguments, such as `["--endpoints", "a:2379"]`. A password is
- * left out.
+ * Returns the arguments with which a suggested command reaches the same cluster, such as `["--endpoints", "a:2379"]`. A
+ * password is left out.
  */
-export function flagWords(flags: ConnectionFlagValues): string[] {
-  const { context, config, cacert, cert, key, timeout } = flags;
+export function flagWords(flags: ConnectionFlagValues, variables: Environment): string[] {
+  // METASTORE_CONTEXT may be set only for this process, as in a batch. An ENDPOINTS variable takes precedence.
+  const inherited = environmentSetting(variables, "ENDPOINTS") ? undefined : variables["METASTORE_CONTEXT"];
+  const { context = inherited, cacert, cert, key, timeout } = flags;
   const values = {
     context,
-    config,
+    // A line of a batch finds even its own context in the batch's file.
+    config: flags.config ?? (batchFlags()?.["config"] as string | undefined),
     endpoints: flags.endpoints?.join(","),
     cacert,
     cert,
@@ -55,9 +59,7 @@ export function withConnectionFlags(
   flags: ConnectionFlagValues,
   variables: Environment,
 ): string {
-  // METASTORE_CONTEXT may be set only for this process, as in a batch. An ENDPOINTS variable takes precedence.
-  const inherited = environmentSetting(variables, "ENDPOINTS") ? undefined : variables["METASTORE_CONTEXT"];
-  const words = flagWords({ ...flags, context: flags.context === undefined ? inherited : flags.context });
+  const words = flagWords(flags, variables);
   const wordsFor = (command: string) =>
     flags.changes && readerOfChanges.test(command) ? [...words, "--changes", flags.changes] : words;
   return text.replace(suggestedCommand, (match, command?: string) =>
