@@ -1,10 +1,11 @@
 /** The check of `metastore doctor` for change logs that reach back less far than their retention. */
 
+import type { MetaStoreError } from "../../client/index.ts";
 import { toBytes } from "../../lib/bytes.ts";
 import { countText } from "../../lib/text/format.ts";
 import { quotedKey } from "../cli/output/escape.ts";
-import { formatAge, formatSize, undoReachOf } from "../monitor/index.ts";
-import type { Deadline, Examination, LiveMember } from "./examination.ts";
+import { failureText, formatAge, formatSize, undoReachOf } from "../monitor/index.ts";
+import { type Deadline, type Examination, isDenied, type LiveMember } from "./examination.ts";
 import type { Finding } from "./finding.ts";
 
 /** Reports each member whose log has gaps, or has reached its size limit. `checkCompaction` reports missing metrics. */
@@ -59,14 +60,25 @@ function gapFindings(member: LiveMember, live: readonly LiveMember[]): Finding[]
   ];
 }
 
-/** Returns a sentence with a leading space, or nothing if the log is not full or the user is not root. */
+/**
+ * Returns a sentence with a leading space that names the keys that take the most space, or says why they are unknown. Returns
+ * nothing if the log is not full.
+ */
 async function usageText({ client, metrics }: LiveMember, { timeoutMs }: Deadline): Promise<string> {
   if (!metrics?.changeLogCutShort && !metrics?.changeLogThinnedVersions) return "";
-  const largest = await client.maintenance.changeLogUsage({ timeoutMs }).catch(() => []);
-  const items = largest.map(
-    ({ prefix, sizeBytes }) => `${quotedKey(toBytes(prefix))} (about ${formatSize(sizeBytes)})`,
-  );
-  return items.length === 0 ? "" : ` The most space is taken by ${items.join(", ")}.`;
+  try {
+    const items = (await client.maintenance.changeLogUsage({ timeoutMs })).map(
+      ({ prefix, sizeBytes }) => `${quotedKey(toBytes(prefix))} (about ${formatSize(sizeBytes)})`,
+    );
+    return items.length === 0 ? "" : ` The most space is taken by ${items.join(", ")}.`;
+  } catch (error) {
+    return ` The keys that take the most space could not be read: ${usageFailureText(error as MetaStoreError)}.`;
+  }
+}
+
+function usageFailureText(error: MetaStoreError): string {
+  if (isDenied(error)) return "that needs a user with the root role";
+  return error.code === "DEADLINE_EXCEEDED" ? "the request timed out; raise --timeout" : failureText(error);
 }
 
 function sizeFindings(member: LiveMember, live: readonly LiveMember[], usage = ""): Finding[] {

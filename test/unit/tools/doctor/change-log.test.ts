@@ -5,10 +5,14 @@ import type { Examination } from "../../../../src/tools/doctor/examination.ts";
 
 /** Checks members n1, n2 and so on, which have the given lines in their metrics. */
 function check(...members: string[][]) {
+  return checkWithUsage(async () => [], members);
+}
+
+function checkWithUsage(changeLogUsage: () => Promise<never[]>, members: string[][]) {
   const live = members.map((lines, i) => ({
     label: `n${i + 1}`,
     endpoint: `host${i + 1}:2379`,
-    client: { maintenance: { changeLogUsage: () => Promise.reject(new Error("permission denied")) } },
+    client: { maintenance: { changeLogUsage } },
     metrics: parseMetrics(lines.map((line) => `metastore_${line}`).join("\n")),
   }));
   return checkChangeLog({ live, deadline: {} } as unknown as Examination);
@@ -44,6 +48,18 @@ describe("checkChangeLog", () => {
     const [finding] = await check(["change_log_cut_short 1", "undo_oldest_revision 700"], complete);
     assert.match(finding!.fix.at(-1)!.text, /--endpoints host2:2379/);
   });
+
+  for (const [code, message, reason] of [
+    ["PERMISSION_DENIED", "etcdserver: permission denied", /keys .* root role/],
+    ["DEADLINE_EXCEEDED", "no response", /keys .* --timeout/],
+    ["INTERNAL", "cannot read a file", /keys .* cannot read a file/],
+  ] as const) {
+    it(`says why it names no keys if the request for the usage fails with ${code}`, async () => {
+      const fail = () => Promise.reject(Object.assign(new Error(message), { code }));
+      const [finding] = await checkWithUsage(fail, [["change_log_cut_short 1"]]);
+      assert.match(finding!.message, reason);
+    });
+  }
 
   it("suggests an archive or a backup if all members have the gaps", async () => {
     for (const { fix } of await check(withGaps, withGaps))
