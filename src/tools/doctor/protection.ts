@@ -1,12 +1,13 @@
-/** The check of `metastore doctor` that an archive or backups exist. The alert MetaStoreUnprotected has the same limits. */
+/** The check of `metastore doctor` that an archive or backups exist. */
 
 import { docsPointer } from "../../lib/docs-pointer.ts";
 import { formatAge } from "../monitor/index.ts";
 import { type Examination, noMetrics, silentMembers } from "./examination.ts";
 import type { Outcome } from "./finding.ts";
 
-const archiverAgeSecondsMax = 3_600;
-/** The age up to which a backup counts. It allows for a weekly schedule. */
+/** The age up to which an archiver's report counts. An archiver reports every minute while its uploads succeed. */
+const archiverAgeSecondsMax = 300;
+/** The age up to which a backup counts. It allows for a weekly schedule, as the alert MetaStoreUnprotected does. */
 const backupAgeSecondsMax = 8 * 86_400;
 
 /** Reports a cluster in which no member has recently seen an archiver or a backup. Each is seen by only one member. */
@@ -32,7 +33,7 @@ export function checkProtection(examination: Examination): Outcome[] {
   return [
     {
       id: "unprotected",
-      message: `No archiver is storing this cluster's writes, and snapshot save has reported no backup ${period}. Without an archive or a backup, nothing can be restored if the members lose their disks.`,
+      message: `No archiver is storing this cluster's writes, and snapshot save has reported no backup ${period}. If the members lose their disks, every write that is in no archive or backup is lost.`,
       fix: [
         {
           text: `Run an archiver. If one is running, read its log. See ${docsPointer("operations/archive.md")}.`,

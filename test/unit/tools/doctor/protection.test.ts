@@ -32,6 +32,11 @@ describe("checkProtection", () => {
     assert.deepEqual(check(seen(2, 9 * 24)), ["unprotected"]);
   });
 
+  it("stops counting an archiver within ten minutes of its last upload, but not during a restart", () => {
+    assert.deepEqual(check(seen(10 / 60)), ["unprotected"]);
+    assert.deepEqual(check(seen(3 / 60)), []);
+  });
+
   it("does not judge etcd, or a cluster with a member that does not respond", () => {
     assert.deepEqual(check("etcd_server_has_leader 1"), ["notApplicable"]);
     assert.deepEqual(check(seen(), undefined), ["notChecked"]);
