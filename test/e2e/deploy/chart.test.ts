@@ -17,6 +17,7 @@ import {
   permissiveDefinition,
   render,
 } from "./chart.ts";
+import { blockOf } from "./kubernetes/guide.ts";
 import { missingPrograms, run } from "./tools.ts";
 
 const allFeatures = [
@@ -340,7 +341,7 @@ describe("The Helm chart", function () {
         await helm("uninstall", "metastore", "--no-hooks", "--ignore-not-found");
         await kubectl(
           "delete",
-          "statefulset,job,service,configmap,secret,pdb,networkpolicy,serviceaccount",
+          "statefulset,job,pod,service,configmap,secret,pdb,networkpolicy,serviceaccount",
           "--all",
         );
         // No controller removes the finalizer of a claim.
@@ -427,6 +428,32 @@ describe("The Helm chart", function () {
         await kubectl("create", "configmap", "metastore-created");
         await upgrade();
         assert.doesNotMatch(await hooks(), /name: metastore-restore/);
+      });
+
+      it("keeps the archiver's pod, which owns the spool, if the guide's commands remove the cluster for a restore", async () => {
+        await install(...allFeatures);
+        const manifests = await render(allFeatures);
+        const templates = {
+          member: objectOf(manifests, "StatefulSet").spec.template,
+          archiver: objectOf(manifests, "Deployment", "-archiver").spec.template,
+        };
+        for (const [name, { metadata }] of Object.entries(templates)) {
+          const spec = { serviceAccountName: "metastore", containers: [{ name, image: "metastore" }] };
+          const pod = { apiVersion: "v1", kind: "Pod", metadata: { ...metadata, name }, spec };
+          await kubectl("create", "-f", write("pod.json", JSON.stringify(pod)));
+        }
+        const flags = `--kubeconfig=${folder}/kubeconfig --cache-dir=${folder} --namespace=${NAMESPACE}`;
+        await run("bash", "-ec", blockOf("remove-cluster").replaceAll(/^kubectl/gm, `$& ${flags}`));
+        assert.equal(
+          await kubectl("get", "statefulset,deployment,pod", "-o=name"),
+          "deployment.apps/metastore-archiver\npod/archiver\n",
+        );
+        // Another generation would replace the pod.
+        await upgrade(...restore);
+        assert.equal(
+          await kubectl("get", "deploy/metastore-archiver", "-o=jsonpath={.metadata.generation}"),
+          "1",
+        );
       });
 
       it("rejects an installation with another engine than that of the remaining claims", async () => {

@@ -254,6 +254,14 @@ async function addArchive(url: string): Promise<void> {
   await follow("archive", { ARCHIVE_URL: url });
 }
 
+/** Asserts that the claim with the spool of an archiver's pod exists, and is not being deleted. */
+async function assertSpoolKept(pod: string): Promise<void> {
+  assert.equal(
+    await kubectl("get", `pvc/${pod}-spool`, "--output=jsonpath={.metadata.deletionTimestamp}"),
+    "",
+  );
+}
+
 /** Accepts the loss of the writes that a restored cluster lacks, if they are from the last seconds before `failureMs`. */
 async function assertSmallLoss(failureMs: number): Promise<void> {
   const lostMs = acceptLoss(await keysOf("metastore-0"), failureMs);
@@ -476,6 +484,19 @@ describe(`The Helm chart on Kubernetes, with the ${engine} engine`, function () 
     await eventually(() => follow("archive-status", { ARCHIVE_URL: storage.url }));
   });
 
+  step("keeps the archiver's spool when its S3 credentials change", async () => {
+    const archiver = (await podsOf("archiver"))[0]!.metadata.name;
+    // The S3 server has only one key, so another variable shows that the archiver has read the new secret.
+    const marker = String(Date.now());
+    writeFileSync(join(workFolder, "s3.env"), `${storage.envFile}MARKER=${marker}\n`);
+    await follow("s3-credentials");
+    await eventually(async () => {
+      assert.equal((await kubectl("exec", archiver, "--", "printenv", "MARKER")).trim(), marker);
+      assert.match(await kubectl("logs", archiver), /continuing a chain/);
+    });
+    await assertSpoolKept(archiver);
+  });
+
   step("restores a copy for a drill, and leaves the archive as it was", async () => {
     const variables = { NAMESPACE: "drill", ARCHIVE_URL: storage.url };
     await kubectl("delete", "namespace", "drill", "--ignore-not-found");
@@ -550,6 +571,7 @@ describe(`The Helm chart on Kubernetes, with the ${engine} engine`, function () 
     async () => {
       await untilNoAlerts();
       await untilWritesSucceed();
+      const [archiver] = await podsOf("archiver");
       await follow("remove-cluster");
       const removalMs = performance.now();
       await assert.rejects(follow("apply"), /cannot create an empty cluster: the archive .* has data/);
@@ -560,6 +582,7 @@ describe(`The Helm chart on Kubernetes, with the ${engine} engine`, function () 
       await follow("restore-archive", { ARCHIVE_URL: storage.url });
       const lostMs = acceptLoss(await keysOf("metastore-0"), removalMs);
       assert.ok((lostMs.at(-1) ?? 0) - (lostMs[0] ?? 0) <= ARCHIVE_LOSS_MS_MAX);
+      await assertSpoolKept(archiver!.metadata.name);
     },
     { losesQuorum: true },
   );
