@@ -8,6 +8,7 @@ import { needsThinnedValue, type Result } from "./site.ts";
 export interface RevertReport extends Report {
   readonly fromRevision: number;
   readonly toRevision: number;
+  readonly periodEdges?: readonly { readonly flag: string; readonly from: number; readonly to: number }[];
   readonly authors: readonly { readonly author: string; readonly keys: number }[];
   readonly changes: readonly (Report["changes"][number] & { readonly keptAuthors?: readonly string[] })[];
 }
@@ -18,6 +19,8 @@ export interface Evidence {
   readonly model: Model;
   /** The selected changes, which all precede the command. */
   readonly selected: ReadonlySet<Change>;
+  /** The changes that only --since leaves out, although they are in its second. */
+  readonly doubtful: readonly Change[];
   readonly startRevision: number;
   /** The leases that were alive before the command, and those that were alive after it. */
   readonly leases: readonly [ReadonlySet<string>, ReadonlySet<string>];
@@ -71,7 +74,15 @@ export function judgeRevert(result: Result<RevertReport>, evidence: Evidence): v
     const { keptAuthors } = report.changes.find((each) => each.key === key)!;
     assert.equal(keptAuthors !== undefined, partial.includes(key), `whether ${key} is only partly restored`);
   }
-  assert.equal(exitCode, report.conflicts + report.leased + partial.length > 0 ? 6 : 0, "the exit code");
+  const edge = report.periodEdges?.find(({ flag }) => flag === "since");
+  const isNamed = ({ revision }: Change) =>
+    edge !== undefined && revision >= edge.from && revision <= edge.to;
+  assert.ok(edge === undefined || evidence.doubtful.some(isNamed), "no change is in the second of --since");
+  assert.equal(
+    exitCode,
+    edge || report.conflicts + report.leased + partial.length > 0 ? 6 : 0,
+    "the exit code",
+  );
   assert.deepEqual(
     [report.fromRevision, report.toRevision, report.revision],
     [[...selected][0]!.revision, [...selected].at(-1)!.revision, writes.at(-1)?.revision ?? null],

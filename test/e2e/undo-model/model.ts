@@ -93,6 +93,12 @@ export class Model {
     return [changes[at - 1], changes[at], changes[at + 1]].every(isOfJob);
   }
 
+  /** Returns the changes that pass the other conditions, and whose times are earlier in the second of `since`. */
+  selectJustBefore({ since, ...rest }: Selection): Change[] {
+    if (since === undefined) return [];
+    return this.select({ ...rest, since: since.replace(/\d+Z$/, "000Z") }).filter(({ time }) => time < since);
+  }
+
   select({ prefixes, by, note, since, until, rev, match, exclude, deleted }: Selection): Change[] {
     return this.changes.filter((change) => {
       const { key, revision, time, after } = change;

@@ -424,6 +424,7 @@ export class Trial {
       `undo --all ${wordsOf(selection)}`,
       () => this.#model.select(selection),
       writers,
+      { selection },
     );
   }
 
@@ -443,7 +444,7 @@ export class Trial {
     const changes = model.select(selection).filter(({ revision, key }) => listed.has(`${revision} ${key}`));
     const shownCount = Object.values(counts as Record<string, number>).reduce((sum, count) => sum + count);
     assert.deepEqual([listed.size, changes.length], [shownCount, shownCount], `the changes of ${id}`);
-    await this.#judge(this.#drawMember(), `undo ${id}`, () => changes, this.#authors, true);
+    await this.#judge(this.#drawMember(), `undo ${id}`, () => changes, this.#authors, { isEntry: true });
     this.#count(
       `undo: ${changes[0]!.revision === changes.at(-1)!.revision ? "one revision" : "several revisions"}`,
     );
@@ -455,7 +456,7 @@ export class Trial {
     command: string,
     select: () => Change[],
     writers: Author[],
-    isEntry = false,
+    { isEntry = false, selection }: { readonly isEntry?: boolean; readonly selection?: Selection } = {},
   ): Promise<void> {
     const [site, model] = [this.#site, this.#model];
     const readLeases = async () => new Set((await site.root.leases.list()).map((id) => id.toString(16)));
@@ -468,6 +469,7 @@ export class Trial {
     judgeRevert(result, {
       model,
       selected: new Set(selected),
+      doubtful: selection ? model.selectJustBefore(selection) : [],
       startRevision,
       leases,
       isEntry,
