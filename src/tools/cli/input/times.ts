@@ -3,6 +3,8 @@
 import { UsageError } from "../../../lib/errors.ts";
 import { parseDuration } from "../../../lib/settings.ts";
 
+/** The age from which a time such as `10m` starts at a whole second, for which commit times are exact. */
+const WHOLE_SECOND_AGE_MS_MIN = 60_000;
 const DAY_MS = 86_400_000;
 const agePattern = /^((?:\d+(?:\.\d+)? ?(?:ms|s|min|m|h|d|w))+)(?: +ago)?$/;
 const dayPattern = /^(today|yesterday|\d{4}-\d\d-\d\d)(?:[t ](.+))?$/;
@@ -34,7 +36,8 @@ function parseUnit(given: string, flag: string, nowMs: number): TimeUnit {
   const ageMs = ageMsOf(given);
   if (ageMs !== undefined) {
     const timeMs = Math.max(nowMs - ageMs, 1);
-    return { firstMs: timeMs, lastMs: timeMs };
+    const fractionMs = ageMs < WHOLE_SECOND_AGE_MS_MIN ? 0 : timeMs % 1_000;
+    return { firstMs: Math.max(timeMs - fractionMs, 1), lastMs: timeMs };
   }
   const text = given
     .toLowerCase()

@@ -26,6 +26,11 @@ describe("Times as arguments", () => {
     assert.equal(start("1w"), "2026-01-24T23:30:00.000Z");
   });
 
+  it("starts an age of a minute or more at a whole second", () => {
+    const starts = ["5s", "10m"].map((text) => parseTime(text, "--since", nowMs + 250).toISOString());
+    assert.deepEqual(starts, ["2026-01-31T23:29:55.250Z", "2026-01-31T23:20:00.000Z"]);
+  });
+
   it("covers the whole day, minute or second that a text names, in the host's zone unless the text has one", () => {
     for (const [text, first, last] of [
       ["today", "01-31T23:00:00.000", "02-01T22:59:59.999"],
