@@ -23,6 +23,7 @@ import { filter, type List, type Lists } from "./plan/lists.ts";
 import { type BuiltPlan, LeaseReader, PlanBuilder } from "./plan-builder.ts";
 import { type UndoStep, undoStepFor } from "./planner.ts";
 import { Missing, readChanges } from "./read-changes.ts";
+import { readChosen } from "./read-chosen.ts";
 import { lacksStamp } from "./selection.ts";
 import type { UndoStore } from "./store.ts";
 import { overwriteCountOf } from "./streak.ts";
@@ -325,16 +326,13 @@ class UndoFacts {
     let isUsed = part.isEmptyOperation || namesIn(part.filter).length > 0;
     let first: Change | undefined;
     let last: Change | undefined;
-    for await (const { changes } of readChanges(
-      this.#store,
-      { ...part.query, hasPrevious: true, acceptsThinned: true },
-      { onGap, onExcluded },
-    )) {
+    const isChosen = (change: Change) => this.#partOf(change) === part;
+    for await (const changes of readChosen(this.#store, part.query, isChosen, { onGap, onExcluded })) {
       if (part.isVerified) this.#addBusyKeys(part, changes);
       for (const change of changes) {
         if (lacksStamp(part.query, change.stamp)) this.unstampedCount++;
         isUsed ||= part.includes(change);
-        if (this.#partOf(change) !== part) continue;
+        if (!isChosen(change)) continue;
         this.#addChosen(change, part);
         first = change;
         last ??= change;
