@@ -33,12 +33,17 @@ export function writeFully(file: FsFile, buffers: readonly Uint8Array[], positio
  * Writes zeros over bytes [start, end). This allocates real blocks, so that later writes need not allocate
  * any. It writes 256 KiB at a time, because a larger burst would stall the syncs of other files.
  */
-export async function writeZeros(file: FsFile, start: number, end: number): Promise<void> {
-  let at = start;
-  while (at < end) {
-    const length = Math.min(ZERO_CHUNK_BYTES, end - at);
-    await writeFully(file, [length === ZERO_CHUNK_BYTES ? zeros : zeros.subarray(0, length)], at);
-    at += length;
+export async function writeZeros(
+  file: FsFile,
+  start: number,
+  end: number,
+  writeBytes = ZERO_CHUNK_BYTES,
+): Promise<void> {
+  for (let at = start; at < end; at += writeBytes) {
+    const chunks: Uint8Array[] = [];
+    for (let left = Math.min(writeBytes, end - at); left > 0; left -= ZERO_CHUNK_BYTES)
+      chunks.push(zeros.subarray(0, left));
+    await writeFully(file, chunks, at);
   }
 }
 

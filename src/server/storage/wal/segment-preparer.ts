@@ -8,6 +8,9 @@ import { writeZeros } from "../../../lib/fs/file-operations.ts";
 import type { Fs, FsFile } from "../../../lib/fs/fs.ts";
 import type { Logger } from "../../../lib/logger.ts";
 
+/** Size of a write of zeros that is not synced. Each write takes an event-loop iteration. */
+const CACHED_WRITE_BYTES = 4 << 20;
+
 /**
  * A preallocated file that will become the next segment of the write-ahead log. It is filled with zeros, has
  * a temporary name, and is open for durable writes.
@@ -42,9 +45,12 @@ export class SegmentPreparer {
   /**
    * Starts preallocating the next write-ahead log file in the background, unless that has already been
    * started.
+   *
+   * @param hasLargeFrames - If true, only the file's size is made durable. The zeros reserve its space, and are usually
+   *   overwritten before the kernel writes them. That halves the bytes for the disk, which outweighs the journal's writes.
    */
-  begin(): void {
-    this.#next ??= this.#create(this.#sizeBytes).catch((error: unknown) => {
+  begin(hasLargeFrames = false): void {
+    this.#next ??= this.#create(this.#sizeBytes, hasLargeFrames).catch((error: unknown) => {
       // This is not fatal yet. take() tries again, and the log fails only if that attempt fails too.
       this.#log.warn("could not preallocate the next write-ahead log segment; will retry when it is needed", {
         directory: this.#directory,
@@ -77,11 +83,16 @@ export class SegmentPreparer {
     if (!isTaken) await this.#fs.unlink(prepared.path);
   }
 
-  async #create(sizeBytes: number): Promise<PreparedFile> {
+  async #create(sizeBytes: number, hasLargeFrames = false): Promise<PreparedFile> {
     const path = join(this.#directory, `segment-${this.#counter++}.tmp`);
     const file = await this.#fs.open(path, { access: "create", durable: true });
     try {
-      await writeZeros(file, 0, sizeBytes);
+      if (hasLargeFrames) {
+        await file.truncate(sizeBytes);
+        await file.sync();
+        const cached = await this.#fs.open(path, { access: "write" });
+        await writeZeros(cached, 0, sizeBytes, CACHED_WRITE_BYTES).finally(() => cached.close());
+      } else await writeZeros(file, 0, sizeBytes);
       return { file, path };
     } catch (error) {
       await file.close();

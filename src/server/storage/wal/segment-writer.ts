@@ -11,6 +11,9 @@ import { encodeSegmentHeader, segmentHeaderBytes, segmentName, segmentSeed } fro
 import type { LiveSegment } from "./recovery.ts";
 import type { SegmentPreparer } from "./segment-preparer.ts";
 
+/** If such frames fill this share of a segment, the disk's bandwidth matters more than the time of a sync. */
+const LARGE_FRAMES = { bytesMin: 512 * 1024, share: 0.9 };
+
 /** The settings that all segment files of a write-ahead log share. */
 export interface SegmentIdentity {
   readonly fs: Fs;
@@ -87,6 +90,7 @@ export class SegmentWriter {
   readonly #preparer: SegmentPreparer;
   #active: ActiveSegment;
   #offset: number;
+  #largeFramesBytes = 0;
   #frameSequence: number;
   #chain: number;
   #endsWithMarker: boolean;
@@ -132,10 +136,12 @@ export class SegmentWriter {
     this.#active.file.write([bytes], this.#offset, (error) => {
       if (error === undefined) {
         this.#offset += bytes.length;
+        if (bytes.length >= LARGE_FRAMES.bytesMin) this.#largeFramesBytes += bytes.length;
         this.#frameSequence++;
         this.#chain = chain;
         this.#endsWithMarker = false;
-        if (this.#offset > this.#active.sizeBytes / 2) this.#preparer.begin();
+        if (this.#offset > this.#active.sizeBytes / 2)
+          this.#preparer.begin(this.#largeFramesBytes > LARGE_FRAMES.share * this.#offset);
       }
       done(error, bytes.length);
     });
@@ -170,6 +176,7 @@ export class SegmentWriter {
     await this.#writeMarker(frameType.end);
     await old.file.close();
     this.#active = next;
+    this.#largeFramesBytes = 0;
     this.#offset = segmentHeaderBytes;
     this.#endsWithMarker = true;
   }
