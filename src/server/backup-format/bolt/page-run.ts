@@ -3,6 +3,7 @@
  * overflow pages.
  */
 
+import { allocateReusable, releaseForReuse } from "../../util/reusable-buffers.ts";
 import {
   type bucketElement,
   elementBytes,
@@ -132,8 +133,9 @@ export class PageRun {
   #ensureCapacity(bytes: number): void {
     const needed = this.#filled + bytes;
     if (needed <= this.#data.length) return;
-    const grown = Buffer.allocUnsafeSlow(Math.max(needed, this.#bytesMin + SPARE_BYTES));
+    const grown = allocateReusable(Math.max(needed, this.#bytesMin + SPARE_BYTES));
     this.#data.copy(grown, 0, 0, this.#filled);
+    releaseForReuse(this.#data);
     this.#data = grown;
   }
 }

@@ -415,7 +415,10 @@ export class Sender {
       if (piece.position === piece.bytes.length) done++;
     }
     const sent = pieces.splice(0, done);
-    for (const piece of sent) this.#release(piece);
+    for (const piece of sent) {
+      this.#release(piece);
+      this.#output.reuseWhenWritten(piece.bytes);
+    }
     if (pieces.length === 0) {
       state.pieces = undefined;
       const end = state.pendingEnd;

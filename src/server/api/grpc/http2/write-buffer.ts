@@ -4,6 +4,7 @@
  */
 
 import type { Duplex } from "node:stream";
+import { isReusable, releaseForReuse } from "../../../util/reusable-buffers.ts";
 import type { ClientAccount } from "../../memory/client-account.ts";
 
 /** Size of each reusable buffer in which small outgoing HTTP/2 frames are collected, in bytes. */
@@ -47,6 +48,8 @@ export class WriteBuffer {
   #referencedBytes = 0;
   /** Size of the messages whose last bytes are among the unflushed frames. They stay in memory until these are sent. */
   #finishedBytes = 0;
+  /** Those of the messages whose memory can then be reused. */
+  #reusable: Buffer[] | undefined;
   readonly #onWritten: () => void;
 
   readonly account: ClientAccount;
@@ -62,6 +65,13 @@ export class WriteBuffer {
   releaseWhenWritten(bytes: number): void {
     if (this.hasUnflushed) this.#finishedBytes += bytes;
     else this.#releaseAfterQueue(bytes);
+  }
+
+  /** Call this after adding the last frame of a message. */
+  reuseWhenWritten(message: Buffer): void {
+    if (!isReusable(message)) return;
+    this.#reusable ??= [];
+    this.#reusable.push(message);
   }
 
   /**
@@ -132,6 +142,16 @@ export class WriteBuffer {
     const releasedBytes = heldBytes + this.#finishedBytes;
     this.#finishedBytes = 0;
     this.#releaseAfterQueue(releasedBytes);
+    if (this.#reusable !== undefined) this.#reuseAfterQueue(this.#reusable);
+  }
+
+  #reuseAfterQueue(messages: readonly Buffer[]): void {
+    const socket = this.#socket;
+    this.#reusable = undefined;
+    if (!socket.writable) return;
+    socket.write(noBytes, (error) => {
+      if (!error && !socket.destroyed) for (const message of messages) releaseForReuse(message);
+    });
   }
 
   #releaseAfterQueue(bytes: number): void {
@@ -149,6 +169,7 @@ export class WriteBuffer {
 
   /** Discards the buffered HTTP/2 frames that have not been written to the socket yet. */
   discard(): void {
+    this.#reusable = undefined;
     this.#parts = undefined;
     this.#usedChunks = undefined;
     this.#partBytes = 0;

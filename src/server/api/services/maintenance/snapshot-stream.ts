@@ -6,13 +6,13 @@
  * call, because a load balancer may send each call to a different member.
  */
 
-import { encodeSnapshotResponse } from "../../../../codec/index.ts";
-import { asBuffer } from "../../../../lib/bytes.ts";
+import { encodeInto, writeSnapshotResponse } from "../../../../codec/index.ts";
 import { corruptSourceText, grpcCode, RequestError, StatusError } from "../../../../lib/errors.ts";
 import { limits } from "../../../../lib/limits.ts";
 import type { Caller } from "../../../auth/index.ts";
 import { encodeBackup } from "../../../backup-format/index.ts";
 import { type BackupMetadata, clusterVersionText } from "../../../state/index.ts";
+import { allocateReusable, releaseForReuse } from "../../../util/reusable-buffers.ts";
 import { digestBytes } from "../../../util/sha256.ts";
 import type { Handlers } from "../../dispatch/rpc-table.ts";
 import { headerAt } from "../../response-header.ts";
@@ -21,6 +21,9 @@ import { PRODUCT_VERSION } from "../../version.ts";
 import type { ServiceContext } from "../shared/service-context.ts";
 import { createWritableWaiter } from "../shared/wait-writable.ts";
 import { BackupBuffer } from "./backup-buffer.ts";
+
+/** An upper bound on the size of a message without its data. */
+const MESSAGE_OVERHEAD_BYTES = 256;
 
 /** Creates the handler of Maintenance.Snapshot. At most `limits.backupsMax` backups run concurrently. */
 export function createSnapshotStream(
@@ -99,7 +102,9 @@ async function sendSnapshot(stream: ServerStream, context: ServiceContext): Prom
       const responseHeader = sentBytes === 0 ? firstHeader : undefined;
       sentBytes += blob.length;
       const message = { header: responseHeader, remainingBytes: sizeBytes - sentBytes, blob, version };
-      if (stream.send(encodeSnapshotResponse(message)) || isLast) continue;
+      const encoded = allocateReusable(blob.length + MESSAGE_OVERHEAD_BYTES);
+      if (stream.send(encoded.subarray(0, encodeInto(encoded, 0, writeSnapshotResponse, message))) || isLast)
+        continue;
       await withStallTimeout(writable.untilWritable(), clock);
     }
     log.info("sent a backup", {
@@ -131,36 +136,28 @@ export function rootCheck(stream: ServerStream, { node, credentials }: ServiceCo
 
 /**
  * Splits the backup data into message payloads of at most `limits.backupMessageBytes` each. The SHA-256
- * digest at the end of the backup always gets a message of its own.
+ * digest at the end of the backup always gets a message of its own. A payload is valid only until the next one is requested.
  */
 async function* blobs(
   pieces: AsyncIterable<Uint8Array>,
 ): AsyncGenerator<{ readonly blob: Buffer; readonly isLast: boolean }> {
   const { backupMessageBytes } = limits;
-  const pending: Uint8Array[] = [];
-  let pendingBytes = 0;
+  const pending = Buffer.allocUnsafeSlow(backupMessageBytes + digestBytes);
+  let filled = 0;
   for await (const piece of pieces) {
-    pending.push(piece);
-    pendingBytes += piece.length;
-    while (pendingBytes >= backupMessageBytes + digestBytes) {
-      yield { blob: takeBytes(pending, backupMessageBytes), isLast: false };
-      pendingBytes -= backupMessageBytes;
+    for (let at = 0; at < piece.length; ) {
+      const part = piece.subarray(at, at + pending.length - filled);
+      pending.set(part, filled);
+      at += part.length;
+      filled += part.length;
+      if (filled < pending.length) continue;
+      yield { blob: pending.subarray(0, backupMessageBytes), isLast: false };
+      filled = pending.copy(pending, 0, backupMessageBytes);
     }
+    releaseForReuse(piece);
   }
-  yield { blob: takeBytes(pending, pendingBytes - digestBytes), isLast: false };
-  yield { blob: Buffer.concat(pending), isLast: true };
-}
-
-/** Removes `count` bytes from the start of `pieces`. They are copied only if they span several pieces. */
-function takeBytes(pieces: Uint8Array[], count: number): Buffer {
-  const taken: Uint8Array[] = [];
-  for (let left = count; left > 0 && pieces.length > 0; ) {
-    const piece = pieces.shift()!;
-    if (piece.length > left) pieces.unshift(piece.subarray(left));
-    taken.push(piece.subarray(0, left));
-    left -= piece.length;
-  }
-  return taken.length === 1 ? asBuffer(taken[0]!) : Buffer.concat(taken);
+  yield { blob: pending.subarray(0, filled - digestBytes), isLast: false };
+  yield { blob: pending.subarray(filled - digestBytes, filled), isLast: true };
 }
 
 /**

@@ -22,6 +22,7 @@ import {
 } from "../../../../codec/index.ts";
 import type { ByteString } from "../../../../lib/bytes.ts";
 import { RequestError } from "../../../../lib/errors.ts";
+import { allocateReusable } from "../../../util/reusable-buffers.ts";
 import type { Steps } from "../../../util/time-slicing.ts";
 
 /** Approximate size up to which a response is encoded in one step, in bytes. This takes a few milliseconds. */
@@ -68,7 +69,7 @@ export function* encodeRangeInSteps(
   assertSendable(bytesMax, responseBytesMax);
   const head = encodeRangeResponse({ header, kvs: [], more: false, count: 0 });
   const tail = encodeRangeResponse({ header: undefined, kvs: [], more, count });
-  const whole = Buffer.allocUnsafeSlow(head.length + bytesMax + tail.length);
+  const whole = allocateReusable(head.length + bytesMax + tail.length);
   let at = head.copy(whole);
   yield* inBatches(kvs, bytesOf, (batch) => {
     at = encodeInto(whole, at, writeRangeResponse, { header: undefined, kvs: batch, more: false, count: 0 });
