@@ -7,6 +7,7 @@ import {
   entry,
   type LogModel,
   logFixture,
+  newLog,
   plain,
   runWorkload,
   type Step,
@@ -111,6 +112,32 @@ describe("Crash recovery of the write-ahead log and snapshots", function () {
       }
     }
     console.log(`      ${recoveries} recoveries, ${whole.operations} operations in the workload`);
+  });
+
+  it("recovers every acknowledged large entry from segments whose zeros were not synced", async () => {
+    const sizes = { segmentBytes: 2 << 20 };
+    const dataOf = (index: number) => Buffer.alloc(600_000, index);
+    const write = async (fs: SimFs): Promise<number> => {
+      const { wal, failed } = await newLog(fs, sizes);
+      for (let index = 1; index <= 8; index++) {
+        const written = appended(wal, { entries: [entry(index, 1, dataOf(index))] });
+        if (await Promise.race([written, failed.catch(() => true), fs.crashed.then(() => true)]))
+          return index - 1;
+      }
+      return 8;
+    };
+    const whole = new SimFs({ seed: 1 });
+    await write(whole);
+    const { operations: setupOperations } = (await newLog(undefined, sizes)).fs;
+    for (let crashAt = setupOperations + 1; crashAt <= whole.operations + 1; crashAt++) {
+      const fs = new SimFs({ seed: 1, crashAt });
+      const acknowledged = await write(fs);
+      for (const mode of modes) {
+        const { entries } = await openWal(logFixture(fs.reboot(mode, { seed: crashAt }), sizes).options);
+        const isIntact = entries.every(({ index, data }) => dataOf(index).equals(data));
+        assert.ok(isIntact && entries.length >= acknowledged, `crash at ${crashAt}, ${mode}`);
+      }
+    }
   });
 
   it("loses no acknowledged write after an I/O error, and stops acknowledging writes if the error was in the log", async () => {

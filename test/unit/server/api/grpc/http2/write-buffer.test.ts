@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
 import { WriteBuffer } from "../../../../../../src/server/api/grpc/http2/write-buffer.ts";
+import { allocateReusable } from "../../../../../../src/server/util/reusable-buffers.ts";
 import { SimClock } from "../../../../../simulation/environment/clock.ts";
 import { createMemory } from "../../../../../support/client-memory.ts";
 import { contentOf, PeerSocket } from "../frame-peer.ts";
@@ -57,6 +58,21 @@ describe("HTTP/2 WriteBuffer", () => {
     output.flush();
     write(output, contentOf(10));
     assert.equal(output.chunk, chunk);
+  });
+
+  it("lets another response use the memory of a long one only after the socket has written it", async () => {
+    const socket = new PeerSocket();
+    socket.isStuck = true;
+    const output = bufferOf(socket);
+    const message = allocateReusable(600_000);
+    output.reference(message);
+    output.reuseWhenWritten(message);
+    output.flush();
+    await new Promise(setImmediate);
+    assert.ok(allocateReusable(600_000).buffer !== message.buffer);
+    socket.release();
+    await new Promise(setImmediate);
+    assert.ok(allocateReusable(600_000).buffer === message.buffer);
   });
 
   it("does not reuse memory whose data the socket has yet to write, even for another connection", () => {
