@@ -7,6 +7,7 @@ import { containUncaughtExceptions } from "../lib/exceptions/uncaught-exceptions
 import {
   allocatorVariables,
   collectNearLimit,
+  countBuffersWithHeap,
   disableMarkingTasks,
   largeHeapFlags,
   limitHeapGrowth,
@@ -121,6 +122,7 @@ SIGTERM and Ctrl-C shut the server down gracefully: it stops accepting requests 
     // would free nothing.
     const hasOnlyCache = config.engine === "rocksdb";
     limitHeapGrowth(process.execArgv, hasOnlyCache ? config.cacheSizeBytes / config.memory.totalBytes : 1);
+    countBuffersWithHeap(process.execArgv, config.memory.totalBytes);
     collectNearLimit(config.memory.totalBytes);
     // If the user selected JSON logging, stderr must contain only JSON. The addresses are in the log too.
     if (!(config.log.isFormatSet && config.log.format === "json")) printAddresses(server);

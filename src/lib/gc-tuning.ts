@@ -25,7 +25,7 @@ const SMALL_HEAP = { growthPercentMax: 120, memoryShareMax: 1 / 16 } as const;
  * Node's command line.
  */
 export function disableMarkingTasks(execArgv: readonly string[]): void {
-  if (!isGiven(TASK_FLAG, execArgv)) setFlagsFromString(TASK_FLAG.replace("--", "--no-"));
+  if (!isGiven(TASK_FLAG, execArgv)) setFlagsFromString(negated(TASK_FLAG));
 }
 
 /**
@@ -39,6 +39,26 @@ export function limitHeapGrowth(execArgv: readonly string[], memoryShare = 1): v
   const percent =
     memoryShare > SMALL_HEAP.memoryShareMax ? heapGrowthPercentMax : SMALL_HEAP.growthPercentMax;
   if (!isGiven(GROWTH_FLAG, execArgv)) setFlagsFromString(`${GROWTH_FLAG}=${percent}`);
+}
+
+const BUFFER_FLAG = "--external-memory-accounted-in-global-limit";
+/** Node 26 has this version of V8. An unknown flag would print an error. */
+const hasBufferFlag = process.versions.v8.startsWith("14.6.");
+const BUFFER_HEAP = { memoryShareMax: 1 / 8, checkMs: 1_000 } as const;
+
+/**
+ * Lets buffers count towards the heap's permitted growth. Otherwise a few tens of megabytes start a full collection, which
+ * happens after about ten puts of 1 MB. Dead buffers then grow with the heap, so this applies only while the heap is
+ * small compared with the memory. Call this only in a dedicated server process.
+ */
+export function countBuffersWithHeap(execArgv: readonly string[], totalBytes: number): void {
+  if (!hasBufferFlag || isGiven(BUFFER_FLAG, execArgv) || totalBytes <= SMALL_PROCESS_BYTES_MAX) return;
+  let isSet = false;
+  setInterval(() => {
+    const isSmall = getHeapStatistics().used_heap_size <= BUFFER_HEAP.memoryShareMax * totalBytes;
+    if (isSmall !== isSet) setFlagsFromString(isSmall ? BUFFER_FLAG : negated(BUFFER_FLAG));
+    isSet = isSmall;
+  }, BUFFER_HEAP.checkMs).unref();
 }
 
 /** Amount of data on the heap above which a collection of the young generation takes more than about 10 ms. */
@@ -59,10 +79,7 @@ const LARGE_HEAP_SEMI_SPACE_MIB = 16;
  */
 export function largeHeapFlags(nodeOptions: readonly string[], dataBytesMax: number): string[] {
   if (dataBytesMax <= LARGE_HEAP_BYTES || isGiven(REDUCER_FLAG, nodeOptions)) return [];
-  return [
-    REDUCER_FLAG.replace("--", "--no-"),
-    ...semiSpaceFlags(nodeOptions, "min", LARGE_HEAP_SEMI_SPACE_MIB),
-  ];
+  return [negated(REDUCER_FLAG), ...semiSpaceFlags(nodeOptions, "min", LARGE_HEAP_SEMI_SPACE_MIB)];
 }
 
 /** Returns the flags that fit the young generation of a new heap to a memory limit. */
@@ -167,6 +184,11 @@ export function keepProcessSmall(totalBytes: number): () => void {
 export function restoreGcDefaults(execArgv: readonly string[]): void {
   if (!isGiven(TASK_FLAG, execArgv)) setFlagsFromString(TASK_FLAG);
   if (!isGiven(GROWTH_FLAG, execArgv)) setFlagsFromString(`${GROWTH_FLAG}=0`);
+  if (hasBufferFlag && !isGiven(BUFFER_FLAG, execArgv)) setFlagsFromString(negated(BUFFER_FLAG));
+}
+
+function negated(flag: string): string {
+  return flag.replace("--", "--no-");
 }
 
 /**

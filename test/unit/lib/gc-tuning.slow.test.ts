@@ -6,6 +6,7 @@ import { promisify } from "node:util";
 import v8 from "node:v8";
 import {
   allocatorVariables,
+  countBuffersWithHeap,
   disableMarkingTasks,
   largeHeapFlags,
   limitHeapGrowth,
@@ -58,6 +59,40 @@ describe("Limiting the growth of the V8 heap", () => {
     this.timeout(60_000);
     const [limited, given] = [await peakWithLimit(), await peakBytes(["--heap_growing_percent=300"])];
     assert.ok(limited < 0.8 * given, `peak of ${limited} bytes with the limit and ${given} with 300 percent`);
+  });
+});
+
+describe("Counting buffers with the V8 heap", () => {
+  const flag = "external-memory-accounted-in-global-limit";
+
+  /** Returns the flags that are set while the heap has each of the sizes in turn. */
+  function flagsFor(totalMib: number, heapsMib: readonly number[], execArgv: string[] = []): string[] {
+    const [{ getHeapStatistics }, { setInterval }] = [v8, globalThis];
+    let heapMib = 0;
+    v8.getHeapStatistics = () => ({ ...getHeapStatistics(), used_heap_size: heapMib * 2 ** 20 });
+    const runChecks = (check: () => void) => {
+      for (heapMib of heapsMib) check();
+      return { unref() {} };
+    };
+    Object.assign(globalThis, { setInterval: runChecks });
+    try {
+      return flagsGiven(execArgv, () => countBuffersWithHeap(execArgv, totalMib * 2 ** 20));
+    } finally {
+      Object.assign(globalThis, { setInterval });
+      v8.getHeapStatistics = getHeapStatistics;
+      syncBuiltinESMExports();
+    }
+  }
+
+  it("applies only on Node 26, and only while the heap is small", () => {
+    const expected = process.versions.node.startsWith("26.")
+      ? [`--${flag}`, `--no-${flag}`, `--${flag}`]
+      : [];
+    assert.deepEqual(flagsFor(2_048, [50, 100, 800, 900, 100]), expected);
+  });
+
+  it("does not apply with little memory, or if the user has chosen", () => {
+    assert.deepEqual([flagsFor(512, [30]), flagsFor(2_048, [30], [`--no-${flag}`])], [[], []]);
   });
 });
 
