@@ -41,6 +41,9 @@ const SAMPLE_BYTES = 8 * 1024;
 /** Number of large values that are remembered, which is more than the two open blocks can have. */
 const LARGE_VALUES_MAX = 12;
 
+/** The checksums of large values that do not compress. A later file stores such a value again as a previous version. */
+const rawChecksums = new WeakMap<ChangeRecord, number>();
+
 type Bounds = { -readonly [Field in `${"key" | "revision" | "sub"}${"Min" | "Max"}`]: BlockEntry[Field] };
 
 export class ChangeFileWriter {
@@ -132,8 +135,9 @@ export class ChangeFileWriter {
       const bytes = this.#valueBuffer.subarray(at, at + record.value.length);
       at += bytes.length;
       writeInto(bytes, record.value, 0);
-      const sample = bytes.subarray(bytes.length >> 1).subarray(0, SAMPLE_BYTES);
-      const part = this.#store(bytes, compress(sample).length > COMPRESSED_SHARE_MAX * sample.length);
+      const checksum = rawChecksums.get(record);
+      const part = this.#store(bytes, checksum !== undefined || !seemsCompressible(bytes), checksum);
+      if (part.isRaw) rawChecksums.set(record, part.extent[2]);
       this.#large = [{ record: { ...record, value: EMPTY }, part }, ...this.#large].slice(
         0,
         LARGE_VALUES_MAX,
@@ -151,9 +155,9 @@ export class ChangeFileWriter {
     return part;
   }
 
-  #store(bytes: Buffer, isRaw: boolean): Part {
+  #store(bytes: Buffer, isRaw: boolean, checksum?: number): Part {
     this.rawBytes += bytes.length;
-    if (isRaw) return { extent: this.#append(bytes), isRaw };
+    if (isRaw) return { extent: this.#append(bytes, checksum), isRaw };
     // The result of a compression is a view of a buffer of the original size, which must not wait for the next write.
     return { extent: this.#append(Buffer.from(compress(bytes))) };
   }
@@ -208,11 +212,11 @@ export class ChangeFileWriter {
     await this.#flush();
   }
 
-  #append(part: Buffer): Extent {
+  #append(part: Buffer, checksum = crc32(part)): Extent {
     const offset = this.#target.sizeBytes + this.#unwrittenBytes;
     this.#unwritten.push(part);
     this.#unwrittenBytes += part.length;
-    return [offset, part.length, crc32(part)];
+    return [offset, part.length, checksum];
   }
 
   async #flush(): Promise<void> {
@@ -220,6 +224,11 @@ export class ChangeFileWriter {
     this.#unwritten = [];
     this.#unwrittenBytes = 0;
   }
+}
+
+function seemsCompressible(value: Buffer): boolean {
+  const sample = value.subarray(value.length >> 1).subarray(0, SAMPLE_BYTES);
+  return compress(sample).length <= COMPRESSED_SHARE_MAX * sample.length;
 }
 
 /** A block that is being filled, with what the index will say about it. */
