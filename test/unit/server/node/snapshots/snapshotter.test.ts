@@ -281,6 +281,7 @@ describe("Snapshotter", () => {
     await other.settle();
     const stopped = other.snapshotter.stop();
     other.clock.advance(21);
+    await other.settle();
     await stopped;
     assert.equal(other.events[0], "write 42 2");
   });
