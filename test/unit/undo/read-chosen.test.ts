@@ -6,7 +6,11 @@ import { readChosen } from "../../../src/undo/read-chosen.ts";
 import { streakAfter } from "../../../src/undo/streak.ts";
 
 const value = "v".repeat(1_000_000) as ByteString;
-const keys = { ranges: [{ key: "\0" as ByteString, rangeEnd: "\0" as ByteString }], has: () => true };
+const keys = {
+  ranges: [{ key: "\0" as ByteString, rangeEnd: "\0" as ByteString }],
+  has: () => true,
+  leavesOut: () => false,
+};
 
 /** Returns 1,000 puts to four keys in turn, newest first. The job has made all of them, apart from the given revisions. */
 function historyOf(revisionsOfAlice: readonly number[]): Change[] {
