@@ -38,8 +38,8 @@ export class TimeSlices {
     // A simulated clock does not advance during a step. Every step then yields, so that the simulator can interleave it.
     const hasAdvanced = nowMs > this.#stepStartMs;
     this.#stepStartMs = nowMs;
-    if (hasAdvanced && nowMs < this.#endMs + BACKLOG_MS_MAX * Math.min(1, backlog) ** 2)
-      return Promise.resolve();
+    const extraMs = BACKLOG_MS_MAX * Math.max(0, Math.min(1, backlog)) ** 2;
+    if (hasAdvanced && nowMs < this.#endMs + extraMs) return Promise.resolve();
     this.#nextSlice ??= new Promise((resolve) =>
       this.#loop.defer(() => {
         this.#beginSlice();

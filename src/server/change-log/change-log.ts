@@ -38,6 +38,8 @@ const DISK_BYTES_PER_MS_MIN = 5_000;
 const RESERVED_BYTES = { inMemory: 48 * 1024 * 1024, onDisk: 112 * 1024 * 1024 };
 /** The save of a file waits this long for thinning, so that it neither outruns thinning nor holds up a compaction. */
 const THINNING_WAIT_MS = 1_000;
+/** The growth of the store during a save at which that save gets the most time. */
+const SAVE_BACKLOG_BYTES = 128 * 1024 * 1024;
 /** The share of the size limit by which the files exceed it when thinning gets the most time. */
 const THINNING_BACKLOG_SHARE = 1 / 4;
 /** How far back undo must reach for a loss not to need an operator. */
@@ -242,7 +244,7 @@ export class ChangeLog implements ChangeSaver {
     const { directory } = this;
     const excessBytes = () => directory.sizeBytes + addedBytes - this.limits.logBytes;
     const pause = async (): Promise<void> => {
-      await this.pause(Math.max(0, excessBytes()) / (THINNING_BACKLOG_SHARE * this.limits.logBytes + 1));
+      await this.pause(excessBytes() / (THINNING_BACKLOG_SHARE * this.limits.logBytes + 1));
       if ((directory.files[0]?.from ?? this.firstRevision) < this.firstRevision)
         throw new ReplacedInputError("forgotten changes have to be erased before thinning");
     };
@@ -399,15 +401,12 @@ export class ChangeLog implements ChangeSaver {
     const { directory, state } = this;
     const { settings, clock } = this.options;
     const startBusyMs = directory.disk.busyMs;
-    const startRevision = state.store.currentRevision;
-    const revisionCount = Math.max(1, revision - this.savedRevision);
+    const startBytes = state.contentBytes;
     let savedBytes = 0;
     const pause = async (fileBytes: number): Promise<void> => {
       const allowedMs = DISK_WAIT_MS + (savedBytes + fileBytes) / DISK_BYTES_PER_MS_MIN;
       if (directory.disk.busyMs - startBusyMs > allowedMs) throw new Error("the disk is too slow");
-      // The save keeps up if it ends before clients have written as many revisions again.
-      const writtenShare = (state.store.currentRevision - startRevision) / revisionCount;
-      await this.pause(this.#isSaveUrgent ? 1 : writtenShare);
+      await this.pause(this.#isSaveUrgent ? 1 : (state.contentBytes - startBytes) / SAVE_BACKLOG_BYTES);
       signal.throwIfAborted();
     };
     while (this.savedRevision < revision && epoch === state.store.epoch) {
