@@ -5,7 +5,7 @@ import type { ClientMemory } from "../../memory/client-memory.ts";
 import type { Sized } from "../../memory/response-pool.ts";
 import { jsonBatches } from "../io/chunked-json.ts";
 import { markResultKnown } from "../io/in-flight-responses.ts";
-import { StreamBackpressure, untilClosed } from "../io/stream-backpressure.ts";
+import { StreamBackpressure } from "../io/stream-backpressure.ts";
 
 export interface LargeResponse {
   /** The JSON form of `message`, in pieces that are generated on demand. */
@@ -26,7 +26,7 @@ export async function sendLargeResponse(res: ServerResponse, response: LargeResp
   try {
     markResultKnown(res);
     res.writeHead(200, { "Content-Type": "application/json" });
-    for await (const batch of jsonBatches(json, memory, untilClosed(res))) {
+    for await (const batch of jsonBatches(json, memory)) {
       if (res.destroyed) return;
       if (!output.write(batch)) await output.drained();
     }

@@ -40,8 +40,7 @@ function largeLineOf(type: string, message: Buffer, memory: ClientMemory): Promi
 
 async function convertLarge(type: string, message: Buffer, memory: ClientMemory): Promise<Buffer> {
   const parts: Buffer[] = [Buffer.from('{"result":')];
-  for await (const batch of jsonBatches(jsonChunks(type, message), memory, { isCancelled: false }))
-    parts.push(batch);
+  for await (const batch of jsonBatches(jsonChunks(type, message), memory)) parts.push(batch);
   return Buffer.concat([...parts, Buffer.from("}\n")]);
 }
 

@@ -2,7 +2,6 @@
  * Lets the JSON gateway and the REST API convert large responses to JSON without blocking the event loop.
  */
 
-import type { Cancellable } from "../../../util/wait-list.ts";
 import type { ClientMemory } from "../../memory/client-memory.ts";
 
 /**
@@ -12,27 +11,23 @@ import type { ClientMemory } from "../../memory/client-memory.ts";
 export const LARGE_BYTES = 1 << 16;
 
 /**
- * Approximate number of JSON characters generated before yielding to the event loop. With keys of a few
+ * Approximate number of JSON characters that one step generates. With keys of a few
  * bytes, this takes a few milliseconds.
  */
 const BATCH_LENGTH = 1 << 15;
 
 /**
- * Joins lazily generated pieces of JSON into batches, one batch at a time as the caller requests them. Yields to
- * the event loop between batches.
+ * Joins lazily generated pieces of JSON into batches, one batch at a time as the caller requests them. Each batch is
+ * one step of a time slice.
  */
-export async function* jsonBatches(
-  pieces: Iterable<string>,
-  memory: ClientMemory,
-  call: Cancellable,
-): AsyncGenerator<Buffer> {
+export async function* jsonBatches(pieces: Iterable<string>, memory: ClientMemory): AsyncGenerator<Buffer> {
   let text = "";
   for (const piece of pieces) {
     text += piece;
     if (text.length < BATCH_LENGTH) continue;
     yield Buffer.from(text);
     text = "";
-    await memory.responseTurns.next(call);
+    await memory.clock.timeSlices.nextInTurn();
   }
   if (text !== "") yield Buffer.from(text);
 }

@@ -10,9 +10,7 @@ describe("Converting a message to JSON in batches", () => {
     const message = fromJson("etcdserverpb.RangeResponse", { kvs });
     let iterations = 0;
     const count = setInterval(() => iterations++, 0);
-    const json = await buffer(
-      jsonBatches(jsonChunks("etcdserverpb.RangeResponse", message), createMemory(), { isCancelled: false }),
-    );
+    const json = await buffer(jsonBatches(jsonChunks("etcdserverpb.RangeResponse", message), createMemory()));
     clearInterval(count);
     assert.deepEqual(JSON.parse(json.toString()), { kvs });
     assert.ok(iterations > 5, `${iterations} event-loop iterations`);
