@@ -12,6 +12,7 @@ import {
   prefixFlag,
   quotedKey,
 } from "../tools/cli/index.ts";
+import { keyText, shellWord } from "../tools/cli/output/escape.ts";
 import { controllerFlags, PlanCommand, planFlags, planHelp } from "../tools/plan/index.ts";
 import { kubernetesHelp, leaseHelp, oldEncryptionKeyFlag } from "../tools/undo/flags.ts";
 import { PastReader, planRollback, rangeOfKey } from "../tools/undo/index.ts";
@@ -89,6 +90,7 @@ ${leaseHelp} ${planHelp}`;
       operation,
       fields: { toRevision: to },
       authors,
+      overwriteCommand: `metastore rollback ${args.key ? "" : "--prefix "}${shellWord(keyText(target))} --rev ${to}`,
       replan,
     });
   }

@@ -23,6 +23,7 @@ import {
   periodEdgeLines,
   pickChanges,
   pickNote,
+  repeatCommandOf,
   reportStart,
   reportUnstamped,
   warningsOf,
@@ -201,6 +202,7 @@ ${planHelp}`;
       neighbours: planned.neighbours.map(changeSetRecord),
     };
     const note = flags.message ?? planned.note;
+    const repeatCommand = repeatCommandOf(choice, planned);
     await this.carryOut(plan, flags, {
       ...run,
       command: "undo",
@@ -209,7 +211,7 @@ ${planHelp}`;
       fields,
       authors,
       warnings,
-      overwriteCommand: overwriteCommandOf(choice),
+      overwriteCommand: repeatCommand && `${repeatCommand} --overwrite`,
       replan: () =>
         planUndo(pastReader, choice, {
           ...options,
@@ -236,15 +238,6 @@ async function withOneNote(
       throw error;
     await undo({ ...choice, filter: { ...choice.filter, note: await pickNote(error.problem.notes) } });
   });
-}
-
-/** Returns undefined unless IDs and keys describe the whole choice. A command without the other filters would select more. */
-function overwriteCommandOf({ ids = [], filter }: Choice): string | undefined {
-  const { since, until, revisions, authors, note } = filter;
-  const isOpen = ids.some(({ kind, to }) => kind === "revisions" && to === undefined);
-  if (ids.length === 0 || isOpen || (since ?? until ?? revisions ?? authors ?? note) !== undefined)
-    return undefined;
-  return `${commandLineFor(filter, "undo", ...ids.map(({ text }) => text))} --overwrite`;
 }
 
 function withNamespace(choice: Choice, namespace: string | undefined): Choice {

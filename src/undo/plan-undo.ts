@@ -46,6 +46,8 @@ export interface BusyWrites {
 export interface UndoPlan extends BuiltPlan {
   /** The first and the last chosen revision. It is undefined for an operation that wrote nothing. */
   readonly span: Span | undefined;
+  /** Like `span`, but without the changes that the policy for Kubernetes has added. */
+  readonly selectedSpan: Span | undefined;
   /** The default note of the writes. */
   readonly note: string;
   /** The parts of the period that were not examined: the accepted gaps, and the start of the history if the choice has no start. */
@@ -105,6 +107,7 @@ export async function planUndo(store: UndoStore, choice: Choice, options: PlanOp
   return {
     ...built,
     span,
+    selectedSpan: facts.selectedSpan,
     note: span === undefined ? "undo" : `undo ${[...new Set([span.from, span.to])].join("..")}`,
     gaps,
     excluded: [...excluded],
@@ -140,6 +143,7 @@ class UndoFacts {
   /** The IDs that select nothing, although no prefix or pattern narrows them. */
   readonly unusedIds: string[] = [];
   readonly busyKeys = new Map<ByteString, BusyWrites & { readonly previous: number | undefined }>();
+  selectedSpan: Span | undefined;
   neighbours: ChangeSet[] = [];
   precedingGap: Gap | undefined;
   /** The keys that the plan leaves out, because their wanted values have been thinned. */
@@ -201,6 +205,7 @@ class UndoFacts {
         this.#entryStart = first;
       chosen.push({ from: first.revision, to: last.revision, origin: originOf(first.stamp) });
     }
+    if (chosen.length > 0) this.selectedSpan = hullOf(chosen);
     this.neighbours = this.neighbours.filter(
       (set) =>
         !chosen.some(

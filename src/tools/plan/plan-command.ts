@@ -329,7 +329,6 @@ function explainFailure(
 }
 
 function overwriteHintOf(command: string, overwriteCommand: string | undefined): string {
-  if (command === "rollback") return "To discard those changes too, run the rollback again.";
   return overwriteCommand === undefined
     ? `To discard those changes too, run the ${command} again with --overwrite.`
     : `To discard those changes too: ${overwriteCommand}`;

@@ -19,6 +19,6 @@ export { gapError, omissionFields, reportOmissions, reportStart, reportUnstamped
 export { isCompacted, type PastKeys, PastReader } from "./past-reader.ts";
 export { findPeriodEdges, type PeriodEdge, periodEdgeLines } from "./period-edges.ts";
 export { planRollback } from "./rollback.ts";
-export { commandLineFor, parseChoice } from "./selection-arguments.ts";
+export { commandLineFor, parseChoice, repeatCommandOf } from "./selection-arguments.ts";
 export { StampReader } from "./stamp-reader.ts";
 export { acceptGaps, longerHistoryNotice, warningsOf } from "./warnings.ts";

@@ -12,11 +12,10 @@ import {
   hullOf,
   selectChoice,
 } from "../../undo/index.ts";
-import { shellWord } from "../cli/output/escape.ts";
 import { DELAY_MS_MAX } from "../record/index.ts";
 import { busyText, headlineOf } from "./change-set-text.ts";
 import type { PastReader } from "./past-reader.ts";
-import { commandLineFor } from "./selection-arguments.ts";
+import { commandLineFor, originWordsOf } from "./selection-arguments.ts";
 import { NAMED_MAX } from "./warnings.ts";
 
 const SECOND_MS = 1_000;
@@ -78,11 +77,7 @@ export function periodEdgeLines(
 /** The command has no times, because a longer period could include the writes of the first undo. */
 function commandFor({ from, to, sets }: PeriodEdge, { filter, ids = [] }: Choice, command: string): string {
   if (ids.length > 0) return commandLineFor({}, command, ...sets.map(({ id }) => id));
-  const origin = [
-    ...(filter.authors ?? []).flatMap((author) => ["--by", author]),
-    ...(filter.note === undefined ? [] : ["--note", filter.note]),
-  ];
-  return commandLineFor(filter, command, "--rev", `${from}..${to}`, ...origin.map(shellWord));
+  return commandLineFor(filter, command, "--rev", `${from}..${to}`, ...originWordsOf(filter));
 }
 
 async function changesBetween(

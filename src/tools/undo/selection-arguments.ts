@@ -2,7 +2,7 @@
 
 import { type ByteString, fromBytes, toBytes } from "../../lib/bytes.ts";
 import { UsageError } from "../../lib/errors.ts";
-import { type ChangeId, type Choice, type Filter, parseIds } from "../../undo/index.ts";
+import { type ChangeId, type Choice, type Filter, parseIds, type UndoPlan } from "../../undo/index.ts";
 import { parseRevisionRange } from "../cli/input/points.ts";
 import { keyText, shellWord } from "../cli/output/escape.ts";
 
@@ -74,6 +74,32 @@ export function commandLineFor(
     ...(isDeletionsOnly ? ["--deleted"] : []),
   ];
   return ["metastore", ...words, ...scope.map(shellWord)].join(" ");
+}
+
+/** Returns the flags for the authors and the note of a filter. */
+export function originWordsOf({ authors = [], note }: Filter): string[] {
+  return [...authors.flatMap((author) => ["--by", author]), ...(note ? ["--note", note] : [])].map(shellWord);
+}
+
+/**
+ * Returns a command that undoes the same changes at any later time, or undefined if arguments cannot express the choice. It has
+ * revisions instead of times, because a period such as `--since 10m` can later contain the undo and not the mistake.
+ */
+export function repeatCommandOf(
+  { ids = [], runs, namespace, filter }: Choice,
+  { selectedSpan }: UndoPlan,
+): string | undefined {
+  if (selectedSpan === undefined || (runs ?? namespace) !== undefined) return undefined;
+  const { from, to } = selectedSpan;
+  const hasPeriod = (filter.since ?? filter.until ?? filter.revisions) !== undefined;
+  const isOpen = ids.some((id) => id.kind === "revisions" && id.to === undefined);
+  const commandWith = (...words: string[]) =>
+    commandLineFor(filter, "undo", ...words, ...originWordsOf(filter));
+  if (ids.length > 0 && !hasPeriod && !isOpen) return commandWith(...ids.map(({ text }) => text));
+  // With --rev, an ID that consists of revisions would be a prefix.
+  const named = ids.filter(({ kind }) => kind !== "revisions");
+  if (named.length < ids.length && ids.length > 1) return undefined;
+  return commandWith(...named.map(({ text }) => text), "--rev", `${from}..${to}`);
 }
 
 function parseRevisions(text: string): { from: number; to: number | undefined } {

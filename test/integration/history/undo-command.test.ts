@@ -148,6 +148,19 @@ describe("metastore undo", function () {
     assert.deepEqual(await contents(), { a: "BAD", b: "good", c: "good" });
   });
 
+  it("suggests an --overwrite that selects the same changes later, although the period was relative", async () => {
+    await run("batch -m relative", { stdin: "put config/a BAD\nput config/b BAD" });
+    await root.put("config/b", "other");
+    const { stderr } = await run("undo --all config/ --since 10m --by deploy --note relative --yes", {
+      code: 6,
+    });
+    await run("put config/c intended -m relative");
+    const command = suggested(stderr, "To discard those changes too");
+    assert.doesNotMatch(command, /10m/);
+    await run(`${command} --yes`);
+    assert.deepEqual(await contents(), { a: "good", b: "good", c: "intended" });
+  });
+
   describe("with a time inside the second of a change", () => {
     /** Changes `config/a`, and returns a time that is after that change's commit time, but in the same second. */
     async function mistake(note: string): Promise<string> {
