@@ -271,10 +271,12 @@ class UndoFacts {
     const states = this.#states[Symbol.iterator]();
     let unchangedCount = 0;
     let isPartial = false;
+    let leavesOutKey = false;
     for (const past of this.#pasts()) {
       const step = this.#stepFor(past, states.next().value?.current);
       if (policy.takes(step) || (step.wanted?.isThinned && isUnwantedRoutine(step.key))) continue;
       if (step.action === "unchanged") unchangedCount += past.chosenCount;
+      leavesOutKey ||= step.action === "conflict" || step.wanted?.isThinned === true;
       isPartial ||= step.keptAuthors !== undefined;
       if (step.wanted?.isThinned) this.#addThinned(past.startOf(this.#overwrites));
       else builder.add(step);
@@ -282,7 +284,8 @@ class UndoFacts {
     await builder.addObjects(policy, from);
     return builder.finish({
       parts: [...this.spans].map(([originTag, span]) => ({ ...span, originTag })),
-      unchangedCount,
+      // A list credits this count to each chosen set, where it could make up for a key that was left out.
+      unchangedCount: leavesOutKey && this.spans.size + this.#parts.length > 2 ? 0 : unchangedCount,
       isPartial,
     });
   }

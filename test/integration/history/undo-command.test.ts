@@ -161,6 +161,14 @@ describe("metastore undo", function () {
     assert.deepEqual(await contents(), { a: "good", b: "good", c: "intended" });
   });
 
+  it("does not list a set with a kept key as undone, although another chosen set needed no writes", async () => {
+    await run("batch -m equal", { stdin: "put config/c good\nput config/c good" });
+    await run("batch -m half", { stdin: "put config/a BAD\nput config/b BAD" });
+    const { revision } = await root.put("config/b", "other");
+    await run(`undo ${revision - 4}..${revision - 1} --yes`, { code: 6 });
+    assert.match((await run("log --note half")).stdout, /partly undone/);
+  });
+
   describe("with a time inside the second of a change", () => {
     /** Changes `config/a`, and returns a time that is after that change's commit time, but in the same second. */
     async function mistake(note: string): Promise<string> {
