@@ -110,7 +110,15 @@ async function pickAmong(
   if (picked === "further") return picked;
   if (picked === "busy") {
     const groups = groupRuns(runs).map((group) => ({ value: group, label: runsText(group) }));
-    return { filter, runs: (await pickSeveral<BusyRun[]>("Undo which writes?", groups)).flat() };
+    return {
+      filter,
+      runs: (
+        await pickSeveral<BusyRun[]>(
+          "Undo which writes? For only the later ones, cancel and add --since.",
+          groups,
+        )
+      ).flat(),
+    };
   }
   const ids = picked === "several" ? await pickSeveral("Undo which changes?", entries) : [picked];
   // An ID carries what the filter has done to its set.
