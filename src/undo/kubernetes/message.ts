@@ -1,7 +1,15 @@
 /** Converts a protobuf message of Kubernetes to the JSON that the API server returns for it. */
 
 import type { ByteString } from "../../lib/text/byte-string.ts";
-import { asBytes, asNumber, DamagedValueError, fieldOf, readFields, type WireField } from "./wire.ts";
+import {
+  asBytes,
+  asNumber,
+  countField,
+  DamagedValueError,
+  fieldOf,
+  readFields,
+  type WireField,
+} from "./wire.ts";
 
 export type Json = null | boolean | number | string | readonly Json[] | JsonObject;
 export type JsonObject = { readonly [name: string]: Json | undefined };
@@ -37,14 +45,15 @@ export function parseJson(bytes: ByteString): Json {
   } catch {
     throw new DamagedValueError("its JSON is invalid");
   }
-  assertDepth(0, json);
+  assertWithinLimits(0, json);
   return json;
 }
 
-function assertDepth(depth: number, json?: Json): void {
+function assertWithinLimits(depth: number, json?: Json): void {
+  countField();
   if (depth > DEPTH_MAX) throw new DamagedValueError(`it is nested more than ${DEPTH_MAX} levels deep`);
   if (typeof json === "object" && json !== null)
-    for (const child of Object.values(json)) assertDepth(depth + 1, child);
+    for (const child of Object.values(json)) assertWithinLimits(depth + 1, child);
 }
 
 function decodeTime(message: ByteString, hasMicroseconds: boolean): Json {
@@ -98,7 +107,7 @@ export function decodeMessage(
   message: ByteString,
   depth = 0,
 ): JsonObject {
-  assertDepth(depth);
+  assertWithinLimits(depth);
   const valuesByNumber = new Map<number, WireField["value"][]>();
   for (const { number, value } of readFields(message)) {
     const values = valuesByNumber.get(number) ?? [];

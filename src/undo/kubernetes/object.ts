@@ -14,7 +14,7 @@ import {
   parseJson,
   type Schemas,
 } from "./message.ts";
-import { asBytes, DamagedValueError, fieldOf } from "./wire.ts";
+import { asBytes, DamagedValueError, fieldOf, withFieldLimit } from "./wire.ts";
 
 /** The bytes before the envelope, whose field 1 has the API version and the kind, and whose field 2 has the object. */
 export const PROTOBUF_MAGIC = "k8s\0";
@@ -67,7 +67,7 @@ let table: typeof import("./schema.generated.ts") | undefined;
 export async function loadDecoder(): Promise<Decoder> {
   table ??= await import("./schema.generated.ts");
   const { packages, messages } = table;
-  return { decode: (value) => decode(value, packages, messages) };
+  return { decode: (value) => withFieldLimit(() => decode(value, packages, messages)) };
 }
 
 /** Returns false if a value is certainly foreign. This needs no table. */
@@ -78,7 +78,7 @@ export function mayBeObject(value: string): boolean {
 
 /** Returns the kind of an object without loading the table, or undefined if the value is not readable. */
 export function kindOf(value: ByteString): string | undefined {
-  const stored = decode(value, new Map(), new Map());
+  const stored = withFieldLimit(() => decode(value, new Map(), new Map()));
   return stored.kind === "object" && /^[\w-]+$/.test(stored.object.kind) ? stored.object.kind : undefined;
 }
 

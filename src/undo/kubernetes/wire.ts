@@ -21,6 +21,25 @@ export interface WireField {
   readonly encoded: string;
 }
 
+/** Maximum number of fields that are read for one object. Any writer could otherwise make a member decode for seconds. */
+const FIELDS_MAX = 100_000;
+let fieldsLeft = Number.POSITIVE_INFINITY;
+
+/** Runs a synchronous function that decodes one object. @throws DamagedValueError if it reads too many fields. */
+export function withFieldLimit<T>(decode: () => T): T {
+  fieldsLeft = FIELDS_MAX;
+  try {
+    return decode();
+  } finally {
+    fieldsLeft = Number.POSITIVE_INFINITY;
+  }
+}
+
+/** Counts a field of a message, or a value of JSON. @throws DamagedValueError */
+export function countField(): void {
+  if (--fieldsLeft < 0) throw new DamagedValueError(`it has more than ${FIELDS_MAX} fields`);
+}
+
 /** Returns the fields of a message in their stored order. @throws DamagedValueError */
 export function readFields(message: ByteString): WireField[] {
   let offset = 0;
@@ -46,6 +65,7 @@ export function readFields(message: ByteString): WireField[] {
   };
   const fields: WireField[] = [];
   while (offset < message.length) {
+    countField();
     const start = offset;
     const tag = Number(readVarint());
     if (tag < 8 || tag >= 2 ** 32) throw new DamagedValueError("a field has an invalid number");

@@ -77,6 +77,13 @@ describe("The decoder of Kubernetes' objects", function () {
       assert.equal(decode(value).kind, "damaged");
   });
 
+  it("stops decoding a value with far more fields than any object has", () => {
+    const json = JSON.stringify({ ...widget, spec: Array(200_000).fill({}) });
+    for (const value of [deployment + "\x2a\0".repeat(200_000), json])
+      assert.deepEqual(decode(value), { kind: "damaged", reason: "it has more than 100000 fields" });
+    assert.equal(decode(deployment).kind, "object");
+  });
+
   it("reports other programs' values as foreign", () => {
     for (const value of ["", "k8s-node-1", "{", '{"kind":"cat"}', "\xff\0"])
       assert.equal(decode(value).kind, "foreign");

@@ -25,6 +25,8 @@ import { ChangePages } from "./change-pages.ts";
 
 /** Maximum number of changes that are read at a time. */
 const BATCH_CHANGES = 1_000;
+/** Size of the values that the engine gets in one step. It decodes those of Kubernetes synchronously. */
+const STEP_BYTES = 64 * 1024;
 
 type ListRequest = RestRequest<{ readonly limit: number }>;
 
@@ -105,14 +107,31 @@ export class MemberStore implements HistoryStore {
     if (ranges.length === 0) return;
     const pages = new ChangePages(request, { ...query, ranges, limit: BATCH_CHANGES });
     let start: PageQuery["start"];
-    while (request.clock.nowMs() < this.#lookUpDeadlineMs) {
+    const hasTime = () => request.clock.nowMs() < this.#lookUpDeadlineMs;
+    reading: while (hasTime()) {
       const page = await pages.read(start);
-      yield { ...page, changes: toChanges(page.changes, query) };
+      const changes = toChanges(page.changes, query);
+      for (let count = stepLengthOf(changes); count < changes.length; count = stepLengthOf(changes)) {
+        const endsWithinRevision = changes[count - 1]?.revision === changes[count]?.revision;
+        yield { changes: changes.splice(0, count), endsWithinRevision, gap: undefined, excluded: [] };
+        await request.clock.timeSlices.nextInTurn();
+        if (!hasTime()) break reading;
+      }
+      yield { ...page, changes };
       start = page.next;
       if (start === undefined) return;
     }
     if (!isForUndos) throw new UndoError({ kind: "tooLarge" }, "the search takes too long for one request");
   }
+}
+
+function stepLengthOf(changes: readonly Change[]): number {
+  let sizeBytes = 0;
+  for (const [index, { before, after }] of changes.entries()) {
+    if (sizeBytes >= STEP_BYTES) return index;
+    sizeBytes += (before?.value.length ?? 0) + (after?.value.length ?? 0);
+  }
+  return changes.length;
 }
 
 /** Returns the last revision up to a time, or undefined if that is unknown or ambiguous. Call this inside `withHistory`. */
