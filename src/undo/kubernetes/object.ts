@@ -106,14 +106,19 @@ function decode(value: ByteString, packages: ReadonlyMap<string, string>, messag
 
 function isApiObject(json: Json): json is ApiObject {
   if (!isJsonObject(json) || !isJsonObject(json.metadata)) return false;
-  const { name, namespace, uid, finalizers, ownerReferences } = json.metadata;
+  const { name, namespace, uid, deletionTimestamp, labels, annotations, finalizers, ownerReferences } =
+    json.metadata;
+  const areTexts = (values: readonly unknown[]) => values.every((text) => typeof (text ?? "") === "string");
   const owners = ownerReferences ?? [];
   return (
     [json.apiVersion, json.kind].every((text) => typeof text === "string" && text !== "") &&
-    [name, namespace, uid].every((text) => typeof (text ?? "") === "string") &&
+    areTexts([name, namespace, uid, deletionTimestamp]) &&
+    [labels, annotations, finalizers].every((texts) => areTexts(Object.values(texts ?? {}))) &&
     Array.isArray(finalizers ?? []) &&
     Array.isArray(owners) &&
-    owners.every(isJsonObject)
+    owners.every(
+      (owner) => isJsonObject(owner) && areTexts([owner.apiVersion, owner.kind, owner.name, owner.uid]),
+    )
   );
 }
 

@@ -80,7 +80,9 @@ export function valuesAt(state: State | undefined, path: string): Json[] {
 
 /** Returns "" if the field is not set. */
 export function textAt(state: State | undefined, path: string): string {
-  return valuesAt(state, path).join();
+  return valuesAt(state, path)
+    .filter((value) => typeof value !== "object")
+    .join();
 }
 
 export function uidOf(state: State | undefined): string | undefined {

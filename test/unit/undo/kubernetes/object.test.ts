@@ -4,6 +4,7 @@ import fc from "fast-check";
 import { type ByteString, fromUtf8 } from "../../../../src/lib/bytes.ts";
 import { objectNameOf, viewObject } from "../../../../src/undo/index.ts";
 import { type Decoder, loadDecoder } from "../../../../src/undo/kubernetes/object.ts";
+import { type State, textAt } from "../../../../src/undo/kubernetes/state.ts";
 import { stored, storedData } from "../../../support/kubernetes-protobuf.ts";
 
 /** Reads one Deployment of Kubernetes 1.34, as etcd had it or as kubectl printed it. */
@@ -82,6 +83,14 @@ describe("The decoder of Kubernetes' objects", function () {
     for (const value of [deployment + "\x2a\0".repeat(200_000), json])
       assert.deepEqual(decode(value), { kind: "damaged", reason: "it has more than 100000 fields" });
     assert.equal(decode(deployment).kind, "object");
+  });
+
+  it("passes no object to a rule that expects text", () => {
+    const odd = { toString: 1 };
+    for (const metadata of [{ labels: { status: odd } }, { ownerReferences: [{ name: odd }] }])
+      assert.equal(decode(JSON.stringify({ ...widget, metadata })).kind, "foreign");
+    const state = decode(JSON.stringify({ ...widget, spec: { ttl: odd } })) as unknown as State;
+    assert.equal(textAt(state, "spec.ttl"), "");
   });
 
   it("reports other programs' values as foreign", () => {
