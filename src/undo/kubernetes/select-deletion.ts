@@ -157,6 +157,8 @@ async function deletionsBefore(
 ): Promise<EarlierDeletions | undefined> {
   const { prefix, resource, name } = locate(key) as Location;
   if (resource !== "namespaces" || stamp.time === undefined) return undefined;
+  // Any writer can choose these words, and the user pastes them into a shell. Those of a real cluster need no quotes.
+  if (![prefix, name].every((word) => /^[\w/][\w./:-]*$/.test(word))) return undefined;
   const sinceMs = Date.parse(stamp.time) - EARLIER_MINUTES * 60_000;
   const from = ((await store.revisionAt(sinceMs - 1)) ?? 0) + 1;
   const query = { keys: keysInNamespace(prefix, name), from, to: revision - 1, sinceMs };
