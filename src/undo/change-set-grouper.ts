@@ -32,7 +32,7 @@ import { isUnwantedRoutine, routineNameOf } from "./kubernetes/key.ts";
 import { endedOperationId, startRevisionOf } from "./operation-id.ts";
 import type { Selection } from "./selection.ts";
 import { isRoutine } from "./streak.ts";
-import { UndoneChanges } from "./undone.ts";
+import { originTagOf, UndoneChanges } from "./undone.ts";
 
 /** Memory for the keys of all open sets, in bytes. A set that does not fit reports only its number of changes. */
 const KEY_BYTES_MAX = 4 * 1024 * 1024;
@@ -289,7 +289,7 @@ export class ChangeSetGrouper {
       !scope.isByNote;
     return {
       id: isWhole
-        ? endedOperationId(operation, to) + scopeText(scope)
+        ? `${endedOperationId(operation, to)}.${originTagOf(stamp)}${scopeText(scope)}`
         : entryId(set, checkText(set.check, stamp), scope),
       from,
       to,

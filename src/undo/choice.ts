@@ -17,7 +17,7 @@ import { Missing, readChanges } from "./read-changes.ts";
 import { assertExists, type Filter, narrowed, readableKeys, type Selection, select } from "./selection.ts";
 import type { HistoryStore } from "./store.ts";
 import { overwriteCountOf } from "./streak.ts";
-import { hullOf } from "./undone.ts";
+import { hullOf, originTagOf } from "./undone.ts";
 
 /** Maximum number of notes that are offered to choose from. */
 const NOTES_MAX = 20;
@@ -108,9 +108,13 @@ async function resolveOperation(
   const query = { keys: await readableKeys(store, {}), from, to, operation };
   const missing = new Missing();
   const origins = new Set<string>();
+  let owner: string | undefined;
   let hasOtherKeys = false;
   for await (const page of readChanges(store, { ...query, keysOnly: true, isOldestFirst: true }, missing)) {
-    for (const stamp of new Set(page.changes.map((change) => change.stamp))) origins.add(originOf(stamp));
+    for (const stamp of new Set(page.changes.map((change) => change.stamp))) {
+      origins.add(originOf(stamp));
+      if (id.originTag === undefined || id.originTag === originTagOf(stamp)) owner ??= originOf(stamp);
+    }
     hasOtherKeys ||= page.hasOtherKeys === true;
   }
   if (hasOtherKeys && namesIn(all.filter).length + namesIn(scope).length === 0)
@@ -118,7 +122,6 @@ async function resolveOperation(
       { kind: "otherKeys" },
       `the operation ${operation} has changed keys that you may not read, or that are outside your namespace`,
     );
-  const [owner] = origins;
   const isEmptyOperation = owner === undefined && !hasOtherKeys;
   if (isEmptyOperation && missing.error) throw missing.error;
   if (isEmptyOperation && (id.to !== undefined || !isOperationOf(operation, all.point.timelineId)))

@@ -5,9 +5,10 @@
  * |---|---|
  * | `4711`, `4711..4720`, `4711..` | All of these revisions |
  * | `4711-k3j9x2ab7q`, `4711-k3j9x2ab7q+139` | An operation, in the second form up to revision 4850 |
+ * | `4711-k3j9x2ab7q+139.0x2a` | The same for the author with this origin tag, instead of the first author |
  * | `4711+139.k3j9x` | An entry of a list: the changes up to revision 4850 with the origin of revision 4711, and their check value |
  *
- * The last two can end with the scope of their list, such as `@config/@exclude=config/tmp%2a`.
+ * The last three can end with the scope of their list, such as `@config/@exclude=config/tmp%2a`.
  */
 
 import type { Span } from "../lib/api/change-query.ts";
@@ -30,6 +31,7 @@ export type ChangeId = { readonly text: string } & (
   | {
       readonly kind: "operation";
       readonly operation: string;
+      readonly originTag?: string | undefined;
       readonly from: number;
       readonly to: number | undefined;
       readonly scope: Scope;
@@ -38,7 +40,7 @@ export type ChangeId = { readonly text: string } & (
 );
 
 const REVISIONS = /^([1-9]\d{0,15})(\.\.(\d{1,16})?)?$/;
-const OPERATION = /^(([1-9]\d{0,15})-[\da-z]{10})(?:\+(\d{1,16}))?(@.*)?$/;
+const OPERATION = /^(([1-9]\d{0,15})-[\da-z]{10})(?:\+(\d{1,16})(?:\.([\da-z]+))?)?(@.*)?$/;
 const ENTRY = new RegExp(`^([1-9]\\d{0,15})(?:\\+(\\d{1,16}))?\\.([\\da-z]{${CHECK_LENGTH}})(@.*)?$`);
 
 /** Returns the IDs in a word, or undefined if the word is not one. */
@@ -83,13 +85,14 @@ function parseId(text: string): ChangeId | undefined {
     const to = dots === undefined ? first : last;
     return { text, kind: "revisions", from: Number(first), to: to === undefined ? undefined : Number(to) };
   }
-  const [, operation, start, count, operationScope] = OPERATION.exec(text) ?? [];
+  const [, operation, start, count, originTag, operationScope] = OPERATION.exec(text) ?? [];
   if (operation !== undefined) {
     const to = count === undefined ? undefined : Number(start) + Number(count);
     return {
       text,
       kind: "operation",
       operation,
+      ...(originTag && { originTag }),
       from: Number(start) + 1,
       to,
       scope: parseScope(operationScope),
