@@ -216,7 +216,7 @@ In JSON, the field omitted counts the keys that the record of a revision leaves 
       out.remark(`to see the values of a set: ${this.#suggest({}, "log", "ID")} --patch`);
       out.remark(`to undo a set: ${this.#suggest({}, "undo", "ID")}`);
     } else if (selection.hasStart)
-      out.remark("if all of these are the mistake, run undo --all with the same arguments");
+      out.remark("if all of these are the mistake, run undo --all with the same IDs, prefixes and filters");
     else out.remark(`to undo a revision: ${this.#suggest(selection.filter, "undo", "REV")}`);
   }
 
