@@ -55,6 +55,7 @@ Compacted changes are read from the change log. THINNED stands for a put of a bu
     const connected = await this.connect(flags);
     const printer = new ListPrinter(out, "changes");
     let count = 0;
+    let authorWidth: number | undefined;
     const gaps: Gap[] = [];
     let more = false;
     // The diff of a change needs the version before it, which is read next.
@@ -73,9 +74,13 @@ Compacted changes are read from the change log. THINNED stands for a put of a bu
       await printDiff(item);
       more = count > 0 && count === flags.limit;
       if (more) break;
+      authorWidth ??= Math.max(AUTHOR_WIDTH_MIN, authorText(item.stamp).length);
       if (count === 0 && out.format === "table")
-        await out.line(toRow(["REV", "TIME", "AUTHOR", "CHANGE", "VALUE", "NOTE"]));
-      await printer.add({ ...changeRecord(args.key, item), ...item.stamp }, changeLine(out, item));
+        await out.line(toRow(["REV", "TIME", "AUTHOR", "CHANGE", "VALUE", "NOTE"], authorWidth));
+      await printer.add(
+        { ...changeRecord(args.key, item), ...item.stamp },
+        changeLine(out, item, authorWidth),
+      );
       count += 1;
     }
     if (!more) await printDiff();
@@ -103,18 +108,22 @@ function changeRecord(key: Buffer, entry: HistoryEntry) {
     : toEventRecord({ ...entry, previous: undefined });
 }
 
-function changeLine(out: Output, entry: HistoryEntry): string {
+function changeLine(out: Output, entry: HistoryEntry, authorWidth: number): string {
   const { type, revision, stamp } = entry;
   const change = [type.toUpperCase(), type === "thinned" ? "" : valueText(entry.kv)];
   if (out.format === "table")
-    return toRow([String(revision), timeText(stamp), authorText(stamp), ...change, noteText(stamp)]);
+    return toRow(
+      [String(revision), timeText(stamp), authorText(stamp), ...change, noteText(stamp)],
+      authorWidth,
+    );
   return [revision, timeField(stamp), ...change, authorText(stamp), noteText(stamp) || "-"].join("\t");
 }
 
-/** The column widths of `metastore history`. They are fixed, because each change is printed as it is read. */
-const columnWidths = [8, 20, 12, 6, 16];
+const AUTHOR_WIDTH_MIN = 12;
 
-function toRow(cells: readonly string[]): string {
+/** The widths depend only on the first row, because each change is printed as it is read. */
+function toRow(cells: readonly string[], authorWidth: number): string {
+  const columnWidths = [8, 20, authorWidth, 6, 16];
   return cells
     .map((cell, column) => cell.padEnd(columnWidths[column] ?? 0))
     .join("  ")
