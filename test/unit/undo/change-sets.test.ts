@@ -153,6 +153,16 @@ describe("ChangeSetReader", () => {
     );
   });
 
+  it("gives a partly read operation an ID that selects the listed author, even if another wrote first", async () => {
+    const store = storeWith("0 ann z");
+    const id = store.newOperation();
+    store.write(`0 ann#${id} a`, `0 bob#${id} b`, `0 bob#${id} c`);
+    const reader = new ChangeSetReader(store, await select(store, {}));
+    await reader.readPage();
+    const [set] = reader.pendingSets();
+    assert.deepEqual([set?.isPartial, (await store.undo(set?.id)).keys], [true, ["b", "c"]]);
+  });
+
   it("searches all of yesterday after many changes, and no further", async () => {
     const at = (day: number, hour: number) => new Date(2026, 0, day, hour).getTime() / 1_000;
     const store = storeWith(

@@ -66,6 +66,19 @@ describe("the list of Kubernetes' changes", () => {
       assert.deepEqual(cluster.state(), cluster.good);
     });
 
+  it("suggests a command for earlier deletions, unless the namespace has shell syntax", async () => {
+    const commandCountFor = async (name: string) => {
+      const paths = [`configmaps/${name}/a`, `namespaces/${name}`] as const;
+      const cluster = new Cluster()
+        .create(paths[1])
+        .create(paths[0])
+        .beginMistake()
+        .remove(...paths);
+      return (await cluster.undo((await cluster.entries()).ids[0])).earlierDeletions.length;
+    };
+    assert.deepEqual([await commandCountFor("team-a"), await commandCountFor("x$(id)")], [1, 0]);
+  });
+
   it("keeps a simultaneous deletion out of an entry", async () => {
     const cluster = clusterWithOperator().create(SETTINGS).beginMistake().remove(PROXY, SETTINGS, SET);
     const { ids } = await cluster.entries();
