@@ -113,8 +113,9 @@ function isApiObject(json: Json): json is ApiObject {
   return (
     [json.apiVersion, json.kind].every((text) => typeof text === "string" && text !== "") &&
     areTexts([name, namespace, uid, deletionTimestamp]) &&
-    [labels, annotations, finalizers].every((texts) => areTexts(Object.values(texts ?? {}))) &&
+    [labels, annotations].every((map) => isJsonObject(map ?? {})) &&
     Array.isArray(finalizers ?? []) &&
+    [labels, annotations, finalizers].every((texts) => areTexts(Object.values(texts ?? {}))) &&
     Array.isArray(owners) &&
     owners.every(
       (owner) => isJsonObject(owner) && areTexts([owner.apiVersion, owner.kind, owner.name, owner.uid]),

@@ -70,19 +70,17 @@ export function decodeChange(decoder: Decoder, change: Change): ObjectChange {
   return { ...change, location: locate(change.key) as Location, before, after };
 }
 
-/** Returns the values at a path such as `spec.ports.nodePort`. A list on the path contributes each of its items. */
+/** Returns the scalar values at a path such as `spec.ports.nodePort`. A list on the path contributes each of its items. */
 export function valuesAt(state: State | undefined, path: string): Json[] {
   let values: Json[] = state?.object ? [state.object] : [];
   for (const name of path.split("."))
     values = values.flatMap((value) => (isJsonObject(value) ? (value[name] ?? []) : []));
-  return values;
+  return values.filter((value) => typeof value !== "object");
 }
 
 /** Returns "" if the field is not set. */
 export function textAt(state: State | undefined, path: string): string {
-  return valuesAt(state, path)
-    .filter((value) => typeof value !== "object")
-    .join();
+  return valuesAt(state, path).join();
 }
 
 export function uidOf(state: State | undefined): string | undefined {

@@ -85,9 +85,13 @@ describe("The decoder of Kubernetes' objects", function () {
     assert.equal(decode(deployment).kind, "object");
   });
 
-  it("passes no object to a rule that expects text", () => {
+  it("passes no field of the wrong type to a rule", () => {
     const odd = { toString: 1 };
-    for (const metadata of [{ labels: { status: odd } }, { ownerReferences: [{ name: odd }] }])
+    for (const metadata of [
+      { annotations: "text" },
+      { labels: { status: odd } },
+      { ownerReferences: [{ name: odd }] },
+    ])
       assert.equal(decode(JSON.stringify({ ...widget, metadata })).kind, "foreign");
     const state = decode(JSON.stringify({ ...widget, spec: { ttl: odd } })) as unknown as State;
     assert.equal(textAt(state, "spec.ttl"), "");
