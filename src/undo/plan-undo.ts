@@ -285,7 +285,7 @@ class UndoFacts {
     return builder.finish({
       parts: [...this.spans].map(([originTag, span]) => ({ ...span, originTag })),
       // A list credits this count to each chosen set, where it could make up for a key that was left out.
-      unchangedCount: leavesOutKey && this.spans.size + this.#parts.length > 2 ? 0 : unchangedCount,
+      unchangedCount: leavesOutKey ? 0 : unchangedCount,
       isPartial,
     });
   }
