@@ -50,7 +50,7 @@ A key that was changed again later is a conflict, and keeps its value unless you
 
 The deletion of a Kubernetes object is one entry, with what it took along. To undo a prune or "helm uninstall", select its period with --all --deleted. ${kubernetesHelp}
 
---auth implies --all. A removed user gets its password and roles back, and a removed role its permissions and users. That is not atomic. If it is interrupted, run the same command again.
+--auth implies --all. A removed user gets its password and roles back, and a removed role its permissions and users. That is not atomic. If it is interrupted, run it again with the same absolute times.
 
 ${planHelp}`;
   static override examples = [

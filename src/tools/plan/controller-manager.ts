@@ -9,6 +9,7 @@ import {
   checkControllerManager,
   UndoError,
 } from "../../undo/index.ts";
+import { SAME_PERIOD_ADVICE } from "../cli/input/times.ts";
 import type { Output } from "../cli/output/output.ts";
 import { batchFlags } from "../cli/running-batch.ts";
 import { canPrompt, confirm } from "../cli/terminal/confirm.ts";
@@ -102,7 +103,7 @@ export class ControllerManager {
     await this.#pause.begin((delayMs, expiryMs) => {
       this.#say(`Pausing kube-controller-manager, and waiting ${seconds(delayMs)} for its leader to exit.`);
       this.#say(
-        `If this command is killed, the pause ends after about ${seconds(expiryMs)}. Then run the command again.`,
+        `If this command is killed, the pause ends after about ${seconds(expiryMs)}. Then run the command again ${SAME_PERIOD_ADVICE}.`,
       );
     });
     return this.#pause;

@@ -11,6 +11,7 @@ import { toErrorReport } from "../cli/errors/error-report.ts";
 import { CommandError, type ExitCode, ExitWith, exitCode } from "../cli/errors/exit-codes.ts";
 import { ExplainedError } from "../cli/errors/explained-error.ts";
 import { noteFlag } from "../cli/flags.ts";
+import { SAME_PERIOD_ADVICE } from "../cli/input/times.ts";
 import { shellWord } from "../cli/output/escape.ts";
 import type { JsonRecord } from "../cli/output/json-records.ts";
 import type { Output } from "../cli/output/output.ts";
@@ -322,16 +323,17 @@ function explainFailure(
   signalled: ExitWith | undefined,
 ): Error {
   const { pending, unknown } = journal.counts();
-  const again = pending + unknown > 0 ? `run the same ${command} again` : undefined;
+  const caveat = undoCommands.includes(command) ? ` ${SAME_PERIOD_ADVICE}` : "";
+  const again = pending + unknown > 0 ? `run the same ${command} again${caveat}` : undefined;
   const nextStep = resume === undefined ? again : `write the remaining keys with: ${resume}`;
   const hasDeleted = undoCommands.includes(command) && failureOf(failure).kind === "quota" && unknown === 0;
   return stoppedError(failure, journal, nextStep, signalled, hasDeleted ? FULL_QUOTA_REMEDY : undefined);
 }
 
 function overwriteHintOf(command: string, overwriteCommand: string | undefined): string {
-  return overwriteCommand === undefined
-    ? `To discard those changes too, run the ${command} again with --overwrite.`
-    : `To discard those changes too: ${overwriteCommand}`;
+  if (overwriteCommand !== undefined) return `To discard those changes too: ${overwriteCommand}`;
+  const flag = command === "rollback" ? "" : " with --overwrite";
+  return `To discard those changes too, run the ${command} again${flag} ${SAME_PERIOD_ADVICE}.`;
 }
 
 function assertOutcomesKnown(journal: Journal, kept: PlanFile | undefined): void {

@@ -14,6 +14,7 @@ import { UsageError } from "../../lib/errors.ts";
 import { countText } from "../../lib/text/format.ts";
 import { chooseNote, type Filter, keySetOf, testOf } from "../../undo/index.ts";
 import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
+import { SAME_PERIOD_ADVICE } from "../cli/input/times.ts";
 import { toLine } from "../cli/output/escape.ts";
 import { ListPrinter } from "../cli/output/list-printer.ts";
 import type { Output } from "../cli/output/output.ts";
@@ -146,7 +147,9 @@ async function writeSteps(auth: AuthClient, steps: readonly Difference[], out: O
     try {
       await (step.name.startsWith("role/") ? writeRole(auth, step) : writeUser(auth, step));
     } catch (error) {
-      out.notice(`Stopped at ${step.name}. To finish the undo, run the same command again.`);
+      out.notice(
+        `Stopped at ${step.name}. To finish the undo, run the same command again ${SAME_PERIOD_ADVICE}.`,
+      );
       throw error;
     }
   }

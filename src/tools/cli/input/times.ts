@@ -3,6 +3,9 @@
 import { UsageError } from "../../../lib/errors.ts";
 import { parseDuration } from "../../../lib/settings.ts";
 
+/** Follows the advice to repeat an undo. A period that has moved can contain the first undo instead of the mistake. */
+export const SAME_PERIOD_ADVICE = "(replace an age such as 10m by the time that it first meant)";
+
 /** The age from which a time such as `10m` starts at a whole second, for which commit times are exact. */
 const WHOLE_SECOND_AGE_MS_MIN = 60_000;
 const DAY_MS = 86_400_000;
