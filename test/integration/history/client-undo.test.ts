@@ -172,9 +172,9 @@ describe("Undo in the client", function () {
   it("rejects a plan that exceeds the limit, unless maxBytes is raised", async () => {
     const deploy = await app.operation();
     const value = Buffer.alloc(2 ** 20);
-    // Each change counts with its old and its new value.
+    // Each value counts at least twice. Many values of one key would fit, because only the first and the last are needed.
     for (let sizeBytes = 0; sizeBytes <= limits.clientUndoBytesMax; sizeBytes += 2 * value.length)
-      await deploy.put("a", value);
+      await deploy.put(`k${sizeBytes}`, value);
     await assert.rejects(app.undo(deploy.id), { problem: "tooLarge", message: /maxBytes/ });
     await app.undo(deploy.id, { maxBytes: 2 * limits.clientUndoBytesMax });
     assert.equal(await contents(), "a=1 b=");
