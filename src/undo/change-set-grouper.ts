@@ -32,7 +32,7 @@ import { isUnwantedRoutine, routineNameOf } from "./kubernetes/key.ts";
 import { endedOperationId, startRevisionOf } from "./operation-id.ts";
 import type { Selection } from "./selection.ts";
 import { isRoutine } from "./streak.ts";
-import { originTagOf, UndoneChanges } from "./undone.ts";
+import { originTagOf, parseUndone, UndoneChanges } from "./undone.ts";
 
 /** Memory for the keys of all open sets, in bytes. A set that does not fit reports only its number of changes. */
 const KEY_BYTES_MAX = 4 * 1024 * 1024;
@@ -178,9 +178,10 @@ export class ChangeSetGrouper {
     ]);
   }
 
-  #startRevision({ revision, stamp: { time } }: Change): void {
+  #startRevision({ revision, stamp: { time, undoes } }: Change): void {
     this.endRevision();
     this.#revision = revision;
+    if (undoes !== undefined) this.#closeAtUndo(undoes);
     // Times advance in steps of about a second, so most revisions cannot end a guessed set.
     if (time === this.#time && time !== undefined) return;
     this.#time = time;
@@ -209,6 +210,16 @@ export class ChangeSetGrouper {
           : Math.abs(Date.parse(time) - timeMs) <= PAUSE_MS_MAX
       )
         continue;
+      this.#open.delete(origin);
+      this.#close(set);
+    }
+  }
+
+  /** What an author writes after the undo of a mistake is a new action, even without a pause. */
+  #closeAtUndo(undoes: string): void {
+    const tags = parseUndone(undoes).parts.map(({ originTag }) => originTag);
+    for (const [origin, set] of this.#open) {
+      if (set.stamp.operation || !tags.includes(originTagOf(set.stamp))) continue;
       this.#open.delete(origin);
       this.#close(set);
     }

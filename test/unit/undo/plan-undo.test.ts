@@ -242,6 +242,18 @@ describe("planUndo", () => {
     );
   });
 
+  it("lists a correction first if it follows its author's undone mistake without a pause", async () => {
+    const store = storeWith("0 bob a=good", "60 ann a=BAD");
+    await store.undo("2");
+    const { sets, ids } = await store.write("62 ann a=better").list();
+    assert.deepEqual(
+      sets.map(({ from, undone }) => undone ?? from),
+      [4, 3, "all", 1],
+    );
+    assert.ok((await store.undo(ids[0])).isComplete);
+    assert.deepEqual(store.state(), { a: "good" });
+  });
+
   it("fails if an author's operation began before the history", async () => {
     const store = storeWith("0 ann z", "0 ci#1-aaaaaaaaaa a", "0 ci#1-aaaaaaaaaa b");
     store.gap = { from: 1, to: 2 };
