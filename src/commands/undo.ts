@@ -191,6 +191,9 @@ ${planHelp}`;
       ...(planned.busyKeys.length > 0 && {
         busyKeys: planned.busyKeys.map(({ key, spans }) => ({ ...toJsonField("key", toBytes(key)), spans })),
       }),
+      ...(planned.nearbyBusyKeys.length > 0 && {
+        nearbyBusyKeys: planned.nearbyBusyKeys.map((key) => toJsonField("key", toBytes(key))),
+      }),
       ...(edges.length > 0 && {
         periodEdges: edges.map(({ flag, isIncluded, from, to }) => ({
           flag,

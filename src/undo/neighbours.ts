@@ -5,6 +5,7 @@
 
 import type { Gap, Span } from "../lib/api/change-query.ts";
 import type { JsonStamp } from "../lib/api/stamp.ts";
+import { type ByteString, compare } from "../lib/text/byte-string.ts";
 import type { Change } from "./change.ts";
 import { type ChangeSet, isKubernetesWrite, joinsSet, originOf, PAUSE_MS_MAX } from "./change-set.ts";
 import { ChangeSetReader } from "./change-set-reader.ts";
@@ -43,14 +44,7 @@ export async function findNeighbours(
   // A single revision is usually meant exactly, unless a note or an operation ties it to others.
   const isTied =
     id?.kind === "revisions" && id.from === id.to && (stamp.note ?? stamp.operation) !== undefined;
-  if (
-    !(id?.kind === "entry" || isTied) ||
-    !stamp.author ||
-    !stamp.time ||
-    isKubernetesWrite(first) ||
-    isRoutine(first)
-  )
-    return { sets: [] };
+  if (!(id?.kind === "entry" || isTied) || !hasComparableOrigin(first)) return { sets: [] };
 
   const period = stamp.operation
     ? { from: startRevisionOf(stamp.operation) + 1, to: point.revision }
@@ -74,8 +68,40 @@ export async function findNeighbours(
   const later = await within({ from: last.revision + 1 });
   const { sets, gap } = await within({ to: first.revision - 1 });
   const mayBeginInGap =
-    gap && (stamp.operation || gap.toTimeMs === 0 || Date.parse(stamp.time) - gap.toTimeMs <= PAUSE_MS_MAX);
+    gap &&
+    (stamp.operation || gap.toTimeMs === 0 || Date.parse(stamp.time ?? "") - gap.toTimeMs <= PAUSE_MS_MAX);
   return { sets: [...later.sets, ...sets], gap: sets.length === 0 && mayBeginInGap ? gap : undefined };
+}
+
+/**
+ * Returns some of the busy keys that the author of a guessed set rewrote at its time, in ascending order. They can be heartbeats,
+ * or the rest of a regular job's bad round, whose set has only the creations and deletions.
+ */
+export async function findNearbyBusyKeys(
+  store: HistoryStore,
+  { id, query: { keys, only }, point }: Chosen,
+  first: Change,
+  last: Change,
+): Promise<ByteString[]> {
+  const { stamp } = first;
+  if (id?.kind !== "entry" || only || stamp.operation || !hasComparableOrigin(first)) return [];
+  const period = await periodAround(store, first, last, point.revision, PAUSE_MS_MAX);
+  const query = { keys, ...period, ...originFilterOf(stamp), keysOnly: true, expectedCount: 100 };
+  const found = new Set<ByteString>();
+  let count = 0;
+  for await (const { changes } of readChanges(store, query, new Missing())) {
+    for (const change of changes.filter(isRoutine).filter(testOf(query)))
+      if (joinsSet(change) && originOf(change.stamp) === originOf(stamp)) found.add(change.key);
+    count += changes.length;
+    if (count >= CHANGES_MAX) break;
+  }
+  return [...found].sort(compare);
+}
+
+function hasComparableOrigin(change: Change): boolean {
+  return (
+    Boolean(change.stamp.author && change.stamp.time) && !isKubernetesWrite(change) && !isRoutine(change)
+  );
 }
 
 /**

@@ -16,7 +16,7 @@ import { ChosenObjects } from "./kubernetes/chosen-objects.ts";
 import { isUnwantedRoutine, isUnwantedRoutinePrefix } from "./kubernetes/key.ts";
 import type { EncryptionOptions } from "./kubernetes/policy.ts";
 import { type EarlierDeletions, earlierDeletionsOf } from "./kubernetes/select-deletion.ts";
-import { findNeighbours, findSetInProgress } from "./neighbours.ts";
+import { findNearbyBusyKeys, findNeighbours, findSetInProgress } from "./neighbours.ts";
 import { startRevisionOf } from "./operation-id.ts";
 import { inBatches } from "./plan/batches.ts";
 import { filter, type List, type Lists } from "./plan/lists.ts";
@@ -62,6 +62,8 @@ export interface UndoPlan extends BuiltPlan {
   readonly neighbours: readonly ChangeSet[];
   /** Busy keys that the chosen transactions have written too, such as a count. They are in no set, and are left as they are. */
   readonly busyKeys: readonly BusyWrites[];
+  /** Examples of other busy keys that the author of a chosen set rewrote at its time. They too are left as they are. */
+  readonly nearbyBusyKeys: readonly ByteString[];
   /** The note that the filter has selected, followed by the others that contain its words. */
   readonly notes: readonly string[];
   /** The number of changes that were left out because they lack the author or the time to compare. */
@@ -115,6 +117,9 @@ export async function planUndo(store: UndoStore, choice: Choice, options: PlanOp
     precedingGap: facts.precedingGap,
     neighbours: facts.neighbours,
     busyKeys: [...facts.busyKeys.values()],
+    nearbyBusyKeys: [...facts.nearbyBusyKeys]
+      .filter((key) => !facts.busyKeys.has(key))
+      .slice(0, SAMPLE_KEYS_MAX),
     notes,
     unstampedCount: facts.unstampedCount,
     earlierDeletions: await earlierDeletionsOf(store, parts),
@@ -143,6 +148,7 @@ class UndoFacts {
   /** The IDs that select nothing, although no prefix or pattern narrows them. */
   readonly unusedIds: string[] = [];
   readonly busyKeys = new Map<ByteString, BusyWrites & { readonly previous: number | undefined }>();
+  readonly nearbyBusyKeys = new Set<ByteString>();
   selectedSpan: Span | undefined;
   neighbours: ChangeSet[] = [];
   precedingGap: Gap | undefined;
@@ -201,6 +207,8 @@ class UndoFacts {
       const { sets, gap } = await findNeighbours(this.#store, part, first, last);
       this.neighbours.push(...sets.filter(({ to }) => !this.neighbours.some((known) => known.to === to)));
       this.precedingGap ??= gap;
+      for (const key of await findNearbyBusyKeys(this.#store, part, first, last))
+        this.nearbyBusyKeys.add(key);
       if (part.isVerified && this.#parts.length === 1 && first.stamp.authorKind && !this.#overwrites)
         this.#entryStart = first;
       chosen.push({ from: first.revision, to: last.revision, origin: originOf(first.stamp) });
@@ -403,6 +411,7 @@ class UndoFacts {
 
   async #addState(past: KeyPast, current: Version | undefined): Promise<void> {
     const { key, first, result } = past;
+    this.nearbyBusyKeys.delete(key);
     const isUntouched = result !== undefined && current?.modRevision === result.modRevision;
     const isSettled =
       isSameState(current, first.before) && (!this.#entryStart || isSameState(current, result));

@@ -46,6 +46,8 @@ export function Limitations({ preview, onUndo }: LimitationsProps) {
     ),
     preview.busyKeys.length > 0 &&
       `Not included: ${countText(preview.busyKeys.length, "busy key")} that the same transactions wrote. To undo those writes too, choose them under "Busy keys".`,
+    preview.nearbyBusyKeys.length > 0 &&
+      'Not included: busy keys that the same author rewrote at that time. If their values are wrong too, limit the list to that period and choose them under "Busy keys".',
     unstampedCount > 0 &&
       `Not included: ${countText(unstampedCount, "change")} whose author or time is not recorded.`,
   ];

@@ -1,10 +1,12 @@
 /** Tells the user of `undo` what a plan leaves out. */
 
 import type { Gap } from "../../lib/api/change-query.ts";
+import { toBytes } from "../../lib/bytes.ts";
 import { countText, wrap } from "../../lib/text/format.ts";
 import { type ChangeSet, gapText, leftOutText, type UndoPlan } from "../../undo/index.ts";
 import { longerHistoryAdvice } from "../cli/cluster/longer-history.ts";
 import type { Connected } from "../cli/connected.ts";
+import { keyText } from "../cli/output/escape.ts";
 import type { Output } from "../cli/output/output.ts";
 import { noteText } from "../cli/output/stamp-text.ts";
 import { canPrompt, confirm } from "../cli/terminal/confirm.ts";
@@ -46,7 +48,7 @@ export async function acceptGaps(
 
 /** @param suggest - Adapts a command to the program's name and the connection flags. */
 export function warningsOf(planned: UndoPlan, suggest: (command: string) => string): string[] {
-  const { precedingGap, laterGaps, notes, neighbours, busyKeys, earlierDeletions } = planned;
+  const { precedingGap, laterGaps, notes, neighbours, busyKeys, nearbyBusyKeys, earlierDeletions } = planned;
   const [note, ...otherNotes] = notes.slice(0, NAMED_MAX + 1).map((each) => `"${noteText({ note: each })}"`);
   const lines = [
     ...(precedingGap
@@ -72,6 +74,12 @@ export function warningsOf(planned: UndoPlan, suggest: (command: string) => stri
         const revisions = spans.map(({ from, to }) => `${from}..${to}`).join();
         return `To undo those writes too: ${suggest(commandLineFor({ match: [key] }, "undo", revisions))}`;
       }),
+    );
+  if (nearbyBusyKeys.length > 0)
+    lines.push(
+      "Not included: busy keys that the same author rewrote at that time, such as:",
+      `  ${nearbyBusyKeys.map((key) => keyText(toBytes(key))).join(", ")}`,
+      "If their values are wrong too, undo that period with --all, --by and --since.",
     );
   return [...lines, ...earlierDeletions.map(({ text, command }) => `${text} "${suggest(command)}".`)];
 }
