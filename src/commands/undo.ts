@@ -5,6 +5,7 @@ import { toBytes } from "../lib/bytes.ts";
 import { UsageError } from "../lib/errors.ts";
 import { limits } from "../lib/limits.ts";
 import { CommandError, type Connected, exitCode, keyArgument, type Output } from "../tools/cli/index.ts";
+import { ageMsOf } from "../tools/cli/input/times.ts";
 import { toJsonField } from "../tools/cli/output/escape.ts";
 import { canPrompt } from "../tools/cli/terminal/confirm.ts";
 import { controllerFlags, PlanCommand, planFlags, planHelp } from "../tools/plan/index.ts";
@@ -28,7 +29,7 @@ import {
   reportUnstamped,
   warningsOf,
 } from "../tools/undo/index.ts";
-import { type Choice, type Filter, planUndo, UndoError } from "../undo/index.ts";
+import { type Choice, type Filter, planUndo, UndoError, type UndoPlan } from "../undo/index.ts";
 
 /** The default note of changes to users and roles. That of a plan also names its revisions. */
 const AUTH_NOTE = "undo";
@@ -105,7 +106,7 @@ ${planHelp}`;
   protected override readsChangeLog = true;
 
   protected override async execute(): Promise<void> {
-    const { args, flags } = await this.parse(Undo);
+    const { args, flags, raw } = await this.parse(Undo);
     const out = this.outputFor(flags);
     const given = withNamespace(parseChoice(args.target ?? [], flags), flags["kubernetes-namespace"]);
     const isAll = flags.all || flags.auth || this.impliesAll;
@@ -132,8 +133,11 @@ ${planHelp}`;
       const hint = `"${commandLineFor(given.filter, "log")} --keys" lists all changes, including those to keys with leases`;
       throw new CommandError("NOT_FOUND", exitCode.notFound, "found no change set to undo", hint);
     }
+    const isSinceAge = raw.some(
+      (token) => token.type === "flag" && token.flag === "since" && ageMsOf(token.input) !== undefined,
+    );
     await withOneNote(choice, flags, (each) =>
-      this.#undo(each, isPicked ? [] : edges, flags, pastReader, { connected, out }),
+      this.#undo(each, isPicked ? [] : edges, { ...flags, isSinceAge }, pastReader, { connected, out }),
     );
   }
 
@@ -146,7 +150,7 @@ ${planHelp}`;
   async #undo(
     choice: Choice,
     edges: readonly PeriodEdge[],
-    flags: UndoFlags,
+    flags: UndoFlags & { readonly isSinceAge: boolean },
     pastReader: PastReader,
     run: { readonly connected: Connected; readonly out: Output },
   ): Promise<void> {
@@ -206,6 +210,7 @@ ${planHelp}`;
     };
     const note = flags.message ?? planned.note;
     const repeatCommand = repeatCommandOf(choice, planned);
+    if (flags.isSinceAge && flags.yes && !flags["dry-run"]) assertNoRedo(planned);
     await this.carryOut(plan, flags, {
       ...run,
       command: "undo",
@@ -222,6 +227,15 @@ ${planHelp}`;
         }).finally(clear),
     });
   }
+}
+
+/** A command with `--since 10m` that is repeated later can select its own first run, and no longer the mistake. */
+function assertNoRedo({ redoneSpan, plan }: UndoPlan): void {
+  if (redoneSpan === undefined || plan.writeCount === 0) return;
+  throw new UsageError(
+    `the period contains an undo of earlier changes, which would come back (revisions ${redoneSpan.from}..${redoneSpan.to}); nothing was written`,
+    'choose an ID from "metastore log", or give --since as a time, such as 14:00',
+  );
 }
 
 /** The usual advice at a gap is to select the later revisions. Here that would undo everything except the mistake. */

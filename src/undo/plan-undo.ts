@@ -27,7 +27,7 @@ import { readChosen } from "./read-chosen.ts";
 import { lacksStamp } from "./selection.ts";
 import type { UndoStore } from "./store.ts";
 import { overwriteCountOf } from "./streak.ts";
-import { hullOf, originTagOf } from "./undone.ts";
+import { hullOf, originTagOf, parseUndone } from "./undone.ts";
 
 export interface PlanOptions extends EncryptionOptions {
   readonly lists: Lists;
@@ -48,6 +48,8 @@ export interface UndoPlan extends BuiltPlan {
   readonly span: Span | undefined;
   /** Like `span`, but without the changes that the policy for Kubernetes has added. */
   readonly selectedSpan: Span | undefined;
+  /** Changes that began before the chosen period, and that come back because the period contains their undo. */
+  readonly redoneSpan: Span | undefined;
   /** The default note of the writes. */
   readonly note: string;
   /** The parts of the period that were not examined: the accepted gaps, and the start of the history if the choice has no start. */
@@ -110,6 +112,7 @@ export async function planUndo(store: UndoStore, choice: Choice, options: PlanOp
     ...built,
     span,
     selectedSpan: facts.selectedSpan,
+    redoneSpan: facts.redoneSpan,
     note: span === undefined ? "undo" : `undo ${[...new Set([span.from, span.to])].join("..")}`,
     gaps,
     excluded: [...excluded],
@@ -150,6 +153,7 @@ class UndoFacts {
   readonly busyKeys = new Map<ByteString, BusyWrites & { readonly previous: number | undefined }>();
   readonly nearbyBusyKeys = new Set<ByteString>();
   selectedSpan: Span | undefined;
+  redoneSpan: Span | undefined;
   neighbours: ChangeSet[] = [];
   precedingGap: Gap | undefined;
   /** The keys that the plan leaves out, because their wanted values have been thinned. */
@@ -175,6 +179,8 @@ class UndoFacts {
   }>;
   readonly #leases: LeaseReader;
   readonly #objects: ChosenObjects;
+  /** What the undos among the chosen changes took back. */
+  readonly #undoneTexts = new Set<string>();
   #othersFrom = Number.POSITIVE_INFINITY;
   /** The oldest chosen change, if one entry of a list is chosen whose author is known, and conflicts matter. */
   #entryStart: Change | undefined;
@@ -209,6 +215,7 @@ class UndoFacts {
       this.precedingGap ??= gap;
       for (const key of await findNearbyBusyKeys(this.#store, part, first, last))
         this.nearbyBusyKeys.add(key);
+      if (part.id === undefined) this.#findRedone(first.revision);
       if (part.isVerified && this.#parts.length === 1 && first.stamp.authorKind && !this.#overwrites)
         this.#entryStart = first;
       chosen.push({ from: first.revision, to: last.revision, origin: originOf(first.stamp) });
@@ -312,6 +319,13 @@ class UndoFacts {
     return isInterleaved ? { ...step, action: "conflict", laterAuthors: past.laterAuthorsAt(current) } : step;
   }
 
+  #findRedone(firstRevision: number): void {
+    const spans = [...this.#undoneTexts]
+      .flatMap((text) => parseUndone(text).parts)
+      .filter(({ from }) => from < firstRevision);
+    if (spans.length > 0) this.redoneSpan = hullOf(spans);
+  }
+
   #addThinned({ key, revision }: KeyEvent): void {
     const {
       from = revision,
@@ -400,6 +414,7 @@ class UndoFacts {
     };
     if (stamp.operation)
       this.operationStart = Math.min(this.operationStart, startRevisionOf(stamp.operation));
+    if (stamp.undoes) this.#undoneTexts.add(stamp.undoes);
     const followsOwnWrite = beforeStamp !== undefined && isSameWork(beforeStamp, stamp);
     this.#events.push(
       { key: sortKeyOf(change), event, followsOwnWrite },

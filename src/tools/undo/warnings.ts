@@ -48,9 +48,23 @@ export async function acceptGaps(
 
 /** @param suggest - Adapts a command to the program's name and the connection flags. */
 export function warningsOf(planned: UndoPlan, suggest: (command: string) => string): string[] {
-  const { precedingGap, laterGaps, notes, neighbours, busyKeys, nearbyBusyKeys, earlierDeletions } = planned;
+  const {
+    redoneSpan,
+    precedingGap,
+    laterGaps,
+    notes,
+    neighbours,
+    busyKeys,
+    nearbyBusyKeys,
+    earlierDeletions,
+  } = planned;
   const [note, ...otherNotes] = notes.slice(0, NAMED_MAX + 1).map((each) => `"${noteText({ note: each })}"`);
   const lines = [
+    ...(redoneSpan
+      ? [
+          `The selection contains an undo, so it brings back changes of the revisions ${redoneSpan.from}..${redoneSpan.to}.`,
+        ]
+      : []),
     ...(precedingGap
       ? [
           `The change set may have begun earlier, but the changes ${gapText(precedingGap)} can no longer be read.`,

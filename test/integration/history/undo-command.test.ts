@@ -161,6 +161,16 @@ describe("metastore undo", function () {
     assert.deepEqual(await contents(), { a: "good", b: "good", c: "intended" });
   });
 
+  it("does not bring a mistake back unasked if a relative period selects only its undo", async () => {
+    const { revision } = await root.put("config/a", "BAD");
+    await run(`undo ${revision} --yes -m repair`);
+    const { stderr } = await run("undo --all config/ --since 10m --note repair --yes", { code: 2 });
+    assert.match(stderr, /contains an undo of earlier changes/);
+    assert.equal((await contents())["a"], "good");
+    assert.match((await run("undo --all config/ --note repair --yes")).stderr, /brings back changes/);
+    assert.equal((await contents())["a"], "BAD");
+  });
+
   it("does not list a set with a kept key as undone, although another chosen set needed no writes", async () => {
     await run("batch -m equal", { stdin: "put config/c good\nput config/c good" });
     await run("batch -m half", { stdin: "put config/a BAD\nput config/b BAD" });

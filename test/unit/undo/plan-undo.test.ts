@@ -263,6 +263,17 @@ describe("planUndo", () => {
     assert.deepEqual([keys, nearbyBusyKeys], [["old"], ["a", "b"]]);
   });
 
+  it("names an undo in the period only if the period lacks a change that it took back", async () => {
+    const undoSince = async (second: number) => {
+      const store = storeWith("0 ann a b", "100 job -a", "105 job -b");
+      store.second = 200;
+      await store.undo("2..3");
+      return (await store.undo({ filter: { since: timeAt(second) } })).redoneSpan;
+    };
+    const mistake = { from: 2, to: 3 };
+    assert.deepEqual(await Promise.all([50, 103, 150].map(undoSince)), [undefined, mistake, mistake]);
+  });
+
   it("fails if an author's operation began before the history", async () => {
     const store = storeWith("0 ann z", "0 ci#1-aaaaaaaaaa a", "0 ci#1-aaaaaaaaaa b");
     store.gap = { from: 1, to: 2 };

@@ -61,7 +61,8 @@ function parseUnit(given: string, flag: string, nowMs: number): TimeUnit {
   return unit;
 }
 
-function ageMsOf(text: string): number | undefined {
+/** Returns undefined for a text that is not relative to the present, as "10m" is. */
+export function ageMsOf(text: string): number | undefined {
   const age = agePattern.exec(text)?.[1]?.replaceAll(" ", "").replace("min", "m");
   if (age === undefined) return undefined;
   return parseDuration(age.replace(/([\d.]+)w/, (_, weeks) => `${7 * Number(weeks)}d`));
