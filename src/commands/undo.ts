@@ -34,8 +34,11 @@ import { type Choice, type Filter, planUndo, UndoError, type UndoPlan } from "..
 /** The default note of changes to users and roles. That of a plan also names its revisions. */
 const AUTH_NOTE = "undo";
 
+/** The flags without which a suggested command would fail, or make another plan. */
+const REPEATED_FLAGS = ["skip-gaps", "earlier-encrypted", "old-encryption-key"] as const;
+
 type UndoFlags = Readonly<
-  Record<"dry-run" | "yes" | "overwrite" | "skip-gaps" | "earlier-encrypted" | "old-encryption-key", boolean>
+  Record<"dry-run" | "yes" | "overwrite" | (typeof REPEATED_FLAGS)[number], boolean>
 > & {
   readonly message: string | undefined;
 };
@@ -219,7 +222,9 @@ ${planHelp}`;
       fields,
       authors,
       warnings,
-      overwriteCommand: repeatCommand && `${repeatCommand} --overwrite`,
+      overwriteCommand:
+        repeatCommand &&
+        [repeatCommand, ...REPEATED_FLAGS.filter((name) => flags[name]), "overwrite"].join(" --"),
       replan: () =>
         planUndo(pastReader, choice, {
           ...options,

@@ -151,12 +151,16 @@ describe("metastore undo", function () {
   it("suggests an --overwrite that selects the same changes later, although the period was relative", async () => {
     await run("batch -m relative", { stdin: "put config/a BAD\nput config/b BAD" });
     await root.put("config/b", "other");
-    const { stderr } = await run("undo --all config/ --since 10m --by deploy --note relative --yes", {
-      code: 6,
-    });
+    const { stderr } = await run(
+      "undo --all config/ --since 10m --by deploy --note relative --skip-gaps --yes",
+      {
+        code: 6,
+      },
+    );
     await run("put config/c intended -m relative");
     const command = suggested(stderr, "To discard those changes too");
     assert.doesNotMatch(command, /10m/);
+    assert.match(command, / --skip-gaps /);
     await run(`${command} --yes`);
     assert.deepEqual(await contents(), { a: "good", b: "good", c: "intended" });
   });
