@@ -54,7 +54,7 @@ Plans are saved in $XDG_STATE_HOME/metastore/plans, by default under ~/.local/st
         "wait for it or stop it; if that process is another program, add --force",
       );
     }
-    const { command, note, operation, namespace } = header;
+    const { command, note, operation, namespace, warnings = [], overwriteCommand } = header;
     if (namespace !== namespaceOf(connected))
       throw otherClusterError(`it was made in the namespace ${JSON.stringify(namespace)}`);
     await assertSameCluster(connected.client, journal);
@@ -63,7 +63,7 @@ Plans are saved in $XDG_STATE_HOME/metastore/plans, by default under ~/.local/st
         ? undefined
         : await PastReader.open(connected, out, { isSilent: true });
     const file = open();
-    const run = { connected, out, command, note, operation };
+    const run = { connected, out, command, note, operation, warnings, overwriteCommand };
     await this.clearControllers(journal.plan, false, flags, run);
     await this.write(journal, file, run, { isStale: true, repeatsUnknown: flags.force, history });
   }

@@ -94,7 +94,7 @@ export abstract class PlanCommand extends ConnectedCommand {
     flags: { readonly "dry-run": boolean; readonly yes: boolean } & ControllerFlags,
     given: PlanRun,
   ): Promise<void> {
-    const { connected, out, command, note } = given;
+    const { connected, out, command, note, warnings, overwriteCommand } = given;
     const authors = [...(given.authors ?? [])].sort(([, left], [, right]) => right - left);
     const authorFields = given.authors && { authors: authors.map(([author, keys]) => ({ author, keys })) };
     const operation = given.operation ?? connected.options.operation ?? newOperationId(plan.base);
@@ -106,7 +106,7 @@ export abstract class PlanCommand extends ConnectedCommand {
     const journal = new Journal(await this.#settled(plan, flags, run));
     const file = PlanFile.create(
       journal,
-      { command, note, operation, namespace: namespaceOf(connected) },
+      { command, note, operation, namespace: namespaceOf(connected), warnings, overwriteCommand },
       this.spillFile,
     );
     if (file !== undefined && !journal.plan.fitsOneTransaction && !out.isJson)

@@ -37,6 +37,9 @@ export interface PlanPurpose extends WriteLabel {
   readonly command: string;
   /** The namespace of the context, or "". */
   readonly namespace: string;
+  /** The parts of the report that only the original command can derive. */
+  readonly warnings?: readonly string[] | undefined;
+  readonly overwriteCommand?: string | undefined;
 }
 
 interface Header extends PlanPurpose, ClusterPoint {
@@ -44,6 +47,7 @@ interface Header extends PlanPurpose, ClusterPoint {
   readonly time: string;
   readonly length: number;
   readonly unchanged: number;
+  readonly leavesOutRelated: boolean;
   readonly controllerManager: Plan["controllerManager"];
 }
 
@@ -99,6 +103,7 @@ export class PlanFile {
     const { clusterId, timelineId, revision } = header;
     const plan = new Plan(spillFile, { clusterId, timelineId, revision });
     plan.counts.unchanged = header.unchanged;
+    plan.leavesOutRelated = header.leavesOutRelated;
     plan.controllerManager = header.controllerManager;
     while (plan.length < header.length) {
       const step = parse((await lines.next()).value);
@@ -147,6 +152,7 @@ export class PlanFile {
       time,
       length,
       unchanged: counts.unchanged,
+      leavesOutRelated: plan.leavesOutRelated,
       controllerManager: plan.controllerManager,
     };
     let chunk = JSON.stringify(header);

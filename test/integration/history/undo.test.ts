@@ -8,7 +8,7 @@ import { ambiguousTimeError } from "../../../src/server/state/commit-times.ts";
 import { PlanFile, SpillFile } from "../../../src/tools/plan/index.ts";
 import { parseChoice, planRollback } from "../../../src/tools/undo/index.ts";
 import type { SelectionFlagValues } from "../../../src/tools/undo/selection-arguments.ts";
-import { planUndo } from "../../../src/undo/index.ts";
+import { isComplete, planUndo } from "../../../src/undo/index.ts";
 import { Journal } from "../../../src/undo/plan/journal.ts";
 import { Plan } from "../../../src/undo/plan/plan.ts";
 import { readAll } from "../../contract/client/follow-fixture.ts";
@@ -357,6 +357,17 @@ forEachServer("The plans of rollback and undo", (server) => {
     } finally {
       file.remove();
     }
+  });
+
+  it("does not report a resumed undo as complete if its plan left out related changes", async () => {
+    const journal = await restoring("a");
+    journal.plan.leavesOutRelated = true;
+    const file = PlanFile.create(journal, purpose, spillFile)!;
+    const { journal: loaded } = await PlanFile.load(file.path, spillFile).finally(() => file.remove());
+    assert.deepEqual(
+      [await write(store, loaded, { isStale: true }), isComplete(loaded)],
+      [["create a"], false],
+    );
   });
 
   it("neither writes nor resumes a plan of another cluster, another timeline or a later revision", async () => {
