@@ -10,6 +10,7 @@ export { type ChangeFileReader, mayHaveKeysIn } from "./file-reader.ts";
 export { ChangeFileWriter } from "./file-writer.ts";
 export { HistoryStart } from "./history-start.ts";
 export { contains, isSingleKey, keyTestOf, overlapsPrefix } from "./intervals.ts";
+export { readKeptLimits } from "./kept-limits.ts";
 export { chooseMerge, endTimeMsOf, MERGED_PERIOD_SHARE, mergeFiles, ReplacedInputError } from "./merge.ts";
 export { mayBeInPeriod, PageCollector, type PageQuery, type Position } from "./page-collector.ts";
 export { RecentKeys } from "./recent-keys.ts";

@@ -8,6 +8,8 @@ import type { ChangeFile } from "./file-format.ts";
 export interface ChangeLogSettings {
   /** How long changes are kept. 0 turns the log off. */
   readonly retentionMs: number;
+  /** True if no retention was given. */
+  readonly isRetentionDefault?: boolean;
   /** The limit on the size of the files. If undefined, it follows from the size of the file system. */
   readonly sizeBytesMax: number | undefined;
   /** The prefixes whose changes are not kept. */
@@ -62,6 +64,10 @@ export interface SizeLimits {
   readonly addedFileBytes: number;
 }
 
+export function defaultBytesMaxOf(fileSystemBytes: number): number {
+  return Math.min(DEFAULT_BYTES_MAX, FILE_SYSTEM_SHARE * fileSystemBytes);
+}
+
 export function sizeLimitsOf({ sizeBytesMax }: ChangeLogSettings, space: DiskSpace): SizeLimits {
   const shareBytes = FILE_SYSTEM_SHARE * space.totalBytes;
   const unneededBytes = space.logBytes + space.freeBytes - space.neededBytes;
@@ -70,7 +76,7 @@ export function sizeLimitsOf({ sizeBytesMax }: ChangeLogSettings, space: DiskSpa
     unneededBytes - Math.min(shareBytes, SPARE_BYTES_MAX),
     Math.min(SMALL_LOG_BYTES, unneededBytes - space.reservedBytes),
   );
-  const configuredBytes = sizeBytesMax ?? Math.min(DEFAULT_BYTES_MAX, shareBytes);
+  const configuredBytes = sizeBytesMax ?? defaultBytesMaxOf(space.totalBytes);
   return {
     logBytes: Math.floor(Math.min(configuredBytes, availableBytes)),
     newestFileBytes: availableBytes,

@@ -58,10 +58,11 @@ The files are as sensitive as etcd's data, and only their owner can read them. T
 
   protected override async execute(): Promise<void> {
     const stop = stopRequested();
-    const { args, flags } = await this.parse(Record);
+    const { args, flags, metadata } = await this.parse(Record);
     const sizeText = flags["change-log-max-size"];
     const settings: ChangeLogSettings = {
       retentionMs: parseRetention(flags["change-log-retention"], "--change-log-retention"),
+      isRetentionDefault: metadata.flags["change-log-retention"]?.setFromDefault === true,
       sizeBytesMax: sizeText ? parseSize(sizeText, "--change-log-max-size") : undefined,
       excluded: (flags["change-log-exclude"] ?? []).filter(Boolean).map(fromUtf8).sort(),
     };

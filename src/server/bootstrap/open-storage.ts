@@ -4,7 +4,7 @@
  */
 
 import { join } from "node:path";
-import type { ChangeLogSettings } from "../../change-log/index.ts";
+import { type ChangeLogSettings, readKeptLimits } from "../../change-log/index.ts";
 import { assert } from "../../lib/assert.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { errorCode, isResourceShortage, StorageFailure, UsageError } from "../../lib/errors.ts";
@@ -177,11 +177,12 @@ export async function openMemberStorage(given: MemberStorageOptions): Promise<Me
     const { paths } = directory;
     const snapshots = new FileSnapshotStore({ fs, directory: paths.snapshots, ...identity });
     const inspect = () => inspectWal(walOptions(directory, options, paths.wal, identity, walDir));
+    const configured = options.changeLog ?? { retentionMs: 0, sizeBytesMax: undefined, excluded: [] };
+    const { settings, save: saveLimits } = await readKeptLimits(fs, paths.changeLogLimits, configured, log);
     const openState = async (found: InspectedWal): Promise<MemberState & { changeLog: ChangeLog }> => {
       const member = await options.openState(paths.database, engine, diskActivity);
       resources.add(() => member.close(isStateKept));
       // The change log is not watched, because a member can work without it.
-      const settings = options.changeLog ?? { retentionMs: 0, sizeBytesMax: undefined, excluded: [] };
       const changeLog = new ChangeLog(member.state, { settings, paths, fs: given.fs, clock, log });
       resources.add(() => changeLog.close());
       await recover(member.state, member.durable, snapshots, found, options);
@@ -208,6 +209,7 @@ export async function openMemberStorage(given: MemberStorageOptions): Promise<Me
       if (walDir !== undefined) found = await inspect();
     }
     await directory.tidy(log);
+    await saveLimits();
     const opened = await found.open();
     // Capture only `wal`. A closure over `opened` would keep all recovered entries in memory.
     const { wal } = opened;

@@ -22,6 +22,8 @@ export interface MemberPaths {
   readonly changeLog: string;
   /** Path of the file that says where the change log begins. It exists while the change log is on. */
   readonly changeLogStart: string;
+  /** The retention and the size that were last given for the change log. */
+  readonly changeLogLimits: string;
   /** Path of the file that says up to which revision this member has carried out `compact --forget`. */
   readonly erasure: string;
   /** Path of a marker file that exists while this member considers its storage quota exceeded. */
@@ -46,6 +48,7 @@ export function pathsIn(member: string): MemberPaths {
     database: join(member, "db"),
     changeLog: join(member, "changes"),
     changeLogStart: join(member, "changes-start"),
+    changeLogLimits: join(member, "changes-limits"),
     erasure: join(member, "erased"),
     quotaMarker: join(member, "quota-full"),
     dataLossMarker: join(member, "past-forgotten"),

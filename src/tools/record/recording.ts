@@ -9,6 +9,7 @@ import {
   filesOverLimit,
   MERGED_PERIOD_SHARE,
   mergeFiles,
+  readKeptLimits,
   redundantFiles,
   type SizeLimits,
   sizeLimitsOf,
@@ -26,6 +27,7 @@ import { Timeline } from "./timeline.ts";
 /** Two segments of the write-ahead log of etcd, which may share the disk. */
 const RESERVED_BYTES = 128 * 1024 * 1024;
 const LOCK_NAME = "lock";
+const LIMITS_NAME = "limits";
 
 export interface RecordingOptions {
   readonly path: string;
@@ -46,16 +48,16 @@ export function isRecording({ directory }: Timeline, fs: Fs): Promise<boolean> {
 export class Recording {
   /** Oldest first. Changes are added only to the last one. */
   timelines: Timeline[] = [];
-  readonly #options: RecordingOptions;
+  #options: RecordingOptions;
   readonly #disk: ChangeDisk;
-  readonly #expiry: Expiry;
+  /** Set by `open`, which reads the retention. */
+  #expiry!: Expiry;
   readonly #thinners = new WeakMap<Timeline, Thinner>();
   #lock: FsLock | undefined;
 
   constructor(options: RecordingOptions) {
     this.#options = options;
     this.#disk = new ChangeDisk(options.fs, options.clock);
-    this.#expiry = new Expiry(options.settings.retentionMs, options.clock, options.log);
   }
 
   get sizeBytes(): number {
@@ -64,10 +66,14 @@ export class Recording {
 
   /** @throws DirectoryLocked if another recorder uses the directory. */
   async open(): Promise<void> {
-    const { fs, path, log } = this.#options;
+    const { fs, path, clock, log } = this.#options;
     // An existing directory keeps its mode, because others may use it. The folders of the timelines are private in any case.
     await createDirectoryDurably(fs, path);
     this.#lock = await fs.lock(join(path, LOCK_NAME));
+    const { settings, save } = await readKeptLimits(fs, join(path, LIMITS_NAME), this.#options.settings, log);
+    await save();
+    this.#options = { ...this.#options, settings };
+    this.#expiry = new Expiry(settings.retentionMs, clock, log);
     this.timelines = await Timeline.list(path, this.#disk, log);
     for (const timeline of this.timelines) await timeline.load();
   }

@@ -189,13 +189,15 @@ export function hasRetention({ kind }: AutoCompaction): boolean {
  * @param hasFiles - Whether the member has saved changes, which only an explicit retention of 0 may delete.
  */
 export function changeLogOf(values: FlagValues, isEtcd: boolean, hasFiles: boolean): ChangeLogSettings {
-  const isOffByDefault = isEtcd && !values.isSet(flags.changeLogRetentionMs);
+  const isRetentionDefault = !values.isSet(flags.changeLogRetentionMs);
+  const isOffByDefault = isEtcd && isRetentionDefault;
   if (isOffByDefault && hasFiles)
     values.warnings.push(
       "the change log stays on, because the data directory has one; set --change-log-retention to a duration to keep it, or to 0 to delete it",
     );
   return {
     retentionMs: isOffByDefault && !hasFiles ? 0 : values.get(flags.changeLogRetentionMs),
+    isRetentionDefault,
     sizeBytesMax: values.get(flags.changeLogBytesMax),
     excluded: values.get(flags.changeLogExclude).map(fromUtf8).sort(),
   };

@@ -61,6 +61,7 @@ describe("DataDir", () => {
       dataLossMarker: join(path, "member/past-forgotten"),
       changeLog: join(path, "member/changes"),
       changeLogStart: join(path, "member/changes-start"),
+      changeLogLimits: join(path, "member/changes-limits"),
       erasure: join(path, "member/erased"),
       recoveryMarker: join(path, "member/recovered"),
       instance: join(path, "member/instance"),
