@@ -3,6 +3,7 @@
  * behind, and the changes of others that are still in effect.
  */
 
+import type { Span } from "../lib/api/change-query.ts";
 import type { ByteString } from "../lib/text/byte-string.ts";
 import {
   type Change,
@@ -12,7 +13,7 @@ import {
   UNKNOWN_AUTHOR,
   type Version,
 } from "./change.ts";
-import { covers, parseUndone } from "./undone.ts";
+import { covers, hullOf, parseUndone } from "./undone.ts";
 
 /** A change that the planner has to know about. Only a chosen one has its versions. */
 export interface KeyEvent
@@ -55,6 +56,8 @@ export class KeyPast {
   /** The state after the last chosen change. */
   result: Version | undefined;
   chosenCount = 0;
+  /** What a chosen undo took back, if that includes the change that led to the state before the first chosen one. */
+  redone: Span | undefined;
   /** The others that changed the key's state between two chosen changes. */
   readonly keptAuthors = new Set<string>();
   /** The others that wrote the key between two chosen changes after that, and left its state as it was. */
@@ -136,10 +139,18 @@ export class KeyPast {
       }
     }
     if (author !== undefined) this.#authors.set(author, revision);
+    if (event.undoes !== undefined) this.redone ??= this.#redoneBy(event, event.undoes);
     this.chosenCount++;
     this.result = event.after;
     this.#last = event;
     this.#others = [];
+  }
+
+  #redoneBy(undo: KeyEvent, undoes: string): Span | undefined {
+    const { parts } = parseUndone(undoes);
+    const revision = this.first.before?.modRevision ?? 0;
+    if (undo === this.first && parts.length > 0) return hullOf(parts);
+    return parts.find(({ from, to }) => from <= revision && revision <= to);
   }
 
   /** An undo of later changes is no change of its own. It brings back what was in effect before them. */

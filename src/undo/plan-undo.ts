@@ -27,7 +27,7 @@ import { readChosen } from "./read-chosen.ts";
 import { lacksStamp } from "./selection.ts";
 import type { UndoStore } from "./store.ts";
 import { overwriteCountOf } from "./streak.ts";
-import { hullOf, originTagOf, parseUndone } from "./undone.ts";
+import { hullOf, originTagOf } from "./undone.ts";
 
 export interface PlanOptions extends EncryptionOptions {
   readonly lists: Lists;
@@ -179,8 +179,6 @@ class UndoFacts {
   }>;
   readonly #leases: LeaseReader;
   readonly #objects: ChosenObjects;
-  /** What the undos among the chosen changes took back. */
-  readonly #undoneTexts = new Set<string>();
   #othersFrom = Number.POSITIVE_INFINITY;
   /** The oldest chosen change, if one entry of a list is chosen whose author is known, and conflicts matter. */
   #entryStart: Change | undefined;
@@ -215,7 +213,6 @@ class UndoFacts {
       this.precedingGap ??= gap;
       for (const key of await findNearbyBusyKeys(this.#store, part, first, last))
         this.nearbyBusyKeys.add(key);
-      if (part.id === undefined) this.#findRedone(first.revision);
       if (part.isVerified && this.#parts.length === 1 && first.stamp.authorKind && !this.#overwrites)
         this.#entryStart = first;
       chosen.push({ from: first.revision, to: last.revision, origin: originOf(first.stamp) });
@@ -289,6 +286,8 @@ class UndoFacts {
     let leavesOutKey = false;
     for (const past of this.#pasts()) {
       const step = this.#stepFor(past, states.next().value?.current);
+      if (past.redone && step.action !== "unchanged" && this.#parts[0].id === undefined)
+        this.redoneSpan = hullOf([past.redone, this.redoneSpan ?? past.redone]);
       if (policy.takes(step) || (step.wanted?.isThinned && isUnwantedRoutine(step.key))) continue;
       if (step.action === "unchanged") unchangedCount += past.chosenCount;
       leavesOutKey ||= step.action === "conflict" || step.wanted?.isThinned === true;
@@ -317,13 +316,6 @@ class UndoFacts {
     const isInterleaved =
       set && reversal.revision <= set.to && (past.first.before?.modRevision ?? 0) < set.from;
     return isInterleaved ? { ...step, action: "conflict", laterAuthors: past.laterAuthorsAt(current) } : step;
-  }
-
-  #findRedone(firstRevision: number): void {
-    const spans = [...this.#undoneTexts]
-      .flatMap((text) => parseUndone(text).parts)
-      .filter(({ from }) => from < firstRevision);
-    if (spans.length > 0) this.redoneSpan = hullOf(spans);
   }
 
   #addThinned({ key, revision }: KeyEvent): void {
@@ -414,7 +406,6 @@ class UndoFacts {
     };
     if (stamp.operation)
       this.operationStart = Math.min(this.operationStart, startRevisionOf(stamp.operation));
-    if (stamp.undoes) this.#undoneTexts.add(stamp.undoes);
     const followsOwnWrite = beforeStamp !== undefined && isSameWork(beforeStamp, stamp);
     this.#events.push(
       { key: sortKeyOf(change), event, followsOwnWrite },

@@ -274,6 +274,15 @@ describe("planUndo", () => {
     assert.deepEqual(await Promise.all([50, 103, 150].map(undoSince)), [undefined, mistake, mistake]);
   });
 
+  it("names an undo in the period for one key, whatever else the period contains", async () => {
+    const store = storeWith("0 ann a b", "100 job a", "101 job b", "105 job a");
+    store.second = 200;
+    await store.undo("2..4");
+    const redoneIn = async (prefix: string) =>
+      (await store.undo({ filter: { since: timeAt(101), prefixes: bytes(prefix) } })).redoneSpan;
+    assert.deepEqual([await redoneIn("b"), await redoneIn("a")], [undefined, { from: 2, to: 4 }]);
+  });
+
   it("fails if an author's operation began before the history", async () => {
     const store = storeWith("0 ann z", "0 ci#1-aaaaaaaaaa a", "0 ci#1-aaaaaaaaaa b");
     store.gap = { from: 1, to: 2 };
