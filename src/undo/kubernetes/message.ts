@@ -39,21 +39,32 @@ export function isJsonObject(value: Json | undefined): value is JsonObject {
 
 /** @throws DamagedValueError */
 export function parseJson(bytes: ByteString): Json {
-  let json: Json;
+  assertJsonWithinLimits(bytes);
   try {
-    json = JSON.parse(asText(bytes));
+    return JSON.parse(asText(bytes));
   } catch {
     throw new DamagedValueError("its JSON is invalid");
   }
-  assertWithinLimits(0, json);
-  return json;
 }
 
-function assertWithinLimits(depth: number, json?: Json): void {
+/** Scans the text, because parsing a megabyte of brackets already takes tens of megabytes. */
+function assertJsonWithinLimits(text: string): void {
+  let depth = 0;
+  let isInString = false;
+  for (let index = 0; index < text.length; index++) {
+    const character = text[index];
+    if (character === "\\") index++;
+    else if (character === '"') isInString = !isInString;
+    else if (isInString) continue;
+    else if (character === "[" || character === "{") assertWithinLimits(depth++);
+    else if (character === "]" || character === "}") depth--;
+    else if (character === ",") countField();
+  }
+}
+
+function assertWithinLimits(depth: number): void {
   countField();
   if (depth > DEPTH_MAX) throw new DamagedValueError(`it is nested more than ${DEPTH_MAX} levels deep`);
-  if (typeof json === "object" && json !== null)
-    for (const child of Object.values(json)) assertWithinLimits(depth + 1, child);
 }
 
 function decodeTime(message: ByteString, hasMicroseconds: boolean): Json {

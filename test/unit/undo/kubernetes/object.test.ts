@@ -85,6 +85,13 @@ describe("The decoder of Kubernetes' objects", function () {
     assert.equal(decode(deployment).kind, "object");
   });
 
+  it("applies the limits to JSON before parsing it, and not to the text in its strings", () => {
+    const unclosed = `${JSON.stringify(widget).slice(0, -1)},"spec":${"[".repeat(200)}`;
+    assert.deepEqual(decode(unclosed), { kind: "damaged", reason: "it is nested more than 128 levels deep" });
+    const spec = ["\\", `"${"[{,".repeat(100_000)}`];
+    assert.equal(decode(JSON.stringify({ ...widget, spec })).kind, "object");
+  });
+
   it("passes no field of the wrong type to a rule", () => {
     const odd = { toString: 1 };
     for (const metadata of [
