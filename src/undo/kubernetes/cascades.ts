@@ -42,8 +42,9 @@ export interface CascadeEvent extends Pick<Change, "key" | "revision" | "stamp">
   readonly wasLive: boolean;
   /** The result of an update is `unknown` if the value is encrypted. */
   readonly result: "live" | "marked" | "removed" | "unknown";
+  /** From `scopedUid`. */
   readonly uid: string | undefined;
-  /** The UIDs and the keys of the objects whose deletion takes this one along. */
+  /** The scoped UIDs and the keys of the objects whose deletion takes this one along. */
   readonly causes: readonly string[];
   readonly isEncrypted: boolean;
 }
@@ -55,11 +56,23 @@ export interface Cascade {
   readonly keys: Set<ByteString>;
 }
 
+/** A writer can give its object any UID. Like the garbage collector, cascades compare UIDs only within a cluster and a namespace. */
+function scopedUid(prefix: string, namespace: string | undefined, uid: string): string {
+  return JSON.stringify([prefix, namespace, uid]);
+}
+
 /** Returns the `causes` of the deletion of an object. */
 function causesOf(location: Location, state: State | undefined): string[] {
+  const { prefix, namespace } = location;
+  const claim = (field: string) => textAt(state, `spec.claimRef.${field}`);
   return [
-    ...ownersOf(state).map(({ uid }) => uid),
-    ...(location.resource === "persistentvolumes" ? [textAt(state, "spec.claimRef.uid")] : []),
+    ...ownersOf(state).flatMap(({ uid }) => [
+      scopedUid(prefix, namespace, uid),
+      scopedUid(prefix, undefined, uid),
+    ]),
+    ...(location.resource === "persistentvolumes"
+      ? [scopedUid(prefix, claim("namespace"), claim("uid"))]
+      : []),
     ...(location.resource === "endpoints" ? [keyOf({ ...location, resource: "services" })] : []),
     ...containerKeysOf(location),
   ];
@@ -74,6 +87,7 @@ export function cascadeEventOf({
   after,
 }: ObjectChange): CascadeEvent {
   const isEncrypted = before?.encryptionKey !== undefined;
+  const uid = uidOf(after ?? before);
   const written = isLive(after) ? "live" : "marked";
   const result = after === undefined ? "removed" : isEncrypted ? "unknown" : written;
   return {
@@ -82,7 +96,7 @@ export function cascadeEventOf({
     stamp,
     wasLive: isLive(before),
     result,
-    uid: uidOf(after ?? before),
+    uid: uid && scopedUid(location.prefix, location.namespace, uid),
     causes: causesOf(location, before),
     isEncrypted,
   };

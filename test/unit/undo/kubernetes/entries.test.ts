@@ -44,6 +44,15 @@ describe("the list of Kubernetes' changes", () => {
           .remove("leases/a/b", SET, SECRET),
     ],
   };
+  it("keeps a deletion out of the entry of another namespace's object, whatever UID that object claims", async () => {
+    for (const uid of [`/registry/${NAMESPACE}`, clusterWithOperator().objectAt(SET).metadata.uid]) {
+      const forged = "configmaps/default/forged";
+      const cluster = clusterWithOperator().create(forged, { metadata: { uid } }).beginMistake();
+      const { ids } = await cluster.remove(forged, SECRET).entries();
+      assert.deepEqual([ids.length, (await cluster.undo(ids.at(-1))).keys], [2, [`/registry/${forged}`]]);
+    }
+  });
+
   for (const [what, [headline, makeMistake]] of Object.entries(rows))
     it(`has one entry for the deletion of ${what}, whose ID undoes it`, async () => {
       const cluster = makeMistake(clusterWithOperator().beginMistake());
