@@ -1,8 +1,10 @@
 /** Maintains the report with the latest result of each nightly and weekly step. Its tables are also the record of earlier runs. */
+
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type Checkout, checkoutOf } from "./gate.ts";
 import { nodeVersion } from "./install-node.ts";
+import { relaxedChecks } from "./relaxed-checks.ts";
 import { hasFailed, type Result } from "./step.ts";
 import { stagesOf } from "./tiers.ts";
 
@@ -46,7 +48,19 @@ function verdictOf(result: Result): string {
 
 /** Returns the cells after the first of each row, by the step's line. */
 export function rowsOf(page: string): Map<string, string> {
-  return new Map([...page.matchAll(/^\| `(.+?)` \| (.*) \|$/gm)].map(([, line, cells]) => [line!, cells!]));
+  return new Map(
+    [...page.matchAll(/^\| `(.+?)`[^|]* \| (.*) \|$/gm)].map(([, line, cells]) => [line!, cells!]),
+  );
+}
+
+const suiteOf = (line: string) => line.split(" ")[0]!;
+const isRelaxed = (suite: string) => Object.hasOwn(relaxedChecks, suite);
+
+function relaxationLines(lines: readonly string[]): string[] {
+  const items = [...new Set(lines.map(suiteOf))]
+    .filter(isRelaxed)
+    .map((suite) => `- \`${suite}\`: ${relaxedChecks[suite]}`);
+  return items.length === 0 ? [] : ["", "These checks were relaxed after they had failed:", "", ...items];
 }
 
 export function pageOf(rows: ReadonlyMap<string, string>): string {
@@ -61,7 +75,11 @@ export function pageOf(rows: ReadonlyMap<string, string>): string {
     "",
     "| Step | Result | Commit | Node | Seed | Minutes |",
     "|---|---|---|---|---:|---:|",
-    ...linesOf(tier).map((line) => `| \`${line}\` | ${cellsOf(line)} |`),
+    ...linesOf(tier).map(
+      (line) =>
+        `| \`${line}\`${isRelaxed(suiteOf(line)) ? " (relaxed, see below)" : ""} | ${cellsOf(line)} |`,
+    ),
+    ...relaxationLines(linesOf(tier)),
   ]);
   const lines = [
     "# Nightly and weekly tests",
