@@ -15,7 +15,13 @@ import {
 import { keyText, shellWord } from "../tools/cli/output/escape.ts";
 import { controllerFlags, PlanCommand, planFlags, planHelp } from "../tools/plan/index.ts";
 import { kubernetesHelp, leaseHelp, oldEncryptionKeyFlag } from "../tools/undo/flags.ts";
-import { PastReader, planRollback, rangeOfKey } from "../tools/undo/index.ts";
+import {
+  assertNoRedoByAge,
+  PastReader,
+  planRollback,
+  rangeOfKey,
+  redoWarnings,
+} from "../tools/undo/index.ts";
 
 export default class Rollback extends PlanCommand {
   static override summary = "Restore a key or a prefix to an earlier state.";
@@ -73,7 +79,8 @@ ${leaseHelp} ${planHelp}`;
       planRollback(pastReader, range, flags, this.spillFile, options).finally(() =>
         pastReader.progress.clear(),
       );
-    const { plan, authors, operation, to } = await replan();
+    const { plan, authors, operation, to, redoneSpan } = await replan();
+    assertNoRedoByAge(redoneSpan, parsed.raw);
     if (plan.length + plan.counts.unchanged === 0) {
       const subject = `${args.key ? "key" : "a key with the prefix"} ${quotedKey(target)}`;
       const message = `${subject} exists neither now nor at revision ${to}`;
@@ -88,7 +95,8 @@ ${leaseHelp} ${planHelp}`;
       command: "rollback",
       note,
       operation,
-      fields: { toRevision: to },
+      fields: { toRevision: to, ...(redoneSpan && { redone: redoneSpan }) },
+      warnings: redoWarnings(redoneSpan),
       authors,
       overwriteCommand: `metastore rollback ${args.key ? "" : "--prefix "}${shellWord(keyText(target))} --rev ${to}`,
       replan,

@@ -5,13 +5,13 @@ import { toBytes } from "../lib/bytes.ts";
 import { UsageError } from "../lib/errors.ts";
 import { limits } from "../lib/limits.ts";
 import { CommandError, type Connected, exitCode, keyArgument, type Output } from "../tools/cli/index.ts";
-import { ageMsOf } from "../tools/cli/input/times.ts";
 import { toJsonField } from "../tools/cli/output/escape.ts";
 import { canPrompt } from "../tools/cli/terminal/confirm.ts";
 import { controllerFlags, PlanCommand, planFlags, planHelp } from "../tools/plan/index.ts";
 import { kubernetesHelp, leaseHelp, oldEncryptionKeyFlag, selectionFlags } from "../tools/undo/flags.ts";
 import {
   acceptGaps,
+  assertNoRedoByAge,
   changeSetRecord,
   commandLineFor,
   findPeriodEdges,
@@ -27,9 +27,10 @@ import {
   repeatCommandOf,
   reportStart,
   reportUnstamped,
+  type Tokens,
   warningsOf,
 } from "../tools/undo/index.ts";
-import { type Choice, type Filter, planUndo, UndoError, type UndoPlan } from "../undo/index.ts";
+import { type Choice, type Filter, planUndo, UndoError } from "../undo/index.ts";
 
 /** The default note of changes to users and roles. That of a plan also names its revisions. */
 const AUTH_NOTE = "undo";
@@ -136,11 +137,8 @@ ${planHelp}`;
       const hint = `"${commandLineFor(given.filter, "log")} --keys" lists all changes, including those to keys with leases`;
       throw new CommandError("NOT_FOUND", exitCode.notFound, "found no change set to undo", hint);
     }
-    const isSinceAge = raw.some(
-      (token) => token.type === "flag" && token.flag === "since" && ageMsOf(token.input) !== undefined,
-    );
     await withOneNote(choice, flags, (each) =>
-      this.#undo(each, isPicked ? [] : edges, { ...flags, isSinceAge }, pastReader, { connected, out }),
+      this.#undo(each, isPicked ? [] : edges, { ...flags, raw }, pastReader, { connected, out }),
     );
   }
 
@@ -153,7 +151,7 @@ ${planHelp}`;
   async #undo(
     choice: Choice,
     edges: readonly PeriodEdge[],
-    flags: UndoFlags & { readonly isSinceAge: boolean },
+    flags: UndoFlags & { readonly raw: Tokens },
     pastReader: PastReader,
     run: { readonly connected: Connected; readonly out: Output },
   ): Promise<void> {
@@ -179,7 +177,8 @@ ${planHelp}`;
           for (const line of this.#edgeLines(edges, choice)) out.notice(line);
         return withoutWiderAdvice(error);
       });
-    const { plan, span, gaps, authors, operation } = planned;
+    const { plan, span, gaps, authors, operation, redoneSpan } = planned;
+    assertNoRedoByAge(redoneSpan, flags.raw);
     const warnings = warningsOf(planned, (command) => this.withCommands(command));
     warnings.push(...this.#edgeLines(edges, choice));
     // A recorder is usually late by milliseconds, so the changes after --until are only named.
@@ -191,6 +190,7 @@ ${planHelp}`;
     const fields = {
       fromRevision: span?.from ?? null,
       toRevision: span?.to ?? null,
+      ...(redoneSpan && { redone: redoneSpan }),
       ...(gaps.length > 0 && omissionFields(gaps)),
       ...(planned.laterGaps.length > 0 && {
         laterGaps: planned.laterGaps.map(({ from, to }) => ({ from, to })),
@@ -213,7 +213,6 @@ ${planHelp}`;
     };
     const note = flags.message ?? planned.note;
     const repeatCommand = repeatCommandOf(choice, planned);
-    if (flags.isSinceAge && flags.yes && !flags["dry-run"]) assertNoRedo(planned);
     await this.carryOut(plan, flags, {
       ...run,
       command: "undo",
@@ -232,15 +231,6 @@ ${planHelp}`;
         }).finally(clear),
     });
   }
-}
-
-/** A command with `--since 10m` that is repeated later can select its own first run, and no longer the mistake. */
-function assertNoRedo({ redoneSpan, plan }: UndoPlan): void {
-  if (redoneSpan === undefined || plan.writeCount === 0) return;
-  throw new UsageError(
-    `the period contains an undo of earlier changes, which would come back (revisions ${redoneSpan.from}..${redoneSpan.to}); nothing was written`,
-    'choose an ID from "metastore log", or give --since as a time, such as 14:00',
-  );
 }
 
 /** The usual advice at a gap is to select the later revisions. Here that would undo everything except the mistake. */

@@ -80,5 +80,5 @@ export {
   type StreakSource,
   streakAfter,
 } from "./streak.ts";
-export { hullOf } from "./undone.ts";
+export { hullOf, undoneBefore } from "./undone.ts";
 export { undoIdOf, type Writes, withRevision } from "./writes.ts";

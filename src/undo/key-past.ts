@@ -13,7 +13,7 @@ import {
   UNKNOWN_AUTHOR,
   type Version,
 } from "./change.ts";
-import { covers, hullOf, parseUndone } from "./undone.ts";
+import { covers, parseUndone, undoneBefore } from "./undone.ts";
 
 /** A change that the planner has to know about. Only a chosen one has its versions. */
 export interface KeyEvent
@@ -56,8 +56,6 @@ export class KeyPast {
   /** The state after the last chosen change. */
   result: Version | undefined;
   chosenCount = 0;
-  /** What a chosen undo took back, if that includes the change that led to the state before the first chosen one. */
-  redone: Span | undefined;
   /** The others that changed the key's state between two chosen changes. */
   readonly keptAuthors = new Set<string>();
   /** The others that wrote the key between two chosen changes after that, and left its state as it was. */
@@ -67,6 +65,7 @@ export class KeyPast {
   /** The chosen change that followed the last change of `keptAuthors`, or else the first. */
   #resumed: KeyEvent;
   #last: KeyEvent;
+  readonly #undos: string[] = [];
   /** The revision of each author's last chosen change. */
   readonly #authors = new Map<string, number>();
   /** The changes since the last chosen one, each with what was in effect after it. */
@@ -113,7 +112,14 @@ export class KeyPast {
     return isReversed && !hasLease(this.result) && first?.undoes === undefined ? first : undefined;
   }
 
+  /** Returns what an undo of this key took back, if the period that begins at a revision lacks some of that. */
+  redoneFrom(revision: number): Span | undefined {
+    const own = undoneBefore(this.first.undoes, this.first.revision);
+    return own ?? this.#undos.map((undoes) => undoneBefore(undoes, revision)).find(Boolean);
+  }
+
   add(event: KeyEvent): void {
+    if (event.undoes !== undefined) this.#undos.push(event.undoes);
     if (event.kind === "chosen") this.#addChosen(event);
     // The expiry follows from the lease that a chosen change attached.
     else if (event.kind === "expiry" && hasLease(this.result) && this.#effect.authors.length === 0)
@@ -139,18 +145,10 @@ export class KeyPast {
       }
     }
     if (author !== undefined) this.#authors.set(author, revision);
-    if (event.undoes !== undefined) this.redone ??= this.#redoneBy(event, event.undoes);
     this.chosenCount++;
     this.result = event.after;
     this.#last = event;
     this.#others = [];
-  }
-
-  #redoneBy(undo: KeyEvent, undoes: string): Span | undefined {
-    const { parts } = parseUndone(undoes);
-    const revision = this.first.before?.modRevision ?? 0;
-    if (undo === this.first && parts.length > 0) return hullOf(parts);
-    return parts.find(({ from, to }) => from <= revision && revision <= to);
   }
 
   /** An undo of later changes is no change of its own. It brings back what was in effect before them. */

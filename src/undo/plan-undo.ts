@@ -48,7 +48,7 @@ export interface UndoPlan extends BuiltPlan {
   readonly span: Span | undefined;
   /** Like `span`, but without the changes that the policy for Kubernetes has added. */
   readonly selectedSpan: Span | undefined;
-  /** Changes that began before the chosen period, and that come back because the period contains their undo. */
+  /** What an earlier undo took back, if the chosen period lacks some of that and so can bring it back. */
   readonly redoneSpan: Span | undefined;
   /** The default note of the writes. */
   readonly note: string;
@@ -279,15 +279,15 @@ class UndoFacts {
 
   async build(options: PlanOptions, from: number): Promise<BuiltPlan> {
     const policy = await this.#objects.policyFor(this.#parts, options);
-    const builder = new PlanBuilder(this.#lists, this.#parts[0].point);
+    const [{ id, query, point }] = this.#parts;
+    const builder = new PlanBuilder(this.#lists, point);
     const states = this.#states[Symbol.iterator]();
     let unchangedCount = 0;
     let isPartial = false;
     let leavesOutKey = false;
     for (const past of this.#pasts()) {
       const step = this.#stepFor(past, states.next().value?.current);
-      if (past.redone && step.action !== "unchanged" && this.#parts[0].id === undefined)
-        this.redoneSpan = hullOf([past.redone, this.redoneSpan ?? past.redone]);
+      if (step.action !== "unchanged" && id === undefined) this.redoneSpan ??= past.redoneFrom(query.from);
       if (policy.takes(step) || (step.wanted?.isThinned && isUnwantedRoutine(step.key))) continue;
       if (step.action === "unchanged") unchangedCount += past.chosenCount;
       leavesOutKey ||= step.action === "conflict" || step.wanted?.isThinned === true;

@@ -54,6 +54,13 @@ export function parseUndone(text: string): Undone {
   return { parts, unchangedCount: Number(text.split(";")[1]) || 0, isPartial: text.endsWith(";part") };
 }
 
+/** Returns the span that an undo took back, if it begins before a revision. */
+export function undoneBefore(undoes: string | undefined, revision: number): Span | undefined {
+  if (undoes === undefined) return undefined;
+  const span = hullOf(parseUndone(undoes).parts);
+  return span.from < revision ? span : undefined;
+}
+
 export function covers(
   { parts }: Undone,
   change: { readonly revision: number; readonly originTag: string },

@@ -2,6 +2,7 @@
 
 import { toVersion } from "../../change-log/to-undo.ts";
 import { type KeyRange, type KeyValue, thinnedError } from "../../client/index.ts";
+import type { Span } from "../../lib/api/change-query.ts";
 import { EMPTY, fromBytes, OPEN_END, prefixEnd, toBytes } from "../../lib/bytes.ts";
 import { UsageError } from "../../lib/errors.ts";
 import {
@@ -13,6 +14,7 @@ import {
   PlanBuilder,
   type PolicyOptions,
   restoreActionFor,
+  undoneBefore,
 } from "../../undo/index.ts";
 import { ExplainedError } from "../cli/errors/explained-error.ts";
 import { thinnedHint } from "../cli/errors/undo-problems.ts";
@@ -32,7 +34,7 @@ export async function planRollback(
   point: Point,
   spillFile: SpillFile,
   options: PolicyOptions = {},
-): Promise<BuiltPlan & { readonly to: number }> {
+): Promise<BuiltPlan & { readonly to: number; readonly redoneSpan: Span | undefined }> {
   const { client } = pastReader;
   const start = await readBase(client, range);
   if ((point.rev ?? 0) > start.revision) {
@@ -56,6 +58,7 @@ export async function planRollback(
   const builder = new PlanBuilder(spillFile, { ...start, revision: before.revision });
   const leases = new LeaseReader(pastReader);
   const policy = new KubernetesPolicy(pastReader, options);
+  let redoneSpan: Span | undefined;
   for await (const [difference, last] of withLastChanges(
     pastReader,
     { range, before, after },
@@ -73,6 +76,7 @@ export async function planRollback(
       action: restoreActionFor(restoration, leases),
       authors: author === undefined ? [] : [author],
     };
+    if (step.action !== "unchanged") redoneSpan ??= undoneBefore(last?.undoes, after.revision + 1);
     if (!policy.takes(step)) builder.add(step);
   }
   await builder.addObjects(policy, after.revision + 1);
@@ -81,7 +85,7 @@ export async function planRollback(
     unchangedCount: 0,
   });
   planned.plan.counts.unchanged += unchanged;
-  return { ...planned, to: after.revision };
+  return { ...planned, to: after.revision, redoneSpan };
 }
 
 /** Kubernetes' leases are the first values that a full log drops, and a rollback never writes them. */

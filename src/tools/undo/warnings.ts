@@ -12,6 +12,7 @@ import { noteText } from "../cli/output/stamp-text.ts";
 import { canPrompt, confirm } from "../cli/terminal/confirm.ts";
 import { LINE_COLUMNS } from "../plan/index.ts";
 import { actionText, headlineOf, periodText } from "./change-set-text.ts";
+import { redoWarnings } from "./moved-period.ts";
 import { gapError } from "./omissions.ts";
 import { commandLineFor } from "./selection-arguments.ts";
 
@@ -60,11 +61,7 @@ export function warningsOf(planned: UndoPlan, suggest: (command: string) => stri
   } = planned;
   const [note, ...otherNotes] = notes.slice(0, NAMED_MAX + 1).map((each) => `"${noteText({ note: each })}"`);
   const lines = [
-    ...(redoneSpan
-      ? [
-          `The selection contains an undo, so it brings back changes of the revisions ${redoneSpan.from}..${redoneSpan.to}.`,
-        ]
-      : []),
+    ...redoWarnings(redoneSpan),
     ...(precedingGap
       ? [
           `The change set may have begun earlier, but the changes ${gapText(precedingGap)} can no longer be read.`,

@@ -169,9 +169,13 @@ describe("metastore undo", function () {
     const { revision } = await root.put("config/a", "BAD");
     await run(`undo ${revision} --yes -m repair`);
     const { stderr } = await run("undo --all config/ --since 10m --note repair --yes", { code: 2 });
-    assert.match(stderr, /contains an undo of earlier changes/);
+    assert.match(stderr, /--since 10m could bring back changes/);
     assert.equal((await contents())["a"], "good");
-    assert.match((await run("undo --all config/ --note repair --yes")).stderr, /brings back changes/);
+    assert.match(
+      (await run(`rollback config/a --rev ${revision} --dry-run`)).stderr,
+      /can bring back changes/,
+    );
+    assert.match((await run("undo --all config/ --note repair --yes")).stderr, /can bring back changes/);
     assert.equal((await contents())["a"], "BAD");
   });
 

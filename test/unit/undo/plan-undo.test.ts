@@ -283,6 +283,15 @@ describe("planUndo", () => {
     assert.deepEqual([await redoneIn("b"), await redoneIn("a")], [undefined, { from: 2, to: 4 }]);
   });
 
+  it("names an earlier undo if the period begins after a deletion, or if the filter leaves that undo out", async () => {
+    for (const filter of [{}, { authors: ["job"] }]) {
+      const store = storeWith("0 ann a", "100 job -a", "200 job a");
+      await store.undo("2..3");
+      const { redoneSpan } = await store.undo({ filter: { ...filter, since: timeAt(150) } });
+      assert.deepEqual(redoneSpan, { from: 2, to: 3 });
+    }
+  });
+
   it("fails if an author's operation began before the history", async () => {
     const store = storeWith("0 ann z", "0 ci#1-aaaaaaaaaa a", "0 ci#1-aaaaaaaaaa b");
     store.gap = { from: 1, to: 2 };
