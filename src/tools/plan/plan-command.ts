@@ -331,9 +331,10 @@ function explainFailure(
 }
 
 function overwriteHintOf(command: string, overwriteCommand: string | undefined): string {
-  if (overwriteCommand !== undefined) return `To discard those changes too: ${overwriteCommand}`;
-  const flag = command === "rollback" ? "" : " with --overwrite";
-  return `To discard those changes too, run the ${command} again${flag} ${SAME_PERIOD_ADVICE}.`;
+  const purpose =
+    command === "rollback" ? "To discard all changes since that revision" : "To discard those changes too";
+  if (overwriteCommand !== undefined) return `${purpose}: ${overwriteCommand}`;
+  return `${purpose}, run the undo again with --overwrite ${SAME_PERIOD_ADVICE}.`;
 }
 
 function assertOutcomesKnown(journal: Journal, kept: PlanFile | undefined): void {
