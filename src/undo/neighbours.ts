@@ -19,6 +19,8 @@ import { isRoutine } from "./streak.ts";
 
 /** How far a neighbour can be from a guessed set. A note is the stronger evidence. */
 const DISTANCE_MS = { withNote: 12 * 3_600_000, withoutNote: 15 * 60_000 };
+/** The longest pause between the steps of a regular job, such as its overwrites and its deletions. */
+const ROUND_PAUSE_MS_MAX = 120_000;
 /** Number of changes after which the search in one direction ends, so that a busy author does not make an undo slow. */
 const CHANGES_MAX = 900;
 
@@ -79,20 +81,20 @@ export async function findNeighbours(
  */
 export async function findNearbyBusyKeys(
   store: HistoryStore,
-  { id, query: { keys, only }, point }: Chosen,
+  { id, query: { keys, only }, point, includes }: Chosen,
   first: Change,
   last: Change,
 ): Promise<ByteString[]> {
   const { stamp } = first;
   if (id?.kind !== "entry" || only || stamp.operation || !hasComparableOrigin(first)) return [];
-  const period = await periodAround(store, first, last, point.revision, PAUSE_MS_MAX);
+  const period = await periodAround(store, first, last, point.revision, ROUND_PAUSE_MS_MAX);
   const query = { keys, ...period, ...originFilterOf(stamp), keysOnly: true, expectedCount: 100 };
   const found = new Set<ByteString>();
   let count = 0;
   for await (const { changes } of readChanges(store, query, new Missing())) {
     for (const change of changes.filter(isRoutine).filter(testOf(query)))
       if (joinsSet(change) && originOf(change.stamp) === originOf(stamp)) found.add(change.key);
-    count += changes.length;
+    count += changes.filter((change) => !includes(change)).length;
     if (count >= CHANGES_MAX) break;
   }
   return [...found].sort(compare);
