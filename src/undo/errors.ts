@@ -26,7 +26,15 @@ export type UndoProblem =
     }
   | { readonly kind: "futureRevision"; readonly latest: number }
   | { readonly kind: "carriedOut"; readonly key: ByteString }
-  | { readonly kind: "wrongId" | "nothingSelected" | "otherKeys" | "tooLarge" | "discontinuity" };
+  | {
+      readonly kind:
+        | "wrongId"
+        | "nothingSelected"
+        | "otherKeys"
+        | "tooLarge"
+        | "discontinuity"
+        | "stillDeleting";
+    };
 
 export class UndoError extends Error {
   override readonly name = "UndoError";

@@ -53,6 +53,7 @@ const problems: Record<UndoProblem["kind"], readonly [UndoRejectedError["problem
   tooLarge: ["tooLarge", 'raise the option maxBytes, or run "metastore undo"'],
   discontinuity: ["stalePlan", "make a new plan"],
   controllerManager: ["controllerManager"],
+  stillDeleting: ["stalePlan", "make a new plan once the deletion has ended"],
   carriedOut: ["stalePlan", "make a new plan"],
 };
 

@@ -2,9 +2,12 @@
 
 import type { Span } from "../../lib/api/change-query.ts";
 import { UNKNOWN_AUTHOR } from "../change.ts";
+import { UndoError } from "../errors.ts";
+import { keySetOf } from "../key-set.ts";
 import type { ControllerManagerNeed } from "../plan/plan.ts";
 import { readVersions } from "../plan/reads.ts";
 import { isWrite, type UndoStep } from "../planner.ts";
+import { Missing } from "../read-changes.ts";
 import type { HistoryStore } from "../store.ts";
 import {
   COMPACTION_KEY,
@@ -21,16 +24,18 @@ import { type Decoder, loadDecoder } from "./object.ts";
 import { type Candidate, type Intent, verdictFor, withLaterEdit, withSafeVersion } from "./object-rules.ts";
 import { type Decision, type RelationOptions, Relations } from "./relations.ts";
 import {
+  beginsDeletion,
   hasFinalizer,
   isLive,
   isMarked,
   isReplaceable,
   isUsualOwner,
+  objectChanges,
   ownersOf,
   stateOf,
   uidOf,
 } from "./state.ts";
-import { readSurroundings } from "./surroundings.ts";
+import { folderOf, readSurroundings } from "./surroundings.ts";
 
 /** The resources besides the usual owners whose deletion makes kube-controller-manager delete other objects. */
 const cascadingResources = new Set(["namespaces", "services", "nodes", DEFINITIONS]);
@@ -128,11 +133,28 @@ export class KubernetesPolicy {
     const surroundings = await readSurroundings(this.#store, decoder, writes, since);
     const relations = new Relations(decisions, surroundings, this.#options);
     relations.apply();
+    await this.#assertDefinitionsAreQuiet(writes, since);
     this.#ignored = decisions.find(({ verdict }) => verdict.action === "ignored")?.step ?? this.#ignored;
     return {
       steps: [...manifests, ...decisions.flatMap(stepsOf)],
       controllerManager: managerNeedOf(decisions, relations),
     };
+  }
+
+  /** kube-apiserver itself deletes the resources of a definition. Neither a pause nor the definition's return stops that. */
+  async #assertDefinitionsAreQuiet(writes: readonly Decision[], since: Span): Promise<void> {
+    const prefixes = writes
+      .filter(({ location, current }) => location.resource === DEFINITIONS && isMarked(current))
+      .map(({ location }) => folderOf({ ...location, resource: location.name }));
+    if (prefixes[0] === undefined) return;
+    const { revision } = await this.#store.now(prefixes[0]);
+    const query = { keys: keySetOf({ prefixes }), from: since.to + 1, to: revision };
+    for await (const change of objectChanges(this.#store, query, new Missing()))
+      if (beginsDeletion(change))
+        throw new UndoError(
+          { kind: "stillDeleting" },
+          `kube-apiserver is still deleting the resources of ${change.location.resource}, and an undo cannot stop that; nothing was written`,
+        );
   }
 
   /** Returns the unusual prefixes that lack the namespace `default`, which every cluster has. */

@@ -49,6 +49,10 @@ export function toCommandError({ problem, message }: UndoError, remedy?: string)
         : conflict(remedy);
     case "discontinuity":
       return conflict("check the keys, and run the original command again to make a new plan");
+    case "stillDeleting":
+      return conflict(
+        "run the command again once the deletion has ended; a period must still start before the mistake",
+      );
     case "carriedOut":
       return conflict(
         `${quotedKey(toBytes(problem.key))} is one of them; if that command has finished the work, delete the plan's file; otherwise add --force to the next command`,

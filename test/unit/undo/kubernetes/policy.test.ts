@@ -575,6 +575,17 @@ describe("the policy for Kubernetes", () => {
     });
   });
 
+  it("makes no plan while kube-apiserver is still deleting the resources of a definition", async () => {
+    const cluster = clusterWithOperator().beginMistake().mark(DEFINITION);
+    const get = cluster.get.bind(cluster);
+    cluster.get = (...args) => {
+      if (cluster.valueAt(PROXY)) cluster.remove(PROXY);
+      return get(...args);
+    };
+    await assert.rejects(cluster.undoDeletions(), /still deleting the resources of proxies.example.com/);
+    assert.deepEqual([(await cluster.undoDeletions()).isComplete, cluster.state()], [true, cluster.good]);
+  });
+
   it("treats a manifest as a plain key under a prefix that has no default namespace", async () => {
     const cluster = new Cluster("/backup/").remove("namespaces/default").beginMistake().create(SETTINGS);
     assert.deepEqual([(await cluster.undoPeriod()).isComplete, cluster.state()], [true, cluster.good]);
