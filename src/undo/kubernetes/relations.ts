@@ -6,7 +6,9 @@ import { verdictWithout } from "./hidden-owners.ts";
 import { containerKeysOf, keyOfNamespace, locate, ownerKeysOf } from "./key.ts";
 import { type Candidate, erasesOnRelease, kept, type Verdict } from "./object-rules.ts";
 import { isDerived, isLive, ownersOf, type State, textAt, uidOf } from "./state.ts";
-import { allocationsOf, boundKeyOf, folderOf, type Surroundings } from "./surroundings.ts";
+import { allocationsOf, boundKeyOf, folderOf, type Surroundings, scaledClaimKeysOf } from "./surroundings.ts";
+
+const SCALING_ADVICE = "undo the period of the scaling with --all, and without --deleted";
 
 export interface Decision extends Candidate {
   verdict: Verdict;
@@ -61,6 +63,7 @@ export class Relations {
       this.#missingContainer(decision) ??
       this.#missingOwner(decision) ??
       this.#missingClaim(decision) ??
+      this.#missingScaledClaim(decision) ??
       this.#oldEncryptionKey(decision) ??
       this.#takenAllocation(decision);
     decision.verdict = obstacle === undefined ? this.#checkHiddenOwners(decision) : kept(decision, obstacle);
@@ -110,6 +113,11 @@ export class Relations {
       const isStillOwned = isLive(current) && ownersOf(current).some(({ uid }) => uid === owner.uid);
       return isStillOwned || keys.some((key) => this.#willExist(key, owner.uid, decision));
     });
+    const isScaledClaim =
+      location.resource === "persistentvolumeclaims" &&
+      owners[0]?.kind === "Pod" &&
+      !isDerived(location, wanted);
+    if (living.length === 0 && isScaledClaim) return `its StatefulSet was scaled down; ${SCALING_ADVICE}`;
     if (living.length === 0)
       return "its owner is deleted or has another UID, so the garbage collector would delete it";
     const isCleanup =
@@ -124,6 +132,14 @@ export class Relations {
     return isBound && this.#willExist(key, textAt(decision.wanted, "spec.claimRef.uid"), decision)
       ? undefined
       : "its earlier version has the reclaim policy Delete and no claim, so Kubernetes would erase its data";
+  }
+
+  #missingScaledClaim(decision: Decision): string | undefined {
+    const missing = scaledClaimKeysOf(decision).find((key) => !isLive(this.#stateAfter(key, decision)));
+    return (
+      missing &&
+      `its claim ${locate(missing)?.name} is deleted, so that replica would get an empty volume; ${SCALING_ADVICE}, or scale it with kubectl if you do not need the data`
+    );
   }
 
   #oldEncryptionKey({ location, wanted }: Decision): string | undefined {

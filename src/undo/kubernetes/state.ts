@@ -134,8 +134,11 @@ function contentOf(object: ApiObject): string {
 }
 
 /** Returns whether a controller computes an object from another one. */
-export function isDerived({ resource }: Location, state: State | undefined): boolean {
+export function isDerived({ resource, name: objectName }: Location, state: State | undefined): boolean {
   if (state?.object?.metadata.labels?.[AUTOMATIC_API_SERVICE]) return true;
+  // An ephemeral claim is named after its pod. A StatefulSet's claim has data, and gets a pod as its owner only when scaled down.
+  if (resource === "persistentvolumeclaims")
+    return ownersOf(state).some(({ kind, name }) => kind === "Pod" && objectName.startsWith(`${name}-`));
   if (resource !== "endpoints")
     return ownersOf(state).some(({ kind }) => kind === "Pod" || derivedResources.has(resource));
   const { labels, annotations } = state?.object?.metadata ?? {};

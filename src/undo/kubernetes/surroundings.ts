@@ -34,6 +34,9 @@ const allocatedFields = new Map<string, Record<string, string>>([
   ["nodes", { "spec.podCIDRs": "pod range" }],
 ]);
 
+/** Number of replicas whose claims are checked. */
+const SCALED_REPLICAS_MAX = 1_000;
+
 export interface Surroundings {
   /** The removals of the possible owners of each encrypted object. */
   readonly hiddenOwners: ReadonlyMap<Candidate, readonly ObjectChange[]>;
@@ -69,6 +72,23 @@ export function boundKeyOf({ location: { prefix, resource }, wanted }: Candidate
   return keyOf({ prefix, resource: "persistentvolumeclaims", namespace, name });
 }
 
+/** Returns the keys of the claims that a StatefulSet deleted when it was scaled down from the wanted size. */
+export function scaledClaimKeysOf({ location, wanted, current }: Candidate): ByteString[] {
+  if (textAt(current, "spec.persistentVolumeClaimRetentionPolicy.whenScaled") !== "Delete") return [];
+  const endOf = (set: State | undefined) =>
+    Number(textAt(set, "spec.ordinals.start")) + Number(textAt(set, "spec.replicas"));
+  const length = Math.min(endOf(wanted) - endOf(current), SCALED_REPLICAS_MAX);
+  return valuesAt(wanted, "spec.volumeClaimTemplates.metadata.name").flatMap((template) =>
+    Array.from({ length }, (_, index) =>
+      keyOf({
+        ...location,
+        resource: "persistentvolumeclaims",
+        name: `${template}-${location.name}-${endOf(current) + index}`,
+      }),
+    ),
+  );
+}
+
 /**
  * @param since - The revisions from the first chosen change on. An object that has taken a released address was written in them,
  *   and so was every object whose encryption key was rotated.
@@ -86,6 +106,7 @@ export async function readSurroundings(
     ...ownersOf(candidate.wanted).flatMap((owner) => ownerKeysOf(candidate.location, owner)),
     ...(hiddenOwners.get(candidate) ?? []).map(({ key }) => key),
     ...[boundKeyOf(candidate) ?? []].flat(),
+    ...scaledClaimKeysOf(candidate),
   ]);
   const items = [...new Set(related)].map((key) => ({ key }));
   const versions = await readVersions(store, items);

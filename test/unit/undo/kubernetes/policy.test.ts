@@ -586,6 +586,29 @@ describe("the policy for Kubernetes", () => {
     assert.deepEqual([(await cluster.undoDeletions()).isComplete, cluster.state()], [true, cluster.good]);
   });
 
+  it("scales a StatefulSet up again only together with the claims that scaling down has deleted", async () => {
+    const claim = "persistentvolumeclaims/shop/data-db-0";
+    const set = (replicas: number) => ({
+      spec: { ...scaled(replicas).spec, volumeClaimTemplates: [{ metadata: { name: "data" } }] },
+    });
+    const cluster = new Cluster().create(SET, set(1)).create(claim).beginMistake().update(SET, set(0));
+    const ownerReferences = [{ apiVersion: "v1", kind: "Pod", name: "db-0", uid: "pod" }];
+    cluster.update(claim, { metadata: { ownerReferences } }).remove(claim);
+    assert.equal((await cluster.entries({ isDeletionsOnly: true })).ids.length, 1);
+    for (const { isComplete, plan, steps } of [
+      await cluster.undo(`${cluster.from}`),
+      await cluster.undoDeletions(),
+    ]) {
+      assert.deepEqual([isComplete, plan.writeCount], [false, 0]);
+      assert.match(steps[0]!.remark!, /without --deleted/);
+    }
+    const { isComplete, steps } = await cluster.undoPeriod();
+    assert.deepEqual(
+      [isComplete, steps[0]?.key, cluster.state()],
+      [true, `/registry/${claim}`, cluster.good],
+    );
+  });
+
   it("treats a manifest as a plain key under a prefix that has no default namespace", async () => {
     const cluster = new Cluster("/backup/").remove("namespaces/default").beginMistake().create(SETTINGS);
     assert.deepEqual([(await cluster.undoPeriod()).isComplete, cluster.state()], [true, cluster.good]);
