@@ -156,11 +156,22 @@ function hazardOf(
 
 /** Returns a number that grows whenever a Job or one of its pods finishes. */
 function progressOf(job: State | undefined): number {
-  const countOf = (result: string) =>
-    Number(textAt(job, `status.${result}`)) +
-    valuesAt(job, `status.uncountedTerminatedPods.${result}`).length;
   const hasEnded = /Complete|Failed/.test(textAt(job, "status.conditions.type"));
-  return countOf("succeeded") + countOf("failed") + Number(hasEnded);
+  return podCountOf(job, "succeeded") + podCountOf(job, "failed") + Number(hasEnded);
+}
+
+function podCountOf(job: State | undefined, result: "succeeded" | "failed"): number {
+  return (
+    Number(textAt(job, `status.${result}`)) + valuesAt(job, `status.uncountedTerminatedPods.${result}`).length
+  );
+}
+
+/** Returns whether a Job has failed, or will once its controller has counted its pods. */
+export function hasFailed(job: State | undefined): boolean {
+  return (
+    /Fail/.test(textAt(job, "status.conditions.type")) ||
+    podCountOf(job, "failed") > Number(textAt(job, "spec.backoffLimit"))
+  );
 }
 
 /** Returns what to check after a write. */

@@ -4,7 +4,7 @@ import type { ByteString } from "../../lib/text/byte-string.ts";
 import { isWrite } from "../planner.ts";
 import { verdictWithout } from "./hidden-owners.ts";
 import { containerKeysOf, keyOfNamespace, locate, ownerKeysOf } from "./key.ts";
-import { type Candidate, erasesOnRelease, kept, type Verdict } from "./object-rules.ts";
+import { type Candidate, erasesOnRelease, hasFailed, kept, type Verdict } from "./object-rules.ts";
 import { isDerived, isLive, ownersOf, type State, textAt, uidOf } from "./state.ts";
 import { allocationsOf, boundKeyOf, folderOf, type Surroundings, scaledClaimKeysOf } from "./surroundings.ts";
 
@@ -42,7 +42,7 @@ export class Relations {
     for (const decision of this.#byKey.values()) this.#examine(decision);
     for (const decision of this.#byKey.values()) {
       if (!isWrite(decision.verdict.action)) continue;
-      const remark = this.#volumeProblem(decision);
+      const remark = this.#volumeProblem(decision) ?? this.#jobProblem(decision);
       if (remark !== undefined) decision.verdict = { ...decision.verdict, remark, isLoss: true };
       // Until a namespace exists, kube-apiserver rejects writes to it. No controller can then replace an object that is yet to come.
       if (decision.location.resource === "namespaces" && decision.current === undefined)
@@ -161,6 +161,15 @@ export class Relations {
     }
     for (const allocation of allocations) holders.set(location.prefix + allocation, key);
     return undefined;
+  }
+
+  /** The deletion of a namespace removes the pods first, which their Job counts as failures. */
+  #jobProblem({ location: { prefix, resource, namespace = "" }, wanted }: Decision): string | undefined {
+    if (resource !== "jobs" || !hasFailed(wanted)) return undefined;
+    const deletion = this.#byKey.get(keyOfNamespace(prefix, namespace))?.lastDeletion;
+    return deletion && deletion.revision < (wanted?.modRevision ?? 0)
+      ? "it failed while its namespace was deleted, and does not start again; to run it, create a new Job"
+      : undefined;
   }
 
   #volumeProblem(decision: Decision): string | undefined {

@@ -609,6 +609,17 @@ describe("the policy for Kubernetes", () => {
     );
   });
 
+  it("is incomplete if the deletion of its namespace has made a Job fail, but not if it had failed before", async () => {
+    const failed = { status: { uncountedTerminatedPods: { failed: ["pod"] } } };
+    const running = (backoffLimit: number) => new Cluster().create(JOB, { spec: { backoffLimit } });
+    const results = [
+      running(0).beginMistake().mark(NAMESPACE).update(JOB, failed),
+      running(6).beginMistake().mark(NAMESPACE).update(JOB, failed),
+      running(0).update(JOB, failed).beginMistake().mark(NAMESPACE),
+    ].map(async (cluster) => (await cluster.remove(JOB, NAMESPACE).undoDeletions()).isComplete);
+    assert.deepEqual(await Promise.all(results), [false, true, true]);
+  });
+
   it("treats a manifest as a plain key under a prefix that has no default namespace", async () => {
     const cluster = new Cluster("/backup/").remove("namespaces/default").beginMistake().create(SETTINGS);
     assert.deepEqual([(await cluster.undoPeriod()).isComplete, cluster.state()], [true, cluster.good]);
