@@ -2,7 +2,7 @@
 
 import type { Change } from "../change.ts";
 import type { KeyAction, StepRemarks, UndoStep } from "../planner.ts";
-import { DEFINITIONS, holdsObject, isTransient, type Location } from "./key.ts";
+import { DEFINITIONS, holdsObject, isCustomResource, isTransient, type Location } from "./key.ts";
 import {
   hasFinalizer,
   isDerived,
@@ -175,13 +175,36 @@ export function hasFailed(job: State | undefined): boolean {
 }
 
 /** Returns what to check after a write. */
-function remarkFor({ wanted, current, lastStored, lastDeletion, remark }: Candidate): string | undefined {
+function remarkFor({
+  location: { resource },
+  wanted,
+  current,
+  lastStored,
+  lastDeletion,
+  remark,
+}: Candidate): string | undefined {
   const latest = current ?? lastStored ?? wanted;
   // Administrators set the policy of a terminating volume to Retain in order to save its data.
   const losesRetain = erasesOnRelease(wanted) && !erasesOnRelease(latest);
   const losesRun = textAt(latest, "status.lastScheduleTime") > textAt(wanted, "status.lastScheduleTime");
+  const isRollingOut =
+    resource === "statefulsets" &&
+    textAt(current, "status.currentRevision") !== textAt(current, "status.updateRevision");
+  const generation = textAt(wanted, "metadata.generation");
+  const observed = ["status", "status.conditions"].flatMap((path) =>
+    valuesAt(wanted, `${path}.observedGeneration`),
+  );
+  const seemsReconciled =
+    isCustomResource(resource) &&
+    isLive(current) &&
+    generation !== textAt(current, "metadata.generation") &&
+    observed.includes(Number(generation));
   return joinRemarks(
     remark,
+    isRollingOut &&
+      "if a pod of the undone version is not ready, delete that pod, because a StatefulSet does not replace it",
+    seemsReconciled &&
+      "its old status says that it is reconciled, so its operator may not notice the undo until its spec changes again",
     losesRetain && "its reclaim policy is Delete again, so deleting its claim erases its data",
     losesRun && "it has an older lastScheduleTime, so it may repeat its latest run if that Job is gone",
     hasFinalizer(lastDeletion?.after, "orphan") &&

@@ -620,6 +620,22 @@ describe("the policy for Kubernetes", () => {
     assert.deepEqual(await Promise.all(results), [false, true, true]);
   });
 
+  it("says what to do if a controller may not act on an undone edit", async () => {
+    const observed = (generation: number) => ({
+      metadata: { generation },
+      spec: { generation },
+      status: { observedGeneration: generation },
+    });
+    const cluster = clusterWithOperator()
+      .update(PROXY, observed(1))
+      .beginMistake()
+      .update(PROXY, observed(2));
+    cluster.update(SET, { spec: { image: "bad" }, status: { currentRevision: "a", updateRevision: "b" } });
+    const result = await cluster.undoPeriod();
+    assert.match(remarkOf(result, SET), /delete that pod/);
+    assert.match(remarkOf(result, PROXY), /operator may not notice/);
+  });
+
   it("treats a manifest as a plain key under a prefix that has no default namespace", async () => {
     const cluster = new Cluster("/backup/").remove("namespaces/default").beginMistake().create(SETTINGS);
     assert.deepEqual([(await cluster.undoPeriod()).isComplete, cluster.state()], [true, cluster.good]);
