@@ -158,7 +158,17 @@ export function isExpiring(state: State | undefined): boolean {
 
 /** Returns whether Kubernetes creates an equivalent of an object whenever one is needed. */
 export function isReplaceable(location: Location, state: State | undefined): boolean {
+  if (location.resource === "serviceaccounts" && hasAccountSettings(state)) return false;
   return isDerived(location, state) || automaticObjects.has(`${location.resource}/${location.name}`);
+}
+
+/** Cloud providers read the identity of a ServiceAccount from its annotations. */
+function hasAccountSettings(account: State | undefined): boolean {
+  const hasAnnotations = Object.keys(account?.object?.metadata.annotations ?? {}).length > 0;
+  return (
+    hasAnnotations ||
+    ["imagePullSecrets.name", "automountServiceAccountToken"].some((path) => textAt(account, path))
+  );
 }
 
 /** Returns whether the objects of a resource usually own others, although no chosen change may show that. */

@@ -636,6 +636,15 @@ describe("the policy for Kubernetes", () => {
     assert.match(remarkOf(result, PROXY), /operator may not notice/);
   });
 
+  it("is incomplete if Kubernetes has replaced a default ServiceAccount that had settings", async () => {
+    const account = "serviceaccounts/shop/default";
+    const results = [{}, { imagePullSecrets: [{ name: "registry" }] }].map(async (fields) => {
+      const cluster = new Cluster().create(account, fields).beginMistake().remove(account).create(account);
+      return (await cluster.undoDeletions()).isComplete;
+    });
+    assert.deepEqual(await Promise.all(results), [true, false]);
+  });
+
   it("treats a manifest as a plain key under a prefix that has no default namespace", async () => {
     const cluster = new Cluster("/backup/").remove("namespaces/default").beginMistake().create(SETTINGS);
     assert.deepEqual([(await cluster.undoPeriod()).isComplete, cluster.state()], [true, cluster.good]);
