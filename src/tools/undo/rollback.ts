@@ -2,7 +2,7 @@
 
 import { toVersion } from "../../change-log/to-undo.ts";
 import { type KeyRange, type KeyValue, thinnedError } from "../../client/index.ts";
-import type { Span } from "../../lib/api/change-query.ts";
+import { ANY_UNDO, type Span } from "../../lib/api/change-query.ts";
 import { EMPTY, fromBytes, OPEN_END, prefixEnd, toBytes } from "../../lib/bytes.ts";
 import { UsageError } from "../../lib/errors.ts";
 import {
@@ -10,9 +10,12 @@ import {
   type BuiltPlan,
   isUnwantedRoutine,
   KubernetesPolicy,
+  keysIn,
   LeaseReader,
+  Missing,
   PlanBuilder,
   type PolicyOptions,
+  readChanges,
   restoreActionFor,
   undoneBefore,
 } from "../../undo/index.ts";
@@ -58,7 +61,6 @@ export async function planRollback(
   const builder = new PlanBuilder(spillFile, { ...start, revision: before.revision });
   const leases = new LeaseReader(pastReader);
   const policy = new KubernetesPolicy(pastReader, options);
-  let redoneSpan: Span | undefined;
   for await (const [difference, last] of withLastChanges(
     pastReader,
     { range, before, after },
@@ -76,16 +78,25 @@ export async function planRollback(
       action: restoreActionFor(restoration, leases),
       authors: author === undefined ? [] : [author],
     };
-    if (step.action !== "unchanged") redoneSpan ??= undoneBefore(last?.undoes, after.revision + 1);
     if (!policy.takes(step)) builder.add(step);
   }
   await builder.addObjects(policy, after.revision + 1);
-  const planned = builder.finish({
-    parts: [{ from: after.revision + 1, to: before.revision }],
-    unchangedCount: 0,
-  });
+  const span = { from: after.revision + 1, to: before.revision };
+  const planned = builder.finish({ parts: [span], unchangedCount: 0 });
   planned.plan.counts.unchanged += unchanged;
+  const redoneSpan =
+    start.timelineId && planned.plan.writeCount > 0 ? await findRedone(pastReader, range, span) : undefined;
   return { ...planned, to: after.revision, redoneSpan };
+}
+
+/** Returns what an undo in a span took back, if that began before the span. etcd records no undos. */
+async function findRedone(pastReader: PastReader, range: KeyRange, span: Span): Promise<Span | undefined> {
+  const query = { keys: keysIn(range), ...span, operation: ANY_UNDO, keysOnly: true, skipsRoutine: true };
+  for await (const { changes } of readChanges(pastReader, query, new Missing())) {
+    const redone = changes.map(({ stamp }) => undoneBefore(stamp.undoes, span.from)).find(Boolean);
+    if (redone !== undefined) return redone;
+  }
+  return undefined;
 }
 
 /** Kubernetes' leases are the first values that a full log drops, and a rollback never writes them. */
