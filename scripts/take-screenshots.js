@@ -145,6 +145,7 @@ async function captureHistory(page) {
   await whenShown("key-browser", "checkout", "Down");
   await whenShown("key-browser", "2.15.1", "[");
   await whenShown("key-browser", "2.14.0");
+  await whenShown("key-browser", "HEALTHY");
   await saveTerminal("key-browser");
 }
 
