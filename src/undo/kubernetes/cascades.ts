@@ -36,6 +36,8 @@ import {
 export const QUIET_MS = 120_000;
 /** An encrypted object hides its owner. It joins a cascade that deleted a likely owner in its namespace at most this long before. */
 const HIDDEN_OWNER_MS = 10_000;
+/** Number of an object's owners that are compared. A writer can list tens of thousands. */
+const OWNERS_MAX = 100;
 
 /** What a change means for cascades. It has no values, so that a list can hold many. */
 export interface CascadeEvent extends Pick<Change, "key" | "revision" | "stamp"> {
@@ -44,7 +46,8 @@ export interface CascadeEvent extends Pick<Change, "key" | "revision" | "stamp">
   readonly result: "live" | "marked" | "removed" | "unknown";
   /** From `scopedUid`. */
   readonly uid: string | undefined;
-  /** The scoped UIDs and the keys of the objects whose deletion takes this one along. */
+  readonly ownerUids: readonly string[];
+  /** The scoped UIDs and the keys of the other objects whose deletion takes this one along. */
   readonly causes: readonly string[];
   readonly isEncrypted: boolean;
 }
@@ -63,13 +66,9 @@ function scopedUid(prefix: string, namespace: string | undefined, uid: string): 
 
 /** Returns the `causes` of the deletion of an object. */
 function causesOf(location: Location, state: State | undefined): string[] {
-  const { prefix, namespace } = location;
+  const { prefix } = location;
   const claim = (field: string) => textAt(state, `spec.claimRef.${field}`);
   return [
-    ...ownersOf(state).flatMap(({ uid }) => [
-      scopedUid(prefix, namespace, uid),
-      scopedUid(prefix, undefined, uid),
-    ]),
     ...(location.resource === "persistentvolumes"
       ? [scopedUid(prefix, claim("namespace"), claim("uid"))]
       : []),
@@ -97,6 +96,9 @@ export function cascadeEventOf({
     wasLive: isLive(before),
     result,
     uid: uid && scopedUid(location.prefix, location.namespace, uid),
+    ownerUids: ownersOf(before)
+      .slice(0, OWNERS_MAX)
+      .map((owner) => owner.uid),
     causes: causesOf(location, before),
     isEncrypted,
   };
@@ -142,7 +144,12 @@ export class Cascades {
   #cascadeOf(event: CascadeEvent, place: string, mayBeRoot: boolean): Cascade | undefined {
     if (event.result === "live") return undefined;
     if (!event.wasLive) return this.terminating.get(event.key);
-    const caused = event.causes.map((cause) => this.#deleted.get(cause)).find(Boolean);
+    const { prefix = "", namespace } = locate(event.key) ?? {};
+    const owners = event.ownerUids.flatMap((uid) => [
+      scopedUid(prefix, namespace, uid),
+      scopedUid(prefix, undefined, uid),
+    ]);
+    const caused = [...owners, ...event.causes].map((cause) => this.#deleted.get(cause)).find(Boolean);
     if (caused !== undefined || event.result === "unknown") return caused;
     const owner = event.isEncrypted ? this.#likelyOwners.get(place) : undefined;
     if (owner && !(msBetween(owner.event, event) > HIDDEN_OWNER_MS)) return owner.cascade;

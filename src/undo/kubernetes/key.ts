@@ -8,6 +8,8 @@ export const USUAL_PREFIXES = ["/registry/", "/kubernetes.io/"] as ByteString[];
 const OPENSHIFT_PREFIX = "/openshift.io/" as ByteString;
 /** Calico stores objects of the same form in etcd, without an API server. */
 const CALICO_PREFIX = "/calico/";
+/** A group and a name usually have at most 253 bytes each. The limit bounds the texts that are built from the parts of a key. */
+const KEY_BYTES_MAX = 2_048;
 /** The key that kube-apiserver writes before each compaction. */
 export const COMPACTION_KEY = "compact_rev_key";
 export const DEFINITIONS = "customresourcedefinitions.apiextensions.k8s.io";
@@ -79,7 +81,7 @@ export interface Location extends KubernetesObject {
 
 /** Returns undefined if the key does not have the form of an object's key. Other programs can use that form too. */
 export function locate(key: string): Location | undefined {
-  if (!key.startsWith("/") || key.startsWith(CALICO_PREFIX)) return undefined;
+  if (!key.startsWith("/") || key.length > KEY_BYTES_MAX || key.startsWith(CALICO_PREFIX)) return undefined;
   const [, start, group, plural, builtIn = "", namespace, name] =
     USUAL_KEY.exec(key) ?? OTHER_KEY.exec(key) ?? [];
   if (name === undefined) return undefined;

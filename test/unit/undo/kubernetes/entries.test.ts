@@ -53,6 +53,15 @@ describe("the list of Kubernetes' changes", () => {
     }
   });
 
+  it("does not take a key that is far longer than any name for an object", async () => {
+    const path = `configmaps/${"n".repeat(100_000)}/a`;
+    const { sets } = await new Cluster().create(path).beginMistake().remove(path).entries();
+    assert.deepEqual(
+      sets.map(({ deletedObject }) => deletedObject),
+      [undefined],
+    );
+  });
+
   for (const [what, [headline, makeMistake]] of Object.entries(rows))
     it(`has one entry for the deletion of ${what}, whose ID undoes it`, async () => {
       const cluster = makeMistake(clusterWithOperator().beginMistake());
