@@ -6,9 +6,13 @@ import { verdictWithout } from "./hidden-owners.ts";
 import { containerKeysOf, keyOfNamespace, locate, ownerKeysOf } from "./key.ts";
 import { type Candidate, erasesOnRelease, hasFailed, kept, type Verdict } from "./object-rules.ts";
 import { isDerived, isLive, ownersOf, type State, textAt, uidOf } from "./state.ts";
-import { allocationsOf, boundKeyOf, folderOf, type Surroundings, scaledClaimKeysOf } from "./surroundings.ts";
-
-const SCALING_ADVICE = "undo the period of the scaling with --all, and without --deleted";
+import {
+  allocationsOf,
+  boundKeyOf,
+  folderOf,
+  replicaClaimKeysOf,
+  type Surroundings,
+} from "./surroundings.ts";
 
 export interface Decision extends Candidate {
   verdict: Verdict;
@@ -63,7 +67,7 @@ export class Relations {
       this.#missingContainer(decision) ??
       this.#missingOwner(decision) ??
       this.#missingClaim(decision) ??
-      this.#missingScaledClaim(decision) ??
+      this.#missingReplicaClaim(decision) ??
       this.#oldEncryptionKey(decision) ??
       this.#takenAllocation(decision);
     decision.verdict = obstacle === undefined ? this.#checkHiddenOwners(decision) : kept(decision, obstacle);
@@ -117,7 +121,8 @@ export class Relations {
       location.resource === "persistentvolumeclaims" &&
       owners[0]?.kind === "Pod" &&
       !isDerived(location, wanted);
-    if (living.length === 0 && isScaledClaim) return `its StatefulSet was scaled down; ${SCALING_ADVICE}`;
+    if (living.length === 0 && isScaledClaim)
+      return `its StatefulSet was scaled down; ${periodAdvice(decision)}`;
     if (living.length === 0)
       return "its owner is deleted or has another UID, so the garbage collector would delete it";
     const isCleanup =
@@ -134,12 +139,16 @@ export class Relations {
       : "its earlier version has the reclaim policy Delete and no claim, so Kubernetes would erase its data";
   }
 
-  #missingScaledClaim(decision: Decision): string | undefined {
-    const missing = scaledClaimKeysOf(decision).find((key) => !isLive(this.#stateAfter(key, decision)));
-    return (
-      missing &&
-      `its claim ${locate(missing)?.name} is deleted, so that replica would get an empty volume; ${SCALING_ADVICE}, or scale it with kubectl if you do not need the data`
-    );
+  #missingReplicaClaim(decision: Decision): string | undefined {
+    for (const key of replicaClaimKeysOf(decision)) {
+      const claim = this.#stateAfter(key, decision);
+      const subject = `its claim ${locate(key)?.name}`;
+      if (!isLive(claim))
+        return `${subject} is deleted, so that replica would get an empty volume; ${periodAdvice(decision)}, or apply its manifest if you do not need the data`;
+      if (ownersOf(claim).some(({ kind }) => kind === "Pod"))
+        return `${subject} will be deleted when its pod ends; before that, ${periodAdvice(decision)}`;
+    }
+    return undefined;
   }
 
   #oldEncryptionKey({ location, wanted }: Decision): string | undefined {
@@ -182,4 +191,10 @@ export class Relations {
       return "its volume is gone or belongs to another claim, so it has no data; restore the data from a backup";
     return isLive(volume) ? undefined : "its volume is still terminating; undo that deletion too";
   }
+}
+
+/** The name comes from a key, so it is checked before it becomes a part of a command. */
+function periodAdvice({ location: { namespace = "" } }: Decision): string {
+  const name = /^[\w-]+$/.test(namespace) ? namespace : "NAMESPACE";
+  return `undo the whole mistake with --all --since TIME --match '*/${name}/*', and without --deleted`;
 }

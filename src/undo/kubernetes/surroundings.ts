@@ -11,6 +11,7 @@ import { containerKeysOf, keyOf, keyOfNamespace, type Location, ownerKeysOf } fr
 import type { Decoder } from "./object.ts";
 import type { Candidate } from "./object-rules.ts";
 import {
+  isLive,
   type ObjectChange,
   objectChanges,
   ownersOf,
@@ -35,7 +36,7 @@ const allocatedFields = new Map<string, Record<string, string>>([
 ]);
 
 /** Number of replicas whose claims are checked. */
-const SCALED_REPLICAS_MAX = 1_000;
+const CHECKED_REPLICAS_MAX = 1_000;
 
 export interface Surroundings {
   /** The removals of the possible owners of each encrypted object. */
@@ -72,18 +73,20 @@ export function boundKeyOf({ location: { prefix, resource }, wanted }: Candidate
   return keyOf({ prefix, resource: "persistentvolumeclaims", namespace, name });
 }
 
-/** Returns the keys of the claims that a StatefulSet deleted when it was scaled down from the wanted size. */
-export function scaledClaimKeysOf({ location, wanted, current }: Candidate): ByteString[] {
-  if (textAt(current, "spec.persistentVolumeClaimRetentionPolicy.whenScaled") !== "Delete") return [];
-  const endOf = (set: State | undefined) =>
-    Number(textAt(set, "spec.ordinals.start")) + Number(textAt(set, "spec.replicas"));
-  const length = Math.min(endOf(wanted) - endOf(current), SCALED_REPLICAS_MAX);
+/** Returns the keys of the claims of the replicas that a StatefulSet once ran, and that a write would bring back. */
+export function replicaClaimKeysOf({ location, wanted, current }: Candidate): ByteString[] {
+  if (location.resource !== "statefulsets") return [];
+  const numberAt = (path: string) => Number(textAt(wanted, path));
+  const runningCount = isLive(current) ? Number(textAt(current, "spec.replicas")) : 0;
+  const wantedCount = Math.min(numberAt("spec.replicas"), numberAt("status.replicas"));
+  const length = Math.min(wantedCount - runningCount, CHECKED_REPLICAS_MAX);
+  const firstOrdinal = numberAt("spec.ordinals.start") + runningCount;
   return valuesAt(wanted, "spec.volumeClaimTemplates.metadata.name").flatMap((template) =>
     Array.from({ length }, (_, index) =>
       keyOf({
         ...location,
         resource: "persistentvolumeclaims",
-        name: `${template}-${location.name}-${endOf(current) + index}`,
+        name: `${template}-${location.name}-${firstOrdinal + index}`,
       }),
     ),
   );
@@ -106,7 +109,7 @@ export async function readSurroundings(
     ...ownersOf(candidate.wanted).flatMap((owner) => ownerKeysOf(candidate.location, owner)),
     ...(hiddenOwners.get(candidate) ?? []).map(({ key }) => key),
     ...[boundKeyOf(candidate) ?? []].flat(),
-    ...scaledClaimKeysOf(candidate),
+    ...replicaClaimKeysOf(candidate),
   ]);
   const items = [...new Set(related)].map((key) => ({ key }));
   const versions = await readVersions(store, items);

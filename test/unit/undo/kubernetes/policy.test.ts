@@ -590,6 +590,7 @@ describe("the policy for Kubernetes", () => {
     const claim = "persistentvolumeclaims/shop/data-db-0";
     const set = (replicas: number) => ({
       spec: { ...scaled(replicas).spec, volumeClaimTemplates: [{ metadata: { name: "data" } }] },
+      status: { replicas },
     });
     const cluster = new Cluster().create(SET, set(1)).create(claim).beginMistake().update(SET, set(0));
     const ownerReferences = [{ apiVersion: "v1", kind: "Pod", name: "db-0", uid: "pod" }];
@@ -643,6 +644,25 @@ describe("the policy for Kubernetes", () => {
       return (await cluster.undoDeletions()).isComplete;
     });
     assert.deepEqual(await Promise.all(results), [true, false]);
+  });
+
+  it("restores no StatefulSet whose claim stays deleted, or would be deleted with its pod", async () => {
+    const claim = "persistentvolumeclaims/shop/data-db-0";
+    const set = (replicas: number) => ({
+      spec: { ...scaled(replicas).spec, volumeClaimTemplates: [{ metadata: { name: "data" } }] },
+      status: { replicas: 1 },
+    });
+    const running = () => new Cluster().create(SET, set(2)).create(claim).beginMistake();
+    const ownerReferences = [{ apiVersion: "v1", kind: "Pod", name: "db-0", uid: "pod" }];
+    for (const cluster of [
+      running().remove(SET, claim),
+      running().update(SET, set(0)).update(claim, { metadata: { ownerReferences } }),
+    ]) {
+      const result = await cluster.undo(`${cluster.from}`);
+      assert.deepEqual([result.isComplete, result.plan.writeCount], [false, 0]);
+      assert.match(remarkOf(result, SET), /data-db-0.*--match '\*\/shop\/\*'/);
+      assert.deepEqual([(await cluster.undoPeriod()).isComplete, cluster.state()], [true, cluster.good]);
+    }
   });
 
   it("treats a manifest as a plain key under a prefix that has no default namespace", async () => {
