@@ -172,12 +172,17 @@ export class Relations {
     return undefined;
   }
 
-  /** The deletion of a namespace removes the pods first, which their Job counts as failures. */
+  /** The deletion of a namespace, and `kubectl delete all`, remove the pods first, which their Job counts as failures. */
   #jobProblem({ location: { prefix, resource, namespace = "" }, wanted }: Decision): string | undefined {
     if (resource !== "jobs" || !hasFailed(wanted)) return undefined;
     const deletion = this.#byKey.get(keyOfNamespace(prefix, namespace))?.lastDeletion;
-    return deletion && deletion.revision < (wanted?.modRevision ?? 0)
-      ? "it failed while its namespace was deleted, and does not start again; to run it, create a new Job"
+    const revision = wanted?.modRevision ?? 0;
+    const isLostPod = ({ deleted }: Decision) =>
+      ownersOf(deleted).some(({ uid }) => uid === uidOf(wanted)) &&
+      (deleted?.modRevision ?? 0) < revision &&
+      !/Succeeded|Failed/.test(textAt(deleted, "status.phase"));
+    return (deletion && deletion.revision < revision) || [...this.#byKey.values()].some(isLostPod)
+      ? "it failed after its pods were deleted, and does not start again; to run it, create a new Job"
       : undefined;
   }
 

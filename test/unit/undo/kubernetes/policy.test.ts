@@ -665,6 +665,18 @@ describe("the policy for Kubernetes", () => {
     }
   });
 
+  it("is incomplete if a Job has failed because its running pod was deleted before it", async () => {
+    const cluster = new Cluster().create(JOB, { spec: { backoffLimit: 0 } }).createOwned(POD, JOB);
+    cluster
+      .beginMistake()
+      .mark(POD)
+      .update(JOB, { status: { failed: 1 } })
+      .remove(POD, JOB);
+    const result = await cluster.undoDeletions();
+    assert.equal(result.isComplete, false);
+    assert.match(remarkOf(result, JOB), /does not start again/);
+  });
+
   it("treats a manifest as a plain key under a prefix that has no default namespace", async () => {
     const cluster = new Cluster("/backup/").remove("namespaces/default").beginMistake().create(SETTINGS);
     assert.deepEqual([(await cluster.undoPeriod()).isComplete, cluster.state()], [true, cluster.good]);
