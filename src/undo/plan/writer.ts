@@ -294,10 +294,10 @@ class Writer {
   }
 }
 
-/** Returns the outcome of a key that another client has changed. A key that needs no write is never a conflict. */
-function outcomeOfSkipped({ after, lease }: Step, current: Version | undefined): Outcome {
+/** Returns the outcome of a key that another client has changed. As in a plan, only a fully restored key counts as unchanged. */
+function outcomeOfSkipped({ after, lease, keptAuthors }: Step, current: Version | undefined): Outcome {
   const hasWantedLease =
     current === undefined || lease === "current" || current.lease === (lease ?? NO_LEASE);
-  if (current?.value === after && hasWantedLease) return "unchanged";
+  if (current?.value === after && hasWantedLease) return keptAuthors ? "conflict" : "unchanged";
   return lease === undefined && hasLease(current) ? "leased" : "conflict";
 }

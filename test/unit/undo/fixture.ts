@@ -104,6 +104,7 @@ export class MemoryStore implements UndoStore {
       keys: steps.map(({ key }) => key).sort(),
       isComplete: isComplete(journal),
       undoId,
+      outcomes: Array.from(journal.results(), ([, outcome]) => outcome),
     };
   }
 

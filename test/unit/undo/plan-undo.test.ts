@@ -292,6 +292,16 @@ describe("planUndo", () => {
     }
   });
 
+  it("reports a conflict if another client writes the value of a partial undo first", async () => {
+    const store = storeWith("0 ann k=good", "0 job k=BAD", "0 bob k=between", "0 job -k");
+    const commit = store.commit.bind(store);
+    store.commit = (...args) => {
+      store.write("0 bob k=between");
+      return commit(...args);
+    };
+    assert.deepEqual((await store.undo({ filter: { authors: ["job"] } })).outcomes, ["conflict"]);
+  });
+
   it("fails if an author's operation began before the history", async () => {
     const store = storeWith("0 ann z", "0 ci#1-aaaaaaaaaa a", "0 ci#1-aaaaaaaaaa b");
     store.gap = { from: 1, to: 2 };
