@@ -140,11 +140,20 @@ export class Relations {
   }
 
   #missingReplicaClaim(decision: Decision): string | undefined {
+    const advice = isLive(decision.current)
+      ? periodAdvice(decision)
+      : "undo that deletion together with this one";
     for (const key of replicaClaimKeysOf(decision)) {
-      const claim = this.#stateAfter(key, decision);
+      const planned = this.#byKey.get(key);
+      // A claim that the set owns depends on this verdict, so it cannot be examined first.
+      const isOwned =
+        planned &&
+        isWrite(planned.verdict.action) &&
+        ownersOf(planned.wanted).some(({ uid }) => uid === uidOf(decision.wanted));
+      const claim = isOwned ? planned.wanted : this.#stateAfter(key, decision);
       const subject = `its claim ${locate(key)?.name}`;
       if (!isLive(claim))
-        return `${subject} is deleted, so that replica would get an empty volume; ${periodAdvice(decision)}, or apply its manifest if you do not need the data`;
+        return `${subject} is deleted, so that replica would get an empty volume; ${advice}, or apply its manifest if you do not need the data`;
       if (ownersOf(claim).some(({ kind }) => kind === "Pod"))
         return `${subject} will be deleted when its pod ends; before that, ${periodAdvice(decision)}`;
     }

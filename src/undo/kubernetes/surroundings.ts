@@ -78,7 +78,8 @@ export function replicaClaimKeysOf({ location, wanted, current }: Candidate): By
   if (location.resource !== "statefulsets") return [];
   const numberAt = (path: string) => Number(textAt(wanted, path));
   const runningCount = isLive(current) ? Number(textAt(current, "spec.replicas")) : 0;
-  const wantedCount = Math.min(numberAt("spec.replicas"), numberAt("status.replicas"));
+  // The status counts no pods if they were deleted first. The first claim exists in any case.
+  const wantedCount = Math.min(numberAt("spec.replicas"), numberAt("status.replicas") || 1);
   const length = Math.min(wantedCount - runningCount, CHECKED_REPLICAS_MAX);
   const firstOrdinal = numberAt("spec.ordinals.start") + runningCount;
   return valuesAt(wanted, "spec.volumeClaimTemplates.metadata.name").flatMap((template) =>

@@ -660,7 +660,10 @@ describe("the policy for Kubernetes", () => {
     ]) {
       const result = await cluster.undo(`${cluster.from}`);
       assert.deepEqual([result.isComplete, result.plan.writeCount], [false, 0]);
-      assert.match(remarkOf(result, SET), /data-db-0.*--match '\*\/shop\/\*'/);
+      assert.match(
+        remarkOf(result, SET),
+        cluster.valueAt(SET) ? /data-db-0.*--match '\*\/shop\/\*'/ : /data-db-0.*undo that deletion/,
+      );
       assert.deepEqual([(await cluster.undoPeriod()).isComplete, cluster.state()], [true, cluster.good]);
     }
   });
@@ -675,6 +678,27 @@ describe("the policy for Kubernetes", () => {
     const result = await cluster.undoDeletions();
     assert.equal(result.isComplete, false);
     assert.match(remarkOf(result, JOB), /does not start again/);
+  });
+
+  it("writes the claims that a StatefulSet owns only after it, and not without it", async () => {
+    const claims = [0, 1].map((ordinal) => `persistentvolumeclaims/shop/data-db-${ordinal}`);
+    const spec = { replicas: 2, volumeClaimTemplates: [{ metadata: { name: "data" } }] };
+    const running = () =>
+      new Cluster()
+        .create(SET, { apiVersion: "apps/v1", kind: "StatefulSet", spec, status: { replicas: 2 } })
+        .createOwned(claims[0]!, SET)
+        .createOwned(claims[1]!, SET);
+    const { steps, isComplete } = await running()
+      .beginMistake()
+      .remove(SET, ...claims)
+      .undoDeletions();
+    assert.deepEqual([isComplete, steps[0]?.key], [true, `/registry/${SET}`]);
+    const { plan } = await running()
+      .remove(claims[1]!)
+      .beginMistake()
+      .remove(SET, claims[0]!)
+      .undoDeletions();
+    assert.equal(plan.writeCount, 0);
   });
 
   it("treats a manifest as a plain key under a prefix that has no default namespace", async () => {
