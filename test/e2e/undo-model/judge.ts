@@ -34,6 +34,8 @@ interface Run {
   /** True if the key still has the result. */
   readonly isStanding: boolean;
   readonly authors: readonly string[];
+  /** The authors of each possible run that has the same wanted state. */
+  readonly possibleAuthors?: readonly (readonly string[])[];
   /** The state before the first selected change. It differs from `wanted` if another change has ended an earlier run. */
   readonly initial: State | undefined;
 }
@@ -92,10 +94,14 @@ export function judgeRevert(result: Result<RevertReport>, evidence: Evidence): v
   const isQuiet = later.length === writes.length && evidence.leases[0].size === evidence.leases[1].size;
   for (const author of new Set([...selected].map((change) => model.originOf(change).author))) {
     if (author === expiryOrigin.author) continue;
-    const written = writes.filter(({ key }) => runs.get(key)!.authors.includes(author)).length;
+    const shares = writes.map(({ key }) =>
+      runs.get(key)!.possibleAuthors!.map((each) => each.includes(author)),
+    );
+    const written = shares.filter((share) => share.every(Boolean)).length;
+    const writtenMax = shares.filter((share) => share.some(Boolean)).length;
     const planned = report.authors.find((each) => each.author === author)?.keys ?? 0;
     assert.ok(
-      isQuiet ? planned === written : planned >= written,
+      planned >= written && (!isQuiet || planned <= writtenMax),
       `${planned} keys of ${author}, but ${written} writes`,
     );
   }
@@ -150,6 +156,9 @@ function judgeKey(key: string, action: string, evidence: Evidence): Run {
   ]);
   const runs = lastRuns(changes, evidence);
   const run = runs.find(({ wanted }) => isSame(wanted, write?.after)) ?? runs[0]!;
+  // The wanted lease can end between the plan and its write.
+  const hasEnded = ({ wanted }: Run) => wanted && leases[0].has(wanted.lease) && !leases[1].has(wanted.lease);
+  if (allowed.includes("create") && runs.some(hasEnded)) allowed.push("leased");
   const last = changes.at(-1)!;
   evidence.count(`revert: ${action}${views.length > 1 ? ", with a concurrent write" : ""}`);
 
@@ -178,7 +187,8 @@ function judgeKey(key: string, action: string, evidence: Evidence): Run {
       `revert: ${made} after ${model.originOf(last) === expiryOrigin ? "an expiry" : "a repeated mistake"}`,
     );
   if (hasLease(write.before) || hasLease(write.after)) evidence.count(`revert: ${made} with a lease`);
-  return run;
+  const alike = runs.filter(({ wanted }) => isSame(wanted, run.wanted));
+  return { ...run, possibleAuthors: alike.map(({ authors }) => authors) };
 }
 
 /** Returns whether the later changes of others permit a conflict, although the key's state alone would not. */

@@ -5,7 +5,8 @@ export const relaxedChecks: Readonly<Record<string, string>> = {
   disk: "A sync of RocksDB's `MANIFEST` also makes its name durable, as it does [on ext4, XFS and Btrfs](../../test/e2e/disk/README.md#rocksdbs-manifest).",
   "undo-model":
     "It accepts a conflict if later changes have reversed the chosen entry, or if a lease has expired after another client's write (7d570180). " +
-    "Undo keeps the key and names that client. It also accepts exit code 6 if the result names a change in the second of `--since` (548c6ba9).",
+    "Undo keeps the key and names that client. It also accepts exit code 6 if the result names a change in the second of `--since` (548c6ba9). " +
+    "A key may be skipped if its wanted lease ends during the command. If two readings of a key's history give the same write, the plan may name the authors of either.",
   "undo-intent":
     "It accepts a conflict between two overlapping sets, because no order of their undos restores the key (e11e0912). " +
     "It accepts an incomplete undo if a second author has used the operation's ID, because that author's writes were not chosen (2533d134).",
