@@ -41,7 +41,10 @@ describe("The report of the nightly and weekly steps", () => {
     const page = readFileSync(join(root, LONG_SUITES_PAGE), "utf8");
     assert.match(page, /1 of \d+ steps passed, 1 failed/);
     assert.ok(page.includes(`| \`model-check\` | passed | ${first} |`), page);
-    assert.ok(page.includes(`| \`disk --seed SEED\` | **failed**, 1 of 4 | ${last} |`), page);
+    assert.ok(
+      page.includes(`| \`disk --seed SEED\` (relaxed, see below) | **failed**, 1 of 4 | ${last} |`),
+      page,
+    );
   });
 
   it("is not written if the checkout has uncommitted changes", () => {

@@ -11,7 +11,8 @@ export class LogFaults {
 
   readonly wrap = (fs: Fs): Fs =>
     interceptMethods(fs, async (name, [path], call) => {
-      if (!String(path).startsWith(DIRECTORY)) return await call();
+      // The limits are settings, which the member reads before it opens the change log.
+      if (!String(path).startsWith(DIRECTORY) || path === `${DIRECTORY}-limits`) return await call();
       await this.before(name);
       const result = await call();
       return name === "open" ? this.#wrapFile(result as object) : result;
