@@ -38,6 +38,8 @@ export const QUIET_MS = 120_000;
 const HIDDEN_OWNER_MS = 10_000;
 /** Number of an object's owners that are compared. A writer can list tens of thousands. */
 const OWNERS_MAX = 100;
+/** Number of characters of a UID or a namespace that are compared. Valid ones are shorter. */
+const NAME_LENGTH_MAX = 64;
 
 /** What a change means for cascades. It has no values, so that a list can hold many. */
 export interface CascadeEvent extends Pick<Change, "key" | "revision" | "stamp"> {
@@ -61,7 +63,7 @@ export interface Cascade {
 
 /** A writer can give its object any UID. Like the garbage collector, cascades compare UIDs only within a cluster and a namespace. */
 function scopedUid(prefix: string, namespace: string | undefined, uid: string): string {
-  return JSON.stringify([prefix, namespace, uid]);
+  return JSON.stringify([prefix, namespace?.slice(0, NAME_LENGTH_MAX), uid.slice(0, NAME_LENGTH_MAX)]);
 }
 
 /** Returns the `causes` of the deletion of an object. */
@@ -98,7 +100,8 @@ export function cascadeEventOf({
     uid: uid && scopedUid(location.prefix, location.namespace, uid),
     ownerUids: ownersOf(before)
       .slice(0, OWNERS_MAX)
-      .map((owner) => owner.uid),
+      // Without a copy, V8 would keep the whole value from which the UID was sliced.
+      .map((owner) => structuredClone(owner.uid.slice(0, NAME_LENGTH_MAX))),
     causes: causesOf(location, before),
     isEncrypted,
   };

@@ -35,8 +35,8 @@ const allocatedFields = new Map<string, Record<string, string>>([
   ["nodes", { "spec.podCIDRs": "pod range" }],
 ]);
 
-/** Number of replicas whose claims are checked. */
-const CHECKED_REPLICAS_MAX = 1_000;
+/** Number of a StatefulSet's claims that are checked. */
+const CHECKED_CLAIMS_MAX = 1_000;
 
 export interface Surroundings {
   /** The removals of the possible owners of each encrypted object. */
@@ -80,9 +80,10 @@ export function replicaClaimKeysOf({ location, wanted, current }: Candidate): By
   const runningCount = isLive(current) ? Number(textAt(current, "spec.replicas")) : 0;
   // The status counts no pods if they were deleted first. The first claim exists in any case.
   const wantedCount = Math.min(numberAt("spec.replicas"), numberAt("status.replicas") || 1);
-  const length = Math.min(wantedCount - runningCount, CHECKED_REPLICAS_MAX);
+  const templates = valuesAt(wanted, "spec.volumeClaimTemplates.metadata.name");
+  const length = Math.min(wantedCount - runningCount, Math.floor(CHECKED_CLAIMS_MAX / templates.length));
   const firstOrdinal = numberAt("spec.ordinals.start") + runningCount;
-  return valuesAt(wanted, "spec.volumeClaimTemplates.metadata.name").flatMap((template) =>
+  return templates.flatMap((template) =>
     Array.from({ length }, (_, index) =>
       keyOf({
         ...location,

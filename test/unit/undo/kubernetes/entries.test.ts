@@ -1,5 +1,8 @@
 import assert from "node:assert/strict";
 import { deletionText } from "../../../../src/undo/index.ts";
+import { cascadeEventOf } from "../../../../src/undo/kubernetes/cascades.ts";
+import { loadDecoder } from "../../../../src/undo/kubernetes/object.ts";
+import { decodeChange } from "../../../../src/undo/kubernetes/state.ts";
 import { bytes, repeated } from "../fixture.ts";
 import {
   Cluster,
@@ -51,6 +54,13 @@ describe("the list of Kubernetes' changes", () => {
       const { ids } = await cluster.remove(forged, SECRET).entries();
       assert.deepEqual([ids.length, (await cluster.undo(ids.at(-1))).keys], [2, [`/registry/${forged}`]]);
     }
+  });
+
+  it("holds little of a deletion in memory, however long its UIDs are", async () => {
+    const cluster = new Cluster().create(SET, { metadata: { uid: "u".repeat(100_000) } });
+    const decoder = await loadDecoder();
+    for (const change of cluster.createOwned(SECRET, SET).remove(SET, SECRET).changes)
+      assert.ok(JSON.stringify(cascadeEventOf(decodeChange(decoder, change))).length < 1_000);
   });
 
   it("does not take a key that is far longer than any name for an object", async () => {
