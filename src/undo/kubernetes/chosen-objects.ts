@@ -3,7 +3,7 @@
 import { type ByteString, compare } from "../../lib/text/byte-string.ts";
 import { type Change, UNKNOWN_AUTHOR } from "../change.ts";
 import type { Chosen } from "../choice.ts";
-import { coverOf, intersection } from "../key-set.ts";
+import { coverOf, intersection, keySetOf } from "../key-set.ts";
 import type { UndoStep } from "../planner.ts";
 import { Missing } from "../read-changes.ts";
 import type { HistoryStore } from "../store.ts";
@@ -11,10 +11,12 @@ import { followCascades, keysOfCluster } from "./cascades.ts";
 import {
   nextReleaseKeyOf,
   readForegroundMarks,
+  readLastUpdate,
+  readPossiblyMarked,
   UNINSTALL_MS_MAX,
   unmarkedVersionOf,
 } from "./encrypted-marks.ts";
-import { containerKeysOf, locate, routineNameOf } from "./key.ts";
+import { containerKeysOf, keyOf, locate, routineNameOf } from "./key.ts";
 import { type Decoder, loadDecoder } from "./object.ts";
 import type { Intent } from "./object-rules.ts";
 import { type EncryptionOptions, KubernetesPolicy, type PolicyOptions } from "./policy.ts";
@@ -43,6 +45,7 @@ export class ChosenObjects {
   /** The last removal of each object, which may follow the chosen changes. */
   readonly #removals = new Map<ByteString, Pick<Change, "revision" | "stamp">>();
   readonly #unmarked = new Map<ObjectChange, ReturnType<typeof unmarkedVersionOf>>();
+  readonly #possiblyMarked = new Map<ByteString, UndoStep>();
   #decoder: Decoder | undefined;
 
   constructor(store: HistoryStore) {
@@ -85,6 +88,12 @@ export class ChosenObjects {
       const keys = intersection(query.keys, keysOfCluster(prefix));
       const roots = { to: query.to, has: isRoot };
       if (!query.only && query.to === point.revision) continue;
+      if (query.only) {
+        const secrets = keySetOf({ prefixes: [keyOf({ prefix, resource: "secrets", name: "" })] });
+        const search = { keys: intersection(keys, secrets), from: query.from, to: point.revision };
+        for (const step of await readPossiblyMarked(this.#store, search, isRoot))
+          this.#possiblyMarked.set(step.key, step);
+      }
       for await (const change of followCascades(
         this.#store,
         { keys, from: query.from, to: point.revision },
@@ -140,6 +149,7 @@ export class ChosenObjects {
     return new KubernetesPolicy(this.#store, {
       ...options,
       isExplicit: parts.every(({ id }) => id !== undefined && (id.kind !== "revisions" || id.from === id.to)),
+      possiblyMarked: [...this.#possiblyMarked.values()].filter(({ key }) => !this.#changes.has(key)),
       intentOf: (step) => this.#intentOf(step, options.overwrites === true),
     });
   }
@@ -162,10 +172,9 @@ export class ChosenObjects {
             ?.findLast((each) => each.revision < revision && (isLive(each.before) || isLive(each.after))),
         )
         .find((change) => change && beginsDeletion(change));
+      const known = updates.get(key) ?? (cascade || next ? [] : await readLastUpdate(this.#store, removal));
       const evidence = {
-        updates: (updates.get(key) ?? []).filter(
-          (update) => update.before?.createRevision === before?.createRevision,
-        ),
+        updates: known.filter((update) => update.before?.createRevision === before?.createRevision),
         foregroundMarks,
         cascadeFrom: cascade?.revision,
         isLatestRelease:

@@ -3,7 +3,10 @@
  * rotated password. The last version is restored, unless there is evidence of a mark.
  */
 
+import type { Span } from "../../lib/api/change-query.ts";
 import type { ByteString } from "../../lib/text/byte-string.ts";
+import { type KeySet, onlyKey } from "../key-set.ts";
+import type { UndoStep } from "../planner.ts";
 import { Missing } from "../read-changes.ts";
 import type { HistoryStore } from "../store.ts";
 import { msBetween, readableKeysAround } from "./cascades.ts";
@@ -12,9 +15,13 @@ import { beginsDeletion, hasFinalizer, type ObjectChange, objectChanges, type St
 
 /** The time within which an object is removed after its mark, unless a finalizer delays that. */
 const MARK_MS_MAX = 30_000;
-/** The time for which `helm uninstall` can wait for hooks and objects before it removes its records. No older write counts as a mark. */
+/** The time for which `helm uninstall` can wait for hooks and objects before it removes its records. */
 export const UNINSTALL_MS_MAX = 600_000;
-/** A foreground deletion adds a timestamp, a grace period and a finalizer of 32 bytes. Two length prefixes can grow too. */
+/** The size of a deletion's timestamp and grace period. */
+const MARK_BYTES = 12;
+/** The provider `aescbc` pads a value to a multiple of this size. */
+const CBC_BLOCK_BYTES = 16;
+/** A foreground deletion also adds a finalizer of 20 bytes. Two length prefixes can grow too. */
 const FOREGROUND_BYTES = { min: 32, max: 34 };
 /** Helm writes a record when an installation begins and when it ends. */
 const INSTALL_WRITES = 2;
@@ -46,7 +53,11 @@ export function unmarkedVersionOf(
   const [last] = updates;
   if (cascadeFrom !== undefined)
     return { wanted: (updates.findLast(({ revision }) => revision > cascadeFrom) ?? removal).before };
-  if (last?.before === undefined || last.after === undefined || msBetween(last, removal) > UNINSTALL_MS_MAX) {
+  if (
+    !last?.before ||
+    !last.after ||
+    (msBetween(last, removal) > UNINSTALL_MS_MAX && !hasGrownByMark(last))
+  ) {
     const remark =
       "--earlier-encrypted does not apply, because no write was found in the 10 minutes before its removal; to get an earlier version, undo a period that includes its last write, without --deleted";
     return { wanted: removal.before, ...(prefersEarlier && { remark }) };
@@ -64,18 +75,62 @@ export function unmarkedVersionOf(
   const isInForeground = foregroundMarks.some(
     (mark) => isSameNamespace(mark.location, last.location) && Math.abs(msBetween(mark, last)) <= MARK_MS_MAX,
   );
-  if (recent.length > 0 && isInForeground && hasSizeOfMark(last))
+  if (recent.length > 0 && isInForeground && hasSizeOfForegroundMark(last))
     return earlier(last, "its last write, whose time and size are those of a foreground deletion's mark");
   return {
     wanted: removal.before,
-    isLoss: recent.length > 0 && hasSizeOfMark(last),
+    isLoss: growthOf(last) === MARK_BYTES || (recent.length > 0 && hasSizeOfForegroundMark(last)),
     remark:
-      "it is encrypted and was written shortly before its removal, so it may be marked for deletion; to restore the version before that, run the undo command with --earlier-encrypted",
+      "it is encrypted, and since its last write it may be marked for deletion; to restore the version before that, run the undo command with --earlier-encrypted",
   };
 }
 
-function hasSizeOfMark({ before, after }: ObjectChange): boolean {
-  const growth = (after?.value.length ?? 0) - (before?.value.length ?? 0);
+/** Returns the update that wrote the removed version of an object, however long ago, if it can still be read. */
+export async function readLastUpdate(
+  store: HistoryStore,
+  { key, before }: ObjectChange,
+): Promise<ObjectChange[]> {
+  const revision = before?.modRevision ?? 0;
+  const query = { keys: onlyKey(key), from: revision, to: revision };
+  for await (const change of objectChanges(store, query, new Missing())) return [change];
+  return [];
+}
+
+/** Returns a `kept` step for each encrypted object that may be terminating after a period. Its mark looks like an edit. */
+export async function readPossiblyMarked(
+  store: HistoryStore,
+  query: Span & { readonly keys: KeySet },
+  isChosen: (change: ObjectChange) => boolean,
+): Promise<UndoStep[]> {
+  const seen = new Set<ByteString>();
+  const steps: UndoStep[] = [];
+  for await (const change of objectChanges(store, query, new Missing())) {
+    const { key, revision, before, after } = change;
+    if (seen.has(key)) continue;
+    seen.add(key);
+    const mayBeMark = hasGrownByMark(change) || (isPadded(after) && growthOf(change) === 0);
+    if (!before?.encryptionKey || !mayBeMark || nextReleaseKeyOf(key) || !isChosen(change)) continue;
+    const remark = `it is encrypted, so its last write may have begun its deletion; if kubectl shows a deletionTimestamp, undo revision ${revision}`;
+    const isLoss = growthOf(change) === MARK_BYTES;
+    steps.push({ key, action: "kept", wanted: before, current: after, authors: [], remark, isLoss });
+  }
+  return steps;
+}
+
+function growthOf({ before, after }: ObjectChange): number {
+  return (after?.value.length ?? 0) - (before?.value.length ?? 0);
+}
+
+function isPadded(state: State | undefined): boolean {
+  return state?.encryptionKey?.startsWith("aescbc:") === true;
+}
+
+function hasGrownByMark(change: ObjectChange): boolean {
+  return growthOf(change) === MARK_BYTES || (isPadded(change.after) && growthOf(change) === CBC_BLOCK_BYTES);
+}
+
+function hasSizeOfForegroundMark(change: ObjectChange): boolean {
+  const growth = growthOf(change);
   return growth >= FOREGROUND_BYTES.min && growth <= FOREGROUND_BYTES.max;
 }
 
@@ -85,7 +140,9 @@ export async function readForegroundMarks(
   updates: readonly ObjectChange[],
   to: number,
 ): Promise<ObjectChange[]> {
-  const suspects = updates.filter(hasSizeOfMark).sort((left, right) => left.revision - right.revision);
+  const suspects = updates
+    .filter(hasSizeOfForegroundMark)
+    .sort((left, right) => left.revision - right.revision);
   const [first, last] = [suspects[0], suspects.at(-1)];
   if (first?.stamp.time === undefined || last === undefined) return [];
   const from = (await store.revisionAt(Date.parse(first.stamp.time) - MARK_MS_MAX)) || 1;

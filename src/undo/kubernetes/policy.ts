@@ -49,6 +49,8 @@ export interface EncryptionOptions extends Pick<RelationOptions, "acceptsOldEncr
 export interface PolicyOptions extends RelationOptions {
   /** Returns what the chosen changes of an object ask for. Without this function, every later change is undone, as in a rollback. */
   readonly intentOf?: ((step: UndoStep) => Intent | undefined) | undefined;
+  /** The `kept` steps of objects without a chosen change. */
+  readonly possiblyMarked?: readonly UndoStep[];
 }
 
 export interface PolicyResult {
@@ -88,11 +90,13 @@ export class KubernetesPolicy {
   async decide(since: Span, hasOtherKeys: boolean): Promise<PolicyResult> {
     const result =
       this.#taken.length === 0 ? { steps: [] } : await this.#decideTaken(await loadDecoder(), since);
-    if (result.steps.length > 0 || hasOtherKeys || this.#ignored === undefined) return result;
+    const steps = [...result.steps, ...(this.#options.possiblyMarked ?? []).map((step) => ({ step }))];
+    if (result.steps.length > 0 || hasOtherKeys || this.#ignored === undefined) return { ...result, steps };
     // An undo that has nothing else to do must not look like a success.
     const { key, wanted, current } = this.#ignored;
     return {
       steps: [
+        ...steps,
         { step: { key, wanted, current, authors: [], action: "kept", remark: IGNORED_REMARK, isLoss: true } },
       ],
     };

@@ -525,6 +525,38 @@ describe("the policy for Kubernetes", () => {
     assert.match(remarkOf(await delayed(3_600).undoDeletions(options), SECRET), /does not apply/);
   });
 
+  describe("with an encrypted Secret whose finalizer delays its removal", () => {
+    const withSecret = () => new Cluster().create(WEB).put(SECRET, encrypted("a")).beginMistake();
+    // A timestamp and a grace period take 12 bytes in protobuf.
+    const marked = encrypted(`a${"m".repeat(12)}`);
+
+    it("is incomplete while it is terminating, and names the undo that saves it", async () => {
+      const cluster = withSecret().remove(WEB).put(SECRET, marked);
+      const result = await cluster.undoDeletions();
+      assert.equal(result.isComplete, false);
+      await cluster.undo(/undo revision (\d+)/.exec(remarkOf(result, SECRET))![1]);
+      assert.deepEqual([cluster.state(), (await cluster.undoDeletions()).isComplete], [cluster.good, true]);
+    });
+
+    it("keeps a password that was rotated in the period, and is complete", async () => {
+      const cluster = withSecret().remove(WEB).put(SECRET, encrypted("b"));
+      assert.deepEqual(
+        [(await cluster.undoDeletions()).isComplete, cluster.valueAt(SECRET)],
+        [true, encrypted("b")],
+      );
+    });
+
+    it("is incomplete if it was removed an hour after its mark, until the earlier version is asked for", async () => {
+      const cluster = withSecret().put(SECRET, marked).wait(3_600).remove(SECRET);
+      const removal = `${cluster.revision}`;
+      const result = await cluster.undo(removal);
+      assert.equal(result.isComplete, false);
+      assert.match(remarkOf(result, SECRET), /--earlier-encrypted/);
+      await cluster.undo(removal, { prefersEarlierEncrypted: true });
+      assert.deepEqual(cluster.state(), cluster.good);
+    });
+  });
+
   describe("with an encrypted Secret whose possible owner is deleted", () => {
     const owned = () => new Cluster().create(WEB).put(SECRET, encrypted("owned")).beginMistake();
 
