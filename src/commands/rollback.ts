@@ -17,6 +17,7 @@ import { controllerFlags, PlanCommand, planFlags, planHelp } from "../tools/plan
 import { kubernetesHelp, leaseHelp, oldEncryptionKeyFlag } from "../tools/undo/flags.ts";
 import {
   assertNoRedoByAge,
+  LastUndo,
   PastReader,
   planRollback,
   rangeOfKey,
@@ -79,7 +80,10 @@ ${leaseHelp} ${planHelp}`;
       planRollback(pastReader, range, flags, this.spillFile, options).finally(() =>
         pastReader.progress.clear(),
       );
-    const { plan, authors, operation, to, redoneSpan } = await replan();
+    const planned = await replan();
+    const { plan, authors, operation, to } = planned;
+    const lastUndo = new LastUndo(plan, { from: to + 1, to: plan.base.revision }, range);
+    const redoneSpan = planned.redoneSpan ?? lastUndo.readRedone();
     assertNoRedoByAge(redoneSpan, parsed.raw);
     if (plan.length + plan.counts.unchanged === 0) {
       const subject = `${args.key ? "key" : "a key with the prefix"} ${quotedKey(target)}`;
@@ -99,6 +103,7 @@ ${leaseHelp} ${planHelp}`;
       warnings: redoWarnings(redoneSpan),
       authors,
       overwriteCommand: `metastore rollback ${args.key ? "" : "--prefix "}${shellWord(keyText(target))} --rev ${to}`,
+      onWritten: (revision) => lastUndo.save(revision),
       replan,
     });
   }

@@ -16,6 +16,7 @@ import {
   commandLineFor,
   findPeriodEdges,
   gapError,
+  LastUndo,
   longerHistoryNotice,
   omissionFields,
   PastReader,
@@ -123,7 +124,7 @@ ${planHelp}`;
     if (flags.auth) {
       const { undoAuth } = await import("../tools/undo/auth.ts");
       return withOneNote(given, flags, ({ filter }) =>
-        undoAuth(connected.client, filter, out, flags, flags.message ?? AUTH_NOTE),
+        undoAuth(connected.client, filter, out, { ...flags, raw }, flags.message ?? AUTH_NOTE),
       );
     }
     const pastReader = await PastReader.open(connected, out);
@@ -177,9 +178,13 @@ ${planHelp}`;
           for (const line of this.#edgeLines(edges, choice)) out.notice(line);
         return withoutWiderAdvice(error);
       });
-    const { plan, span, gaps, authors, operation, redoneSpan } = planned;
+    const { plan, span, gaps, authors, operation } = planned;
+    const { prefixes, match, isDeletionsOnly, since } = choice.filter;
+    const lastUndo = new LastUndo(plan, planned.selectedSpan, [prefixes, match, isDeletionsOnly]);
+    const redoneSpan =
+      planned.redoneSpan ?? (choice.ids?.length && !since ? undefined : lastUndo.readRedone());
     assertNoRedoByAge(redoneSpan, flags.raw);
-    const warnings = warningsOf(planned, (command) => this.withCommands(command));
+    const warnings = warningsOf({ ...planned, redoneSpan }, (command) => this.withCommands(command));
     warnings.push(...this.#edgeLines(edges, choice));
     // A recorder is usually late by milliseconds, so the changes after --until are only named.
     plan.leavesOutRelated ||= edges.some(({ flag }) => flag === "since");
@@ -224,6 +229,7 @@ ${planHelp}`;
       overwriteCommand:
         repeatCommand &&
         [repeatCommand, ...REPEATED_FLAGS.filter((name) => flags[name]), "overwrite"].join(" --"),
+      onWritten: (revision) => lastUndo.save(revision),
       replan: () =>
         planUndo(pastReader, choice, {
           ...options,

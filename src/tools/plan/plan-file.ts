@@ -7,23 +7,21 @@
 import {
   closeSync,
   createReadStream,
-  existsSync,
   fstatSync,
   fsyncSync,
-  mkdirSync,
   openSync,
   readdirSync,
   rmSync,
   writeFileSync,
 } from "node:fs";
 import { tmpdir } from "node:os";
-import { dirname, join } from "node:path";
+import { join } from "node:path";
 import { createInterface } from "node:readline";
-import { errorCode, UsageError } from "../../lib/errors.ts";
+import { UsageError } from "../../lib/errors.ts";
 import { secretBytes } from "../../lib/secure-random.ts";
 import { type ClusterPoint, Journal, type JournalEntry, Plan, type WriteLabel } from "../../undo/index.ts";
 import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
-import { stateDirectory } from "../cli/state-directory.ts";
+import { createPrivateDirectory, stateDirectory } from "../cli/state-directory.ts";
 import type { SpillFile } from "./spill-file.ts";
 
 const FORMAT = "metastore plan 1";
@@ -201,17 +199,6 @@ export async function listPlans(): Promise<(Header & { readonly path: string })[
 function planDirectories(): string[] {
   const state = stateDirectory(process.env);
   return state === undefined ? [tmpdir()] : [join(state, "plans"), tmpdir()];
-}
-
-/** Node's recursive `mkdirSync` never returns if an existing directory rejects a new one with ENOENT, as /proc does. */
-function createPrivateDirectory(path: string): void {
-  if (existsSync(path)) return;
-  createPrivateDirectory(dirname(path));
-  try {
-    mkdirSync(path, 0o700);
-  } catch (error) {
-    if (errorCode(error) !== "EEXIST") throw error;
-  }
 }
 
 function namesIn(directory: string): string[] {

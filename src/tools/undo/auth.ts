@@ -22,6 +22,7 @@ import { authorText, noteText } from "../cli/output/stamp-text.ts";
 import { confirm } from "../cli/terminal/confirm.ts";
 import { type AuthChange, type Difference, type Entry, lacking, readAuthChanges } from "./auth-changes.ts";
 import { type AuthPlan, planAuthUndo } from "./auth-plan.ts";
+import { ageFlagOf, type Tokens } from "./moved-period.ts";
 
 const NAMES_HINT = 'names have the form user/NAME or role/NAME; "metastore log --auth" lists the changes';
 
@@ -57,7 +58,7 @@ export async function undoAuth(
   client: MetaStoreClient,
   filter: Filter,
   out: Output,
-  flags: { readonly "dry-run": boolean; readonly yes: boolean },
+  flags: { readonly "dry-run": boolean; readonly yes: boolean; readonly raw: Tokens },
   note: string,
 ): Promise<void> {
   const { changes, startMs, current, status } = await readAuthChanges(client);
@@ -81,6 +82,13 @@ export async function undoAuth(
     throw new UsageError(
       "the selected changes include the setup of the user root, which authentication needs",
       `select fewer changes with --since, --by, --deleted or a name; ${NAMES_HINT}`,
+    );
+  }
+  const ageFlag = ageFlagOf(flags.raw);
+  if (ageFlag !== undefined && plan.undoneStamps.some((stamp) => stamp.note === note)) {
+    throw new UsageError(
+      `${ageFlag} selects changes with the note of this undo, so it could bring back what an earlier run took back; nothing was written`,
+      'find the mistake with "metastore log --auth", and select it with a time such as 14:00',
     );
   }
   const isDryRun = flags["dry-run"] === true;

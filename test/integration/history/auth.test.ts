@@ -152,6 +152,17 @@ describe("log --auth and undo --auth", function () {
     await run(undo, 6);
   });
 
+  it("does not remove a restored user again if a relative period selects only the undo", async () => {
+    await bob.userAdd("frank", "pw");
+    await bob.userDelete("frank");
+    await run("undo --auth --since 1h --deleted user/frank --yes");
+    assert.match(
+      (await run("undo --auth --since 1h --by root user/frank --yes", 2)).stderr,
+      /could bring back/,
+    );
+    assert.deepEqual(await root.userGet("frank"), []);
+  });
+
   it("shows the permissions and users of a role before removing it on a terminal", async function () {
     skipIf(this, !PseudoTerminal.isPossible && "requires python3 to create a pseudo-terminal");
     const command = [process.execPath, join(await buildCli(), "bin/run.js"), "role", "remove", "app"];

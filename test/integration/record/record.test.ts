@@ -103,6 +103,25 @@ describe("metastore record against etcd", function () {
     assert.equal(await recorder.program.kill("SIGTERM"), 0);
   });
 
+  it("does not bring a mistake back if a command is repeated after its relative period has moved", async () => {
+    await startRecorder();
+    const good = [await put("a", "good"), await put("b", "good")].at(-1);
+    const bad = [await put("a", "BAD"), await put("b", "BAD")].at(-1);
+    await recorder.caughtUp();
+    await run(`undo --all a --rev ${good}.. --yes`);
+    await run(`rollback b --rev ${good} --yes`);
+    await recorder.caughtUp();
+    // The revisions stand for the time that passes.
+    const { stderr } = await run(`undo ${bad}.. a --since 10m --yes`, 2);
+    assert.match(stderr, /--since 10m could bring back changes/);
+    assert.match((await run(`rollback b --rev ${bad} --dry-run`)).stderr, /can bring back changes/);
+    await run(`undo ${good}.. a --since 10m --yes`);
+    const next = await put("a", "BAD again");
+    await recorder.caughtUp();
+    await run(`undo ${next}.. a --since 10m --yes`);
+    assert.equal((await client.get("a"))?.string(), "good");
+  });
+
   it("names a change that was made before --until and received after it", async () => {
     await startRecorder();
     await put("a", "1");
