@@ -82,9 +82,7 @@ export async function planUndo(store: UndoStore, choice: Choice, options: PlanOp
   const { gaps, excluded } = facts.missing;
   const span = facts.spans.size > 0 ? hullOf([...facts.spans.values()]) : undefined;
   if (span === undefined && !parts.every((part) => part.isEmptyOperation))
-    throw gaps.length > 0
-      ? gapError(gaps)
-      : new UndoError({ kind: "nothingSelected" }, "no change is selected");
+    throw gaps.length > 0 ? gapError(gaps) : facts.nothingSelectedError();
   const [unused] = facts.unusedIds;
   if (unused !== undefined && gaps.length === 0)
     throw new UndoError({ kind: "nothingSelected" }, `${unused} selects no change`);
@@ -225,6 +223,12 @@ class UndoFacts {
         ),
     );
     for await (const change of this.#objects.earlierMarks(this.missing)) this.#addChosen(change);
+  }
+
+  nothingSelectedError(): UndoError {
+    const revision = this.#objects.possiblyMarked[0]?.current?.modRevision;
+    const suspect = `, but revision ${revision} may have begun the deletion of an encrypted Secret`;
+    return new UndoError({ kind: "nothingSelected" }, `no change is selected${revision ? suspect : ""}`);
   }
 
   async readPresent(): Promise<void> {

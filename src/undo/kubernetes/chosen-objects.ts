@@ -52,6 +52,11 @@ export class ChosenObjects {
     this.#store = store;
   }
 
+  /** The `kept` steps of the Secrets that a selection of deletions may have missed. */
+  get possiblyMarked(): UndoStep[] {
+    return [...this.#possiblyMarked.values()].filter(({ key }) => !this.#changes.has(key));
+  }
+
   /** Takes any chosen change. Call {@link decode} after each page. */
   add(change: Change): void {
     if (isObjectChange(change) && routineNameOf(change.key) === undefined) this.#added.push(change);
@@ -149,7 +154,7 @@ export class ChosenObjects {
     return new KubernetesPolicy(this.#store, {
       ...options,
       isExplicit: parts.every(({ id }) => id !== undefined && (id.kind !== "revisions" || id.from === id.to)),
-      possiblyMarked: [...this.#possiblyMarked.values()].filter(({ key }) => !this.#changes.has(key)),
+      possiblyMarked: this.possiblyMarked,
       intentOf: (step) => this.#intentOf(step, options.overwrites === true),
     });
   }

@@ -81,7 +81,7 @@ export function unmarkedVersionOf(
     wanted: removal.before,
     isLoss: growthOf(last) === MARK_BYTES || (recent.length > 0 && hasSizeOfForegroundMark(last)),
     remark:
-      "it is encrypted, and since its last write it may be marked for deletion; to restore the version before that, run the undo command with --earlier-encrypted",
+      "it is encrypted, and since its last write it may be marked for deletion; if it then has a deletionTimestamp or disappears, restore the version before that write with --earlier-encrypted",
   };
 }
 
@@ -126,7 +126,9 @@ function isPadded(state: State | undefined): boolean {
 }
 
 function hasGrownByMark(change: ObjectChange): boolean {
-  return growthOf(change) === MARK_BYTES || (isPadded(change.after) && growthOf(change) === CBC_BLOCK_BYTES);
+  // A length prefix can grow too.
+  const sizes = [MARK_BYTES, MARK_BYTES + 1, ...(isPadded(change.after) ? [CBC_BLOCK_BYTES] : [])];
+  return sizes.includes(growthOf(change)) || hasSizeOfForegroundMark(change);
 }
 
 function hasSizeOfForegroundMark(change: ObjectChange): boolean {

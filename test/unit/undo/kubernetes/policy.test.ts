@@ -538,6 +538,16 @@ describe("the policy for Kubernetes", () => {
       assert.deepEqual([cluster.state(), (await cluster.undoDeletions()).isComplete], [cluster.good, true]);
     });
 
+    it("names the revision of its mark if nothing else was deleted", async () => {
+      for (const length of [12, 13, 16, 32]) {
+        const cluster = withSecret().put(SECRET, encrypted(`a${"m".repeat(length)}`));
+        await assert.rejects(
+          cluster.undoDeletions(),
+          new RegExp(`revision ${cluster.revision} may have begun`),
+        );
+      }
+    });
+
     it("keeps a password that was rotated in the period, and is complete", async () => {
       const cluster = withSecret().remove(WEB).put(SECRET, encrypted("b"));
       assert.deepEqual(
