@@ -17,10 +17,10 @@ import { controllerFlags, PlanCommand, planFlags, planHelp } from "../tools/plan
 import { kubernetesHelp, leaseHelp, oldEncryptionKeyFlag } from "../tools/undo/flags.ts";
 import {
   assertNoRedoByAge,
-  LastUndo,
   PastReader,
   planRollback,
   rangeOfKey,
+  recordUndoOnEtcd,
   redoWarnings,
 } from "../tools/undo/index.ts";
 
@@ -80,10 +80,7 @@ ${leaseHelp} ${planHelp}`;
       planRollback(pastReader, range, flags, this.spillFile, options).finally(() =>
         pastReader.progress.clear(),
       );
-    const planned = await replan();
-    const { plan, authors, operation, to } = planned;
-    const lastUndo = new LastUndo(plan, { from: to + 1, to: plan.base.revision }, range);
-    const redoneSpan = planned.redoneSpan ?? lastUndo.readRedone();
+    const { plan, authors, operation, to, span, redoneSpan } = await replan();
     assertNoRedoByAge(redoneSpan, parsed.raw);
     if (plan.length + plan.counts.unchanged === 0) {
       const subject = `${args.key ? "key" : "a key with the prefix"} ${quotedKey(target)}`;
@@ -103,7 +100,7 @@ ${leaseHelp} ${planHelp}`;
       warnings: redoWarnings(redoneSpan),
       authors,
       overwriteCommand: `metastore rollback ${args.key ? "" : "--prefix "}${shellWord(keyText(target))} --rev ${to}`,
-      onWritten: (revision) => lastUndo.save(revision),
+      onWritten: (revision) => recordUndoOnEtcd(plan, span, revision),
       replan,
     });
   }

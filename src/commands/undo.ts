@@ -15,8 +15,8 @@ import {
   changeSetRecord,
   commandLineFor,
   findPeriodEdges,
+  findRedoneOnEtcd,
   gapError,
-  LastUndo,
   longerHistoryNotice,
   omissionFields,
   PastReader,
@@ -25,6 +25,7 @@ import {
   periodEdgeLines,
   pickChanges,
   pickNote,
+  recordUndoOnEtcd,
   repeatCommandOf,
   reportStart,
   reportUnstamped,
@@ -124,7 +125,7 @@ ${planHelp}`;
     if (flags.auth) {
       const { undoAuth } = await import("../tools/undo/auth.ts");
       return withOneNote(given, flags, ({ filter }) =>
-        undoAuth(connected.client, filter, out, { ...flags, raw }, flags.message ?? AUTH_NOTE),
+        undoAuth(connected.client, filter, out, { ...flags, raw }, AUTH_NOTE),
       );
     }
     const pastReader = await PastReader.open(connected, out);
@@ -178,11 +179,9 @@ ${planHelp}`;
           for (const line of this.#edgeLines(edges, choice)) out.notice(line);
         return withoutWiderAdvice(error);
       });
-    const { plan, span, gaps, authors, operation } = planned;
-    const { prefixes, match, isDeletionsOnly, since } = choice.filter;
-    const lastUndo = new LastUndo(plan, planned.selectedSpan, [prefixes, match, isDeletionsOnly]);
-    const redoneSpan =
-      planned.redoneSpan ?? (choice.ids?.length && !since ? undefined : lastUndo.readRedone());
+    const { plan, span, gaps, authors, operation, selectedSpan } = planned;
+    const isPeriod = !choice.ids?.length || choice.filter.since !== undefined;
+    const redoneSpan = planned.redoneSpan ?? (isPeriod ? findRedoneOnEtcd(plan, selectedSpan) : undefined);
     assertNoRedoByAge(redoneSpan, flags.raw);
     const warnings = warningsOf({ ...planned, redoneSpan }, (command) => this.withCommands(command));
     warnings.push(...this.#edgeLines(edges, choice));
@@ -229,7 +228,7 @@ ${planHelp}`;
       overwriteCommand:
         repeatCommand &&
         [repeatCommand, ...REPEATED_FLAGS.filter((name) => flags[name]), "overwrite"].join(" --"),
-      onWritten: (revision) => lastUndo.save(revision),
+      onWritten: (revision) => recordUndoOnEtcd(plan, selectedSpan, revision),
       replan: () =>
         planUndo(pastReader, choice, {
           ...options,

@@ -23,7 +23,9 @@ export {
 } from "./change-set.ts";
 export { ChangeSetReader } from "./change-set-reader.ts";
 export { type Choice, chooseNote, selectChoice } from "./choice.ts";
+export { firstChangeOf } from "./entry.ts";
 export { excludedError, gapError, gapText, leftOutText, UndoError, type UndoProblem } from "./errors.ts";
+export { hashOf } from "./hash.ts";
 export { type ChangeId, idOf, parseIds } from "./id.ts";
 export { keySetOf, keysIn, namesIn, onlyKey } from "./key-set.ts";
 export { limitToConfirmed } from "./kubernetes/confirmed-plan.ts";

@@ -51,16 +51,22 @@ export async function logAuth(
 
 /**
  * Undoes the selected changes.
- * @param note - The note of the client's writes. It identifies those of an interrupted run of the same command.
+ * @param defaultNote - The note of the client's writes without `--message`. The note identifies those of an earlier run.
  * @throws CommandError (exit code 6) after the writes if an entry has a conflict.
  */
 export async function undoAuth(
   client: MetaStoreClient,
   filter: Filter,
   out: Output,
-  flags: { readonly "dry-run": boolean; readonly yes: boolean; readonly raw: Tokens },
-  note: string,
+  flags: {
+    readonly "dry-run": boolean;
+    readonly yes: boolean;
+    readonly message: string | undefined;
+    readonly raw: Tokens;
+  },
+  defaultNote: string,
 ): Promise<void> {
+  const note = flags.message ?? defaultNote;
   const { changes, startMs, current, status } = await readAuthChanges(client);
   reportStart(out, filter, startMs);
   const matching = selectChanges(changes, filter, status.isEnabled);
@@ -85,9 +91,12 @@ export async function undoAuth(
     );
   }
   const ageFlag = ageFlagOf(flags.raw);
-  if (ageFlag !== undefined && plan.undoneStamps.some((stamp) => stamp.note === note)) {
+  const firstNotes = new Map([...selected].reverse().map(({ name, stamp }) => [name, stamp.note]));
+  const beginsWithUndo = ({ name }: Difference) =>
+    [note, defaultNote].some((each) => each === firstNotes.get(name));
+  if (ageFlag !== undefined && plan.steps.some(beginsWithUndo)) {
     throw new UsageError(
-      `${ageFlag} selects changes with the note of this undo, so it could bring back what an earlier run took back; nothing was written`,
+      `${ageFlag} selects changes with the note of an undo, so it could bring back what an earlier run took back; nothing was written`,
       'find the mistake with "metastore log --auth", and select it with a time such as 14:00',
     );
   }

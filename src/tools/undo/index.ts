@@ -14,7 +14,13 @@ export {
 export { type HistoryEntry, rangeOfKey } from "./key-history.ts";
 export { LogPrinter } from "./log-printer.ts";
 export { LogReader } from "./log-reader.ts";
-export { assertNoRedoByAge, LastUndo, redoWarnings, type Tokens } from "./moved-period.ts";
+export {
+  assertNoRedoByAge,
+  findRedoneOnEtcd,
+  recordUndoOnEtcd,
+  redoWarnings,
+  type Tokens,
+} from "./moved-period.ts";
 export { objectChangeText, valueText } from "./object-history.ts";
 export { gapError, omissionFields, reportOmissions, reportStart, reportUnstamped } from "./omissions.ts";
 export { isCompacted, type PastKeys, PastReader } from "./past-reader.ts";

@@ -3,14 +3,16 @@
  * longer the whole mistake, so it would restore the mistake's values.
  */
 
-import { createHash } from "node:crypto";
 import { readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import type { Span } from "../../lib/api/change-query.ts";
 import { UsageError } from "../../lib/errors.ts";
-import type { Plan } from "../../undo/index.ts";
+import { hashOf, isWrite, type Plan } from "../../undo/index.ts";
 import { ageMsOf } from "../cli/input/times.ts";
 import { createPrivateDirectory, stateDirectory } from "../cli/state-directory.ts";
+
+const RECORDS_MAX = 50;
+const KEY_HASHES_MAX = 1_000;
 
 /** The words of a command line, as oclif has parsed them. */
 export type Tokens = readonly { readonly flag?: string; readonly input: string }[];
@@ -40,42 +42,67 @@ export function assertNoRedoByAge(redone: Span | undefined, tokens: Tokens): voi
   );
 }
 
-/** etcd does not record undos, so the CLI keeps the revisions of the last one for each selection of keys in the state directory. */
-export class LastUndo {
-  readonly #path: string | undefined;
-  readonly #undone: Span | undefined;
+/** An undo on etcd, which does not record it. The CLI keeps the latest ones of each cluster in the state directory. */
+interface UndoRecord {
+  readonly undone: Span;
+  readonly writtenRevision: number;
+  /** An evenly spaced sample of the written keys. */
+  readonly keyHashes: readonly number[];
+}
 
-  /** @param undone - The revisions that the plan takes back. */
-  constructor({ base, writeCount }: Plan, undone: Span | undefined, selection: unknown) {
-    const state = stateDirectory(process.env);
-    if (state === undefined || base.timelineId || writeCount === 0) return;
-    const name = createHash("sha256")
-      .update(`${base.clusterId} ${JSON.stringify(selection)}`)
-      .digest("hex");
-    this.#path = join(state, "undos", name);
-    this.#undone = undone;
+/**
+ * Returns what an earlier undo on etcd took back, if a plan for some of its keys includes that undo but not all that it took back.
+ * @param span - The revisions that the plan takes back.
+ */
+export function findRedoneOnEtcd(plan: Plan, span: Span | undefined): Span | undefined {
+  const path = recordsPathOf(plan);
+  if (path === undefined || span === undefined) return undefined;
+  const undoneByHash = new Map(
+    readRecords(path)
+      .filter(
+        ({ undone, writtenRevision }) =>
+          undone.from < span.from && span.from <= writtenRevision && span.to > undone.to,
+      )
+      .flatMap(({ undone, keyHashes }) => keyHashes.map((hash) => [hash, undone] as const)),
+  );
+  if (undoneByHash.size === 0) return undefined;
+  for (const { key, action } of plan) {
+    const undone = undoneByHash.get(hashOf(key));
+    if (undone !== undefined && isWrite(action)) return undone;
   }
+  return undefined;
+}
 
-  /** Returns what the last undo took back, if the plan includes that undo but not all that it took back. */
-  readRedone(): Span | undefined {
-    if (this.#path === undefined || this.#undone === undefined) return undefined;
-    try {
-      const { from, to, writtenRevision } = JSON.parse(readFileSync(this.#path, "utf8"));
-      const hasMoved = from < this.#undone.from && this.#undone.from <= writtenRevision;
-      return hasMoved && this.#undone.to > to ? { from, to } : undefined;
-    } catch {
-      return undefined;
-    }
+export function recordUndoOnEtcd(plan: Plan, undone: Span | undefined, writtenRevision: number): void {
+  const path = recordsPathOf(plan);
+  if (path === undefined || undone === undefined) return;
+  const stride = Math.ceil(plan.writeCount / KEY_HASHES_MAX);
+  const keyHashes: number[] = [];
+  let count = 0;
+  for (const { key, action } of plan)
+    if (isWrite(action) && count++ % stride === 0) keyHashes.push(hashOf(key));
+  // A cluster that is restored or created again keeps its ID, and reuses revisions.
+  const earlier = readRecords(path).filter((record) => record.writtenRevision < writtenRevision);
+  try {
+    createPrivateDirectory(dirname(path));
+    writeFileSync(
+      path,
+      JSON.stringify([...earlier, { undone, writtenRevision, keyHashes }].slice(-RECORDS_MAX)),
+    );
+  } catch {
+    // The undo has succeeded, which a read-only home directory must not hide.
   }
+}
 
-  /** Makes the plan the last undo. */
-  save(writtenRevision: number): void {
-    if (this.#path === undefined) return;
-    try {
-      createPrivateDirectory(dirname(this.#path));
-      writeFileSync(this.#path, JSON.stringify({ ...this.#undone, writtenRevision }));
-    } catch {
-      // The undo has succeeded, which a read-only home directory must not hide.
-    }
+function recordsPathOf({ base }: Plan): string | undefined {
+  const state = stateDirectory(process.env);
+  return state === undefined || base.timelineId ? undefined : join(state, "undos", `${base.clusterId}.json`);
+}
+
+function readRecords(path: string): UndoRecord[] {
+  try {
+    return JSON.parse(readFileSync(path, "utf8"));
+  } catch {
+    return [];
   }
 }

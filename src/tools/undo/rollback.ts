@@ -8,6 +8,7 @@ import { UsageError } from "../../lib/errors.ts";
 import {
   authorOf,
   type BuiltPlan,
+  firstChangeOf,
   isUnwantedRoutine,
   KubernetesPolicy,
   keysIn,
@@ -25,10 +26,11 @@ import { keyText, shellWord } from "../cli/output/escape.ts";
 import type { SpillFile } from "../plan/index.ts";
 import { readBase } from "../plan/index.ts";
 import { withLastChanges } from "./differences.ts";
+import { findRedoneOnEtcd } from "./moved-period.ts";
 import type { PastReader, Point } from "./past-reader.ts";
 
 /**
- * Returns the plan, and the revision of the point. The authors are those of the last change of each key.
+ * Returns the plan, the revision of the point, and the revisions that it takes back. The authors are those of the last change of each key.
  * @throws UsageError if the revision does not exist yet.
  */
 export async function planRollback(
@@ -37,7 +39,7 @@ export async function planRollback(
   point: Point,
   spillFile: SpillFile,
   options: PolicyOptions = {},
-): Promise<BuiltPlan & { readonly to: number; readonly redoneSpan: Span | undefined }> {
+): Promise<BuiltPlan & { readonly to: number; readonly span: Span; readonly redoneSpan: Span | undefined }> {
   const { client } = pastReader;
   const start = await readBase(client, range);
   if ((point.rev ?? 0) > start.revision) {
@@ -81,12 +83,21 @@ export async function planRollback(
     if (!policy.takes(step)) builder.add(step);
   }
   await builder.addObjects(policy, after.revision + 1);
-  const span = { from: after.revision + 1, to: before.revision };
+  const span = await fromFirstChange(pastReader, range, { from: after.revision + 1, to: before.revision });
   const planned = builder.finish({ parts: [span], unchangedCount: 0 });
   planned.plan.counts.unchanged += unchanged;
   const redoneSpan =
-    start.timelineId && planned.plan.writeCount > 0 ? await findRedone(pastReader, range, span) : undefined;
-  return { ...planned, to: after.revision, redoneSpan };
+    start.timelineId && planned.plan.writeCount > 0
+      ? await findRedone(pastReader, range, span)
+      : findRedoneOnEtcd(planned.plan, span);
+  return { ...planned, to: after.revision, span, redoneSpan };
+}
+
+/** Starts a span at the first change in a range, so that the writes to other keys do not count as taken back. */
+async function fromFirstChange(pastReader: PastReader, range: KeyRange, span: Span): Promise<Span> {
+  const missing = new Missing();
+  const first = await firstChangeOf(pastReader, { keys: keysIn(range), ...span }, missing);
+  return first === undefined || missing.error ? span : { ...span, from: first.revision };
 }
 
 /** Returns what an undo in a span took back, if that began before the span. etcd records no undos. */

@@ -157,7 +157,7 @@ describe("log --auth and undo --auth", function () {
     await bob.userDelete("frank");
     await run("undo --auth --since 1h --deleted user/frank --yes");
     assert.match(
-      (await run("undo --auth --since 1h --by root user/frank --yes", 2)).stderr,
+      (await run("undo --auth --since 1h --by root user/frank --yes -m retry", 2)).stderr,
       /could bring back/,
     );
     assert.deepEqual(await root.userGet("frank"), []);

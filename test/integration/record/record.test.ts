@@ -115,6 +115,7 @@ describe("metastore record against etcd", function () {
     const { stderr } = await run(`undo ${bad}.. a --since 10m --yes`, 2);
     assert.match(stderr, /--since 10m could bring back changes/);
     assert.match((await run(`rollback b --rev ${bad} --dry-run`)).stderr, /can bring back changes/);
+    assert.match((await run(`rollback a --rev ${bad} --dry-run`)).stderr, /can bring back changes/);
     await run(`undo ${good}.. a --since 10m --yes`);
     const next = await put("a", "BAD again");
     await recorder.caughtUp();
