@@ -180,7 +180,9 @@ ${planHelp}`;
         return withoutWiderAdvice(error);
       });
     const { plan, span, gaps, authors, operation, selectedSpan } = planned;
-    const isPeriod = !choice.ids?.length || choice.filter.since !== undefined;
+    const isPeriod =
+      choice.runs === undefined &&
+      (choice.ids ?? []).every((id) => id.kind === "revisions" && id.to === undefined);
     const redoneSpan = planned.redoneSpan ?? (isPeriod ? findRedoneOnEtcd(plan, selectedSpan) : undefined);
     assertNoRedoByAge(redoneSpan, flags.raw);
     const warnings = warningsOf({ ...planned, redoneSpan }, (command) => this.withCommands(command));
