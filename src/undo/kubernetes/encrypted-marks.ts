@@ -53,11 +53,15 @@ export function unmarkedVersionOf(
   const [last] = updates;
   if (cascadeFrom !== undefined)
     return { wanted: (updates.findLast(({ revision }) => revision > cascadeFrom) ?? removal).before };
-  if (
-    !last?.before ||
-    !last.after ||
-    (msBetween(last, removal) > UNINSTALL_MS_MAX && !hasGrownByMark(last))
-  ) {
+  const isOld = last !== undefined && msBetween(last, removal) > UNINSTALL_MS_MAX;
+  // `prefersEarlier` applies to the whole plan, so here it would bring back the obsolete passwords of other Secrets.
+  if (isOld && hasGrownByMark(last))
+    return {
+      wanted: removal.before,
+      isLoss: growthOf(last) === MARK_BYTES,
+      remark: `it is encrypted, and its last write has the size of a deletion mark; if it has a deletionTimestamp or disappears after this undo, undo the revisions ${last.revision},${removal.revision}`,
+    };
+  if (last?.before === undefined || last.after === undefined || isOld) {
     const remark =
       "--earlier-encrypted does not apply, because no write was found in the 10 minutes before its removal; to get an earlier version, undo a period that includes its last write, without --deleted";
     return { wanted: removal.before, ...(prefersEarlier && { remark }) };

@@ -556,13 +556,23 @@ describe("the policy for Kubernetes", () => {
       );
     });
 
-    it("is incomplete if it was removed an hour after its mark, until the earlier version is asked for", async () => {
-      const cluster = withSecret().put(SECRET, marked).wait(3_600).remove(SECRET);
-      const removal = `${cluster.revision}`;
-      const result = await cluster.undo(removal);
-      assert.equal(result.isComplete, false);
-      assert.match(remarkOf(result, SECRET), /--earlier-encrypted/);
-      await cluster.undo(removal, { prefersEarlierEncrypted: true });
+    it("is incomplete if it was removed an hour after its mark, and names the undo that saves it", async () => {
+      for (const isRemovedAgain of [false, true]) {
+        const cluster = withSecret().put(SECRET, marked).wait(3_600).remove(SECRET);
+        const result = await cluster.undo(`${cluster.revision}`);
+        assert.equal(result.isComplete, false);
+        if (isRemovedAgain) cluster.remove(SECRET);
+        await cluster.undo(/undo the revisions ([\d,]+)/.exec(remarkOf(result, SECRET))![1]);
+        assert.deepEqual(cluster.state(), cluster.good);
+      }
+    });
+
+    it("keeps an old rotation of a mark's size, although earlier versions are asked for", async () => {
+      const cluster = withSecret()
+        .put(SECRET, encrypted("p".repeat(17)))
+        .wait(86_400)
+        .beginMistake();
+      await cluster.remove(SECRET).undoDeletions({ prefersEarlierEncrypted: true });
       assert.deepEqual(cluster.state(), cluster.good);
     });
   });
