@@ -230,7 +230,7 @@ ${planHelp}`;
       overwriteCommand:
         repeatCommand &&
         [repeatCommand, ...REPEATED_FLAGS.filter((name) => flags[name]), "overwrite"].join(" --"),
-      onWritten: (revision) => recordUndoOnEtcd(plan, selectedSpan, revision),
+      onWritten: (revision) => recordUndoOnEtcd(out, plan, selectedSpan, revision),
       replan: () =>
         planUndo(pastReader, choice, {
           ...options,

@@ -9,6 +9,7 @@ import type { Span } from "../../lib/api/change-query.ts";
 import { UsageError } from "../../lib/errors.ts";
 import { hashOf, isWrite, type Plan } from "../../undo/index.ts";
 import { ageMsOf } from "../cli/input/times.ts";
+import type { Output } from "../cli/output/output.ts";
 import { createPrivateDirectory, stateDirectory } from "../cli/state-directory.ts";
 
 const RECORDS_MAX = 50;
@@ -73,7 +74,13 @@ export function findRedoneOnEtcd(plan: Plan, span: Span | undefined): Span | und
   return undefined;
 }
 
-export function recordUndoOnEtcd(plan: Plan, undone: Span | undefined, writtenRevision: number): void {
+/** A failure is only a notice, because the undo has already been written. */
+export function recordUndoOnEtcd(
+  out: Output,
+  plan: Plan,
+  undone: Span | undefined,
+  writtenRevision: number,
+): void {
   const path = recordsPathOf(plan);
   if (path === undefined || undone === undefined) return;
   const stride = Math.ceil(plan.writeCount / KEY_HASHES_MAX);
@@ -89,8 +96,10 @@ export function recordUndoOnEtcd(plan: Plan, undone: Span | undefined, writtenRe
       path,
       JSON.stringify([...earlier, { undone, writtenRevision, keyHashes }].slice(-RECORDS_MAX)),
     );
-  } catch {
-    // The undo has succeeded, which a read-only home directory must not hide.
+  } catch (error) {
+    out.notice(
+      `Failed to remember this undo (${(error as Error).message}). Repeating it with a time such as 10m can bring the mistake back.`,
+    );
   }
 }
 

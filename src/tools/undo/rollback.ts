@@ -83,13 +83,14 @@ export async function planRollback(
     if (!policy.takes(step)) builder.add(step);
   }
   await builder.addObjects(policy, after.revision + 1);
-  const span = await fromFirstChange(pastReader, range, { from: after.revision + 1, to: before.revision });
+  const period = { from: after.revision + 1, to: before.revision };
+  const span = await fromFirstChange(pastReader, range, period);
   const planned = builder.finish({ parts: [span], unchangedCount: 0 });
   planned.plan.counts.unchanged += unchanged;
   const redoneSpan =
     start.timelineId && planned.plan.writeCount > 0
-      ? await findRedone(pastReader, range, span)
-      : findRedoneOnEtcd(planned.plan, span);
+      ? await findRedone(pastReader, range, period)
+      : findRedoneOnEtcd(planned.plan, period);
   return { ...planned, to: after.revision, span, redoneSpan };
 }
 

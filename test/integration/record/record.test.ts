@@ -123,6 +123,22 @@ describe("metastore record against etcd", function () {
     assert.equal((await client.get("a"))?.string(), "good");
   });
 
+  it("does not warn about a rollback of one key to before the whole of an undone mistake", async () => {
+    await startRecorder();
+    const good = await put("b", "good");
+    await run(`undo ${await put("a", "BAD")}..${await put("b", "BAD")} --yes`);
+    await put("b", "BAD again");
+    assert.doesNotMatch((await run(`rollback b --rev ${good} --yes`)).stderr, /bring back/);
+  });
+
+  it("succeeds with a warning if it cannot remember an undo", async () => {
+    const words = ["undo", `${await put("a", "BAD")}`, "--yes", "--endpoints", etcd.endpoint];
+    writeFileSync(path, "not a directory");
+    const { exitCode, stderr } = await metastore(words, { env: { XDG_STATE_HOME: path } });
+    assert.equal(exitCode, 0, stderr);
+    assert.match(stderr, /Failed to remember this undo/);
+  });
+
   it("names a change that was made before --until and received after it", async () => {
     await startRecorder();
     await put("a", "1");
