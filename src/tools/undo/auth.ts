@@ -91,10 +91,8 @@ export async function undoAuth(
     );
   }
   const ageFlag = ageFlagOf(flags.raw);
-  const firstNotes = new Map([...selected].reverse().map(({ name, stamp }) => [name, stamp.note]));
-  const beginsWithUndo = ({ name }: Difference) =>
-    [note, defaultNote].some((each) => each === firstNotes.get(name));
-  if (ageFlag !== undefined && plan.steps.some(beginsWithUndo)) {
+  const includesUndo = plan.undoneStamps.some((stamp) => stamp.note === note || stamp.note === defaultNote);
+  if (ageFlag !== undefined && includesUndo) {
     throw new UsageError(
       `${ageFlag} selects changes with the note of an undo, so it could bring back what an earlier run took back; nothing was written`,
       'find the mistake with "metastore log --auth", and select it with a time such as 14:00',

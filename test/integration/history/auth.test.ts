@@ -163,6 +163,22 @@ describe("log --auth and undo --auth", function () {
     assert.deepEqual(await root.userGet("frank"), []);
   });
 
+  it("does not revoke a restored permission again if a relative period has only the end of the mistake", async () => {
+    await bob.roleAdd("ops");
+    for (const key of ["a", "b"]) await bob.roleGrantPermission("ops", "read", key);
+    const permissions = await root.roleGet("ops");
+    await clientOf("bob", "pw", "cleanup").auth.roleRevokePermission("ops", "a");
+    await clientOf("root", "pw", "cleanup").auth.roleRevokePermission("ops", "b");
+    await run("undo --auth --since 1h --note cleanup role/ops --yes");
+    // The author stands for a period that has moved past the first revocation.
+    assert.match(
+      (await run("undo --auth --since 1h --by root role/ops --yes", 2)).stderr,
+      /could bring back/,
+    );
+    assert.deepEqual(await root.roleGet("ops"), permissions);
+    await root.roleDelete("ops");
+  });
+
   it("shows the permissions and users of a role before removing it on a terminal", async function () {
     skipIf(this, !PseudoTerminal.isPossible && "requires python3 to create a pseudo-terminal");
     const command = [process.execPath, join(await buildCli(), "bin/run.js"), "role", "remove", "app"];
