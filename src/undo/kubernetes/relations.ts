@@ -210,5 +210,5 @@ export class Relations {
 /** The name comes from a key, so it is checked before it becomes a part of a command. */
 function periodAdvice({ location: { namespace = "" } }: Decision): string {
   const name = /^[\w-]+$/.test(namespace) ? namespace : "NAMESPACE";
-  return `undo the whole mistake with --all --since TIME --match '*/${name}/*', and without --deleted, which also takes back the other changes in that namespace since TIME`;
+  return `undo the whole mistake with --all --since TIME --match '*/${name}/*', and without --deleted; that undo also takes back the other changes in the namespace since TIME`;
 }
