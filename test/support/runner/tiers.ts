@@ -70,7 +70,7 @@ const table = {
   ],
   nightly: [
     [17, "on-node 20 npm test -- ci"],
-    [38, "simulation --seeds 1000 --seed SEED --storage mixed"],
+    [140, "simulation --seeds 1000 --seed SEED --storage mixed"],
     [13, "cluster --seed SEED"],
     [9, "cluster-tests"],
     [20, "chaos --minutes 20 --storage mixed --quiet --seed SEED"],
