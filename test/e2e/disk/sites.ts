@@ -28,6 +28,8 @@ const trioFaultTimeouts = { EIO: 1, ENOSPC: 1, hang: 6 } as const;
 const PROBE_INTERVAL_MS = 100;
 /** Number of runs in which a fault may fail to fire, because the order of background operations varies. */
 const ATTEMPTS_MAX = 4;
+/** How long the last run waits for its fault. A recording can include the change log's scan, which a timer starts every 10 s. */
+const LAST_SETTLE_MS = 12_000;
 
 /** Clusters that have passed a case and can serve for the next, which saves three starts. */
 const idleTrios: Trio[] = [];
@@ -60,9 +62,10 @@ export async function siteCases(
         let skip = randomFor(seed, title).below(count);
         for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++, skip = 0) {
           const fault = { site, kind, skip, from: scenario.from ?? "" };
+          const settleMs = attempt === ATTEMPTS_MAX - 1 ? LAST_SETTLE_MS : SETTLE_MS;
           const outcome = await ("run" in scenario
-            ? checkSingle(recordings, scenario, setup, fault)
-            : checkTrio(recordings, scenario, setup, fault, attempt > 0));
+            ? checkSingle(recordings, scenario, setup, fault, settleMs)
+            : checkTrio(recordings, scenario, setup, fault, settleMs, attempt > 0));
           if (outcome !== undefined) return outcome;
         }
         throw new Error(`the fault never fired in ${ATTEMPTS_MAX} runs`);
@@ -138,6 +141,7 @@ async function checkSingle(
   scenario: SingleScenario,
   setup: Setup,
   fault: Fault,
+  settleMs: number,
 ): Promise<string | undefined> {
   const isFailedSync = fault.site.startsWith("sync ") && fault.kind === "EIO";
   const injectInto = (disk: Disk): Injection => new Injection(disk, fault, () => sleep(SINGLE_FAULT_MS));
@@ -147,7 +151,7 @@ async function checkSingle(
   try {
     const isComplete = await injection.completes(async () => {
       const member = await scenario.run(run);
-      if (!injection.hasFired) await sleep(SETTLE_MS);
+      if (!injection.hasFired) await sleep(settleMs);
       await member.stop();
     });
     if (!injection.hasFired) return undefined;
@@ -190,6 +194,7 @@ async function checkTrio(
   scenario: TrioScenario,
   setup: Setup,
   fault: Fault,
+  settleMs: number,
   isRetry: boolean,
 ): Promise<string | undefined> {
   // Some sites occur only once in a data directory, such as those of the change log's first file. A retry therefore begins as the
@@ -207,7 +212,7 @@ async function checkTrio(
     });
     await injection.completes(async () => {
       await scenario.runInTrio(trio, injection);
-      if (!injection.hasFired) await sleep(SETTLE_MS);
+      if (!injection.hasFired) await sleep(settleMs);
     });
     const { workload, subject, healthy } = trio;
     await persist(WAIT_LIMIT_MS, () => workload.write(healthy[0].client, 1));
