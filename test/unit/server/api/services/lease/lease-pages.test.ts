@@ -3,10 +3,12 @@ import { type ByteString, fromUtf8 } from "../../../../../../src/lib/bytes.ts";
 import { limits } from "../../../../../../src/lib/limits.ts";
 import { Operations } from "../../../../../../src/server/api/index.ts";
 import { pageOfKeys, readLeases } from "../../../../../../src/server/api/services/lease/lease-pages.ts";
+import { TestClock } from "../../../../../support/harness/test-clock.ts";
 import { startTestNode, type TestNode } from "../../../../../support/test-node.ts";
 import { FakeContext, tableOptions } from "../../fake-call.ts";
 
-const { clock } = tableOptions;
+// On the system clock, a fast host can examine all keys within one time slice.
+const clock = new TestClock();
 
 describe("readLeases", () => {
   let node: TestNode;
