@@ -100,7 +100,7 @@ ${leaseHelp} ${planHelp}`;
       warnings: redoWarnings(redoneSpan),
       authors,
       overwriteCommand: `metastore rollback ${args.key ? "" : "--prefix "}${shellWord(keyText(target))} --rev ${to}`,
-      onWritten: (revision) => recordUndoOnEtcd(out, plan, span, revision),
+      onWritten: (revision) => recordUndoOnEtcd(pastReader, out, plan, span, revision),
       replan,
     });
   }

@@ -183,7 +183,8 @@ ${planHelp}`;
     const isPeriod =
       choice.runs === undefined &&
       (choice.ids ?? []).every((id) => id.kind === "revisions" && id.to === undefined);
-    const redoneSpan = planned.redoneSpan ?? (isPeriod ? findRedoneOnEtcd(plan, selectedSpan) : undefined);
+    const redoneSpan =
+      planned.redoneSpan ?? (isPeriod ? findRedoneOnEtcd(pastReader, plan, selectedSpan) : undefined);
     assertNoRedoByAge(redoneSpan, flags.raw);
     const warnings = warningsOf({ ...planned, redoneSpan }, (command) => this.withCommands(command));
     warnings.push(...this.#edgeLines(edges, choice));
@@ -230,7 +231,7 @@ ${planHelp}`;
       overwriteCommand:
         repeatCommand &&
         [repeatCommand, ...REPEATED_FLAGS.filter((name) => flags[name]), "overwrite"].join(" --"),
-      onWritten: (revision) => recordUndoOnEtcd(out, plan, selectedSpan, revision),
+      onWritten: (revision) => recordUndoOnEtcd(pastReader, out, plan, selectedSpan, revision),
       replan: () =>
         planUndo(pastReader, choice, {
           ...options,

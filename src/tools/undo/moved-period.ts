@@ -3,15 +3,16 @@
  * longer the whole mistake, so it would restore the mistake's values.
  */
 
-import { readFileSync, writeFileSync } from "node:fs";
-import { dirname, join } from "node:path";
+import { readFileSync, rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
 import type { Span } from "../../lib/api/change-query.ts";
 import { UsageError } from "../../lib/errors.ts";
 import { hashOf, isWrite, type Plan } from "../../undo/index.ts";
 import { ageMsOf } from "../cli/input/times.ts";
 import type { Output } from "../cli/output/output.ts";
-import { createPrivateDirectory, stateDirectory } from "../cli/state-directory.ts";
+import type { PastReader } from "./past-reader.ts";
 
+const RECORDS_NAME = "undos.json";
 const RECORDS_MAX = 50;
 const KEY_HASHES_MAX = 1_000;
 
@@ -43,7 +44,10 @@ export function assertNoRedoByAge(redone: Span | undefined, tokens: Tokens): voi
   );
 }
 
-/** An undo on etcd, which does not record it. The CLI keeps the latest ones of each cluster in the state directory. */
+/**
+ * An undo on etcd, which does not record it. The latest ones are kept in the recorder's folder: on etcd a time needs that folder, so
+ * every repetition finds them, whoever runs it.
+ */
 interface UndoRecord {
   readonly undone: Span;
   readonly writtenRevision: number;
@@ -55,11 +59,14 @@ interface UndoRecord {
  * Returns what an earlier undo on etcd took back, if a plan for some of its keys includes that undo but not all that it took back.
  * @param span - The revisions that the plan takes back.
  */
-export function findRedoneOnEtcd(plan: Plan, span: Span | undefined): Span | undefined {
-  const path = recordsPathOf(plan);
-  if (path === undefined || span === undefined) return undefined;
+export function findRedoneOnEtcd(
+  { recordedPath }: PastReader,
+  plan: Plan,
+  span: Span | undefined,
+): Span | undefined {
+  if (recordedPath === undefined || span === undefined) return undefined;
   const undoneByHash = new Map(
-    readRecords(path)
+    readRecords(join(recordedPath, RECORDS_NAME))
       .filter(
         ({ undone, writtenRevision }) =>
           undone.from < span.from && span.from <= writtenRevision && span.to > undone.to,
@@ -76,36 +83,29 @@ export function findRedoneOnEtcd(plan: Plan, span: Span | undefined): Span | und
 
 /** A failure is only a notice, because the undo has already been written. */
 export function recordUndoOnEtcd(
+  { recordedPath }: PastReader,
   out: Output,
   plan: Plan,
   undone: Span | undefined,
   writtenRevision: number,
 ): void {
-  const path = recordsPathOf(plan);
-  if (path === undefined || undone === undefined) return;
+  if (recordedPath === undefined || undone === undefined) return;
   const stride = Math.ceil(plan.writeCount / KEY_HASHES_MAX);
   const keyHashes: number[] = [];
   let count = 0;
   for (const { key, action } of plan)
     if (isWrite(action) && count++ % stride === 0) keyHashes.push(hashOf(key));
-  // A cluster that is restored or created again keeps its ID, and reuses revisions.
-  const earlier = readRecords(path).filter((record) => record.writtenRevision < writtenRevision);
+  const path = join(recordedPath, RECORDS_NAME);
+  const records = [...readRecords(path), { undone, writtenRevision, keyHashes }].slice(-RECORDS_MAX);
   try {
-    createPrivateDirectory(dirname(path));
-    writeFileSync(
-      path,
-      JSON.stringify([...earlier, { undone, writtenRevision, keyHashes }].slice(-RECORDS_MAX)),
-    );
+    // Root and the folder's owner both write here. A new file needs no permission on the old one, and follows no symbolic link.
+    rmSync(path, { force: true });
+    writeFileSync(path, JSON.stringify(records), { flag: "wx" });
   } catch (error) {
     out.notice(
       `Failed to remember this undo (${(error as Error).message}). Repeating it with a time such as 10m can bring the mistake back.`,
     );
   }
-}
-
-function recordsPathOf({ base }: Plan): string | undefined {
-  const state = stateDirectory(process.env);
-  return state === undefined || base.timelineId ? undefined : join(state, "undos", `${base.clusterId}.json`);
 }
 
 function readRecords(path: string): UndoRecord[] {

@@ -72,6 +72,11 @@ export class PastReader extends ClientStore {
     return reader;
   }
 
+  /** The recorder's folder for the cluster's current timeline, if the command uses one. */
+  get recordedPath(): string | undefined {
+    return this.#recorded?.path;
+  }
+
   /** False for recorded changes, because etcd reports no authors or notes. */
   get hasAuthors(): boolean {
     return this.#recorded === undefined;

@@ -75,6 +75,10 @@ export class RecordedPast {
     );
   }
 
+  get path(): string {
+    return this.#timeline.directory.path;
+  }
+
   /** Returns the last recorded revision with its time, and etcd's revision, unless a recorder is keeping the files up to date. */
   async findLag() {
     const timeline = this.#timeline;

@@ -123,6 +123,22 @@ describe("metastore record against etcd", function () {
     assert.equal((await client.get("a"))?.string(), "good");
   });
 
+  it("does not bring a mistake back if the command is repeated with another home directory, as in a new pod", async () => {
+    await startRecorder();
+    await put("a", "good");
+    const bad = await put("a", "BAD");
+    await recorder.caughtUp();
+    const undoFrom = (revision: number) =>
+      metastore(
+        `undo ${revision}.. --since 10m --yes --endpoints ${etcd.endpoint} --changes ${path}`.split(" "),
+        { env: { XDG_STATE_HOME: temporaryFolder() } },
+      );
+    assert.equal((await undoFrom(bad)).exitCode, 0);
+    await recorder.caughtUp();
+    assert.match((await undoFrom(bad + 1)).stderr, /--since 10m could bring back changes/);
+    assert.equal((await client.get("a"))?.string(), "good");
+  });
+
   it("does not warn about a rollback of one key to before the whole of an undone mistake", async () => {
     await startRecorder();
     const good = await put("b", "good");
@@ -132,11 +148,10 @@ describe("metastore record against etcd", function () {
   });
 
   it("succeeds with a warning if it cannot remember an undo", async () => {
-    const words = ["undo", `${await put("a", "BAD")}`, "--yes", "--endpoints", etcd.endpoint];
-    writeFileSync(path, "not a directory");
-    const { exitCode, stderr } = await metastore(words, { env: { XDG_STATE_HOME: path } });
-    assert.equal(exitCode, 0, stderr);
-    assert.match(stderr, /Failed to remember this undo/);
+    await startRecorder();
+    // Permissions would not stop root.
+    mkdirSync(join(String(recorder.folders.at(-1)), "undos.json"));
+    assert.match((await run(`undo ${await put("a", "BAD")} --yes`)).stderr, /Failed to remember this undo/);
   });
 
   it("names a change that was made before --until and received after it", async () => {
