@@ -3,7 +3,7 @@
  * longer the whole mistake, so it would restore the mistake's values.
  */
 
-import { readFileSync, rmSync, writeFileSync } from "node:fs";
+import { closeSync, fchmodSync, openSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Span } from "../../lib/api/change-query.ts";
 import { UsageError } from "../../lib/errors.ts";
@@ -13,7 +13,8 @@ import type { Output } from "../cli/output/output.ts";
 import type { PastReader } from "./past-reader.ts";
 
 const RECORDS_NAME = "undos.json";
-const RECORDS_MAX = 50;
+/** A script can run one command for each of many prefixes. */
+const RECORDS_MAX = 1_000;
 const KEY_HASHES_MAX = 1_000;
 
 /** The words of a command line, as oclif has parsed them. */
@@ -46,7 +47,7 @@ export function assertNoRedoByAge(redone: Span | undefined, tokens: Tokens): voi
 
 /**
  * An undo on etcd, which does not record it. The latest ones are kept in the recorder's folder: on etcd a time needs that folder, so
- * every repetition finds them, whoever runs it.
+ * a repetition finds them, whoever runs it.
  */
 interface UndoRecord {
   readonly undone: Span;
@@ -98,13 +99,23 @@ export function recordUndoOnEtcd(
   const path = join(recordedPath, RECORDS_NAME);
   const records = [...readRecords(path), { undone, writtenRevision, keyHashes }].slice(-RECORDS_MAX);
   try {
-    // Root and the folder's owner both write here. A new file needs no permission on the old one, and follows no symbolic link.
-    rmSync(path, { force: true });
-    writeFileSync(path, JSON.stringify(records), { flag: "wx" });
+    replaceSharedFile(path, JSON.stringify(records));
   } catch (error) {
     out.notice(
       `Failed to remember this undo (${(error as Error).message}). Repeating it with a time such as 10m can bring the mistake back.`,
     );
+  }
+}
+
+/** Root and the owner of the private folder share the file. A new one needs no permission on the old one, and follows no symbolic link. */
+function replaceSharedFile(path: string, text: string): void {
+  rmSync(path, { force: true });
+  const descriptor = openSync(path, "wx");
+  try {
+    fchmodSync(descriptor, 0o644);
+    writeFileSync(descriptor, text);
+  } finally {
+    closeSync(descriptor);
   }
 }
 

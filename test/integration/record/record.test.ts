@@ -147,6 +147,17 @@ describe("metastore record against etcd", function () {
     assert.doesNotMatch((await run(`rollback b --rev ${good} --yes`)).stderr, /bring back/);
   });
 
+  it("lets the recorder's user read the undos of root, whatever the umask", async () => {
+    await startRecorder();
+    const umask = process.umask(0o077);
+    try {
+      await run(`undo ${await put("a", "BAD")} --yes`);
+    } finally {
+      process.umask(umask);
+    }
+    assert.equal(statSync(join(String(recorder.folders.at(-1)), "undos.json")).mode & 0o777, 0o644);
+  });
+
   it("succeeds with a warning if it cannot remember an undo", async () => {
     await startRecorder();
     // Permissions would not stop root.
