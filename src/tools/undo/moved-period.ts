@@ -47,7 +47,7 @@ export function assertNoRedoByAge(redone: Span | undefined, tokens: Tokens): voi
 
 /**
  * An undo on etcd, which does not record it. The latest ones are kept in the recorder's folder: on etcd a time needs that folder, so
- * a repetition finds them, whoever runs it.
+ * a repeated command finds them, even if another user runs it.
  */
 interface UndoRecord {
   readonly undone: Span;
