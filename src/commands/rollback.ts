@@ -100,7 +100,7 @@ ${leaseHelp} ${planHelp}`;
       warnings: redoWarnings(redoneSpan),
       authors,
       overwriteCommand: `metastore rollback ${args.key ? "" : "--prefix "}${shellWord(keyText(target))} --rev ${to}`,
-      onWritten: (revision) => recordUndoOnEtcd(pastReader, out, plan, span, revision),
+      beforeWrite: (final) => recordUndoOnEtcd(pastReader, out, final, span, parsed.raw),
       replan,
     });
   }

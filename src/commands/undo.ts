@@ -184,7 +184,7 @@ ${planHelp}`;
       choice.runs === undefined &&
       (choice.ids ?? []).every((id) => id.kind === "revisions" && id.to === undefined);
     const redoneSpan =
-      planned.redoneSpan ?? (isPeriod ? findRedoneOnEtcd(pastReader, plan, selectedSpan) : undefined);
+      planned.redoneSpan ?? (isPeriod ? await findRedoneOnEtcd(pastReader, plan, selectedSpan) : undefined);
     assertNoRedoByAge(redoneSpan, flags.raw);
     const warnings = warningsOf({ ...planned, redoneSpan }, (command) => this.withCommands(command));
     warnings.push(...this.#edgeLines(edges, choice));
@@ -231,7 +231,7 @@ ${planHelp}`;
       overwriteCommand:
         repeatCommand &&
         [repeatCommand, ...REPEATED_FLAGS.filter((name) => flags[name]), "overwrite"].join(" --"),
-      onWritten: (revision) => recordUndoOnEtcd(pastReader, out, plan, selectedSpan, revision),
+      beforeWrite: (final) => recordUndoOnEtcd(pastReader, out, final, selectedSpan, flags.raw),
       replan: () =>
         planUndo(pastReader, choice, {
           ...options,

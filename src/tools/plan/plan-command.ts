@@ -60,8 +60,8 @@ export interface PlanRun {
   readonly overwriteCommand?: string | undefined;
   /** Makes the plan again, once Kubernetes' controllers have stopped changing its objects. */
   readonly replan?: () => Promise<{ readonly plan: Plan }>;
-  /** Called with the revision of the last confirmed write, if there is one. */
-  readonly onWritten?: (revision: number) => void;
+  /** Called with the final plan. If it throws, nothing is written. */
+  readonly beforeWrite?: (plan: Plan) => Promise<void>;
   /** The end of the sentence "skipped 3 keys that ...", and the hint of that error. */
   readonly conflicts?: { readonly cause: string; readonly hint: string };
 }
@@ -106,6 +106,7 @@ export abstract class PlanCommand extends ConnectedCommand {
 
     const isPlanShown = !flags.yes && (await ask(plan, authors, run)) && out.isTerminal;
     const journal = new Journal(await this.#settled(plan, flags, run));
+    await run.beforeWrite?.(journal.plan);
     const file = PlanFile.create(
       journal,
       { command, note, operation, namespace: namespaceOf(connected), warnings, overwriteCommand },
@@ -195,8 +196,6 @@ export abstract class PlanCommand extends ConnectedCommand {
   ): Promise<void> {
     const { out, command, isPlanShown, overwriteCommand } = run;
     const writes = writesOf(journal, run.operation);
-    const lastWrite = writes?.revisions.at(-1);
-    if (lastWrite !== undefined) run.onWritten?.(lastWrite.to);
     const fields = { ...run.fields, ...(kept && { plan: kept.path }), undoId: undoIdOf(writes) ?? null };
     const isUndo = undoCommands.includes(command);
     let code: ExitCode | undefined;

@@ -3,11 +3,23 @@
  * longer the whole mistake, so it would restore the mistake's values.
  */
 
-import { closeSync, fchmodSync, openSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { randomUUID } from "node:crypto";
+import {
+  closeSync,
+  existsSync,
+  fchmodSync,
+  fsyncSync,
+  openSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
+import { readFile } from "node:fs/promises";
 import { join } from "node:path";
 import type { Span } from "../../lib/api/change-query.ts";
+import type { ByteString } from "../../lib/bytes.ts";
 import { UsageError } from "../../lib/errors.ts";
-import { hashOf, isWrite, type Plan } from "../../undo/index.ts";
+import { coverOf, hashOf, isWrite, limitedTo, Missing, type Plan, readChanges } from "../../undo/index.ts";
 import { ageMsOf } from "../cli/input/times.ts";
 import type { Output } from "../cli/output/output.ts";
 import type { PastReader } from "./past-reader.ts";
@@ -47,12 +59,13 @@ export function assertNoRedoByAge(redone: Span | undefined, tokens: Tokens): voi
 
 /**
  * An undo on etcd, which does not record it. The latest ones are kept in the recorder's folder: on etcd a time needs that folder, so
- * a repeated command finds them, even if another user runs it.
+ * a repeated command finds them, even if another user runs it. A record is saved before the first write, because the command that
+ * a user is most likely to repeat is one that did not finish.
  */
 interface UndoRecord {
   readonly undone: Span;
-  readonly writtenRevision: number;
-  /** An evenly spaced sample of the written keys. */
+  readonly plannedRevision: number;
+  /** An evenly spaced sample of the keys to write. */
   readonly keyHashes: readonly number[];
 }
 
@@ -60,69 +73,98 @@ interface UndoRecord {
  * Returns what an earlier undo on etcd took back, if a plan for some of its keys includes that undo but not all that it took back.
  * @param span - The revisions that the plan takes back.
  */
-export function findRedoneOnEtcd(
-  { recordedPath }: PastReader,
+export async function findRedoneOnEtcd(
+  pastReader: PastReader,
   plan: Plan,
   span: Span | undefined,
-): Span | undefined {
+): Promise<Span | undefined> {
+  const { recordedPath } = pastReader;
   if (recordedPath === undefined || span === undefined) return undefined;
-  const undoneByHash = new Map(
-    readRecords(join(recordedPath, RECORDS_NAME))
-      .filter(
-        ({ undone, writtenRevision }) =>
-          undone.from < span.from && span.from <= writtenRevision && span.to > undone.to,
-      )
-      .flatMap(({ undone, keyHashes }) => keyHashes.map((hash) => [hash, undone] as const)),
-  );
-  if (undoneByHash.size === 0) return undefined;
-  for (const { key, action } of plan) {
-    const undone = undoneByHash.get(hashOf(key));
-    if (undone !== undefined && isWrite(action)) return undone;
+  // `recordUndoOnEtcd` reports a file that cannot be read, before anything is written.
+  const records = await readRecords(join(recordedPath, RECORDS_NAME)).catch(() => []);
+  const candidates = records
+    .filter(({ undone }) => undone.from < span.from && span.to > undone.to)
+    .map((record) => ({ ...record, keys: new Set<ByteString>() }));
+  if (candidates.length === 0) return undefined;
+  const latestByHash = new Map(candidates.flatMap((each) => each.keyHashes.map((hash) => [hash, each])));
+  for (const { key, action } of plan) if (isWrite(action)) latestByHash.get(hashOf(key))?.keys.add(key);
+  for (const { undone, plannedRevision, keys } of candidates.filter(({ keys }) => keys.size > 0)) {
+    const later = { from: plannedRevision + 1, to: plan.base.revision };
+    if (await hasFirstChangeFrom(pastReader.quiet(), keys, later, span.from)) return undone;
   }
   return undefined;
 }
 
-/** A failure is only a notice, because the undo has already been written. */
-export function recordUndoOnEtcd(
+/**
+ * Returns true if the first change of any key in `span` is at `revision` or later. An undo writes a key only if it is unchanged
+ * since the plan, so the first change after the plan is the only one that can be the undo's, even if `resume` made it.
+ */
+async function hasFirstChangeFrom(
+  pastReader: PastReader,
+  keys: ReadonlySet<ByteString>,
+  span: Span,
+  revision: number,
+): Promise<boolean> {
+  const cover = coverOf([...keys].sort().map((key) => ({ key })));
+  const query = { keys: limitedTo(cover, await pastReader.readableRanges()), ...span };
+  const unchanged = new Set(keys);
+  const missing = new Missing();
+  const pages = readChanges(pastReader, { ...query, keysOnly: true, isOldestFirst: true }, missing);
+  for await (const { changes } of pages) {
+    // A record outlives the history that has its writes.
+    if (missing.gaps.some(({ from }) => from < revision)) return false;
+    for (const change of changes)
+      if (unchanged.delete(change.key) && change.revision >= revision) return true;
+    if (unchanged.size === 0) return false;
+  }
+  return false;
+}
+
+/** @throws UsageError if the record cannot be saved and the command has an age, because nothing would stop its repetition. */
+export async function recordUndoOnEtcd(
   { recordedPath }: PastReader,
   out: Output,
   plan: Plan,
   undone: Span | undefined,
-  writtenRevision: number,
-): void {
+  tokens: Tokens,
+): Promise<void> {
   if (recordedPath === undefined || undone === undefined) return;
   const stride = Math.ceil(plan.writeCount / KEY_HASHES_MAX);
   const keyHashes: number[] = [];
   let count = 0;
   for (const { key, action } of plan)
     if (isWrite(action) && count++ % stride === 0) keyHashes.push(hashOf(key));
+  const record = { undone, plannedRevision: Math.max(plan.base.revision, undone.to), keyHashes };
   const path = join(recordedPath, RECORDS_NAME);
-  const records = [...readRecords(path), { undone, writtenRevision, keyHashes }].slice(-RECORDS_MAX);
   try {
-    replaceSharedFile(path, JSON.stringify(records));
+    replaceSharedFile(path, JSON.stringify([...(await readRecords(path)), record].slice(-RECORDS_MAX)));
   } catch (error) {
-    out.notice(
-      `Failed to remember this undo (${(error as Error).message}). Repeating it with a time such as 10m can bring the mistake back.`,
-    );
+    const task = `remember this undo in ${path} (${(error as Error).message})`;
+    const ageFlag = ageFlagOf(tokens);
+    if (ageFlag !== undefined)
+      throw new UsageError(
+        `cannot ${task}, so repeating ${ageFlag} could bring the mistake back; nothing was written`,
+        "use --rev or a time such as 14:00 instead; if that file is corrupt, delete it",
+      );
+    out.notice(`Failed to ${task}. Repeating it with a time such as 10m can bring the mistake back.`);
   }
 }
 
 /** Root and the owner of the private folder share the file. A new one needs no permission on the old one, and follows no symbolic link. */
 function replaceSharedFile(path: string, text: string): void {
-  rmSync(path, { force: true });
-  const descriptor = openSync(path, "wx");
+  const temporaryPath = `${path}.${randomUUID()}`;
+  const descriptor = openSync(temporaryPath, "wx");
   try {
     fchmodSync(descriptor, 0o644);
     writeFileSync(descriptor, text);
+    fsyncSync(descriptor);
+    renameSync(temporaryPath, path);
   } finally {
     closeSync(descriptor);
+    rmSync(temporaryPath, { force: true });
   }
 }
 
-function readRecords(path: string): UndoRecord[] {
-  try {
-    return JSON.parse(readFileSync(path, "utf8"));
-  } catch {
-    return [];
-  }
+async function readRecords(path: string): Promise<UndoRecord[]> {
+  return existsSync(path) ? JSON.parse(await readFile(path, "utf8")) : [];
 }

@@ -90,7 +90,7 @@ export async function planRollback(
   const redoneSpan =
     start.timelineId && planned.plan.writeCount > 0
       ? await findRedone(pastReader, range, period)
-      : findRedoneOnEtcd(pastReader, planned.plan, period);
+      : await findRedoneOnEtcd(pastReader, planned.plan, period);
   return { ...planned, to: after.revision, span, redoneSpan };
 }
 

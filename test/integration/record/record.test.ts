@@ -5,13 +5,14 @@ import { connect, type MetaStoreClient, op, prefix } from "../../../src/client/i
 import { PlanFile, readBase, SpillFile } from "../../../src/tools/plan/index.ts";
 import { RecordedPast } from "../../../src/tools/undo/recorded-past.ts";
 import { Journal, overwriteCountOf, Plan, type Step } from "../../../src/undo/index.ts";
+import { RequestProxy } from "../../e2e/undo/proxy.ts";
 import { findProgram, ServerProcess } from "../../support/harness/index.ts";
 import { until } from "../../support/harness/polling.ts";
 import { RecorderProcess } from "../../support/harness/recorder-process.ts";
 import { usageOf } from "../../support/harness/server-process.ts";
 import { skipIf } from "../../support/harness/skip.ts";
 import { buildCli } from "../support/cli-build.ts";
-import { cleanUp, metastore, temporaryFolder } from "../support/cli-process.ts";
+import { cleanUp, metastore, startCli, temporaryFolder } from "../support/cli-process.ts";
 
 const MIB = 1024 * 1024;
 
@@ -139,6 +140,42 @@ describe("metastore record against etcd", function () {
     assert.equal((await client.get("a"))?.string(), "good");
   });
 
+  for (const writer of ["the killed command", "resume"]) {
+    it(`does not bring a mistake back if a killed undo is repeated, and ${writer} has written its keys`, async () => {
+      await startRecorder();
+      await put("a", "good");
+      const deletion = (await client.kv.delete("a")).header.revision;
+      await recorder.caughtUp();
+      let isKilled = false;
+      const proxy = new RequestProxy(etcd.endpoint, async (request) => {
+        const isWrite = request.writtenKeys.length > 0;
+        if (!isWrite || writer !== "resume") await request.forward();
+        if (!isWrite) return request.respond();
+        await command.kill("SIGKILL");
+        isKilled = true;
+      });
+      const env = { XDG_STATE_HOME: temporaryFolder() };
+      const command = await startCli(
+        `undo ${deletion}.. --since 10m --yes --endpoints ${await proxy.listen()} --changes ${path}`.split(
+          " ",
+        ),
+        env,
+      );
+      await until(() => isKilled, "the first write of the undo").finally(() => proxy.close());
+      const unrelated = await put("b", "1");
+      if (writer === "resume") {
+        const { plans } = JSON.parse((await metastore(["resume", "--json"], { env })).stdout.toString());
+        await run(`resume ${plans[0].path}`, 0, ["--endpoints", etcd.endpoint]);
+      }
+      await recordAndCompact();
+      const moved = writer === "resume" ? unrelated : deletion + 1;
+      assert.match((await run(`undo ${moved}.. a --since 10m --yes`, 2)).stderr, /could bring back changes/);
+      assert.equal((await client.get("a"))?.string(), "good");
+      await run(`undo ${await put("a", "another mistake")}.. a --since 10m --yes`);
+      assert.equal((await client.get("a"))?.string(), "good");
+    });
+  }
+
   it("does not warn about a rollback of one key to before the whole of an undone mistake", async () => {
     await startRecorder();
     const good = await put("b", "good");
@@ -158,12 +195,24 @@ describe("metastore record against etcd", function () {
     assert.equal(statSync(join(String(recorder.folders.at(-1)), "undos.json")).mode & 0o777, 0o644);
   });
 
-  it("succeeds with a warning if it cannot remember an undo", async () => {
-    await startRecorder();
+  for (const [state, damage] of [
     // Permissions would not stop root.
-    mkdirSync(join(String(recorder.folders.at(-1)), "undos.json"));
-    assert.match((await run(`undo ${await put("a", "BAD")} --yes`)).stderr, /Failed to remember this undo/);
-  });
+    ["cannot be written", (file: string) => mkdirSync(file)],
+    ["is corrupt", (file: string) => writeFileSync(file, "[{")],
+  ] as const) {
+    it(`rejects a relative time, and warns with a revision, if the record of undos ${state}`, async () => {
+      await startRecorder();
+      damage(join(String(recorder.folders.at(-1)), "undos.json"));
+      const bad = await put("a", "BAD");
+      assert.match(
+        (await run(`undo ${bad}.. --since 10m --yes`, 2)).stderr,
+        /undos\.json.*nothing was written/,
+      );
+      assert.equal((await client.get("a"))?.string(), "BAD");
+      assert.match((await run(`undo ${bad} --yes`)).stderr, /Failed to remember this undo/);
+      assert.equal(await client.get("a"), undefined);
+    });
+  }
 
   it("names a change that was made before --until and received after it", async () => {
     await startRecorder();
