@@ -48,6 +48,9 @@ const (
 	scenarioTimeout = 3 * time.Minute
 	// validationTimeout limits the search for a linearization.
 	validationTimeout = 2 * time.Minute
+	// sleepRequestTimeout lets the clients of a single member outlast its sleep. With etcd's 200 ms, over 70 concurrent writes have an
+	// unknown outcome, and the search for their order does not end within validationTimeout.
+	sleepRequestTimeout = 5 * time.Second
 	// The traffic lasts at least this long and writes at least this many revisions, both before and after the fault. Waiting for
 	// revisions replaces etcd's minimum request rate, so a slow machine makes a run longer instead of failing it.
 	phaseDurationMin  = time.Second
@@ -90,6 +93,9 @@ func TestRobustness(t *testing.T) {
 	require.Truef(t, isKnown, "unknown fault %q", *faultFlag)
 	rand.Seed(*seedFlag) // This takes effect only with GODEBUG=randseednop=0, which driver.ts sets.
 	lg := zaptest.NewLogger(t)
+	if *membersFlag == 1 && strings.HasPrefix(*faultFlag, "sleep-") {
+		traffic.RequestTimeout = sleepRequestTimeout
+	}
 
 	ctx, stop := signal.NotifyContext(t.Context(), os.Interrupt, syscall.SIGTERM)
 	defer stop()

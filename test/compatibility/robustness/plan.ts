@@ -44,13 +44,6 @@ export interface Run {
 /** Settings that all runs of a plan share. The plan varies those that are undefined. */
 export type Fixed = { readonly [Name in "engine" | "traffic" | "fault"]?: Run[Name] | undefined };
 
-function suitsSingleMember(fault: Run["fault"], traffic: Run["traffic"]): boolean {
-  // While the only member sleeps, some 70 of Kubernetes' conditional writes time out together. etcd's checker does not
-  // find their order within its time limit.
-  if (fault.startsWith("sleep-") && traffic.startsWith("kubernetes-")) return false;
-  return localFaults.some((each) => each === fault);
-}
-
 /**
  * Returns `count` runs with consecutive seeds. Each fault runs on one engine and then on the other, and two of five faults isolate
  * the leader. Sixty runs cover every fault on both engines. All other settings follow from a run's own seed.
@@ -71,7 +64,7 @@ export function planRuns(count: number, firstSeed: number, fixed: Fixed = {}): R
       const drawnTraffic = traffics[prng.below(traffics.length)]!;
       const traffic = fixed.traffic ?? drawnTraffic;
       const electionMs = [300, 500, 1_000][prng.below(3)]!;
-      const members = prng.below(4) === 0 && suitsSingleMember(fault, traffic) ? 1 : 3;
+      const members = prng.below(4) === 0 && localFaults.some((each) => each === fault) ? 1 : 3;
       runs.push({ engine, traffic, fault, members, electionMs, seed });
     }
   }

@@ -12,5 +12,8 @@ export const relaxedChecks: Readonly<Record<string, string>> = {
     "It accepts an incomplete undo if a second author has used the operation's ID, because that author's writes were not chosen (2533d134).",
   "record-model":
     "Any rewritten key may be thinned, because the ordinary writers' keys are busy too (8353e072). A full disk may remove an old timeline (4a4542dd).",
+  robustness:
+    "If the only member sleeps, clients wait 5 s instead of 200 ms, because etcd's checker [could not decide](../../test/compatibility/robustness/README.md#when-a-run-fails) " +
+    "a history with over 70 unknown outcomes. Requests therefore time out during a sleep only with three members.",
   "undo-kubernetes": "Its periods start at a whole second, because commit times have steps of a second.",
 } satisfies Partial<Record<keyof typeof suites, string>>;
