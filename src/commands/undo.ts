@@ -123,9 +123,10 @@ ${planHelp}`;
       note: AUTH_NOTE,
     });
     if (flags.auth) {
-      const { undoAuth } = await import("../tools/undo/auth.ts");
+      const { startAuthUndo, undoAuth } = await import("../tools/undo/auth.ts");
+      const { client } = this.reconnectWithOperation(connected, await startAuthUndo(connected.client));
       return withOneNote(given, flags, ({ filter }) =>
-        undoAuth(connected.client, filter, out, { ...flags, raw }, AUTH_NOTE),
+        undoAuth(client, filter, out, { ...flags, raw }, AUTH_NOTE),
       );
     }
     const pastReader = await PastReader.open(connected, out);

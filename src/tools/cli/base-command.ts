@@ -274,10 +274,15 @@ export abstract class ConnectedCommand extends BaseCommand {
     if (batch === undefined) return connected;
     batch.operation = operation ?? (await startOperation(connected.client));
     batch.isStarted = true;
-    if (batch.operation === operation) return connected;
-    // The options of a client are fixed, so the line that starts the batch's operation needs a second client.
+    return batch.operation === operation
+      ? connected
+      : this.reconnectWithOperation(connected, batch.operation);
+  }
+
+  /** Replaces the client by one whose writes are a part of an operation, because the options of a client are fixed. */
+  protected reconnectWithOperation(connected: Connected, operation: string | undefined): Connected {
     connected.client.destroy();
-    const options = { ...connected.options, operation: batch.operation };
+    const options = { ...connected.options, operation };
     this.#connected = { ...connected, options, client: connected.library.connect(options) };
     return this.#connected;
   }

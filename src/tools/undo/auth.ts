@@ -15,6 +15,7 @@ import { countText } from "../../lib/text/format.ts";
 import { chooseNote, type Filter, keySetOf, testOf } from "../../undo/index.ts";
 import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
 import { SAME_PERIOD_ADVICE } from "../cli/input/times.ts";
+import { startOperation } from "../cli/operation.ts";
 import { toLine } from "../cli/output/escape.ts";
 import { ListPrinter } from "../cli/output/list-printer.ts";
 import type { Output } from "../cli/output/output.ts";
@@ -49,9 +50,17 @@ export async function logAuth(
   );
 }
 
+/** Returns the operation that marks a client's writes as those of an undo, or undefined if the server is etcd. */
+export async function startAuthUndo(client: MetaStoreClient): Promise<string | undefined> {
+  const operation = await startOperation(client);
+  // Changes to users and roles have no revisions by which the stamp could name them.
+  return operation && `${operation}:auth`;
+}
+
 /**
  * Undoes the selected changes.
- * @param defaultNote - The note of the client's writes without `--message`. The note identifies those of an earlier run.
+ * @param client - A client with the operation from {@link startAuthUndo}.
+ * @param defaultNote - The note of the client's writes without `--message`. The note identifies those of an interrupted run.
  * @throws CommandError (exit code 6) after the writes if an entry has a conflict.
  */
 export async function undoAuth(
@@ -91,10 +100,10 @@ export async function undoAuth(
     );
   }
   const ageFlag = ageFlagOf(flags.raw);
-  const includesUndo = plan.undoneStamps.some((stamp) => stamp.note === note || stamp.note === defaultNote);
+  const includesUndo = plan.undoneStamps.some(({ undoes }) => undoes !== undefined);
   if (ageFlag !== undefined && includesUndo) {
     throw new UsageError(
-      `${ageFlag} selects changes with the note of an undo, so it could bring back what an earlier run took back; nothing was written`,
+      `${ageFlag} selects the changes of an earlier undo, so it could bring back what that undo took back; nothing was written`,
       'find the mistake with "metastore log --auth", and select it with a time such as 14:00',
     );
   }

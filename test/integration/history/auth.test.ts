@@ -163,6 +163,15 @@ describe("log --auth and undo --auth", function () {
     assert.deepEqual(await root.userGet("frank"), []);
   });
 
+  it("recognises an earlier undo whatever its note, and does not take a mistake with the same note for one", async () => {
+    await bob.userAdd("grace", "pw");
+    await clientOf("bob", "pw", "job-1").auth.userDelete("grace");
+    await run("undo --auth --since 1h --deleted user/grace --yes -m job-1");
+    const { stderr } = await run("undo --auth --since 1h --by root user/grace --yes -m job-2", 2);
+    assert.match(stderr, /could bring back/);
+    assert.deepEqual(await root.userGet("grace"), []);
+  });
+
   it("does not revoke a restored permission again if a relative period has only the end of the mistake", async () => {
     await bob.roleAdd("ops");
     for (const key of ["a", "b"]) await bob.roleGrantPermission("ops", "read", key);
