@@ -6,16 +6,16 @@
 import { randomUUID } from "node:crypto";
 import {
   closeSync,
-  existsSync,
   fchmodSync,
   fsyncSync,
   openSync,
-  renameSync,
+  readdirSync,
+  readFileSync,
   rmSync,
   writeFileSync,
 } from "node:fs";
-import { readFile } from "node:fs/promises";
 import { join } from "node:path";
+import { ClientStore } from "../../client/index.ts";
 import type { Span } from "../../lib/api/change-query.ts";
 import type { ByteString } from "../../lib/bytes.ts";
 import { UsageError } from "../../lib/errors.ts";
@@ -24,7 +24,7 @@ import { ageMsOf } from "../cli/input/times.ts";
 import type { Output } from "../cli/output/output.ts";
 import type { PastReader } from "./past-reader.ts";
 
-const RECORDS_NAME = "undos.json";
+const RECORD_SUFFIX = ".undo";
 /** A script can run one command for each of many prefixes. */
 const RECORDS_MAX = 1_000;
 const KEY_HASHES_MAX = 1_000;
@@ -53,14 +53,14 @@ export function assertNoRedoByAge(redone: Span | undefined, tokens: Tokens): voi
   if (redone === undefined || ageFlag === undefined) return;
   throw new UsageError(
     `${ageFlag} could bring back changes of the revisions ${redone.from}..${redone.to}, which were undone; nothing was written`,
-    'find the mistake with "metastore log", and select it with --rev or a time such as 14:00',
+    'find the mistake with "metastore log", and select it with --rev or a time such as 14:00; if that undo was interrupted, "metastore resume" lists its plan',
   );
 }
 
 /**
  * An undo on etcd, which does not record it. The latest ones are kept in the recorder's folder: on etcd a time needs that folder, so
  * a repeated command finds them, even if another user runs it. A record is saved before the first write, because the command that
- * a user is most likely to repeat is one that did not finish.
+ * a user is most likely to repeat is one that did not finish. Each record is a file, so that concurrent commands need no lock.
  */
 interface UndoRecord {
   readonly undone: Span;
@@ -78,19 +78,20 @@ export async function findRedoneOnEtcd(
   plan: Plan,
   span: Span | undefined,
 ): Promise<Span | undefined> {
-  const { recordedPath } = pastReader;
+  const { recordedPath, client } = pastReader;
   if (recordedPath === undefined || span === undefined) return undefined;
-  // `recordUndoOnEtcd` reports a file that cannot be read, before anything is written.
-  const records = await readRecords(join(recordedPath, RECORDS_NAME)).catch(() => []);
-  const candidates = records
+  const candidates = recordPathsIn(recordedPath)
+    .flatMap((path) => readRecord(path) ?? [])
     .filter(({ undone }) => undone.from < span.from && span.to > undone.to)
-    .map((record) => ({ ...record, keys: new Set<ByteString>() }));
+    .map((record) => ({ ...record, keys: [] as ByteString[] }));
   if (candidates.length === 0) return undefined;
   const latestByHash = new Map(candidates.flatMap((each) => each.keyHashes.map((hash) => [hash, each])));
-  for (const { key, action } of plan) if (isWrite(action)) latestByHash.get(hashOf(key))?.keys.add(key);
-  for (const { undone, plannedRevision, keys } of candidates.filter(({ keys }) => keys.size > 0)) {
+  for (const { key, action } of plan) if (isWrite(action)) latestByHash.get(hashOf(key))?.keys.push(key);
+  // Until a compaction, rollback also restores the keys that the recorder excludes.
+  const stores = [pastReader.quiet(), new ClientStore(client, client.leases)];
+  for (const { undone, plannedRevision, keys } of candidates) {
     const later = { from: plannedRevision + 1, to: plan.base.revision };
-    if (await hasFirstChangeFrom(pastReader.quiet(), keys, later, span.from)) return undone;
+    if (await hasFirstChangeFrom(stores, keys, later, span.from)) return undone;
   }
   return undefined;
 }
@@ -98,26 +99,29 @@ export async function findRedoneOnEtcd(
 /**
  * Returns true if the first change of any key in `span` is at `revision` or later. An undo writes a key only if it is unchanged
  * since the plan, so the first change after the plan is the only one that can be the undo's, even if `resume` made it.
+ * Each store is asked for the keys that the previous one excludes.
  */
 async function hasFirstChangeFrom(
-  pastReader: PastReader,
-  keys: ReadonlySet<ByteString>,
+  [store, ...others]: readonly ClientStore[],
+  keys: readonly ByteString[],
   span: Span,
   revision: number,
 ): Promise<boolean> {
+  if (store === undefined || keys.length === 0) return false;
   const cover = coverOf([...keys].sort().map((key) => ({ key })));
-  const query = { keys: limitedTo(cover, await pastReader.readableRanges()), ...span };
+  const query = { keys: limitedTo(cover, await store.readableRanges()), ...span };
   const unchanged = new Set(keys);
   const missing = new Missing();
-  const pages = readChanges(pastReader, { ...query, keysOnly: true, isOldestFirst: true }, missing);
+  const isExcluded = (key: ByteString) => [...missing.excluded].some((prefix) => key.startsWith(prefix));
+  const pages = readChanges(store, { ...query, keysOnly: true, isOldestFirst: true }, missing);
   for await (const { changes } of pages) {
-    // A record outlives the history that has its writes.
-    if (missing.gaps.some(({ from }) => from < revision)) return false;
+    // A record outlives the history that has its writes. After any other gap, a change can still be the undo's.
+    if (missing.gaps.some(({ isStart }) => isStart)) return false;
     for (const change of changes)
-      if (unchanged.delete(change.key) && change.revision >= revision) return true;
+      if (!isExcluded(change.key) && unchanged.delete(change.key) && change.revision >= revision) return true;
     if (unchanged.size === 0) return false;
   }
-  return false;
+  return hasFirstChangeFrom(others, keys.filter(isExcluded), span, revision);
 }
 
 /** @throws UsageError if the record cannot be saved and the command has an age, because nothing would stop its repetition. */
@@ -135,36 +139,48 @@ export async function recordUndoOnEtcd(
   for (const { key, action } of plan)
     if (isWrite(action) && count++ % stride === 0) keyHashes.push(hashOf(key));
   const record = { undone, plannedRevision: Math.max(plan.base.revision, undone.to), keyHashes };
-  const path = join(recordedPath, RECORDS_NAME);
+  // The recorder takes a name that starts with a number for one of its own files.
+  const name = `revision-${String(record.plannedRevision).padStart(16, "0")}-${randomUUID()}${RECORD_SUFFIX}`;
   try {
-    replaceSharedFile(path, JSON.stringify([...(await readRecords(path)), record].slice(-RECORDS_MAX)));
+    createSharedFile(join(recordedPath, name), JSON.stringify(record));
+    for (const path of recordPathsIn(recordedPath).slice(0, -RECORDS_MAX)) rmSync(path, { force: true });
   } catch (error) {
-    const task = `remember this undo in ${path} (${(error as Error).message})`;
+    const task = `remember this undo in ${recordedPath} (${(error as Error).message})`;
     const ageFlag = ageFlagOf(tokens);
     if (ageFlag !== undefined)
       throw new UsageError(
         `cannot ${task}, so repeating ${ageFlag} could bring the mistake back; nothing was written`,
-        "use --rev or a time such as 14:00 instead; if that file is corrupt, delete it",
+        "use --rev or a time such as 14:00 instead",
       );
     out.notice(`Failed to ${task}. Repeating it with a time such as 10m can bring the mistake back.`);
   }
 }
 
-/** Root and the owner of the private folder share the file. A new one needs no permission on the old one, and follows no symbolic link. */
-function replaceSharedFile(path: string, text: string): void {
-  const temporaryPath = `${path}.${randomUUID()}`;
-  const descriptor = openSync(temporaryPath, "wx");
+/** Root and the owner of the private folder read each other's files, whatever the umask. */
+function createSharedFile(path: string, text: string): void {
+  const descriptor = openSync(path, "wx");
   try {
     fchmodSync(descriptor, 0o644);
     writeFileSync(descriptor, text);
     fsyncSync(descriptor);
-    renameSync(temporaryPath, path);
   } finally {
     closeSync(descriptor);
-    rmSync(temporaryPath, { force: true });
   }
 }
 
-async function readRecords(path: string): Promise<UndoRecord[]> {
-  return existsSync(path) ? JSON.parse(await readFile(path, "utf8")) : [];
+/** Returns the paths of the records, oldest first. */
+function recordPathsIn(folder: string): string[] {
+  return readdirSync(folder)
+    .filter((name) => name.endsWith(RECORD_SUFFIX))
+    .sort()
+    .map((name) => join(folder, name));
+}
+
+/** Returns undefined for a record that cannot be read. If it is incomplete, its command has written no key yet, or has warned. */
+function readRecord(path: string): UndoRecord | undefined {
+  try {
+    return JSON.parse(readFileSync(path, "utf8"));
+  } catch {
+    return undefined;
+  }
 }

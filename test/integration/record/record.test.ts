@@ -12,7 +12,7 @@ import { RecorderProcess } from "../../support/harness/recorder-process.ts";
 import { usageOf } from "../../support/harness/server-process.ts";
 import { skipIf } from "../../support/harness/skip.ts";
 import { buildCli } from "../support/cli-build.ts";
-import { cleanUp, metastore, startCli, temporaryFolder } from "../support/cli-process.ts";
+import { cleanUp, metastore, shell, startCli, temporaryFolder } from "../support/cli-process.ts";
 
 const MIB = 1024 * 1024;
 
@@ -31,9 +31,9 @@ describe("metastore record against etcd", function () {
     client.kv.compact((await client.kv.range("a")).header.revision, { physical: true });
   const recordAndCompact = () => recorder.caughtUp().then(compact);
   const put = async (key: string, value: string) => (await client.kv.put(key, value)).header.revision;
-  const files = () => {
+  const files = (suffix = ".changes") => {
     const folder = String(recorder.folders.at(-1));
-    return readdirSync(folder).flatMap((name) => (name.endsWith(".changes") ? join(folder, name) : []));
+    return readdirSync(folder).flatMap((name) => (name.endsWith(suffix) ? join(folder, name) : []));
   };
   /** Runs a command with the recorder's directory, and checks its exit code. */
   async function run(words: string, exitCode = 0, flags = ["--endpoints", etcd.endpoint, "--changes", path]) {
@@ -140,16 +140,17 @@ describe("metastore record against etcd", function () {
     assert.equal((await client.get("a"))?.string(), "good");
   });
 
-  for (const writer of ["the killed command", "resume"]) {
+  for (const writer of ["the killed command", "resume", "resume after a gap"]) {
     it(`does not bring a mistake back if a killed undo is repeated, and ${writer} has written its keys`, async () => {
       await startRecorder();
       await put("a", "good");
       const deletion = (await client.kv.delete("a")).header.revision;
       await recorder.caughtUp();
+      const isResumed = writer.startsWith("resume");
       let isKilled = false;
       const proxy = new RequestProxy(etcd.endpoint, async (request) => {
         const isWrite = request.writtenKeys.length > 0;
-        if (!isWrite || writer !== "resume") await request.forward();
+        if (!isWrite || !isResumed) await request.forward();
         if (!isWrite) return request.respond();
         await command.kill("SIGKILL");
         isKilled = true;
@@ -162,19 +163,47 @@ describe("metastore record against etcd", function () {
         env,
       );
       await until(() => isKilled, "the first write of the undo").finally(() => proxy.close());
+      if (writer.endsWith("gap")) {
+        await recorder.program.kill();
+        for (const value of "123") await put("b", value);
+        await compact();
+        await startRecorder();
+      }
       const unrelated = await put("b", "1");
-      if (writer === "resume") {
+      if (isResumed) {
         const { plans } = JSON.parse((await metastore(["resume", "--json"], { env })).stdout.toString());
-        await run(`resume ${plans[0].path}`, 0, ["--endpoints", etcd.endpoint]);
+        await run(`resume ${plans[0].path} --force`, 0, ["--endpoints", etcd.endpoint]);
       }
       await recordAndCompact();
-      const moved = writer === "resume" ? unrelated : deletion + 1;
+      const moved = isResumed ? unrelated : deletion + 1;
       assert.match((await run(`undo ${moved}.. a --since 10m --yes`, 2)).stderr, /could bring back changes/);
       assert.equal((await client.get("a"))?.string(), "good");
       await run(`undo ${await put("a", "another mistake")}.. a --since 10m --yes`);
       assert.equal((await client.get("a"))?.string(), "good");
     });
   }
+
+  it("remembers each of several concurrent undos", async () => {
+    await startRecorder();
+    const keys = [..."abcdefgh"];
+    for (const key of keys) await put(key, "BAD");
+    const moved = await put("z", "1");
+    await recorder.caughtUp();
+    await Promise.all(keys.map((key) => run(`undo 2.. ${key} --since 10m --yes`)));
+    await Promise.all(keys.map((key) => run(`undo ${moved}.. ${key} --since 10m --yes`, 2)));
+  });
+
+  it("notices a repeated rollback of keys that the recorder excludes", async () => {
+    await startRecorder("--change-log-exclude", "a/");
+    const good = await put("a/1", "good");
+    const bad = await put("a/1", "BAD");
+    await run(`rollback a/1 --rev ${good} --yes`);
+    const restored = await put("b", "1");
+    await recorder.caughtUp();
+    assert.match((await run(`rollback a/1 --rev ${bad} --dry-run`)).stderr, /can bring back changes/);
+    await put("a/1", "another mistake");
+    assert.doesNotMatch((await run(`rollback a/1 --rev ${restored} --yes`)).stderr, /bring back/);
+  });
 
   it("does not warn about a rollback of one key to before the whole of an undone mistake", async () => {
     await startRecorder();
@@ -192,27 +221,37 @@ describe("metastore record against etcd", function () {
     } finally {
       process.umask(umask);
     }
-    assert.equal(statSync(join(String(recorder.folders.at(-1)), "undos.json")).mode & 0o777, 0o644);
+    assert.deepEqual(
+      files(".undo").map((file) => statSync(file).mode & 0o777),
+      [0o644],
+    );
   });
 
-  for (const [state, damage] of [
+  it("rejects a relative time, and warns with a revision, if it cannot remember an undo", async () => {
+    await startRecorder();
+    const bad = await put("a", "BAD");
     // Permissions would not stop root.
-    ["cannot be written", (file: string) => mkdirSync(file)],
-    ["is corrupt", (file: string) => writeFileSync(file, "[{")],
-  ] as const) {
-    it(`rejects a relative time, and warns with a revision, if the record of undos ${state}`, async () => {
-      await startRecorder();
-      damage(join(String(recorder.folders.at(-1)), "undos.json"));
-      const bad = await put("a", "BAD");
-      assert.match(
-        (await run(`undo ${bad}.. --since 10m --yes`, 2)).stderr,
-        /undos\.json.*nothing was written/,
-      );
-      assert.equal((await client.get("a"))?.string(), "BAD");
-      assert.match((await run(`undo ${bad} --yes`)).stderr, /Failed to remember this undo/);
-      assert.equal(await client.get("a"), undefined);
-    });
-  }
+    const undo = (words: string) =>
+      shell(`ulimit -f 0; metastore undo ${words} --yes --endpoints ${etcd.endpoint} --changes ${path}`);
+    assert.match(
+      (await undo(`${bad}.. --since 10m`)).stderr,
+      /cannot remember this undo.*nothing was written/,
+    );
+    assert.equal((await client.get("a"))?.string(), "BAD");
+    assert.match((await undo(`${bad}`)).stderr, /Failed to remember this undo/);
+    assert.equal(await client.get("a"), undefined);
+  });
+
+  it("remembers only the last 1,000 undos, and ignores a record that a crash has left empty", async () => {
+    await startRecorder();
+    await run(`undo ${await put("a", "BAD")} --yes`);
+    for (const file of files(".undo"))
+      for (let count = 0; count < 1_000; count++) writeFileSync(`${file}${count}.undo`, "");
+    const bad = await put("b", "BAD");
+    await run(`undo ${bad} --yes`);
+    assert.equal(files(".undo").length, 1_000);
+    await run(`undo ${bad + 1}.. --since 10m --yes`, 2);
+  });
 
   it("names a change that was made before --until and received after it", async () => {
     await startRecorder();
