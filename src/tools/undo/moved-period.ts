@@ -19,7 +19,16 @@ import { ClientStore } from "../../client/index.ts";
 import type { Span } from "../../lib/api/change-query.ts";
 import type { ByteString } from "../../lib/bytes.ts";
 import { UsageError } from "../../lib/errors.ts";
-import { coverOf, hashOf, isWrite, limitedTo, Missing, type Plan, readChanges } from "../../undo/index.ts";
+import {
+  type Change,
+  coverOf,
+  hashOf,
+  isWrite,
+  limitedTo,
+  Missing,
+  type Plan,
+  readChanges,
+} from "../../undo/index.ts";
 import { ageMsOf } from "../cli/input/times.ts";
 import type { Output } from "../cli/output/output.ts";
 import type { PastReader } from "./past-reader.ts";
@@ -35,7 +44,9 @@ export type Tokens = readonly { readonly flag?: string; readonly input: string }
 /** @param redone - What an earlier undo took back, if the plan can bring some of it back. */
 export function redoWarnings(redone: Span | undefined): string[] {
   return redone
-    ? [`This can bring back changes of the revisions ${redone.from}..${redone.to}, which were undone.`]
+    ? [
+        `This can bring back changes of the revisions ${redone.from}..${redone.to}, which an earlier undo selected.`,
+      ]
     : [];
 }
 
@@ -52,7 +63,7 @@ export function assertNoRedoByAge(redone: Span | undefined, tokens: Tokens): voi
   const ageFlag = ageFlagOf(tokens);
   if (redone === undefined || ageFlag === undefined) return;
   throw new UsageError(
-    `${ageFlag} could bring back changes of the revisions ${redone.from}..${redone.to}, which were undone; nothing was written`,
+    `${ageFlag} could bring back changes of the revisions ${redone.from}..${redone.to}, which an earlier undo selected; nothing was written`,
     'find the mistake with "metastore log", and select it with --rev or a time such as 14:00; if that undo was interrupted, "metastore resume" lists its plan',
   );
 }
@@ -80,48 +91,49 @@ export async function findRedoneOnEtcd(
 ): Promise<Span | undefined> {
   const { recordedPath, client } = pastReader;
   if (recordedPath === undefined || span === undefined) return undefined;
-  const candidates = recordPathsIn(recordedPath)
+  const records = recordPathsIn(recordedPath)
     .flatMap((path) => readRecord(path) ?? [])
-    .filter(({ undone }) => undone.from < span.from && span.to > undone.to)
-    .map((record) => ({ ...record, keys: [] as ByteString[] }));
-  if (candidates.length === 0) return undefined;
-  const latestByHash = new Map(candidates.flatMap((each) => each.keyHashes.map((hash) => [hash, each])));
-  for (const { key, action } of plan) if (isWrite(action)) latestByHash.get(hashOf(key))?.keys.push(key);
+    .filter(({ undone }) => undone.from < span.from && span.to > undone.to);
+  if (records.length === 0) return undefined;
+  const hashes = new Set(records.flatMap(({ keyHashes }) => keyHashes));
+  const keysByHash = new Map<number, ByteString>();
+  for (const { key, action } of plan)
+    if (isWrite(action) && hashes.has(hashOf(key))) keysByHash.set(hashOf(key), key);
   // Until a compaction, rollback also restores the keys that the recorder excludes.
   const stores = [pastReader.quiet(), new ClientStore(client, client.leases)];
-  for (const { undone, plannedRevision, keys } of candidates) {
+  for (const { undone, plannedRevision, keyHashes } of records.reverse()) {
+    const keys = keyHashes.flatMap((hash) => keysByHash.get(hash) ?? []);
+    // An undo writes a key only if it is unchanged since the plan. Only its next change can be the undo's, even if `resume` made it.
     const later = { from: plannedRevision + 1, to: plan.base.revision };
-    if (await hasFirstChangeFrom(stores, keys, later, span.from)) return undone;
+    for await (const { key, revision } of readFirstChanges(stores, keys, later)) {
+      if (revision >= span.from) return undone;
+      // The writes of older undos to this key precede the span too.
+      keysByHash.delete(hashOf(key));
+    }
   }
   return undefined;
 }
 
-/**
- * Returns true if the first change of any key in `span` is at `revision` or later. An undo writes a key only if it is unchanged
- * since the plan, so the first change after the plan is the only one that can be the undo's, even if `resume` made it.
- * Each store is asked for the keys that the previous one excludes.
- */
-async function hasFirstChangeFrom(
+/** Yields the first known change of each key in a span. Each store is asked for the keys that the previous one excludes. */
+async function* readFirstChanges(
   [store, ...others]: readonly ClientStore[],
   keys: readonly ByteString[],
   span: Span,
-  revision: number,
-): Promise<boolean> {
-  if (store === undefined || keys.length === 0) return false;
-  const cover = coverOf([...keys].sort().map((key) => ({ key })));
-  const query = { keys: limitedTo(cover, await store.readableRanges()), ...span };
+): AsyncGenerator<Change, void> {
+  if (store === undefined || keys.length === 0) return;
   const unchanged = new Set(keys);
+  const cover = coverOf([...unchanged].sort().map((key) => ({ key })));
+  const query = { keys: limitedTo(cover, await store.readableRanges()), ...span };
   const missing = new Missing();
   const isExcluded = (key: ByteString) => [...missing.excluded].some((prefix) => key.startsWith(prefix));
   const pages = readChanges(store, { ...query, keysOnly: true, isOldestFirst: true }, missing);
   for await (const { changes } of pages) {
     // A record outlives the history that has its writes. After any other gap, a change can still be the undo's.
-    if (missing.gaps.some(({ isStart }) => isStart)) return false;
-    for (const change of changes)
-      if (!isExcluded(change.key) && unchanged.delete(change.key) && change.revision >= revision) return true;
-    if (unchanged.size === 0) return false;
+    if (missing.gaps.some(({ isStart }) => isStart)) return;
+    for (const change of changes) if (!isExcluded(change.key) && unchanged.delete(change.key)) yield change;
+    if (unchanged.size === 0) return;
   }
-  return hasFirstChangeFrom(others, keys.filter(isExcluded), span, revision);
+  yield* readFirstChanges(others, keys.filter(isExcluded), span);
 }
 
 /** @throws UsageError if the record cannot be saved and the command has an age, because nothing would stop its repetition. */

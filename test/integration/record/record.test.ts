@@ -41,6 +41,22 @@ describe("metastore record against etcd", function () {
     assert.equal(result.exitCode, exitCode, `${words}: ${result.stderr}`);
     return { stdout: result.stdout.toString(), stderr: result.stderr };
   }
+  /** Kills a command before it gets the response to its first write. Returns the environment that has its saved plan. */
+  async function killAtFirstWrite(words: string, { isApplied }: { isApplied: boolean }) {
+    let isKilled = false;
+    const proxy = new RequestProxy(etcd.endpoint, async (request) => {
+      const isWrite = request.writtenKeys.length > 0;
+      if (!isWrite || isApplied) await request.forward();
+      if (!isWrite) return request.respond();
+      await command.kill("SIGKILL");
+      isKilled = true;
+    });
+    const env = { XDG_STATE_HOME: temporaryFolder() };
+    const flags = ["--endpoints", await proxy.listen(), "--changes", path];
+    const command = await startCli([...words.split(" "), ...flags], env);
+    await until(() => isKilled, "the first write").finally(() => proxy.close());
+    return env;
+  }
   const historyOf = async (
     key: string,
     exitCode = 0,
@@ -147,22 +163,7 @@ describe("metastore record against etcd", function () {
       const deletion = (await client.kv.delete("a")).header.revision;
       await recorder.caughtUp();
       const isResumed = writer.startsWith("resume");
-      let isKilled = false;
-      const proxy = new RequestProxy(etcd.endpoint, async (request) => {
-        const isWrite = request.writtenKeys.length > 0;
-        if (!isWrite || !isResumed) await request.forward();
-        if (!isWrite) return request.respond();
-        await command.kill("SIGKILL");
-        isKilled = true;
-      });
-      const env = { XDG_STATE_HOME: temporaryFolder() };
-      const command = await startCli(
-        `undo ${deletion}.. --since 10m --yes --endpoints ${await proxy.listen()} --changes ${path}`.split(
-          " ",
-        ),
-        env,
-      );
-      await until(() => isKilled, "the first write of the undo").finally(() => proxy.close());
+      const env = await killAtFirstWrite(`undo ${deletion}.. --since 10m --yes`, { isApplied: !isResumed });
       if (writer.endsWith("gap")) {
         await recorder.program.kill();
         for (const value of "123") await put("b", value);
@@ -182,6 +183,17 @@ describe("metastore record against etcd", function () {
       assert.equal((await client.get("a"))?.string(), "good");
     });
   }
+
+  it("remembers an undo although a later undo of its key has written nothing", async () => {
+    await startRecorder();
+    await put("a", "good");
+    const bad = await put("a", "BAD");
+    await run(`undo ${bad} --yes`);
+    await put("a", "BAD again");
+    await killAtFirstWrite(`undo ${bad}.. --since 10m --yes`, { isApplied: false });
+    await put("b", "1");
+    assert.match((await run(`undo ${bad + 1}.. --since 10m --yes`, 2)).stderr, /could bring back changes/);
+  });
 
   it("remembers each of several concurrent undos", async () => {
     await startRecorder();
