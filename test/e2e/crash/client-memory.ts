@@ -4,12 +4,13 @@
  *
  * The member must stay alive, every request of a well-behaved client must succeed, and the member's account of client
  * memory must return to nearly zero. An `open` attacker may read all keys, because authentication is disabled.
+ * `MemoryAttack.isIndistinguishable` describes the one request that may fail.
  */
 import assert from "node:assert/strict";
 import { fork } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
-import { type ClientHttp2Session, connect } from "node:http2";
+import { type ClientHttp2Session, connect, type IncomingHttpHeaders } from "node:http2";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -52,9 +53,8 @@ class Client {
   async call(path: string, message: Message, bytesPerSecond = Number.POSITIVE_INFINITY): Promise<number> {
     const head = { ":method": "POST", ":path": path, "content-type": "application/grpc", token: this.#token };
     const stream = this.#session.request(head, { signal: AbortSignal.timeout(CALL_LIMIT_MS) });
-    let status: unknown;
-    for (const event of ["response", "trailers"])
-      stream.on(event, (fields) => (status = fields["grpc-status"]));
+    let last: IncomingHttpHeaders = {};
+    for (const event of ["response", "trailers"]) stream.on(event, (fields) => (last = fields));
     stream.end(grpcMessage(message.encode()));
     const startMs = performance.now();
     let bytes = 0;
@@ -63,7 +63,8 @@ class Client {
       const aheadMs = startMs + (1_000 * bytes) / bytesPerSecond - performance.now();
       if (aheadMs > 0) await sleep(aheadMs);
     }
-    assert.equal(status, "0", `${path} ended with status ${status} after ${bytes} bytes`);
+    const { "grpc-status": status, "grpc-message": reason } = last;
+    assert.equal(status, "0", `${path} ended with status ${status} (${reason}) after ${bytes} bytes`);
     return bytes;
   }
 
@@ -102,6 +103,7 @@ async function behaveWell(
   server: ServerProcess,
   token: string | undefined,
   signal: AbortSignal,
+  mayRejectLarge = false,
 ): Promise<number> {
   let slowestMs = 0;
   while (!signal.aborted) {
@@ -112,7 +114,10 @@ async function behaveWell(
       await client.call(`${KV}/Range`, new Message().bytes(1, "small"));
       // The comparison makes a large request that adds nothing to the store.
       const compare = new Message().integer(2, 3).bytes(3, "small").bytes(7, Buffer.alloc(1_000_000));
-      await client.call(`${KV}/Txn`, new Message().nested(1, compare));
+      await client.call(`${KV}/Txn`, new Message().nested(1, compare)).catch((error: Error) => {
+        if (!mayRejectLarge || !error.message.includes("etcdserver: too many requests")) throw error;
+        console.log(`     permitted in the next case: ${error.message.split("\n")[0]}`);
+      });
       await client.call(`${KV}/Range`, new Message().bytes(1, `${ATTACKED_PREFIX}1`));
     } finally {
       client.close();
@@ -135,7 +140,8 @@ async function runAttack(
   }, 50);
   attackerProcess.send({ name: attack.name, target: { endpoint: server.endpoint, token } });
   const attacked = once(attackerProcess, "message");
-  const slowestMs = await behaveWell(server, rootToken, behaving).finally(async () => {
+  const mayRejectLarge = attack.isIndistinguishable && rootToken === undefined;
+  const slowestMs = await behaveWell(server, rootToken, behaving, mayRejectLarge).finally(async () => {
     attackerProcess.send({});
     await attacked;
     clearInterval(sampler);

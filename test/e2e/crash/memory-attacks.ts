@@ -36,6 +36,11 @@ export interface MemoryAttack {
   readonly isReading?: boolean;
   /** True if the attacker closes each connection soon after it has sent everything. */
   readonly isLeaving?: boolean;
+  /**
+   * True if, without authentication, the attack fills the memory with valid requests that are being handled. The member cannot tell
+   * them from those of another client on the same host, and may reject that client's large request (src/server/api/memory/DESIGN.md).
+   */
+  readonly isIndistinguishable?: boolean;
   traffic(token: string | undefined): Buffer;
 }
 
@@ -200,6 +205,7 @@ export const memoryAttacks: readonly MemoryAttack[] = [
     name: "transactions that grow when decoded",
     connections: 50,
     isLeaving: true,
+    isIndistinguishable: true,
     traffic: calls(50, `${KV}/Txn`, denseTxn()),
   },
   { name: "unread values", connections: 200, traffic: calls(100, `${KV}/Range`, oneKey) },
