@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { messageType } from "../../../src/server/raft/index.ts";
+import { entryType, messageType } from "../../../src/server/raft/index.ts";
 import { makeMessage } from "../../../src/server/raft/messages.ts";
 import { keyValues, put, ScriptedCluster, type ScriptedMember } from "../members/scripted-cluster.ts";
 
@@ -32,6 +32,27 @@ describe("The leader of a two-member cluster", () => {
     await cluster.start(leader.id);
     await cluster.until(() => leader.isServing);
     assert.ok(!isAnnounced);
+  });
+
+  it("leaves the other member able to lead if its removal was requested before its election", async () => {
+    const cluster = new ScriptedCluster([1n, 2n]);
+    await cluster.begin();
+    const removed = cluster.leader;
+    const [left] = cluster.followers as [ScriptedMember];
+    cluster.passes = () => false;
+    // The longer log decides the next election.
+    put(removed, "a").catch(() => {});
+    await cluster.until(() => cluster.members.every(({ node }) => node.leaderId === 0n));
+    left.node.members.remove(removed.id).catch(() => {});
+    // The network fails when the removal is committed.
+    let removalIndex = Number.POSITIVE_INFINITY;
+    cluster.passes = (_from, _to, { entries, commit }) => {
+      removalIndex = entries.find(({ type }) => type === entryType.confChange)?.index ?? removalIndex;
+      return commit < removalIndex;
+    };
+    await cluster.until(() => cluster.members.some(({ state }) => state.membership.isRemoved(removed.id)));
+    cluster.kill(removed.id, "clean");
+    await cluster.settle(put(left, "b"));
   });
 });
 

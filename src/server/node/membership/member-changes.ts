@@ -95,10 +95,13 @@ export class MemberChanges {
    * later.
    */
   proposeAsLeader(type: ConfChangeType, id: bigint, change: Omit<MemberChange, "id">): Promise<Member[]> {
-    const { raft, proposer } = this.#node;
+    const { raft, proposer, leaderTransfer, memberId } = this.#node;
     // A new leader does not know the current membership yet. LeaderForwarding retries on this error.
     if (raft.isApplyingEarlierTerms) return Promise.reject(new RequestError("leaderChanged"));
     if (type === confChangeType.removeNode) this.#assertRemovable(id);
+    // This member was elected after `remove` had looked for the leader. The retry goes to its successor.
+    if (type === confChangeType.removeNode && id === memberId)
+      return leaderTransfer.transferAway().then(() => Promise.reject(new RequestError("leaderChanged")));
     const isAdded = type !== confChangeType.removeNode && type !== confChangeType.updateNode;
     if (isAdded && !change.isPromotion && this.#node.settings.isStrictReconfig) {
       this.#assertSafeToAdd(type === confChangeType.addLearnerNode);
