@@ -55,6 +55,8 @@ class Client {
     const stream = this.#session.request(head, { signal: AbortSignal.timeout(CALL_LIMIT_MS) });
     let last: IncomingHttpHeaders = {};
     for (const event of ["response", "trailers"]) stream.on(event, (fields) => (last = fields));
+    // The loop below throws the errors of the response. A rejected upload can still fail after that.
+    stream.on("error", () => {});
     stream.end(grpcMessage(message.encode()));
     const startMs = performance.now();
     let bytes = 0;
@@ -112,13 +114,14 @@ async function behaveWell(
     try {
       await client.call(`${KV}/Put`, putMessage("small", "v", 0));
       await client.call(`${KV}/Range`, new Message().bytes(1, "small"));
-      // The comparison makes a large request that adds nothing to the store.
+      await client.call(`${KV}/Range`, new Message().bytes(1, `${ATTACKED_PREFIX}1`));
+      // The comparison makes a large request that adds nothing to the store. It comes last, because a connection that has lost a
+      // request is among the first to be closed.
       const compare = new Message().integer(2, 3).bytes(3, "small").bytes(7, Buffer.alloc(1_000_000));
       await client.call(`${KV}/Txn`, new Message().nested(1, compare)).catch((error: Error) => {
         if (!mayRejectLarge || !error.message.includes("etcdserver: too many requests")) throw error;
         console.log(`     permitted in the next case: ${error.message.split("\n")[0]}`);
       });
-      await client.call(`${KV}/Range`, new Message().bytes(1, `${ATTACKED_PREFIX}1`));
     } finally {
       client.close();
     }

@@ -13,4 +13,6 @@ process.on("message", async ({ name, target }: { name?: string; target: AttackTa
   running = new AbortController();
   process.send?.(await runMemoryAttack(attack, target, running.signal));
 });
+// An attack must not outlive a runner that has crashed.
+process.on("disconnect", () => process.exit());
 process.send?.("ready");

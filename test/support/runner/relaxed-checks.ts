@@ -17,6 +17,7 @@ export const relaxedChecks: Readonly<Record<string, string>> = {
     "a history with over 70 unknown outcomes. Requests therefore time out during a sleep only with three members.",
   "client-memory":
     "During one of its attacks, a flood of valid transactions from the client's own host without authentication, the client's request of 1 MB may fail with " +
-    "`too many requests`, [as designed](../../src/server/api/memory/DESIGN.md#trade-offs). That happened in 4 of 5 runs, also at 9d82b7d8, which had passed.",
+    "`too many requests`, [as designed](../../src/server/api/memory/DESIGN.md#trade-offs). That happened in 4 of 5 runs, also at 9d82b7d8, which had passed. " +
+    "That request now ends each round, because the member then also closes its connection.",
   "undo-kubernetes": "Its periods start at a whole second, because commit times have steps of a second.",
 } satisfies Partial<Record<keyof typeof suites, string>>;
