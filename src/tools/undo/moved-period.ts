@@ -3,7 +3,6 @@
  * longer the whole mistake, so it would restore the mistake's values.
  */
 
-import { randomUUID } from "node:crypto";
 import {
   closeSync,
   fchmodSync,
@@ -19,6 +18,7 @@ import { ClientStore } from "../../client/index.ts";
 import type { Span } from "../../lib/api/change-query.ts";
 import type { ByteString } from "../../lib/bytes.ts";
 import { UsageError } from "../../lib/errors.ts";
+import { secretBytes } from "../../lib/secure-random.ts";
 import {
   type Change,
   coverOf,
@@ -152,7 +152,7 @@ export async function recordUndoOnEtcd(
     if (isWrite(action) && count++ % stride === 0) keyHashes.push(hashOf(key));
   const record = { undone, plannedRevision: Math.max(plan.base.revision, undone.to), keyHashes };
   // The recorder takes a name that starts with a number for one of its own files.
-  const name = `revision-${String(record.plannedRevision).padStart(16, "0")}-${randomUUID()}${RECORD_SUFFIX}`;
+  const name = `revision-${String(record.plannedRevision).padStart(16, "0")}-${secretBytes(6).toString("hex")}${RECORD_SUFFIX}`;
   try {
     createSharedFile(join(recordedPath, name), JSON.stringify(record));
     for (const path of recordPathsIn(recordedPath).slice(0, -RECORDS_MAX)) rmSync(path, { force: true });
