@@ -135,7 +135,7 @@ const table = {
     [6, "prometheus"],
     [14, "etcd-alerts"],
     [4, "hostile-frames"],
-    [120, "soak --seed SEED"],
+    [120, "soak --seed SEED --write"],
   ],
 } satisfies Record<string, readonly Row[]>;
 
