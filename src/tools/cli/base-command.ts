@@ -53,6 +53,7 @@ export abstract class BaseCommand extends Command {
   protected handlesSignals = false;
   /** The promise returned by `execute()`. It may still be pending after a signal has stopped the command. */
   protected work: Promise<void> | undefined;
+  protected parsedFlags: object | undefined;
   readonly #isOver = new AbortController();
   #onReaderGone = (): void => undefined;
 
@@ -136,6 +137,7 @@ export abstract class BaseCommand extends Command {
   >(options: Interfaces.Input<F, B, A>, argv = this.argv): Promise<Interfaces.ParserOutput<F, B, A>> {
     const flags = { ...options.baseFlags, ...options.flags };
     const parsed = await super.parse(options, normalizePrefixFlag(normalizeBooleanFlags(argv, flags), flags));
+    this.parsedFlags = parsed.flags;
     const args: Interfaces.ArgInput = options.args ?? {};
     for (const token of parsed.raw) {
       // Only the first word of a repeated argument has that argument's name.
@@ -207,7 +209,8 @@ export abstract class ConnectedCommand extends BaseCommand {
   #historyAdvice: string | undefined;
 
   protected override flagsForHint(): ConnectionFlagValues | undefined {
-    return this.#flags;
+    // A command can reject its arguments before it connects.
+    return this.#flags ?? (this.parsedFlags && withBatchFlags(this.parsedFlags as ConnectionFlagValues));
   }
 
   /** Also names the variables whose credentials were not sent, if that can be the cause of the error. */

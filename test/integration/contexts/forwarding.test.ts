@@ -34,6 +34,19 @@ describe("CLI commands in scripts and pipelines", function () {
     assert.match((await shell(script, env)).stderr, /Try: +metastore get --endpoints \S+ e\n/);
   });
 
+  for (const [when, scriptOf] of [
+    ["no change set is named", (flags: string) => `metastore undo --yes ${flags}`],
+    ["--all has no filter", (flags: string) => `metastore undo --all ${flags}`],
+    ["it is a line of a batch", (flags: string) => `echo undo --yes | metastore batch ${flags}`],
+  ] as const) {
+    it(`'undo' keeps the cluster in a hint that it prints before connecting, if ${when}`, async () => {
+      const flags = `--endpoints ${server.endpoints[0]}`;
+      const { stderr } = await shell(scriptOf(flags), env);
+      const suggested = stderr.match(/"metastore [^"]*"/g) ?? assert.fail(stderr);
+      for (const command of suggested) assert.ok(command.includes(flags), stderr);
+    });
+  }
+
   for (const [source, batchOf, line] of [
     ["the batch's --endpoints", () => `--endpoints ${server.endpoints[0]}`, "doctor"],
     ["the batch's --config and --context", () => `--config ${env["METASTORE_CONFIG"]} -C b`, "doctor"],
