@@ -113,7 +113,7 @@ export async function undoAuth(
     await assertUnchanged(client.auth, status.revision);
     await writeSteps(client.auth, plan.steps, out);
   }
-  await (out.isJson ? out.json(planRecord(plan, isDryRun)) : printResult(out, plan, isDryRun));
+  await (out.isJson ? out.json(planRecord(plan, isDryRun)) : printResult(out, plan, filter, isDryRun));
   if (plan.conflicts.size > 0 && !isDryRun) {
     throw conflictError(
       `skipped ${conflictTexts(plan).join("; ")}`,
@@ -228,15 +228,14 @@ function hasPassword(user: Entry | undefined): boolean {
   return user?.passwordHash !== undefined;
 }
 
-async function printResult(out: Output, plan: AuthPlan, isDryRun: boolean): Promise<void> {
+async function printResult(out: Output, plan: AuthPlan, filter: Filter, isDryRun: boolean): Promise<void> {
   for (const line of planLines(plan)) await out.line(line);
   if (plan.steps.length > 0) {
     const outcome = isDryRun ? "Dry run, nothing was written." : "The changes above are written.";
     out.notice(`${authorsLine(plan)} ${outcome}`);
   } else if (plan.conflicts.size === 0) {
-    out.notice(
-      "Nothing to undo: the users and roles are as they were before the selected changes. To undo only removals, add --deleted.",
-    );
+    const hint = filter.isDeletionsOnly ? "" : " To undo only removals, add --deleted.";
+    out.notice(`Nothing to undo: the users and roles are as they were before the selected changes.${hint}`);
   }
 }
 

@@ -163,6 +163,20 @@ describe("log --auth and undo --auth", function () {
     assert.deepEqual(await root.userGet("frank"), []);
   });
 
+  it("suggests --deleted when there is nothing to undo, unless it was given", async () => {
+    await bob.roleAdd("brief");
+    await bob.roleDelete("brief");
+    assert.match(
+      (await run("undo --auth --since 1h role/brief --yes")).stderr,
+      /Nothing to undo.*add --deleted/,
+    );
+    await run("undo --auth --since 1h role/brief --deleted --yes");
+    const { stderr } = await run("undo --auth --since 1h role/brief --deleted --yes");
+    assert.match(stderr, /Nothing to undo/);
+    assert.doesNotMatch(stderr, /--deleted/);
+    await bob.roleDelete("brief");
+  });
+
   it("recognises an earlier undo whatever its note, and does not take a mistake with the same note for one", async () => {
     await bob.userAdd("grace", "pw");
     await clientOf("bob", "pw", "job-1").auth.userDelete("grace");
