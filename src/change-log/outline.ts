@@ -10,7 +10,8 @@ const PREFIX_BYTES_MAX = 48;
 
 /** A few prefixes, of which every added key has one. They get shorter as the keys get more diverse. */
 export class KeyOutline {
-  #prefixes = new Set<string>();
+  /** A Set would intern the short keys, which are their own prefixes. `server/storage/key-table.ts` explains the cost. */
+  #prefixes: string[] = [];
   #length = PREFIX_BYTES_MAX;
   #last: string | undefined;
 
@@ -21,10 +22,11 @@ export class KeyOutline {
   add(key: ByteString): void {
     if (this.#last !== undefined && key.startsWith(this.#last)) return;
     this.#last = key.slice(0, this.#length);
-    this.#prefixes.add(this.#last);
-    while (this.#prefixes.size > ITEMS_MAX) {
+    if (!this.#prefixes.includes(this.#last)) this.#prefixes.push(this.#last);
+    while (this.#prefixes.length > ITEMS_MAX) {
       this.#length--;
-      this.#prefixes = new Set(this.prefixes.map((prefix) => prefix.slice(0, this.#length)));
+      const shortened = this.#prefixes.map((prefix) => prefix.slice(0, this.#length));
+      this.#prefixes = shortened.filter((prefix, index) => shortened.indexOf(prefix) === index);
     }
   }
 }
