@@ -15,6 +15,8 @@ export interface HeldRequest {
   readonly writtenKeys: readonly string[];
   /** Sends the request to the member. Resolves with true if the member has responded without an error. */
   forward(): Promise<boolean>;
+  /** Returns true if the command has cancelled the request or has exited. */
+  isAbandoned(): boolean;
   /** Passes the member's response on, or closes the connection if there is none. */
   respond(): void;
   /** Closes the command's connection. */
@@ -72,6 +74,7 @@ export class RequestProxy {
         await new Promise((resolve) => call.end(body).on("close", resolve));
         return trailers?.["grpc-status"] === "0";
       },
+      isAbandoned: () => stream.closed || stream.destroyed,
       respond() {
         if (stream.destroyed) return;
         if (head?.["grpc-status"] !== undefined) stream.respond(head, { endStream: true });

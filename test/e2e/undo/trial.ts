@@ -212,14 +212,15 @@ export class Trial {
       isForwarded && request.forward(),
       this.#act(during, "during a write"),
     ]);
-    if (!hasResponse || delivery !== "normal" || signal === "SIGKILL")
-      for (const key of writtenKeys) this.#uncertainKeys.add(key);
     if (delivery !== "normal") this.#note(`fault: ${delivery}`);
     await this.#act(
       after,
       delivery === "normal" ? "before a response" : "while an outcome is unknown",
       writtenKeys,
     );
+    // A transaction can be sent before a signal arrives, and be held for longer than an interrupted command waits.
+    if (!hasResponse || delivery !== "normal" || signal === "SIGKILL" || request.isAbandoned())
+      for (const key of writtenKeys) this.#uncertainKeys.add(key);
     if (signal !== undefined) this.#send(signal, "during a write");
     if (delivery === "late request") this.#lateRequest = request;
     if (delivery === "normal") request.respond();
