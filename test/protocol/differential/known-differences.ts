@@ -55,13 +55,14 @@ export const knownDifferences: readonly KnownDifference[] = [
     left: /^\[(?:"content-type")?\]$/,
     right: /^\[(?:"content-type",)?"metastore-outcome"\]$/,
   },
-  {
+  // The status is in the headers if the call has sent no message.
+  ...["caller.headers", "caller.trailers"].map((field) => ({
     reason: "a trailer informs the MetaStore client that a rejected write was not applied",
     plan: /failure|server stream/,
-    field: "caller.headers",
+    field,
     left: /^\(nothing\)$/,
     right: /^\["metastore-outcome: not-applied"\]$/,
-  },
+  })),
   {
     reason: "etcd advertises no encodings, and responses are never compressed",
     plan: /./,
