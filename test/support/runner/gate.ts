@@ -4,6 +4,7 @@ import { writeFileSync } from "node:fs";
 import { availableParallelism, totalmem } from "node:os";
 import { join } from "node:path";
 import { nodeVersion } from "./install-node.ts";
+import { relaxationLines } from "./relaxed-checks.ts";
 import { hasFailed, type Result } from "./step.ts";
 
 /** The newest LTS version of Node, on which the gate runs. */
@@ -78,6 +79,7 @@ export function writeGatePage(root: string, { commit, seed, stepCount, minutes, 
       ({ name, counts: { passed, failed, skipped }, seconds }) =>
         `| \`${name}\` | ${passed} | ${failed} | ${skipped} | ${(seconds / 60).toFixed(1)} |`,
     ),
+    ...relaxationLines(results.map(({ name }) => name)),
     ...(skips.length === 0 ? [] : ["", "## Skipped tests", "", ...skips]),
   ];
   writeFileSync(join(root, GATE_PAGE), `${lines.join("\n")}\n`);

@@ -4,7 +4,7 @@ import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type Checkout, checkoutOf } from "./gate.ts";
 import { nodeVersion } from "./install-node.ts";
-import { relaxedChecks } from "./relaxed-checks.ts";
+import { isRelaxed, relaxationLines } from "./relaxed-checks.ts";
 import { hasFailed, type Result } from "./step.ts";
 import { stagesOf } from "./tiers.ts";
 
@@ -53,16 +53,6 @@ export function rowsOf(page: string): Map<string, string> {
   );
 }
 
-const suiteOf = (line: string) => line.split(" ")[0]!;
-const isRelaxed = (suite: string) => Object.hasOwn(relaxedChecks, suite);
-
-function relaxationLines(lines: readonly string[]): string[] {
-  const items = [...new Set(lines.map(suiteOf))]
-    .filter(isRelaxed)
-    .map((suite) => `- \`${suite}\`: ${relaxedChecks[suite]}`);
-  return items.length === 0 ? [] : ["", "These checks were relaxed after they had failed:", "", ...items];
-}
-
 export function pageOf(rows: ReadonlyMap<string, string>): string {
   const linesOf = (tier: (typeof TIERS)[number]) =>
     stagesOf(tier, 1).flatMap((stage) => stage.map(({ line }) => line));
@@ -76,8 +66,7 @@ export function pageOf(rows: ReadonlyMap<string, string>): string {
     "| Step | Result | Commit | Node | Seed | Minutes |",
     "|---|---|---|---|---:|---:|",
     ...linesOf(tier).map(
-      (line) =>
-        `| \`${line}\`${isRelaxed(suiteOf(line)) ? " (relaxed, see below)" : ""} | ${cellsOf(line)} |`,
+      (line) => `| \`${line}\`${isRelaxed(line) ? " (relaxed, see below)" : ""} | ${cellsOf(line)} |`,
     ),
     ...relaxationLines(linesOf(tier)),
   ]);

@@ -1,7 +1,7 @@
-/** The checks that were relaxed after they had failed, by suite. The nightly report shows them with the results. */
+/** The checks that were relaxed after they had failed, by suite. The reports of the tiers and of the gate show them with the results. */
 import type { suites } from "./suites.ts";
 
-export const relaxedChecks: Readonly<Record<string, string>> = {
+const relaxedChecks: Readonly<Record<string, string>> = {
   disk: "A sync of RocksDB's `MANIFEST` also makes its name durable, as it does [on ext4, XFS and Btrfs](../../test/e2e/disk/README.md#rocksdbs-manifest).",
   undo: "It accepts unknown keys if the test holds their transaction for longer than the 2 s that a command waits after SIGINT.",
   "undo-model":
@@ -21,4 +21,17 @@ export const relaxedChecks: Readonly<Record<string, string>> = {
     "`too many requests`, [as designed](../../src/server/api/memory/DESIGN.md#trade-offs). That happened in 4 of 5 runs, also at 9d82b7d8, which had passed. " +
     "That request now ends each round, because the member then also closes its connection.",
   "undo-kubernetes": "Its periods start at a whole second, because commit times have steps of a second.",
+  differential:
+    "MetaStore's trailer `metastore-outcome` is an intended difference from grpc-js after the messages of a stream too, and not only in a response without messages.",
 } satisfies Partial<Record<keyof typeof suites, string>>;
+
+const suiteOf = (line: string) => line.split(" ")[0]!;
+
+export const isRelaxed = (line: string): boolean => Object.hasOwn(relaxedChecks, suiteOf(line));
+
+/** Returns the Markdown lines that explain the relaxed checks among some steps. */
+export function relaxationLines(lines: readonly string[]): string[] {
+  const suiteNames = new Set(lines.filter(isRelaxed).map(suiteOf));
+  const items = [...suiteNames].map((suite) => `- \`${suite}\`: ${relaxedChecks[suite]}`);
+  return items.length === 0 ? [] : ["", "These checks were relaxed after they had failed:", "", ...items];
+}

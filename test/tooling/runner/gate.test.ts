@@ -66,6 +66,13 @@ describe("The release gate", () => {
       assert.ok(page.includes(text), `${text} is not in:\n${page}`);
   });
 
+  it("explains a relaxed check if its suite has run", () => {
+    writePage([passed, { ...passed, name: "disk --sample" }]);
+    const page = readFileSync(join(root, GATE_PAGE), "utf8");
+    assert.match(page, /were relaxed.*\n\n- `disk`: /);
+    assert.doesNotMatch(page, /`robustness`/);
+  });
+
   it("does not report a pass if a step failed or did not run", () => {
     for (const results of [[passed, failed], [passed]]) {
       assert.match(writePage(results, 2), /did not pass/);
