@@ -197,7 +197,8 @@ forEachServer("The client's distributed locks", (server) => {
     await untilQueued(client, 3);
     const [, deleted] = await queueOf(client);
     await server.connect().leases.revoke(lease.id);
-    await Promise.all([client.delete(deleted!.key), rejection, holder.release()]);
+    await client.delete(deleted!.key);
+    await Promise.all([rejection, holder.release()]);
     const lock = await waiter;
     assert.ok(lock.token > deleted!.createRevision);
     await lock.put("now", "held");
