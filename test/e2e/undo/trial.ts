@@ -219,7 +219,8 @@ export class Trial {
       writtenKeys,
     );
     // A transaction can be sent before a signal arrives, and be held for longer than an interrupted command waits.
-    if (!hasResponse || delivery !== "normal" || signal === "SIGKILL" || request.isAbandoned())
+    const isAbandoned = this.#signal !== undefined && request.isAbandoned();
+    if (!hasResponse || delivery !== "normal" || signal === "SIGKILL" || isAbandoned)
       for (const key of writtenKeys) this.#uncertainKeys.add(key);
     if (signal !== undefined) this.#send(signal, "during a write");
     if (delivery === "late request") this.#lateRequest = request;
