@@ -19,8 +19,9 @@ export interface Job {
   finish?(): Promise<void>;
 }
 
+export const COUNTER_KEY = "status/counter";
 /** The keys that programs rewrite all the time, with their authors. Those authors do other work too. */
-export const routineKeys = { "status/heartbeat": "scheduler", "status/counter": "deploy" };
+const routineKeys = { "status/heartbeat": "scheduler", [COUNTER_KEY]: "deploy" };
 /** The names of the keys in a folder. There are few, so that tasks often meet on a key. */
 const names = ["0", "1", "2", "3"];
 

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import type { Prng } from "../../../src/lib/prng.ts";
 import { pick } from "../undo/scenario.ts";
-import { type Actors, type Job, routineKeys } from "./actors.ts";
+import { type Actors, COUNTER_KEY, type Job } from "./actors.ts";
 import type { Filter } from "./adapters.ts";
 import { keysOf, type Task } from "./ledger.ts";
 import type { Operator } from "./operator.ts";
@@ -152,7 +152,8 @@ export const commonStories: Record<string, Story> = {
   async "edit of a busy key"(scene) {
     const { site, prng, actors, operator, prod } = scene;
     const { task } = actors.plain("alice", "reset");
-    await actors.put(task, pick(prng, Object.keys(routineKeys)), `${prod}1`);
+    // An edit of the heartbeat can join the work in "program with a heartbeat", which is a documented limit.
+    await actors.put(task, COUNTER_KEY, `${prod}1`);
     const { revision } = site.ledger;
     if (isHeads(prng)) await passTime(scene);
     const list = await operator.list({ since: (await operator.times(prod)).get(revision)! });

@@ -10,7 +10,8 @@ const relaxedChecks: Readonly<Record<string, string>> = {
     "A key may be skipped if its wanted lease ends during the command. If two readings of a key's history give the same write, the plan may name the authors of either.",
   "undo-intent":
     "It accepts a conflict between two overlapping sets, because no order of their undos restores the key (e11e0912). " +
-    "It accepts an incomplete undo if a second author has used the operation's ID, because that author's writes were not chosen (2533d134).",
+    "It accepts an incomplete undo if a second author has used the operation's ID, because that author's writes were not chosen (2533d134). " +
+    "It no longer edits the heartbeat that must not join two pieces of work, because the writes that follow an edit are not yet routine, and can join them.",
   "record-model":
     "Any rewritten key may be thinned, because the ordinary writers' keys are busy too (8353e072). A full disk may remove an old timeline (4a4542dd).",
   robustness:
