@@ -289,16 +289,22 @@ describe("Importing a data directory that etcdutl has restored", function () {
     }
   });
 
-  for (const isRestored of [true, false]) {
-    it(`rejects a directory that etcd has run on, and explains how to migrate it (${isRestored ? "restored" : "bootstrapped"})`, async () => {
+  for (const [origin, end] of [
+    ["restored", "stop"],
+    ["restored", "kill"],
+    ["bootstrapped", "stop"],
+    ["bootstrapped", "kill"],
+  ] as const) {
+    it(`rejects a directory that etcd has run on, and explains how to migrate it (${origin}, after a ${end})`, async () => {
       const dataDir = join(folder, "etcd", "data");
-      if (isRestored) restore({ "data-dir": dataDir });
+      if (origin === "restored") restore({ "data-dir": dataDir });
       const etcd = await ServerProcess.start({ kind: "etcd", folder: join(folder, "etcd") });
-      await etcd.stop();
+      // A killed etcd leaves its spare WAL segment behind. So can a stopped one, because etcd serves before it handles SIGTERM.
+      await etcd[end]();
       await assert.rejects(fixture.start({ "data-dir": dataDir }), (error: Error & { hint: string }) => {
         assert.match(
           error.message,
-          /is an etcd data directory, and (etcd (is running|has run) on it|the WAL has data that a restore does not write|the etcd WAL is corrupt)/,
+          /is an etcd data directory, and (the WAL directory has unexpected files|the WAL has data that a restore does not write|the etcd WAL is corrupt)/,
         );
         return /etcdctl snapshot save.*metastore snapshot restore/.test(error.hint);
       });
