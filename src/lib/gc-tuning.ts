@@ -131,13 +131,15 @@ const COLLECTION_THRESHOLDS = [
   { resident: 0.9, growth: 1 / 32 },
 ] as const;
 const PRESSURE_CHECK_MS = 50;
+/** A large revision adds up to 20 MiB to the recorder in 50 ms. Only 15 MiB lie between its last threshold and its limit. */
+const SMALL_PROCESS_CHECK_MS = 10;
 const IDLE_PARSERS_MAX = 32;
 
 /**
  * In a process with little memory, collects garbage more often as the process approaches its limit. V8 alone lets 64 MiB
  * of dead buffers accumulate, whatever the limit is. Call this only in a dedicated server process.
  */
-export function collectNearLimit(totalBytes: number): void {
+export function collectNearLimit(totalBytes: number, checkMs = PRESSURE_CHECK_MS): void {
   if (totalBytes > SMALL_PROCESS_BYTES_MAX) return;
   // Node keeps 1,000 idle parsers, each with up to 64 KiB of the headers that it parsed last.
   setMaxIdleHTTPParsers(IDLE_PARSERS_MAX);
@@ -164,7 +166,7 @@ export function collectNearLimit(totalBytes: number): void {
     // V8 frees dead buffers in the background. A second collection waits for that, so that they are not measured as live.
     collect({ type: "minor" });
     lowestBytes = usedBytes();
-  }, PRESSURE_CHECK_MS).unref();
+  }, checkMs).unref();
 }
 
 /**
@@ -173,7 +175,7 @@ export function collectNearLimit(totalBytes: number): void {
  */
 export function keepProcessSmall(totalBytes: number): () => void {
   setFlagsFromString("--semi-space-growth-factor=1");
-  collectNearLimit(totalBytes);
+  collectNearLimit(totalBytes, SMALL_PROCESS_CHECK_MS);
   return () => setFlagsFromString("--semi-space-growth-factor=2");
 }
 
