@@ -32,6 +32,7 @@ export interface Evidence {
   readonly hasAuthors: boolean;
   readonly isCompacted: boolean;
   readonly isInterrupted: boolean;
+  readonly isResumed: boolean;
 }
 
 export interface Report extends Readonly<Record<(typeof countFields)[keyof typeof countFields], number>> {
@@ -135,8 +136,24 @@ export function judgeReport(report: Report, exitCode: number | null, evidence: E
   const skipped = report.conflicts + (evidence.command === "import" ? 0 : report.leased);
   const codes = [skipped > 0 || isOpen ? 6 : 0, ...(isInterrupted ? [130] : [])];
   if (!codes.includes(exitCode!)) problems.push(`the exit code is ${exitCode}, not ${codes.join(" or ")}`);
-  if (report.pending > 0 && !isInterrupted) problems.push("the command stopped without a reason");
+  if (report.pending > 0 && !isInterrupted && !mayBeCarriedOut(report, evidence))
+    problems.push("the command stopped without a reason");
   return problems;
+}
+
+/**
+ * Returns true if a resumption must stop because someone else may have done its work: another client has created a key as
+ * planned, and a compaction hides which keys were deleted on purpose afterwards.
+ */
+function mayBeCarriedOut({ changes }: Report, evidence: Evidence): boolean {
+  const { history, goalOf, startRevision, isCompacted, isResumed } = evidence;
+  const isCreatedAsPlanned = (key: string): boolean => {
+    const last = history.byOthers(key, startRevision).at(-1)?.content;
+    const wasAbsent = statesInPlan(key, evidence).includes(undefined);
+    return wasAbsent && last !== undefined && last.value === goalOf(key)?.wanted?.value;
+  };
+  const open = changes.filter(({ action }) => action === "pending" || action === "unknown");
+  return isResumed && isCompacted && open.some(({ key }) => isCreatedAsPlanned(key));
 }
 
 function isTrue(action: keyof typeof countFields | undefined, key: string, evidence: Evidence): boolean {

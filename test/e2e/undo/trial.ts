@@ -127,7 +127,7 @@ export class Trial {
       this.#plannedRevision ??= this.#history.revision;
       await this.#deliverLateRequest();
       await this.#others.commit();
-      const violations = this.#judge(result);
+      const violations = this.#judge(result, !isFirst);
       const [plan] = this.#savedPlans();
       if (violations.length > 0 || plan === undefined || this.#signal === undefined) return violations;
       await this.#act(this.#scenario.beforeResume, "before a resumption");
@@ -136,7 +136,7 @@ export class Trial {
     }
   }
 
-  #judge({ exitCode, stdout }: Result): string[] {
+  #judge({ exitCode, stdout }: Result, isResumed: boolean): string[] {
     const evidence: Evidence = {
       command: this.#task.args[0]!,
       history: this.#history,
@@ -148,6 +148,7 @@ export class Trial {
       hasAuthors: this.#arena.cluster.kind === "metastore" && !this.#isCompacted,
       isCompacted: this.#isCompacted,
       isInterrupted: this.#signal !== undefined,
+      isResumed,
     };
     const violations = judgeWrites(evidence);
     const plans = this.#savedPlans();
