@@ -1,7 +1,7 @@
 /** Locates the repository and the external programs that tests run. */
 
 import { spawnSync } from "node:child_process";
-import { existsSync } from "node:fs";
+import { statSync } from "node:fs";
 import { delimiter, join } from "node:path";
 import { fileURLToPath } from "node:url";
 // Every test program that locates the CLI loads this module, also outside Mocha.
@@ -14,7 +14,7 @@ export const repositoryRoot = fileURLToPath(new URL("../../..", import.meta.url)
 export function findProgram(name: string): string | undefined {
   for (const folder of (process.env["PATH"] ?? "").split(delimiter)) {
     const path = join(folder, name);
-    if (folder !== "" && existsSync(path)) return path;
+    if (folder !== "" && statSync(path, { throwIfNoEntry: false })?.isFile()) return path;
   }
   return undefined;
 }
