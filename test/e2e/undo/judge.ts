@@ -32,7 +32,10 @@ export interface Evidence {
   readonly hasAuthors: boolean;
   readonly isCompacted: boolean;
   readonly isInterrupted: boolean;
-  readonly isResumed: boolean;
+  /** The revision at which the last resumption began. Undefined for the first run. */
+  readonly resumedRevision: number | undefined;
+  readonly hasChangeLog: boolean;
+  readonly stderr: string;
 }
 
 export interface Report extends Readonly<Record<(typeof countFields)[keyof typeof countFields], number>> {
@@ -146,14 +149,19 @@ export function judgeReport(report: Report, exitCode: number | null, evidence: E
  * planned, and a compaction hides which keys were deleted on purpose afterwards.
  */
 function mayBeCarriedOut({ changes }: Report, evidence: Evidence): boolean {
-  const { history, goalOf, startRevision, isCompacted, isResumed } = evidence;
+  const { history, goalOf, keys, startRevision, resumedRevision } = evidence;
+  if (resumedRevision === undefined || !evidence.isCompacted || evidence.hasChangeLog) return false;
+  const hasWritten = keys.some((key) =>
+    history.byCommand(key).some(({ revision }) => revision > resumedRevision),
+  );
+  if (hasWritten || !/has already created keys as planned.*--force/.test(evidence.stderr)) return false;
   const isCreatedAsPlanned = (key: string): boolean => {
     const last = history.byOthers(key, startRevision).at(-1)?.content;
     const wasAbsent = statesInPlan(key, evidence).includes(undefined);
     return wasAbsent && last !== undefined && last.value === goalOf(key)?.wanted?.value;
   };
   const open = changes.filter(({ action }) => action === "pending" || action === "unknown");
-  return isResumed && isCompacted && open.some(({ key }) => isCreatedAsPlanned(key));
+  return open.some(({ key }) => isCreatedAsPlanned(key));
 }
 
 function isTrue(action: keyof typeof countFields | undefined, key: string, evidence: Evidence): boolean {

@@ -122,12 +122,13 @@ export class Trial {
     const flags = ["-o", "json", "--endpoints", endpoint];
     for (let line = [...args, "--yes"], isFirst = true; ; isFirst = false) {
       this.#signal = undefined;
+      const resumedRevision = isFirst ? undefined : this.#history.revision;
       const result = await this.#execute([...line, ...flags], isFirst ? input : "");
       await this.#handling;
       this.#plannedRevision ??= this.#history.revision;
       await this.#deliverLateRequest();
       await this.#others.commit();
-      const violations = this.#judge(result, !isFirst);
+      const violations = this.#judge(result, resumedRevision);
       const [plan] = this.#savedPlans();
       if (violations.length > 0 || plan === undefined || this.#signal === undefined) return violations;
       await this.#act(this.#scenario.beforeResume, "before a resumption");
@@ -136,7 +137,7 @@ export class Trial {
     }
   }
 
-  #judge({ exitCode, stdout }: Result, isResumed: boolean): string[] {
+  #judge({ exitCode, stdout, stderr }: Result, resumedRevision: number | undefined): string[] {
     const evidence: Evidence = {
       command: this.#task.args[0]!,
       history: this.#history,
@@ -148,7 +149,9 @@ export class Trial {
       hasAuthors: this.#arena.cluster.kind === "metastore" && !this.#isCompacted,
       isCompacted: this.#isCompacted,
       isInterrupted: this.#signal !== undefined,
-      isResumed,
+      resumedRevision,
+      hasChangeLog: this.#arena.cluster.kind === "metastore",
+      stderr,
     };
     const violations = judgeWrites(evidence);
     const plans = this.#savedPlans();
