@@ -1,7 +1,7 @@
 /** Locates the repository and the external programs that tests run. */
 
 import { spawnSync } from "node:child_process";
-import { statSync } from "node:fs";
+import { existsSync, statSync } from "node:fs";
 import { delimiter, join } from "node:path";
 import { fileURLToPath } from "node:url";
 // Every test program that locates the CLI loads this module, also outside Mocha.
@@ -14,7 +14,8 @@ export const repositoryRoot = fileURLToPath(new URL("../../..", import.meta.url)
 export function findProgram(name: string): string | undefined {
   for (const folder of (process.env["PATH"] ?? "").split(delimiter)) {
     const path = join(folder, name);
-    if (folder !== "" && statSync(path, { throwIfNoEntry: false })?.isFile()) return path;
+    // Unlike statSync, existsSync does not throw for a folder that this user may not read.
+    if (folder !== "" && existsSync(path) && statSync(path).isFile()) return path;
   }
   return undefined;
 }
