@@ -131,7 +131,7 @@ const COLLECTION_THRESHOLDS = [
   { resident: 0.9, growth: 1 / 32 },
 ] as const;
 const PRESSURE_CHECK_MS = 50;
-/** A large revision adds up to 20 MiB to the recorder in 50 ms. Only 15 MiB lie between its last threshold and its limit. */
+/** Only 15 MiB lie between the recorder's last threshold and its limit, and a large revision can add more than that in 50 ms. */
 const SMALL_PROCESS_CHECK_MS = 10;
 const IDLE_PARSERS_MAX = 32;
 

@@ -145,7 +145,7 @@ export function judgeReport(report: Report, exitCode: number | null, evidence: E
 }
 
 /**
- * Returns true if a resumption must stop because someone else may have done its work: another client has created a key as
+ * Returns true if a resumption may stop because someone else may have done its work: another client has created a key as
  * planned, and a compaction hides which keys were deleted on purpose afterwards.
  */
 function mayBeCarriedOut({ changes }: Report, evidence: Evidence): boolean {
