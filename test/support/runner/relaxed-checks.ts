@@ -5,7 +5,7 @@ const relaxedChecks: Readonly<Record<string, string>> = {
   disk: "A sync of RocksDB's `MANIFEST` also makes its name durable, as it does [on ext4, XFS and Btrfs](../../test/e2e/disk/README.md#rocksdbs-manifest).",
   undo:
     "It accepts unknown keys if an interrupted command stops waiting while the test still holds their transaction. It does not check how long the command waited. " +
-    "It accepts that `resume` stops and asks for `--force` after a compaction, if another client has created one of its keys as planned.",
+    "On etcd, it accepts that `resume` writes nothing and asks for `--force` after a compaction, if another client has created one of its keys as planned.",
   "undo-model":
     "It accepts a conflict if later changes have reversed the chosen entry, or if a lease has expired after another client's write (7d570180). " +
     "Undo keeps the key and names that client. It also accepts exit code 6 if the result names a change in the second of `--since` (548c6ba9). " +
