@@ -50,7 +50,7 @@ const nextAddressDelayMs = 250;
  * Successive times after which an address is tried again in parallel, in milliseconds. A load balancer may have passed
  * the earlier attempt to a member that is paused. The times grow, because the server may also be overloaded.
  */
-const sameAddressDelaysMs = [1_000, 3_000, 4_000];
+const sameAddressDelaysMs = [1_000, 1_000, 2_000, 4_000];
 const parallelAttemptsMax = 5;
 
 connector.connect = function (address, secureConnector, options) {

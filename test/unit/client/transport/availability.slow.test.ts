@@ -200,6 +200,16 @@ describe("The client's availability", () => {
     await until(() => sockets.size === 1, "the first connection is closed");
   });
 
+  it("reaches a healthy member within 4 s if a load balancer passes three connections to a paused one", async () => {
+    const { port } = await startMember("healthy");
+    const put = open({ endpoints: await balance(undefined, undefined, undefined, port) }).kv.put("a", "1");
+    for (const [index, delayMs] of [1_000, 1_000, 2_000].entries()) {
+      await until(() => sockets.size === index + 1);
+      clock.advance(delayMs);
+    }
+    await put;
+  });
+
   it("connects less and less often to a server that stays silent, which may be overloaded", async () => {
     let connections = 0;
     const port = await listenOnLoopback(forwarder(() => void ++connections));
