@@ -202,7 +202,8 @@ describe("The client's availability", () => {
 
   it("reaches a healthy member within 4 s if a load balancer passes three connections to a paused one", async () => {
     const { port } = await startMember("healthy");
-    const put = open({ endpoints: await balance(undefined, undefined, undefined, port) }).kv.put("a", "1");
+    const endpoints = await balance(undefined, undefined, undefined, port);
+    const put = open({ endpoints, connectTimeoutMs: 600_000 }).kv.put("a", "1");
     for (const [index, delayMs] of [1_000, 1_000, 2_000].entries()) {
       await until(() => sockets.size === index + 1);
       clock.advance(delayMs);
