@@ -74,9 +74,20 @@ export async function selectChoice(store: HistoryStore, choice: Choice): Promise
 
 /**
  * Returns the one note that the words of a filter select: the note that equals them, or else the only one that contains them.
+ * @param ordinaryNotes - The notes of the changes that no undo has written.
  * @throws UndoError if the user has to choose.
  */
-export function chooseNote(words: string, notes: ReadonlySet<string>): string {
+export function chooseNote(
+  words: string,
+  notes: ReadonlySet<string>,
+  ordinaryNotes: ReadonlySet<string>,
+): string {
+  // An undo is often labelled with the mistake's ticket alone. Preferring that note would bring the mistake back.
+  if (notes.has(words) && !ordinaryNotes.has(words) && ordinaryNotes.size > 0)
+    throw new UndoError(
+      { kind: "severalNotes", notes: [...ordinaryNotes].slice(0, NOTES_MAX) },
+      `the note ${JSON.stringify(words)} belongs to an earlier undo, which only its ID selects, and other notes contain it`,
+    );
   const [only = words] = notes;
   if (notes.has(words) || notes.size <= 1) return notes.has(words) ? words : only;
   throw new UndoError(

@@ -129,7 +129,7 @@ export async function planUndo(store: UndoStore, choice: Choice, options: PlanOp
 
 async function notesOf(store: UndoStore, parts: Parts, words: string | undefined): Promise<string[]> {
   if (words === undefined) return [];
-  const notes = new Set<string>();
+  const [notes, ordinaryNotes] = [new Set<string>(), new Set<string>()];
   for (const { query, includes } of parts) {
     // The plan reads the same revisions, and reports what is missing from them.
     for await (const { changes } of readChanges(
@@ -137,9 +137,12 @@ async function notesOf(store: UndoStore, parts: Parts, words: string | undefined
       { ...query, keysOnly: true, skipsRoutine: true },
       new Missing(),
     ))
-      for (const { stamp } of changes.filter(includes)) notes.add(stamp.note ?? "");
+      for (const { stamp } of changes.filter(includes)) {
+        notes.add(stamp.note ?? "");
+        if (stamp.undoes === undefined) ordinaryNotes.add(stamp.note ?? "");
+      }
   }
-  return [...new Set([chooseNote(words, notes), ...notes])];
+  return [...new Set([chooseNote(words, notes, ordinaryNotes), ...notes])];
 }
 
 class UndoFacts {

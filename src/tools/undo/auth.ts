@@ -79,8 +79,9 @@ export async function undoAuth(
   const { changes, startMs, current, status } = await readAuthChanges(client);
   reportStart(out, filter, startMs);
   const matching = selectChanges(changes, filter, status.isEnabled);
-  const chosenNote =
-    filter.note && chooseNote(filter.note, new Set(matching.map(({ stamp }) => stamp.note ?? "")));
+  const notesOf = (list: readonly AuthChange[]) => new Set(list.map(({ stamp }) => stamp.note ?? ""));
+  const ordinary = matching.filter(({ stamp }) => stamp.undoes === undefined);
+  const chosenNote = filter.note && chooseNote(filter.note, notesOf(matching), notesOf(ordinary));
   const selected = new Set(
     matching.filter(({ stamp }) => chosenNote === undefined || stamp.note === chosenNote),
   );

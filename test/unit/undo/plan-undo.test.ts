@@ -1,5 +1,12 @@
 import assert from "node:assert/strict";
-import { groupRuns, keySetOf, listsInMemory, parseIds, type UndoError } from "../../../src/undo/index.ts";
+import {
+  groupRuns,
+  keySetOf,
+  listsInMemory,
+  parseIds,
+  planUndo,
+  type UndoError,
+} from "../../../src/undo/index.ts";
 import { bytes, MemoryStore, repeated, timeAt } from "./fixture.ts";
 
 const storeWith = (...revisions: string[]) => new MemoryStore().write(...revisions);
@@ -108,6 +115,39 @@ describe("planUndo", () => {
     it("selects the only note with those words", async () => assert.deepEqual((await undo(3)).keys, ["c"]));
     it("requires a choice among several", () => failsWith("severalNotes", undo(4)));
     it("prefers the equal note", async () => assert.deepEqual((await undo(5)).keys, ["e"]));
+
+    describe("that an earlier undo has too", () => {
+      const filter = { note: "OPS-1" };
+      async function storeWithUndo(note: string): Promise<MemoryStore> {
+        const store = storeWith("0 ann a=good b=good", `60 ci:${note} a=bad`, `61 ci:${note} b=bad`);
+        const planned = await planUndo(
+          store,
+          { filter: { revisions: { from: 2, to: 2 } } },
+          { lists: listsInMemory(2 ** 24) },
+        );
+        return store.write(`62 ann:OPS-1#${planned.operation} a=good`);
+      }
+
+      it("offers the mistake's longer note instead of selecting the undo", async () => {
+        const store = await storeWithUndo("OPS-1_pool");
+        const problem = { kind: "severalNotes", notes: ["OPS-1 pool"] };
+        await assert.rejects(store.undo({ filter }), { problem });
+        await store.undo({ filter: { note: "OPS-1 pool" } });
+        assert.deepEqual(store.state(), { a: "good", b: "good" });
+      });
+
+      it("undoes the rest of a mistake with the same note", async () => {
+        const store = await storeWithUndo("OPS-1");
+        await store.undo({ filter });
+        assert.deepEqual(store.state(), { a: "good", b: "good" });
+      });
+
+      it("selects the undo if no other change has those words", async () => {
+        const store = await storeWithUndo("pool");
+        await store.undo({ filter });
+        assert.deepEqual(store.state(), { a: "bad", b: "bad" });
+      });
+    });
   });
 
   it("takes back a loop from its line, and not the heartbeat of the same author", async () => {
