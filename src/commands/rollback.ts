@@ -72,6 +72,7 @@ ${leaseHelp} ${planHelp}`;
     const connected = await this.connect(flags, { maxResponseBytes: limits.bulkResponseBytesMax });
     const range = args.key ? rangeOfKey(args.key) : connected.library.prefix(target);
     const pastReader = await PastReader.open(connected, out);
+    await pastReader.assertCanSplitAt(flags.at);
     const options = {
       isExplicit: args.key !== undefined,
       acceptsOldEncryptionKey: flags["old-encryption-key"],

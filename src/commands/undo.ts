@@ -140,6 +140,8 @@ ${planHelp}`;
       const hint = `"${commandLineFor(given.filter, "log")} --keys" lists all changes, including those to keys with leases`;
       throw new CommandError("NOT_FOUND", exitCode.notFound, "found no change set to undo", hint);
     }
+    if (!isNamed && !choice.ids?.length)
+      for (const time of [given.filter.since, given.filter.until]) await pastReader.assertCanSplitAt(time);
     await withOneNote(choice, flags, (each) =>
       this.#undo(each, isPicked ? [] : edges, { ...flags, raw }, pastReader, { connected, out }),
     );

@@ -18,7 +18,7 @@ import { assert } from "../../lib/assert.ts";
 import { type ByteString, toBytes } from "../../lib/bytes.ts";
 import { UsageError } from "../../lib/errors.ts";
 import type { Change, Filter } from "../../undo/index.ts";
-import { isUnwantedRoutinePrefix, namesIn } from "../../undo/index.ts";
+import { firstChangeOf, isUnwantedRoutinePrefix, keysIn, Missing, namesIn } from "../../undo/index.ts";
 import type { Connected } from "../cli/connected.ts";
 import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
 import { ExplainedError } from "../cli/errors/explained-error.ts";
@@ -117,6 +117,34 @@ export class PastReader extends ClientStore {
       exitCode.runtime,
       `cannot use --${stampFlag}: the server does not record times and authors, because it is etcd`,
       'add --changes with the directory of "metastore record", or select revisions with --rev A..B instead; "metastore log" lists them',
+    );
+  }
+
+  /**
+   * Checks a time that decides what a command writes. If the next change has no exact time, it may have been made earlier.
+   * @throws CommandError (exit code 8) if the recorder was not keeping up at that time.
+   */
+  async assertCanSplitAt(time: Date | undefined): Promise<void> {
+    const recorded = this.#recorded;
+    if (recorded === undefined || time === undefined || time.getTime() >= Date.now()) return;
+    const latest = await currentRevision(this.client, allKeys);
+    const findLate = async () => {
+      const revision = await recorded.revisionAt(time.getTime());
+      if (revision === undefined) return undefined;
+      const query = { keys: keysIn(allKeys), from: revision + 1, to: latest };
+      const next = await firstChangeOf(this.quiet(), query, new Missing());
+      return next?.stamp.isTimeUpperBound && next;
+    };
+    if (!(await findLate())) return;
+    // The changes of the last seconds get their times when they are saved.
+    await recorded.waitFor(latest);
+    const late = await findLate();
+    if (!late) return;
+    throw new CommandError(
+      "OUT_OF_RANGE",
+      exitCode.compacted,
+      `cannot tell whether the changes from revision ${late.revision} on precede ${time.toISOString()}, because the recorder was stopped or behind; nothing was written`,
+      `find the mistake with "metastore log --rev ${late.revision}..", and use --rev instead of the time`,
     );
   }
 

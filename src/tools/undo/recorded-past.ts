@@ -95,6 +95,14 @@ export class RecordedPast {
     }
   }
 
+  /** Gives the recorder its usual time to save a revision. */
+  async waitFor(revision: number): Promise<void> {
+    for (let ms = 0; this.#timeline.lastRevision < revision && ms < SAVE_TIMEOUT_MS; ms += SAVE_POLL_MS) {
+      await sleep(SAVE_POLL_MS);
+      await this.#refresh();
+    }
+  }
+
   /** Yields the pages of a query, as `Namespace.changePages` does. */
   async *changePages(query: ChangeQuery): AsyncGenerator<ChangePage<Change>, void> {
     if (!query.skipsRoutine) return yield* this.#readPages(query);

@@ -31,6 +31,12 @@ describe("metastore record against etcd", function () {
     client.kv.compact((await client.kv.range("a")).header.revision, { physical: true });
   const recordAndCompact = () => recorder.caughtUp().then(compact);
   const put = async (key: string, value: string) => (await client.kv.put(key, value)).header.revision;
+  /** Returns a time after every earlier change, and before every later one. */
+  async function timeBetweenChanges(): Promise<string> {
+    const timeMs = Date.now() + 1;
+    await until(() => Date.now() > timeMs);
+    return new Date(timeMs).toISOString();
+  }
   const files = (suffix = ".changes") => {
     const folder = String(recorder.folders.at(-1));
     return readdirSync(folder).flatMap((name) => (name.endsWith(suffix) ? join(folder, name) : []));
@@ -278,6 +284,39 @@ describe("metastore record against etcd", function () {
     assert.match(stderr, /Not included: .* before --until.*created b/s);
     await run(`${/To undo those too: metastore (.*)/.exec(stderr)![1]} --yes`, 0, []);
     assert.equal(await client.get("b"), undefined);
+  });
+
+  for (const state of ["is still stopped", "has caught up", "has caught up after a compaction"]) {
+    it(`writes nothing for a time in an outage of the recorder, which ${state}`, async () => {
+      await startRecorder("--change-log-exclude", "leases/");
+      await put("a", "old");
+      await recorder.caughtUp();
+      await recorder.program.kill();
+      for (const value of "12") await put("leases/x", value);
+      if (state.endsWith("compaction")) await compact();
+      await put("a", "good");
+      const time = await timeBetweenChanges();
+      const bad = await put("b", "BAD");
+      if (state !== "is still stopped") await startRecorder("--change-log-exclude", "leases/");
+      for (const words of [
+        `undo --all a b --since ${time} --skip-gaps`,
+        `undo --all a b --since 1h --until ${time} --skip-gaps`,
+        `rollback a --at ${time}`,
+      ])
+        assert.match((await run(`${words} --yes`, 8)).stderr, /the recorder was stopped or behind.*--rev/s);
+      await run(`undo --all a b --rev ${bad}.. --yes`);
+      assert.deepEqual([(await client.get("a"))?.string(), await client.get("b")], ["good", undefined]);
+    });
+  }
+
+  it("undoes a period whose first change the recorder has not saved yet", async () => {
+    await startRecorder();
+    await put("a", "good");
+    await recorder.caughtUp();
+    const time = await timeBetweenChanges();
+    await put("a", "BAD");
+    await run(`undo --all --since ${time} --yes`);
+    assert.equal((await client.get("a"))?.string(), "good");
   });
 
   it("makes log and undo say that the recorder is behind or stopped, and only then", async () => {
