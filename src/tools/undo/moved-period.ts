@@ -5,6 +5,7 @@
 
 import {
   closeSync,
+  existsSync,
   fchmodSync,
   fsyncSync,
   openSync,
@@ -31,6 +32,7 @@ import {
 } from "../../undo/index.ts";
 import { ageMsOf } from "../cli/input/times.ts";
 import type { Output } from "../cli/output/output.ts";
+import { createPrivateDirectory, stateDirectory } from "../cli/state-directory.ts";
 import type { PastReader } from "./past-reader.ts";
 
 const RECORD_SUFFIX = ".undo";
@@ -70,10 +72,12 @@ export function assertNoRedoByAge(redone: Span | undefined, tokens: Tokens): voi
 
 /**
  * An undo on etcd, which does not record it. The latest ones are kept in the recorder's folder: on etcd a time needs that folder, so
- * a repeated command finds them, even if another user runs it. A record is saved before the first write, because the command that
- * a user is most likely to repeat is one that did not finish. Each record is a file, so that concurrent commands need no lock.
+ * a repeated command finds them, even if another user runs it. A command without that folder uses the user's state directory.
+ * A record is saved before the first write, because the command that a user is most likely to repeat is one that did not finish.
+ * Each record is a file, so that concurrent commands need no lock.
  */
 interface UndoRecord {
+  readonly timeMs: number;
   readonly undone: Span;
   readonly plannedRevision: number;
   /** An evenly spaced sample of the keys to write. */
@@ -89,11 +93,13 @@ export async function findRedoneOnEtcd(
   plan: Plan,
   span: Span | undefined,
 ): Promise<Span | undefined> {
-  const { recordedPath, client } = pastReader;
-  if (recordedPath === undefined || span === undefined) return undefined;
-  const records = recordPathsIn(recordedPath)
-    .flatMap((path) => readRecord(path) ?? [])
-    .filter(({ undone }) => undone.from < span.from && span.to > undone.to);
+  const { recording, client } = pastReader;
+  if (recording === undefined || span === undefined) return undefined;
+  // A restored etcd can have the same cluster ID, so the user's older records may be from another timeline.
+  const own = readRecords(userFolderOf(plan)).filter(({ timeMs }) => timeMs >= recording.startTimeMs);
+  const records = [...readRecords(recording.path), ...own]
+    .filter(({ undone }) => undone.from < span.from && span.to > undone.to)
+    .sort((left, right) => left.plannedRevision - right.plannedRevision);
   if (records.length === 0) return undefined;
   const hashes = new Set(records.flatMap(({ keyHashes }) => keyHashes));
   const keysByHash = new Map<number, ByteString>();
@@ -138,26 +144,29 @@ async function* readFirstChanges(
 
 /** @throws UsageError if the record cannot be saved and the command has an age, because nothing would stop its repetition. */
 export async function recordUndoOnEtcd(
-  { recordedPath }: PastReader,
+  { recording }: PastReader,
   out: Output,
   plan: Plan,
   undone: Span | undefined,
   tokens: Tokens,
 ): Promise<void> {
-  if (recordedPath === undefined || undone === undefined) return;
+  const folder = recording?.path ?? userFolderOf(plan);
+  if (folder === undefined || undone === undefined) return;
   const stride = Math.ceil(plan.writeCount / KEY_HASHES_MAX);
   const keyHashes: number[] = [];
   let count = 0;
   for (const { key, action } of plan)
     if (isWrite(action) && count++ % stride === 0) keyHashes.push(hashOf(key));
-  const record = { undone, plannedRevision: Math.max(plan.base.revision, undone.to), keyHashes };
+  const plannedRevision = Math.max(plan.base.revision, undone.to);
+  const record: UndoRecord = { timeMs: Date.now(), undone, plannedRevision, keyHashes };
   // The recorder takes a name that starts with a number for one of its own files.
-  const name = `revision-${String(record.plannedRevision).padStart(16, "0")}-${secretBytes(6).toString("hex")}${RECORD_SUFFIX}`;
+  const name = `revision-${String(plannedRevision).padStart(16, "0")}-${secretBytes(6).toString("hex")}${RECORD_SUFFIX}`;
   try {
-    createSharedFile(join(recordedPath, name), JSON.stringify(record));
-    for (const path of recordPathsIn(recordedPath).slice(0, -RECORDS_MAX)) rmSync(path, { force: true });
+    createPrivateDirectory(folder);
+    createSharedFile(join(folder, name), JSON.stringify(record));
+    for (const path of recordPathsIn(folder).slice(0, -RECORDS_MAX)) rmSync(path, { force: true });
   } catch (error) {
-    const task = `remember this undo in ${recordedPath} (${(error as Error).message})`;
+    const task = `remember this undo in ${folder} (${(error as Error).message})`;
     const ageFlag = ageFlagOf(tokens);
     if (ageFlag !== undefined)
       throw new UsageError(
@@ -166,6 +175,12 @@ export async function recordUndoOnEtcd(
       );
     out.notice(`Failed to ${task}. Repeating it with a time such as 10m can bring the mistake back.`);
   }
+}
+
+/** Returns undefined for MetaStore, which records undos itself, and for a user without a home directory. */
+function userFolderOf({ base }: Plan): string | undefined {
+  const state = stateDirectory(process.env);
+  return state === undefined || base.timelineId ? undefined : join(state, "undos", base.clusterId);
 }
 
 /** Root and the owner of the private folder read each other's files, whatever the umask. */
@@ -186,6 +201,11 @@ function recordPathsIn(folder: string): string[] {
     .filter((name) => name.endsWith(RECORD_SUFFIX))
     .sort()
     .map((name) => join(folder, name));
+}
+
+function readRecords(folder: string | undefined): UndoRecord[] {
+  if (folder === undefined || !existsSync(folder)) return [];
+  return recordPathsIn(folder).flatMap((path) => readRecord(path) ?? []);
 }
 
 /** Returns undefined for a record that cannot be read. If it is incomplete, its command has written no key yet, or has warned. */

@@ -72,9 +72,9 @@ export class PastReader extends ClientStore {
     return reader;
   }
 
-  /** The recorder's folder for the cluster's current timeline, if the command uses one. */
-  get recordedPath(): string | undefined {
-    return this.#recorded?.path;
+  /** The recorder's folder for the cluster's current timeline and the time of its start, if the command uses one. */
+  get recording(): Pick<RecordedPast, "path" | "startTimeMs"> | undefined {
+    return this.#recorded;
   }
 
   /** False for recorded changes, because etcd reports no authors or notes. */

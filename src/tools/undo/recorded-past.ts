@@ -79,6 +79,10 @@ export class RecordedPast {
     return this.#timeline.directory.path;
   }
 
+  get startTimeMs(): number {
+    return this.#timeline.origin.timeMs;
+  }
+
   /** Returns the last recorded revision with its time, and etcd's revision, unless a recorder is keeping the files up to date. */
   async findLag() {
     const timeline = this.#timeline;

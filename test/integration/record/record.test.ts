@@ -162,6 +162,20 @@ describe("metastore record against etcd", function () {
     assert.equal((await client.get("a"))?.string(), "good");
   });
 
+  it("does not bring a mistake back if its undo was run without the recorder's directory", async () => {
+    await startRecorder();
+    await put("a", "good");
+    const bad = await put("a", "BAD");
+    const env = { XDG_STATE_HOME: temporaryFolder() };
+    const undo = (words: string) =>
+      metastore(`undo ${words} --yes --endpoints ${etcd.endpoint}`.split(" "), { env });
+    assert.equal((await undo(`${bad}`)).exitCode, 0);
+    await recorder.caughtUp();
+    const { stderr } = await undo(`${bad + 1}.. --since 10m --changes ${path}`);
+    assert.match(stderr, /--since 10m could bring back changes/);
+    assert.equal((await client.get("a"))?.string(), "good");
+  });
+
   for (const writer of ["the killed command", "resume", "resume after a gap"]) {
     it(`does not bring a mistake back if a killed undo is repeated, and ${writer} has written its keys`, async () => {
       await startRecorder();
