@@ -2,7 +2,7 @@
 
 import { Args, Flags } from "@oclif/core";
 import type { MetaStoreError } from "../client/index.ts";
-import { ConnectedCommand, parseWholeNumber } from "../tools/cli/index.ts";
+import { CommandError, ConnectedCommand, exitCode, parseWholeNumber } from "../tools/cli/index.ts";
 import { confirm, optionalYesFlag, shouldAsk } from "../tools/cli/terminal/confirm.ts";
 
 export default class Compact extends ConnectedCommand {
@@ -59,6 +59,13 @@ MetaStore moves the old versions to its change log, where log, history and undo 
     const header = await client.kv
       .compact(revision, { physical: flags.physical, forget: flags.forget })
       .catch((error: MetaStoreError) => {
+        if (flags.forget && error.code === "UNIMPLEMENTED")
+          throw new CommandError(
+            "UNIMPLEMENTED",
+            exitCode.runtime,
+            "cannot use --forget: the server has no change log, because it is etcd; nothing was erased",
+            'compact without --forget; if "metastore record" runs, also stop it and delete its directory, which has the old values',
+          );
         // The leader may have compacted by itself, as it does after a large deletion. That is what "now" asks for.
         if (given !== undefined || error.etcdCode !== "compacted") throw error;
       });

@@ -383,6 +383,12 @@ describe("metastore record against etcd", function () {
     });
   }
 
+  it("says how to erase recorded values if compact is asked to forget them", async () => {
+    await put("a", "secret");
+    const { stderr } = await run("compact now --forget", 1, ["--endpoints", etcd.endpoint]);
+    assert.match(stderr, /nothing was erased.*delete its directory/s);
+  });
+
   it("keeps the mode of an existing directory, which other users may need, and makes its own folder private", async () => {
     mkdirSync(path);
     chmodSync(path, 0o755);
