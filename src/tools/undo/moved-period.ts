@@ -5,7 +5,6 @@
 
 import {
   closeSync,
-  existsSync,
   fchmodSync,
   fsyncSync,
   openSync,
@@ -15,9 +14,9 @@ import {
   writeFileSync,
 } from "node:fs";
 import { join } from "node:path";
-import { ClientStore } from "../../client/index.ts";
+import { ClientStore, type Namespace } from "../../client/index.ts";
 import type { Span } from "../../lib/api/change-query.ts";
-import type { ByteString } from "../../lib/bytes.ts";
+import { type ByteString, fromUtf8 } from "../../lib/bytes.ts";
 import { UsageError } from "../../lib/errors.ts";
 import { secretBytes } from "../../lib/secure-random.ts";
 import {
@@ -104,7 +103,7 @@ export async function findRedoneOnEtcd(
   const hashes = new Set(records.flatMap(({ keyHashes }) => keyHashes));
   const keysByHash = new Map<number, ByteString>();
   for (const { key, action } of plan)
-    if (isWrite(action) && hashes.has(hashOf(key))) keysByHash.set(hashOf(key), key);
+    if (isWrite(action) && hashes.has(keyHashOf(client, key))) keysByHash.set(keyHashOf(client, key), key);
   // Until a compaction, rollback also restores the keys that the recorder excludes.
   const stores = [pastReader.quiet(), new ClientStore(client, client.leases)];
   for (const { undone, plannedRevision, keyHashes } of records.reverse()) {
@@ -114,7 +113,7 @@ export async function findRedoneOnEtcd(
     for await (const { key, revision } of readFirstChanges(stores, keys, later)) {
       if (revision >= span.from) return undone;
       // The writes of older undos to this key precede the span too.
-      keysByHash.delete(hashOf(key));
+      keysByHash.delete(keyHashOf(client, key));
     }
   }
   return undefined;
@@ -144,7 +143,7 @@ async function* readFirstChanges(
 
 /** @throws UsageError if the record cannot be saved and the command has an age, because nothing would stop its repetition. */
 export async function recordUndoOnEtcd(
-  { recording }: PastReader,
+  { recording, client }: PastReader,
   out: Output,
   plan: Plan,
   undone: Span | undefined,
@@ -156,7 +155,7 @@ export async function recordUndoOnEtcd(
   const keyHashes: number[] = [];
   let count = 0;
   for (const { key, action } of plan)
-    if (isWrite(action) && count++ % stride === 0) keyHashes.push(hashOf(key));
+    if (isWrite(action) && count++ % stride === 0) keyHashes.push(keyHashOf(client, key));
   const plannedRevision = Math.max(plan.base.revision, undone.to);
   const record: UndoRecord = { timeMs: Date.now(), undone, plannedRevision, keyHashes };
   // The recorder takes a name that starts with a number for one of its own files.
@@ -175,6 +174,11 @@ export async function recordUndoOnEtcd(
       );
     out.notice(`Failed to ${task}. Repeating it with a time such as 10m can bring the mistake back.`);
   }
+}
+
+/** The hash includes the namespace, because the next command may have another one. */
+function keyHashOf({ prefix }: Namespace, key: ByteString): number {
+  return hashOf(fromUtf8(prefix) + key);
 }
 
 /** Returns undefined for MetaStore, which records undos itself, and for a user without a home directory. */
@@ -203,9 +207,13 @@ function recordPathsIn(folder: string): string[] {
     .map((name) => join(folder, name));
 }
 
+/** The user's folder may not exist. If the user cannot read it, the commands that failed to write there have warned. */
 function readRecords(folder: string | undefined): UndoRecord[] {
-  if (folder === undefined || !existsSync(folder)) return [];
-  return recordPathsIn(folder).flatMap((path) => readRecord(path) ?? []);
+  try {
+    return folder === undefined ? [] : recordPathsIn(folder).flatMap((path) => readRecord(path) ?? []);
+  } catch {
+    return [];
+  }
 }
 
 /** Returns undefined for a record that cannot be read. If it is incomplete, its command has written no key yet, or has warned. */

@@ -176,6 +176,24 @@ describe("metastore record against etcd", function () {
     assert.equal((await client.get("a"))?.string(), "good");
   });
 
+  it("does not bring a mistake back if its undo was run without the context's namespace", async () => {
+    await startRecorder();
+    await put("app/a", "good");
+    const bad = await put("app/a", "BAD");
+    await run(`undo ${bad} --yes`);
+    await recorder.caughtUp();
+    const config = ["--config", join(temporaryFolder(), "config.yaml")];
+    await run(
+      `context add app --use --endpoints ${etcd.endpoint} --changes ${path} --namespace app/`,
+      0,
+      config,
+    );
+    assert.match(
+      (await run(`undo ${bad + 1}.. --since 10m --yes`, 2, config)).stderr,
+      /could bring back changes/,
+    );
+  });
+
   for (const writer of ["the killed command", "resume", "resume after a gap"]) {
     it(`does not bring a mistake back if a killed undo is repeated, and ${writer} has written its keys`, async () => {
       await startRecorder();
