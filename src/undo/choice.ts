@@ -86,7 +86,7 @@ export function chooseNote(
   if (notes.has(words) && !ordinaryNotes.has(words) && ordinaryNotes.size > 0)
     throw new UndoError(
       { kind: "severalNotes", notes: [...ordinaryNotes].slice(0, NOTES_MAX) },
-      `the note ${JSON.stringify(words)} belongs to an earlier undo, which only its ID selects, and other notes contain it`,
+      `the note ${JSON.stringify(words)} belongs to an earlier undo, and other notes contain it`,
     );
   const [only = words] = notes;
   if (notes.has(words) || notes.size <= 1) return notes.has(words) ? words : only;
