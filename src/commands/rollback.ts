@@ -23,6 +23,7 @@ import {
   recordUndoOnEtcd,
   redoWarnings,
 } from "../tools/undo/index.ts";
+import { keysIn } from "../undo/index.ts";
 
 export default class Rollback extends PlanCommand {
   static override summary = "Restore a key or a prefix to an earlier state.";
@@ -72,7 +73,7 @@ ${leaseHelp} ${planHelp}`;
     const connected = await this.connect(flags, { maxResponseBytes: limits.bulkResponseBytesMax });
     const range = args.key ? rangeOfKey(args.key) : connected.library.prefix(target);
     const pastReader = await PastReader.open(connected, out);
-    await pastReader.assertCanSplitAt(flags.at);
+    await pastReader.assertCanSplitAt(flags.at, keysIn(range));
     const options = {
       isExplicit: args.key !== undefined,
       acceptsOldEncryptionKey: flags["old-encryption-key"],

@@ -32,7 +32,7 @@ import {
   type Tokens,
   warningsOf,
 } from "../tools/undo/index.ts";
-import { type Choice, type Filter, planUndo, UndoError } from "../undo/index.ts";
+import { type Choice, type Filter, keySetOf, planUndo, UndoError } from "../undo/index.ts";
 
 /** The default note of changes to users and roles. That of a plan also names its revisions. */
 const AUTH_NOTE = "undo";
@@ -141,7 +141,8 @@ ${planHelp}`;
       throw new CommandError("NOT_FOUND", exitCode.notFound, "found no change set to undo", hint);
     }
     if (!isNamed && !choice.ids?.length)
-      for (const time of [given.filter.since, given.filter.until]) await pastReader.assertCanSplitAt(time);
+      for (const time of [given.filter.since, given.filter.until])
+        await pastReader.assertCanSplitAt(time, keySetOf(given.filter));
     await withOneNote(choice, flags, (each) =>
       this.#undo(each, isPicked ? [] : edges, { ...flags, raw }, pastReader, { connected, out }),
     );

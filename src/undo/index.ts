@@ -27,7 +27,7 @@ export { firstChangeOf } from "./entry.ts";
 export { excludedError, gapError, gapText, leftOutText, UndoError, type UndoProblem } from "./errors.ts";
 export { hashOf } from "./hash.ts";
 export { type ChangeId, idOf, parseIds } from "./id.ts";
-export { coverOf, keySetOf, keysIn, limitedTo, namesIn, onlyKey } from "./key-set.ts";
+export { coverOf, type KeySet, keySetOf, keysIn, limitedTo, namesIn, onlyKey } from "./key-set.ts";
 export { limitToConfirmed } from "./kubernetes/confirmed-plan.ts";
 export { type Clearance, checkControllerManager, managerAdvice } from "./kubernetes/controller-manager.ts";
 export { ControllerPause } from "./kubernetes/controller-manager-pause.ts";

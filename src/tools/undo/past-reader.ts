@@ -17,7 +17,7 @@ import type { JsonStamp } from "../../lib/api/stamp.ts";
 import { assert } from "../../lib/assert.ts";
 import { type ByteString, toBytes } from "../../lib/bytes.ts";
 import { UsageError } from "../../lib/errors.ts";
-import type { Change, Filter } from "../../undo/index.ts";
+import type { Change, Filter, KeySet } from "../../undo/index.ts";
 import { firstChangeOf, isUnwantedRoutinePrefix, keysIn, Missing, namesIn } from "../../undo/index.ts";
 import type { Connected } from "../cli/connected.ts";
 import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
@@ -121,19 +121,26 @@ export class PastReader extends ClientStore {
   }
 
   /**
-   * Checks a time that decides what a command writes. If the next change has no exact time, it may have been made earlier.
-   * @throws CommandError (exit code 8) if the recorder was not keeping up at that time.
+   * Checks a time that decides what a command writes to some keys.
+   * @throws CommandError (exit code 8) if their next change has no exact time, and so may have been made earlier.
    */
-  async assertCanSplitAt(time: Date | undefined): Promise<void> {
+  async assertCanSplitAt(time: Date | undefined, keys: KeySet): Promise<void> {
     const recorded = this.#recorded;
     if (recorded === undefined || time === undefined || time.getTime() >= Date.now()) return;
     const latest = await currentRevision(this.client, allKeys);
     const findLate = async () => {
       const revision = await recorded.revisionAt(time.getTime());
       if (revision === undefined) return undefined;
-      const query = { keys: keysIn(allKeys), from: revision + 1, to: latest };
-      const next = await firstChangeOf(this.quiet(), query, new Missing());
-      return next?.stamp.isTimeUpperBound && next;
+      const lateIn = async (keys: KeySet) => {
+        const next = await firstChangeOf(
+          this.quiet(),
+          { keys, from: revision + 1, to: latest },
+          new Missing(),
+        );
+        return next?.stamp.isTimeUpperBound && next;
+      };
+      // The exact time of any key's change proves that all further changes are later too.
+      return (await lateIn(keysIn(allKeys))) && lateIn(keys);
     };
     if (!(await findLate())) return;
     // The changes of the last seconds get their times when they are saved.
@@ -144,7 +151,7 @@ export class PastReader extends ClientStore {
       "OUT_OF_RANGE",
       exitCode.compacted,
       `cannot tell whether the changes from revision ${late.revision} on precede ${time.toISOString()}, because the recorder was stopped or behind; nothing was written`,
-      `find the mistake with "metastore log --rev ${late.revision}..", and use --rev instead of the time`,
+      `find the mistake with "metastore log --rev ${late.revision}..", and use --rev instead of the time; if it starts there, that is --rev ${late.revision}.. for undo, and --rev ${late.revision - 1} for rollback`,
     );
   }
 

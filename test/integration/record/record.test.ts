@@ -341,6 +341,20 @@ describe("metastore record against etcd", function () {
     });
   }
 
+  it("accepts a time before a restart of the recorder, during which only other keys were written", async () => {
+    await startRecorder();
+    await put("a", "good");
+    await recorder.caughtUp();
+    const time = await timeBetweenChanges();
+    await recorder.program.kill();
+    await put("other", "1");
+    await startRecorder();
+    await put("a", "BAD");
+    await run(`rollback a --at ${time} --dry-run`);
+    await run(`undo --all a --since ${time} --yes`);
+    assert.equal((await client.get("a"))?.string(), "good");
+  });
+
   it("undoes a period whose first change the recorder has not saved yet", async () => {
     await startRecorder();
     await put("a", "good");
