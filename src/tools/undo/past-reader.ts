@@ -151,7 +151,7 @@ export class PastReader extends ClientStore {
       "OUT_OF_RANGE",
       exitCode.compacted,
       `cannot tell whether the changes from revision ${late.revision} on precede ${time.toISOString()}, because the recorder was stopped or behind; nothing was written`,
-      `find the mistake with "metastore log --rev ${late.revision}..", and use --rev instead of the time; only if revision ${late.revision} belongs to the mistake, that is --rev ${late.revision}.. for undo, and --rev ${late.revision - 1} for rollback`,
+      'find the mistake with "metastore log", and use --rev instead of times: its revisions for undo, or the one before it for rollback',
     );
   }
 
