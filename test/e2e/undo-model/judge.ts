@@ -150,10 +150,7 @@ function judgeKey(key: string, action: string, evidence: Evidence): Run {
     lastRuns(view, evidence).flatMap((run) =>
       leases.flatMap((alive) => actionsFor(run, view.at(-1)!, alive)),
     );
-  const allowed = views.flatMap((view) => [
-    ...actionsIn(view),
-    ...(mayConflict(view, evidence) ? ["conflict"] : []),
-  ]);
+  const allowed = views.flatMap((view) => [...actionsIn(view), ...skipsFor(view, evidence)]);
   const runs = lastRuns(changes, evidence);
   const run = runs.find(({ wanted }) => isSame(wanted, write?.after)) ?? runs[0]!;
   // The wanted lease can end between the plan and its write.
@@ -191,16 +188,18 @@ function judgeKey(key: string, action: string, evidence: Evidence): Run {
   return { ...run, possibleAuthors: alike.map(({ authors }) => authors) };
 }
 
-/** Returns whether the later changes of others permit a conflict, although the key's state alone would not. */
-function mayConflict(changes: readonly Change[], { model, selected, isEntry }: Evidence): boolean {
+/** Returns the reasons for skipping a key that the later changes of others permit, although the key's state alone would not. */
+function skipsFor(changes: readonly Change[], { model, selected, isEntry }: Evidence): string[] {
   const later = changes.slice(changes.findLastIndex((change) => selected.has(change)) + 1);
   const [next] = later;
-  if (next === undefined || model.originOf(next) === expiryOrigin) return false;
-  // The expiry ends a write of another client, even if that has only repeated the mistake.
-  if (hasLease(next.before) && later.some((change) => model.originOf(change) === expiryOrigin)) return true;
-  // An overlapping entry may have reversed the chosen one. `undo-intent` checks which entries overlap.
+  if (next === undefined || model.originOf(next) === expiryOrigin) return [];
   const initial = changes.find((change) => selected.has(change))?.before;
-  return isEntry === true && isSame(later.at(-1)?.after, initial) && !isSame(next.before, initial);
+  const isInitial = isSame(later.at(-1)?.after, initial);
+  // The expiry ends a write of another client, even if that has only repeated the mistake.
+  if (hasLease(next.before) && later.some((change) => model.originOf(change) === expiryOrigin))
+    return isInitial ? ["conflict", "unchanged"] : ["conflict"];
+  // An overlapping entry may have reversed the chosen one. `undo-intent` checks which entries overlap.
+  return isEntry === true && isInitial && !isSame(next.before, initial) ? ["conflict"] : [];
 }
 
 /**
