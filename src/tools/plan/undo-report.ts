@@ -157,8 +157,8 @@ function leasedLines(leased: KeyGroup): string[] {
   return [
     `Left ${countText(leased.count, "key")} that only the owner of a lease can restore:`,
     leased.line(`  ${label("leased")}`),
-    "A lock is never written, a key with a lease is never deleted, and a lease that",
-    "has ended cannot come back. Restart the owner if needed.",
+    "A lock named after its lease is never written, a key with a lease is never",
+    "deleted, and an ended lease cannot come back. Restart the owner if needed.",
   ];
 }
 
