@@ -22,6 +22,7 @@ export {
   parseRetention,
   type SizeLimits,
   sizeLimitsOf,
+  smallLogBytesOf,
   urgentFiles,
 } from "./retention.ts";
 export { isInRunUpTo, isRepeatedRoutine, RunEnds } from "./run-ends.ts";

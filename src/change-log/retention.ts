@@ -68,6 +68,13 @@ export function defaultBytesMaxOf(fileSystemBytes: number): number {
   return Math.min(DEFAULT_BYTES_MAX, FILE_SYSTEM_SHARE * fileSystemBytes);
 }
 
+/** Returns the size of a log that is too small for its deletion to relieve the disk, and within its limit. */
+export function smallLogBytesOf({ sizeBytesMax }: ChangeLogSettings, fileSystemBytes: number): number {
+  return Math.floor(
+    Math.min(SMALL_LOG_BYTES, sizeBytesMax ?? SMALL_LOG_BYTES, defaultBytesMaxOf(fileSystemBytes)),
+  );
+}
+
 export function sizeLimitsOf({ sizeBytesMax }: ChangeLogSettings, space: DiskSpace): SizeLimits {
   const shareBytes = FILE_SYSTEM_SHARE * space.totalBytes;
   const unneededBytes = space.logBytes + space.freeBytes - space.neededBytes;

@@ -13,6 +13,7 @@ import {
   redundantFiles,
   type SizeLimits,
   sizeLimitsOf,
+  smallLogBytesOf,
   Thinner,
   urgentFiles,
 } from "../../change-log/index.ts";
@@ -97,20 +98,29 @@ export class Recording {
 
   /** Rejects if the disk is nearly full, because etcd may need the rest. */
   async assertFreeSpace(): Promise<void> {
-    if ((await this.#readLimits()).logBytes === 0) throw new Error("the disk has too little free space");
+    if ((await this.#readLimits()).isDiskFull) throw new Error("the disk has too little free space");
   }
 
-  async #readLimits(): Promise<SizeLimits> {
+  async #readLimits(): Promise<SizeLimits & { readonly isDiskFull: boolean }> {
     const { path, settings } = this.#options;
     const totalBytes = await this.#disk.run((fs) => fs.totalBytes(path));
     const freeBytes = await this.#disk.run((fs) => fs.freeBytes(path));
-    return sizeLimitsOf(settings, {
+    const limits = sizeLimitsOf(settings, {
       totalBytes,
       freeBytes,
       logBytes: this.sizeBytes,
       neededBytes: 0,
       reservedBytes: RESERVED_BYTES,
     });
+    // Deleting the last files cannot be taken back, and frees little. Waiting instead fires the alert on the lag.
+    const keptBytes = smallLogBytesOf(settings, totalBytes);
+    return {
+      ...limits,
+      logBytes: Math.max(limits.logBytes, keptBytes),
+      newestFileBytes: Math.max(limits.newestFileBytes, keptBytes),
+      urgentBytes: Math.max(limits.urgentBytes, keptBytes),
+      isDiskFull: limits.logBytes < keptBytes && limits.logBytes <= this.sizeBytes,
+    };
   }
 
   /** Merges some small files of the current timeline. `pause` rejects to abandon the merge. */
@@ -118,7 +128,8 @@ export class Recording {
     const directory = this.timelines.at(-1)?.directory;
     const periodMsMax = MERGED_PERIOD_SHARE * this.#options.settings.retentionMs;
     const inputs = directory && chooseMerge(directory.files, periodMsMax);
-    if (directory && inputs?.[0]) await mergeFiles(directory, inputs, inputs[0].from, pause);
+    if (!directory || !inputs?.[0] || (await this.#readLimits()).isDiskFull) return;
+    await mergeFiles(directory, inputs, inputs[0].from, pause);
   }
 
   /** Deletes the files that are too old, and thins or deletes those that exceed the size limit. `pause` rejects to abandon that. */

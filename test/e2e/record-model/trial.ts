@@ -123,7 +123,7 @@ export class Trial {
       ...(site.hasOwnDisk && {
         "full disk": async () => {
           await during((isOn) => site.setDiskFull(isOn));
-          // The recorder deletes its oldest files to leave the space to others.
+          // The recorder may delete its oldest files to leave the space to others.
           await this.#model.update();
           this.#model.mayBeLost.push({ from: 1, to: this.#model.revision });
         },
@@ -134,7 +134,7 @@ export class Trial {
   async #round(fault: () => Promise<void>): Promise<void> {
     const { client, path } = this.#site;
     const before = await untilSucceeds(() => client.kv.range(allKeys));
-    // On a full disk, the recorder deletes the folders of earlier timelines, so only the last one is compared.
+    // On a full disk, the recorder may delete the folders of earlier timelines, so only the last one is compared.
     const folder = this.#site.recorder.folders.at(-1);
     await this.#whileWriting(async () => {
       await fault();
