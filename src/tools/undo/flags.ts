@@ -60,4 +60,4 @@ export const kubernetesHelp =
 
 /** The sentences of the help that describe how `undo` and `rollback` treat leases. */
 export const leaseHelp =
-  "A key that had a lease gets it back if the lease is alive. A lock whose key is named after its lease, as in etcd's clients, is never written, and a key with a lease is never deleted. If a key is skipped for one of these reasons, the exit code is 6. A released lock with a fixed key can be given back, so use --exclude for it.";
+  "A key that had a lease gets it back if the lease is alive. A lock whose key is named after its lease, as in etcd's clients, is never written, and a key with a lease is never deleted. If a key is skipped for one of these reasons, the exit code is 6. A released lock with a fixed key can be given back to its last holder.";
