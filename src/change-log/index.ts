@@ -22,7 +22,7 @@ export {
   parseRetention,
   type SizeLimits,
   sizeLimitsOf,
-  smallLogBytesOf,
+  sparingLimitsOf,
   urgentFiles,
 } from "./retention.ts";
 export { isInRunUpTo, isRepeatedRoutine, RunEnds } from "./run-ends.ts";

@@ -68,13 +68,6 @@ export function defaultBytesMaxOf(fileSystemBytes: number): number {
   return Math.min(DEFAULT_BYTES_MAX, FILE_SYSTEM_SHARE * fileSystemBytes);
 }
 
-/** Returns the size of a log that is too small for its deletion to relieve the disk, and within its limit. */
-export function smallLogBytesOf({ sizeBytesMax }: ChangeLogSettings, fileSystemBytes: number): number {
-  return Math.floor(
-    Math.min(SMALL_LOG_BYTES, sizeBytesMax ?? SMALL_LOG_BYTES, defaultBytesMaxOf(fileSystemBytes)),
-  );
-}
-
 export function sizeLimitsOf({ sizeBytesMax }: ChangeLogSettings, space: DiskSpace): SizeLimits {
   const shareBytes = FILE_SYSTEM_SHARE * space.totalBytes;
   const unneededBytes = space.logBytes + space.freeBytes - space.neededBytes;
@@ -89,6 +82,30 @@ export function sizeLimitsOf({ sizeBytesMax }: ChangeLogSettings, space: DiskSpa
     newestFileBytes: availableBytes,
     urgentBytes: Math.max(availableBytes, unneededBytes - space.reservedBytes),
     addedFileBytes: Math.max(space.freeBytes - space.reservedBytes, space.freeBytes / 2),
+  };
+}
+
+/**
+ * Returns the limits of a log that stops growing on a full disk, instead of deleting its last files. It keeps every file that has a part
+ * of its last 64 MiB, or of a tenth of a small disk, unless its configured size is lower.
+ */
+export function sparingLimitsOf(
+  settings: ChangeLogSettings,
+  space: DiskSpace,
+  files: readonly ChangeFile[],
+): SizeLimits & { readonly isDiskFull: boolean } {
+  const limits = sizeLimitsOf(settings, space);
+  const defaultBytes = defaultBytesMaxOf(space.totalBytes);
+  const configuredBytes = Math.floor(settings.sizeBytesMax ?? defaultBytes);
+  const smallBytes = Math.floor(Math.min(SMALL_LOG_BYTES, defaultBytes, configuredBytes));
+  const lastBytes = files.reduceRight((sum, file) => (sum < smallBytes ? sum + file.sizeBytes : sum), 0);
+  const keptBytes = Math.max(smallBytes, lastBytes);
+  return {
+    ...limits,
+    logBytes: Math.max(limits.logBytes, Math.min(keptBytes, configuredBytes)),
+    newestFileBytes: Math.max(limits.newestFileBytes, keptBytes),
+    urgentBytes: Math.max(limits.urgentBytes, keptBytes),
+    isDiskFull: limits.urgentBytes < keptBytes && limits.urgentBytes <= space.logBytes,
   };
 }
 

@@ -3,6 +3,7 @@
 import { dirname, join } from "node:path";
 import {
   ChangeDisk,
+  type ChangeFile,
   type ChangeLogSettings,
   chooseMerge,
   Expiry,
@@ -12,8 +13,7 @@ import {
   readKeptLimits,
   redundantFiles,
   type SizeLimits,
-  sizeLimitsOf,
-  smallLogBytesOf,
+  sparingLimitsOf,
   Thinner,
   urgentFiles,
 } from "../../change-log/index.ts";
@@ -61,6 +61,10 @@ export class Recording {
     this.#disk = new ChangeDisk(options.fs, options.clock);
   }
 
+  get #files(): ChangeFile[] {
+    return this.timelines.flatMap(({ directory }) => directory.files);
+  }
+
   get sizeBytes(): number {
     return this.timelines.reduce((sum, { directory }) => sum + directory.sizeBytes, 0);
   }
@@ -105,22 +109,15 @@ export class Recording {
     const { path, settings } = this.#options;
     const totalBytes = await this.#disk.run((fs) => fs.totalBytes(path));
     const freeBytes = await this.#disk.run((fs) => fs.freeBytes(path));
-    const limits = sizeLimitsOf(settings, {
+    const space = {
       totalBytes,
       freeBytes,
       logBytes: this.sizeBytes,
       neededBytes: 0,
       reservedBytes: RESERVED_BYTES,
-    });
-    // Deleting the last files cannot be taken back, and frees little. Waiting instead fires the alert on the lag.
-    const keptBytes = smallLogBytesOf(settings, totalBytes);
-    return {
-      ...limits,
-      logBytes: Math.max(limits.logBytes, keptBytes),
-      newestFileBytes: Math.max(limits.newestFileBytes, keptBytes),
-      urgentBytes: Math.max(limits.urgentBytes, keptBytes),
-      isDiskFull: limits.logBytes < keptBytes && limits.logBytes <= this.sizeBytes,
     };
+    // Deleting the last files cannot be taken back, and frees little. Waiting instead fires the alert on the lag.
+    return sparingLimitsOf(settings, space, this.#files);
   }
 
   /** Merges some small files of the current timeline. `pause` rejects to abandon the merge. */
@@ -160,9 +157,8 @@ export class Recording {
   }
 
   async #deleteOldest(select: typeof filesOverLimit, limits: SizeLimits): Promise<void> {
-    const files = this.timelines.flatMap(({ directory }) => directory.files);
     const isCutShort = this.timelines.some(({ start }) => start.dropped.revision > start.revision);
-    const excess = select(files, limits);
+    const excess = select(this.#files, limits);
     if (excess.length > 0 && !isCutShort)
       this.#options.log.warn("the files have reached their size limit, so the oldest are deleted early", {
         sizeLimitBytes: limits.logBytes,

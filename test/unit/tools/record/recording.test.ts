@@ -12,12 +12,12 @@ describe("A recorder on a disk that something else fills", () => {
   let recording: Recording;
   let freeBytes: number;
 
-  /** Adds files that count as 20 MiB each. */
-  async function record(fileCount: number): Promise<void> {
+  /** Adds files that count as the given sizes, starting at revision 2. */
+  async function record(...sizesMib: number[]): Promise<void> {
     const { id, directory } = await recording.begin({ clusterId: 1n, revision: 1 } as Header);
-    for (let revision = 2; revision < 2 + fileCount; revision++) {
-      const file = await addChangeFile(directory, { from: revision, to: revision }, []);
-      Object.assign(file, { timelineId: id, sizeBytes: 20 * MIB });
+    for (const [index, sizeMib] of sizesMib.entries()) {
+      const file = await addChangeFile(directory, { from: index + 2, to: index + 2 }, []);
+      Object.assign(file, { timelineId: id, sizeBytes: sizeMib * MIB });
     }
   }
 
@@ -39,7 +39,7 @@ describe("A recorder on a disk that something else fills", () => {
   afterEach(() => recording.close());
 
   it("keeps a small history, and waits until there is space again", async () => {
-    await record(2);
+    await record(20, 20);
     for (const freeMib of [120, 15, 0]) {
       assert.deepEqual(await revisionsAt(freeMib), [2, 3]);
       await assert.rejects(recording.assertFreeSpace(), /too little free space/);
@@ -49,13 +49,21 @@ describe("A recorder on a disk that something else fills", () => {
   });
 
   it("deletes the oldest files of a large history, but not its last 64 MiB", async () => {
-    await record(6);
-    assert.deepEqual(await revisionsAt(0), [5, 6, 7]);
+    await record(20, 20, 20, 20, 20, 20);
+    assert.deepEqual(await revisionsAt(0), [4, 5, 6, 7]);
+  });
+
+  it("keeps a large deletion among its last 64 MiB, and records while etcd has 128 MiB", async () => {
+    await record(20, 75, 1);
+    assert.deepEqual(await revisionsAt(100), [3, 4]);
+    await assert.rejects(recording.assertFreeSpace(), /too little free space/);
+    assert.deepEqual(await revisionsAt(130), [3, 4]);
+    await recording.assertFreeSpace();
   });
 
   it("goes on recording in place of its oldest files while etcd has 128 MiB", async () => {
-    await record(4);
-    assert.deepEqual(await revisionsAt(200), [3, 4, 5]);
+    await record(20, 20, 20, 20, 20);
+    assert.deepEqual(await revisionsAt(200), [3, 4, 5, 6]);
     await recording.assertFreeSpace();
   });
 });
