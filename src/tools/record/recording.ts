@@ -140,7 +140,8 @@ export class Recording {
       limits = await this.#readLimits();
       await this.#deleteOldest(urgentFiles, limits);
     } while (this.sizeBytes > limits.logBytes && (await this.#thinOneFile(limits, pause)));
-    await this.#deleteOldest(filesOverLimit, limits);
+    // The limits depend on the files, and one may have been added meanwhile.
+    await this.#deleteOldest(filesOverLimit, await this.#readLimits());
     const [oldest, next] = this.timelines;
     if (next === undefined || !oldest?.directory.isEmpty) return;
     await this.#disk.run((fs) => fs.removeTree(oldest.directory.path));
