@@ -8,6 +8,7 @@ import {
   isDerived,
   isLive,
   isMarked,
+  isOwnedByPod,
   isReplaceable,
   isSameContent,
   isSameObject,
@@ -142,6 +143,8 @@ function hazardOf(
     return "its earlier version would separate a claim from its volume";
   if (isStorage && hasChanged("spec.resources.requests.storage", "spec.capacity.storage"))
     return "its earlier version has another size, and undo cannot resize a volume";
+  if (isStorage && latest !== undefined && isOwnedByPod(wanted) && !isOwnedByPod(latest))
+    return "its earlier version belongs to a pod, so Kubernetes would delete it with that pod";
   if (resource === "jobs" && progressOf(latest) > progressOf(wanted))
     return "its earlier version has an older status, so finished work would run again";
   const isScaledDown = Number(textAt(wanted, "spec.replicas")) < Number(textAt(latest, "spec.replicas"));

@@ -5,7 +5,7 @@ import { isWrite } from "../planner.ts";
 import { verdictWithout } from "./hidden-owners.ts";
 import { containerKeysOf, keyOfNamespace, locate, ownerKeysOf } from "./key.ts";
 import { type Candidate, erasesOnRelease, hasFailed, kept, type Verdict } from "./object-rules.ts";
-import { isDerived, isLive, ownersOf, type State, textAt, uidOf } from "./state.ts";
+import { isDerived, isLive, isOwnedByPod, ownersOf, type State, textAt, uidOf } from "./state.ts";
 import {
   allocationsOf,
   boundKeyOf,
@@ -154,7 +154,7 @@ export class Relations {
       const subject = `its claim ${locate(key)?.name}`;
       if (!isLive(claim))
         return `${subject} is deleted, so that replica would get an empty volume; ${advice}, or apply its manifest if you do not need the data`;
-      if (ownersOf(claim).some(({ kind }) => kind === "Pod"))
+      if (isOwnedByPod(claim))
         return `${subject} will be deleted when its pod ends; before that, ${periodAdvice(decision)}`;
     }
     return undefined;

@@ -91,6 +91,10 @@ export function ownersOf(state: State | undefined) {
   return state?.object?.metadata.ownerReferences ?? [];
 }
 
+export function isOwnedByPod(state: State | undefined): boolean {
+  return ownersOf(state).some(({ kind }) => kind === "Pod");
+}
+
 /** Returns whether the deletion of an object has begun. Helm marks the record of a release with a label. */
 export function isMarked(state: State | undefined): boolean {
   const { deletionTimestamp, labels } = state?.object?.metadata ?? {};

@@ -218,6 +218,15 @@ describe("the policy for Kubernetes", () => {
         /fewer replicas/,
         () => new Cluster().create(SET, scaled(1)).beginMistake().update(SET, scaled(3)),
       ],
+      "the write that saved a claim from being deleted with its running pod": [
+        /delete it with that pod/,
+        () =>
+          new Cluster()
+            .create(POD, { kind: "Pod" })
+            .createOwned(CLAIM, POD)
+            .beginMistake()
+            .update(CLAIM, { metadata: { ownerReferences: [] } }),
+      ],
       "the reclaim policy that saved a volume": [
         /would erase/,
         () => {
