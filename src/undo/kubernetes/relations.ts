@@ -6,13 +6,9 @@ import { verdictWithout } from "./hidden-owners.ts";
 import { containerKeysOf, keyOfNamespace, locate, ownerKeysOf } from "./key.ts";
 import { type Candidate, erasesOnRelease, hasFailed, kept, type Verdict } from "./object-rules.ts";
 import { isDerived, isLive, isOwnedByPod, ownersOf, type State, textAt, uidOf } from "./state.ts";
-import {
-  allocationsOf,
-  boundKeyOf,
-  folderOf,
-  replicaClaimKeysOf,
-  type Surroundings,
-} from "./surroundings.ts";
+import { allocationsOf, boundKeyOf, folderOf, replicaClaimsOf, type Surroundings } from "./surroundings.ts";
+
+const NAMED_CLAIMS_MAX = 10;
 
 export interface Decision extends Candidate {
   verdict: Verdict;
@@ -140,10 +136,9 @@ export class Relations {
   }
 
   #missingReplicaClaim(decision: Decision): string | undefined {
-    const advice = isLive(decision.current)
-      ? periodAdvice(decision)
-      : "undo that deletion together with this one";
-    for (const key of replicaClaimKeysOf(decision)) {
+    const deleted: string[] = [];
+    for (const { key } of replicaClaimsOf(decision)) {
+      if (this.#surroundings.unusedClaims.has(key)) continue;
       const planned = this.#byKey.get(key);
       // A claim that the set owns depends on this verdict, so it cannot be examined first.
       const isOwned =
@@ -151,13 +146,22 @@ export class Relations {
         isWrite(planned.verdict.action) &&
         ownersOf(planned.wanted).some(({ uid }) => uid === uidOf(decision.wanted));
       const claim = isOwned ? planned.wanted : this.#stateAfter(key, decision);
-      const subject = `its claim ${locate(key)?.name}`;
-      if (!isLive(claim))
-        return `${subject} is deleted, so that replica would get an empty volume; ${advice}, or apply its manifest if you do not need the data`;
-      if (isOwnedByPod(claim))
-        return `${subject} will be deleted when its pod ends; before that, ${periodAdvice(decision)}`;
+      const name = locate(key)?.name ?? key;
+      if (!isLive(claim)) deleted.push(name);
+      else if (isOwnedByPod(claim))
+        return `its claim ${name} will be deleted when its pod ends; before that, ${periodAdvice(decision)}`;
     }
-    return undefined;
+    if (deleted.length === 0) return undefined;
+    const more = deleted.length > NAMED_CLAIMS_MAX ? ` and ${deleted.length - NAMED_CLAIMS_MAX} more` : "";
+    const names = deleted.slice(0, NAMED_CLAIMS_MAX).join(", ") + more;
+    const [problem, deletions] =
+      deleted.length === 1
+        ? [`its claim ${names} is deleted, so that replica would get an empty volume`, "that deletion"]
+        : [`its claims ${names} are deleted, so its replicas would get empty volumes`, "those deletions"];
+    const advice = isLive(decision.current)
+      ? periodAdvice(decision)
+      : `undo ${deletions} together with this one`;
+    return `${problem}; ${advice}, or apply its manifest if you do not need the data`;
   }
 
   #oldEncryptionKey({ location, wanted }: Decision): string | undefined {

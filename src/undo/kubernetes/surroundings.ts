@@ -1,10 +1,10 @@
 /** Reads what the policy has to know about the objects outside a plan. */
 
 import type { Span } from "../../lib/api/change-query.ts";
-import type { ByteString } from "../../lib/text/byte-string.ts";
-import { keySetOf } from "../key-set.ts";
+import { type ByteString, compare } from "../../lib/text/byte-string.ts";
+import { coverOf, keySetOf, limitedTo } from "../key-set.ts";
 import { readVersions } from "../plan/reads.ts";
-import { Missing } from "../read-changes.ts";
+import { Missing, readChanges } from "../read-changes.ts";
 import type { HistoryStore } from "../store.ts";
 import { readHiddenOwners } from "./hidden-owners.ts";
 import { containerKeysOf, keyOf, keyOfNamespace, type Location, ownerKeysOf } from "./key.ts";
@@ -43,6 +43,8 @@ export interface Surroundings {
   readonly hiddenOwners: ReadonlyMap<Candidate, readonly ObjectChange[]>;
   /** The current states of the containers, owners, claims and volumes of the objects to write. */
   readonly states: ReadonlyMap<ByteString, State | undefined>;
+  /** The keys of the claims that StatefulSets have not created yet. */
+  readonly unusedClaims: ReadonlySet<ByteString>;
   /** The key of the object that has an allocation, by the cluster's prefix followed by the allocation. */
   readonly holders: Map<string, ByteString>;
   /** The encryption key of the latest write in the folder of a resource, or "" if that write was not encrypted. */
@@ -73,25 +75,44 @@ export function boundKeyOf({ location: { prefix, resource }, wanted }: Candidate
   return keyOf({ prefix, resource: "persistentvolumeclaims", namespace, name });
 }
 
-/** Returns the keys of the claims of the replicas that a StatefulSet once ran, and that a write would bring back. */
-export function replicaClaimKeysOf({ location, wanted, current }: Candidate): ByteString[] {
+/**
+ * Returns the claims of the replicas that a write of a StatefulSet would start. `isCertain` is true if that replica once ran. The status
+ * does not count the replicas whose pods were deleted first, so the others may have had claims too.
+ */
+export function replicaClaimsOf({ location, wanted, current }: Candidate) {
   if (location.resource !== "statefulsets") return [];
   const numberAt = (path: string) => Number(textAt(wanted, path));
   const runningCount = isLive(current) ? Number(textAt(current, "spec.replicas")) : 0;
-  // The status counts no pods if they were deleted first. The first claim exists in any case.
-  const wantedCount = Math.min(numberAt("spec.replicas"), numberAt("status.replicas") || 1);
   const templates = valuesAt(wanted, "spec.volumeClaimTemplates.metadata.name");
-  const length = Math.min(wantedCount - runningCount, Math.floor(CHECKED_CLAIMS_MAX / templates.length));
+  const length = Math.min(
+    numberAt("spec.replicas") - runningCount,
+    Math.floor(CHECKED_CLAIMS_MAX / templates.length),
+  );
   const firstOrdinal = numberAt("spec.ordinals.start") + runningCount;
   return templates.flatMap((template) =>
-    Array.from({ length }, (_, index) =>
-      keyOf({
+    Array.from({ length }, (_, index) => ({
+      key: keyOf({
         ...location,
         resource: "persistentvolumeclaims",
         name: `${template}-${location.name}-${firstOrdinal + index}`,
       }),
-    ),
+      isCertain: runningCount + index < (numberAt("status.replicas") || 1),
+    })),
   );
+}
+
+/** Returns those of some absent keys whose removal is not in the history. It can precede the chosen changes. */
+async function readUnused(store: HistoryStore, absent: readonly ByteString[], to: number) {
+  const unused = new Set(absent);
+  if (unused.size === 0) return unused;
+  const cover = coverOf([...unused].sort(compare).map((key) => ({ key })));
+  const keys = limitedTo(cover, await store.readableRanges());
+  const query = { keys, from: 1, to, only: "delete", keysOnly: true } as const;
+  for await (const { changes } of readChanges(store, query, new Missing())) {
+    for (const { key } of changes) unused.delete(key);
+    if (unused.size === 0) break;
+  }
+  return unused;
 }
 
 /**
@@ -111,11 +132,19 @@ export async function readSurroundings(
     ...ownersOf(candidate.wanted).flatMap((owner) => ownerKeysOf(candidate.location, owner)),
     ...(hiddenOwners.get(candidate) ?? []).map(({ key }) => key),
     ...[boundKeyOf(candidate) ?? []].flat(),
-    ...replicaClaimKeysOf(candidate),
+    ...replicaClaimsOf(candidate).map(({ key }) => key),
   ]);
   const items = [...new Set(related)].map((key) => ({ key }));
   const versions = await readVersions(store, items);
   const states = new Map(items.map(({ key }, index) => [key, stateOf(decoder, versions[index])]));
+  const doubtful = writes
+    .flatMap(replicaClaimsOf)
+    .filter(({ key, isCertain }) => !isCertain && !states.get(key));
+  const unusedClaims = await readUnused(
+    store,
+    doubtful.map(({ key }) => key),
+    since.to,
+  );
 
   const holders = new Map<string, ByteString>();
   const encryptionKeys = new Map<ByteString, string>();
@@ -125,7 +154,8 @@ export async function readSurroundings(
         wanted?.encryptionKey !== undefined || allocationsOf(location, wanted).length > 0,
     )
     .map(({ location }) => folderOf(location));
-  if (prefixes.length === 0) return { states, hiddenOwners, holders, encryptionKeys };
+  const surroundings = { states, hiddenOwners, unusedClaims, holders, encryptionKeys };
+  if (prefixes.length === 0) return surroundings;
   const seen = new Set<ByteString>();
   // The plan reports the later revisions that cannot be read.
   for await (const { key, location, after } of objectChanges(
@@ -139,5 +169,5 @@ export async function readSurroundings(
       for (const each of allocationsOf(location, after)) holders.set(location.prefix + each, key);
     seen.add(key);
   }
-  return { states, hiddenOwners, holders, encryptionKeys };
+  return surroundings;
 }

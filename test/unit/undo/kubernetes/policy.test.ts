@@ -729,6 +729,21 @@ describe("the policy for Kubernetes", () => {
     }
   });
 
+  for (const order of ["before", "after"])
+    it(`names every claim that was deleted ${order} a StatefulSet whose status counted fewer pods`, async () => {
+      const claims = [0, 1, 2].map((ordinal) => `persistentvolumeclaims/shop/data-db-${ordinal}`);
+      const spec = { replicas: 4, volumeClaimTemplates: [{ metadata: { name: "data" } }] };
+      const cluster = new Cluster().create(SET, { spec, status: { replicas: 1 } });
+      for (const claim of claims) cluster.create(claim);
+      const deleted = order === "before" ? [...claims, SET] : [SET, ...claims];
+      cluster.beginMistake().remove(...deleted);
+      const undo = (...paths: string[]) =>
+        cluster.undo(paths.map((path) => cluster.from + deleted.indexOf(path)).join());
+      assert.match(remarkOf(await undo(SET), SET), /claims data-db-0, data-db-1, data-db-2 are deleted/);
+      assert.deepEqual([(await undo(SET, claims[0]!)).isComplete, cluster.valueAt(SET)], [false, undefined]);
+      assert.deepEqual([(await undo(...deleted)).isComplete, cluster.state()], [true, cluster.good]);
+    });
+
   it("is incomplete if a Job has failed because its running pod was deleted before it", async () => {
     const cluster = new Cluster().create(JOB, { spec: { backoffLimit: 0 } }).createOwned(POD, JOB);
     cluster
