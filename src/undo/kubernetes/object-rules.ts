@@ -106,8 +106,8 @@ function transientVerdictFor(candidate: Candidate): Verdict {
   const { location, wanted, current, isDeletion } = candidate;
   const isBarePod =
     location.resource === "pods" && wanted?.object !== undefined && ownersOf(wanted).length === 0;
-  const hasEnded = ["Succeeded", "Failed"].includes(textAt(wanted, "status.phase")) && !isMarked(wanted);
-  return isBarePod && isDeletion && !hasEnded && !isLive(current)
+  const isFinished = ["Succeeded", "Failed"].includes(textAt(wanted, "status.phase")) && !isMarked(wanted);
+  return isBarePod && isDeletion && !isFinished && !isLive(current)
     ? kept(
         candidate,
         "a pod cannot be restored, and no controller owns this one; create it again from its manifest",
@@ -159,8 +159,18 @@ function hazardOf(
 
 /** Returns a number that grows whenever a Job or one of its pods finishes. */
 function progressOf(job: State | undefined): number {
-  const hasEnded = /Complete|Failed/.test(textAt(job, "status.conditions.type"));
-  return podCountOf(job, "succeeded") + podCountOf(job, "failed") + Number(hasEnded);
+  return podCountOf(job, "succeeded") + podCountOf(job, "failed") + Number(hasEnded(job));
+}
+
+function hasEnded(job: State | undefined): boolean {
+  return /Complete|Failed/.test(textAt(job, "status.conditions.type"));
+}
+
+/** Returns whether an unfinished Job has used up its `activeDeadlineSeconds`. A suspended one gets a new start time. */
+export function isPastDeadline(job: State | undefined, wallMs: number): boolean {
+  const durationMs = 1_000 * Number(textAt(job, "spec.activeDeadlineSeconds"));
+  const isActive = !hasEnded(job) && textAt(job, "spec.suspend") !== "true";
+  return isActive && durationMs > 0 && Date.parse(textAt(job, "status.startTime")) + durationMs <= wallMs;
 }
 
 function podCountOf(job: State | undefined, result: "succeeded" | "failed"): number {

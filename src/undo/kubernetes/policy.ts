@@ -9,6 +9,7 @@ import { readVersions } from "../plan/reads.ts";
 import { isWrite, type UndoStep } from "../planner.ts";
 import { Missing } from "../read-changes.ts";
 import type { HistoryStore } from "../store.ts";
+import { systemTime } from "./controller-manager.ts";
 import {
   COMPACTION_KEY,
   DEFINITIONS,
@@ -136,7 +137,7 @@ export class KubernetesPolicy {
     const writes = decisions.filter(({ verdict }) => isWrite(verdict.action));
     const surroundings = await readSurroundings(this.#store, decoder, writes, since);
     const relations = new Relations(decisions, surroundings, this.#options);
-    relations.apply();
+    relations.apply(systemTime.wallMs());
     await this.#assertDefinitionsAreQuiet(writes, since);
     this.#ignored = decisions.find(({ verdict }) => verdict.action === "ignored")?.step ?? this.#ignored;
     return {

@@ -4,7 +4,14 @@ import type { ByteString } from "../../lib/text/byte-string.ts";
 import { isWrite } from "../planner.ts";
 import { verdictWithout } from "./hidden-owners.ts";
 import { containerKeysOf, keyOfNamespace, locate, ownerKeysOf } from "./key.ts";
-import { type Candidate, erasesOnRelease, hasFailed, kept, type Verdict } from "./object-rules.ts";
+import {
+  type Candidate,
+  erasesOnRelease,
+  hasFailed,
+  isPastDeadline,
+  kept,
+  type Verdict,
+} from "./object-rules.ts";
 import { isDerived, isLive, isOwnedByPod, ownersOf, type State, textAt, uidOf } from "./state.ts";
 import { allocationsOf, boundKeyOf, folderOf, replicaClaimsOf, type Surroundings } from "./surroundings.ts";
 
@@ -38,11 +45,12 @@ export class Relations {
   }
 
   /** Revises the verdicts of the writes, and ranks each after those that it depends on. */
-  apply(): void {
+  apply(wallMs: number): void {
     for (const decision of this.#byKey.values()) this.#examine(decision);
     for (const decision of this.#byKey.values()) {
       if (!isWrite(decision.verdict.action)) continue;
-      const remark = this.#volumeProblem(decision) ?? this.#jobProblem(decision);
+      const remark =
+        this.#volumeProblem(decision) ?? this.#jobProblem(decision) ?? deadlineProblem(decision, wallMs);
       if (remark !== undefined) decision.verdict = { ...decision.verdict, remark, isLoss: true };
       // Until a namespace exists, kube-apiserver rejects writes to it. No controller can then replace an object that is yet to come.
       if (decision.location.resource === "namespaces" && decision.current === undefined)
@@ -209,6 +217,12 @@ export class Relations {
       return "its volume is gone or belongs to another claim, so it has no data; restore the data from a backup";
     return isLive(volume) ? undefined : "its volume is still terminating; undo that deletion too";
   }
+}
+
+function deadlineProblem({ location, wanted }: Decision, wallMs: number): string | undefined {
+  return location.resource === "jobs" && isPastDeadline(wanted, wallMs)
+    ? "its activeDeadlineSeconds have passed since its old start time, so it fails immediately; to run it, create a new Job"
+    : undefined;
 }
 
 /** The name comes from a key, so it is checked before it becomes a part of a command. */

@@ -756,6 +756,21 @@ describe("the policy for Kubernetes", () => {
     assert.match(remarkOf(result, JOB), /does not start again/);
   });
 
+  it("is incomplete if the deadline of an unfinished Job has passed", async () => {
+    const startTime = "2020-01-01T00:00:00Z";
+    const results = [
+      { spec: { activeDeadlineSeconds: 600 }, status: { startTime } },
+      { spec: { activeDeadlineSeconds: 1e10 }, status: { startTime } },
+      { spec: { activeDeadlineSeconds: 600, suspend: true }, status: { startTime } },
+      { spec: { activeDeadlineSeconds: 600 }, status: { startTime, conditions: [{ type: "Complete" }] } },
+      { status: { startTime } },
+    ].map(
+      async (job) =>
+        (await new Cluster().create(JOB, job).beginMistake().remove(JOB).undoDeletions()).isComplete,
+    );
+    assert.deepEqual(await Promise.all(results), [false, true, true, true, true]);
+  });
+
   it("writes the claims that a StatefulSet owns only after it, and not without it", async () => {
     const claims = [0, 1].map((ordinal) => `persistentvolumeclaims/shop/data-db-${ordinal}`);
     const spec = { replicas: 2, volumeClaimTemplates: [{ metadata: { name: "data" } }] };
