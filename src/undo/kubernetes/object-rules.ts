@@ -30,6 +30,8 @@ const harmlessResources = new Set([
   "rolebindings",
 ]);
 
+const JOB_FINALIZER = "batch.kubernetes.io/job-tracking";
+
 /** What the chosen changes ask for. */
 export interface Intent extends Pick<StepRemarks, "remark" | "isLoss" | "keptAuthors"> {
   readonly wanted: State | undefined;
@@ -185,6 +187,31 @@ export function hasFailed(job: State | undefined): boolean {
     /Fail/.test(textAt(job, "status.conditions.type")) ||
     podCountOf(job, "failed") > Number(textAt(job, "spec.backoffLimit"))
   );
+}
+
+/** Returns whether a chosen change has deleted an unfinished pod of a Job. */
+export function isLostJobPod({ location, deleted }: Candidate): boolean {
+  return (
+    location.resource === "pods" &&
+    ownersOf(deleted).some(({ kind }) => kind === "Job") &&
+    !/Succeeded|Failed/.test(textAt(deleted, "status.phase"))
+  );
+}
+
+/** Returns whether a Job exceeds its `backoffLimit` with some deleted pods. Its controller removes the finalizer of each pod that it has counted. */
+export function failsWithout(job: State | undefined, pods: readonly Candidate[]): boolean {
+  // A Job that ends for another reason deletes its own pods.
+  if (
+    /Complete|Success|DeadlineExceeded/.test(
+      textAt(job, "status.conditions.type") + textAt(job, "status.conditions.reason"),
+    )
+  )
+    return false;
+  const known = new Set(valuesAt(job, "status.uncountedTerminatedPods.failed"));
+  const pending = pods.filter(
+    ({ current }) => hasFinalizer(current, JOB_FINALIZER) && !known.has(uidOf(current) ?? ""),
+  );
+  return podCountOf(job, "failed") + pending.length > Number(textAt(job, "spec.backoffLimit"));
 }
 
 /** Returns what to check after a write. */

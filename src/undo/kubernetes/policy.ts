@@ -22,7 +22,14 @@ import {
 } from "./key.ts";
 import { readLastVersions } from "./last-versions.ts";
 import { type Decoder, loadDecoder } from "./object.ts";
-import { type Candidate, type Intent, verdictFor, withLaterEdit, withSafeVersion } from "./object-rules.ts";
+import {
+  type Candidate,
+  type Intent,
+  isLostJobPod,
+  verdictFor,
+  withLaterEdit,
+  withSafeVersion,
+} from "./object-rules.ts";
 import { type Decision, type RelationOptions, Relations } from "./relations.ts";
 import {
   beginsDeletion,
@@ -135,7 +142,8 @@ export class KubernetesPolicy {
         (candidate): Decision => ({ ...candidate, verdict: verdictFor(candidate, overwrites, isExplicit) }),
       );
     const writes = decisions.filter(({ verdict }) => isWrite(verdict.action));
-    const surroundings = await readSurroundings(this.#store, decoder, writes, since);
+    const examined = [...writes, ...decisions.filter(isLostJobPod)];
+    const surroundings = await readSurroundings(this.#store, decoder, examined, since);
     const relations = new Relations(decisions, surroundings, this.#options);
     relations.apply(systemTime.wallMs());
     await this.#assertDefinitionsAreQuiet(writes, since);

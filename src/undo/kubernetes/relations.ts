@@ -3,11 +3,13 @@
 import type { ByteString } from "../../lib/text/byte-string.ts";
 import { isWrite } from "../planner.ts";
 import { verdictWithout } from "./hidden-owners.ts";
-import { containerKeysOf, keyOfNamespace, locate, ownerKeysOf } from "./key.ts";
+import { containerKeysOf, keyOf, keyOfNamespace, locate, ownerKeysOf } from "./key.ts";
 import {
   type Candidate,
   erasesOnRelease,
+  failsWithout,
   hasFailed,
+  isLostJobPod,
   isPastDeadline,
   kept,
   type Verdict,
@@ -56,6 +58,7 @@ export class Relations {
       if (decision.location.resource === "namespaces" && decision.current === undefined)
         decision.rank = Number.MAX_SAFE_INTEGER;
     }
+    this.#reportLostPods();
   }
 
   /** Returns whether the deletion of one of an object's owners is chosen too. */
@@ -198,13 +201,32 @@ export class Relations {
     if (resource !== "jobs" || !hasFailed(wanted)) return undefined;
     const deletion = this.#byKey.get(keyOfNamespace(prefix, namespace))?.lastDeletion;
     const revision = wanted?.modRevision ?? 0;
-    const isLostPod = ({ deleted }: Decision) =>
-      ownersOf(deleted).some(({ uid }) => uid === uidOf(wanted)) &&
-      (deleted?.modRevision ?? 0) < revision &&
-      !/Succeeded|Failed/.test(textAt(deleted, "status.phase"));
+    const isLostPod = (pod: Decision) =>
+      isLostJobPod(pod) &&
+      ownersOf(pod.deleted).some(({ uid }) => uid === uidOf(wanted)) &&
+      (pod.deleted?.modRevision ?? 0) < revision;
     return (deletion && deletion.revision < revision) || [...this.#byKey.values()].some(isLostPod)
       ? "it failed after its pods were deleted, and does not start again; to run it, create a new Job"
       : undefined;
+  }
+
+  /** A Job need not be in the plan, because a namespace's deletion removes it only after its pods have ended. */
+  #reportLostPods(): void {
+    const podsByJob = new Map<string, Decision[]>();
+    for (const pod of [...this.#byKey.values()].filter(isLostJobPod))
+      for (const { uid } of ownersOf(pod.deleted)) {
+        if (!podsByJob.has(uid)) podsByJob.set(uid, []);
+        podsByJob.get(uid)?.push(pod);
+      }
+    for (const [uid, pods] of podsByJob) {
+      const [pod] = pods as [Decision];
+      const owner = ownersOf(pod.deleted).find((each) => each.uid === uid);
+      if (owner?.kind !== "Job" || this.#byUid.get(uid)?.verdict.isLoss) continue;
+      const job = this.#stateAfter(keyOf({ ...pod.location, resource: "jobs", name: owner.name }));
+      if (!isLive(job) || uidOf(job) !== uid || !failsWithout(job, pods)) continue;
+      const remark = `its Job ${owner.name} counts this deletion as a failure, and has no retry left; to run it, create a new Job`;
+      pod.verdict = { action: "kept", remark, isLoss: true };
+    }
   }
 
   #volumeProblem(decision: Decision): string | undefined {

@@ -101,7 +101,7 @@ export function isMarked(state: State | undefined): boolean {
   return Boolean(deletionTimestamp) || (labels?.owner === "helm" && /^uninstall/.test(labels.status ?? ""));
 }
 
-export function hasFinalizer(state: State | undefined, name: "orphan" | "foregroundDeletion"): boolean {
+export function hasFinalizer(state: State | undefined, name: string): boolean {
   return valuesAt(state, "metadata.finalizers").includes(name);
 }
 

@@ -745,7 +745,9 @@ describe("the policy for Kubernetes", () => {
     });
 
   it("is incomplete if a Job has failed because its running pod was deleted before it", async () => {
-    const cluster = new Cluster().create(JOB, { spec: { backoffLimit: 0 } }).createOwned(POD, JOB);
+    const cluster = new Cluster()
+      .create(JOB, { kind: "Job", spec: { backoffLimit: 0 } })
+      .createOwned(POD, JOB);
     cluster
       .beginMistake()
       .mark(POD)
@@ -769,6 +771,41 @@ describe("the policy for Kubernetes", () => {
         (await new Cluster().create(JOB, job).beginMistake().remove(JOB).undoDeletions()).isComplete,
     );
     assert.deepEqual(await Promise.all(results), [false, true, true, true, true]);
+  });
+
+  describe("with a Job whose pod was deleted, but that was not deleted itself", () => {
+    const withoutPod = (backoffLimit: number) =>
+      new Cluster()
+        .create(JOB, { apiVersion: "batch/v1", kind: "Job", spec: { backoffLimit } })
+        .createOwned(POD, JOB)
+        .update(POD, { metadata: { finalizers: ["batch.kubernetes.io/job-tracking"] } })
+        .beginMistake()
+        .mark(NAMESPACE, POD);
+    const counting = { status: { uncountedTerminatedPods: { failed: ["uid-3"] } } };
+    const counted = (cluster: Cluster, conditions: object[] = []) =>
+      cluster
+        .update(POD, { metadata: { finalizers: [] } })
+        .update(JOB, { status: { failed: 1, conditions } });
+    const states = (backoffLimit: number) => [
+      withoutPod(backoffLimit),
+      withoutPod(backoffLimit).update(JOB, counting),
+      counted(withoutPod(backoffLimit)),
+      counted(withoutPod(backoffLimit)).remove(POD),
+    ];
+
+    it("is incomplete if the Job has no retry left, whether or not it has counted the pod", async () => {
+      for (const cluster of states(0)) {
+        const result = await cluster.undoDeletions();
+        assert.equal(result.isComplete, false);
+        assert.match(remarkOf(result, POD), /Job migrate.*create a new Job/);
+      }
+    });
+
+    it("is complete if the Job has a retry left, or has deleted the pod at its deadline", async () => {
+      const expired = counted(withoutPod(0), [{ type: "Failed", reason: "DeadlineExceeded" }]);
+      for (const cluster of [...states(1), expired])
+        assert.equal((await cluster.undoDeletions()).isComplete, true);
+    });
   });
 
   it("writes the claims that a StatefulSet owns only after it, and not without it", async () => {
