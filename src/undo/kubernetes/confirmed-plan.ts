@@ -4,7 +4,9 @@
  */
 
 import type { ByteString } from "../../lib/text/byte-string.ts";
+import { countText } from "../../lib/text/format.ts";
 import { NO_LEASE } from "../change.ts";
+import { UndoError } from "../errors.ts";
 import { inBatches } from "../plan/batches.ts";
 import type { Journal } from "../plan/journal.ts";
 import { filter } from "../plan/lists.ts";
@@ -13,10 +15,14 @@ import { readVersions } from "../plan/reads.ts";
 import { isWrite } from "../planner.ts";
 import type { UndoStore } from "../store.ts";
 import { type CascadeEvent, Cascades, cascadeEventOf } from "./cascades.ts";
-import { locate } from "./key.ts";
+import { DEFINITIONS, locate } from "./key.ts";
 import { loadDecoder } from "./object.ts";
 import { erasesOnRelease } from "./object-rules.ts";
 import { isLive, isMarked, isSameContent, type State, stateOf, uidOf } from "./state.ts";
+import { folderOf } from "./surroundings.ts";
+
+/** Time without a further deletion after which kube-apiserver's pass counts as ended. It covers the list with which a pass begins. */
+const QUIET_MS = 3_000;
 
 /** Decodes a value of a step. The revisions of the result have no meaning. */
 type Read = (value: ByteString | undefined) => State | undefined;
@@ -81,6 +87,39 @@ export async function followControllers(store: UndoStore, journal: Journal): Pro
     });
     if (conditions.length > 0) journal.record({ conditions, ...(journal.sent && { sent: journal.sent }) });
   });
+}
+
+/**
+ * Checks a written plan that has restored a terminating definition. kube-apiserver repeats the deletion of its resources about once
+ * a minute. Such a pass writes nothing for those that are marked, so it becomes visible only when it reaches a restored one.
+ * @throws UndoError once the pass has ended, so that another undo can succeed.
+ */
+export async function assertResourcesStay(
+  store: UndoStore,
+  journal: Journal,
+  sleep: (delayMs: number) => Promise<void>,
+): Promise<void> {
+  const read = await loadReader();
+  const written = [...filter(journal.results(), ([, outcome]) => isWrite(outcome))].map(([step]) => step);
+  const folders = written.flatMap(({ key, before }) => {
+    const location = locate(key);
+    const isTerminating = location?.resource === DEFINITIONS && isMarked(read(before));
+    return isTerminating ? [folderOf({ ...location, resource: location.name })] : [];
+  });
+  const resources = written.filter(({ key }) => folders.some((folder) => key.startsWith(folder)));
+  if (resources.length === 0) return;
+  let deleted: Step[] = [];
+  for (let count = -1; count < deleted.length; ) {
+    count = deleted.length;
+    await sleep(QUIET_MS);
+    const versions = await readVersions(store, resources);
+    deleted = resources.filter((_, index) => !isLive(read(versions[index]?.value)));
+  }
+  if (deleted[0] !== undefined)
+    throw new UndoError(
+      { kind: "stillDeleting" },
+      `kube-apiserver has deleted ${countText(deleted.length, "restored resource")} of ${locate(deleted[0].key)?.resource} again, because an undo cannot stop a deletion that it has begun`,
+    );
 }
 
 function isControllersWork({ before }: Step, current: ByteString | undefined, read: Read): boolean {

@@ -7,8 +7,14 @@
 import { assert } from "../../lib/assert.ts";
 import { hasLease, NO_LEASE, type Version } from "../change.ts";
 import { UndoError } from "../errors.ts";
-import { followControllers } from "../kubernetes/confirmed-plan.ts";
-import { type Clearance, checkControllerManager, managerError } from "../kubernetes/controller-manager.ts";
+import { assertResourcesStay, followControllers } from "../kubernetes/confirmed-plan.ts";
+import {
+  type Clearance,
+  checkControllerManager,
+  managerError,
+  systemTime,
+  type Time,
+} from "../kubernetes/controller-manager.ts";
 import type { ClusterPoint, Committed, KeyCondition, UndoStore, WriteLabel } from "../store.ts";
 import { inBatches } from "./batches.ts";
 import { describeDiscontinuity } from "./discontinuity.ts";
@@ -45,6 +51,7 @@ export interface WriterOptions extends WriteLabel {
   readonly deletesAtFullQuota?: boolean;
   /** What the caller has found out about the controller manager. Without it, the writer checks the manager if the plan needs that. */
   readonly controllerManager?: Clearance | undefined;
+  readonly time?: Pick<Time, "sleep"> | undefined;
   /** Called with the number of keys that were written since the last call. */
   readonly onProgress?: (count: number) => void;
 }
@@ -105,6 +112,16 @@ class Writer {
         );
       throw error;
     }
+    if (journal.plan.controllerManager !== undefined)
+      await this.#retrying(() =>
+        assertResourcesStay(this.#store, journal, (delayMs) => this.#sleep(delayMs)),
+      );
+  }
+
+  async #sleep(delayMs: number): Promise<void> {
+    const { stop, time = systemTime } = this.#options;
+    await time.sleep(delayMs, stop);
+    stop.throwIfAborted();
   }
 
   async #checkControllers(): Promise<void> {

@@ -34,6 +34,7 @@ import {
 export const bytes = (...texts: string[]) => texts as ByteString[];
 
 export class MemoryStore implements UndoStore {
+  readonly time = { sleep: async (): Promise<void> => undefined };
   readonly changes: Change[] = [];
   revision = 0;
   second = 0;
@@ -94,6 +95,7 @@ export class MemoryStore implements UndoStore {
       ...planned,
       controllerManager: "confirmed",
       retryMs: 0,
+      time: this.time,
       stop: new AbortController().signal,
     });
     const steps = [...planned.plan];

@@ -640,10 +640,26 @@ describe("the policy for Kubernetes", () => {
     const cluster = clusterWithOperator().beginMistake().mark(DEFINITION);
     const get = cluster.get.bind(cluster);
     cluster.get = (...args) => {
-      if (cluster.valueAt(PROXY)) cluster.remove(PROXY);
+      cluster.get = get;
+      cluster.remove(PROXY);
       return get(...args);
     };
     await assert.rejects(cluster.undoDeletions(), /still deleting the resources of proxies.example.com/);
+    assert.deepEqual([(await cluster.undoDeletions()).isComplete, cluster.state()], [true, cluster.good]);
+  });
+
+  it("fails once kube-apiserver has finished, if it marks the restored resources of a definition again", async () => {
+    const resources = [PROXY, `${PROXY}-2`];
+    const cluster = clusterWithOperator()
+      .create(resources[1]!)
+      .beginMistake()
+      .mark(DEFINITION, ...resources);
+    const remaining = [...resources];
+    cluster.time.sleep = async () => void cluster.mark(...remaining.splice(0, 1));
+    await assert.rejects(
+      cluster.undoDeletions(),
+      /has deleted 2 restored resources of proxies.example.com again/,
+    );
     assert.deepEqual([(await cluster.undoDeletions()).isComplete, cluster.state()], [true, cluster.good]);
   });
 
