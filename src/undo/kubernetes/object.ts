@@ -118,7 +118,10 @@ function isApiObject(json: Json): json is ApiObject {
     [labels, annotations, finalizers].every((texts) => areTexts(Object.values(texts ?? {}))) &&
     Array.isArray(owners) &&
     owners.every(
-      (owner) => isJsonObject(owner) && areTexts([owner.apiVersion, owner.kind, owner.name, owner.uid]),
+      (owner) =>
+        isJsonObject(owner) &&
+        typeof owner.uid === "string" &&
+        areTexts([owner.apiVersion, owner.kind, owner.name]),
     )
   );
 }

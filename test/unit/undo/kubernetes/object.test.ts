@@ -98,6 +98,7 @@ describe("The decoder of Kubernetes' objects", function () {
       { annotations: "text" },
       { labels: { status: odd } },
       { ownerReferences: [{ name: odd }] },
+      { ownerReferences: [{ apiVersion: "v1", kind: "Pod", name: "web" }] },
     ])
       assert.equal(decode(JSON.stringify({ ...widget, metadata })).kind, "foreign");
     const state = decode(JSON.stringify({ ...widget, spec: { ttl: odd } })) as unknown as State;
