@@ -8,6 +8,7 @@ describe("shellWordOn", () => {
     assert.equal(shellWordOn("linux", "http://[::1]:1"), "'http://[::1]:1'");
     assert.equal(shellWordOn("linux", ""), "''");
     assert.equal(shellWordOn("linux", "$(reboot)"), "'$(reboot)'");
+    assert.equal(shellWordOn("linux", String.raw`a\';b`), String.raw`'a'\\''\'';b'`);
   });
 
   it("uses the double quotes of cmd.exe on Windows", () => {
