@@ -15,6 +15,8 @@ const PARTS_MAX = 4;
 const TAG_LENGTH = 4;
 /** Number of written keys that a list remembers. An undo that exceeds it counts for every key. */
 const KEYS_MAX = 200_000;
+/** Number of undos that a list remembers for one key, and for every key. Each change is compared with them, and any writer can forge one. */
+const UNDOS_MAX = 100;
 
 export interface Undone {
   readonly parts: readonly (Span & { readonly originTag?: string | undefined })[];
@@ -46,7 +48,8 @@ export function formatUndone({ parts, unchangedCount, isPartial }: Undone): stri
 
 /** Any client can send this text, so an invalid part is ignored. */
 export function parseUndone(text: string): Undone {
-  const parts = [...text.matchAll(/(\d+)\+(\d+)(?:\.(\w+))?/g)].map(([, from, length, originTag]) => ({
+  const matches = [...text.matchAll(/(\d+)\+(\d+)(?:\.(\w+))?/g)].slice(0, PARTS_MAX);
+  const parts = matches.map(([, from, length, originTag]) => ({
     from: Number(from),
     to: Number(from) + Number(length),
     originTag,
@@ -75,7 +78,7 @@ export function covers(
 export class UndoneChanges {
   readonly #parsed = new Map<string, Undone>();
   readonly #byKey = new Map<string, Undone[]>();
-  readonly #large = new Set<Undone>();
+  #large: Undone[] = [];
 
   /** Notes a change if it is the write of an undo that is still in effect. */
   add(change: Change): void {
@@ -83,13 +86,17 @@ export class UndoneChanges {
     if (undoes === undefined || this.undoOf(change) !== undefined) return;
     const undone = this.#parsed.get(undoes) ?? parseUndone(undoes);
     this.#parsed.set(undoes, undone);
-    if (this.#byKey.size >= KEYS_MAX) this.#large.add(undone);
-    else this.#byKey.set(change.key, [...(this.#byKey.get(change.key) ?? []), undone]);
+    if (this.#byKey.size >= KEYS_MAX) this.#large = withUndo(this.#large, undone);
+    else this.#byKey.set(change.key, withUndo(this.#byKey.get(change.key) ?? [], undone));
   }
 
   undoOf({ key, revision, stamp }: Pick<Change, "key" | "revision" | "stamp">): Undone | undefined {
-    if (this.#large.size === 0 && !this.#byKey.has(key)) return undefined;
+    if (this.#large.length === 0 && !this.#byKey.has(key)) return undefined;
     const change = { revision, originTag: originTagOf(stamp) };
     return [...(this.#byKey.get(key) ?? []), ...this.#large].find((undone) => covers(undone, change));
   }
+}
+
+function withUndo(known: Undone[], undone: Undone): Undone[] {
+  return known.includes(undone) ? known : [...known, undone].slice(-UNDOS_MAX);
 }
