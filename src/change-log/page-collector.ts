@@ -49,6 +49,8 @@ export class PageCollector {
   readonly #operation: string | undefined;
   readonly #hasKey: (key: ByteString) => boolean;
   readonly #hasOrigin: (stamp: ChangeStamp | undefined) => boolean;
+  /** Ignores the query's authors and note, with which a user could guess those of keys that it may not read. */
+  readonly #hasOperation: (stamp: ChangeStamp | undefined) => boolean;
   #changes: Change[] = [];
   #sizeBytes = 0;
 
@@ -57,6 +59,7 @@ export class PageCollector {
     this.#operation = splitOperation(query.operation).operation;
     this.#hasKey = keyTestOf(query.ranges);
     this.#hasOrigin = storedOriginTestOf(query);
+    this.#hasOperation = storedOriginTestOf({ ...query, authors: undefined, note: undefined });
   }
 
   /** True while the changes of keys outside the query's ranges must be passed to `selects` too. */
@@ -74,7 +77,7 @@ export class PageCollector {
   selects(record: ChangeRecord): boolean {
     if (this.#operation !== undefined && !record.stamp?.operation?.startsWith(this.#operation)) return false;
     if (this.#hasKey(record.key)) return this.#passesFilters(record);
-    if (this.needsOtherKeys) this.hasOtherKeys = this.#hasOrigin(record.stamp);
+    if (this.needsOtherKeys) this.hasOtherKeys = this.#hasOperation(record.stamp);
     return false;
   }
 

@@ -261,7 +261,7 @@ export class ChangeLogFixture {
       gaps.length === 0
     ) {
       const countIn = (ranges: readonly Interval[]) =>
-        this.model.select({ ...query, ranges, only: undefined }).length;
+        this.model.select({ ...query, ranges, only: undefined, authors: undefined, note: undefined }).length;
       assert.equal(hasOtherKeys, countIn([allKeys]) > countIn(query.ranges));
     }
     return gaps;

@@ -58,7 +58,8 @@ describe("The routes under /v1/changes", () => {
     const keys = async (query: string) => (await read(`from=1&${query}`)).changes.map(({ key }) => key);
     assert.deepEqual(await keys("ranges=YQ,Yw.AA&newestFirst"), ["d", "c", "a"]);
     assert.deepEqual(await keys("operation=none&limit=2"), ["a2", "c"]);
-    assert.equal((await read("from=1&prefix=a&operation=1-k3j9x2ab7q")).hasOtherKeys, true);
+    for (const guess of ["", "&note=guess", "&author=guess"])
+      assert.equal((await read(`from=1&prefix=a&operation=1-k3j9x2ab7q${guess}`)).hasOtherKeys, true);
     for (const invalid of ["operation=x", "ranges=a/b", "ranges=YQ&prefix=a"])
       assert.equal((await get<Problem>(`/keys?from=1&${invalid}`)).status, 400);
   });
