@@ -198,20 +198,17 @@ export function isLostJobPod({ location, deleted }: Candidate): boolean {
   );
 }
 
-/** Returns whether a Job exceeds its `backoffLimit` with some deleted pods. Its controller removes the finalizer of each pod that it has counted. */
+/** Returns whether a Job exceeds its `backoffLimit` only because of some deleted pods. A Job that ends by itself deletes its pods too. */
 export function failsWithout(job: State | undefined, pods: readonly Candidate[]): boolean {
-  // A Job that ends for another reason deletes its own pods.
-  if (
-    /Complete|Success|DeadlineExceeded/.test(
-      textAt(job, "status.conditions.type") + textAt(job, "status.conditions.reason"),
-    )
-  )
-    return false;
+  const conditions = ["type", "reason"].map((field) => textAt(job, `status.conditions.${field}`)).join();
+  if (/Complete|Success|DeadlineExceeded/.test(conditions)) return false;
+  // The controller lists a failed pod, removes its finalizer, and then moves it from the list to the count.
   const known = new Set(valuesAt(job, "status.uncountedTerminatedPods.failed"));
   const pending = pods.filter(
     ({ current }) => hasFinalizer(current, JOB_FINALIZER) && !known.has(uidOf(current) ?? ""),
   );
-  return podCountOf(job, "failed") + pending.length > Number(textAt(job, "spec.backoffLimit"));
+  const excess = podCountOf(job, "failed") + pending.length - Number(textAt(job, "spec.backoffLimit"));
+  return excess > 0 && excess <= pods.length;
 }
 
 /** Returns what to check after a write. */

@@ -817,9 +817,10 @@ describe("the policy for Kubernetes", () => {
       }
     });
 
-    it("is complete if the Job has a retry left, or has deleted the pod at its deadline", async () => {
+    it("is complete if the Job has a retry left, or has deleted the pod because it had failed", async () => {
       const expired = counted(withoutPod(0), [{ type: "Failed", reason: "DeadlineExceeded" }]);
-      for (const cluster of [...states(1), expired])
+      const failedByItself = counted(withoutPod(0)).update(JOB, { status: { failed: 2 } });
+      for (const cluster of [...states(1), expired, failedByItself])
         assert.equal((await cluster.undoDeletions()).isComplete, true);
     });
   });
