@@ -101,13 +101,25 @@ export function replicaClaimsOf({ location, wanted, current }: Candidate) {
   );
 }
 
-/** Returns those of some absent keys whose removal is not in the history. It can precede the chosen changes. */
-async function readUnused(store: HistoryStore, absent: readonly ByteString[], to: number) {
-  const unused = new Set(absent);
+/** Returns the absent claims that were not removed since their StatefulSets were created. A removal can precede the chosen changes. */
+async function readUnusedClaims(
+  store: HistoryStore,
+  writes: readonly Candidate[],
+  states: Surroundings["states"],
+  to: number,
+): Promise<Set<ByteString>> {
+  const unused = new Set<ByteString>();
+  let from = to;
+  for (const candidate of writes)
+    for (const { key, isCertain } of replicaClaimsOf(candidate)) {
+      if (isCertain || states.get(key) !== undefined) continue;
+      unused.add(key);
+      from = Math.min(from, candidate.wanted?.createRevision || 1);
+    }
   if (unused.size === 0) return unused;
   const cover = coverOf([...unused].sort(compare).map((key) => ({ key })));
   const keys = limitedTo(cover, await store.readableRanges());
-  const query = { keys, from: 1, to, only: "delete", keysOnly: true } as const;
+  const query = { keys, from, to, only: "delete", keysOnly: true } as const;
   for await (const { changes } of readChanges(store, query, new Missing())) {
     for (const { key } of changes) unused.delete(key);
     if (unused.size === 0) break;
@@ -137,14 +149,7 @@ export async function readSurroundings(
   const items = [...new Set(related)].map((key) => ({ key }));
   const versions = await readVersions(store, items);
   const states = new Map(items.map(({ key }, index) => [key, stateOf(decoder, versions[index])]));
-  const doubtful = writes
-    .flatMap(replicaClaimsOf)
-    .filter(({ key, isCertain }) => !isCertain && !states.get(key));
-  const unusedClaims = await readUnused(
-    store,
-    doubtful.map(({ key }) => key),
-    since.to,
-  );
+  const unusedClaims = await readUnusedClaims(store, writes, states, since.to);
 
   const holders = new Map<string, ByteString>();
   const encryptionKeys = new Map<ByteString, string>();

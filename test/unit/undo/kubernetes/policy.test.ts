@@ -760,6 +760,20 @@ describe("the policy for Kubernetes", () => {
       assert.deepEqual([(await undo(...deleted)).isComplete, cluster.state()], [true, cluster.good]);
     });
 
+  it("restores a StatefulSet without the claims that only an earlier set of its name had", async () => {
+    const [first, second] = [
+      "persistentvolumeclaims/shop/data-db-0",
+      "persistentvolumeclaims/shop/data-db-1",
+    ];
+    const spec = { replicas: 2, volumeClaimTemplates: [{ metadata: { name: "data" } }] };
+    const cluster = new Cluster()
+      .create(second)
+      .remove(second)
+      .create(SET, { spec, status: { replicas: 1 } });
+    const { isComplete } = await cluster.create(first).beginMistake().remove(SET).undoDeletions();
+    assert.deepEqual([isComplete, cluster.state()], [true, cluster.good]);
+  });
+
   it("is incomplete if a Job has failed because its running pod was deleted before it", async () => {
     const cluster = new Cluster()
       .create(JOB, { kind: "Job", spec: { backoffLimit: 0 } })
