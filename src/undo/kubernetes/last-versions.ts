@@ -7,7 +7,7 @@ import { Missing } from "../read-changes.ts";
 import type { HistoryStore } from "../store.ts";
 import { isTransient } from "./key.ts";
 import type { Candidate } from "./object-rules.ts";
-import { beginsDeletion, isLive, objectChanges, uidOf } from "./state.ts";
+import { beginsDeletion, isLive, jobOf, objectChanges, type State, uidOf } from "./state.ts";
 
 /** Sets `lastStored` and `lastDeletion` of each readable object that is terminating or removed, and `removal` of an encrypted one. */
 export async function readLastVersions(
@@ -17,10 +17,10 @@ export async function readLastVersions(
 ): Promise<void> {
   const open = new Map(
     candidates
-      .filter(
-        ({ location, wanted, current }) =>
-          (uidOf(wanted) || wanted?.encryptionKey) && !isLive(current) && !isTransient(location.resource),
-      )
+      .filter((candidate) => {
+        const state = identityOf(candidate);
+        return (uidOf(state) || state?.encryptionKey) && !isLive(candidate.current);
+      })
       .map((candidate) => [candidate.step.key, candidate]),
   );
   if (open.size === 0) return;
@@ -29,7 +29,7 @@ export async function readLastVersions(
   // The plan reports the later revisions that cannot be read.
   for await (const change of objectChanges(store, { keys, ...since }, new Missing())) {
     const candidate = open.get(change.key);
-    if (candidate === undefined || uidOf(change.before) !== uidOf(candidate.wanted)) continue;
+    if (candidate === undefined || uidOf(change.before) !== uidOf(identityOf(candidate))) continue;
     const isEncrypted = candidate.wanted?.encryptionKey !== undefined;
     candidate.lastStored ??= change.after ?? change.before;
     if (!beginsDeletion(change)) continue;
@@ -38,4 +38,10 @@ export async function readLastVersions(
     open.delete(change.key);
     if (open.size === 0) return;
   }
+}
+
+/** Of the transient objects, only the pods of Jobs matter, even those that the chosen changes have created. */
+function identityOf({ location: { resource }, wanted, last }: Candidate): State | undefined {
+  if (!isTransient(resource)) return wanted;
+  return jobOf(last) && last;
 }

@@ -12,6 +12,7 @@ import {
   isReplaceable,
   isSameContent,
   isSameObject,
+  jobOf,
   type ObjectChange,
   ownersOf,
   type State,
@@ -189,13 +190,11 @@ export function hasFailed(job: State | undefined): boolean {
   );
 }
 
-/** Returns whether a chosen change has deleted an unfinished pod of a Job. */
-export function isLostJobPod({ location, deleted }: Candidate): boolean {
-  return (
-    location.resource === "pods" &&
-    ownersOf(deleted).some(({ kind }) => kind === "Job") &&
-    !/Succeeded|Failed/.test(textAt(deleted, "status.phase"))
-  );
+/** Returns the owner of a pod that was deleted before it had finished, if that is a Job. */
+export function jobOfLostPod({ location, lastDeletion }: Candidate) {
+  const pod = lastDeletion?.before;
+  const isLost = location.resource === "pods" && !/Succeeded|Failed/.test(textAt(pod, "status.phase"));
+  return isLost ? jobOf(pod) : undefined;
 }
 
 /** Returns whether a Job exceeds its `backoffLimit` only because of some deleted pods. A Job that ends by itself deletes its pods too. */

@@ -25,7 +25,7 @@ import { type Decoder, loadDecoder } from "./object.ts";
 import {
   type Candidate,
   type Intent,
-  isLostJobPod,
+  jobOfLostPod,
   verdictFor,
   withLaterEdit,
   withSafeVersion,
@@ -142,7 +142,7 @@ export class KubernetesPolicy {
         (candidate): Decision => ({ ...candidate, verdict: verdictFor(candidate, overwrites, isExplicit) }),
       );
     const writes = decisions.filter(({ verdict }) => isWrite(verdict.action));
-    const examined = [...writes, ...decisions.filter(isLostJobPod)];
+    const examined = [...writes, ...decisions.filter(jobOfLostPod)];
     const surroundings = await readSurroundings(this.#store, decoder, examined, since);
     const relations = new Relations(decisions, surroundings, this.#options);
     relations.apply(systemTime.wallMs());

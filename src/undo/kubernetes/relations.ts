@@ -9,8 +9,8 @@ import {
   erasesOnRelease,
   failsWithout,
   hasFailed,
-  isLostJobPod,
   isPastDeadline,
+  jobOfLostPod,
   kept,
   type Verdict,
 } from "./object-rules.ts";
@@ -202,9 +202,7 @@ export class Relations {
     const deletion = this.#byKey.get(keyOfNamespace(prefix, namespace))?.lastDeletion;
     const revision = wanted?.modRevision ?? 0;
     const isLostPod = (pod: Decision) =>
-      isLostJobPod(pod) &&
-      ownersOf(pod.deleted).some(({ uid }) => uid === uidOf(wanted)) &&
-      (pod.deleted?.modRevision ?? 0) < revision;
+      jobOfLostPod(pod)?.uid === uidOf(wanted) && (pod.lastDeletion?.revision ?? 0) < revision;
     return (deletion && deletion.revision < revision) || [...this.#byKey.values()].some(isLostPod)
       ? "it failed after its pods were deleted, and does not start again; to run it, create a new Job"
       : undefined;
@@ -213,18 +211,19 @@ export class Relations {
   /** A Job need not be in the plan, because a namespace's deletion removes it only after its pods have ended. */
   #reportLostPods(): void {
     const podsByJob = new Map<string, Decision[]>();
-    for (const pod of [...this.#byKey.values()].filter(isLostJobPod))
-      for (const { uid } of ownersOf(pod.deleted)) {
-        if (!podsByJob.has(uid)) podsByJob.set(uid, []);
-        podsByJob.get(uid)?.push(pod);
-      }
+    for (const pod of this.#byKey.values()) {
+      const uid = jobOfLostPod(pod)?.uid;
+      if (uid === undefined) continue;
+      if (!podsByJob.has(uid)) podsByJob.set(uid, []);
+      podsByJob.get(uid)?.push(pod);
+    }
     for (const [uid, pods] of podsByJob) {
+      if (this.#byUid.get(uid)?.verdict.isLoss) continue;
       const [pod] = pods as [Decision];
-      const owner = ownersOf(pod.deleted).find((each) => each.uid === uid);
-      if (owner?.kind !== "Job" || this.#byUid.get(uid)?.verdict.isLoss) continue;
-      const job = this.#stateAfter(keyOf({ ...pod.location, resource: "jobs", name: owner.name }));
+      const name = jobOfLostPod(pod)?.name ?? "";
+      const job = this.#stateAfter(keyOf({ ...pod.location, resource: "jobs", name }));
       if (!isLive(job) || uidOf(job) !== uid || !failsWithout(job, pods)) continue;
-      const remark = `its Job ${owner.name} counts this deletion as a failure, and has no retry left; to run it, create a new Job`;
+      const remark = `its Job ${name} counts this deletion as a failure, and has no retry left; to run it, create a new Job`;
       pod.verdict = { action: "kept", remark, isLoss: true };
     }
   }

@@ -91,6 +91,10 @@ export function ownersOf(state: State | undefined) {
   return state?.object?.metadata.ownerReferences ?? [];
 }
 
+export function jobOf(state: State | undefined) {
+  return ownersOf(state).find(({ kind }) => kind === "Job");
+}
+
 export function isOwnedByPod(state: State | undefined): boolean {
   return ownersOf(state).some(({ kind }) => kind === "Pod");
 }

@@ -141,7 +141,9 @@ export async function readSurroundings(
   const related = writes.flatMap((candidate) => [
     keyOfNamespace(candidate.location.prefix, "default"),
     ...containerKeysOf(candidate.location),
-    ...ownersOf(candidate.wanted).flatMap((owner) => ownerKeysOf(candidate.location, owner)),
+    ...ownersOf(candidate.wanted ?? candidate.last).flatMap((owner) =>
+      ownerKeysOf(candidate.location, owner),
+    ),
     ...(hiddenOwners.get(candidate) ?? []).map(({ key }) => key),
     ...[boundKeyOf(candidate) ?? []].flat(),
     ...replicaClaimsOf(candidate).map(({ key }) => key),

@@ -831,6 +831,14 @@ describe("the policy for Kubernetes", () => {
       }
     });
 
+    it("names the Job in a rollback, and in the undo of a period that includes the pod's creation", async () => {
+      for (const cluster of states(0)) {
+        assert.match(remarkOf({ steps: await cluster.rollbackSteps() }, POD), /Job migrate/);
+        cluster.from -= 2;
+        assert.match(remarkOf(await cluster.undoPeriod(), POD), /Job migrate/);
+      }
+    });
+
     it("is complete if the Job has a retry left, or has deleted the pod because it had failed", async () => {
       const expired = counted(withoutPod(0), [{ type: "Failed", reason: "DeadlineExceeded" }]);
       const failedByItself = counted(withoutPod(0)).update(JOB, { status: { failed: 2 } });
