@@ -51,7 +51,9 @@ function Summary({
   const { create, overwrite, delete: deleted, unchanged, pending, unknown } = journal.counts();
   const restoredCount = create + overwrite + deleted;
   const isAll =
-    isComplete(journal) && leftOut.length + preview.lostGaps.length + preview.unstampedCount === 0;
+    error === undefined &&
+    isComplete(journal) &&
+    leftOut.length + preview.lostGaps.length + preview.unstampedCount === 0;
   const isFull = failureOf(error).kind === "quota";
   return (
     <>
@@ -75,6 +77,9 @@ function Summary({
         </Notice>
       )}
       {error !== undefined && !isFull && <ErrorNotice error={error} />}
+      {error instanceof UndoError && error.problem.kind === "stillDeleting" && (
+        <p>Undo the same changes again to restore them.</p>
+      )}
       {error instanceof UndoError && error.problem.kind === "controllerManager" && (
         <p>
           {capitalized(managerAdvice(error.problem, `"${["metastore undo", subject.id].join(" ").trim()}"`))}.

@@ -481,6 +481,33 @@ describe("The web console's changes view", function () {
     );
   });
 
+  it("shows no success if kube-apiserver deletes the restored resource of a definition again", async () => {
+    const resource = "/registry/example.com/dbs/main";
+    const keys = ["/registry/apiextensions.k8s.io/customresourcedefinitions/dbs.example.com", resource];
+    const put = (key: string, metadata: object, spec = {}) =>
+      root.kv.put(
+        key,
+        JSON.stringify({ apiVersion: "v1", kind: "Any", metadata: { uid: key, ...metadata }, spec }),
+      );
+    const mark = (key: string) => put(key, { deletionTimestamp: "2027-01-01T00:00:00Z" });
+    await put(
+      "/registry/leases/kube-system/kube-controller-manager",
+      {},
+      { holderIdentity: "a_1", leaseDurationSeconds: 1 },
+    );
+    for (const key of keys) await put(key, {});
+    for (const key of keys) await mark(key);
+    await open("changes?prefix=/registry/", "root");
+    await startUndo(/Deleted.*dbs\.example\.com/);
+    await onWrite(async (route) => {
+      const response = await route.fetch();
+      await mark(resource);
+      await route.fulfill({ response });
+    });
+    await confirm("Overwrite 2 keys", "has deleted 1 restored resource");
+    assert.match(await page.getByRole("dialog").innerText(), /Partly undone.*Undo the same changes again/s);
+  });
+
   it("gives the command for a set that is too large for the browser, without reading the set", async () => {
     const under = "shop/it's largé/";
     await alice.kv.put(`${under}a`, "");
