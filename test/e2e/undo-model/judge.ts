@@ -195,9 +195,6 @@ function skipsFor(changes: readonly Change[], { model, selected, isEntry }: Evid
   if (next === undefined || model.originOf(next) === expiryOrigin) return [];
   const initial = changes.find((change) => selected.has(change))?.before;
   const isInitial = isSame(later.at(-1)?.after, initial);
-  // The expiry ends a write of another client, even if that has only repeated the mistake.
-  if (hasLease(next.before) && later.some((change) => model.originOf(change) === expiryOrigin))
-    return isInitial ? ["conflict", "unchanged"] : ["conflict"];
   // An overlapping entry may have reversed the chosen one. `undo-intent` checks which entries overlap.
   return isEntry === true && isInitial && !isSame(next.before, initial) ? ["conflict"] : [];
 }
@@ -211,6 +208,7 @@ function lastRuns(changes: readonly Change[], { model, selected }: Evidence): Ru
   const initial = changes[start]!.before;
   let creator: string | undefined;
   let runs: Run[] = [{ initial, wanted: initial, result: initial, isStanding: true, authors: [] }];
+  let hasOtherWrite = false;
   for (const change of changes.slice(start)) {
     const { before, after } = change;
     const origin = model.originOf(change);
@@ -218,13 +216,17 @@ function lastRuns(changes: readonly Change[], { model, selected }: Evidence): Ru
     runs = runs.flatMap((run) => {
       if (selected.has(change) || (origin === expiryOrigin && run.isStanding)) {
         const { wanted, authors } = run.isStanding ? run : { wanted: before, authors: [] };
-        return {
+        const continued = {
           initial,
           wanted,
           result: after,
           isStanding: true,
           authors: [...new Set([...authors, origin.author])],
         };
+        // The expiry can end a write of another client, even if that has only repeated the mistake.
+        return !selected.has(change) && hasOtherWrite
+          ? [continued, { ...run, isStanding: false }]
+          : continued;
       }
       const isBack = isSame(after, run.result);
       const isOpen = isBack && after === undefined && [commandOrigin.author, creator].includes(origin.author);
@@ -233,6 +235,7 @@ function lastRuns(changes: readonly Change[], { model, selected }: Evidence): Ru
         isStanding,
       }));
     });
+    hasOtherWrite = !selected.has(change) && (hasOtherWrite || origin !== expiryOrigin);
     runs = [...new Map(runs.map((run) => [JSON.stringify(run), run])).values()];
   }
   return runs;

@@ -8,7 +8,7 @@ const relaxedChecks: Readonly<Record<string, string>> = {
     "On etcd, it accepts that `resume` writes nothing and asks for `--force` after a compaction, if another client has created one of its keys as planned.",
   "undo-model":
     "It accepts a conflict if later changes have reversed the chosen entry, or if a lease has expired after another client's write (7d570180). " +
-    "Undo keeps the key and names that client. If that expiry has left the key as it was before the mistake, it accepts `unchanged` too. " +
+    "Undo keeps the key and names that client. That also applies between two chosen changes. If that expiry has left the key as it was before the mistake, it accepts `unchanged` too. " +
     "It also accepts exit code 6 if the result names a change in the second of `--since` (548c6ba9). " +
     "A key may be skipped if its wanted lease ends during the command. If two readings of a key's history give the same write, the plan may name the authors of either.",
   "undo-intent":
