@@ -21,7 +21,10 @@ import { erasesOnRelease } from "./object-rules.ts";
 import { isLive, isMarked, isSameContent, type State, stateOf, uidOf } from "./state.ts";
 import { folderOf } from "./surroundings.ts";
 
-/** Time without a further deletion after which kube-apiserver's pass counts as ended. It covers the list with which a pass begins. */
+/**
+ * Time without a further deletion after which kube-apiserver's pass counts as ended. Nothing in the store records that end.
+ * This sufficed for 3,000 resources. A pass whose initial list takes longer goes unnoticed.
+ */
 const QUIET_MS = 3_000;
 
 /** Decodes a value of a step. The revisions of the result have no meaning. */
