@@ -15,8 +15,8 @@ const folder = mkdtempSync(join(tmpdir(), "metastore-api-"));
 function report(name, entry, includeForgottenExports) {
   const mainEntryPointFilePath = join(folder, entry);
   const compilerOptions = {
-    target: "es2023",
-    lib: ["es2023"],
+    target: "es2025",
+    lib: ["es2025"],
     types: ["node"],
     typeRoots: [join(root, "node_modules/@types")],
   };

@@ -14,7 +14,7 @@ export async function build(options) {
 export const commonOptions = {
   bundle: true,
   platform: "node",
-  target: "node20",
+  target: "node26",
   // This inlines numeric constants. Bundling turns top-level constants into variables, which V8 does not
   // fold.
   minifySyntax: true,

@@ -8,12 +8,7 @@ const PRODUCTION_SECTIONS = ["production", "zones", "footprint", "cold", "etcd-t
 
 /** The report's tables of workloads. */
 export type Section =
-  | (typeof PRODUCTION_SECTIONS)[number]
-  | "kubernetes"
-  | "small"
-  | "large"
-  | "during"
-  | "bulk";
+  (typeof PRODUCTION_SECTIONS)[number] | "kubernetes" | "small" | "large" | "during" | "bulk";
 
 export const isProduction = (section: string): boolean =>
   PRODUCTION_SECTIONS.some((name) => name === section);

@@ -33,7 +33,7 @@ export function keyTestOf(intervals: readonly Interval[]): (key: ByteString) => 
   }
   return (key) => {
     let low = 0;
-    for (let high = sorted.length; low < high; ) {
+    for (let high = sorted.length; low < high;) {
       const middle = (low + high) >> 1;
       if (sorted[middle]!.key <= key) low = middle + 1;
       else high = middle;

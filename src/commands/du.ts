@@ -233,7 +233,7 @@ async function historyUsage(
 ): Promise<{ readonly from: number; readonly tally: HistoryTally }> {
   // The change log has older changes, but they take no space in the store. With etcd, a user may be unable to look this up.
   const oldest = await client.oldest().catch(() => undefined);
-  for (let from = Math.min(oldest?.revision ?? 1, to); ; ) {
+  for (let from = Math.min(oldest?.revision ?? 1, to); ;) {
     const tally = new HistoryTally(levels);
     try {
       for await (const { kv } of client.changes(library.prefix(toBytes(levels.prefix)), { from, to })) {

@@ -176,7 +176,7 @@ async function observe({ endpoints }: LocalCluster): Promise<ClusterObserver> {
  * poll.
  */
 async function observeLeader(observer: ClusterObserver, stopped: Promise<undefined>): Promise<ClusterModel> {
-  for (let isStopped = false; ; ) {
+  for (let isStopped = false; ;) {
     const model = updateModel(undefined, await observer.sample());
     if (isStopped || model.leaderId !== undefined) return model;
     const pause = new Promise<false>((resolve) => {
@@ -263,7 +263,7 @@ class EventPrinter {
    * is the cluster state to start from.
    */
   async follow(observer: ClusterObserver, first: ClusterModel): Promise<void> {
-    for (let model = first; !this.#isOver; ) {
+    for (let model = first; !this.#isOver;) {
       await new Promise((resolve) => {
         setTimeout(resolve, intervalMs);
       });

@@ -93,7 +93,7 @@ export function reportedIssuers(certificate: DetailedPeerCertificate): X509Certi
 
 function reportedChain(certificate: DetailedPeerCertificate): DetailedPeerCertificate[] {
   const chain = [certificate];
-  for (let each = certificate; chain.length < CHAIN_LENGTH_MAX; ) {
+  for (let each = certificate; chain.length < CHAIN_LENGTH_MAX;) {
     const issuer: DetailedPeerCertificate | undefined = each.issuerCertificate;
     if (issuer === undefined || issuer === each) break;
     chain.push(issuer);

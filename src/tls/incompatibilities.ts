@@ -71,7 +71,7 @@ function explainChain(
   const candidates = new Set([...anchors, ...intermediates]);
   const problems: string[] = [];
   let isTrusted = false;
-  for (let next = new X509Certificate(presented.raw) as X509Certificate | undefined; next !== undefined; ) {
+  for (let next = new X509Certificate(presented.raw) as X509Certificate | undefined; next !== undefined;) {
     const current: X509Certificate = next;
     const issuers = isTrusted ? [] : issuersOf(current, [...candidates]);
     next = issuers.find((issuer) => current.checkIssued(issuer)) ?? issuers[0];
@@ -200,7 +200,7 @@ function childrenOf(element: Element | undefined): Element[] {
 /** Splits consecutive DER values. Stops at the first value that is malformed. */
 function elementsIn(bytes: Buffer): Element[] {
   const elements: Element[] = [];
-  for (let at = 0; at + 2 <= bytes.length; ) {
+  for (let at = 0; at + 2 <= bytes.length;) {
     const first = bytes.readUInt8(at + 1);
     const lengthBytes = first > 0x80 ? first - 0x80 : 0;
     const start = at + 2 + lengthBytes;

@@ -116,6 +116,7 @@ function isBelow(key: ByteString, end: ByteString): boolean {
 function commonRanges(lefts: readonly Interval[], rights: readonly Interval[]): Interval[] {
   return lefts.flatMap((left) =>
     rights.flatMap((right) => {
+      // biome-ignore lint/complexity/useMathMinMax: Math.max does not compare strings.
       const key = left.key > right.key ? left.key : right.key;
       const { rangeEnd } =
         left.rangeEnd !== OPEN_END && isBelow(left.rangeEnd, right.rangeEnd) ? left : right;

@@ -4,7 +4,7 @@
  */
 
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type {
   DiskDatabase,
   DiskIterator,
@@ -392,7 +392,7 @@ export function diskDatabaseSuite(name: string, source: DiskDatabaseSource): voi
         { weight: 1, arbitrary: fc.record({ reopen: fc.constant(true) }) },
       );
       await fc.assert(
-        fc.asyncProperty(fc.array(step, { maxLength: 40 }), async (steps) => {
+        fc.property(fc.array(step, { maxLength: 40 }), async (steps) => {
           const model = new Map<string, string>();
           let open: { iterator: DiskIterator; rest: string[] }[] = [];
           const closeAll = async (): Promise<void> => {

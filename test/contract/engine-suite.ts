@@ -5,7 +5,7 @@
 
 import assert from "node:assert/strict";
 import { setImmediate as yieldToEventLoop } from "node:timers/promises";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { EngineView, PrefetchRequest } from "../../src/server/storage/engine.ts";
 import {
   bytes,
@@ -400,7 +400,7 @@ export function engineSuite(name: string, createEngine: CreateEngine, numRuns = 
       );
       const bound = fc.constantFrom("\0", "a", "b", "b\0", "bb", "c", "");
       await fc.assert(
-        fc.asyncProperty(
+        fc.property(
           fc.array(step, { maxLength: 60 }),
           bound,
           bound,

@@ -4,7 +4,7 @@
  */
 
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { Compare, CompareUnion, RangeRequest, RequestOp, TxnRequest } from "../../src/codec/index.ts";
 import type { ByteString } from "../../src/lib/bytes.ts";
 import type { LastChange } from "../../src/server/mvcc/index.ts";
@@ -208,7 +208,7 @@ export function storeSuite(
     it("returns the same results as the reference for random requests, including reads of past revisions", async () => {
       let txnCount = 0;
       await fc.assert(
-        fc.asyncProperty(fc.array(step, { maxLength: 40 }), async (steps) => {
+        fc.property(fc.array(step, { maxLength: 40 }), async (steps) => {
           const underTest = await createEngine();
           const driver = new StoreDriver(underTest.engine, { deletesPerSliceMax: 1, isTxnLoaded });
           const { store, leases } = driver;
@@ -340,7 +340,7 @@ export function storeSuite(
 
     it("behaves like the original store after it is restored from that store's snapshot", async () => {
       await fc.assert(
-        fc.asyncProperty(
+        fc.property(
           fc.array(step, { maxLength: 30 }),
           fc.array(step, { maxLength: 10 }),
           async (before, after) => {

@@ -4,7 +4,7 @@
  */
 
 import { strict as assert } from "node:assert";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { WatchCreateRequest, WatchId } from "../../src/codec/index.ts";
 import type { WatchDelivery, WatchStream } from "../../src/server/mvcc/index.ts";
 import type { VersionedRecord } from "../../src/server/storage/index.ts";
@@ -300,7 +300,7 @@ export function watchHubSuite(name: string, createEngine: CreateEngine, numRuns:
   describe(`Watch event delivery on ${name}, under random backpressure, compactions and snapshots`, () => {
     it("sends each active watcher exactly the events that match it, once and in order", async () => {
       await fc.assert(
-        fc.asyncProperty(
+        fc.property(
           fc.array(step, { minLength: 5, maxLength: 80 }),
           fc.array(operations, { maxLength: 30 }),
           fc.constantFrom(0, 1),

@@ -230,7 +230,7 @@ describe("The source code", () => {
       mkdirSync(join(project, "src/server/raft"), { recursive: true });
       writeFileSync(join(project, "src/server/raft/index.ts"), "export type Entry = number;\n");
       writeFileSync(join(project, "tsconfig.json"), "{}");
-      const program = join(root, "node_modules/dependency-cruiser/bin/dependency-cruise.mjs");
+      const program = join(root, "node_modules/dependency-cruiser/bin/dependency-cruiser.mjs");
       writeFileSync(
         join(probe, "up.ts"),
         'import type { Entry } from "../../server/raft/index.ts";\nexport type Up = Entry;\n',

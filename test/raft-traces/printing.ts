@@ -118,7 +118,7 @@ const escapes = new Map([
 /** Quotes bytes like Go's %q verb. */
 export function quote(data: Uint8Array): string {
   let text = "";
-  for (let at = 0; at < data.length; ) {
+  for (let at = 0; at < data.length;) {
     const [rune, length] = runeAt(data, at);
     text += rune === undefined ? `\\x${byteHex(data[at]!)}` : quoteRune(rune);
     at += length;

@@ -22,7 +22,7 @@ export async function bundleProgram(entry: string, numbers: readonly number[] = 
     sourcemap: "inline",
     platform: "node",
     format: "esm",
-    target: "node20",
+    target: "node26",
     logLevel: "warning",
     plugins: numbers.length === 0 ? [] : [mutantPlugin(numbers)],
   });

@@ -348,7 +348,7 @@ if (share !== undefined) {
     process.send!({ seed: currentSeed, failure: error.stack ?? error.message }, () => process.exit(1));
   });
   await runShare(options, Number(share), (report) => process.send!(report));
-  process.disconnect();
+  process.disconnect!();
 } else {
   const run = (): Promise<number> => {
     if (options.hasRegressions) return runRegressions(options);

@@ -41,7 +41,7 @@ export async function flood({
   const bound = limits[max]! * (1 + clients.length / 10);
   let sent = 0;
   const write = async (client: MetaStoreClient): Promise<void> => {
-    for (let rejected = 0; rejected < rejections && acknowledged[used] <= bound; ) {
+    for (let rejected = 0; rejected < rejections && acknowledged[used] <= bound;) {
       const key = used === "historyBytes" ? `${under}hot` : `${under}${sent++}`;
       try {
         await client.kv.put(key, value);

@@ -1,7 +1,7 @@
 /** Global setup that Mocha loads before every test file. */
 
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { takeConnectionExceptions } from "./harness/connection-exceptions.ts";
 import { limitWaitsTo } from "./harness/polling.ts";
 import "./harness/user-config.ts";

@@ -35,7 +35,7 @@ export function watchPages(
 type Read = (span: Span) => AsyncIterable<readonly Change[]>;
 
 async function* oldestFirst(read: Read, { from, to }: Span): AsyncGenerator<ChangePage<Change>, void> {
-  for (let next = from; ; ) {
+  for (let next = from; ;) {
     try {
       for await (const changes of read({ from: next, to })) {
         next = revisionOf(changes) + 1;
@@ -53,7 +53,7 @@ async function* oldestFirst(read: Read, { from, to }: Span): AsyncGenerator<Chan
 async function* newestFirst(read: Read, query: Span): AsyncGenerator<ChangePage<Change>, void> {
   let oldest = query.from;
   let to = query.to;
-  for (let size = FIRST_WINDOW_REVISIONS; to >= oldest; ) {
+  for (let size = FIRST_WINDOW_REVISIONS; to >= oldest;) {
     const from = Math.max(oldest, to - size + 1);
     const window = await readWindow(read, { from, to }).catch((error: unknown) => {
       oldest = oldestAfter(error, from);

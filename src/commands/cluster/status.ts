@@ -88,7 +88,7 @@ async function print(connected: Connected, out: Output, intervalMs: number | und
   const { library, options, timeoutMs } = connected;
   const observer = new ClusterObserver({ library, connect: options, sampleWaitMs: timeoutMs, timeoutMs });
   try {
-    for (let previous: ClusterModel | undefined; ; ) {
+    for (let previous: ClusterModel | undefined; ;) {
       const startedMs = performance.now();
       const model = updateModel(previous, await observer.sample());
       // If no endpoint responds, report a single error instead of a table of failures.

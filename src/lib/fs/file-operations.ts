@@ -183,7 +183,7 @@ export async function retire(fs: Fs, path: string): Promise<string> {
 export async function freeInSteps(fs: Fs, path: string, throttle?: Throttle): Promise<void> {
   const file = await fs.open(path, { access: "write" });
   try {
-    for (let bytes = await file.size(); bytes > FREED_BYTES_MAX; ) {
+    for (let bytes = await file.size(); bytes > FREED_BYTES_MAX;) {
       if ((await fs.stat(path))?.linkCount !== 1) break;
       const fromMs = throttle?.clock.nowMs() ?? 0;
       bytes -= FREED_BYTES_MAX;

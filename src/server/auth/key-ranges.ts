@@ -56,6 +56,7 @@ export class KeyRanges {
   partsOf(range: KeyRange): KeyRange[] {
     const limit = endOf(range);
     return this.#starts.flatMap((start, index) => {
+      // biome-ignore lint/complexity/useMathMinMax: Math.max does not compare strings.
       const key = start > range.key ? start : range.key;
       const end = reaches(limit, this.#ends[index]) ? this.#ends[index] : limit;
       return end === undefined || key < end ? [{ key, rangeEnd: end ?? OPEN_END }] : [];

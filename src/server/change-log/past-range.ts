@@ -76,7 +76,7 @@ export async function readPastRange(context: PastRangeContext, query: PastRangeQ
   const limit = Math.min(query.limit || KEYS_MAX, KEYS_MAX);
   const count = query.isCounted ? await countKeys(context, query) : -1;
   // A step can yield no key at all, if every key that it covers was created later.
-  for (let start: ByteString | undefined = query.key; ; ) {
+  for (let start: ByteString | undefined = query.key; ;) {
     const step: Step = await readStep(
       context,
       { ...query, key: start },
@@ -182,7 +182,7 @@ async function visitChanges(
     hasKey: (key: ByteString) => contains(visitor.interval, key),
     keysOnly: query.keysOnly,
   };
-  for (let from = query.revision + 1; from <= lastRevision && !visitor.isComplete; ) {
+  for (let from = query.revision + 1; from <= lastRevision && !visitor.isComplete;) {
     const file = readableFile(changeLog, query, from);
     const to = Math.min(file.to, lastRevision);
     try {

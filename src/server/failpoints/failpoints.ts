@@ -191,7 +191,7 @@ export class FailpointExpression {
 function parse(text: string): Step[] {
   const steps: Step[] = [];
   stepText.lastIndex = 0;
-  for (let end = ""; end !== "" || steps.length === 0; ) {
+  for (let end = ""; end !== "" || steps.length === 0;) {
     const match = stepText.exec(text);
     if (match === null) throw new RangeError(`${JSON.stringify(text)} is not a valid failpoint expression`);
     const [, percent, count, action, argument = "", next] = match;

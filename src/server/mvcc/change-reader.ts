@@ -77,7 +77,7 @@ export class ChangeReader {
   /** Yields the records in their order, each with its previous version. The batches are limited by memory. */
   async *withPrevious(records: RecordPage): AsyncGenerator<Change[], void> {
     const { loader } = this.#engine;
-    for (let start = 0; start < records.length; ) {
+    for (let start = 0; start < records.length;) {
       const page = records.slice(start, start + PAGE_RECORDS);
       const loaded = loader && (await viewOf(loader, page, previousRevisionOf));
       this.#assertCurrent();

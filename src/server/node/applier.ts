@@ -158,7 +158,7 @@ export class Applier {
    * its result depends on the commands before it.
    */
   async #applyWithPrefetch(loader: EngineLoader, entries: readonly Entry[]): Promise<void> {
-    for (let at = 0; at < entries.length && !this.#isStopped; ) {
+    for (let at = 0; at < entries.length && !this.#isStopped;) {
       const batch = this.#batchFrom(entries, at);
       const startMs = this.#clock.nowMs();
       const loaded = await this.#prefetch(loader, batch);

@@ -435,7 +435,7 @@ export class MemoryEngine implements Engine {
     revision: number,
     visit: (record: VersionedRecord) => boolean,
   ): Steps<void> {
-    for (let from = this.#visitSlice({ start, end }, revision, visit); from !== undefined; ) {
+    for (let from = this.#visitSlice({ start, end }, revision, visit); from !== undefined;) {
       yield;
       // Keys may have been added, deleted or moved between the two maps meanwhile, so each slice seeks again.
       from = this.#visitSlice({ start: from, end }, revision, visit);

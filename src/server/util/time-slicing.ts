@@ -31,7 +31,7 @@ async function runRemaining<T, N>(
   between: (needed: N) => Promise<void>,
   first: N,
 ): Promise<T> {
-  for (let needed = first; ; ) {
+  for (let needed = first; ;) {
     await between(needed);
     const step = steps.next();
     if (step.done === true) return step.value;

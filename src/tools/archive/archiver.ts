@@ -183,7 +183,7 @@ export class Archiver {
   async #startChains(): Promise<void> {
     const context = this.#context;
     const { signal } = this.#ended;
-    for (let failures = 0; ; ) {
+    for (let failures = 0; ;) {
       await context.until(() => this.#reasonForBase !== undefined, signal);
       const attempt = { hasStarted: false };
       if (await context.attempt("base", signal, () => this.#startChain(attempt))) {

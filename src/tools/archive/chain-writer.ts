@@ -86,7 +86,7 @@ export class ChainWriter {
       await context.retry("base", signal, () => context.put(key, bytes, signal));
       previous = digest;
     };
-    for (let held: Uint8Array[] = [], heldBytes = 0, isComplete = false; !isComplete; ) {
+    for (let held: Uint8Array[] = [], heldBytes = 0, isComplete = false; !isComplete;) {
       const event: FollowResponse | undefined = (await events.next()).value;
       if (event?.kind === "baseData") {
         held.push(event.data);

@@ -118,7 +118,7 @@ export class TimelineWriter {
     await this.flush();
     await this.#save(first.revision, [[first.revision, stamp.timeMs]], async (writer) => {
       await writeSorted(writer, this.#changesOf(first, stamp));
-      for (let isComplete = false; !isComplete; ) {
+      for (let isComplete = false; !isComplete;) {
         const { value: run } = await rest.next();
         if (!run) continue;
         await writeSorted(writer, this.#changesOf(run, stamp));

@@ -112,7 +112,7 @@ export async function assertResourcesStay(
   const resources = written.filter(({ key }) => folders.some((folder) => key.startsWith(folder)));
   if (resources.length === 0) return;
   let deleted: Step[] = [];
-  for (let count = -1; count < deleted.length; ) {
+  for (let count = -1; count < deleted.length;) {
     count = deleted.length;
     await sleep(QUIET_MS);
     const versions = await readVersions(store, resources);
@@ -139,7 +139,7 @@ function takenAlong(roots: readonly Step[], candidates: readonly Step[], read: R
   const events = removalsOf(candidates, read);
   const found = new Set<ByteString>();
   // A plan is not in the order of the deletions, so an object can precede its cause.
-  for (let size = -1; size < found.size; ) {
+  for (let size = -1; size < found.size;) {
     size = found.size;
     for (const event of events) if (!found.has(event.key) && cascades.add(event, false)) found.add(event.key);
   }

@@ -123,7 +123,7 @@ async function waitForPrimary(
   msMax: number,
 ): Promise<MemberState> {
   const endMs = performance.now() + msMax;
-  for (let last: unknown = "nothing"; ; ) {
+  for (let last: unknown = "nothing"; ;) {
     const states = await statesSeenBy(node).catch((error: unknown) => {
       last = error;
       return [];

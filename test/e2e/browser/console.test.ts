@@ -88,6 +88,7 @@ describe("The web console", function () {
   it("lists leases in pages, shows the keys of a lease as text, and reports its expiry", async () => {
     await start();
     const grants = await Promise.all(Array.from({ length: 51 }, () => client.leases.grant(7_200)));
+    // biome-ignore lint/complexity/useMathMinMax: Math.max does not compare bigints.
     const id = grants.map((grant) => grant.id).reduce((last, each) => (each > last ? each : last));
     await client.kv.put(hostileName, "v", { lease: id });
     await client.kv.put(Buffer.from([0x61, 0xff]), "v", { lease: id });

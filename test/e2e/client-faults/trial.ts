@@ -197,7 +197,7 @@ export class Trial {
     const hosts = [...this.workloads.keys()];
     const pending: string[] = [];
     const unused = new Set(Object.keys(faults));
-    for (const endMs = hostNowMs() + durationMs; hostNowMs() < endMs; ) {
+    for (const endMs = hostNowMs() + durationMs; hostNowMs() < endMs;) {
       if (pending.length === 0) pending.push(...shuffled(Object.keys(faults), prng));
       const name = pending.shift()!;
       unused.delete(name);

@@ -190,7 +190,7 @@ function ignoreCompacted(error: Error): void {
 
 /** Repeats requests that fail only because a busy host has stalled the member for some seconds. */
 export async function outlastStalls(requests: () => Promise<unknown>): Promise<void> {
-  for (const deadlineMs = performance.now() + WAIT_LIMIT_MS; ; ) {
+  for (const deadlineMs = performance.now() + WAIT_LIMIT_MS; ;) {
     try {
       await requests();
       return;

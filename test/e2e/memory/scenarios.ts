@@ -115,7 +115,7 @@ export class FullStore {
     const client = new RawClient(this.#server.endpoint);
     try {
       // The largest list that the member accepts is found by shrinking the range. It may not be smaller than a third.
-      for (let [share, lists] = [1, 0]; lists < 2; ) {
+      for (let [share, lists] = [1, 0]; lists < 2;) {
         const range = new Message()
           .bytes(1, ATTACKED_PREFIX)
           .bytes(2, keyOf(Math.ceil(share * this.#nextKey)));

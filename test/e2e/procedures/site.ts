@@ -259,7 +259,7 @@ export class Site {
 
   /** Calls `attempt` until it succeeds. Throws after `LIMIT_MS`, or as soon as the run has failed. */
   async eventually<T>(what: string, attempt: () => T | Promise<T>): Promise<T> {
-    for (const startMs = performance.now(); ; ) {
+    for (const startMs = performance.now(); ;) {
       this.#failure.signal.throwIfAborted();
       try {
         return await attempt();

@@ -35,7 +35,7 @@ export class RequestProxy {
     this.target = target;
     this.#onRequest = onRequest;
     this.#server.on("connection", (socket: Socket) => this.#sockets.push(socket));
-    this.#server.on("stream", (stream, headers) => {
+    this.#server.on("stream", (stream: http2.ServerHttp2Stream, headers: http2.IncomingHttpHeaders) => {
       stream.on("error", ignore);
       if (headers[":path"]?.startsWith("/etcdserverpb.KV/")) void this.#hold(stream, headers);
       else this.#pipe(stream, headers);

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { MetaStoreClient } from "../../../src/client/index.ts";
 import { startCluster, type TestCluster } from "../../../src/testing/index.ts";
 import { normalizePrefixFlag } from "../../../src/tools/cli/input/boolean-flags.ts";
@@ -14,7 +14,7 @@ import { cleanUp, temporaryFolder } from "../support/cli-process.ts";
 import { run } from "./in-process.ts";
 
 describe("A key as an argument", () => {
-  it("is read back from the text that is printed for it, which a terminal shows unchanged", () => {
+  it("is read back from the text that is printed for it, which a terminal shows unchanged", async () => {
     const texts = [..."\0\t\n\x7f\x85\u2028\u202e\ufffd\u00e9 tx05cf", "\\", "\\x", "\\x5c", "\\xff"];
     const pieces = fc.constantFrom(
       ...texts.map((text) => Buffer.from(text)),
@@ -27,7 +27,7 @@ describe("A key as an argument", () => {
       assert.equal(escapeControls(text), text);
       assert.doesNotMatch(text, /[\t\n\ufffd]/);
     });
-    fc.assert(property, { numRuns: 3_000 });
+    await fc.assert(property, { numRuns: 3_000 });
   });
 
   it("keeps the backslashes that a script for etcdctl passes, and is printed as it was written", () => {

@@ -6,7 +6,13 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { readFileSync, writeFileSync } from "node:fs";
-import { createSecureServer, createServer, type Http2Server } from "node:http2";
+import {
+  createSecureServer,
+  createServer,
+  type Http2Server,
+  type IncomingHttpHeaders,
+  type ServerHttp2Stream,
+} from "node:http2";
 import type { AddressInfo, Socket } from "node:net";
 import { join } from "node:path";
 import type { TLSSocket } from "node:tls";
@@ -151,7 +157,7 @@ describe("Every command that connects", function () {
     server.on("secureConnection", (socket: TLSSocket) =>
       record(`certificate-of-${socket.getPeerCertificate().subject?.CN}`),
     );
-    server.on("stream", (stream, headers) => {
+    server.on("stream", (stream: ServerHttp2Stream, headers: IncomingHttpHeaders) => {
       stream.on("error", () => undefined);
       const response = responses[headers[":path"]!];
       const start = { "content-type": "application/grpc" };

@@ -25,7 +25,7 @@ async function stateOf(client: StorePair["grpc"]) {
 /** Reads all pages of a key's history over REST. */
 async function restHistory(pair: StorePair, key: string) {
   const changes: Json[] = [];
-  for (let before = ""; ; ) {
+  for (let before = ""; ;) {
     const { json } = await pair.rest("GET", `history/?key=${percentEncode(key)}&limit=3${before}`);
     changes.push(...json["changes"]);
     if (json["next"] === undefined) return { changes, compactRevision: json["compactRevision"] };

@@ -263,7 +263,7 @@ export class RandomOperations {
     const { leases = [] } = await this.#pair.grpc.invoke("Lease/LeaseLeases", {});
     const expected = (leases as Json[]).map(({ ID }) => toHex(ID).padStart(16, "0")).toSorted();
     const listed: string[] = [];
-    for (let after = ""; ; ) {
+    for (let after = ""; ;) {
       const rest = await this.#pair.rest("GET", `leases?limit=7${after}`);
       listed.push(...rest.json["leases"].map(({ id }: Json) => id.padStart(16, "0")));
       assert.equal(rest.json["count"], expected.length);

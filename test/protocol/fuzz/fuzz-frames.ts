@@ -325,7 +325,7 @@ function mutatedSession(draw: Random, session: Buffer): Buffer[] {
 function inPieces(draw: Random, bytes: Buffer): Buffer[] {
   const size = draw.pick([1, 7, 100, 5_000, 1_000_000]);
   const pieces: Buffer[] = [];
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     // Only the first 100 chunks are small. Thousands of event-loop iterations would test nothing more.
     const length = pieces.length > 100 ? bytes.length : draw.between(1, size);
     pieces.push(bytes.subarray(at, at + length));

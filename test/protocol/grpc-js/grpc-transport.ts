@@ -138,7 +138,7 @@ export class GrpcTransport implements Transport {
       enforcePingPolicy(session, keepalive.minTimeMs, clock);
     });
     http2.on("sessionError", (error) => log.debug("HTTP/2 session error", { error }));
-    http2.on("stream", (stream, headers) => this.#accept(stream, headers));
+    http2.on("stream", (stream, headers) => this.#accept(stream as ServerHttp2Stream, headers));
   }
 
   #accept(stream: ServerHttp2Stream, headers: IncomingHttpHeaders): void {

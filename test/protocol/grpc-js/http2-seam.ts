@@ -30,8 +30,6 @@ export interface Http2Options {
   };
 }
 
-type StreamListener = (stream: ServerHttp2Stream, headers: IncomingHttpHeaders, flags: number) => void;
-
 /**
  * Configures the server and takes over its stream listener. Throws AssertionError if the internals of grpc-js
  * have changed.
@@ -52,7 +50,7 @@ export function openHttp2Seam(server: Server, options: Http2Options): Http2Seam 
   );
   const http2 = [...servers.keys()][0] as Http2Server;
 
-  const listeners = http2.listeners("stream") as StreamListener[];
+  const listeners = http2.listeners("stream");
   const listener = listeners.at(-1);
   assert(
     listeners.length === 1 && listener !== undefined,
@@ -62,7 +60,7 @@ export function openHttp2Seam(server: Server, options: Http2Options): Http2Seam 
   return {
     inject: (socket) => injector.injectConnection(socket),
     http2,
-    dispatch: (stream, headers) => listener.call(http2, stream, headers, 0),
+    dispatch: (stream, headers) => listener.call(http2, stream, headers, 0, []),
   };
 }
 

@@ -139,7 +139,7 @@ export function tornChange(content: Buffer, change: Change, prng: Prng): Buffer 
     });
   }
   const end = change.at + change.bytes.length;
-  for (let at = change.at; at < end; ) {
+  for (let at = change.at; at < end;) {
     const next = Math.min(end, at - (at % SECTOR_BYTES) + SECTOR_BYTES);
     if (prng.below(2) === 0) {
       content = applied(content, { at, bytes: change.bytes.subarray(at - change.at, next - change.at) });

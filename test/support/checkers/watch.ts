@@ -158,7 +158,7 @@ class WatchCheck {
     if (last.kv.modRevision > revision) {
       this.#violate("header", `header ${revision} with an event of ${last.kv.modRevision}`, atMs);
     }
-    for (let i = 0; i < events.length; ) {
+    for (let i = 0; i < events.length;) {
       const at = events[i]!.kv.modRevision;
       let end = i + 1;
       while (end < events.length && events[end]!.kv.modRevision === at) end++;

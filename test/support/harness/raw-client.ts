@@ -119,7 +119,7 @@ export class RawClient {
     const rangeEnd = prefixEnd(prefix);
     const first = await this.range(prefix, { rangeEnd, limit: pageSize });
     const kvs = [...first.kvs];
-    for (let more = first.more; more; ) {
+    for (let more = first.more; more;) {
       const after = `${kvs.at(-1)?.key}\0`;
       const page = await this.range(after, { rangeEnd, limit: pageSize, revision: first.revision });
       kvs.push(...page.kvs);

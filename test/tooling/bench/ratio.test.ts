@@ -1,13 +1,13 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { medianOf, ratioOf, ratioText, sideOf, spreadOf } from "../../../bench/harness/statistics.ts";
 
 describe("Benchmark statistics", () => {
-  it("computes the median as the middle value, or the mean of the two middle values", () => {
+  it("computes the median as the middle value, or the mean of the two middle values", async () => {
     assert.equal(medianOf([9, 1, 5]), 5);
     assert.equal(medianOf([9, 1, 5, 7]), 6);
     assert.deepEqual(spreadOf([3]), { median: 3, min: 3, max: 3 });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(fc.integer(), { minLength: 1 }), (values) => {
         const { median, min, max } = spreadOf(values);
         assert.equal(min, Math.min(...values));

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { checkLeases, type LeaseHistory } from "../../support/checkers/lease.ts";
 
 const options = { driftMax: 0, quietFromMs: Number.POSITIVE_INFINITY, boundMs: 2_000 };
@@ -81,12 +81,12 @@ describe("The checker of recorded lease histories", () => {
     assert.deepEqual(violated(lease({ observations }), { quietFromMs: 9_000 }), []);
   });
 
-  it("accepts a lease only if it expires no earlier than its TTL and at most about two seconds later", () => {
+  it("accepts a lease only if it expires no earlier than its TTL and at most about two seconds later", async () => {
     const times = fc.record({
       renewAt: fc.array(fc.integer({ min: 1, max: 9_000 }), { maxLength: 5 }),
       endAfter: fc.integer({ min: -9_000, max: 5_000 }),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(times, ({ renewAt, endAfter }) => {
         const renewals = renewAt.map((atMs) => renewed(atMs, atMs));
         const endMs = Math.max(0, ...renewAt) + 10_000 + endAfter;

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   checkLinearizable,
   type SequentialModel,
@@ -88,7 +88,7 @@ describe("checkLinearizable", () => {
     assert.equal(checkLinearizable(register, [...operations, read(11, 12, 99)], 50).kind, "unknown");
   });
 
-  it("agrees with a brute-force search on random histories", () => {
+  it("agrees with a brute-force search on random histories", async () => {
     const operation = fc
       .record({
         callMs: fc.integer({ min: 0, max: 12 }),
@@ -101,7 +101,7 @@ describe("checkLinearizable", () => {
         if (isRead) return read(callMs, callMs + lengthMs, value);
         return write(callMs, isUnknown ? Number.POSITIVE_INFINITY : callMs + lengthMs, value);
       });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(operation, { maxLength: 7 }), (operations) => {
         assert.equal(verdict(operations), isLinearizable(operations) ? "linearizable" : "violation");
       }),

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { createPrng, type Prng } from "../../../src/lib/prng.ts";
 import type { ModelRequest, ModelResponse, Operation, WriteOrRead } from "../../support/checkers/history.ts";
 import { checkStoreHistory, type StoreHistory } from "../../support/checkers/store-check.ts";
@@ -218,10 +218,10 @@ describe("The linearizability checker for key-value histories", () => {
     clients: fc.integer({ min: 1, max: 6 }),
   });
 
-  it("reports no violation for random correct histories, whether or not it is told which changes each revision made", function () {
+  it("reports no violation for random correct histories, whether or not it is told which changes each revision made", async function () {
     // This takes nine seconds on a slow machine, and CI runs two files at a time.
     this.timeout(120_000);
-    fc.assert(
+    await fc.assert(
       fc.property(size, ({ seed, ...rest }) => {
         const { log, ...seen } = legalHistory(seed, rest);
         const withLog = checkStoreHistory({ ...seen, log });
@@ -284,8 +284,8 @@ describe("The linearizability checker for key-value histories", () => {
     },
   };
   for (const [what, inject] of Object.entries(breakages)) {
-    it(`detects ${what} in random histories`, () => {
-      fc.assert(
+    it(`detects ${what} in random histories`, async () => {
+      await fc.assert(
         fc.property(size, ({ seed, ...rest }) => {
           const history = legalHistory(seed, rest);
           if (!inject(history, createPrng(seed))) return;
@@ -296,8 +296,8 @@ describe("The linearizability checker for key-value histories", () => {
     });
   }
 
-  it("detects a violation of real-time order in random histories", () => {
-    fc.assert(
+  it("detects a violation of real-time order in random histories", async () => {
+    await fc.assert(
       fc.property(size, ({ seed, ...rest }) => {
         const { operations, log } = legalHistory(seed, rest);
         const reads = operations.filter(

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { createPrng } from "../../../src/lib/prng.ts";
 import type { EventSeen, WatchHistory, WatchSeen } from "../../support/checkers/history.ts";
 import { eventLogOf, Replay, type RevisionEvents } from "../../support/checkers/replay.ts";
@@ -198,9 +198,9 @@ describe("The checker of recorded watch responses", () => {
     assert.notDeepEqual(new Replay(log.filter(({ revision }) => revision !== 2)).problems, []);
   });
 
-  it("accepts random valid watch histories, and detects missing events in a watch that was never resumed", () => {
+  it("accepts random valid watch histories, and detects missing events in a watch that was never resumed", async () => {
     const size = fc.record({ seed: fc.integer(), operations: fc.integer({ min: 5, max: 60 }) });
-    fc.assert(
+    await fc.assert(
       fc.property(size, ({ seed, operations }) => {
         const history = legalHistory(seed, { operations, clients: 3 });
         const state = new Replay(history.log);

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { codecsUnderTest } from "./codecs-under-test.ts";
 import { arbitraryMessage, toWire } from "./message-model.ts";
 import { referenceCodec } from "./reference.ts";
@@ -9,9 +9,9 @@ const numRuns = Number(process.env["METASTORE_CODEC_RUNS"] ?? 100);
 
 describe("The codecs compared with proto-loader", () => {
   for (const [name, codec] of Object.entries(codecsUnderTest)) {
-    it(`produce the same bytes and decode the same values for ${name}`, () => {
+    it(`produce the same bytes and decode the same values for ${name}`, async () => {
       const reference = referenceCodec(name);
-      fc.assert(
+      await fc.assert(
         fc.property(arbitraryMessage(name), (message) => {
           const ours = codec.encode(message);
           const theirs = reference.encode(toWire(name, message, true));

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { DecodeError, RequestError } from "../../../src/lib/errors.ts";
 import { assertCpuMsBelow } from "../../support/harness/test-clock.ts";
 import { type CodecUnderTest, codecsUnderTest } from "./codecs-under-test.ts";
@@ -26,15 +26,15 @@ const mutations = fc.array(
 
 describe("Decoders given malformed input", () => {
   for (const [name, codec] of Object.entries(codecsUnderTest)) {
-    it(`return a message or throw a decoding error for random bytes given as ${name}`, () => {
-      fc.assert(
+    it(`return a message or throw a decoding error for random bytes given as ${name}`, async () => {
+      await fc.assert(
         fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => decodeOrReject(codec, bytes)),
         { numRuns },
       );
     });
 
-    it(`return a message or throw a decoding error for a corrupted ${name}`, () => {
-      fc.assert(
+    it(`return a message or throw a decoding error for a corrupted ${name}`, async () => {
+      await fc.assert(
         fc.property(arbitraryMessage(name), mutations, (message, steps) => {
           let bytes = codec.encode(message);
           for (const step of steps) bytes = mutate(bytes, step);
@@ -44,8 +44,8 @@ describe("Decoders given malformed input", () => {
       );
     });
 
-    it(`return a message or throw a decoding error for a truncated ${name}`, () => {
-      fc.assert(
+    it(`return a message or throw a decoding error for a truncated ${name}`, async () => {
+      await fc.assert(
         fc.property(arbitraryMessage(name), (message) => {
           const bytes = codec.encode(message);
           const step = Math.max(1, Math.floor(bytes.length / 64));

@@ -1,7 +1,7 @@
 /** Generates random API messages for property tests, and converts them to the form that proto-loader uses. */
 
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { type ByteString, fromBytes, toBytes } from "../../../src/lib/bytes.ts";
 import { type FieldSpec, messageSpecs } from "./etcd-api-spec.ts";
 import type { WireObject } from "./reference.ts";

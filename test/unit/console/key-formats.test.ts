@@ -1,7 +1,7 @@
 /** Tests how the web console displays and edits bytes: escapes, drafts, pages and diffs. */
 
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { encodeUtf8, percentDecode, percentEncode } from "../../../src/console/keys/model/bytes.ts";
 import { fromDraft, initialDraft, toDraft } from "../../../src/console/keys/model/draft.ts";
 import { escapeKey, parseEscaped } from "../../../src/console/keys/model/escapes.ts";
@@ -34,8 +34,8 @@ const bytes = fc.array(piece).map((pieces) => pieces.join(""));
 const allPages = (pages: Pages) => Array.from({ length: pages.count }, (_, index) => pages.page(index));
 
 describe("The web console's notation for keys", () => {
-  it("converts any key to visible text or to a URL, and back to the same bytes", () => {
-    fc.assert(
+  it("converts any key to visible text or to a URL, and back to the same bytes", async () => {
+    await fc.assert(
       fc.property(bytes, (key) => {
         assert.doesNotMatch(escapeKey(key), /\p{C}|^\s|\s$/u);
         assert.equal(parseEscaped(escapeKey(key)), key);
@@ -64,8 +64,8 @@ describe("The web console's notation for keys", () => {
 });
 
 describe("The web console's editor", () => {
-  it("keeps every byte in each notation that it offers for a value", () => {
-    fc.assert(
+  it("keeps every byte in each notation that it offers for a value", async () => {
+    await fc.assert(
       fc.property(bytes, (value) => {
         for (const draft of [
           initialDraft(value),
@@ -82,8 +82,8 @@ describe("The web console's editor", () => {
     );
   });
 
-  it("indents JSON for editing only if removing the white space restores it exactly", () => {
-    fc.assert(
+  it("indents JSON for editing only if removing the white space restores it exactly", async () => {
+    await fc.assert(
       fc.property(fc.json({ stringUnit: "binary" }), (json) => {
         const value = encodeUtf8(`[${json},1.0,"a \\" b"]`);
         assert.equal(fromDraft(toDraft(value, "json")!), value);

@@ -227,7 +227,7 @@ describe("Server, tested against known vulnerabilities and bugs", function () {
           lasting.send({ create_request: { ...spanOf(`k${++id}`, each % 2 ? "l" : ""), watch_id: id } });
           lasting.send({ cancel_request: { watch_id: id } });
         }
-        for (let cancelled = 0; cancelled < 100; )
+        for (let cancelled = 0; cancelled < 100;)
           if ((await lasting.responses.next()).value?.["canceled"]) cancelled++;
         await Promise.all(
           Array.from({ length: 10 }, () =>

@@ -52,7 +52,7 @@ class Cluster extends MemoryStore implements Time {
     });
 
   async advance(seconds: number): Promise<void> {
-    for (const end = this.second + seconds; this.second < end; ) {
+    for (const end = this.second + seconds; this.second < end;) {
       this.second += 0.5;
       if (this.isManagerStarted && this.second % 2 === 0) await this.#elect();
       for (const [wake, atMs] of this.sleepers)

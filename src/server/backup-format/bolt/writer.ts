@@ -147,7 +147,7 @@ class TreeWriter {
  */
 function pagesMaxOf({ entries, bytes, keyBytes }: BucketSize, runBytes: number): number {
   let pages = 0;
-  for (let levelBytes = bytes + entries * elementBytes; ; ) {
+  for (let levelBytes = bytes + entries * elementBytes; ;) {
     // Every run but the last holds at least `runBytes`, and each run wastes less than one page.
     const runs = Math.floor(levelBytes / runBytes) + 1;
     pages += Math.floor((levelBytes + runs * pageHeaderBytes) / PAGE_BYTES) + runs;

@@ -193,7 +193,7 @@ class Replay {
         throw this.#corrupt(`entry ${index} follows entry ${this.#readIndex - 1}`);
     }
     const selected = this.#cut?.select(entries) ?? entries;
-    for (let at = 0; at < selected.length && this.#revision < this.#revisionMax; ) {
+    for (let at = 0; at < selected.length && this.#revision < this.#revisionMax;) {
       // Within one timeline an entry creates at most one revision, so a batch cannot pass the target.
       const batch = selected.slice(at, at + Math.min(BATCH_ENTRIES_MAX, this.#revisionMax - this.#revision));
       await this.#scratch.apply(batch as readonly Entry[]);

@@ -103,7 +103,7 @@ export class UsageCounter {
   find(key: ByteString): PrefixUsage | undefined {
     const usages = this.#usages;
     let low = 0;
-    for (let high = usages.length; low < high; ) {
+    for (let high = usages.length; low < high;) {
       const middle = (low + high) >>> 1;
       if (usages[middle]!.prefix <= key) low = middle + 1;
       else high = middle;
@@ -168,7 +168,7 @@ export class UsageCounter {
   async #countLive(usage: PrefixUsage, revision: number, endSlice: () => Promise<void>): Promise<void> {
     const end = prefixEnd(usage.prefix);
     let start = usage.prefix;
-    for (let limit = PAGE_RECORDS; ; ) {
+    for (let limit = PAGE_RECORDS; ;) {
       const records = await this.#readPage({ start, end }, revision, limit);
       await endSlice();
       if (records === undefined) {
@@ -213,7 +213,7 @@ export class UsageCounter {
     const earlier = new Map(usages.map((usage) => [usage, new HistoryRows()]));
     const cursor = this.#engine.records(Math.max(0, afterRevision) + 1, revision);
     try {
-      for (let isLast = false; !isLast; ) {
+      for (let isLast = false; !isLast;) {
         const records = await cursor.next(PAGE_RECORDS);
         await endSlice();
         isLast = records.length === 0;

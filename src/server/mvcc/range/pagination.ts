@@ -136,7 +136,7 @@ export async function* pagesKept(
   check: () => void,
   yieldControl: () => Promise<void>,
 ): AsyncGenerator<RecordPage> {
-  for (let isLast = false; !isLast; ) {
+  for (let isLast = false; !isLast;) {
     check();
     const page = cursor.next(SCANNED_RECORDS);
     ({ isLast } = page);

@@ -82,7 +82,7 @@ function* merge(
 ): Steps<VersionedRecord[]> {
   const merged: VersionedRecord[] = [];
   const count = left.length + right.length;
-  for (let i = 0, j = 0; merged.length < count; ) {
+  for (let i = 0, j = 0; merged.length < count;) {
     const isLeft =
       j === right.length ||
       (i < left.length && order(left[i] as VersionedRecord, right[j] as VersionedRecord) <= 0);

@@ -23,8 +23,7 @@ import type { WriteSteps, WriteTransaction } from "./write-transaction.ts";
 
 /** The fields of a transaction's operation that are needed to prefetch its data. */
 type Operation =
-  | { readonly case: "put"; readonly request: PutRequest }
-  | { readonly case: "range" | "deleteRange" | "txn" };
+  { readonly case: "put"; readonly request: PutRequest } | { readonly case: "range" | "deleteRange" | "txn" };
 
 export interface TxnPrefetcherOptions {
   readonly engine: Engine;

@@ -276,7 +276,7 @@ export class RaftLog {
 
   /** Returns true if any entry in [from, to) is a configuration change. */
   hasConfChange(from: number, to: number): boolean {
-    for (let at = from; at < to; ) {
+    for (let at = from; at < to;) {
       const page = this.slice(at, to, SCAN_BYTES);
       if (page.some((entry) => entry.type !== entryType.normal)) return true;
       at += page.length;

@@ -112,7 +112,7 @@ export class MemoryLog {
    */
   trim(sizeBytesMax: number, index: number): void {
     let last = this.firstIndex() - 1;
-    for (let bytes = this.#sizeBytes; bytes > sizeBytesMax && last < index; ) {
+    for (let bytes = this.#sizeBytes; bytes > sizeBytesMax && last < index;) {
       last++;
       bytes -= this.#bytesOf(last, last + 1);
     }

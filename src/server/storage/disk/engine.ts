@@ -344,7 +344,7 @@ export class DiskEngine implements Engine {
       append: async (records) => {
         cleared ??= clearAll(database, generationStart(generation), generationStart(generation + 1));
         await cleared;
-        for (let rest = records; rest.length > 0; ) {
+        for (let rest = records; rest.length > 0;) {
           const count = await next.load(rest.map(({ key }) => ({ kind: "key", key, revision: undefined })));
           next.append(rest.slice(0, count));
           rest = rest.slice(count);

@@ -94,7 +94,7 @@ export async function encodeLayer(
   operations: DiskOperation[],
   yieldControl: () => Promise<void>,
 ): Promise<void> {
-  for (let at = 0; at < layer.records.length; ) {
+  for (let at = 0; at < layer.records.length;) {
     at = layer.encodeRecords(layout, at, ENCODE_RECORDS, operations);
     await yieldControl();
   }

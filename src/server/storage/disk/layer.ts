@@ -214,7 +214,7 @@ export class DiskLayer {
    */
   *encodeKeys(layout: DiskLayout): Generator<DiskOperation> {
     const cursor = this.#keys.seek(EMPTY);
-    for (let rank = 0; !cursor.isDone; ) {
+    for (let rank = 0; !cursor.isDone;) {
       const emptied = this.#emptied.get(rank);
       rank += emptied ?? 1;
       if (emptied !== undefined) {

@@ -282,7 +282,7 @@ export function visitCached(
 ): CacheStop | undefined {
   const isOpen = interval.end === OPEN_END;
   let keysLeft = CACHED_KEYS_MAX;
-  for (let start: ByteString = interval.start; isOpen || start < interval.end; ) {
+  for (let start: ByteString = interval.start; isOpen || start < interval.end;) {
     const bucket = counts.bucketOf(start);
     if (cache.count(bucket.start, bucket.end) !== bucket.count) return { key: start, isMiss: true };
     const isLast = bucket.end === EMPTY || (!isOpen && interval.end <= bucket.end);

@@ -447,7 +447,7 @@ export class RecordStore {
    * large command is only partly applied, first waits for that command to finish.
    */
   async flush(isSynced: boolean): Promise<void> {
-    for (let isDone = false; !isDone; ) {
+    for (let isDone = false; !isDone;) {
       await this.#incrementalWritesEnded?.promise;
       await this.#runExclusive(async () => {
         isDone = this.#incrementalWrites === 0;

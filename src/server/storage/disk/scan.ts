@@ -128,7 +128,7 @@ function layerEntries(
     return { entries, next: entries.next().value };
   });
   const found: LayerEntry[] = [];
-  for (let alive = 0; limit === 0 || alive <= limit; ) {
+  for (let alive = 0; limit === 0 || alive <= limit;) {
     let key: ByteString | undefined;
     for (const { next } of layers) key = least(key, next?.key);
     if (key === undefined) break;

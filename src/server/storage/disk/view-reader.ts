@@ -213,7 +213,7 @@ export class ViewReader {
     if (missing.some(({ prefetch }) => prefetch.nextSub !== undefined))
       missing = await this.#readSuperseded(point, missing, loaded, budget);
     const { database, layout } = point;
-    for (let at = 0; at < missing.length; ) {
+    for (let at = 0; at < missing.length;) {
       const { index: next } = missing[at] as MissingKey;
       if (budget?.isSpent === true && next >= keysLoadedMin) return next;
       const batch = missing.slice(at, at + (at === 0 ? keysLoadedMin : LOOKUP_KEYS_MAX));
@@ -527,7 +527,7 @@ export class ViewReader {
     const cursor = this.#history.records(revision + 1, last.modRevision);
     let growth = 0;
     try {
-      for (let recordsLeft = recordsMax; recordsLeft > 0; ) {
+      for (let recordsLeft = recordsMax; recordsLeft > 0;) {
         const page = await cursor.next(HISTORY_PAGE_RECORDS);
         if (page.length === 0) break;
         for (const record of page) {

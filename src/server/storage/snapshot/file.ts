@@ -127,7 +127,7 @@ export async function* blocksOf(
 ): AsyncGenerator<Uint8Array, void> {
   let readAhead: Promise<Uint8Array> | undefined;
   try {
-    for (let at = 0; at < sizeBytes; ) {
+    for (let at = 0; at < sizeBytes;) {
       const block = await (readAhead ?? readBlock(file, at, sizeBytes));
       if (block.length === 0) return;
       at += block.length;

@@ -70,7 +70,7 @@ async function* decodeFrames(
 ): AsyncGenerator<number> {
   let offset = segmentHeaderBytes;
   let wantedBytes = BLOCK_BYTES;
-  for (let isEnded = false; !isEnded; ) {
+  for (let isEnded = false; !isEnded;) {
     const block = await readBlock(file, offset, wantedBytes);
     isEnded = block.length < wantedBytes;
     let at = 0;

@@ -39,7 +39,7 @@ export interface Peeked {
 export async function peek(source: AsyncIterable<Uint8Array>, countBytes: number): Promise<Peeked> {
   const iterator = source[Symbol.asyncIterator]();
   const held: Uint8Array[] = [];
-  for (let heldBytes = 0; heldBytes < countBytes; ) {
+  for (let heldBytes = 0; heldBytes < countBytes;) {
     const next = await iterator.next();
     if (next.done === true) break;
     held.push(next.value);

@@ -43,7 +43,7 @@ export async function retryFor<T>(
 /** Calls `observe` repeatedly for `steadyMs`. Throws an error that `retryFor` retries if its result changes. */
 export async function requireSteady(steadyMs: number, observe: () => Promise<string>): Promise<void> {
   const first = await observe();
-  for (const endMs = performance.now() + steadyMs; performance.now() < endMs; ) {
+  for (const endMs = performance.now() + steadyMs; performance.now() < endMs;) {
     await sleep(RETRY_MS);
     const current = await observe();
     if (current === first) continue;

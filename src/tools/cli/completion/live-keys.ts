@@ -24,7 +24,7 @@ export async function keyCandidates(
   const typedBytes = parseKey(stem);
   const end = after(typedBytes);
   const segments: Buffer[] = [];
-  for (let start: Buffer | undefined = typedBytes; start !== undefined; ) {
+  for (let start: Buffer | undefined = typedBytes; start !== undefined;) {
     const isFull = segments.length >= CANDIDATES_MAX;
     const range = end === undefined ? fromKey(start) : between(start, end);
     // A serializable read needs no quorum.

@@ -157,7 +157,7 @@ const printable = /[\p{L}\p{M}\p{N}\p{P}\p{S} ]/u;
 /** Formats bytes as a Go string literal, as etcdctl does with the `%q` verb. */
 function goQuote(bytes: Buffer): string {
   let text = "";
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const first = bytes[at]!;
     const sequence = bytes.subarray(at, at + (first < 0x80 ? 1 : first < 0xe0 ? 2 : first < 0xf0 ? 3 : 4));
     const isValid = isUtf8(sequence);

@@ -8,14 +8,7 @@ import type { MemberSample, MemberStatus } from "../cluster-sample.ts";
 export type MemberRole = "leader" | "follower" | "learner" | "candidate" | "unknown";
 
 export type MemberState =
-  | "healthy"
-  | "slow"
-  | "catchingUp"
-  | "noLeader"
-  | "alarm"
-  | "late"
-  | "unreachable"
-  | "notStarted";
+  "healthy" | "slow" | "catchingUp" | "noLeader" | "alarm" | "late" | "unreachable" | "notStarted";
 
 /** A member as the dashboard shows it: its last status and the state derived from it. */
 export interface MemberModel {

@@ -89,7 +89,7 @@ function wrapped(
 ): Document {
   const starts = [0];
   let used = 0;
-  for (let at = 0; at < text.length; ) {
+  for (let at = 0; at < text.length;) {
     const code = text.codePointAt(at)!;
     const own = code === 0x0a ? 0 : characterWidth(code);
     if (used > 0 && used + own > width) {

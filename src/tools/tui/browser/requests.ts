@@ -49,7 +49,7 @@ export async function* searchKeys(
   const wanted = text.toLowerCase();
   const rows: Row[] = [];
   let [scannedKeys, bytes] = [0, 0];
-  for (let start = whole.key; ; ) {
+  for (let start = whole.key; ;) {
     const range = new library.KeyRange(start, whole.rangeEnd);
     const { kvs, more } = await client.kv.range(range, { keysOnly: true, limit: searchPageKeys });
     for (const { message, revision: modRevision } of kvs) {

@@ -85,7 +85,7 @@ export class Objects {
   /** Lists all objects of this workload, using pagination. */
   async list(): Promise<ConfigMap[]> {
     const found: ConfigMap[] = [];
-    for (let next = ""; ; ) {
+    for (let next = ""; ;) {
       const { text } = await this.#requestWithRetries("GET", `${PATH}?limit=${PAGE_SIZE}&continue=${next}`);
       const page = JSON.parse(text) as {
         readonly metadata: { readonly continue?: string };

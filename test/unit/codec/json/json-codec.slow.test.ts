@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { fromJson, jsonChunks, toJson } from "../../../../src/codec/index.ts";
 import { messageFields } from "../../../../src/codec/json/api-schema.generated.ts";
 import { DecodeError } from "../../../../src/lib/errors.ts";
@@ -11,12 +11,12 @@ const RANGE = "etcdserverpb.RangeRequest";
 
 describe("The gateway's JSON mapping", () => {
   for (const [name, codec] of Object.entries(codecsUnderTest).filter(([name]) => name in messageFields)) {
-    it(`preserves a ${name} when converting it to JSON and back`, () => {
+    it(`preserves a ${name} when converting it to JSON and back`, async () => {
       const property = fc.property(arbitraryMessage(name), (message) => {
         const json: unknown = JSON.parse(JSON.stringify(toJson(name, codec.encode(message))));
         assert.deepEqual(codec.decode(fromJson(name, json)), message);
       });
-      fc.assert(property, { numRuns: 50 });
+      await fc.assert(property, { numRuns: 50 });
     });
   }
 

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   decodeWatchRequest,
   decodeWatchResponse,
@@ -13,8 +13,8 @@ import {
 import { arbitraryMessage } from "../message-model.ts";
 
 describe("The watch codec", () => {
-  it("produces the same bytes from pre-encoded events as from the whole message", () => {
-    fc.assert(
+  it("produces the same bytes from pre-encoded events as from the whole message", async () => {
+    await fc.assert(
       fc.property(arbitraryMessage("etcdserverpb.WatchResponse"), (message) => {
         const response = message as unknown as WatchResponse;
         const whole = encodeWatchResponse(response);
@@ -33,8 +33,9 @@ describe("The watch codec", () => {
     }
   });
 
-  it("reuses one encoded event in the responses for a thousand watchers", () => {
-    const event = fc.sample(arbitraryMessage("mvccpb.Event"), { numRuns: 1, seed: 7 })[0] as unknown as Event;
+  it("reuses one encoded event in the responses for a thousand watchers", async () => {
+    const samples = await fc.sample(arbitraryMessage("mvccpb.Event"), { numRuns: 1, seed: 7 });
+    const event = samples[0] as unknown as Event;
     const encoded = encodeEvent(event);
     const fields = {
       header: undefined,

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { Crc } from "../../../../src/lib/hash/crc.ts";
 import { crc32 } from "../../../../src/lib/hash/crc32.ts";
 import { createPrng } from "../../../../src/lib/prng.ts";
@@ -40,8 +40,8 @@ for (const [name, crc, polynomial, known] of checksums) {
       assert.equal(crc(Buffer.alloc(0), 7), 7);
     });
 
-    it("computes the same checksum as a simple bit-by-bit CRC implementation, for whole buffers and for parts of them", () => {
-      fc.assert(
+    it("computes the same checksum as a simple bit-by-bit CRC implementation, for whole buffers and for parts of them", async () => {
+      await fc.assert(
         fc.property(fc.uint8Array({ maxLength: 800, size: "max" }), fc.nat(800), (bytes, at) => {
           const cut = Math.min(at, bytes.length);
           const expected = slowCrc(bytes, polynomial);

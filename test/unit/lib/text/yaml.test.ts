@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { parse, parseAllDocuments } from "yaml";
 import { toYaml } from "../../../../src/lib/text/yaml.ts";
 import { Output } from "../../../../src/tools/cli/output/output.ts";
 
 describe("YAML output", () => {
-  it("preserves every string for YAML 1.1 and 1.2 parsers, without printing control characters", () => {
+  it("preserves every string for YAML 1.1 and 1.2 parsers, without printing control characters", async () => {
     const pieces = [
       ..."\n\n  \t\r#:-'\"\\|a1\u001b\u0085\u00a0\u202e\u2028\ufeff",
       "no",
@@ -21,7 +21,7 @@ describe("YAML output", () => {
       for (const version of ["1.1", "1.2"] as const)
         assert.deepEqual(parse(yaml, { version }), { [key]: value });
     });
-    fc.assert(property, { numRuns: 500 });
+    await fc.assert(property, { numRuns: 500 });
   });
 
   it("prints each record of a stream as its own document", async () => {

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { type ByteString, EMPTY, OPEN_END } from "../../../../src/lib/bytes.ts";
 import { type KeyRange, KeyRanges } from "../../../../src/server/auth/key-ranges.ts";
 import { inRange } from "../../../support/in-range.ts";
@@ -18,8 +18,8 @@ const range: fc.Arbitrary<KeyRange> = fc.record({ key, rangeEnd: end }, { noNull
 const isIn = (each: ByteString, { key, rangeEnd }: KeyRange): boolean => inRange(each, key, rangeEnd);
 
 describe("KeyRanges", () => {
-  it("covers a range only if each of its keys is in one of the given ranges", () => {
-    fc.assert(
+  it("covers a range only if each of its keys is in one of the given ranges", async () => {
+    await fc.assert(
       fc.property(fc.array(range, { maxLength: 6 }), range, (ranges, queried) => {
         const given = ranges.filter(
           ({ key, rangeEnd }) => rangeEnd === EMPTY || rangeEnd === OPEN_END || key < rangeEnd,

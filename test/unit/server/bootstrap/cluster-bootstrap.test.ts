@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { Member } from "../../../../src/codec/index.ts";
 import {
   decideClusterStart,
@@ -89,9 +89,9 @@ describe("decideClusterStart", () => {
 
   it("produces identical initial log entries on all members, regardless of the order in the flags", async () => {
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.uniqueArray(fc.integer({ min: 1, max: 65_535 }), { minLength: 2, maxLength: 7 }),
-        fc.infiniteStream(fc.nat()),
+        fc.iterator(fc.nat()),
         async (given, random) => {
           const members = given.map((port, i) => ({
             name: `n${i}`,
@@ -103,7 +103,7 @@ describe("decideClusterStart", () => {
                 .map((member) => ({
                   member:
                     member.name === own.name ? own : { ...member, peerUrls: [...member.peerUrls].reverse() },
-                  rank: random.next().value,
+                  rank: random.next().value!,
                 }))
                 .sort((left, right) => left.rank - right.rank)
                 .map(({ member }) => member);

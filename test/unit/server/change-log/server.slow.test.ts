@@ -97,7 +97,7 @@ describe("A server with the default change log", () => {
     await client.compact(deleted);
 
     const past: string[] = [];
-    for (let more = true; more; ) {
+    for (let more = true; more;) {
       const page = await readAt(`${past.at(-1) ?? "k/"}\0`, deleted - 1, "k0");
       past.push(...page.records.map(({ value }) => value));
       more = page.more;

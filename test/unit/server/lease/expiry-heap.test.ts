@@ -1,5 +1,5 @@
 import { strict as assert } from "node:assert";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { HeapNode } from "../../../../src/server/lease/index.ts";
 import { ExpiryHeap, NOT_IN_HEAP } from "../../../../src/server/lease/index.ts";
 
@@ -43,8 +43,8 @@ function perform(heap: ExpiryHeap<HeapNode>, nodes: HeapNode[], model: Map<HeapN
 }
 
 describe("The min-heap of lease expiry times", () => {
-  it("returns its entries in order of expiry after any random sequence of operations", () => {
-    fc.assert(
+  it("returns its entries in order of expiry after any random sequence of operations", async () => {
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 120 }), (steps) => {
         const heap = new ExpiryHeap<HeapNode>();
         const nodes = Array.from({ length: 16 }, (_, id) => createNode(id));

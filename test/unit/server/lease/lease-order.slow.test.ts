@@ -1,13 +1,13 @@
 import { strict as assert } from "node:assert";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { idsInOrder } from "../../../../src/server/lease/lease-order.ts";
 import { runSync } from "../../../../src/server/util/time-slicing.ts";
 
 const remainingMs = ({ leftMs }: { readonly leftMs: number }): number => leftMs;
 
 describe("Sorting of lease ids", () => {
-  it("sorts leases by remaining time and keeps the order of equal ones", () => {
-    fc.assert(
+  it("sorts leases by remaining time and keeps the order of equal ones", async () => {
+    await fc.assert(
       fc.property(fc.integer({ min: 0, max: 30_000 }), fc.integer({ min: 1, max: 7 }), (count, step) => {
         const leases = Array.from({ length: count }, (_, i) => ({
           id: BigInt(i),

@@ -1,5 +1,5 @@
 import { strict as assert } from "node:assert";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { type LeaseRecord, Lessor } from "../../../../src/server/lease/index.ts";
 
 function lessorOf(count: number): Lessor {
@@ -30,12 +30,12 @@ describe("LeaseView (a point-in-time copy of all leases)", () => {
     );
   });
 
-  it("shows the leases as they were when it was opened, despite concurrent grants, changes and revocations", () => {
+  it("shows the leases as they were when it was opened, despite concurrent grants, changes and revocations", async () => {
     const operation = fc.record({
       kind: fc.constantFrom("read", "read", "grant", "float", "tick", "revoke", "again"),
       id: fc.bigInt({ min: 1n, max: 30n }),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.nat({ max: 20 }), fc.array(operation, { maxLength: 120 }), (count, operations) => {
         const lessor = lessorOf(count);
         const before = recordsOf(lessor);

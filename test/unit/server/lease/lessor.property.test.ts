@@ -1,5 +1,5 @@
 import { strict as assert } from "node:assert";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { limits } from "../../../../src/lib/limits.ts";
 import type { LeaseTick } from "../../../../src/server/lease/index.ts";
 import { Lessor } from "../../../../src/server/lease/index.ts";
@@ -212,8 +212,8 @@ const step = fc.oneof(
 );
 
 describe("Lease expiry across simulated leader crashes", () => {
-  it("happens exactly once for each lease, neither before its TTL has passed nor later than the allowed delay", () => {
-    fc.assert(
+  it("happens exactly once for each lease, neither before its TTL has passed nor later than the allowed delay", async () => {
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 80, size: "max" }), (steps) => {
         const simulation = new Simulation();
         for (const one of steps) one(simulation);
@@ -229,8 +229,8 @@ describe("Lease expiry across simulated leader crashes", () => {
     );
   });
 
-  it("is delayed by at most one second per leader change, unless the lease is extended to give its client time to reconnect", () => {
-    fc.assert(
+  it("is delayed by at most one second per leader change, unless the lease is extended to give its client time to reconnect", async () => {
+    await fc.assert(
       fc.property(
         fc.integer({ min: 2, max: 30 }),
         fc.nat(2_000),

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { putRecord, tombstoneRecord } from "../../../../src/server/mvcc/record.ts";
 import { encodedBytesMax, encodeRecord } from "../../../../src/server/mvcc/storage-encoding.ts";
 import type { VersionedRecord } from "../../../../src/server/storage/index.ts";
@@ -56,7 +56,7 @@ describe("Encoding a key version in etcd's storage format", () => {
     assert.equal(tail(-1n), "30ffffffffffffffffff01");
   });
 
-  it("never writes more bytes than the upper bound that encodedBytesMax() computes", () => {
+  it("never writes more bytes than the upper bound that encodedBytesMax() computes", async () => {
     const number = fc.integer({ min: 1, max: Number.MAX_SAFE_INTEGER });
     const text = fc.string({ unit: "binary-ascii", maxLength: 300 }).map(bytes);
     const record = fc.record({
@@ -68,7 +68,7 @@ describe("Encoding a key version in etcd's storage format", () => {
       value: text,
       lease: fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n }),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(record, (fields) => {
         const put = putRecord(fields);
         assert.ok(encoded(put).length / 2 <= encodedBytesMax(put));

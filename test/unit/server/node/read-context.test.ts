@@ -1,13 +1,13 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { decodeOwnReads, encodeReadContext } from "../../../../src/server/node/read-index.ts";
 
 const nonces = fc.integer({ min: 0, max: 0xffff_ffff });
 const contexts = fc.integer({ min: 0, max: Number.MAX_SAFE_INTEGER });
 
 describe("The context bytes that identify a Raft ReadIndex request", () => {
-  it("are decoded only if they carry the random id of the process that decodes them", () => {
-    fc.assert(
+  it("are decoded only if they carry the random id of the process that decodes them", async () => {
+    await fc.assert(
       fc.property(nonces, nonces, contexts, (nonce, other, context) => {
         const states = [{ index: 9, context: encodeReadContext(nonce, context) }];
         assert.deepEqual(decodeOwnReads(nonce, states), [{ index: 9, context }]);

@@ -260,7 +260,7 @@ export async function rawConnection(url: string): Promise<RawConnection> {
   const socket = connect(Number(new URL(url).port), "127.0.0.1");
   const connection: RawConnection = { socket, received: Buffer.alloc(0), isClosed: false };
   socket.on("error", () => {});
-  socket.on("data", (chunk) => {
+  socket.on("data", (chunk: Buffer) => {
     connection.received = Buffer.concat([connection.received, chunk]);
   });
   socket.on("close", () => {

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { StorageFailure } from "../../../../src/lib/errors.ts";
 import {
   emptyConfState,
@@ -50,13 +50,13 @@ const hostile = fc.record({
 });
 
 describe("Raft message validation", () => {
-  it("lets no random peer message crash a member, except a heartbeat which proves that the member has lost log entries", () => {
+  it("lets no random peer message crash a member, except a heartbeat which proves that the member has lost log entries", async () => {
     const runs = Number(process.env["METASTORE_RAFT_RUNS"] ?? 300);
     const schedule = fc.array(
       fc.oneof({ weight: 4, arbitrary: hostile }, { weight: 1, arbitrary: fc.nat(12) }),
       { minLength: 5, maxLength: 60, size: "max" },
     );
-    fc.assert(
+    await fc.assert(
       fc.property(schedule, (steps) => {
         const cluster = new TestCluster(3);
         for (const text of ["a", "b", "c"]) cluster.propose(text);

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { Message } from "../../../../src/server/raft/index.ts";
 import { TestCluster, type TestMember } from "./cluster.ts";
 
@@ -155,14 +155,14 @@ function runSchedule(
 }
 
 describe("A three-member Raft cluster under random network faults and crashes", () => {
-  it("never diverges, never serves a stale read, and makes progress once the faults stop", () => {
+  it("never diverges, never serves a stale read, and makes progress once the faults stop", async () => {
     const runs = Number(process.env["METASTORE_RAFT_RUNS"] ?? 60);
     const config = fc.record({
       preVote: fc.boolean(),
       checkQuorum: fc.boolean(),
       coalesceAppends: fc.boolean(),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { minLength: 50, maxLength: 400, size: "max" }), config, runSchedule),
       {
         numRuns: runs,

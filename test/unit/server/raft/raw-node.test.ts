@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { silentLogger } from "../../../../src/lib/logger.ts";
 import { createPrng } from "../../../../src/lib/prng.ts";
 import {
@@ -233,8 +233,8 @@ describe("A Raft node that is the only voter", () => {
     assert.equal(sizes.length, 10);
   });
 
-  it("applies every proposal once and in order under any interleaving of proposals and syncs", () => {
-    fc.assert(
+  it("applies every proposal once and in order under any interleaving of proposals and syncs", async () => {
+    await fc.assert(
       fc.property(
         fc.array(fc.constantFrom("propose", "sync", "collect", "tick"), { maxLength: 200 }),
         (steps) => {

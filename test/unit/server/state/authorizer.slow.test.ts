@@ -220,7 +220,7 @@ describe("Authorizer", () => {
     this.timeout(600_000);
     const prng = createPrng(seed);
     let permitted = 0;
-    for (let pair = 0; pair < PAIRS; ) {
+    for (let pair = 0; pair < PAIRS;) {
       const grants = Array.from({ length: prng.below(6) }, () => ({
         permType: prng.below(3),
         ...randomRange(prng),

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { Permission } from "../../../../src/codec/index.ts";
 import { type AuthChangeKind, authChangeKinds } from "../../../../src/codec/index.ts";
 import type { ByteString } from "../../../../src/lib/bytes.ts";
@@ -162,8 +162,8 @@ function callerOnWire(caller: Caller | undefined): WireObject | null {
 }
 
 describe("The codec for commands in the Raft log", () => {
-  it("round-trips every command with its id and caller", () => {
-    fc.assert(
+  it("round-trips every command with its id and caller", async () => {
+    await fc.assert(
       fc.property(ids, samples, callers, (id, { command }, caller) => {
         const proposed = caller === undefined ? { id, command } : { id, command, caller };
         assert.deepEqual(decodeCommand(encodeProposed(proposed)), proposed);
@@ -172,8 +172,8 @@ describe("The codec for commands in the Raft log", () => {
     );
   });
 
-  it("encodes commands as proto/metastore.proto defines them", () => {
-    fc.assert(
+  it("encodes commands as proto/metastore.proto defines them", async () => {
+    await fc.assert(
       fc.property(ids, samples, callers, bounds, (id, { command, wire }, caller, writtenBytesMax) => {
         assert.deepEqual(reference.decode(encodeProposed({ id, command, caller, writtenBytesMax })), {
           caller: callerOnWire(caller),
@@ -189,8 +189,8 @@ describe("The codec for commands in the Raft log", () => {
     );
   });
 
-  it("decodes commands from a reference protobuf encoder", () => {
-    fc.assert(
+  it("decodes commands from a reference protobuf encoder", async () => {
+    await fc.assert(
       fc.property(ids, samples, (id, { command, wire }) => {
         const bytes = reference.encode({
           proposer: String(id.proposer),
@@ -209,14 +209,14 @@ describe("The codec for commands in the Raft log", () => {
     assert.deepEqual(command, { kind: "leaseFloat", ids: [1n, 2n] });
   });
 
-  it("extracts a command's sequence number only if the command was proposed by the expected server process", () => {
+  it("extracts a command's sequence number only if the command was proposed by the expected server process", async () => {
     const incarnations = fc.record(
       { proposer: uint64, incarnationId: fc.nat(0xffff_ffff) },
       { noNullPrototype: true },
     );
     const sequences = fc.integer({ min: 1, max: Number.MAX_SAFE_INTEGER });
     const command: Command = { kind: "leaseRevoke", request: { id: 5n } };
-    fc.assert(
+    await fc.assert(
       fc.property(incarnations, incarnations, sequences, (ours, theirs, sequence) => {
         const sequenceOf = sequenceReader(ours);
         assert.equal(sequenceOf(encodeCommand({ ...ours, sequence }, command)), sequence);
@@ -230,8 +230,8 @@ describe("The codec for commands in the Raft log", () => {
     assert.equal(sequenceOf(whole.subarray(0, 7)), 300);
   });
 
-  it("recognizes a command that publishes a member's name and client URLs without fully decoding it", () => {
-    fc.assert(
+  it("recognizes a command that publishes a member's name and client URLs without fully decoding it", async () => {
+    await fc.assert(
       fc.property(ids, samples, (id, { command }) => {
         assert.equal(
           hasCommandKind(encodeCommand(id, command), "memberAttributes"),
@@ -259,8 +259,8 @@ describe("The codec for commands in the Raft log", () => {
     }
   });
 
-  it("throws only DecodeError for corrupt or truncated commands", () => {
-    fc.assert(
+  it("throws only DecodeError for corrupt or truncated commands", async () => {
+    await fc.assert(
       fc.property(ids, samples, fc.nat(), fc.integer({ min: 0, max: 255 }), (id, { command }, at, byte) => {
         const bytes = Buffer.from(encodeCommand(id, command));
         if (bytes.length > 0) bytes[at % bytes.length] = byte;

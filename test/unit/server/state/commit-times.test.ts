@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { limits } from "../../../../src/lib/limits.ts";
 import { CommitTimes } from "../../../../src/server/state/index.ts";
 
@@ -130,12 +130,12 @@ describe("The table that maps revisions to their commit times", () => {
     assert.equal(fixture.table.revisionAt(1_000), undefined);
   });
 
-  it("can be recovered from its saved blocks after any sequence of writes, compactions and restores", () => {
+  it("can be recovered from its saved blocks after any sequence of writes, compactions and restores", async () => {
     const step = fc.tuple(
       fc.constantFrom("write", "idle", "compact", "restore", "save", "restart"),
       fc.nat(600),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 40, size: "max" }), (steps) => {
         const fixture = new Fixture();
         const disk = new Map<number, Buffer>();

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { DecodeError } from "../../../../src/lib/errors.ts";
 import { confChangeType, encodeConfChange } from "../../../../src/server/raft/index.ts";
 import {
@@ -47,9 +47,9 @@ describe("Decoding a log entry", () => {
     }
   });
 
-  it("never throws on random bytes, except to report that a newer version wrote the entry", () => {
+  it("never throws on random bytes, except to report that a newer version wrote the entry", async () => {
     const starts = [Buffer.alloc(0), encodeCommand(id, command), encodeConfChange(change), newer];
-    fc.assert(
+    await fc.assert(
       fc.property(fc.constantFrom(...starts), fc.uint8Array({ maxLength: 20 }), (start, rest) => {
         for (const read of [decodeCommandEntry, decodeConfChangeEntry]) {
           try {

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { confChangeType } from "../../../../src/server/raft/index.ts";
 import {
   decodeForwardedChange,
@@ -9,8 +9,8 @@ import {
 } from "../../../../src/server/state/member-change.ts";
 
 describe("MemberChange codec", () => {
-  it("decodes any encoded membership change back to the original value", () => {
-    fc.assert(
+  it("decodes any encoded membership change back to the original value", async () => {
+    await fc.assert(
       fc.property(
         fc.record({
           id: fc.record({

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { fromBytes, toBytes } from "../../../../src/lib/bytes.ts";
 import {
   decodeStateChunk,
@@ -211,8 +211,8 @@ function toWire({ meta, leases, records }: StateChunk): object {
 }
 
 describe("Wire format of snapshot state chunks", () => {
-  it("matches proto/metastore.proto and round-trips", () => {
-    fc.assert(
+  it("matches proto/metastore.proto and round-trips", async () => {
+    await fc.assert(
       fc.property(chunks, (chunk) => {
         const encoded = encodeStateChunk(chunk);
         assert.deepEqual(reference.decode(encoded), toWire(chunk));

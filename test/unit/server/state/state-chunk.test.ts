@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { fromBytes } from "../../../../src/lib/bytes.ts";
 import { DecodeError } from "../../../../src/lib/errors.ts";
 import {
@@ -86,8 +86,8 @@ const chunks: fc.Arbitrary<StateChunk> = fc.record({
 const plain = (chunk: StateChunk): StateChunk => structuredClone(chunk);
 
 describe("Codec of snapshot state chunks", () => {
-  it("round-trips every chunk", () => {
-    fc.assert(
+  it("round-trips every chunk", async () => {
+    await fc.assert(
       fc.property(chunks, (chunk) => {
         assert.deepEqual(decodeStateChunk(encodeStateChunk(chunk)), plain(chunk));
       }),
@@ -105,8 +105,8 @@ describe("Codec of snapshot state chunks", () => {
     );
   });
 
-  it("throws only DecodeError for arbitrary bytes", () => {
-    fc.assert(
+  it("throws only DecodeError for arbitrary bytes", async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (noise) => {
         try {
           decodeStateChunk(noise);

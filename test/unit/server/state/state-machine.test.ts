@@ -78,7 +78,7 @@ function createLoadingState() {
      * Applies commands one at a time or, if `isTogether` is set, batches those that access only single keys.
      */
     async apply(commands: readonly Command[], isTogether: boolean): Promise<void> {
-      for (let next = 0; next < commands.length; ) {
+      for (let next = 0; next < commands.length;) {
         const readSet: PrefetchRequest[] = [];
         let end = next;
         for (; end < commands.length; end++) {

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { type ByteString, OPEN_END } from "../../../../src/lib/bytes.ts";
 import { CountHistory } from "../../../../src/server/storage/count-history.ts";
 
@@ -7,10 +7,10 @@ const key = fc.constantFrom(..."abcdef") as fc.Arbitrary<ByteString>;
 const everything = { start: OPEN_END, end: OPEN_END };
 
 describe("CountHistory (a list of recent key creations and deletions)", () => {
-  it("returns the exact change in a range's key count since a revision, or undefined if it has dropped the entries needed", () => {
+  it("returns the exact change in a range's key count since a revision, or undefined if it has dropped the entries needed", async () => {
     const revisions = fc.array(fc.array(key, { maxLength: 5 }), { maxLength: 30 });
     const end = fc.oneof(key, fc.constant(OPEN_END));
-    fc.assert(
+    await fc.assert(
       fc.property(
         revisions,
         key,

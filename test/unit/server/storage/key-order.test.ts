@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { type ByteString, EMPTY } from "../../../../src/lib/bytes.ts";
 import { createPrng } from "../../../../src/lib/prng.ts";
 import { KeyHistory } from "../../../../src/server/storage/key-history.ts";
@@ -101,24 +101,19 @@ describe("Sorting the store's keys in batches", () => {
   it("gives the same result as a plain sort for random keys", async () => {
     const key = fc.string({ unit: "binary-ascii", maxLength: 3 });
     await fc.assert(
-      fc.asyncProperty(
-        fc.integer({ min: 0, max: 40_000 }),
-        fc.nat(),
-        fc.array(key),
-        async (count, seed, few) => {
-          const prng = createPrng(seed);
-          const keys = new Set(few);
-          for (let i = 0; i < count; i++) keys.add(`k${prng.below(1_000_000)}`);
-          const isDead = (text: string): boolean => text.length % 3 === 0;
-          const sorted = [...keys].sort();
-          const found = await ordered([...keys], isDead);
-          assert.deepEqual(
-            found.live,
-            sorted.filter((text) => !isDead(text)),
-          );
-          assert.deepEqual(found.dead, sorted.filter(isDead));
-        },
-      ),
+      fc.property(fc.integer({ min: 0, max: 40_000 }), fc.nat(), fc.array(key), async (count, seed, few) => {
+        const prng = createPrng(seed);
+        const keys = new Set(few);
+        for (let i = 0; i < count; i++) keys.add(`k${prng.below(1_000_000)}`);
+        const isDead = (text: string): boolean => text.length % 3 === 0;
+        const sorted = [...keys].sort();
+        const found = await ordered([...keys], isDead);
+        assert.deepEqual(
+          found.live,
+          sorted.filter((text) => !isDead(text)),
+        );
+        assert.deepEqual(found.dead, sorted.filter(isDead));
+      }),
       { numRuns: 20 },
     );
   });

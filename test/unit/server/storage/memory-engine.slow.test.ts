@@ -100,7 +100,7 @@ describe("MemoryEngine", () => {
       for (let reading = 0; reading < 3; reading++) {
         const cursor = engine.kept(0, 2_900, revision);
         const kept: VersionedRecord[] = [];
-        for (let isLast = false; !isLast; ) {
+        for (let isLast = false; !isLast;) {
           const batch = cursor.next(1 + prng.below(400));
           kept.push(...batch.records);
           ({ isLast } = batch);

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { ByteString } from "../../../../src/lib/bytes.ts";
 import { SortedMap, SortedMapBuilder } from "../../../../src/server/util/sorted-map.ts";
 
@@ -102,14 +102,14 @@ describe("SortedMap", () => {
     assertSame(map, new Map([[key(5), 5]]), [key(1), key(9)]);
   });
 
-  it("matches a sorted array after any sequence of sets and deletes", () => {
+  it("matches a sorted array after any sequence of sets and deletes", async () => {
     const run = fc.record({
       isSet: fc.boolean(),
       from: fc.integer({ min: 0, max: 3_000 }),
       count: fc.integer({ min: 1, max: 400 }),
       step: fc.constantFrom(1, 2, 7, 13),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(run, { maxLength: 25 }),
         fc.array(fc.integer({ min: 0, max: 9_000 }), { maxLength: 4 }),

@@ -1,5 +1,5 @@
 import { strict as assert } from "node:assert";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { createPrng } from "../../../../src/lib/prng.ts";
 import type { KeyInterval } from "../../../../src/server/storage/index.ts";
 import { IntervalTree } from "../../../../src/server/watch/interval-tree.ts";
@@ -14,8 +14,8 @@ const range: fc.Arbitrary<KeyInterval> = fc
 const step = fc.record({ isInsert: fc.boolean(), range });
 
 describe("IntervalTree", () => {
-  it("finds exactly the ranges that contain a key, in order, after random inserts and removals", () => {
-    fc.assert(
+  it("finds exactly the ranges that contain a key, in order, after random inserts and removals", async () => {
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 60, size: "max" }), fc.nat(), (steps, seed) => {
         const tree = new IntervalTree<string>(createPrng(seed));
         const model = new Map<string, KeyInterval>();

@@ -12,7 +12,7 @@ import {
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Readable } from "node:stream";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { KeyValue } from "../../../../src/client/index.ts";
 import { exportToFile, exportToStdout } from "../../../../src/commands/export.ts";
 import type { ByteString } from "../../../../src/lib/bytes.ts";
@@ -114,7 +114,7 @@ describe("The file formats of the CLI's export and import commands", function ()
     it(`${format} preserves every key and value that it can represent`, async () => {
       const roundTrip = async (pairs: Pairs): Promise<void> =>
         assert.deepEqual(await imported((await exported(format, pairs)).join(""), 97), sorted(pairs));
-      await fc.assert(fc.asyncProperty(representable[format], roundTrip));
+      await fc.assert(fc.property(representable[format], roundTrip));
       await roundTrip(manyPairs);
     });
 
@@ -263,7 +263,7 @@ describe("The file formats of the CLI's export and import commands", function ()
     };
     const names = ["", "../x", `${folder}/x`, "a", "a!", "a/", "a/b", "a/b/c", "a//b", "%incomplete", "\0"];
     await roundTrip(names.map((name) => [`p/${name}`, name]));
-    await fc.assert(fc.asyncProperty(pairsOf(prefixed(anyBytes), anyBytes), roundTrip));
+    await fc.assert(fc.property(pairsOf(prefixed(anyBytes), anyBytes), roundTrip));
   });
 
   it("the directory format neither reads nor writes through a symbolic link", async () => {

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { indentJson } from "../../../../src/lib/text/indent-json.ts";
 import {
   type Document,
@@ -15,9 +15,9 @@ const rowsOf = (document: Document): string[] =>
   Array.from({ length: document.rowCount }, (_, at) => textOf(document.row(at)));
 
 describe("The display formats for values in the interactive key browser", () => {
-  it("fit the width and contain no control characters, for any value", () => {
+  it("fit the width and contain no control characters, for any value", async () => {
     const value = fc.oneof(fc.uint8Array(), fc.string({ unit: "binary" }), fc.string({ unit: "grapheme" }));
-    fc.assert(
+    await fc.assert(
       fc.property(value, fc.integer({ min: 20, max: 90 }), (input, width) => {
         const bytes = Buffer.from(input as string);
         const json = Buffer.from(JSON.stringify({ [bytes.toString()]: 1 }));
@@ -34,8 +34,8 @@ describe("The display formats for values in the interactive key browser", () => 
     assert.deepEqual(rowsOf(textDocument(Buffer.from("日本語✅𠀀a"), 5)), ["日本", "語✅", "𠀀a"]);
   });
 
-  it("indent JSON like JSON.stringify, but keep numbers that a double cannot hold", () => {
-    fc.assert(
+  it("indent JSON like JSON.stringify, but keep numbers that a double cannot hold", async () => {
+    await fc.assert(
       fc.property(fc.jsonValue({ maxDepth: 5 }), (value) => {
         assert.equal(indentJson(JSON.stringify(value, null, "\t")), JSON.stringify(value, null, 2));
       }),
@@ -50,9 +50,9 @@ describe("The display formats for values in the interactive key browser", () => 
 });
 
 describe("Wrapping a line of text for the terminal", () => {
-  it("keeps every character other than spaces, within the width", () => {
+  it("keeps every character other than spaces, within the width", async () => {
     const words = fc.array(fc.string({ unit: fc.constantFrom("a", "語"), maxLength: 30 }));
-    fc.assert(
+    await fc.assert(
       fc.property(words, fc.integer({ min: 4, max: 40 }), fc.nat(14), (parts, width, indent) => {
         const rows = wrapLine(plain(parts.join(" ")), width, indent).map(textOf);
         assert.equal(rows.join("").replaceAll(" ", ""), parts.join(""));

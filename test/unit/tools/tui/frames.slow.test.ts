@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { render } from "ink-testing-library";
 import { createElement } from "react";
 import type { ClusterModel } from "../../../../src/tools/monitor/model/cluster-model.ts";
@@ -200,7 +200,7 @@ describe("The dashboard's Screen", () => {
     assert.match(drawn, /▸ n20/);
   });
 
-  it("never exceeds the terminal's rows or columns, at any size", function () {
+  it("never exceeds the terminal's rows or columns, at any size", async function () {
     this.timeout(20_000);
     const models = {
       none: undefined,
@@ -211,7 +211,7 @@ describe("The dashboard's Screen", () => {
     };
     const names = Object.keys(models) as (keyof typeof models)[];
     const views = ["main", "help", "details"] as const;
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.integer({ min: 0, max: 140 }),
         fc.integer({ min: 0, max: 45 }),

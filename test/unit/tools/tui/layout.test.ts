@@ -1,13 +1,13 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { layoutOf, windowOf } from "../../../../src/tools/tui/layout.ts";
 import { divide, dividerColumns, rule, sideBySide } from "../../../../src/tools/tui/panels/rule.ts";
 import { lineWidth } from "../../../../src/tools/tui/styled-line.ts";
 
 describe("Dashboard layout", () => {
-  it("assigns every terminal row to a panel for any number of members, if the terminal is at least 80x20", () => {
+  it("assigns every terminal row to a panel for any number of members, if the terminal is at least 80x20", async () => {
     const size = fc.tuple(fc.integer({ min: 0, max: 300 }), fc.integer({ min: 0, max: 120 }), fc.nat(20));
-    fc.assert(
+    await fc.assert(
       fc.property(size, ([columns, rows, members]) => {
         const layout = layoutOf(columns, rows, members);
         if (layout.kind === "compact") {
@@ -22,11 +22,11 @@ describe("Dashboard layout", () => {
     );
   });
 
-  it("scrolls a list so that the selected item is visible", () => {
+  it("scrolls a list so that the selected item is visible", async () => {
     assert.deepEqual(windowOf(3, 5, 2), { from: 0, to: 3 });
     assert.deepEqual(windowOf(10, 4, 9), { from: 6, to: 10 });
     assert.deepEqual(windowOf(10, 4, 0), { from: 0, to: 4 });
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.integer({ min: 1, max: 50 }),
         fc.integer({ min: 1, max: 50 }),
@@ -65,8 +65,8 @@ describe("Dashboard panel borders", () => {
     );
   });
 
-  it("make a row of panels exactly as wide as requested, with vertical dividers at the computed columns", () => {
-    fc.assert(
+  it("make a row of panels exactly as wide as requested, with vertical dividers at the computed columns", async () => {
+    await fc.assert(
       fc.property(fc.integer({ min: 20, max: 200 }), (width) => {
         const widths = divide(width, [0.42, 0.3, 0.28]);
         const [line] = sideBySide(

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   initialScreenState,
   type KeyPress,
@@ -119,7 +119,7 @@ describe("Keyboard input in the terminal dashboard", () => {
     );
   });
 
-  it("never transfers leadership without confirmation, for random key presses and cluster states", () => {
+  it("never transfers leadership without confirmation, for random key presses and cluster states", async () => {
     const names = [
       "up",
       "down",
@@ -137,7 +137,7 @@ describe("Keyboard input in the terminal dashboard", () => {
       "é",
     ];
     const models = [undefined, model, modelOf([]), modelOf([silent(1)])];
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(fc.tuple(fc.constantFrom(...names), fc.constantFrom(...models))), (steps) => {
         let state = initialScreenState;
         for (const [name, seen] of steps) {

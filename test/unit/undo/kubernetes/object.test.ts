@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { type ByteString, fromUtf8 } from "../../../../src/lib/bytes.ts";
 import { objectNameOf, viewObject } from "../../../../src/undo/index.ts";
 import { type Decoder, loadDecoder } from "../../../../src/undo/kubernetes/object.ts";
@@ -135,7 +135,7 @@ describe("The decoder of Kubernetes' objects", function () {
       .map((fields) => fromUtf8(JSON.stringify({ ...widget, ...fields })));
     const seen = new Set<string>();
     await fc.assert(
-      fc.asyncProperty(fc.oneof(mutated, mutated, misshapen), async (value) => {
+      fc.property(fc.oneof(mutated, mutated, misshapen), async (value) => {
         seen.add(decode(value).kind);
         objectNameOf(key, value);
         assert.ok((await viewObject(key, seeds[1], value))?.after);

@@ -103,7 +103,7 @@ class Observer {
     await node.reads.waitForReadIndex();
     // As for a watch, the user is identified once, so the stream may outlast the token.
     this.#caller = await credentials.identifyCaller(this.#stream.context);
-    for (let revision = CURRENT_REVISION; ; ) {
+    for (let revision = CURRENT_REVISION; ;) {
       try {
         revision = await this.#observeFrom(name, revision);
       } catch (error) {

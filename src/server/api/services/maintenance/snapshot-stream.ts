@@ -145,7 +145,7 @@ async function* blobs(
   const pending = Buffer.allocUnsafeSlow(backupMessageBytes + digestBytes);
   let filled = 0;
   for await (const piece of pieces) {
-    for (let at = 0; at < piece.length; ) {
+    for (let at = 0; at < piece.length;) {
       const part = piece.subarray(at, at + pending.length - filled);
       pending.set(part, filled);
       at += part.length;

@@ -229,7 +229,7 @@ function* inBatches<T>(
   bytesOf: (item: T) => number,
   take: (batch: T[]) => void,
 ): Steps<void> {
-  for (let from = 0; from < items.length; ) {
+  for (let from = 0; from < items.length;) {
     const end = batchEnd(items, from, bytesOf, STEP_BYTES);
     take(items.slice(from, end));
     if (from > 0 || end < items.length) yield;

@@ -177,7 +177,7 @@ function* partsOf(response: WatchResponse, events: readonly WatchEvent[]): Respo
 }
 
 function* inBatches(events: readonly WatchEvent[], batchBytes: number) {
-  for (let from = 0; from < events.length; ) {
+  for (let from = 0; from < events.length;) {
     const end = batchEnd(events, from, batchBytes);
     yield { events: events.slice(from, end).map(encodedEvent), isLast: end === events.length };
     from = end;

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { oversized, trailersOf, trailersOnly } from "../../../../../src/server/api/grpc/grpc-status.ts";
 
 const messageOf = (text: string): string => trailersOf({ code: 5, text })[3]!;
@@ -38,8 +38,8 @@ describe("gRPC status trailers", () => {
     }
   });
 
-  it("contain only printable ASCII and decode to the original text", () => {
-    fc.assert(
+  it("contain only printable ASCII and decode to the original text", async () => {
+    await fc.assert(
       fc.property(fc.string({ unit: "grapheme", maxLength: 40 }), (text) => {
         const encoded = messageOf(text);
         assert.match(encoded, /^(?! )[\x20-\x7e]*(?<! )$/);

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { MessageReader, type MessageSink } from "../../../../../src/server/api/grpc/message-reader.ts";
 import { contentOf, messageOf, uint32 } from "./frame-peer.ts";
 
@@ -67,8 +67,8 @@ function* chunksOf(messages: readonly Buffer[], chunkLengths: readonly number[])
 }
 
 describe("gRPC MessageReader", () => {
-  it("delivers the same messages intact however the incoming bytes are split into chunks", () => {
-    fc.assert(
+  it("delivers the same messages intact however the incoming bytes are split into chunks", async () => {
+    await fc.assert(
       fc.property(lengths, chunkLengths, (lengths, chunkLengths) => {
         const { sink, reader } = createReader();
         const messages = messagesOf(lengths);
@@ -90,9 +90,9 @@ describe("gRPC MessageReader", () => {
     );
   });
 
-  it("delivers nothing while paused, and everything in order after resuming", () => {
+  it("delivers nothing while paused, and everything in order after resuming", async () => {
     const pauses = fc.array(fc.boolean(), { minLength: 1, maxLength: 10 });
-    fc.assert(
+    await fc.assert(
       fc.property(lengths, chunkLengths, pauses, pauses, (lengths, chunkLengths, inside, outside) => {
         const { sink, reader } = createReader();
         const messages = messagesOf(lengths);

@@ -95,7 +95,7 @@ function serve(socket: Socket, respond: Responder, requests: HeaderList[]): void
   let isOpen = false;
   socket.on("error", () => {});
   socket.write(frameOf(frame.settings, 0, 0, Buffer.alloc(0)));
-  socket.on("data", (chunk) => {
+  socket.on("data", (chunk: Buffer) => {
     unread = Buffer.concat([unread, chunk]);
     if (!isOpen) {
       if (unread.length < PREFACE_BYTES) return;

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   type BoltBucket,
   BoltReader,
@@ -51,7 +51,7 @@ describe("The writer of bbolt database files (encodeBolt)", () => {
     });
     const buckets = fc.dictionary(fc.constantFrom("key", "auth", "authUsers", "meta", "lease"), entries);
     await fc.assert(
-      fc.asyncProperty(buckets, fc.constantFrom(200, 4_096, 1 << 18), async (wanted, runBytes) => {
+      fc.property(buckets, fc.constantFrom(200, 4_096, 1 << 18), async (wanted, runBytes) => {
         const sorted = Object.entries(wanted).map(
           ([name, pairs]) =>
             [

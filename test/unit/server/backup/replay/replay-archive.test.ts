@@ -55,9 +55,7 @@ describe("replayArchive", function () {
 
   /** A command with the time at which it was applied, a commit time, or a checkpoint with its revision. */
   type Step =
-    | readonly [Command | Buffer, number]
-    | { commitMs: number }
-    | { checkpointMs: number; revision: number };
+    readonly [Command | Buffer, number] | { commitMs: number } | { checkpointMs: number; revision: number };
 
   function sourceOf(steps: readonly Step[]): ReplaySource {
     let { index } = recording.start!.position;

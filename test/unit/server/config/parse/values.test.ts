@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { type FlagType, isDefault } from "../../../../../src/server/config/flags/flag-spec.ts";
 import {
   parseBoolean,
@@ -39,18 +39,18 @@ describe("Parsing of flag values", () => {
     }
   });
 
-  it("parses any combination of hours, minutes and milliseconds", () => {
-    fc.assert(
+  it("parses any combination of hours, minutes and milliseconds", async () => {
+    await fc.assert(
       fc.property(fc.nat({ max: 1_000 }), fc.nat({ max: 59 }), fc.nat({ max: 999 }), (h, m, ms) => {
         assert.equal(parseDurationMs(raw(`${h}h${m}m${ms}ms`)), h * 3_600_000 + m * 60_000 + ms);
       }),
     );
   });
 
-  it("parses signed integers, and for arbitrary text either returns an integer within bounds or throws a usage error", () => {
+  it("parses signed integers, and for arbitrary text either returns an integer within bounds or throws a usage error", async () => {
     assert.equal(parseInteger(raw("-5"), { min: -5, max: 5 }), -5);
     assert.equal(parseInteger(raw("+5"), { min: -5, max: 5 }), 5);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.string(), (text) => {
         try {
           const number = parseInteger(raw(text), { min: 0, max: 100 });

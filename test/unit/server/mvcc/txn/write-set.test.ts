@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { RequestOp, TxnRequest } from "../../../../../src/codec/index.ts";
 import { assertNoDuplicates } from "../../../../../src/server/mvcc/txn/write-set.ts";
 import { assertCpuMsBelow, cpuMsOf } from "../../../../support/harness/test-clock.ts";
@@ -110,7 +110,7 @@ describe("assertNoDuplicates (conflicting writes in a transaction)", () => {
     assert.equal(isDuplicate([op.put("a")], [op.put("a"), op.del("b")]), false);
   });
 
-  it("agrees with a naive implementation of etcd's rule on random transactions", () => {
+  it("agrees with a naive implementation of etcd's rule on random transactions", async () => {
     const key = fc.constantFrom("a", "b", "c", "d");
     const { list } = fc.letrec<{ list: RequestOp[]; operation: RequestOp }>((tie) => ({
       list: fc.array(tie("operation"), { maxLength: 3 }),
@@ -132,7 +132,7 @@ describe("assertNoDuplicates (conflicting writes in a transaction)", () => {
       ),
     }));
     let rejected = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(list, (operations) => {
         const expected = naiveCollect(operations) === undefined;
         if (expected) rejected++;

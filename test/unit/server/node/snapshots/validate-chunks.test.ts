@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { EMPTY, fromUtf8 } from "../../../../../src/lib/bytes.ts";
 import { DecodeError } from "../../../../../src/lib/errors.ts";
 import { validateChunks } from "../../../../../src/server/node/snapshots/validate-chunks.ts";
@@ -63,7 +63,7 @@ describe("Validation of a snapshot's chunks", () => {
   it("accepts a snapshot only if it can be restored, and leaves the chunks unchanged", async () => {
     let taken = 0;
     await fc.assert(
-      fc.asyncProperty(fc.array(chunk, { maxLength: 3 }), async (each) => {
+      fc.property(fc.array(chunk, { maxLength: 3 }), async (each) => {
         const chunks = each.map((one) => encodeStateChunk(one));
         const passed = await checked(chunks);
         if (passed === undefined) return;

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { Member } from "../../../../../src/codec/index.ts";
 import { DecodeError } from "../../../../../src/lib/errors.ts";
 import { decodeMembers, encodeMembers } from "../../../../../src/server/peer/admission/members-json.ts";
@@ -34,8 +34,8 @@ describe("Member list JSON", () => {
     assert.equal(encodeMembers([]), "[]\n");
   });
 
-  it("round-trips any member, including ids above 2^53 and digits inside strings", () => {
-    fc.assert(
+  it("round-trips any member, including ids above 2^53 and digits inside strings", async () => {
+    await fc.assert(
       fc.property(fc.array(members), (list) => {
         assert.deepEqual(decodeMembers(encodeMembers(list)), list);
       }),

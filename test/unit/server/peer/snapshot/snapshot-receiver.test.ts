@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import type { IncomingMessage } from "node:http";
 import { Readable } from "node:stream";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { DecodeError } from "../../../../../src/lib/errors.ts";
 import { peerLimits } from "../../../../../src/server/peer/limits.ts";
 import { SnapshotReceiver } from "../../../../../src/server/peer/snapshot/snapshot-receiver.ts";
@@ -52,7 +52,7 @@ describe("SnapshotReceiver", () => {
 
   it("yields the same chunks regardless of how the bytes are split", async () => {
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         states,
         fc.array(fc.integer({ min: 1, max: 200 }), { maxLength: 20 }),
         async (chunks, cuts) => {
@@ -72,7 +72,7 @@ describe("SnapshotReceiver", () => {
 
   it("rejects a stream in which a byte was changed, removed or inserted", async () => {
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         states,
         fc.nat(),
         fc.integer({ min: 1, max: 255 }),

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { DecodeError } from "../../../../../src/lib/errors.ts";
 import { encodeFramed } from "../../../../../src/server/peer/stream/frame.ts";
 import { PeerFrameReader } from "../../../../../src/server/peer/stream/frame-reader.ts";
@@ -34,13 +34,13 @@ function cut(stream: Buffer, lengths: readonly number[]): Buffer[] {
 }
 
 describe("FrameReader", () => {
-  it("yields the same frames regardless of how the stream is split", () => {
+  it("yields the same frames regardless of how the stream is split", async () => {
     const payloads = fc.array(
       fc.oneof(fc.nat(40), fc.nat(70_000)).map((length) => Buffer.alloc(length, length)),
       { minLength: 1, maxLength: 6 },
     );
     const lengths = fc.array(fc.oneof(fc.nat(12), fc.nat(30_000)), { maxLength: 30 });
-    fc.assert(
+    await fc.assert(
       fc.property(payloads, lengths, (contents, pieces) => {
         const frames = contents.map(frameOf);
         const stream = Buffer.concat(frames);

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Reader, Writer } from "../../../../../src/codec/index.ts";
 import { AssertionError } from "../../../../../src/lib/assert.ts";
 import { DecodeError } from "../../../../../src/lib/errors.ts";
@@ -131,8 +131,8 @@ function wireOf(each: Message): WireObject {
 }
 
 describe("Peer message codec", () => {
-  it("round-trips random Raft messages of the types that can be sent to another member", () => {
-    fc.assert(
+  it("round-trips random Raft messages of the types that can be sent to another member", async () => {
+    await fc.assert(
       fc.property(messages, (each) => {
         assert.deepEqual(decode(encode(each)), each);
       }),
@@ -140,8 +140,8 @@ describe("Peer message codec", () => {
     );
   });
 
-  it("interoperates with a reference encoder for proto/peer.proto", () => {
-    fc.assert(
+  it("interoperates with a reference encoder for proto/peer.proto", async () => {
+    await fc.assert(
       fc.property(messages, (each) => {
         assert.deepEqual(reference.decode(encode(each)), wireOf(each));
         assert.deepEqual(decode(reference.encode(wireOf(each))), each);
@@ -233,8 +233,8 @@ describe("Peer message codec", () => {
     assert.equal(data.buffer, encoded.buffer);
   });
 
-  it("throws no error other than DecodeError on corrupt input", () => {
-    fc.assert(
+  it("throws no error other than DecodeError on corrupt input", async () => {
+    await fc.assert(
       fc.property(messages, fc.nat(), fc.integer({ min: 0, max: 255 }), (each, at, byte) => {
         const encoded = Buffer.from(encode(each));
         if (encoded.length > 0) encoded[at % encoded.length] = byte;
@@ -250,8 +250,8 @@ describe("Peer message codec", () => {
     );
   });
 
-  it("estimates the encoded size of a message without a snapshot closely enough to limit a send queue", () => {
-    fc.assert(
+  it("estimates the encoded size of a message without a snapshot closely enough to limit a send queue", async () => {
+    await fc.assert(
       fc.property(messages, (each) => {
         if (each.snapshot !== undefined) return;
         const { length } = encode(each);

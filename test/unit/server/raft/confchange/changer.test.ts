@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Changer, restoreMembership } from "../../../../../src/server/raft/confchange/changer.ts";
 import {
   type ConfChangeSingle,
@@ -40,8 +40,8 @@ const action = fc.oneof(
 );
 
 describe("Raft configuration changes", () => {
-  it("always produce a membership that can be rebuilt from its saved form (ConfState)", () => {
-    fc.assert(
+  it("always produce a membership that can be rebuilt from its saved form (ConfState)", async () => {
+    await fc.assert(
       fc.property(fc.array(action, { maxLength: 20 }), (actions) => {
         let membership = of({ voters: [1n] });
         for (const step of actions) {

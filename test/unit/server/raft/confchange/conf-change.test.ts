@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { DecodeError } from "../../../../../src/lib/errors.ts";
 import {
   asV2,
@@ -18,8 +18,8 @@ import {
 } from "../../../../../src/server/raft/confchange/conf-change.ts";
 
 describe("ConfChange encoding", () => {
-  it("round-trips any change at any buffer offset", () => {
-    fc.assert(
+  it("round-trips any change at any buffer offset", async () => {
+    await fc.assert(
       fc.property(
         fc.constantFrom(...Object.values(confChangeType)),
         fc.bigInt({ min: 0n, max: 2n ** 64n - 1n }),
@@ -80,8 +80,8 @@ const changesV2 = fc
   );
 
 describe("ConfChangeV2", () => {
-  it("round-trips any change at any buffer offset", () => {
-    fc.assert(
+  it("round-trips any change at any buffer offset", async () => {
+    await fc.assert(
       fc.property(changesV2, fc.nat(20), (change, offset) => {
         const encoded = encodeConfChangeV2(change);
         const moved = new Uint8Array(offset + encoded.length);

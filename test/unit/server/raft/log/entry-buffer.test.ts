@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { type Entry, entryType } from "../../../../../src/server/raft/index.ts";
 import {
   EntryBuffer,
@@ -20,8 +20,8 @@ const action = fc.oneof(
 );
 
 describe("The in-memory buffer of Raft log entries", () => {
-  it("matches a plain array under any sequence of appends, drops, truncations and resets", () => {
-    fc.assert(
+  it("matches a plain array under any sequence of appends, drops, truncations and resets", async () => {
+    await fc.assert(
       fc.property(fc.array(action, { maxLength: 60 }), (actions) => {
         const buffer = new EntryBuffer(1);
         let first = 1;

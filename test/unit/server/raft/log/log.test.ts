@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { silentLogger } from "../../../../../src/lib/logger.ts";
 import { type Entry, emptyConfState, entryType, MemoryLog } from "../../../../../src/server/raft/index.ts";
 import { RaftLog } from "../../../../../src/server/raft/log/log.ts";
@@ -156,9 +156,9 @@ describe("RaftLog", () => {
     assert.throws(() => log.appliedTo(4, 0), /out of range/);
   });
 
-  it("slices any range of stable and unstable entries within the size limit, returning at least one entry", () => {
+  it("slices any range of stable and unstable entries within the size limit, returning at least one entry", async () => {
     const each = 10 + ENTRY_OVERHEAD_BYTES;
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.integer({ min: 1, max: 8 }),
         fc.integer({ min: 0, max: 8 }),

@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Inflights } from "../../../../../src/server/raft/tracker/inflights.ts";
 
 describe("Inflights (the leader's unacknowledged append messages)", () => {
-  it("agrees with a simple array implementation when messages are added and acknowledged at random", () => {
+  it("agrees with a simple array implementation when messages are added and acknowledged at random", async () => {
     const action = fc.record({ free: fc.boolean(), amount: fc.nat(100) });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(action, { maxLength: 300, size: "max" }), (actions) => {
         const inflights = new Inflights(150, 5_000);
         let model: { index: number; bytes: number }[] = [];

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   jointIndex,
   jointVote,
@@ -21,8 +21,8 @@ function slowIndex(ids: readonly bigint[], indexOf: (id: bigint) => number): num
 }
 
 describe("Quorum calculation", () => {
-  it("returns the highest index that a majority of each voter set has reached", () => {
-    fc.assert(
+  it("returns the highest index that a majority of each voter set has reached", async () => {
+    await fc.assert(
       fc.property(voters, voters, acked, (incoming, outgoing, known) => {
         const indexOf = (id: bigint) => known[`${id}`];
         const slow = (ids: readonly bigint[]) => slowIndex(ids, (id) => indexOf(id) ?? 0);
@@ -32,8 +32,8 @@ describe("Quorum calculation", () => {
     );
   });
 
-  it("wins a vote with a majority of each voter set, and loses it once either majority is impossible", () => {
-    fc.assert(
+  it("wins a vote with a majority of each voter set, and loses it once either majority is impossible", async () => {
+    await fc.assert(
       fc.property(voters, voters, votes, (incoming, outgoing, given) => {
         const voteOf = (id: bigint) => given[`${id}`];
         const slow = (ids: readonly bigint[]) => {

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { ByteString } from "../../../../../src/lib/bytes.ts";
 import { KeyCounts } from "../../../../../src/server/storage/disk/key-counts.ts";
 
@@ -44,8 +44,8 @@ class StoredCounts {
 }
 
 describe('The disk engine\'s key counts per key range ("bucket")', () => {
-  it("count the keys of any range so that at most two buckets have to be scanned", () => {
-    fc.assert(
+  it("count the keys of any range so that at most two buckets have to be scanned", async () => {
+    await fc.assert(
       fc.property(
         fc.array(fc.integer({ min: 0, max: 9_999 }), { minLength: 1, maxLength: 40 }),
         fc.integer({ min: 0, max: 10_000 }),

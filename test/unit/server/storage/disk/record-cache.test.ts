@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { RecordCache } from "../../../../../src/server/storage/disk/record-cache.ts";
 import type { VersionedRecord } from "../../../../../src/server/storage/engine.ts";
 import { put } from "../../../../contract/engine-fixture.ts";
@@ -87,13 +87,13 @@ describe("RecordCache", () => {
     assert.equal(cache.get(outdated.key), undefined);
   });
 
-  it("never returns an outdated record, whatever the order of sets, gets and deletes", () => {
+  it("never returns an outdated record, whatever the order of sets, gets and deletes", async () => {
     const step = fc.record({
       kind: fc.constantFrom("set", "set", "get", "delete"),
       name: fc.integer({ min: 0, max: 30 }),
       valueBytes: fc.constantFrom(0, 10, 40, 200),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 200 }), (steps) => {
         const cache = new RecordCache(4_000, start);
         const last = new Map<string, VersionedRecord>();

@@ -123,7 +123,7 @@ describe("Rolling back a revision that was only partly written to disk", () => {
     const layout = new DiskLayout(1);
     const last = { modRevision: LAST_REVISION, sub: 0 };
     let crashes = 0;
-    for (let isFinished = false; !isFinished; ) {
+    for (let isFinished = false; !isFinished;) {
       const first = database.reboot("dropped", { seed: crashes, crashAt: crashes + 1 });
       const undone = undoAfter(first, layout, last).then(() => true);
       isFinished = await Promise.race([undone, first.crashed.then(() => false)]);

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { createDeferred } from "../../../../../src/lib/async/deferred.ts";
 import { SystemClock } from "../../../../../src/lib/clock.ts";
 import { DecodeError, isResourceShortage, StorageFailure } from "../../../../../src/lib/errors.ts";
@@ -48,7 +48,7 @@ describe("FileSnapshotStore", () => {
 
   it("round-trips a snapshot's metadata and chunks", async () => {
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.array(fc.uint8Array({ minLength: 1, maxLength: 2000 }), { maxLength: 20 }),
         async (chunks) => {
           const { fs, store } = await newStore();
@@ -316,8 +316,8 @@ describe("FileSnapshotStore", () => {
     await assert.rejects(gone.removeBefore(5), StorageFailure);
   });
 
-  it("throws only StorageFailure or DecodeError when decoding random bytes as a header", () => {
-    fc.assert(
+  it("throws only StorageFailure or DecodeError when decoding random bytes as a header", async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), fc.boolean(), (noise, hasMagic) => {
         const bytes = Buffer.concat([Buffer.from(hasMagic ? "MSTOSNAP\x02\0\0\0" : ""), noise]);
         try {

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { StorageFailure } from "../../../../../src/lib/errors.ts";
 import { limits } from "../../../../../src/lib/limits.ts";
 import { peerLimits } from "../../../../../src/server/peer/limits.ts";
@@ -38,7 +38,7 @@ async function decoded(bytes: Uint8Array, sizes: readonly number[]): Promise<Buf
 describe("encodeSnapshot and readSnapshot", () => {
   it("round-trip the chunks for any block sizes, including empty blocks", async () => {
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.array(fc.uint8Array({ minLength: 1, maxLength: 500 }), { maxLength: 10 }),
         fc.array(fc.nat({ max: 70 }), { minLength: 1, maxLength: 5 }),
         async (chunks, sizes) => {

@@ -80,7 +80,7 @@ describe("The encoding of objects, and its keys", () => {
 
   it("stops reading once the content or the age header exceeds its limit", async () => {
     async function* endless(start: string, block: Buffer): AsyncGenerator<Uint8Array> {
-      for (yield Buffer.from(start); ; ) yield block;
+      for (yield Buffer.from(start); ;) yield block;
     }
     assert.equal((await decode(gzipSync(Buffer.alloc(100)), [], 100)).length, 100);
     await assert.rejects(decode(endless("", gzipSync(content)), [], 300_000), /larger than 300000 bytes/);

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { isUtf8 } from "node:buffer";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { allKeys, between, compare, op, prefix } from "../../../../../src/client/index.ts";
 import { parseTxn, readTxnText } from "../../../../../src/commands/txn.ts";
 import {
@@ -135,7 +135,7 @@ describe("transaction text parser", () => {
       assert.throws(() => splitWords(`"a${unknown}"`), /unknown escape .* in double quotes/);
   });
 
-  it("reads a printed value back as the same bytes, and rejects a value that is not UTF-8", () => {
+  it("reads a printed value back as the same bytes, and rejects a value that is not UTF-8", async () => {
     const texts = [..."\0\t\n\r\x1b\x7f\x85\u2028\ufeff\u00e9\\\"' 0157xu"].map((text) => Buffer.from(text));
     const pieces = fc.constantFrom(...texts, Buffer.of(0xc3), Buffer.of(0xa9));
     const readsBack = (key: Buffer): void => {
@@ -145,7 +145,7 @@ describe("transaction text parser", () => {
       else assert.throws(read, /not part of a UTF-8 character|ambiguous backslash/);
     };
     readsBack(Buffer.from("idx\x0053"));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(pieces, { maxLength: 8 }), (key) => readsBack(Buffer.concat(key))),
       { numRuns: 3_000 },
     );
@@ -158,8 +158,8 @@ describe("transaction text parser", () => {
     });
   });
 
-  it("reads random strings back unchanged from double quotes", () => {
-    fc.assert(
+  it("reads random strings back unchanged from double quotes", async () => {
+    await fc.assert(
       fc.property(fc.array(fc.string({ minLength: 0, maxLength: 12 }), { maxLength: 5 }), (words) => {
         const quoted = words.map((word) => `"${word.replace(/[\\"]/g, "\\$&")}"`);
         assert.deepEqual(splitWords(quoted.join(" ")), words);
@@ -167,8 +167,8 @@ describe("transaction text parser", () => {
     );
   });
 
-  it("throws only UsageError on arbitrary input", () => {
-    fc.assert(
+  it("throws only UsageError on arbitrary input", async () => {
+    await fc.assert(
       fc.property(fc.string({ maxLength: 60 }), (text) => {
         try {
           parseTxnText(text);

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { countText, formatSize, hexId } from "../../../../../src/lib/text/format.ts";
 import { toJsonField, toLine } from "../../../../../src/tools/cli/output/escape.ts";
 import { Output, type OutputFormat, wantsColor } from "../../../../../src/tools/cli/output/output.ts";
@@ -125,8 +125,8 @@ describe("table and number formatting", () => {
 });
 
 describe("escaping of bytes", () => {
-  it("toLine never outputs tabs, newlines or other ASCII control characters", () => {
-    fc.assert(
+  it("toLine never outputs tabs, newlines or other ASCII control characters", async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 40 }), (bytes) => {
         // biome-ignore lint/suspicious/noControlCharactersInRegex: the test checks for control characters
         assert.doesNotMatch(toLine(Buffer.from(bytes)), /[\u0000-\u001f\u007f]/);
@@ -139,8 +139,8 @@ describe("escaping of bytes", () => {
     assert.equal(toLine(Buffer.from([0x85])), "\\x85");
   });
 
-  it("toLine gives different output for different bytes", () => {
-    fc.assert(
+  it("toLine gives different output for different bytes", async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 6 }), fc.uint8Array({ maxLength: 6 }), (left, right) => {
         const isSame = Buffer.compare(left, right) === 0;
         assert.equal(toLine(Buffer.from(left)) === toLine(Buffer.from(right)), isSame);
@@ -149,8 +149,8 @@ describe("escaping of bytes", () => {
     );
   });
 
-  it("toJsonField preserves any bytes, either as text or in a base64 field", () => {
-    fc.assert(
+  it("toJsonField preserves any bytes, either as text or in a base64 field", async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 20 }), (bytes) => {
         const field = toJsonField("value", Buffer.from(bytes));
         const back =

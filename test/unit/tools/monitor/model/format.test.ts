@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   bar,
   formatAge,
@@ -62,9 +62,9 @@ describe("text formatting", () => {
     assert.deepEqual(["n1", "日本", "e\u0301", "● ▸ █ ✖", "🙂"].map(textWidth), [2, 4, 1, 7, 2]);
   });
 
-  it("fits any text to exactly the given number of columns", () => {
+  it("fits any text to exactly the given number of columns", async () => {
     const text = fc.string({ unit: "grapheme", maxLength: 40 }).map(plainText);
-    fc.assert(
+    await fc.assert(
       fc.property(
         text,
         fc.nat(50),
@@ -74,7 +74,7 @@ describe("text formatting", () => {
         },
       ),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(text, { maxLength: 5 }), fc.nat(80), (words, width) => {
         const line = words.map((word) => ({ text: word }));
         assert.equal(lineWidth(fitLine(line, width)), width);

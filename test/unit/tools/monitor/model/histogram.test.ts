@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { parseMetrics } from "../../../../../src/lib/metrics/metrics-parser.ts";
 import { observedSince, quantileOf } from "../../../../../src/tools/monitor/model/histogram.ts";
 import { histogram } from "../../tui/samples.ts";
@@ -21,9 +21,9 @@ describe("The Prometheus histogram module", () => {
     assert.deepEqual(observedSince(histogram(1, 0, 0, 0), histogram(5, 5, 0, 0)), histogram(1, 0, 0, 0));
   });
 
-  it("never estimates a smaller value for a higher quantile", () => {
+  it("never estimates a smaller value for a higher quantile", async () => {
     const count = fc.nat(1_000);
-    fc.assert(
+    await fc.assert(
       fc.property(
         count,
         count,
@@ -78,7 +78,7 @@ go_goroutines 99
     assert.equal(parseMetrics("<html>not found</html>").puts, undefined);
   });
 
-  it("does not throw on arbitrary text", () => {
-    fc.assert(fc.property(fc.string(), (junk) => void parseMetrics(`etcd_${junk}\n${text}`)));
+  it("does not throw on arbitrary text", async () => {
+    await fc.assert(fc.property(fc.string(), (junk) => void parseMetrics(`etcd_${junk}\n${text}`)));
   });
 });

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { MemberSample } from "../../../../../src/tools/monitor/cluster-sample.ts";
 import type { ClusterModel } from "../../../../../src/tools/monitor/model/cluster-model.ts";
 import { updateModel } from "../../../../../src/tools/monitor/model/update-model.ts";
@@ -392,8 +392,8 @@ describe("The dashboard's model of the cluster after a series of polls", () => {
     { selector: ({ id }) => id },
   );
 
-  it("is deterministic, and has consistent member counts and no negative lag or rate, for random poll results", () => {
-    fc.assert(
+  it("is deterministic, and has consistent member counts and no negative lag or rate, for random poll results", async () => {
+    await fc.assert(
       fc.property(fc.array(members, { minLength: 1, maxLength: 8 }), (steps) => {
         const model = modelOf(...steps);
         assert.deepEqual(modelOf(...steps), model);

@@ -243,7 +243,7 @@ export class WatchSession {
       await this.#send(watchRpc, 0, [{ id: this.#idOf(start), event: "ready", data }]);
     } else if (events.length === 0)
       await this.#send(watchRpc, 0, [{ id: this.#idOf(afterRevision(revision)) }]);
-    for (let from = 0; from < events.length; ) {
+    for (let from = 0; from < events.length;) {
       const end = batchEnd(events, from);
       await this.#send(watchRpc, sizeOf(events.slice(from, end)), this.#blocksOf(delivery, from, end, start));
       from = end;

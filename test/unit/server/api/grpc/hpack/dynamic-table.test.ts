@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { DynamicTable, NO_SLOT } from "../../../../../../src/server/api/grpc/hpack/dynamic-table.ts";
 
 type Entry = readonly [name: string, value: string];
@@ -17,13 +17,13 @@ function entriesOf(table: DynamicTable): Entry[] {
 }
 
 describe("HPACK DynamicTable", () => {
-  it("holds the same entries as a simple array-based implementation after random insertions and resizes", () => {
+  it("holds the same entries as a simple array-based implementation after random insertions and resizes", async () => {
     const text = fc.nat(60).map((length) => "x".repeat(length));
     const step = fc.oneof(
       { weight: 5, arbitrary: fc.tuple(text, text) },
       { weight: 1, arbitrary: fc.nat(300) },
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
         const table = new DynamicTable(300, 200);
         let model: Entry[] = [];

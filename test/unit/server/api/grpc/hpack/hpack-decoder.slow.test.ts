@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { type HeaderList, HpackDecoder } from "../../../../../../src/server/api/grpc/hpack/hpack-decoder.ts";
 import { HpackError } from "../../../../../../src/server/api/grpc/hpack/hpack-error.ts";
 import {
@@ -172,8 +172,8 @@ describe("HpackDecoder", () => {
     });
   }
 
-  it("decodes random header blocks from a reference encoder, and ends up with the same dynamic table as that encoder", () => {
-    fc.assert(
+  it("decodes random header blocks from a reference encoder, and ends up with the same dynamic table as that encoder", async () => {
+    await fc.assert(
       fc.property(blocks, (blocks) => {
         const encoder = new ReferenceEncoder();
         const decoder = createDecoder();
@@ -192,8 +192,8 @@ describe("HpackDecoder", () => {
     );
   });
 
-  it("keeps its dynamic table in sync with the encoder even if header lists exceed the size limits", () => {
-    fc.assert(
+  it("keeps its dynamic table in sync with the encoder even if header lists exceed the size limits", async () => {
+    await fc.assert(
       fc.property(blocks, (blocks) => {
         const encoder = new ReferenceEncoder();
         const decoder = createDecoder({ listBytesMax: 300, fieldsMax: 5 });
@@ -216,8 +216,8 @@ describe("HpackDecoder", () => {
     );
   });
 
-  it("decodes or throws HpackError for a truncated block", () => {
-    fc.assert(
+  it("decodes or throws HpackError for a truncated block", async () => {
+    await fc.assert(
       fc.property(blocks, (blocks) => {
         const encoder = new ReferenceEncoder();
         const before: Buffer[] = [];
@@ -235,12 +235,12 @@ describe("HpackDecoder", () => {
     );
   });
 
-  it("decodes or throws HpackError for arbitrary bytes", () => {
+  it("decodes or throws HpackError for arbitrary bytes", async () => {
     const byte = fc.oneof(
       fc.integer({ min: 0, max: 255 }),
       fc.constantFrom(0x00, 0x10, 0x20, 0x3f, 0x40, 0x7f, 0x80, 0x81, 0x82, 0xbe, 0xff),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(fc.array(byte, { maxLength: 60 }), { maxLength: 5 }), (blocks) => {
         const decoder = createDecoder({ listBytesMax: 500 });
         for (const bytes of blocks) {

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import type { IncomingHttpHeaders } from "node:http2";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { AssertionError } from "../../../../../../src/lib/assert.ts";
 import { HpackDecoder } from "../../../../../../src/server/api/grpc/hpack/hpack-decoder.ts";
 import {
@@ -115,8 +115,8 @@ describe("HPACK ResponseHeaderEncoder", () => {
     fc.oneof(fc.nat(5_000), fc.constantFrom(0, 147, 148, 149, 212, 213, 4_096)),
   );
 
-  it("produces decodable header blocks for random sequences of headers and dynamic table size changes", () => {
-    fc.assert(
+  it("produces decodable header blocks for random sequences of headers and dynamic table size changes", async () => {
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 20 }), fc.boolean(), (steps, hasTimeline) => {
         const encoder = new ResponseHeaderEncoder(hasTimeline ? new RepeatedField(...timeline) : undefined);
         const headers = hasTimeline ? [...grpcHeaders, ...timeline] : grpcHeaders;

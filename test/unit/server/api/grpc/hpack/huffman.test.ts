@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { HpackError } from "../../../../../../src/server/api/grpc/hpack/hpack-error.ts";
 import {
   huffmanDecode,
@@ -60,14 +60,14 @@ describe("HPACK Huffman coding", () => {
     }
   });
 
-  it("round-trips any latin1 string", () => {
+  it("round-trips any latin1 string", async () => {
     const whole = String.fromCharCode(...Array.from({ length: 256 }, (_, byte) => byte));
     for (const text of [whole, "e".repeat(5_000), whole.repeat(64)]) {
       const bytes = huffmanEncode(text);
       assert.equal(decode(bytes), text);
       assert.equal(huffmanDecodedLength(bytes, 0, bytes.length), text.length);
     }
-    fc.assert(
+    await fc.assert(
       fc.property(latin1, fc.nat(5), (text, before) => {
         const code = huffmanEncode(text);
         const source = Buffer.concat([Buffer.alloc(before), code, Buffer.alloc(3)]);
@@ -101,8 +101,8 @@ describe("HPACK Huffman coding", () => {
     }
   });
 
-  it("decodes or throws HpackError for arbitrary bytes", () => {
-    fc.assert(
+  it("decodes or throws HpackError for arbitrary bytes", async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 40 }), (array) => {
         const bytes = Buffer.from(array);
         let text: string;

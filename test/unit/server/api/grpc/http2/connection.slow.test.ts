@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import type { Duplex } from "node:stream";
 import { mock } from "node:test";
 import { setImmediate as nextTurn } from "node:timers/promises";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { limits } from "../../../../../../src/lib/limits.ts";
 import { frameFlag, frameType, PREFACE } from "../../../../../../src/server/api/grpc/http2/frames.ts";
 import { defaultConfig } from "../../../../../../src/server/config/index.ts";
@@ -348,7 +348,7 @@ describe("HTTP/2 Connection", () => {
   });
 
   describe("flow control", () => {
-    it("never exceeds the stream or connection window, and eventually sends all data in order", () => {
+    it("never exceeds the stream or connection window, and eventually sends all data in order", async () => {
       const windowOf = fc.oneof(fc.nat(100), fc.nat(70_000));
       const step = fc.oneof(
         fc.record({
@@ -360,7 +360,7 @@ describe("HTTP/2 Connection", () => {
         fc.record({ kind: fc.constant("settings" as const), bytes: windowOf }),
         fc.record({ kind: fc.constant("call" as const), bytes: fc.oneof(fc.nat(50), fc.nat(60_000)) }),
       );
-      fc.assert(
+      await fc.assert(
         fc.property(windowOf, fc.array(step, { minLength: 1, maxLength: 30 }), (initial, steps) => {
           let streamWindow = initial;
           let connectionCredit = 65_535;

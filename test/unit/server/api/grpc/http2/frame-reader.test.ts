@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { FrameReader } from "../../../../../../src/server/api/grpc/http2/frame-reader.ts";
 import {
   ConnectionError,
@@ -52,7 +52,7 @@ describe("HTTP/2 FrameReader", () => {
     }
   });
 
-  it("yields the same frames for arbitrary chunks, and never overwrites their payloads", () => {
+  it("yields the same frames for arbitrary chunks, and never overwrites their payloads", async () => {
     const frame = fc.record<Frame>(
       {
         type: fc.nat(255),
@@ -63,7 +63,7 @@ describe("HTTP/2 FrameReader", () => {
       { noNullPrototype: true },
     );
     const chunk = fc.oneof(fc.integer({ min: 1, max: 12 }), fc.integer({ min: 1, max: 40_000 }));
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(frame, { maxLength: 12 }),
         fc.array(chunk, { minLength: 1, maxLength: 20 }),

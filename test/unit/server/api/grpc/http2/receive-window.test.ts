@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { ReceiveWindow } from "../../../../../../src/server/api/grpc/http2/receive-window.ts";
 
 describe("HTTP/2 ReceiveWindow", () => {
@@ -20,9 +20,9 @@ describe("HTTP/2 ReceiveWindow", () => {
     assert.equal(window.consume(49), 0);
   });
 
-  it("keeps the sender's credit plus the unconsumed bytes above half of the window size, for any order of receiving and consuming", () => {
+  it("keeps the sender's credit plus the unconsumed bytes above half of the window size, for any order of receiving and consuming", async () => {
     const step = fc.tuple(fc.boolean(), fc.nat(150));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
         const window = new ReceiveWindow(100);
         let credit = 100;

@@ -31,7 +31,7 @@ function createSender() {
     output.flush();
     const bytes = Buffer.concat(socket.written.splice(0));
     const frames: { type: number; flags: number; payload: Buffer }[] = [];
-    for (let at = 0; at < bytes.length; ) {
+    for (let at = 0; at < bytes.length;) {
       const end = at + 9 + bytes.readUIntBE(at, 3);
       frames.push({ type: bytes[at + 3]!, flags: bytes[at + 4]!, payload: bytes.subarray(at + 9, end) });
       at = end;

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { WriteBuffer } from "../../../../../../src/server/api/grpc/http2/write-buffer.ts";
 import { allocateReusable } from "../../../../../../src/server/util/reusable-buffers.ts";
 import { SimClock } from "../../../../../simulation/environment/clock.ts";
@@ -17,13 +17,13 @@ function write(output: WriteBuffer, bytes: Buffer): void {
 }
 
 describe("HTTP/2 WriteBuffer", () => {
-  it("writes all data to the socket in order, for any sequence of writes, flushes and socket stalls", () => {
+  it("writes all data to the socket in order, for any sequence of writes, flushes and socket stalls", async () => {
     const step = fc.oneof(
       fc.record({ kind: fc.constant("write" as const), bytes: fc.oneof(fc.nat(50), fc.nat(16_384)) }),
       fc.record({ kind: fc.constant("reference" as const), bytes: fc.oneof(fc.nat(50), fc.nat(40_000)) }),
       fc.constantFrom("flush" as const, "stick" as const, "release" as const),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
         const socket = new PeerSocket();
         const output = bufferOf(socket);

@@ -130,9 +130,9 @@ describe("The JSON gateway", () => {
   it("enables TCP keepalive for a watch, to detect a client that has disappeared", async () => {
     const { setKeepAlive } = Socket.prototype;
     const keepAlivePorts: (number | undefined)[] = [];
-    Socket.prototype.setKeepAlive = function (isOn, delayMs) {
-      if (isOn === true) keepAlivePorts.push(this.localPort);
-      return setKeepAlive.call(this, isOn, delayMs);
+    Socket.prototype.setKeepAlive = function (this: Socket, ...args: unknown[]) {
+      if (args[0] === true) keepAlivePorts.push(this.localPort);
+      return Reflect.apply(setKeepAlive, this, args);
     };
     const { lines } = open("/v3/watch", `{"create_request":{"key":"${base64("a")}"}}`);
     await until(() => lines.length === 1);

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { fromBytes, toBytes } from "../../../../../../src/lib/bytes.ts";
 import {
   decodePercent,
@@ -26,8 +26,8 @@ describe("Parsing the URL (request target) of an HTTP request", () => {
     }
   });
 
-  it("decodes any percent-encoded bytes", () => {
-    fc.assert(
+  it("decodes any percent-encoded bytes", async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 64 }), fc.boolean(), (bytes, isUpper) => {
         const escaped = [...bytes].map((byte) => {
           const hex = byte.toString(16).padStart(2, "0");
@@ -38,8 +38,8 @@ describe("Parsing the URL (request target) of an HTTP request", () => {
     );
   });
 
-  it("decodes any text that was percent-encoded with encodeURIComponent", () => {
-    fc.assert(
+  it("decodes any text that was percent-encoded with encodeURIComponent", async () => {
+    await fc.assert(
       fc.property(fc.string({ unit: "grapheme" }), (text) => {
         assert.equal(decodePercent(encodeURIComponent(text)), fromBytes(Buffer.from(text, "utf8")));
       }),

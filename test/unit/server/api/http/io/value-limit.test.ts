@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { PutRequest, TxnRequest } from "../../../../../../src/codec/index.ts";
 import { type ByteString, fromUtf8 } from "../../../../../../src/lib/bytes.ts";
 import { limits } from "../../../../../../src/lib/limits.ts";
@@ -23,8 +23,8 @@ const headers = [
 ];
 
 describe("The maximum value size of an HTTP PUT", () => {
-  it("keeps the resulting Raft proposal within --max-request-bytes, whatever the key and conditional headers", () => {
-    fc.assert(
+  it("keeps the resulting Raft proposal within --max-request-bytes, whatever the key and conditional headers", async () => {
+    await fc.assert(
       fc.property(
         fc.integer({ min: limits.requestSizeBytesMin, max: 3_000_000 }),
         fc.integer({ min: 1, max: limits.headerBytesMax }),

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { alarmType } from "../../../../../../src/codec/index.ts";
 import { fromBytes } from "../../../../../../src/lib/bytes.ts";
 import { RequestError, StorageFailure } from "../../../../../../src/lib/errors.ts";
@@ -57,7 +57,7 @@ describe("The key aliases on --port", () => {
 
     it("preserve arbitrary bytes in keys and values", async () => {
       await fc.assert(
-        fc.asyncProperty(
+        fc.property(
           fc.uint8Array({ minLength: 1, maxLength: 40 }),
           fc.uint8Array({ maxLength: 200 }),
           async (key, value) => {

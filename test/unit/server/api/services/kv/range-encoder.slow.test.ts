@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   encodeDeleteRangeResponse,
   encodeRangeResponse,
@@ -58,7 +58,7 @@ describe("RangeEncoder (encodes large responses in batches)", () => {
 
   it("produces the same bytes for a range response as encoding it in one step", async () => {
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.integer({ min: 2, max: 12 }),
         fc.integer({ min: 300_000, max: 2_000_000 }),
         fc.boolean(),

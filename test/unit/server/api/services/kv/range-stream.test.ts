@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   decodeRangeResponse,
   decodeRangeStreamResponse,
@@ -92,7 +92,7 @@ describe("KV.RangeStream", () => {
   it("returns chunks that together equal the response of Range", async () => {
     fill(120, 30);
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.record({
           limit: fc.integer({ min: -1, max: 150 }),
           revision: fc.integer({ min: 0, max: 121 }),

@@ -50,7 +50,7 @@ describe("pageOfKeys", () => {
   it("returns every key once and in order, and yields to the event loop while it examines many keys", async () => {
     const keys = Array.from({ length: 12_000 }, (_, i) => fromUtf8(String((i * 7_919) % 12_000)));
     const listed: ByteString[] = [];
-    for (let more = true; more; ) {
+    for (let more = true; more;) {
       let hasYielded = false;
       setImmediate(() => {
         hasYielded = true;

@@ -309,7 +309,7 @@ describe("RocksDatabase", () => {
       await database.write(operations, { isSynced: true });
       const iterator = database.iterate({ start, end });
       const pairs: DiskPair[] = [];
-      for (let count = -1; count < pairs.length; ) {
+      for (let count = -1; count < pairs.length;) {
         count = pairs.length;
         pairs.push(...(await iterator.next(256, 1 << 20)));
       }

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { DecodeError, StorageFailure } from "../../../../../../src/lib/errors.ts";
 import { isZero } from "../../../../../../src/lib/fs/file-operations.ts";
 import type { Entry, HardState, SnapshotMetadata } from "../../../../../../src/server/raft/index.ts";
@@ -121,8 +121,8 @@ function segmentWith(
 }
 
 describe("WAL frame", () => {
-  it("round-trips records with arbitrary data", () => {
-    fc.assert(
+  it("round-trips records with arbitrary data", async () => {
+    await fc.assert(
       fc.property(
         run,
         fc.tuple(safe, fc.bigInt(0n, 2n ** 64n - 1n), safe),
@@ -148,8 +148,8 @@ describe("WAL frame", () => {
     );
   });
 
-  it("sets at least two bits in every disk sector that it fills, so that a single bit flip cannot make the sector all zeros", () => {
-    fc.assert(
+  it("sets at least two bits in every disk sector that it fills, so that a single bit flip cannot make the sector all zeros", async () => {
+    await fc.assert(
       fc.property(run, fc.nat(20), (from, markers) => {
         const builder = new FrameBuilder(undefined);
         builder.entries(entriesOf(from));
@@ -164,8 +164,8 @@ describe("WAL frame", () => {
     );
   });
 
-  it("is dropped if a sector or its end is missing, and is reported as corrupt if a bit is flipped", () => {
-    fc.assert(
+  it("is dropped if a sector or its end is missing, and is reported as corrupt if a bit is flipped", async () => {
+    await fc.assert(
       fc.property(run, fc.nat(20), fc.nat(), (from, markers, choice) => {
         const builder = new FrameBuilder(undefined);
         builder.entries(entriesOf(from));
@@ -202,8 +202,8 @@ describe("WAL frame", () => {
 });
 
 describe("WAL decoders", () => {
-  it("throw nothing but DecodeError on random records", () => {
-    fc.assert(
+  it("throw nothing but DecodeError on random records", async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 300 }), fc.integer({ min: 0, max: 4 }), (bytes, kind) => {
         const source = Buffer.concat([Buffer.from([kind, 0, 0, 0]), bytes]);
         try {
@@ -229,9 +229,9 @@ describe("WAL decoders", () => {
     assert.throws(() => decodeRecords(counts, 0, counts.length, new Collected()), DecodeError);
   });
 
-  it("report a frame with a valid checksum but malformed records as corrupt", () => {
+  it("report a frame with a valid checksum but malformed records as corrupt", async () => {
     let rejected = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(fc.uint8Array({ minLength: 5, maxLength: 200 }), (body) => {
         const bytes = Buffer.alloc(header.sizeBytes);
         encodeSegmentHeader(header).copy(bytes);
@@ -275,9 +275,9 @@ describe("WAL decoders", () => {
     );
   });
 
-  it("round-trip a segment header, and throw StorageFailure on random bytes", () => {
+  it("round-trip a segment header, and throw StorageFailure on random bytes", async () => {
     assert.deepEqual(decodeSegmentHeader(encodeSegmentHeader(header), "segment"), header);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 600 }), fc.boolean(), (bytes, hasMagic) => {
         const source = hasMagic ? Buffer.concat([Buffer.from("MSTORWAL"), bytes]) : Buffer.from(bytes);
         assert.throws(() => decodeSegmentHeader(source, "segment"), StorageFailure);
@@ -285,8 +285,8 @@ describe("WAL decoders", () => {
     );
   });
 
-  it("throw nothing but StorageFailure on random bytes after a valid segment header", () => {
-    fc.assert(
+  it("throw nothing but StorageFailure on random bytes after a valid segment header", async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ minLength: 1, maxLength: 2000 }), (noise) => {
         const bytes = Buffer.alloc(header.sizeBytes);
         encodeSegmentHeader(header).copy(bytes);
@@ -301,9 +301,9 @@ describe("WAL decoders", () => {
     );
   });
 
-  it("round-trip numbers below 2^53 and reject larger ones", () => {
+  it("round-trip numbers below 2^53 and reject larger ones", async () => {
     const bytes = Buffer.alloc(8);
-    fc.assert(
+    await fc.assert(
       fc.property(safe, (value) => {
         writeUint64(bytes, 0, value);
         assert.equal(readUint64(bytes, 0), value);

@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { DecodeError } from "../../../../../../src/lib/errors.ts";
 import { readUint64, writeUint64 } from "../../../../../../src/server/storage/wal/format/layout.ts";
 
 describe("writeUint64 and readUint64", () => {
-  it("round-trip every non-negative safe integer in little-endian order", () => {
-    fc.assert(
+  it("round-trip every non-negative safe integer in little-endian order", async () => {
+    await fc.assert(
       fc.property(fc.maxSafeNat(), fc.nat(9), (value, at) => {
         const bytes = Buffer.alloc(20);
         writeUint64(bytes, at, value);

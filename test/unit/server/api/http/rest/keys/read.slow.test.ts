@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { setImmediate } from "node:timers/promises";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { JsonKey, KeyList } from "../../../../../../../src/lib/api/rest-types.ts";
 import { createDeferred } from "../../../../../../../src/lib/async/deferred.ts";
 import { type ByteString, EMPTY } from "../../../../../../../src/lib/bytes.ts";
@@ -85,7 +85,7 @@ describe("Reading keys over REST", () => {
     const keySets = fc.uniqueArray(text(1, 5), { maxLength: 80, size: "max" });
     const start = fc.option(text(0, 3), { nil: undefined });
     const inputs = [keySets, text(0, 1), text(0, 2), start, fc.integer({ min: 1, max: 30 })] as const;
-    const property = fc.asyncProperty(...inputs, async (keys, prefix, delimiter, after, limit) => {
+    const property = fc.property(...inputs, async (keys, prefix, delimiter, after, limit) => {
       fixture.node.kv.deleteRange({ key: "\0" as ByteString, rangeEnd: "\0" as ByteString, prevKv: false });
       for (const key of keys) store(key);
       const expected = new Map<string, number>();
@@ -97,7 +97,7 @@ describe("Reading keys over REST", () => {
       const target = `${encode(prefix)}?prefix&limit=${limit}&delimiter=${encode(delimiter)}`;
       const found: [string, number][] = [];
       let leftKeys = [...expected.values()].reduce((sum, count) => sum + count, 0);
-      for (let position = after === undefined ? "" : `&after=${encode(after)}`; ; ) {
+      for (let position = after === undefined ? "" : `&after=${encode(after)}`; ;) {
         const page = await list(target + position);
         const entries = [...page.kvs.map((kv) => ({ ...kv, count: 1 })), ...page.prefixes];
         assert.equal(page.count, leftKeys);

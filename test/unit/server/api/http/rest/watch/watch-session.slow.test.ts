@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { fromUtf8, prefixEnd } from "../../../../../../../src/lib/bytes.ts";
 import { until } from "../../../../../../support/harness/polling.ts";
 import type { TestNode } from "../../../../../../support/test-node.ts";
@@ -135,18 +135,15 @@ describe("A watch that is cut at random bytes and resumed through Last-Event-ID"
   it("delivers each initial value and change exactly once and in order, also on a member that lags", async function () {
     this.timeout(120_000);
     // The clients of a run are concurrent, because each resume can wait 100 ms for a pass over the history.
-    const property = fc.asyncProperty(
-      fc.array(scenario, { minLength: 12, maxLength: 12 }),
-      async (scenarios) => {
-        const members = new Members([await HttpFixture.start(), await HttpFixture.start()]);
-        try {
-          await members.commit({ put: keys });
-          await Promise.all(scenarios.map((each) => follow(members, each)));
-        } finally {
-          for (const { server } of members.fixtures) await server.close(0);
-        }
-      },
-    );
+    const property = fc.property(fc.array(scenario, { minLength: 12, maxLength: 12 }), async (scenarios) => {
+      const members = new Members([await HttpFixture.start(), await HttpFixture.start()]);
+      try {
+        await members.commit({ put: keys });
+        await Promise.all(scenarios.map((each) => follow(members, each)));
+      } finally {
+        for (const { server } of members.fixtures) await server.close(0);
+      }
+    });
     await fc.assert(property, {
       numRuns: process.env["METASTORE_FULL"] === "1" ? 40 : 2,
       endOnFailure: true,
