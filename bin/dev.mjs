@@ -1,7 +1,8 @@
-#!/usr/bin/env -S node --import tsx
-// Runs the program from src/ without a build: `npm run dev` or `npx tsx bin/dev.mjs <command>`.
+#!/usr/bin/env node
+// Runs the program from src/ without a build: `npm run dev` or `node bin/dev.mjs <command>`.
 import { readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
+import "../scripts/load-jsx.js";
 
 const packageJson = fileURLToPath(new URL("../package.json", import.meta.url));
 // With src/ as the root, oclif does not find the last build's manifest and reads the commands from the

@@ -1,18 +1,14 @@
 // Measures the branch coverage of mvcc, storage, lease and raft (`npm test -- coverage`). Exits with 1 unless
 // each folder is above 95 %, and raft above 97 %.
-//
-// The code is compiled with tsc first, because the tsx loader adds helper functions to every file, and those
-// would count as uncovered branches.
 import { execFileSync } from "node:child_process";
-import { cpSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { join, relative, sep } from "node:path";
+import { readFileSync, rmSync } from "node:fs";
+import { join, relative } from "node:path";
 import { fileURLToPath } from "node:url";
 
 const branchesMin = { mvcc: 0.95, storage: 0.95, lease: 0.95, raft: 0.97 };
 const folders = Object.keys(branchesMin);
 
 const root = fileURLToPath(new URL("..", import.meta.url));
-const build = join(root, "coverage", "build");
 const report = join(root, "coverage", "report");
 
 function run(program, args) {
@@ -23,23 +19,8 @@ function run(program, args) {
 }
 
 rmSync(join(root, "coverage"), { recursive: true, force: true });
-mkdirSync(build, { recursive: true });
-const config = {
-  extends: "../tsconfig.json",
-  compilerOptions: { noEmit: false, rootDir: "..", outDir: "build", sourceMap: true },
-  include: ["../src", "../test"],
-};
-writeFileSync(join(root, "coverage", "tsconfig.json"), JSON.stringify(config));
-run("typescript-native/bin/tsc", ["-p", "coverage/tsconfig.json"]);
-for (const name of ["package.json", "scripts", "proto"])
-  cpSync(join(root, name), join(build, name), { recursive: true });
-cpSync(join(root, "test"), join(build, "test"), {
-  recursive: true,
-  filter: (path) => !path.endsWith(".ts") && !path.includes(`${sep}node_modules`),
-});
 
 run("c8/bin/c8.js", [
-  "--exclude-after-remap",
   "--reports-dir",
   report,
   "--temp-directory",
@@ -56,12 +37,11 @@ run("c8/bin/c8.js", [
   "20000",
   "--reporter",
   "dot",
-  "--enable-source-maps",
-  ...folders.map((folder) => `coverage/build/test/unit/server/${folder}/**/*.test.js`),
-  "coverage/build/test/contract/*.test.js",
+  ...folders.map((folder) => `test/unit/server/${folder}/**/*.test.ts`),
+  "test/contract/*.test.ts",
   // It starts the bundled executable, whose coverage is not measured.
   "--ignore",
-  "coverage/build/test/contract/heap-limit.test.js",
+  "test/contract/heap-limit.test.ts",
 ]);
 
 const measured = Object.entries(JSON.parse(readFileSync(join(report, "coverage-final.json"), "utf8")));

@@ -8,9 +8,9 @@ const typedoc = "node_modules/typedoc/bin/typedoc";
 const references = {
   api: [[typedoc], [typedoc, "--options", "typedoc.testing.json"], ["scripts/api-report.js"]],
   cli: [["scripts/prepare.js"], ["scripts/cli-reference.js"]],
-  flags: [["--import", "tsx", "scripts/flags-reference.ts"]],
-  metrics: [["--import", "tsx", "scripts/metrics-reference.ts"]],
-  rest: [["--import", "tsx", "scripts/rest-reference.ts"]],
+  flags: [["scripts/flags-reference.ts"]],
+  metrics: [["scripts/metrics-reference.ts"]],
+  rest: [["scripts/rest-reference.ts"]],
 };
 
 const names = process.argv.length > 2 ? process.argv.slice(2) : Object.keys(references);

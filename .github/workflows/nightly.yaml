@@ -119,7 +119,7 @@ jobs:
       - name: Merge the rows into the report
         shell: bash
         run: |
-          cat docs/reports/nightly.md rows/*/row.md | node --import tsx --input-type module --eval '
+          cat docs/reports/nightly.md rows/*/row.md | node --input-type module --eval '
             import { text } from "node:stream/consumers";
             import { pageOf, rowsOf } from "./test/support/runner/long-suites-page.ts";
             process.stdout.write(pageOf(rowsOf(await text(process.stdin))));

@@ -108,8 +108,7 @@ export function commandLine(serverUnderTest: ServerUnderTest, launch: LaunchOpti
   if (serverUnderTest.kind === "transport") {
     const script = join(repositoryRoot, "bench/micro/bare-server.ts");
     const port = String(launch.clientPort);
-    const loader = ["--import", import.meta.resolve("tsx")];
-    return [process.execPath, ...launch.nodeFlags, ...loader, script, port, ...serverUnderTest.flags];
+    return [process.execPath, ...launch.nodeFlags, script, port, ...serverUnderTest.flags];
   }
   const url = `http://127.0.0.1:${launch.clientPort}`;
   const urls = launch.security === "plaintext" ? url : `${url},https://127.0.0.1:${launch.tlsPort}`;

@@ -5,7 +5,7 @@
  *   put      KV.Put through request checks, codec and the real store of a fake member (no log, no disk),
  *   range    KV.Range of one key, likewise.
  *
- *   node --import tsx bench/micro/api-bench.ts [--rounds 25]
+ *   node bench/micro/api-bench.ts [--rounds 25]
  *
  * One child process serves all four modes. They alternate in slices of 200 ms, so that background load affects
  * them equally. The median slice of each mode is printed.

@@ -2,7 +2,7 @@
  * A gRPC server with canned responses, used as a baseline that shows the cost of the transport alone. "wire"
  * selects MetaStore's built-in gRPC server.
  *
- * Usage: `node --import tsx bench/micro/bare-server.ts <port> <wire|grpc-js>`
+ * Usage: `node bench/micro/bare-server.ts <port> <wire|grpc-js>`
  */
 
 import { SystemClock } from "../../src/lib/clock.ts";

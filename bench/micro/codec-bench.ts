@@ -1,7 +1,7 @@
 /**
  * Measures encoding and decoding time per message, in nanoseconds, compared with proto-loader.
  *
- * Usage: `npx tsx bench/micro/codec-bench.ts`
+ * Usage: `node bench/micro/codec-bench.ts`
  */
 
 import { fileURLToPath } from "node:url";

@@ -1,6 +1,6 @@
 // Measures the operations of the RocksDB wrapper and prints the median time of each.
 //
-// Usage: `npx tsx bench/micro/disk-database-bench.ts [keys] [directory]`
+// Usage: `node bench/micro/disk-database-bench.ts [keys] [directory]`
 //
 // The defaults are one million keys (24 bytes, with 256-byte values) and the system's temporary directory.
 // The results for synced writes are meaningful only if the directory is on a real disk.

@@ -1,7 +1,7 @@
 // Measures the throughput and CPU cost of the peer transport. Both members run in one process, so each result
 // covers sending and receiving.
 //
-// Usage: `npx tsx bench/micro/peer-bench.ts [seconds per case]`
+// Usage: `node bench/micro/peer-bench.ts [seconds per case]`
 
 import { SystemClock } from "../../src/lib/clock.ts";
 import { silentLogger } from "../../src/lib/logger.ts";

@@ -1,7 +1,7 @@
 /**
  * Measures the MVCC store on the memory engine: CPU time per operation (ns) and heap use per key (bytes).
  *
- *   node --expose-gc --max-old-space-size=4096 --import tsx bench/micro/store-memory.ts [keys ...]
+ *   node --expose-gc --max-old-space-size=4096 bench/micro/store-memory.ts [keys ...]
  *
  * Keys have 35 bytes, resemble those of Kubernetes and are inserted in scattered order. Values have 64 bytes.
  */

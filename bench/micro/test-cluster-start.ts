@@ -2,7 +2,7 @@
  * Measures how long `startCluster` takes after the import, using the built package. Each round is a new process,
  * so its first cluster runs code that has not been compiled yet.
  *
- *     npm run build && node --import tsx bench/micro/test-cluster-start.ts [ROUNDS]
+ *     npm run build && node bench/micro/test-cluster-start.ts [ROUNDS]
  */
 
 import { execFileSync } from "node:child_process";

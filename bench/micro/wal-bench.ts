@@ -1,6 +1,6 @@
 // Measures WAL appends, WAL recovery and snapshot I/O.
 //
-// Usage: `npx tsx bench/micro/wal-bench.ts [directory]`
+// Usage: `node bench/micro/wal-bench.ts [directory]`
 //
 // The default is the system's temporary directory. The results are meaningful only if the directory is on a
 // real disk.

@@ -33,7 +33,7 @@ const rocks: DiskDatabaseSource = {
   },
   async kill(seed) {
     const path = await mkdtemp(join(tmpdir(), "metastore-rocks-"));
-    const child = fork(writer, [path], { execArgv: ["--import", "tsx"] });
+    const child = fork(writer, [path], { execArgv: [] });
     const killAt = 5 * (1 + createPrng(seed).below(200));
     let lastSynced = 0;
     child.on("message", (number) => {

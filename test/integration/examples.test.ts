@@ -66,7 +66,7 @@ describe("The example programs", function () {
 
   /** Starts the README's command for a file, with `args` in place of the example's own arguments. */
   function start(file: string, ...args: string[]): Example {
-    const [, command] = new RegExp(`^node (.* examples/${file})`, "m").exec(read("README.md")) ?? [];
+    const [, command] = new RegExp(`^node (.*examples/${file})`, "m").exec(read("README.md")) ?? [];
     assert.ok(command, `examples/README.md has no command for ${file}`);
     const program = new Example([...command.split(" "), ...args], cluster.endpoints);
     programs.push(program);

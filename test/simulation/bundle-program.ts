@@ -8,8 +8,7 @@ const root = fileURLToPath(new URL("../..", import.meta.url));
 
 /**
  * Bundles the TypeScript program at `entry` into one JavaScript file, with the given mutants applied, and
- * returns its path. The caller must delete the file. Bundling avoids the code that the tsx loader adds to
- * every function, which costs a fifth of a long run.
+ * returns its path. The caller must delete the file.
  */
 export async function bundleProgram(entry: string, numbers: readonly number[] = []): Promise<string> {
   const name = `${basename(entry, ".ts")}-${numbers.join("-") || "whole"}-${process.pid}.mjs`;

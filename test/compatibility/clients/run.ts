@@ -197,7 +197,7 @@ async function etcd3Cases(): Promise<Counts> {
 }
 
 function script(path: string, ...args: string[]) {
-  return command(process.execPath, ["--import", "tsx", path, ...args], repositoryRoot, {});
+  return command(process.execPath, [path, ...args], repositoryRoot, {});
 }
 
 /**

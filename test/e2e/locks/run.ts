@@ -63,7 +63,7 @@ function startContenders(goProgram: string, endpoints: string, holds: Hold[]): C
   const startNode = (number: number, clockRate: number, sharesLease: boolean): Contender => {
     const lease = flags.control ? { ttl, marginMs: 0 } : { ttl };
     const options: ContenderOptions = { endpoints, seed: seed + number, lease, clockRate, sharesLease };
-    const args = ["--import", "tsx", "test/e2e/locks/contender.ts", JSON.stringify(options)];
+    const args = ["test/e2e/locks/contender.ts", JSON.stringify(options)];
     return start(`node-${number}`, process.execPath, args);
   };
   return [

@@ -32,7 +32,7 @@ function matching(pattern: RegExp): string[] {
 }
 
 // Commands name `node` instead of this process's executable, because the gate puts another version on the PATH.
-export const tsx = (...args: string[]): Command => ["node", "--import", "tsx", ...args];
+export const node = (...args: string[]): Command => ["node", ...args];
 export const mocha = (...args: string[]): Command => [
   "node",
   "node_modules/mocha/bin/mocha.js",
@@ -111,12 +111,12 @@ export const suites = {
   },
   audit: {
     summary: "Known vulnerabilities of the dependencies that a release contains",
-    command: tsx("test/support/runner/audit.ts"),
+    command: node("test/support/runner/audit.ts"),
     expectedSkips: /the registry offers no audit/,
   },
   "on-node": {
     summary: "A command on another major version of Node",
-    command: tsx("test/support/runner/on-node.ts"),
+    command: node("test/support/runner/on-node.ts"),
     expectedSkips: /: requires Node \d+$/,
   },
   coverage: {
@@ -159,19 +159,19 @@ export const suites = {
   },
   simulation: {
     summary: "Simulated clusters under faults",
-    command: tsx("test/simulation/run.ts"),
+    command: node("test/simulation/run.ts"),
   },
   "model-check": {
     summary: "All orders of events for three members, within bounds",
-    command: tsx("test/simulation/model-check/run.ts"),
+    command: node("test/simulation/model-check/run.ts"),
   },
   "raft-traces": {
     summary: "The Raft core against the traces in a given directory",
-    command: tsx("test/raft-traces/run.ts"),
+    command: node("test/raft-traces/run.ts"),
   },
   cluster: {
     summary: "Real clusters under leader kills, partitions, pauses and resizing",
-    command: tsx("test/e2e/cluster/run.ts"),
+    command: node("test/e2e/cluster/run.ts"),
   },
   "cluster-tests": {
     summary: "The short scenarios of cluster, doctor, snapshots under load, and a small heap",
@@ -180,39 +180,39 @@ export const suites = {
   },
   chaos: {
     summary: "Real clusters under random faults",
-    command: tsx("test/e2e/cluster/chaos.ts"),
+    command: node("test/e2e/cluster/chaos.ts"),
   },
   soak: {
     summary: "Memory, descriptors, disk use and latency of a cluster under steady load and periodic faults",
-    command: tsx("test/e2e/soak/run.ts"),
+    command: node("test/e2e/soak/run.ts"),
   },
   locks: {
     summary: "The client's locks and elections under faults, next to Go clients",
-    command: tsx("test/e2e/locks/run.ts"),
+    command: node("test/e2e/locks/run.ts"),
     needs: ["go"],
   },
   cron: {
     summary: "The coordination guide's scheduled job through 50 rolling restarts",
-    command: tsx("test/e2e/locks/cron.ts"),
+    command: node("test/e2e/locks/cron.ts"),
   },
   undo: {
     summary: "Imports, rollbacks and undos against other clients and faults, on MetaStore and etcd",
-    command: tsx("test/e2e/undo/run.ts"),
+    command: node("test/e2e/undo/run.ts"),
     needs: ["etcd"],
   },
   "undo-model": {
     summary: "log, history and undo on three members with faults, against a model that forgets nothing",
-    command: tsx("test/e2e/undo-model/run.ts"),
+    command: node("test/e2e/undo-model/run.ts"),
   },
   "undo-intent": {
     summary:
       "Undo in the CLI, the client and the console, judged by what the actors know about their own work",
-    command: tsx("test/e2e/undo-intent/run.ts"),
+    command: node("test/e2e/undo-intent/run.ts"),
     needs: ["etcd", "chromium"],
   },
   "record-model": {
     summary: "The recorder on three etcd members with faults, against a model that forgets nothing",
-    command: tsx("test/e2e/record-model/run.ts"),
+    command: node("test/e2e/record-model/run.ts"),
     needs: ETCD,
   },
   "looping-job": {
@@ -224,7 +224,7 @@ export const suites = {
   procedures: {
     summary:
       "Random restores, forced recoveries and other procedures under long-lived clients, against a model",
-    command: tsx("test/e2e/procedures/run.ts"),
+    command: node("test/e2e/procedures/run.ts"),
     needs: ["etcdutl"],
   },
   rotation: {
@@ -243,7 +243,7 @@ export const suites = {
   },
   operator: {
     summary: "The incidents of the troubleshooting guide, under load",
-    command: tsx("test/e2e/cluster/operator.ts"),
+    command: node("test/e2e/cluster/operator.ts"),
     needs: ["bash", "curl"],
   },
   rejoin: {
@@ -252,16 +252,16 @@ export const suites = {
   },
   upgrade: {
     summary: "A rolling upgrade and a rollback, under load",
-    command: tsx("test/e2e/cluster/upgrade.ts"),
+    command: node("test/e2e/cluster/upgrade.ts"),
   },
   stamps: {
     summary: "Authors and notes across restarts and snapshots",
-    command: tsx("test/e2e/cluster/stamps.ts"),
+    command: node("test/e2e/cluster/stamps.ts"),
     needs: ETCD,
   },
   archive: {
     summary: "Restores from an archive in S3 after kills of every process, and after the loss of all disks",
-    command: tsx("test/e2e/archive/run.ts"),
+    command: node("test/e2e/archive/run.ts"),
     needs: [...ETCD, "weed"],
   },
   quotas: {
@@ -284,16 +284,16 @@ export const suites = {
   },
   "client-faults": {
     summary: "The client's guarantees and availability under faults, on MetaStore and etcd",
-    command: tsx("test/e2e/client-faults/run.ts"),
+    command: node("test/e2e/client-faults/run.ts"),
     needs: ["etcd"],
   },
   kill: {
     summary: "kill -9 of one member under load",
-    command: tsx("test/e2e/crash/kill-loop.ts"),
+    command: node("test/e2e/crash/kill-loop.ts"),
   },
   disk: {
     summary: "I/O errors and hangs at every file operation, power failures, and damaged files",
-    command: tsx("test/e2e/disk/run.ts"),
+    command: node("test/e2e/disk/run.ts"),
     needs: ["root", "go"],
   },
   matrix: {
@@ -302,35 +302,35 @@ export const suites = {
   },
   attack: {
     summary: "All attacks on every port of a cluster",
-    command: tsx("test/e2e/attack/run.ts"),
+    command: node("test/e2e/attack/run.ts"),
     needs: ["cgroups"],
   },
   hostile: {
     summary: "Malicious clients",
-    command: tsx("test/e2e/crash/hostile.ts"),
+    command: node("test/e2e/crash/hostile.ts"),
   },
   "client-memory": {
     summary: "Attacks on the memory of a member with 256 MiB",
-    command: tsx("test/e2e/crash/client-memory.ts"),
+    command: node("test/e2e/crash/client-memory.ts"),
     needs: ["cgroups"],
   },
   "request-sizes": {
     summary: "Every RPC with extreme values, on both engines",
-    command: tsx("test/e2e/crash/request-sizes.ts"),
+    command: node("test/e2e/crash/request-sizes.ts"),
   },
   memory: {
     summary: "Members that fill up under a memory limit",
-    command: tsx("test/e2e/memory/run.ts"),
+    command: node("test/e2e/memory/run.ts"),
     needs: ["cgroups"],
   },
   capacity: {
     summary: "One member near its quota under overwrites and compactions, then a restart and a backup",
-    command: tsx("test/e2e/memory/capacity.ts"),
+    command: node("test/e2e/memory/capacity.ts"),
     needs: ["go"],
   },
   conformance: {
     summary: "Go's clientv3, etcdctl and npm's etcd3",
-    command: tsx("test/compatibility/clients/run.ts"),
+    command: node("test/compatibility/clients/run.ts"),
     files: matching(/compatibility\/clients\/etcd3\/.*/),
     needs: [...ETCD, "go"],
     expectedSkips: /needs a new store|etcd 3\.7 drops the lease/,
@@ -352,23 +352,23 @@ export const suites = {
   },
   "etcd-suites": {
     summary: "etcd's end-to-end tests",
-    command: tsx("test/compatibility/etcd-suites/run.ts"),
+    command: node("test/compatibility/etcd-suites/run.ts"),
     needs: ["go"],
     expectedSkips: /etcd's test skipped itself$/,
   },
   robustness: {
     summary: "etcd's robustness suite",
-    command: tsx("test/compatibility/robustness/run.ts"),
+    command: node("test/compatibility/robustness/run.ts"),
     needs: ["go"],
   },
   kubernetes: {
     summary: "kube-apiserver on a cluster whose members are killed",
-    command: tsx("test/compatibility/clients/kubernetes/run.ts"),
+    command: node("test/compatibility/clients/kubernetes/run.ts"),
     needs: ["go"],
   },
   "kubernetes-scale": {
     summary: "A Kubernetes control plane with simulated nodes, on both engines and etcd",
-    command: tsx("test/compatibility/clients/kubernetes/scale.ts"),
+    command: node("test/compatibility/clients/kubernetes/scale.ts"),
     needs: [...CONTROL_PLANE, "etcd"],
   },
   "kubernetes-controllers": {
@@ -378,7 +378,7 @@ export const suites = {
   },
   "undo-kubernetes": {
     summary: "The undo runbook on a real Kubernetes node, with three controller managers",
-    command: tsx("test/e2e/undo-kubernetes/run.ts"),
+    command: node("test/e2e/undo-kubernetes/run.ts"),
     files: matching(/e2e\/undo-kubernetes\/.*/),
     needs: [
       ...ETCD,
@@ -400,7 +400,7 @@ export const suites = {
   },
   "deploy-kubernetes": {
     summary: "The Kubernetes guide on a real cluster, under writes and with alerts",
-    command: tsx("test/e2e/deploy/kubernetes/run.ts"),
+    command: node("test/e2e/deploy/kubernetes/run.ts"),
     files: matching(/e2e\/deploy\/kubernetes\/.*/),
     needs: [
       ...IMAGE_BUILD,
@@ -417,7 +417,7 @@ export const suites = {
   },
   vitess: {
     summary: "Vitess's etcd2topo tests, on both engines",
-    command: tsx("test/compatibility/clients/vitess/run.ts"),
+    command: node("test/compatibility/clients/vitess/run.ts"),
     needs: ["go"],
   },
   prometheus: {
@@ -432,34 +432,34 @@ export const suites = {
   },
   patroni: {
     summary: "PostgreSQL failover under Patroni",
-    command: tsx("test/compatibility/clients/patroni.ts"),
+    command: node("test/compatibility/clients/patroni.ts"),
     needs: ["root", "patroni", "psql", "pkill"],
   },
   "grpc-clients": {
     summary: "gRPC clients in Go, Java, JavaScript, Python and Rust",
-    command: tsx("test/compatibility/clients/stacks/run.ts"),
+    command: node("test/compatibility/clients/stacks/run.ts"),
     needs: ["go", "javac", "mvn", "python3", "cargo"],
   },
   h2spec: {
     summary: "HTTP/2 conformance",
-    command: tsx("test/compatibility/clients/h2spec.ts"),
+    command: node("test/compatibility/clients/h2spec.ts"),
     needs: ["go"],
   },
   differential: {
     summary: "Our gRPC transport against grpc-js",
-    command: tsx("test/protocol/differential/differential.ts"),
+    command: node("test/protocol/differential/differential.ts"),
   },
   openapi: {
     summary: "Generated REST requests: no 5xx status, and no response outside the OpenAPI document",
-    command: tsx("test/protocol/openapi.ts"),
+    command: node("test/protocol/openapi.ts"),
     needs: ["schemathesis"],
   },
   "hostile-frames": {
     summary: "HTTP/2 attacks",
-    command: tsx("test/protocol/hostile/hostile-frames.ts"),
+    command: node("test/protocol/hostile/hostile-frames.ts"),
   },
   "fuzz-frames": {
     summary: "Random HTTP/2 frames",
-    command: tsx("test/protocol/fuzz/fuzz.ts"),
+    command: node("test/protocol/fuzz/fuzz.ts"),
   },
 } satisfies Record<string, Suite>;

@@ -5,7 +5,7 @@ import { repositoryRoot } from "../../support/harness/index.ts";
 
 /** Runs a suite's program. `preload` is JavaScript that runs before it. */
 function runSuite(commandLine: string, preload = "") {
-  const imports = ["--import", "tsx", "--import", `data:text/javascript,${encodeURIComponent(preload)}`];
+  const imports = ["--import", `data:text/javascript,${encodeURIComponent(preload)}`];
   const options = { cwd: repositoryRoot, encoding: "utf8" } as const;
   const { status, stdout, stderr } = spawnSync(
     process.execPath,

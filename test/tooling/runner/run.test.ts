@@ -4,21 +4,21 @@ import { existsSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSy
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { repositoryRoot } from "../../support/harness/programs.ts";
-import { suites, tsx } from "../../support/runner/suites.ts";
+import { node, suites } from "../../support/runner/suites.ts";
 import { tiers } from "../../support/runner/tiers.ts";
 
 function run(program: string, ...args: string[]) {
   return spawnSync(program, args, { cwd: repositoryRoot, encoding: "utf8" });
 }
 
-const npmTest = (...args: string[]) => run(...tsx("test/support/runner/run.ts", ...args));
+const npmTest = (...args: string[]) => run(...node("test/support/runner/run.ts", ...args));
 /** Runs the runner on a host that has only Node, and with `hasBrokenGo` a `go` that always fails. */
 function npmTestOnBareHost(hasBrokenGo: boolean, ...args: string[]) {
   const folder = mkdtempSync(join(tmpdir(), "metastore-bare-host-"));
   try {
     symlinkSync(process.execPath, join(folder, "node"));
     if (hasBrokenGo) writeFileSync(join(folder, "go"), "#!/bin/sh\nexit 1\n", { mode: 0o755 });
-    const [program, ...rest] = tsx("test/support/runner/run.ts", ...args);
+    const [program, ...rest] = node("test/support/runner/run.ts", ...args);
     // The new TMPDIR hides an etcd that an earlier run has built.
     const env = { PATH: folder, TMPDIR: folder };
     return spawnSync(program, rest, { cwd: repositoryRoot, encoding: "utf8", env });

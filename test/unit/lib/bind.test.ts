@@ -46,7 +46,7 @@ describe("bind", function () {
     // Linux reaches the socket through /proc. Without it, the lock is a plain file.
     skipIf(this, process.platform === "linux" && missing.proc);
     const directory = mkdtempSync(join(tmpdir(), "metastore-bind-"));
-    const args = ["--import", "tsx", join(import.meta.dirname, "cluster-worker.ts"), directory];
+    const args = [join(import.meta.dirname, "cluster-worker.ts"), directory];
     try {
       const { stdout } = await promisify(execFile)(process.execPath, args);
       assert.deepEqual(JSON.parse(stdout), {

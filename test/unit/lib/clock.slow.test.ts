@@ -9,15 +9,11 @@ const root = fileURLToPath(new URL("../../..", import.meta.url));
 /** Runs a script in a separate process, with a SystemClock named `clock`, and returns its output. */
 function run(script: string): string {
   const source = `import { SystemClock } from ${JSON.stringify(clockModule)}; const clock = new SystemClock(); ${script}`;
-  const child = spawnSync(
-    process.execPath,
-    ["--expose-gc", "--import=tsx", "--input-type=module", "-e", source],
-    {
-      cwd: root,
-      encoding: "utf8",
-      timeout: 15_000,
-    },
-  );
+  const child = spawnSync(process.execPath, ["--expose-gc", "--input-type=module", "-e", source], {
+    cwd: root,
+    encoding: "utf8",
+    timeout: 15_000,
+  });
   return child.stdout.trim();
 }
 

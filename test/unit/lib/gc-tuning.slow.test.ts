@@ -18,7 +18,7 @@ const churn = fileURLToPath(new URL("heap-marking-churn.ts", import.meta.url));
 
 describe("Disabling the incremental marking tasks of V8's garbage collector", () => {
   it("sets the V8 flag --no-incremental-marking-task by default", () => {
-    assert.deepEqual(flagsGiven(["--import", "tsx", "--incremental-marking-task-delay-ms=1"]), [
+    assert.deepEqual(flagsGiven(["--import", "./preload.js", "--incremental-marking-task-delay-ms=1"]), [
       "--no-incremental-marking-task",
     ]);
   });
@@ -132,7 +132,7 @@ describe("Collecting garbage near the memory limit", () => {
   async function areCollected(residentMib: number, batchesMib: number[]): Promise<boolean[]> {
     const workload = fileURLToPath(new URL("dead-buffers.ts", import.meta.url));
     const args = [residentMib, ...batchesMib].map(String);
-    const { stdout } = await run(process.execPath, ["--import", "tsx", workload, ...args]);
+    const { stdout } = await run(process.execPath, [workload, ...args]);
     return JSON.parse(stdout);
   }
 
@@ -163,6 +163,6 @@ function flagsGiven(execArgv: readonly string[], tune = disableMarkingTasks): st
 async function peakBytes(nodeFlags: readonly string[]): Promise<number> {
   // The default young generation of newer Node versions is so large that the workload's objects can die in it.
   const flags = ["--max-semi-space-size=1", ...nodeFlags];
-  const { stdout } = await run(process.execPath, [...flags, "--import", "tsx", churn]);
+  const { stdout } = await run(process.execPath, [...flags, churn]);
   return Number(stdout);
 }

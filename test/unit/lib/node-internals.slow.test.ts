@@ -28,13 +28,7 @@ describe("The private interfaces of Node", () => {
 
   it("are not needed to serve, and cause warnings only for a member that would use them", async function () {
     this.timeout(120_000);
-    const args = [
-      "--import",
-      new URL("../../support/load-typescript.js", import.meta.url).href,
-      "--input-type=module",
-      "--eval",
-      script,
-    ];
+    const args = ["--input-type=module", "--eval", script];
     const { stdout } = await promisify(execFile)(process.execPath, args);
     assert.equal(stdout, '{"warnings":0,"isLoaded":false}\n{"warnings":1,"isLoaded":true}\n');
   });

@@ -44,7 +44,7 @@ export const stacks: readonly Stack[] = [
     build: () => [],
     client: () => ({
       program: process.execPath,
-      args: ["--import", "tsx", join(here, "js", "client.ts")],
+      args: [join(here, "js", "client.ts")],
       cwd: repositoryRoot,
     }),
   },

@@ -208,7 +208,7 @@ describe("The client's Connection", () => {
       Math.random = () => 0;
       const options = { endpoints: ${JSON.stringify(endpoints)}, connectTimeoutMs: 200 };
       await new MetaStoreClient(options, { ...systemClock, after }).get("a");`;
-    const args = ["--import", "tsx", "--input-type=module", "--eval", program];
+    const args = ["--input-type=module", "--eval", program];
     await promisify(execFile)(process.execPath, args, { timeout: 15_000 });
     for (const host of hosts) await host.end();
   });
@@ -376,7 +376,7 @@ describe("MetaStoreClient.destroy()", () => {
         for (let count = 0; count < 100 && hasSocket(); count++) await new Promise(setImmediate);
         console.log(hasSocket() ? "open" : "closed");
       });`;
-    const args = ["--import", "tsx", "--input-type=module", "--eval", program];
+    const args = ["--input-type=module", "--eval", program];
     const running = promisify(execFile)(process.execPath, args, { timeout: 15_000 });
     await once(running.child.stdout!, "data");
     network.dropAll();

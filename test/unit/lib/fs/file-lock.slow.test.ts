@@ -45,7 +45,7 @@ describe("The lock that gives one process exclusive use of a directory", () => {
       const taken = new NodeFs().lock(${JSON.stringify(path)}).then(() => "locked", (error) => error.name);
       console.log(await taken);
       setInterval(() => undefined, 1000);`;
-    const node = [process.execPath, "--import", "tsx", "--input-type=module", "-e", program];
+    const node = [process.execPath, "--input-type=module", "-e", program];
     const [first = "", ...rest] = [...command, ...node];
     const holder = spawn(first, rest, { stdio: ["ignore", "pipe", "inherit"] });
     holders.push(holder);

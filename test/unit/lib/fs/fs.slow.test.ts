@@ -40,7 +40,7 @@ describe("File access when the process has run out of file descriptors", () => {
       }
       console.log((await fs.readDirectory(directory)).length, "files");`;
     try {
-      const node = [process.execPath, "--import", "tsx", "--input-type=module", "-e", program];
+      const node = [process.execPath, "--input-type=module", "-e", program];
       const script = 'ulimit -n 64; exec "$@"';
       const { stdout, stderr } = spawnSync("bash", ["-c", script, "bash", ...node], { encoding: "utf8" });
       assert.equal(stdout.trim(), "12 files", stderr);

@@ -17,7 +17,7 @@ describe("The file descriptor limit", () => {
     skipIf(this, missing.posixShell);
     const { href } = new URL("../../../../src/server/util/fd-limit.ts", import.meta.url);
     const script = `import(${JSON.stringify(href)}).then((m) => console.log(m.descriptorsMax()))`;
-    const node = `exec "$0" --import tsx -e '${script}'`;
+    const node = `exec "$0" -e '${script}'`;
     const output = execFileSync("sh", ["-c", `ulimit -n 200; ${node}`, process.execPath], {
       encoding: "utf8",
     });

@@ -38,7 +38,7 @@ describe("GrpcServer with thousands of short-lived connections", () => {
       "--no-incremental-marking",
     ];
     const churn = fileURLToPath(new URL("connection-churn.ts", import.meta.url));
-    const { stdout } = await run(process.execPath, [...flags, "--import", "tsx", churn]);
+    const { stdout } = await run(process.execPath, [...flags, churn]);
     assert.ok(Number(stdout) < 20_000_000, `old space grew by ${stdout} bytes over 6,400 connections`);
   });
 });
