@@ -4,7 +4,6 @@
  */
 
 import { join } from "node:path";
-import { createDeferred } from "../lib/async/deferred.ts";
 import { errorCode } from "../lib/errors.ts";
 import { createDirectoryDurably, writeFully } from "../lib/fs/file-operations.ts";
 import type { Logger } from "../lib/logger.ts";
@@ -86,7 +85,7 @@ export class ChangeDirectory {
   async add(write: (target: TemporaryFile) => Promise<void>, isVerified = false): Promise<ChangeFile> {
     const name = `${++this.#temporaryCount}${TEMPORARY_SUFFIX}`;
     const path = join(this.path, name);
-    const ended = createDeferred<void>();
+    const ended = Promise.withResolvers<void>();
     this.#temporaryNames.set(name, ended.promise);
     try {
       await this.#writeTemporary(path, write);

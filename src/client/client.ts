@@ -2,7 +2,6 @@
 
 import { readFileSync } from "node:fs";
 import type { Socket } from "node:net";
-import { createDeferred } from "../lib/async/deferred.ts";
 import { brand } from "../lib/brand.ts";
 import { variablesFor } from "../lib/cluster-variables.ts";
 import { UsageError } from "../lib/errors.ts";
@@ -81,7 +80,7 @@ export class MetaStoreClient extends Namespace {
   readonly #pool: EndpointPool;
   readonly #destroyed: AbortController;
   readonly #keepAliveStream: KeepAliveStream;
-  readonly #closed = createDeferred<void>();
+  readonly #closed = Promise.withResolvers<void>();
   /** The timers that limit a graceful close. Undefined once the client has been destroyed. */
   #closeTimers: Timer[] | undefined = [];
 

@@ -4,7 +4,6 @@
  * shutdown or after a failed start.
  */
 
-import { createDeferred } from "../lib/async/deferred.ts";
 import { SystemClock } from "../lib/clock.ts";
 import { isError, MemberRemovedError, StorageFailure, UsageError } from "../lib/errors.ts";
 import { errorCode, NodeFs } from "../lib/fs/fs.ts";
@@ -163,7 +162,7 @@ async function start(
   signal: AbortSignal | undefined,
 ): Promise<RunningServer | undefined> {
   const { config, fs, log, metrics, tls, failpointHooks, tracing } = context;
-  const fatal = createDeferred<Error>();
+  const fatal = Promise.withResolvers<Error>();
   let mayRejoin = false;
   const isRejoining = (error: unknown): boolean => mayRejoin && error instanceof MemberRemovedError;
   const onFatal = (error: Error): void => {

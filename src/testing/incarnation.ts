@@ -1,7 +1,6 @@
 /** Runs the production server once, from its start to its stop, inside the calling process. */
 
 import { readFileSync } from "node:fs";
-import { createDeferred } from "../lib/async/deferred.ts";
 import { TimeSlices } from "../lib/async/time-slices.ts";
 import { type Clock, SystemClock, type Timer } from "../lib/clock.ts";
 import { isError } from "../lib/errors.ts";
@@ -38,7 +37,7 @@ export class Incarnation {
       env: {},
       readFile: (path) => readFileSync(path, "utf8"),
     });
-    const fatal = createDeferred<Error>();
+    const fatal = Promise.withResolvers<Error>();
     const fail = (error: unknown): void => fatal.resolve(toError(error));
     const write = (line: string): void => {
       try {

@@ -4,7 +4,6 @@
  */
 
 import type { Socket } from "node:net";
-import { createDeferred } from "../lib/async/deferred.ts";
 import type { FsFile, OpenOptions } from "../lib/fs/fs.ts";
 import { FROM_HEADER, NodeFs, type RunningServer } from "../server/index.ts";
 import type { CutOffClients } from "./cut-off-clients.ts";
@@ -78,7 +77,7 @@ export class Member implements TestMember {
    * the start fails before that. A later failure is reported to the cluster as fatal.
    */
   start(): Promise<void> {
-    const listening = createDeferred<void>();
+    const listening = Promise.withResolvers<void>();
     let isListening = false;
     const incarnation = new Incarnation({
       flags: this.#host.flagsFor(this),

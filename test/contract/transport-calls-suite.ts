@@ -4,7 +4,6 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { setTimeout as delay } from "node:timers/promises";
 import { Metadata, type ServiceError, status } from "@grpc/grpc-js";
-import { createDeferred } from "../../src/lib/async/deferred.ts";
 import { grpcCode, RequestError, StatusError } from "../../src/lib/errors.ts";
 import { limits } from "../../src/lib/limits.ts";
 import type {
@@ -167,7 +166,7 @@ export function describeCalls(create: TransportFactory): void {
 
     it("ends a call at its deadline and notifies the handler", async () => {
       let seen: CallContext | undefined;
-      const cancelled = createDeferred<void>();
+      const cancelled = Promise.withResolvers<void>();
       const { client } = await start({
         "/t.T/Never": {
           kind: "unary",

@@ -10,7 +10,6 @@
  * may have held the lock in between, with a higher fencing token.
  */
 
-import { createDeferred, type Deferred } from "../../lib/async/deferred.ts";
 import { grpcCode } from "../../lib/errors.ts";
 import { CompactedError, closedText, inContext, MetaStoreError, RevisionTooLargeError } from "../errors.ts";
 import { type Bytes, type KeyTarget, prefix } from "../kv/key.ts";
@@ -84,7 +83,7 @@ export class QueueEntry {
   #creation: Promise<unknown> = Promise.resolve();
   /** Lets a graceful close proceed without waiting for a release. Undefined until the lock has been acquired. */
   #endCloseDelay: (() => void) | undefined;
-  #departure: Deferred<void> | undefined;
+  #departure: PromiseWithResolvers<void> | undefined;
 
   constructor(queue: Queue, lease: Lease, ownsLease: boolean) {
     this.queue = queue;
@@ -230,7 +229,7 @@ export class QueueEntry {
     const { scope, name } = this.queue;
     const wasLost = !this.isHeld;
     // The departure is recorded before the signal is aborted, because a listener may call this method again.
-    this.#departure = createDeferred();
+    this.#departure = Promise.withResolvers();
     this.#end(scope.closing.aborted ? closedText : "it was released");
     try {
       if (this.#ownsLease) await this.lease.revoke();

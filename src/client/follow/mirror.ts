@@ -3,7 +3,6 @@
  * synchronously.
  */
 
-import { createDeferred } from "../../lib/async/deferred.ts";
 import { type ByteString, EMPTY, toBytes, toUtf8 } from "../../lib/bytes.ts";
 import { TIMER_MS_MAX } from "../../lib/clock.ts";
 import { grpcCode } from "../../lib/errors.ts";
@@ -112,7 +111,7 @@ export class Mirror<T> extends Emitter<MirrorEvents<T>> implements Iterable<[str
   readonly #onInvalid: InvalidValueOptions["onInvalid"];
   readonly #freshness: Freshness;
   readonly #ended = new AbortController();
-  readonly #loaded = createDeferred<void>();
+  readonly #loaded = Promise.withResolvers<void>();
   readonly #entries = new Map<ByteString, Stored<T>>();
   /**
    * Changes that are not visible to readers of the local copy yet. They are held back until a whole revision, or a
@@ -289,7 +288,7 @@ export class Mirror<T> extends Emitter<MirrorEvents<T>> implements Iterable<[str
     if (this.revision >= revision) return;
     const { signal, timeoutMs = this.#scope.parts.timeoutMs } = options;
     const ended = new AbortController();
-    const result = createDeferred<void>();
+    const result = Promise.withResolvers<void>();
     const position = () =>
       `the mirror is at revision ${this.revision} and has not reached revision ${revision}`;
     const stopListening = onAbort(ended.signal, () => {

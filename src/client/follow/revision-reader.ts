@@ -1,6 +1,5 @@
 /** Lets all mirrors of a client share the linearizable reads with which they check that they are current. */
 
-import { createDeferred, type Deferred } from "../../lib/async/deferred.ts";
 import { closedError, MetaStoreError } from "../errors.ts";
 import { onAbort } from "../transport/abort.ts";
 
@@ -9,7 +8,7 @@ export type ReadRevision = (signal: AbortSignal) => Promise<number>;
 
 interface Waiter {
   readonly read: ReadRevision;
-  readonly result: Deferred<number>;
+  readonly result: PromiseWithResolvers<number>;
 }
 
 /**
@@ -24,7 +23,7 @@ export class RevisionReader {
   /** Returns the store's revision at some time after the call. Rejects as soon as `signal` is aborted. */
   async revision(read: ReadRevision, signal: AbortSignal): Promise<number> {
     if (signal.aborted) throw closedError();
-    const waiter = { read, result: createDeferred<number>() };
+    const waiter = { read, result: Promise.withResolvers<number>() };
     const stopListening = onAbort(signal, () => {
       waiter.result.reject(closedError());
       this.#queued.delete(waiter);

@@ -5,7 +5,6 @@
 
 import type { EventEmitter } from "node:events";
 import type { Event } from "../../codec/index.ts";
-import { createDeferred, type Deferred } from "../../lib/async/deferred.ts";
 import { grpcCode } from "../../lib/errors.ts";
 import { Emitter } from "../emitter.ts";
 import { MetaStoreError } from "../errors.ts";
@@ -110,11 +109,11 @@ export class Watcher extends Emitter<WatcherEvents> implements AsyncIterable<Wat
   header: Header | undefined;
   /** @internal Number of responses with events, fragments or progress that the server has addressed to this watch. */
   responseCount = 0;
-  readonly #created = createDeferred<number>();
+  readonly #created = Promise.withResolvers<number>();
   readonly #feed: WatcherFeed;
   readonly #queue = new EventQueue();
   /** Iterator calls that are waiting for an event. */
-  readonly #readers: Deferred<IteratorResult<WatchEvent, undefined>>[] = [];
+  readonly #readers: PromiseWithResolvers<IteratorResult<WatchEvent, undefined>>[] = [];
   #failure: MetaStoreError | undefined;
   #isEnded = false;
   #isFull = false;
@@ -162,7 +161,7 @@ export class Watcher extends Emitter<WatcherEvents> implements AsyncIterable<Wat
   [Symbol.asyncIterator](): AsyncIterator<WatchEvent, undefined, undefined> {
     return {
       next: () => {
-        const reader = createDeferred<IteratorResult<WatchEvent, undefined>>();
+        const reader = Promise.withResolvers<IteratorResult<WatchEvent, undefined>>();
         this.#readers.push(reader);
         this.#dispatch();
         return reader.promise;

@@ -1,7 +1,6 @@
 /** Higher-level file operations built on the `Fs` interface. */
 
 import { dirname, resolve } from "node:path";
-import { createDeferred } from "../async/deferred.ts";
 import { pauseAfterWork, type Throttle } from "../async/throttle.ts";
 import { errorCode, type Fs, type FsFile } from "./fs.ts";
 
@@ -89,7 +88,7 @@ async function changeDurably(fs: Fs, directory: string, change: () => Promise<vo
   const changes = lastChanges.get(fs) ?? new Map<string, Promise<void>>();
   lastChanges.set(fs, changes);
   const earlier = changes.get(directory);
-  const finished = createDeferred<void>();
+  const finished = Promise.withResolvers<void>();
   changes.set(directory, finished.promise);
   try {
     if (earlier !== undefined) await earlier;

@@ -21,7 +21,6 @@ import {
   Thinner,
   urgentFiles,
 } from "../../change-log/index.ts";
-import { createDeferred } from "../../lib/async/deferred.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { RequestError } from "../../lib/errors.ts";
 import type { Fs } from "../../lib/fs/fs.ts";
@@ -259,7 +258,7 @@ export class ChangeLog implements ChangeSaver {
   /** A failure is left to the upkeep, which reports it. */
   async #waitForThinning(): Promise<void> {
     if (this.directory.sizeBytes <= this.limits.logBytes) return;
-    const { promise, resolve } = createDeferred<void>();
+    const { promise, resolve } = Promise.withResolvers<void>();
     this.#endThinningWait = resolve;
     const timer = this.options.clock.after(THINNING_WAIT_MS, resolve);
     await Promise.race([promise, this.enforceSizeLimit().catch(() => undefined)]);

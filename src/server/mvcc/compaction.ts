@@ -4,7 +4,6 @@
  */
 
 import { assert } from "../../lib/assert.ts";
-import { createDeferred, type Deferred } from "../../lib/async/deferred.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { RequestError, StorageFailure } from "../../lib/errors.ts";
 import {
@@ -115,10 +114,10 @@ export class Compactor {
    */
   #epoch = 0;
   #isRunning = false;
-  #finished: Deferred<void> | undefined = undefined;
-  #unpinned: Deferred<void> | undefined = undefined;
+  #finished: PromiseWithResolvers<void> | undefined = undefined;
+  #unpinned: PromiseWithResolvers<void> | undefined = undefined;
   /** Exists while a compaction waits for `beforeRemoval`. Resolves with the revision up to which it may proceed. */
-  #removable: Deferred<number> | undefined = undefined;
+  #removable: PromiseWithResolvers<number> | undefined = undefined;
   /**
    * Number of callers that have paused compaction in order to copy the stored data. No compaction batch starts while
    * this is above 0.
@@ -188,7 +187,7 @@ export class Compactor {
   /** Resolves when all scheduled compactions have completed, or have been cancelled by reset(). */
   finished(): Promise<void> {
     if (this.#finishedRevision === this.#scheduledRevision) return Promise.resolve();
-    this.#finished ??= createDeferred<void>();
+    this.#finished ??= Promise.withResolvers<void>();
     return this.#finished.promise;
   }
 
@@ -349,7 +348,7 @@ export class Compactor {
   async #waitUntilRemovable(revision: number): Promise<number> {
     const saved = this.#options.beforeRemoval?.(revision);
     if (saved === undefined) return revision;
-    const removable = createDeferred<number>();
+    const removable = Promise.withResolvers<number>();
     this.#removable = removable;
     saved.then(() => removable.resolve(revision), removable.reject);
     try {
@@ -361,14 +360,14 @@ export class Compactor {
 
   async #waitForPins(revision: number): Promise<void> {
     while ([...this.#pins].some((pin) => pin.compactRevision < revision)) {
-      this.#unpinned ??= createDeferred<void>();
+      this.#unpinned ??= Promise.withResolvers<void>();
       await this.#unpinned.promise;
     }
   }
 
   async #waitForHolds(): Promise<void> {
     while (this.#holds > 0) {
-      this.#unpinned ??= createDeferred<void>();
+      this.#unpinned ??= Promise.withResolvers<void>();
       await this.#unpinned.promise;
     }
   }

@@ -3,7 +3,6 @@
  * therefore see current data without adding entries to the Raft log.
  */
 
-import { createDeferred, type Deferred } from "../../lib/async/deferred.ts";
 import type { Timer } from "../../lib/clock.ts";
 import { RequestError } from "../../lib/errors.ts";
 import type { Series } from "../../lib/metrics/metrics.ts";
@@ -20,7 +19,7 @@ interface ConfirmedRead {
 }
 
 interface Round {
-  readonly done: Deferred<void>;
+  readonly done: PromiseWithResolvers<void>;
   /**
    * The ids of the ReadIndex requests, including retries, that were sent for this batch of reads. A response
    * to any of them gives the batch its read index.
@@ -80,7 +79,7 @@ export class ReadIndexQueue {
     if (this.#isStopped) return Promise.reject(new RequestError("stopped"));
     if (this.#next === undefined) {
       this.#next = {
-        done: createDeferred<void>(),
+        done: Promise.withResolvers<void>(),
         contexts: new Set(),
         deadlineMs: this.#node.clock.nowMs() + this.#node.requestTimeoutMs,
         isRequested: false,

@@ -4,7 +4,6 @@
  */
 
 import type { Attributes, Context, Span, Tracer } from "@opentelemetry/api";
-import { createDeferred } from "../../lib/async/deferred.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { codeNameOf, type GrpcCode, grpcCode, UsageError } from "../../lib/errors.ts";
 import type { Logger } from "../../lib/logger.ts";
@@ -77,7 +76,7 @@ export async function openTracing(config: TracingConfig, clock: Clock, log: Logg
   return {
     tracer: (path) => observerOf(api, tracer, path),
     close: async () => {
-      const timedOut = createDeferred<void>();
+      const timedOut = Promise.withResolvers<void>();
       // An unreachable collector must not block shutdown.
       const timer = clock.after(CLOSE_TIMEOUT_MS, () => {
         report("the OpenTelemetry collector did not respond in time during shutdown");

@@ -1,7 +1,6 @@
 /** What the tasks of an archiver share: its options, a way to wait for each other, and the policy for errors. */
 
 import type { FollowRequest, FollowResponse } from "../../codec/index.ts";
-import { createDeferred } from "../../lib/async/deferred.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { errorCode } from "../../lib/errors.ts";
 import type { Fs } from "../../lib/fs/fs.ts";
@@ -57,7 +56,7 @@ export class ArchiverContext {
   readonly counters: ArchiverCounters;
   /** Whether a member has accepted a stream, and whether the store has accepted an object. */
   readonly hasWorked = { cluster: false, store: false };
-  readonly #failure = createDeferred<unknown>();
+  readonly #failure = Promise.withResolvers<unknown>();
   readonly #waiters = new Set<() => void>();
   /** The time of the last log line of each activity that is failing. */
   readonly #loggedMs = new Map<Activity, number>();
@@ -85,7 +84,7 @@ export class ArchiverContext {
 
   /** Waits until `isMet` returns true, or for at most `timeoutMs`. Rejects if `signal` is aborted. */
   async until(isMet: () => boolean, signal: AbortSignal, timeoutMs?: number): Promise<void> {
-    const { promise, resolve } = createDeferred<void>();
+    const { promise, resolve } = Promise.withResolvers<void>();
     const check = (): void => (signal.aborted || isMet() ? resolve() : undefined);
     const timer = timeoutMs === undefined ? undefined : this.options.clock.after(timeoutMs, resolve);
     this.#waiters.add(check);

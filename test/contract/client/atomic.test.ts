@@ -15,7 +15,6 @@ import {
   type Transaction,
 } from "../../../src/client/index.ts";
 import { Connection } from "../../../src/client/transport/connection.ts";
-import { createDeferred } from "../../../src/lib/async/deferred.ts";
 import { createPrng } from "../../../src/lib/prng.ts";
 import { HurriedClock } from "./faults.ts";
 import { compactAll, Gate, readAll } from "./follow-fixture.ts";
@@ -104,7 +103,7 @@ forEachServer("The client's atomic() transactions", (server) => {
 
   it("code that a transaction has not started, or that outlives its attempt, may use the client", async () => {
     const store = server.connect();
-    const [hasStarted, mayFinish] = [createDeferred<void>(), createDeferred<void>()];
+    const [hasStarted, mayFinish] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
     let leftBehind: Promise<unknown> | undefined;
     await store.atomic(() => {
       leftBehind = hasStarted.promise.then(() => store.put("late", ""));
@@ -121,8 +120,8 @@ forEachServer("The client's atomic() transactions", (server) => {
 
   it("a listener may use the client although a transaction has opened the connection", async () => {
     const store = server.connect();
-    const hasRead = createDeferred<void>();
-    const copied = createDeferred<unknown>();
+    const hasRead = Promise.withResolvers<void>();
+    const copied = Promise.withResolvers<unknown>();
     const transaction = store.atomic(async (tx) => {
       await tx.get("a");
       hasRead.resolve();

@@ -18,7 +18,6 @@ import {
   text,
 } from "../../../src/client/index.ts";
 import { Connection } from "../../../src/client/transport/connection.ts";
-import { createDeferred } from "../../../src/lib/async/deferred.ts";
 import { startFakeNetwork, stopFakeNetworks } from "../../support/harness/fake-network.ts";
 import { findProgram } from "../../support/harness/index.ts";
 import { until } from "../../support/harness/polling.ts";
@@ -428,7 +427,7 @@ forEachServer("The client's distributed locks", (server) => {
       it(`withLock() with ${leaseText} releases only after the callback has returned, despite ${how}`, async () => {
         const clock = new HurriedClock();
         const [client, other, stop] = [server.connect({}, clock), server.connect(), new AbortController()];
-        const started = createDeferred<void>();
+        const started = Promise.withResolvers<void>();
         const work = async (lock: Lock): Promise<string> => {
           started.resolve();
           await untilAborted(lock.signal);
@@ -508,7 +507,7 @@ forEachServer("The client's distributed locks", (server) => {
   it("close() with a timeout ends the client without releasing the lock of a callback that never returns", async () => {
     const clock = new HurriedClock();
     const client = server.connect({}, clock);
-    const started = createDeferred<Lock>();
+    const started = Promise.withResolvers<Lock>();
     void client.withLock("job", (lock) => new Promise(() => started.resolve(lock)), { ttl });
     const lock = await started.promise;
     const unlimited = client.close();

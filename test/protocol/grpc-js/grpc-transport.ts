@@ -11,7 +11,6 @@ import {
   type ServerMethodDefinition,
 } from "@grpc/grpc-js";
 import { assert } from "../../../src/lib/assert.ts";
-import { createDeferred } from "../../../src/lib/async/deferred.ts";
 import { grpcCode } from "../../../src/lib/errors.ts";
 import { unknownPathText } from "../../../src/server/api/grpc/grpc-server.ts";
 import { Listeners } from "../../../src/server/api/transport/listener.ts";
@@ -105,7 +104,7 @@ export class GrpcTransport implements Transport {
     });
     // Wait for the sessions, not for tryShutdown. Since Node 24 its callback runs immediately, because
     // closing the server marks the sessions as closed.
-    const drained = createDeferred<void>();
+    const drained = Promise.withResolvers<void>();
     this.#onSessionsGone = drained.resolve;
     if (this.#sessions.size === 0) drained.resolve();
     const timer = this.#options.clock.after(graceMs, drained.resolve);

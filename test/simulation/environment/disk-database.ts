@@ -3,7 +3,6 @@
  */
 
 import { assert } from "../../../src/lib/assert.ts";
-import { createDeferred } from "../../../src/lib/async/deferred.ts";
 import { type ByteString, fromBytes, toBytes } from "../../../src/lib/bytes.ts";
 import { StorageFailure } from "../../../src/lib/errors.ts";
 import { createPrng, type Prng } from "../../../src/lib/prng.ts";
@@ -59,7 +58,7 @@ export class SimDiskDatabase implements DiskDatabase {
   #failNext = false;
   #isCrashed = false;
   #isClosed = false;
-  readonly #crash = createDeferred<void>();
+  readonly #crash = Promise.withResolvers<void>();
 
   constructor(options: SimDiskDatabaseOptions, content: Content = new SortedMap()) {
     this.#options = options;

@@ -4,7 +4,6 @@
  */
 
 import { dirname, normalize, parse, sep } from "node:path";
-import { createDeferred } from "../../../src/lib/async/deferred.ts";
 import {
   DirectoryLocked,
   type FileStat,
@@ -102,7 +101,7 @@ export class SimFs implements Fs {
   readonly #prng: Prng;
   readonly #root: DirectoryNode;
   readonly #locks = new Map<string, symbol>();
-  readonly #crash = createDeferred<void>();
+  readonly #crash = Promise.withResolvers<void>();
   #isCrashed = false;
   #failNext: string | undefined;
 

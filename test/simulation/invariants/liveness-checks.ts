@@ -1,4 +1,3 @@
-import { createDeferred } from "../../../src/lib/async/deferred.ts";
 import type { ModelRequest, ModelResponse, WriteOrRead } from "../../support/checkers/index.ts";
 import type { SimDiskDatabase } from "../environment/disk-database.ts";
 import type { VirtualTime } from "../environment/virtual-time.ts";
@@ -109,8 +108,8 @@ export class LivenessChecks {
     // Large values put the deleted key in a later page of the snapshot, so that it is not prefetched.
     for (const key of LARGE_KEYS) await put(key, "".padEnd(VALUE_BYTES, "."));
     await transport.sleep(WRITE_MS);
-    const written = createDeferred<void>();
-    const compared = createDeferred<void>();
+    const written = Promise.withResolvers<void>();
+    const compared = Promise.withResolvers<void>();
     database.heldWrites = written.promise;
     member.onCompactionBatch = () => {
       member.onCompactionBatch = () => {};

@@ -10,7 +10,6 @@ import {
   encodeLeaseGrantResponse,
   encodeRangeResponse,
 } from "../../../src/codec/index.ts";
-import { createDeferred } from "../../../src/lib/async/deferred.ts";
 import { errorTable, grpcCode } from "../../../src/lib/errors.ts";
 import { isBlocked, until } from "../../support/harness/polling.ts";
 import { TestClock } from "../../support/harness/test-clock.ts";
@@ -32,7 +31,7 @@ describe("The client's high-level calls when the server fails", () => {
   });
 
   it("revokes a session's lease and reports the registration as not applied if it is closed during the grant", async () => {
-    const [granted, revoked] = [createDeferred<bigint>(), createDeferred<bigint>()];
+    const [granted, revoked] = [Promise.withResolvers<bigint>(), Promise.withResolvers<bigint>()];
     const { endpoint } = await startFakeServer({
       unary: {
         "Lease/LeaseGrant": (request) =>
@@ -112,7 +111,7 @@ describe("The client's high-level calls when the server fails", () => {
   });
 
   it("cancels a write that is still in flight when the timeout of close() expires", async () => {
-    const received = createDeferred<void>();
+    const received = Promise.withResolvers<void>();
     const hang = (): Promise<Buffer> => new Promise(() => received.resolve());
     const client = open({
       endpoints: (await startFakeServer({ unary: { "KV/Put": hang } })).endpoint,

@@ -2,7 +2,6 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { connect } from "../../../src/client/index.ts";
 import { encodeRangeResponse } from "../../../src/codec/index.ts";
-import { createDeferred } from "../../../src/lib/async/deferred.ts";
 import { grpcCode } from "../../../src/lib/errors.ts";
 import { settleIo } from "../../support/harness/polling.ts";
 import { openClients, Rejection, startFakeServer, stopFakeServers } from "./fake-server.ts";
@@ -166,7 +165,7 @@ describe("Recovery of a client's watch", () => {
   });
 
   it("cancels the read that checks the cluster's revision when the watch is cancelled", async () => {
-    const cancelled = createDeferred<void>();
+    const cancelled = Promise.withResolvers<void>();
     const { endpoint } = await startFakeServer({
       unary: {
         "KV/Range": (_, call) => {

@@ -7,7 +7,6 @@ import { createHmac } from "node:crypto";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { Worker } from "node:worker_threads";
-import { createDeferred, type Deferred } from "../../../lib/async/deferred.ts";
 import { grpcCode, RequestError, StatusError } from "../../../lib/errors.ts";
 import { secretBytes } from "../../../lib/secure-random.ts";
 import type { BoundedCache } from "../../util/bounded-cache.ts";
@@ -64,7 +63,7 @@ interface QueuedTask {
    */
   readonly path: readonly string[];
   readonly call: PasswordCall;
-  readonly result: Deferred<PasswordResult>;
+  readonly result: PromiseWithResolvers<PasswordResult>;
 }
 
 /**
@@ -127,7 +126,7 @@ export class Passwords {
 
   #enqueue(task: PasswordTask, digest: string | undefined, call: PasswordCall): Promise<PasswordResult> {
     const path = [call.peer.replace(/:\d+$/, ""), task.hash ?? "", call.peer];
-    const result = createDeferred<PasswordResult>();
+    const result = Promise.withResolvers<PasswordResult>();
     this.#queue.add(path, { task, digest, path, call, result });
     this.#runNext();
     return result.promise;

@@ -4,7 +4,6 @@
  */
 
 import type { Duplex } from "node:stream";
-import { createDeferred } from "../../../lib/async/deferred.ts";
 import type { Timer } from "../../../lib/clock.ts";
 import { IntMap } from "../../../lib/collections/int-map.ts";
 import { grpcCode } from "../../../lib/errors.ts";
@@ -126,7 +125,7 @@ export class GrpcServer implements Transport, ConnectionHooks {
   /** Resolves when all connections, including HTTP/1.1 connections, have closed, or after `msMax`. */
   async #allClosed(msMax: number): Promise<void> {
     if (this.#isEmpty) return;
-    const allClosed = createDeferred<void>();
+    const allClosed = Promise.withResolvers<void>();
     this.#onAllClosed = allClosed.resolve;
     const timer = this.#options.clock.after(msMax, allClosed.resolve);
     await allClosed.promise;

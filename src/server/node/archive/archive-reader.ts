@@ -7,7 +7,6 @@ import type {
   FollowRequest,
   FollowResponse,
 } from "../../../codec/index.ts";
-import { createDeferred } from "../../../lib/async/deferred.ts";
 import { asBuffer } from "../../../lib/bytes.ts";
 import { type Timer, yieldToEventLoop } from "../../../lib/clock.ts";
 import { grpcCode, RequestError, StatusError } from "../../../lib/errors.ts";
@@ -45,7 +44,7 @@ export class ArchiveReader {
   readonly #position: FollowPosition | undefined;
   readonly #intervalMs: number;
   readonly #onClose: () => void;
-  readonly #failed = createDeferred<Error>();
+  readonly #failed = Promise.withResolvers<Error>();
   #failure: Error | undefined;
   readonly #checkpoints: Checkpoint[] = [];
   #checkpointTimer: Timer | undefined;

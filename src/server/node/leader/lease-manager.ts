@@ -4,7 +4,6 @@
  */
 
 import type { LeaseGrantResponse, LeaseTimeToLiveResponse } from "../../../codec/index.ts";
-import { createDeferred, type Deferred } from "../../../lib/async/deferred.ts";
 import type { Clock, Timer } from "../../../lib/clock.ts";
 import { type ErrorName, RequestError } from "../../../lib/errors.ts";
 import { limits } from "../../../lib/limits.ts";
@@ -47,7 +46,7 @@ const TAKEOVER_BATCH_SIZE = 2_000;
  */
 interface FloatBatch {
   readonly ids: Set<bigint>;
-  readonly done: Deferred<void>;
+  readonly done: PromiseWithResolvers<void>;
 }
 
 /**
@@ -93,12 +92,12 @@ export class LeaseManager {
    * The pending Raft proposals that clear the stored deadlines of leases. Renewals of those leases wait until
    * the proposals are applied.
    */
-  readonly #floating = new Set<Deferred<void>>();
+  readonly #floating = new Set<PromiseWithResolvers<void>>();
   /**
    * Keep-alive requests for expired leases, by lease id. Each request waits until its lease has been revoked,
    * a timeout expires or this member stops being the leader.
    */
-  readonly #expiring = new Map<bigint, Deferred<void>>();
+  readonly #expiring = new Map<bigint, PromiseWithResolvers<void>>();
   /** The number of renewals in flight for each lease. */
   readonly #renewing = new Map<bigint, number>();
   /**
@@ -405,7 +404,7 @@ export class LeaseManager {
 
   #float(id: bigint): Promise<void> {
     if (this.#floatBatch === undefined || this.#floatBatch.ids.size >= this.#leasesPerCommandMax) {
-      const batch: FloatBatch = { ids: new Set(), done: createDeferred() };
+      const batch: FloatBatch = { ids: new Set(), done: Promise.withResolvers() };
       this.#floatBatch = batch;
       this.#clock.defer(() => {
         if (this.#floatBatch === batch) this.#floatBatch = undefined;
@@ -426,7 +425,7 @@ export class LeaseManager {
   #waitForRevoke(id: bigint): Promise<void> {
     let waiting = this.#expiring.get(id);
     if (waiting === undefined) {
-      const created = createDeferred<void>();
+      const created = Promise.withResolvers<void>();
       waiting = created;
       this.#expiring.set(id, created);
       this.#clock.after(this.#node.requestTimeoutMs, () => {

@@ -4,7 +4,6 @@
  */
 
 import { alarmType } from "../../../codec/index.ts";
-import { createDeferred, type Deferred } from "../../../lib/async/deferred.ts";
 import { RequestError } from "../../../lib/errors.ts";
 import { limits } from "../../../lib/limits.ts";
 import type { Series } from "../../../lib/metrics/metrics.ts";
@@ -51,7 +50,7 @@ interface WaitingWrite {
   /** The time from which the change log must not delay the write, so that the compaction can still free space for it. */
   readonly lastChanceMs: number;
   readonly deadlineMs: number;
-  readonly result: Deferred<void>;
+  readonly result: PromiseWithResolvers<void>;
 }
 
 /** Returns whether the store is close to its quota and a requested compaction has not finished. */
@@ -123,7 +122,7 @@ export class WriteThrottle {
     const nowMs = clock.nowMs();
     const lastChanceMs = nowMs + waitMsMax / 2;
     const dueMs = Math.min(nowMs + DELAY_MS_MAX, lastChanceMs);
-    const result = createDeferred<void>();
+    const result = Promise.withResolvers<void>();
     if (this.#waiting.length === 0) clock.after(POLL_MS, this.#poll);
     this.#waiting.push({ costBytes, call, dueMs, lastChanceMs, deadlineMs: nowMs + waitMsMax, result });
     this.#waitingBytes += costBytes;

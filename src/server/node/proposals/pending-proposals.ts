@@ -3,7 +3,6 @@
  * `Proposer.submitCommand` calls `register`, and the applier calls `resolve` or `reject`.
  */
 
-import { createDeferred, type Deferred } from "../../../lib/async/deferred.ts";
 import type { Clock } from "../../../lib/clock.ts";
 import { IntMap } from "../../../lib/collections/int-map.ts";
 import { type ErrorName, RequestError } from "../../../lib/errors.ts";
@@ -101,7 +100,7 @@ export class PendingProposals {
    * A promise that resolves when the last pending proposal finishes. It is created only when a caller waits
    * for that.
    */
-  #idle: Deferred<void> | undefined;
+  #idle: PromiseWithResolvers<void> | undefined;
   /**
    * Counts the proposals that timed out while pending, were rejected with
    * `tooManyRequests`, or were dropped from the queue because the client had given up.
@@ -318,8 +317,8 @@ export class PendingProposals {
   /** Waits until all pending Raft proposals have finished, but for at most `msMax` milliseconds. */
   async drain(msMax: number): Promise<void> {
     if (this.pending === 0) return;
-    this.#idle ??= createDeferred<void>();
-    const isOver = createDeferred<void>();
+    this.#idle ??= Promise.withResolvers<void>();
+    const isOver = Promise.withResolvers<void>();
     const timer = this.#clock.after(msMax, isOver.resolve);
     await Promise.race([this.#idle.promise, isOver.promise]);
     timer.cancel();

@@ -2,7 +2,6 @@
 
 import type { PutRequest, QuotaRule, RequestOp } from "../../../codec/index.ts";
 import { type QuotaResource, quotaResources, quotedPrefix } from "../../../lib/api/quota.ts";
-import { createDeferred, type Deferred } from "../../../lib/async/deferred.ts";
 import type { ByteString } from "../../../lib/bytes.ts";
 import { RequestError } from "../../../lib/errors.ts";
 import { type PrefixUsage, putCost } from "../../mvcc/index.ts";
@@ -40,7 +39,7 @@ export class PrefixGate {
   #reserved = noGrowth;
   /** Resolves when the last waiting write has been admitted or rejected. */
   #queueEnd: Promise<unknown> = Promise.resolve();
-  #changed: Deferred<void> | undefined;
+  #changed: PromiseWithResolvers<void> | undefined;
 
   constructor(node: MemberNode, prefix: ByteString) {
     this.#node = node;
@@ -116,7 +115,7 @@ export class PrefixGate {
         // Otherwise the decision depends on what the proposals in flight really add.
         if (exceededBy(growth, this.#reserved, quota) === undefined) break;
       }
-      this.#changed ??= createDeferred<void>();
+      this.#changed ??= Promise.withResolvers<void>();
       await this.#changed.promise;
     }
     this.reserve(worst);

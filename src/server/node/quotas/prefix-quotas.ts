@@ -5,7 +5,6 @@
 
 import type { QuotaStatus } from "../../../codec/index.ts";
 import { prefixText, type QuotaResource, quotaResources } from "../../../lib/api/quota.ts";
-import { createDeferred } from "../../../lib/async/deferred.ts";
 import type { ByteString } from "../../../lib/bytes.ts";
 import { RequestError } from "../../../lib/errors.ts";
 import type { Series } from "../../../lib/metrics/metrics.ts";
@@ -82,7 +81,7 @@ export class PrefixQuotas {
   async list(): Promise<QuotaStatus[]> {
     this.#countIfDue();
     if (this.#counting === undefined) return this.#statuses();
-    const late = createDeferred<false>();
+    const late = Promise.withResolvers<false>();
     const timer = this.#node.clock.after(LIST_WAIT_MS, () => late.resolve(false));
     while (this.#counting !== undefined && (await Promise.race([this.#counting, late.promise])) !== false)
       this.#countIfDue();

@@ -3,8 +3,6 @@
  * one instance for each download.
  */
 
-import { createDeferred, type Deferred } from "../../../lib/async/deferred.ts";
-
 /**
  * A snapshot that this member is downloading from the leader. The download stops if the member no longer
  * needs the snapshot.
@@ -13,11 +11,11 @@ export class IncomingSnapshot {
   /** The term of the leader that sends the snapshot. */
   readonly term: number;
   readonly #isNeeded: () => boolean;
-  readonly #ended = createDeferred<void>();
+  readonly #ended = Promise.withResolvers<void>();
   /**
    * Settles when the next chunk of the snapshot arrives from the leader. Cancelling the download rejects it.
    */
-  #next: Deferred<IteratorResult<Uint8Array>> | undefined;
+  #next: PromiseWithResolvers<IteratorResult<Uint8Array>> | undefined;
   #isReplaced = false;
 
   constructor(term: number, isNeeded: () => boolean) {
@@ -34,7 +32,7 @@ export class IncomingSnapshot {
     const iterator = chunks[Symbol.asyncIterator]();
     try {
       while (!this.#isReplaced) {
-        const next = createDeferred<IteratorResult<Uint8Array>>();
+        const next = Promise.withResolvers<IteratorResult<Uint8Array>>();
         this.#next = next;
         iterator.next().then(next.resolve, next.reject);
         const { done, value } = await next.promise;

@@ -4,7 +4,6 @@
  */
 
 import { assert } from "../../../lib/assert.ts";
-import { createDeferred, type Deferred } from "../../../lib/async/deferred.ts";
 import { type ByteString, EMPTY } from "../../../lib/bytes.ts";
 import { RequestError } from "../../../lib/errors.ts";
 import { CountHistory } from "../count-history.ts";
@@ -139,7 +138,7 @@ export class RecordStore {
    * until this is zero.
    */
   #incrementalWrites = 0;
-  #incrementalWritesEnded: Deferred<void> | undefined;
+  #incrementalWritesEnded: PromiseWithResolvers<void> | undefined;
   /**
    * Number of times that records have been appended to the store. If this number changes during a database
    * lookup, the result of the lookup may be stale.
@@ -162,7 +161,7 @@ export class RecordStore {
    * could be missing from revisions that do not appear to be compacted.
    */
   #flushedCompactRevision = -1;
-  readonly #rootWritten = createDeferred<void>();
+  readonly #rootWritten = Promise.withResolvers<void>();
   #isRetired = false;
   #isClosed = false;
   #failure: Error | undefined;
@@ -235,7 +234,7 @@ export class RecordStore {
 
   beginIncrementalWrite(): IncrementalWrite {
     this.#incrementalWrites++;
-    this.#incrementalWritesEnded ??= createDeferred<void>();
+    this.#incrementalWritesEnded ??= Promise.withResolvers<void>();
     let keysSinceYield = 0;
     let rescannedBytes = 0;
     return {

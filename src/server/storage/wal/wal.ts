@@ -4,7 +4,6 @@
  */
 
 import { AssertionError, assert } from "../../../lib/assert.ts";
-import { createDeferred, type Deferred } from "../../../lib/async/deferred.ts";
 import type { Throttle } from "../../../lib/async/throttle.ts";
 import type { Timer } from "../../../lib/clock.ts";
 import type { StorageFailure } from "../../../lib/errors.ts";
@@ -60,7 +59,7 @@ export class Wal {
    * earlier write to wait for.
    */
   #unwritten: (() => void)[] = [];
-  readonly #snapshotWaiters = new Set<Deferred<void>>();
+  readonly #snapshotWaiters = new Set<PromiseWithResolvers<void>>();
   #drainWaiters: (() => void)[] = [];
   #idleTimer: Timer | undefined;
   #lastWriteMs = 0;
@@ -179,7 +178,7 @@ export class Wal {
     frame.snapshotRecord(metadata);
     this.#lastIndex = Math.max(this.#lastIndex, metadata.index);
     frame.lastIndex = this.#lastIndex;
-    const written = createDeferred<void>();
+    const written = Promise.withResolvers<void>();
     this.#snapshotWaiters.add(written);
     frame.callbacks.push(() => {
       this.#snapshotWaiters.delete(written);

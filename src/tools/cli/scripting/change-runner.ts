@@ -2,7 +2,6 @@
 
 import { isUtf8 } from "node:buffer";
 import type { WatchEvent } from "../../../client/index.ts";
-import { createDeferred } from "../../../lib/async/deferred.ts";
 import { TIMER_MS_MAX } from "../../../lib/clock.ts";
 import { parseDuration } from "../../../lib/settings.ts";
 import { CommandError, ExitWith } from "../errors/exit-codes.ts";
@@ -22,7 +21,7 @@ export class ChangeRunner {
   readonly #debounceMs: number | undefined;
   readonly #out: Output;
   /** Rejected if `watch --debounce` cannot start the user's command. */
-  readonly #failure = createDeferred<never>();
+  readonly #failure = Promise.withResolvers<never>();
   /**
    * The latest change of a watched key for which `watch --debounce` has not yet started the user's command.
    */

@@ -6,7 +6,6 @@
 import { EventEmitter } from "node:events";
 import { constants } from "node:os";
 import type { ReadStream, WriteStream } from "node:tty";
-import { createDeferred } from "../../../lib/async/deferred.ts";
 import type { ClusterLabel } from "../../cli/index.ts";
 import type { ClusterSample } from "../../monitor/index.ts";
 import { failureText, updateModel } from "../../monitor/index.ts";
@@ -96,7 +95,7 @@ class Dashboard {
   readonly #store: ScreenStore;
   readonly #canvas: Canvas;
   readonly #browser: KeyBrowser | undefined;
-  readonly #end = createDeferred<DashboardExit>();
+  readonly #end = Promise.withResolvers<DashboardExit>();
   readonly #undo: (() => void)[] = [];
   #isOver = false;
   #wake: (() => void) | undefined;

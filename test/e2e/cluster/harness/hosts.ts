@@ -1,7 +1,6 @@
 import { createWriteStream, readFileSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { createDeferred } from "../../../../src/lib/async/deferred.ts";
 import { until } from "../../../support/harness/polling.ts";
 import { freePort } from "../../../support/harness/ports.ts";
 import { metastoreCommand, Program } from "../../../support/harness/program.ts";
@@ -69,7 +68,7 @@ export class Hosts {
       else if (line.startsWith("export ")) this.#export(this.localize(line.slice(7)));
       else if (line.startsWith("metastore serve ")) waiting.push({ line, result: this.serve(line) });
       else if (line.startsWith("metastore member replace ")) {
-        const instructionsPrinted = createDeferred<void>();
+        const instructionsPrinted = Promise.withResolvers<void>();
         const result = this.run(line, (output) => {
           if (output.includes("Start it with:")) instructionsPrinted.resolve();
         });

@@ -2,7 +2,6 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { createDeferred, type Deferred } from "../../../../src/lib/async/deferred.ts";
 import { repositoryRoot } from "../../../support/harness/index.ts";
 import { freePort } from "../../../support/harness/ports.ts";
 
@@ -20,7 +19,7 @@ export class Terminal {
   readonly #ports = new Map<string, number>();
   readonly #ended: Promise<unknown>;
   #output = "";
-  #waiting: { readonly endMarker: string; readonly seen: Deferred<void> } | undefined;
+  #waiting: { readonly endMarker: string; readonly seen: PromiseWithResolvers<void> } | undefined;
   #typed = 0;
 
   /** Starts the shell in `folder`, which must exist and also serves as the home directory. */
@@ -54,7 +53,7 @@ export class Terminal {
     writeFileSync(script, await this.#onFreePorts(block.replace(retryLoopPattern, "$& || false")));
     const endMarker = `(end of block ${this.#typed})`;
     this.#output = "";
-    this.#waiting = { endMarker, seen: createDeferred<void>() };
+    this.#waiting = { endMarker, seen: Promise.withResolvers<void>() };
     this.#shell.stdin?.write(`. ${script} </dev/null; echo "${endMarker}"\n`);
     await Promise.race([this.#waiting.seen.promise, this.#ended]);
     const output = this.#output;

@@ -10,7 +10,6 @@ import {
   type Mirror,
 } from "../../../../src/client/index.ts";
 import { decodeRangeRequest, encodeRangeResponse, type RangeRequest } from "../../../../src/codec/index.ts";
-import { createDeferred, type Deferred } from "../../../../src/lib/async/deferred.ts";
 import { fromUtf8 } from "../../../../src/lib/bytes.ts";
 import { errorTable, grpcCode } from "../../../../src/lib/errors.ts";
 import { until } from "../../../support/harness/polling.ts";
@@ -247,9 +246,9 @@ describe("Listings, mirrors and follow() against a scripted server", () => {
 
 describe("The revision reads that mirrors share", () => {
   const { signal } = new AbortController();
-  let reads: { readonly result: Deferred<number>; readonly signal: AbortSignal }[];
+  let reads: { readonly result: PromiseWithResolvers<number>; readonly signal: AbortSignal }[];
   const read = (signal: AbortSignal): Promise<number> => {
-    reads.push({ result: createDeferred<number>(), signal });
+    reads.push({ result: Promise.withResolvers<number>(), signal });
     return reads.at(-1)!.result.promise;
   };
   beforeEach(() => {

@@ -11,7 +11,6 @@ import {
   type RangeRequest,
   type RangeResponse,
 } from "../../../../src/codec/index.ts";
-import { createDeferred } from "../../../../src/lib/async/deferred.ts";
 import { fromUtf8 } from "../../../../src/lib/bytes.ts";
 import { type ErrorName, errorTable, grpcCode } from "../../../../src/lib/errors.ts";
 import { settleIo, until } from "../../../support/harness/polling.ts";
@@ -37,7 +36,7 @@ describe("GetCombiner (concurrent gets of a client)", () => {
 
   /** Starts a server and a client. Unless `isIdle` is set, one get stays in flight, so that no other get is a lone one. */
   async function start(options: ConnectOptions = {}, { isIdle = false } = {}) {
-    const release = createDeferred<void>();
+    const release = Promise.withResolvers<void>();
     const server = {
       /** The keys of each request, joined by "+". A serializable read has the suffix "?". */
       requests: [] as string[],
@@ -75,7 +74,7 @@ describe("GetCombiner (concurrent gets of a client)", () => {
       takeRequests: () => server.requests.splice(0).sort(),
       /** Makes transactions wait until the result is resolved. */
       holdTxns() {
-        const gate = createDeferred<void>();
+        const gate = Promise.withResolvers<void>();
         server.onTxn = () => gate.promise;
         return gate;
       },

@@ -8,7 +8,6 @@ import {
   encodeLeaseGrantResponse,
   encodeLeaseKeepAliveResponse,
 } from "../../../../src/codec/index.ts";
-import { createDeferred } from "../../../../src/lib/async/deferred.ts";
 import { grpcCode } from "../../../../src/lib/errors.ts";
 import { until } from "../../../support/harness/polling.ts";
 import { freePort } from "../../../support/harness/ports.ts";
@@ -241,7 +240,7 @@ describe("The client's lease keep-alive", () => {
   });
 
   it("measures the TTL from the time it sent the last renewal that the server confirmed", async () => {
-    const respond = createDeferred<() => void>();
+    const respond = Promise.withResolvers<() => void>();
     const server = await serve((call) => {
       call.on("error", () => undefined);
       call.once("data", () =>

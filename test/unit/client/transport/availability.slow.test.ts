@@ -9,7 +9,6 @@ import {
   encodePutResponse,
   encodeRangeResponse,
 } from "../../../../src/codec/index.ts";
-import { createDeferred } from "../../../../src/lib/async/deferred.ts";
 import { errorTable } from "../../../../src/lib/errors.ts";
 import { settleIo, until } from "../../../support/harness/polling.ts";
 import { listenOnLoopback } from "../../../support/harness/ports.ts";
@@ -286,7 +285,7 @@ describe("The client's availability", () => {
   });
 
   it("lets a write in flight finish when it replaces the connection", async () => {
-    const response = createDeferred<Buffer>();
+    const response = Promise.withResolvers<Buffer>();
     let isReceived = false;
     const { port } = await startFakeServer({
       unary: {

@@ -8,7 +8,6 @@ import { setImmediate as nextIteration } from "node:timers/promises";
 import { promisify } from "node:util";
 import { type ConnectOptions, connect } from "../../../../src/client/index.ts";
 import { encodePutResponse, encodeRangeResponse } from "../../../../src/codec/index.ts";
-import { createDeferred } from "../../../../src/lib/async/deferred.ts";
 import {
   startFakeNetwork,
   startUnreachableHost,
@@ -54,7 +53,7 @@ const timeoutMs = 600_000;
 
 /** Starts a server that leaves all reads pending until the test calls `respond`. */
 async function startHoldingServer() {
-  const response = createDeferred<Buffer>();
+  const response = Promise.withResolvers<Buffer>();
   const held = { reads: 0, respond: () => response.resolve(emptyRange()) };
   const server = await startServer(() => {
     held.reads += 1;

@@ -2,7 +2,6 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { Readable } from "node:stream";
 import { connect, type MetaStoreClient, type Watcher } from "../../../../src/client/index.ts";
-import { createDeferred } from "../../../../src/lib/async/deferred.ts";
 import { fromUtf8 } from "../../../../src/lib/bytes.ts";
 import { settleIo, until } from "../../../support/harness/polling.ts";
 import { startFakeServer, stopFakeServers } from "../fake-server.ts";
@@ -218,7 +217,7 @@ describe("Watcher backpressure", () => {
 
   it("delivers the fully received revisions if the watch is paused in the middle of a large fragmented response", async () => {
     const starts: number[] = [];
-    const hasEnough = createDeferred<void>();
+    const hasEnough = Promise.withResolvers<void>();
     const value = fromUtf8("x".repeat(1_000_000));
     const large = (revision: number) => {
       const event = put("a", revision);

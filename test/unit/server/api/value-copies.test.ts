@@ -5,7 +5,6 @@ import {
   encodeTxnRequest,
   type RequestOp,
 } from "../../../../src/codec/index.ts";
-import { createDeferred } from "../../../../src/lib/async/deferred.ts";
 import { RequestError } from "../../../../src/lib/errors.ts";
 import { until } from "../../../support/harness/polling.ts";
 import { startTestNode, stub, type TestNode } from "../../../support/test-node.ts";
@@ -51,7 +50,7 @@ describe("Puts with ignore_value", () => {
 
   /** Keeps the member from applying entries until the returned function is called. */
   function holdApplier(): () => void {
-    const released = createDeferred<void>();
+    const released = Promise.withResolvers<void>();
     const applyCommitted = node.applyCommitted.bind(node);
     stub(node, { applyCommitted: (entries) => released.promise.then(() => applyCommitted(entries)) });
     return released.resolve;

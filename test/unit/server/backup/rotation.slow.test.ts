@@ -2,7 +2,6 @@ import assert from "node:assert/strict";
 import { mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
-import { createDeferred } from "../../../../src/lib/async/deferred.ts";
 import { StorageFailure } from "../../../../src/lib/errors.ts";
 import { type Fs, NodeFs } from "../../../../src/lib/fs/fs.ts";
 import {
@@ -234,7 +233,7 @@ describe("Saving a backup and removing old ones (saveAndRotate)", () => {
 
   it("rejects a second save while one is in progress on a real file system", async () => {
     const options = { directory: mkdtempSync(join(tmpdir(), "rotation-")) };
-    const [started, resumed] = [createDeferred<void>(), createDeferred<void>()];
+    const [started, resumed] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
     async function* paused(): AsyncGenerator<Uint8Array> {
       started.resolve();
       await resumed.promise;

@@ -1,4 +1,3 @@
-import { createDeferred } from "../../../../src/lib/async/deferred.ts";
 import { SystemClock } from "../../../../src/lib/clock.ts";
 import { silentLogger } from "../../../../src/lib/logger.ts";
 import type { MemberState, MemberStorage } from "../../../../src/server/bootstrap/open-storage.ts";
@@ -25,7 +24,7 @@ export class StoppedMemberFixture {
   database: SimDiskDatabase | undefined;
   readonly clock = new SystemClock();
   /** Resolves when the storage reports a disk failure. */
-  readonly failure = createDeferred<Error>();
+  readonly failure = Promise.withResolvers<Error>();
   #entries: Entry[] = [];
 
   constructor(isOnDisk = false) {

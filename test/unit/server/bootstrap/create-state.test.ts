@@ -1,5 +1,4 @@
 import assert from "node:assert/strict";
-import { createDeferred } from "../../../../src/lib/async/deferred.ts";
 import { SimClock } from "../../../simulation/environment/clock.ts";
 import { SimDiskDatabase } from "../../../simulation/environment/disk-database.ts";
 import { memberStateOver } from "../../../simulation/members/state-member.ts";
@@ -8,7 +7,7 @@ import { bytes, putOf, rangeOf, yieldControl } from "../mvcc/store-fixture.ts";
 describe("A member's on-disk state machine (openDurableState)", () => {
   it("finishes a compaction within a minute once the long read that blocked the compaction ends", async () => {
     const clock = new SimClock();
-    const readEnds = createDeferred<void>();
+    const readEnds = Promise.withResolvers<void>();
     let isReadBeginning = false;
     const delay = async (operation: string): Promise<void> => {
       if (operation !== "next" || !isReadBeginning) return;

@@ -1,7 +1,6 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { fileNameOf } from "../../../../src/change-log/index.ts";
-import { createDeferred } from "../../../../src/lib/async/deferred.ts";
 import { fromUtf8 } from "../../../../src/lib/bytes.ts";
 import type { Fs } from "../../../../src/lib/fs/fs.ts";
 import { MissingChangesError } from "../../../../src/server/change-log/index.ts";
@@ -161,7 +160,7 @@ describe(`The change log on a faulty disk (METASTORE_SEED=${SEED})`, () => {
     const member = fixture.cluster.leader;
     await fixture.addFiles(1);
     const from = fixture.revision + 1;
-    const hang = createDeferred<void>();
+    const hang = Promise.withResolvers<void>();
     faults.before = () => hang.promise;
     await fixture.addFiles(2);
     const to = fixture.revision;

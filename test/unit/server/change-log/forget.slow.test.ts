@@ -1,6 +1,5 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
-import { createDeferred } from "../../../../src/lib/async/deferred.ts";
 import { createDirectoryDurably } from "../../../../src/lib/fs/file-operations.ts";
 import { MissingChangesError } from "../../../../src/server/change-log/index.ts";
 import type { ScriptedMember } from "../../../simulation/members/scripted-cluster.ts";
@@ -174,7 +173,7 @@ describe(`The forget command (METASTORE_SEED=${SEED})`, () => {
     const { changeLog, changeLogUpkeep } = member.node;
     changeLogUpkeep.stop();
     const revision = await leakSecret(fixture);
-    const resumed = createDeferred<void>();
+    const resumed = Promise.withResolvers<void>();
     const add = changeLog.directory.add.bind(changeLog.directory);
     changeLog.directory.add = (write) => add((target) => write(target).then(() => resumed.promise));
     await fixture.compact();

@@ -1,5 +1,4 @@
 import assert from "node:assert/strict";
-import { createDeferred } from "../../../../src/lib/async/deferred.ts";
 import { silentLogger } from "../../../../src/lib/logger.ts";
 import { Operations } from "../../../../src/server/api/index.ts";
 import { defaultConfig } from "../../../../src/server/config/index.ts";
@@ -28,7 +27,7 @@ async function setUp(engine: (typeof engines)[number]) {
   const call = Object.assign(new FakeContext(), { timeoutMs: 5_000 });
   const put = async () =>
     new Operations(member.node, tableOptions).put(putRequest("new", VALUE.repeat(3)), call);
-  const resumed = createDeferred<void>();
+  const resumed = Promise.withResolvers<void>();
   return {
     fixture,
     member,

@@ -1,5 +1,4 @@
 import assert from "node:assert/strict";
-import { createDeferred } from "../../../../src/lib/async/deferred.ts";
 import { ChangeLogFixture } from "./change-log-fixture.ts";
 
 /** Writes ten values while the save of one revision is held up, and returns the largest backlog that the save reports. */
@@ -7,7 +6,7 @@ async function backlogAfter(valueBytes: number): Promise<number> {
   const fixture = await ChangeLogFixture.start();
   const { changeLog } = fixture.cluster.leader.node;
   const { pause } = changeLog;
-  const written = createDeferred<void>();
+  const written = Promise.withResolvers<void>();
   const backlogs: number[] = [];
   Object.assign(changeLog, {
     pause: async (backlog?: number) => {

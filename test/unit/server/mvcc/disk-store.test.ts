@@ -1,5 +1,4 @@
 import assert from "node:assert/strict";
-import { createDeferred } from "../../../../src/lib/async/deferred.ts";
 import { createPrng } from "../../../../src/lib/prng.ts";
 import type { WatchEvent } from "../../../../src/server/mvcc/types.ts";
 import { DiskEngine, keysLoadedMin, MemoryEngine } from "../../../../src/server/storage/index.ts";
@@ -396,7 +395,7 @@ describe("Store with the disk engine", () => {
   }
 
   it("accepts writes while a compaction waits for a long read of a past revision", async () => {
-    const readEnds = createDeferred<void>();
+    const readEnds = Promise.withResolvers<void>();
     let isReadBeginning = false;
     const delay = async (operation: string): Promise<void> => {
       if (operation !== "next" || !isReadBeginning) return;

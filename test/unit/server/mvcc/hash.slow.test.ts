@@ -1,6 +1,5 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
-import { createDeferred } from "../../../../src/lib/async/deferred.ts";
 import { createPrng } from "../../../../src/lib/prng.ts";
 import { MetricsRegistry } from "../../../../src/server/metrics/registry.ts";
 import { hashRecords } from "../../../../src/server/mvcc/hash.ts";
@@ -252,7 +251,7 @@ describe("Hashing the key-value store (HashKV)", () => {
     const revisions = 2_000;
     const compactRevision = 1_501;
     for (const position of [2, 255, 256, 257, 511, 512, 769, 1_231, 1_232, 1_744, 1_745, 1_998]) {
-      const paused = createDeferred<void>();
+      const paused = Promise.withResolvers<void>();
       const { store, engine } = createStore({
         pauseCompaction: () => {
           paused.resolve();

@@ -1,5 +1,4 @@
 import assert from "node:assert/strict";
-import { createDeferred } from "../../../../src/lib/async/deferred.ts";
 import { DiskEngine, MemoryEngine } from "../../../../src/server/storage/index.ts";
 import { PlainDiskDatabase } from "../storage/disk/plain-disk-database.ts";
 import { deleteOf, gatheredFrom, putOf, StoreDriver, yieldControl } from "./store-fixture.ts";
@@ -41,7 +40,7 @@ describe("A snapshot of the store", () => {
     const driver = new StoreDriver(engine);
     await writeHistory(driver);
     await engine.sync();
-    const [batchStarted, batchResumed] = [createDeferred<void>(), createDeferred<void>()];
+    const [batchStarted, batchResumed] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
     const write = database.write.bind(database);
     database.write = async (operations) => {
       if (operations.some(({ value }) => value === undefined)) {

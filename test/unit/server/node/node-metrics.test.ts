@@ -1,5 +1,4 @@
 import assert from "node:assert/strict";
-import { createDeferred } from "../../../../src/lib/async/deferred.ts";
 import { MetricsRegistry } from "../../../../src/server/metrics/registry.ts";
 import { assertExposed, sampleOf } from "../../../support/metrics.ts";
 import { NodeFixture } from "./node-fixture.ts";
@@ -39,7 +38,7 @@ describe("A member's metrics reporting", () => {
   });
 
   it("shows whether a defragmentation is running, and how long it took", async () => {
-    const held = createDeferred<void>();
+    const held = Promise.withResolvers<void>();
     fixture.member.state.store.compactionFinished = () => held.promise;
     const running = fixture.node.defragmenter.defragment();
     await assertExposed(metrics, ["etcd_disk_defrag_inflight 1"]);

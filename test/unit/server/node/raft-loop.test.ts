@@ -1,5 +1,4 @@
 import assert from "node:assert/strict";
-import { createDeferred } from "../../../../src/lib/async/deferred.ts";
 import { limits } from "../../../../src/lib/limits.ts";
 import { silentLogger } from "../../../../src/lib/logger.ts";
 import { createPrng } from "../../../../src/lib/prng.ts";
@@ -334,7 +333,7 @@ describe("The loop that drives Raft", () => {
   it("handles no Ready while paused by the beforeReady failpoint, and one Ready each time it is resumed", async () => {
     const fixture = setUp();
     fixture.lead();
-    const [first, second] = [createDeferred<void>(), createDeferred<void>()];
+    const [first, second] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
     fixture.control.heldUp = first.promise;
     fixture.propose("a");
     fixture.raw.readIndex(Buffer.from("r"));

@@ -2,7 +2,6 @@
 
 import assert from "node:assert/strict";
 import type { ArchivedEntry, FollowRequest, FollowResponse } from "../../../../src/codec/index.ts";
-import { createDeferred } from "../../../../src/lib/async/deferred.ts";
 import { MetricsRegistry } from "../../../../src/server/index.ts";
 import type { ArchiverOptions } from "../../../../src/tools/archive/archiver-context.ts";
 import {
@@ -42,7 +41,7 @@ export class ScriptedCluster {
   /** The times at which an archiver has reported that its archive is up to date. */
   readonly reportsMs: number[] = [];
   readonly #clock: SimClock;
-  #changed = createDeferred<void>();
+  #changed = Promise.withResolvers<void>();
 
   constructor(clock: SimClock) {
     this.#clock = clock;
@@ -125,7 +124,7 @@ export class ScriptedCluster {
 
   #wake(): void {
     this.#changed.resolve();
-    this.#changed = createDeferred();
+    this.#changed = Promise.withResolvers();
   }
 }
 
@@ -186,7 +185,7 @@ export class Fixture {
       ...options,
       fs,
     });
-    const stopped = createDeferred<void>();
+    const stopped = Promise.withResolvers<void>();
     const result = archiver.run(stopped.promise);
     const stop = async () => {
       stopped.resolve();

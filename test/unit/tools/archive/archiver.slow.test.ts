@@ -1,7 +1,6 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { gunzipSync } from "node:zlib";
-import { createDeferred } from "../../../../src/lib/async/deferred.ts";
 import { createPrng } from "../../../../src/lib/prng.ts";
 import { timelineReason } from "../../../../src/lib/timeline.ts";
 import { type Chain, periodsOf } from "../../../../src/tools/archive/catalog.ts";
@@ -151,7 +150,7 @@ describe("Archiver", () => {
 
     it("uploads a write within one interval while a base upload hangs, and loses nothing when it ends", async () => {
       const process = await running({ baseEveryMs: 20 * INTERVAL_MS });
-      const released = createDeferred<undefined>();
+      const released = Promise.withResolvers<undefined>();
       let isHanging = false;
       fixture.store.faultOf = ({ kind, key }) => {
         if (kind !== "put" || !key.includes("/part-")) return undefined;

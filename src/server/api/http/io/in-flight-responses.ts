@@ -6,7 +6,6 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
-import { createDeferred } from "../../../../lib/async/deferred.ts";
 import { limits } from "../../../../lib/limits.ts";
 import type { ClientMemory } from "../../memory/client-memory.ts";
 import type { WaitForPendingWrites } from "../../transport/transport.ts";
@@ -134,7 +133,7 @@ export class InFlightResponses {
 
   async #allClosed(msMax: number): Promise<void> {
     if (this.#connections.size === 0) return;
-    const allClosed = createDeferred<void>();
+    const allClosed = Promise.withResolvers<void>();
     this.#onAllClosed = allClosed.resolve;
     const timer = this.#memory.clock.after(msMax, allClosed.resolve);
     await allClosed.promise;

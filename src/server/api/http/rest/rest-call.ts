@@ -2,7 +2,6 @@
 
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { stampHeaderNames } from "../../../../lib/api/stamp.ts";
-import { createDeferred } from "../../../../lib/async/deferred.ts";
 import { type GrpcCode, grpcCode, RequestError, StatusError } from "../../../../lib/errors.ts";
 import { silentLogger } from "../../../../lib/logger.ts";
 import { isCrossOrigin } from "../../../../lib/origin-check.ts";
@@ -49,7 +48,7 @@ export async function runCall(
     observer: rpc === undefined ? unobserved : services.observer,
   });
   call.audit = services.audit?.(`${req.method} ${withoutSecrets(req.url ?? "")}`, call.peer);
-  const finished = createDeferred<void>();
+  const finished = Promise.withResolvers<void>();
   call.holdUntil(finished.promise);
   // The audit record is written when the operation ends, whether or not the client is still connected.
   try {

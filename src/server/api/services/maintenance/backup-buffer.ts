@@ -1,6 +1,5 @@
 /** Decouples the reading of the store for a backup from a client that downloads it slowly. */
 
-import { createDeferred, type Deferred } from "../../../../lib/async/deferred.ts";
 import { pauseAfterWork, type Throttle } from "../../../../lib/async/throttle.ts";
 import type { Clock } from "../../../../lib/clock.ts";
 import { writeFully } from "../../../../lib/fs/file-operations.ts";
@@ -48,7 +47,7 @@ export class BackupBuffer {
   #failure: unknown;
   #isClosed = false;
   /** Resolves the next time that data is added to or removed from the backup buffer, or when the backup ends. */
-  #changed: Deferred<void> = createDeferred();
+  #changed: PromiseWithResolvers<void> = Promise.withResolvers();
 
   /**
    * Creates an empty buffer for a backup that a client is downloading.
@@ -169,6 +168,6 @@ export class BackupBuffer {
 
   #notify(): void {
     this.#changed.resolve();
-    this.#changed = createDeferred();
+    this.#changed = Promise.withResolvers();
   }
 }

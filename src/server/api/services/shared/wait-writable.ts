@@ -2,7 +2,6 @@
  * Lets the handler of a server-streaming RPC wait until the stream can accept more messages (backpressure).
  */
 
-import { createDeferred, type Deferred } from "../../../../lib/async/deferred.ts";
 import type { ServerStream } from "../../transport/transport.ts";
 
 /** Waits until a stream is writable again or its call is cancelled. */
@@ -17,7 +16,7 @@ export interface WritableWaiter {
  * cancelled. Replaces the stream's `onDrain` callback.
  */
 export function createWritableWaiter(stream: ServerStream): WritableWaiter {
-  let waiting: Deferred<void> | undefined;
+  let waiting: PromiseWithResolvers<void> | undefined;
   const wake = (): void => {
     waiting?.resolve();
     waiting = undefined;
@@ -28,7 +27,7 @@ export function createWritableWaiter(stream: ServerStream): WritableWaiter {
     wake,
     untilWritable: () => {
       if (stream.context.isCancelled) return Promise.resolve();
-      waiting ??= createDeferred<void>();
+      waiting ??= Promise.withResolvers<void>();
       return waiting.promise;
     },
   };

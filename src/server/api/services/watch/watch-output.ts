@@ -3,7 +3,6 @@
  * backpressure.
  */
 
-import { createDeferred, type Deferred } from "../../../../lib/async/deferred.ts";
 import { yieldToEventLoop } from "../../../../lib/clock.ts";
 import { limits } from "../../../../lib/limits.ts";
 import type { WatchDelivery } from "../../../mvcc/index.ts";
@@ -70,7 +69,7 @@ export class WatchOutput {
   #waiting: WatchDelivery[] = [];
   #waitingBytes = 0;
   /** Resolves when the gRPC stream can accept more watch responses. Undefined unless sending is waiting for that. */
-  #drained: Deferred<void> | undefined;
+  #drained: PromiseWithResolvers<void> | undefined;
 
   /**
    * Creates the queue of outgoing responses for one Watch call, and takes over the gRPC stream's drain
@@ -177,7 +176,7 @@ export class WatchOutput {
     const isAtLimit =
       queuedMessages >= limits.watchQueueResponsesMax || queuedBytes >= limits.watchQueueBytesMax;
     if (!isAtLimit) return;
-    this.#drained = createDeferred<void>();
+    this.#drained = Promise.withResolvers<void>();
     await this.#drained.promise;
     this.#drained = undefined;
   }

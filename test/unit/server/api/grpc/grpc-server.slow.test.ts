@@ -9,7 +9,6 @@ import { duplexPair } from "node:stream";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import { Client, credentials } from "@grpc/grpc-js";
-import { createDeferred } from "../../../../../src/lib/async/deferred.ts";
 import { PREFACE } from "../../../../../src/server/api/grpc/http2/frames.ts";
 import { createGrpcServer } from "../../../../../src/server/api/grpc/index.ts";
 import { ConnectionLimiter } from "../../../../../src/server/api/transport/connection-limiter.ts";
@@ -45,7 +44,7 @@ describe("GrpcServer with thousands of short-lived connections", () => {
 
 describe("GrpcServer.close", () => {
   it("responds to writes in flight even after the grace period", async () => {
-    const [begun, written] = [createDeferred<void>(), createDeferred<void>()];
+    const [begun, written] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
     const handle = async (): Promise<Buffer> => {
       begun.resolve();
       await written.promise;

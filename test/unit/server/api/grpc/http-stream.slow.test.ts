@@ -2,7 +2,6 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { createServer, type IncomingMessage, type RequestListener, type Server } from "node:http";
 import { type ClientHttp2Session, type ClientHttp2Stream, connect, constants } from "node:http2";
-import { createDeferred } from "../../../../../src/lib/async/deferred.ts";
 import { SystemClock } from "../../../../../src/lib/clock.ts";
 import { limits } from "../../../../../src/lib/limits.ts";
 import { GrpcServer } from "../../../../../src/server/api/grpc/grpc-server.ts";
@@ -137,7 +136,7 @@ describe("HttpStream (plain HTTP requests over HTTP/2)", () => {
   });
 
   it("applies backpressure to a large request body that the handler does not read", async () => {
-    const received = createDeferred<IncomingMessage>();
+    const received = Promise.withResolvers<IncomingMessage>();
     await start(async (request, response) => {
       received.resolve(request);
       request.on("end", () => response.end("read"));
@@ -254,7 +253,7 @@ describe("HttpStream (plain HTTP requests over HTTP/2)", () => {
   });
 
   it("closes the handler's response when the client cancels, and keeps serving", async () => {
-    const closed = createDeferred<void>();
+    const closed = Promise.withResolvers<void>();
     await start((_request, response) => {
       response.on("close", () => closed.resolve());
       response.write("a beginning");

@@ -3,7 +3,6 @@ import { once } from "node:events";
 import { type ClientHttp2Session, type ClientHttp2Stream, connect } from "node:http2";
 import { setTimeout as delay } from "node:timers/promises";
 import { gzipSync } from "node:zlib";
-import { createDeferred } from "../../../../../src/lib/async/deferred.ts";
 import { type Clock, SystemClock } from "../../../../../src/lib/clock.ts";
 import { limits } from "../../../../../src/lib/limits.ts";
 import { tooManyRequests } from "../../../../../src/server/api/grpc/grpc-status.ts";
@@ -62,7 +61,7 @@ describe("The gRPC server's memory limits across all connections", () => {
   }
 
   it("delay compressed requests while the memory for decompressed requests is used up", async () => {
-    const responded = createDeferred<Buffer>();
+    const responded = Promise.withResolvers<Buffer>();
     let received = 0;
     const handle = () => {
       received++;
@@ -86,7 +85,7 @@ describe("The gRPC server's memory limits across all connections", () => {
   });
 
   it("keep counting a reset call and its request until the handler has finished", async () => {
-    const responded = createDeferred<Buffer>();
+    const responded = Promise.withResolvers<Buffer>();
     let received = 0;
     await start(
       { kind: "unary", handle: () => (++received > 0 ? responded.promise : Buffer.alloc(0)) },

@@ -1,7 +1,6 @@
 import assert from "node:assert/strict";
 import { alarmType } from "../../../../../src/codec/index.ts";
 import { AssertionError } from "../../../../../src/lib/assert.ts";
-import { createDeferred } from "../../../../../src/lib/async/deferred.ts";
 import { RequestError } from "../../../../../src/lib/errors.ts";
 import { silentLogger } from "../../../../../src/lib/logger.ts";
 import { noMetrics } from "../../../../../src/lib/metrics/metrics.ts";
@@ -73,7 +72,7 @@ describe("GET /health", () => {
   });
 
   it("does not respond while the linearizable read is blocked", async () => {
-    const barrier = createDeferred<void>();
+    const barrier = Promise.withResolvers<void>();
     let isWaiting = false;
     fixture.node.reads.waitForReadIndex = () => {
       isWaiting = true;

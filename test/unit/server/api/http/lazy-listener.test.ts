@@ -1,7 +1,6 @@
 import assert from "node:assert/strict";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { setImmediate as settled } from "node:timers/promises";
-import { createDeferred } from "../../../../../src/lib/async/deferred.ts";
 import { lazyListener } from "../../../../../src/server/api/http/index.ts";
 
 const request = {} as IncomingMessage;
@@ -18,7 +17,7 @@ function response(): ServerResponse & { wasDestroyed: boolean } {
 
 describe("An HTTP request listener that is created on demand", () => {
   it("is created once, on the first request, and then serves the waiting requests in order", async () => {
-    const created = createDeferred<(req: IncomingMessage, res: ServerResponse) => void>();
+    const created = Promise.withResolvers<(req: IncomingMessage, res: ServerResponse) => void>();
     const served: object[] = [];
     let attempts = 0;
     const listener = lazyListener(() => {

@@ -6,7 +6,6 @@ import { connect as connectTcp, createServer as createTcpServer } from "node:net
 import { PassThrough } from "node:stream";
 import { setImmediate } from "node:timers/promises";
 import { connect as connectTls, createServer, type TLSSocket } from "node:tls";
-import { createDeferred } from "../../../../../src/lib/async/deferred.ts";
 import { limits } from "../../../../../src/lib/limits.ts";
 import { silentLogger } from "../../../../../src/lib/logger.ts";
 import { costBytes } from "../../../../../src/server/api/memory/client-account.ts";
@@ -292,7 +291,7 @@ describe("Client memory when many connections send input at once", () => {
   it("reads little more than its limit in one event-loop iteration, and the rest in later ones", async () => {
     const [count, chunk] = [200, Buffer.alloc(30_000)];
     const memory = createMemory(undefined, { bytesMax: 8 << 20 });
-    const [accepted, finished] = [createDeferred<void>(), createDeferred<void>()];
+    const [accepted, finished] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
     let [acceptedCount, finishedCount, iterationBytes, peakBytes] = [0, 0, 0, 0];
     const server = createTcpServer((socket) => {
       const account = memory.accountOf(socket);

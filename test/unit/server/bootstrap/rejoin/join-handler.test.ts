@@ -1,6 +1,5 @@
 import assert from "node:assert/strict";
 import type { Member } from "../../../../../src/codec/index.ts";
-import { createDeferred } from "../../../../../src/lib/async/deferred.ts";
 import { RequestError } from "../../../../../src/lib/errors.ts";
 import { JoinHandler } from "../../../../../src/server/bootstrap/rejoin/join-handler.ts";
 import { defaultConfig } from "../../../../../src/server/config/index.ts";
@@ -128,7 +127,7 @@ describe("JoinHandler", () => {
 
   it("adds one member at a time", async () => {
     const { parts, handler, changes, assertRejects } = createLeader();
-    const committed = createDeferred<void>();
+    const committed = Promise.withResolvers<void>();
     parts.commit = () => committed.promise;
     const first = handler.join(requestOf("d"));
     await settleIo();

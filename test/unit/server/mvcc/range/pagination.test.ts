@@ -1,5 +1,4 @@
 import assert from "node:assert/strict";
-import { createDeferred } from "../../../../../src/lib/async/deferred.ts";
 import {
   PageReader,
   pagesKept,
@@ -38,7 +37,7 @@ describe("Closing a reader that fetches key-value records from a storage cursor"
 
   it("keeps the cursor open until a read in progress has succeeded or failed", async () => {
     for (const isFailing of [false, true]) {
-      const page = createDeferred<RecordPage>();
+      const page = Promise.withResolvers<RecordPage>();
       const cursor = cursorOver(() => page.promise);
       const reader = new PageReader(cursor);
       const next = reader.next(1);

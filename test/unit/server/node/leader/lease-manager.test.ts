@@ -1,5 +1,4 @@
 import assert from "node:assert/strict";
-import { createDeferred } from "../../../../../src/lib/async/deferred.ts";
 import { RequestError } from "../../../../../src/lib/errors.ts";
 import { limits } from "../../../../../src/lib/limits.ts";
 import type { Lessor } from "../../../../../src/server/lease/index.ts";
@@ -168,7 +167,7 @@ describe("LeaseManager", () => {
   it("neither proposes queued revocations nor announces retries of failed ones after losing leadership", async () => {
     const { manager, pass, fixture, kinds, warnings } = setUp();
     for (let id = 1n; id <= 40n; id++) await manager.grant(id, 2);
-    const deposed = createDeferred<never>();
+    const deposed = Promise.withResolvers<never>();
     deposed.promise.catch(() => {});
     fixture.gate = deposed.promise;
     await pass(3_000);
@@ -185,7 +184,7 @@ describe("LeaseManager", () => {
     const { manager, lessor, proposed, pass, fixture } = setUp();
     const ids = Array.from({ length: 40 }, (_, i) => BigInt(i + 1));
     for (const id of ids) await manager.grant(id, 2);
-    const slow = createDeferred<never>();
+    const slow = Promise.withResolvers<never>();
     fixture.gate = slow.promise;
     await pass(3_000);
     // While the first revocations are in flight, a client revokes its lease and grants it again with the same
@@ -222,7 +221,7 @@ describe("LeaseManager", () => {
     await pass(6_000);
     fixture.rejection = undefined;
     const tick = proposed.findLast((command) => command.kind === "leaseTick")!;
-    const committed = createDeferred<never>();
+    const committed = Promise.withResolvers<never>();
     fixture.gate = committed.promise;
     const renewal = manager.renewAsLeader(1n);
     // The earlier proposal is applied only after the leader has decided how to renew the lease.
@@ -283,7 +282,7 @@ describe("LeaseManager", () => {
   it("counts a renewed lease's TTL from the time of the response, even if confirming leadership delayed that response", async () => {
     const { manager, lessor, fixture, pass, settle } = setUp();
     await manager.grant(1n, 4);
-    const confirmed = createDeferred<void>();
+    const confirmed = Promise.withResolvers<void>();
     fixture.confirmation = confirmed.promise;
     const renewal = manager.renewAsLeader(1n);
     await pass(3_000);
@@ -299,7 +298,7 @@ describe("LeaseManager", () => {
     const { clock, manager, lessor, fixture, pass, settle, kinds } = setUp();
     await manager.grant(1n, 20);
     await settle(manager.renewAsLeader(1n));
-    const confirmed = createDeferred<void>();
+    const confirmed = Promise.withResolvers<void>();
     fixture.confirmation = confirmed.promise;
     const renewal = manager.renewAsLeader(1n);
     // The scan that extends leases with a renewal in flight has not run, as after a pause of the process.

@@ -1,6 +1,5 @@
 import assert from "node:assert/strict";
 import { compareResult, compareTarget } from "../../../../../src/codec/index.ts";
-import { createDeferred } from "../../../../../src/lib/async/deferred.ts";
 import { RequestError } from "../../../../../src/lib/errors.ts";
 import { limits } from "../../../../../src/lib/limits.ts";
 import { defaultConfig } from "../../../../../src/server/config/index.ts";
@@ -168,7 +167,7 @@ describe("PrefixQuotas", function () {
 
   it("rejects the waiting writes when the member stops", async () => {
     const fixture = await QuotaFixture.open("memory");
-    stub(fixture.node.kv.usage, { count: () => createDeferred<void>().promise });
+    stub(fixture.node.kv.usage, { count: () => Promise.withResolvers<void>().promise });
     await fixture.inOrder(set("a/", { maxKeys: 1 }));
     const waiting = fixture.outcomeOf(put("a/1"));
     await fixture.pass(50);

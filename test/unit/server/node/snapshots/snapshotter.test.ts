@@ -1,5 +1,4 @@
 import assert from "node:assert/strict";
-import { createDeferred } from "../../../../../src/lib/async/deferred.ts";
 import { StorageFailure } from "../../../../../src/lib/errors.ts";
 import { limits } from "../../../../../src/lib/limits.ts";
 import { silentLogger } from "../../../../../src/lib/logger.ts";
@@ -246,7 +245,7 @@ describe("Snapshotter", () => {
   });
 
   it("finishes the snapshot in progress if it is asked to pause", async () => {
-    const written = createDeferred<void>();
+    const written = Promise.withResolvers<void>();
     const { snapshotter, events, settle } = setUp({ written: written.promise });
     snapshotter.onEntriesApplied(entries(10, 500));
     await settle();
@@ -307,7 +306,7 @@ describe("Snapshotter", () => {
   });
 
   it("abandons a snapshot that is still being written 5 s after stop(), and keeps the log", async () => {
-    const firstChunk = createDeferred<void>();
+    const firstChunk = Promise.withResolvers<void>();
     const { clock, snapshotter, events, failures, settle } = setUp({
       chunkWritten: () => firstChunk.promise,
     });
@@ -331,7 +330,7 @@ describe("Snapshotter", () => {
   });
 
   it("waits for a running deletion of old snapshot files when it is stopped", async () => {
-    const removed = createDeferred<void>();
+    const removed = Promise.withResolvers<void>();
     const { snapshotter, events, settle } = setUp({ removed: removed.promise });
     snapshotter.removeBefore(30);
     snapshotter.onEntriesApplied(entries(20, 10_000));
@@ -354,7 +353,7 @@ describe("Snapshotter", () => {
   it("waits, when it is stopped, for a running task that has paused snapshots", async () => {
     for (const end of ["resolve", "reject"] as const) {
       const { snapshotter, events, settle } = setUp();
-      const work = createDeferred<void>();
+      const work = Promise.withResolvers<void>();
       const paused = snapshotter.pauseFor(() => work.promise).catch(() => events.push("work failed"));
       const stopped = snapshotter.stop().then(() => events.push("stopped"));
       await settle();

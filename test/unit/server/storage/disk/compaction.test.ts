@@ -1,6 +1,5 @@
 import assert from "node:assert/strict";
 import { setImmediate as nextIteration } from "node:timers/promises";
-import { createDeferred } from "../../../../../src/lib/async/deferred.ts";
 import { DiskEngine } from "../../../../../src/server/storage/disk/engine.ts";
 import { costOf } from "../../../../../src/server/storage/record-cost.ts";
 import { put } from "../../../../contract/engine-fixture.ts";
@@ -139,7 +138,7 @@ describe("Compaction in the disk storage engine", () => {
       const database = new PlainDiskDatabase();
       const rewrites = countRewrites(database);
       await openWithOldVersions(database, 500);
-      const delay = createDeferred<void>();
+      const delay = Promise.withResolvers<void>();
       const options = { database, cacheSizeBytes: 0, yieldControl: nextIteration, onFailure: assert.fail };
       const engine = await DiskEngine.open({ ...options, delayNextRewrite: () => delay.promise });
       for (const revision of [801, 1_001]) {

@@ -1,6 +1,5 @@
 import assert from "node:assert/strict";
 import { setImmediate as nextIteration } from "node:timers/promises";
-import { createDeferred } from "../../../../../src/lib/async/deferred.ts";
 import { DiskEngine, type DiskOperation } from "../../../../../src/server/storage/index.ts";
 import { put } from "../../../../contract/engine-fixture.ts";
 import { keyOf, openMetered, putsOf } from "../../mvcc/history-fixture.ts";
@@ -50,7 +49,7 @@ describe("Flushing a layer of the disk engine", function () {
 
   it("combines a few records into one write after the delay", async () => {
     const database = new PlainDiskDatabase();
-    const delay = createDeferred<void>();
+    const delay = Promise.withResolvers<void>();
     const engine = await DiskEngine.open({
       database,
       cacheSizeBytes: 0,

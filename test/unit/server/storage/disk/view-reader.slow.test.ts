@@ -1,5 +1,4 @@
 import assert from "node:assert/strict";
-import { createDeferred } from "../../../../../src/lib/async/deferred.ts";
 import { createPrng } from "../../../../../src/lib/prng.ts";
 import { DiskEngine } from "../../../../../src/server/storage/disk/engine.ts";
 import { CACHED_KEYS_MAX } from "../../../../../src/server/storage/disk/record-cache.ts";
@@ -102,7 +101,7 @@ describe("Range reads from the disk engine's cache", function () {
     for (const change of [op.put(last, "changed"), op.put(`${last}-new`, "v"), op.del(last)]) {
       const revision = driver.store.currentRevision;
       const expected = await list(engine, 0, keyCount, revision, 0);
-      const resume = createDeferred<void>();
+      const resume = Promise.withResolvers<void>();
       paused = resume.promise;
       const reading = list(engine, 0, keyCount, revision, 0);
       paused = undefined;

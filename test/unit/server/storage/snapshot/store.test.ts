@@ -1,6 +1,5 @@
 import assert from "node:assert/strict";
 import * as fc from "fast-check";
-import { createDeferred } from "../../../../../src/lib/async/deferred.ts";
 import { SystemClock } from "../../../../../src/lib/clock.ts";
 import { DecodeError, isResourceShortage, StorageFailure } from "../../../../../src/lib/errors.ts";
 import { limits } from "../../../../../src/lib/limits.ts";
@@ -183,7 +182,7 @@ describe("FileSnapshotStore", () => {
     // A member takes its own snapshot at the same entry as one that it is still receiving from the leader.
     for (const endsFirst of ["received", "own"]) {
       const { store } = await newStore();
-      const ends = { received: createDeferred<void>(), own: createDeferred<void>() };
+      const ends = { received: Promise.withResolvers<void>(), own: Promise.withResolvers<void>() };
       async function* slow(name: "received" | "own"): AsyncGenerator<Uint8Array> {
         yield Buffer.alloc(1 << 20, name);
         await ends[name].promise;
@@ -204,7 +203,7 @@ describe("FileSnapshotStore", () => {
 
   it("does not remove a snapshot that is being written when it removes older ones", async () => {
     const { fs, store } = await newStore();
-    const end = createDeferred<void>();
+    const end = Promise.withResolvers<void>();
     async function* slow(): AsyncGenerator<Uint8Array> {
       yield Buffer.alloc(1 << 20, 7);
       await end.promise;
@@ -222,7 +221,7 @@ describe("FileSnapshotStore", () => {
 
   it("does not fail removeBefore() if a write finishes after the directory was listed", async () => {
     const { fs, store } = await newStore();
-    const end = createDeferred<void>();
+    const end = Promise.withResolvers<void>();
     async function* slow(): AsyncGenerator<Uint8Array> {
       yield Buffer.alloc(1 << 20, 7);
       await end.promise;

@@ -3,7 +3,6 @@
  * seeded workload with a model of what the log must contain after each step.
  */
 
-import { createDeferred } from "../../../../../src/lib/async/deferred.ts";
 import { StorageFailure } from "../../../../../src/lib/errors.ts";
 import type { Fs } from "../../../../../src/lib/fs/fs.ts";
 import { silentLogger } from "../../../../../src/lib/logger.ts";
@@ -53,7 +52,7 @@ export interface LogFixture {
 export function logFixture(fs: Fs, overrides: Partial<WalOptions> = {}): LogFixture {
   const clock = new SimClock();
   const failures: StorageFailure[] = [];
-  const failure = createDeferred<never>();
+  const failure = Promise.withResolvers<never>();
   failure.promise.catch(() => undefined);
   const options: WalOptions = {
     fs,

@@ -1,5 +1,4 @@
 import assert from "node:assert/strict";
-import { createDeferred } from "../../../../../src/lib/async/deferred.ts";
 import { StorageFailure } from "../../../../../src/lib/errors.ts";
 import { MetricsRegistry } from "../../../../../src/server/metrics/registry.ts";
 import { createWal, openWal } from "../../../../../src/server/storage/index.ts";
@@ -329,7 +328,7 @@ describe("The write-ahead log", () => {
 
   it("does not acknowledge a write in progress if another disk operation fails before it completes", async () => {
     let isHeld = false;
-    const write = createDeferred<void>();
+    const write = Promise.withResolvers<void>();
     const delay = (operation: string) =>
       isHeld && operation === "write" ? write.promise : Promise.resolve();
     const { wal, fs, failures } = await newLog(new SimFs({ seed: 1, delay }));

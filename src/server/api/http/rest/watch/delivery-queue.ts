@@ -1,6 +1,5 @@
 /** Holds the responses of a REST watch until its client is ready for them. */
 
-import { createDeferred, type Deferred } from "../../../../../lib/async/deferred.ts";
 import { limits } from "../../../../../lib/limits.ts";
 import type { WatchDelivery } from "../../../../mvcc/index.ts";
 import type { ResponsePool } from "../../../memory/response-pool.ts";
@@ -29,7 +28,7 @@ export class DeliveryQueue implements WatchClient, WatchResponses {
   readonly #entries: Entry[] = [];
   #bytes = 0;
   #error: Error | undefined;
-  #changed: Deferred<void> | undefined;
+  #changed: PromiseWithResolvers<void> | undefined;
 
   constructor(context: CallContext, responses: ResponsePool) {
     this.context = context;
@@ -71,7 +70,7 @@ export class DeliveryQueue implements WatchClient, WatchResponses {
    */
   async take<T>(consume: (delivery: WatchDelivery) => Promise<T>): Promise<T> {
     if (this.#entries.length === 0 && this.#error === undefined) {
-      this.#changed = createDeferred<void>();
+      this.#changed = Promise.withResolvers<void>();
       await this.#changed.promise;
     }
     const [entry] = this.#entries;

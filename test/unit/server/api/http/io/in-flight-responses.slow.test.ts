@@ -2,7 +2,6 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import type { RequestListener } from "node:http";
 import { connect, type Socket } from "node:net";
-import { createDeferred } from "../../../../../../src/lib/async/deferred.ts";
 import { type Clock, SystemClock } from "../../../../../../src/lib/clock.ts";
 import { limits } from "../../../../../../src/lib/limits.ts";
 import { silentLogger } from "../../../../../../src/lib/logger.ts";
@@ -48,7 +47,7 @@ describe("An HTTP server with responses in flight", () => {
 
   it("frees a connection's memory if the client disconnects while its pipelined requests are still queued", async () => {
     let first: WeakRef<Socket> | undefined;
-    const closed = createDeferred<void>();
+    const closed = Promise.withResolvers<void>();
     const client = await startRequest((req, res) => {
       first = new WeakRef(req.socket.once("close", closed.resolve));
       res.write("it never ends");
@@ -61,7 +60,7 @@ describe("An HTTP server with responses in flight", () => {
 
   it("leaves no response open if the client disconnects while pipelined requests wait behind a large response", async () => {
     const open = new Set<unknown>();
-    const closed = createDeferred<void>();
+    const closed = Promise.withResolvers<void>();
     const client = await startRequest((req, res) => {
       open.add(res.once("close", () => open.delete(res)));
       req.socket.once("close", closed.resolve);
@@ -112,8 +111,8 @@ describe("An HTTP server with responses in flight", () => {
   });
 
   it("still answers a pending write request during shutdown, even after the grace period", async () => {
-    const begun = createDeferred<void>();
-    const written = createDeferred<void>();
+    const begun = Promise.withResolvers<void>();
+    const written = Promise.withResolvers<void>();
     const client = await startRequest((_req, res) => {
       begun.resolve();
       void written.promise.then(() => res.end("written"));
@@ -143,7 +142,7 @@ describe("An HTTP server with responses in flight", () => {
     const idle = await startRequest((_req, res) => res.end("now"));
     await once(idle, "data");
     await server.close(60_000);
-    const begun = createDeferred<void>();
+    const begun = Promise.withResolvers<void>();
     const running = await startRequest((_req, res) => {
       begun.resolve();
       void settleIo().then(() => res.end("late"));

@@ -1,5 +1,4 @@
 import assert from "node:assert/strict";
-import { createDeferred } from "../../../../../../src/lib/async/deferred.ts";
 import { limits } from "../../../../../../src/lib/limits.ts";
 import { settleIo } from "../../../../../support/harness/polling.ts";
 import { HttpFixture } from "../http-fixture.ts";
@@ -21,7 +20,7 @@ describe("Pipelined HTTP requests", () => {
   });
 
   it("are discarded if the connection is closed for queuing more than httpPipelinedRequestsMax of them", async () => {
-    const barrier = createDeferred<void>();
+    const barrier = Promise.withResolvers<void>();
     fixture.node.reads.waitForReadIndex = () => barrier.promise;
     const get = "GET /k HTTP/1.1\r\nHost: a\r\n\r\n";
     const put = "PUT /k HTTP/1.1\r\nHost: a\r\nContent-Length: 1\r\n\r\n1";

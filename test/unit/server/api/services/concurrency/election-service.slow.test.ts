@@ -8,7 +8,6 @@ import {
   encodeResignRequest,
   type LeaderKey,
 } from "../../../../../../src/codec/index.ts";
-import { createDeferred } from "../../../../../../src/lib/async/deferred.ts";
 import { fromUtf8 } from "../../../../../../src/lib/bytes.ts";
 import { grpcCode } from "../../../../../../src/lib/errors.ts";
 import { until } from "../../../../../support/harness/polling.ts";
@@ -150,7 +149,7 @@ describe("Election service", () => {
     const first = await campaign(0xa1n, "A");
     const stream = api.stream(`${ELECTION}/Observe`, encodeLeaderRequest({ name }));
     await until(() => stream.sent.length === 1);
-    const barrier = createDeferred<void>();
+    const barrier = Promise.withResolvers<void>();
     node.reads.waitForReadIndex = () => barrier.promise;
     await resign(first);
     for (const value of ["B", "C"]) await resign(await campaign(0xb2n, value));
@@ -167,7 +166,7 @@ describe("Election service", () => {
     const first = await campaign(0xa1n, "A");
     const stream = api.stream(`${ELECTION}/Observe`, encodeLeaderRequest({ name }));
     await until(() => stream.sent.length === 1);
-    const barrier = createDeferred<void>();
+    const barrier = Promise.withResolvers<void>();
     node.reads.waitForReadIndex = () => barrier.promise;
     await resign(first);
     const { rev } = await campaign(0xb2n, "B");

@@ -7,7 +7,6 @@ import {
   encodeTxnRequest,
   type RangeRequest,
 } from "../../../../../../src/codec/index.ts";
-import { createDeferred } from "../../../../../../src/lib/async/deferred.ts";
 import { fromUtf8 } from "../../../../../../src/lib/bytes.ts";
 import { createPrng } from "../../../../../../src/lib/prng.ts";
 import { completeHeader } from "../../../../../../src/server/api/response-header.ts";
@@ -63,7 +62,7 @@ for (const kind of ["memory", "disk"] as const) {
     it("serves responses of up to 16 MiB while the read of a large range is blocked", async () => {
       const { kv } = node;
       const { range } = kv;
-      const [blocked, released] = [createDeferred<void>(), createDeferred<void>()];
+      const [blocked, released] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
       kv.range = async (request, ...rest) => {
         if (request.limit === 0 && request.rangeEnd === keyOf(KEYS)) {
           blocked.resolve();

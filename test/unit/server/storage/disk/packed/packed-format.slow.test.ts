@@ -1,5 +1,4 @@
 import assert from "node:assert/strict";
-import { createDeferred } from "../../../../../../src/lib/async/deferred.ts";
 import { createPrng, type Prng } from "../../../../../../src/lib/prng.ts";
 import { viewOf } from "../../../../../../src/server/mvcc/index.ts";
 import type { DiskDatabase } from "../../../../../../src/server/storage/disk/database.ts";
@@ -126,7 +125,7 @@ describe("The packed format of the disk engine", function () {
     await flush();
     await driver.put(putOf("z", "small"));
     await driver.deleteRange(deleteOf("a"));
-    const compacted = createDeferred<void>();
+    const compacted = Promise.withResolvers<void>();
     const { iterate } = database;
     database.iterate = (bounds) => {
       const iterator = iterate.call(database, bounds);

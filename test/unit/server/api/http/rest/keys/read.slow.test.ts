@@ -2,7 +2,6 @@ import assert from "node:assert/strict";
 import { setImmediate } from "node:timers/promises";
 import * as fc from "fast-check";
 import type { JsonKey, KeyList } from "../../../../../../../src/lib/api/rest-types.ts";
-import { createDeferred } from "../../../../../../../src/lib/async/deferred.ts";
 import { type ByteString, EMPTY } from "../../../../../../../src/lib/bytes.ts";
 import { RequestError } from "../../../../../../../src/lib/errors.ts";
 import { limits } from "../../../../../../../src/lib/limits.ts";
@@ -39,7 +38,7 @@ describe("Reading keys over REST", () => {
     it(`does not build concurrent large responses in one event-loop iteration: ${path}`, async () => {
       store("big", "x".repeat(200_000));
       const count = 5;
-      const barrier = createDeferred<void>();
+      const barrier = Promise.withResolvers<void>();
       let waitingCount = 0;
       fixture.node.reads.waitForReadIndex = () => {
         if (++waitingCount === count) barrier.resolve();
@@ -58,7 +57,7 @@ describe("Reading keys over REST", () => {
     const { kv } = fixture.node;
     store("a");
     const count = Math.ceil(fixture.memory.diskReads.keys.bytesMax / 1_572_864) + 5;
-    const [barrier, disk] = [createDeferred<void>(), createDeferred<void>()];
+    const [barrier, disk] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
     let [waitingCount, loadingCount] = [0, 0];
     fixture.node.reads.waitForReadIndex = () => {
       if (++waitingCount === count) barrier.resolve();
