@@ -2,13 +2,12 @@
  * Keeps the stored text of the numbers that an update does not change.
  *
  * `JSON.parse` rounds every number to a double, and `JSON.stringify` writes its shortest form. Together they would
- * change a 64-bit id or a `1.0` that a program in another language has stored. Node 20 gives a reviver no access to
- * the source text, so this module compares the two JSON texts.
+ * change a 64-bit id or a `1.0` that a program in another language has stored.
  */
 
 import { nameOf, type Path } from "./plain.ts";
 
-const tokens = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*|[{}[\],]/g;
+const stringsAndNumbers = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
 
 /** Where a number is in a JSON text. */
 interface Location {
@@ -26,8 +25,9 @@ interface Location {
  * @throws Error if it is unclear which digits a number should have.
  */
 export function withStoredNumbers(updated: string, stored: string): string {
-  const isChangedByParsing = (token: string) => isNumber(token) && token !== String(Number(token));
-  if (!stored.match(tokens)?.some(isChangedByParsing)) return updated;
+  // Most values have no such number, and this scan is four times as fast as parsing with a reviver.
+  const isChangedByParsing = (token: string) => token[0] !== '"' && token !== String(Number(token));
+  if (!stored.match(stringsAndNumbers)?.some(isChangedByParsing)) return updated;
   const refusal = (path: Path, problem: string) =>
     new Error(`${nameOf(path)} ${problem}; update this key through a view with the text codec instead`);
   const ids = new Map<string, number>();
@@ -69,36 +69,21 @@ function replaceNumbers(
     return ids.get(key)!;
   };
   const path: (string | number)[] = [];
-  /** The ids of the whole value, and of each part on the current path. */
-  const levels = [{ pathId: 0, fieldId: 0 }];
-  const enter = (name: string | number): void => {
-    const { pathId, fieldId } = levels.at(-1)!;
-    path.push(name);
-    levels.push({ pathId: idOf(pathId, name), fieldId: idOf(fieldId, typeof name === "number" ? 0 : name) });
-  };
-  const leave = (): string | number => {
-    levels.pop();
-    return path.pop()!;
-  };
-  let previous = "";
-  return json.replace(tokens, (token) => {
-    const isName =
-      token[0] === '"' && typeof path.at(-1) === "string" && (previous === "{" || previous === ",");
-    previous = token;
-    if (isNumber(token)) return replace(token, { path, ...levels.at(-1)! });
-    if (token === "{" || token === "[") enter(token === "[" ? 0 : "");
-    else if (token === "}" || token === "]") leave();
-    else if (token === "," && typeof path.at(-1) === "number") enter(Number(leave()) + 1);
-    else if (isName) {
-      leave();
-      enter(JSON.parse(token) as string);
+  const replaceIn = (value: unknown, pathId: number, fieldId: number): unknown => {
+    if (JSON.isRawJSON(value)) return JSON.rawJSON(replace(value.rawJSON, { path, pathId, fieldId }));
+    if (typeof value !== "object" || value === null) return value;
+    for (const [name, part] of Array.isArray(value) ? value.entries() : Object.entries(value)) {
+      path.push(name);
+      const partFieldId = idOf(fieldId, typeof name === "number" ? 0 : name);
+      Reflect.set(value, name, replaceIn(part, idOf(pathId, name), partFieldId));
+      path.pop();
     }
-    return token;
-  });
-}
-
-function isNumber(token: string): boolean {
-  return /^[-\d]/.test(token);
+    return value;
+  };
+  const parsed: unknown = JSON.parse(json, (_name, value, { source }) =>
+    typeof value === "number" ? JSON.rawJSON(source!) : value,
+  );
+  return JSON.stringify(replaceIn(parsed, 0, 0));
 }
 
 /** Returns a text that is equal for JSON numbers with the same magnitude, such as `1500`, `1500.0` and `1.5e3`. */
