@@ -5,7 +5,7 @@
  * Node's HTTP and TLS modules are loaded on first use, because the command-line program also imports this file.
  */
 
-import type { Server as HttpServer, IncomingMessage } from "node:http";
+import type { Server as HttpServer } from "node:http";
 import { Socket } from "node:net";
 import type { Duplex, Readable } from "node:stream";
 import type { TLSSocket, Server as TlsServer } from "node:tls";
@@ -109,29 +109,6 @@ export function hasResponse(socket: Duplex): boolean {
 /** Makes an HTTP server respond to a client that has half-closed its connection after the request. */
 export function allowHalfOpen(server: HttpServer): void {
   Object.assign(server, { httpAllowHalfOpen: true });
-}
-
-/**
- * Returns a request class with which an HTTP server honours an offer to upgrade only if `isWanted` accepts the
- * request. Node 20 has no option for this, so the class overrides the property that Node's parser reads.
- */
-export function upgradingOnly(isWanted: (req: IncomingMessage) => boolean): typeof IncomingMessage {
-  return class extends process.getBuiltinModule("node:http").IncomingMessage {
-    declare isUpgradeOffered: boolean | null;
-
-    get upgrade(): boolean {
-      return this.isUpgradeOffered === true && isWanted(this);
-    }
-
-    set upgrade(isOffered: boolean | null) {
-      this.isUpgradeOffered = isOffered;
-    }
-  };
-}
-
-/** Returns whether Node has stopped parsing a connection as HTTP after this request. */
-export function isUpgraded(req: IncomingMessage): boolean {
-  return (req as { readonly upgrade?: boolean }).upgrade === true;
 }
 
 /**
@@ -304,12 +281,12 @@ const internals: readonly (Internal & { readonly isForTls?: true; test(socket: S
   },
   {
     name: "state of the HTTP server",
-    effect: "HTTP requests can fail if they offer an upgrade, or if the client half-closes its connection",
+    effect: "HTTP requests can fail if the client half-closes its connection",
     test(socket) {
       const http = process.getBuiltinModule("node:http");
       const req = new http.IncomingMessage(socket);
       new http.ServerResponse(req).assignSocket(socket);
-      return hasResponse(socket) && "upgrade" in req && "httpAllowHalfOpen" in new http.Server();
+      return hasResponse(socket) && "httpAllowHalfOpen" in new http.Server();
     },
   },
   {

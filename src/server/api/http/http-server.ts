@@ -5,7 +5,7 @@
 
 import {
   createServer,
-  IncomingMessage,
+  type IncomingMessage,
   type RequestListener,
   type Server,
   type ServerOptions,
@@ -31,7 +31,7 @@ import { declaredLength } from "./io/body.ts";
 import { hasSentBytes, InFlightResponses } from "./io/in-flight-responses.ts";
 import { scheduleInput, sliceBufferedInput } from "./io/input-slicing.ts";
 import { lingerBeforeClose } from "./io/lingering-close.ts";
-import { handshakeResponse, SelectiveUpgradeRequest } from "./io/upgrade.ts";
+import { handshakeResponse, shouldUpgrade } from "./io/upgrade.ts";
 import { RequestLimit } from "./request-limit.ts";
 
 /** A listen address: a host and port, or the path of a Unix socket. */
@@ -89,7 +89,7 @@ export class HttpServer {
       connectionsCheckingInterval: scaled(1_000),
       keepAliveTimeout: scaled(limits.httpKeepAliveTimeoutMs),
       requireHostHeader: true,
-      IncomingMessage: serverOptions.hasWebSockets ? SelectiveUpgradeRequest : IncomingMessage,
+      shouldUpgradeCallback: serverOptions.hasWebSockets ? shouldUpgrade : undefined,
     };
     this.#responses = new InFlightResponses(memory);
     const requestLimit = new RequestLimit(memory);

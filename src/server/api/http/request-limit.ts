@@ -3,7 +3,7 @@
 import type { IncomingMessage, RequestListener, ServerResponse } from "node:http";
 import { Socket } from "node:net";
 import type { Duplex } from "node:stream";
-import { bufferedChunksOf, isUpgraded } from "../../../lib/node-internals.ts";
+import { bufferedChunksOf } from "../../../lib/node-internals.ts";
 import {
   type ClientAccount,
   type ConnectionProtocol,
@@ -14,6 +14,7 @@ import {
 import type { ClientMemory } from "../memory/client-memory.ts";
 import type { Hold } from "../memory/memory-pool.ts";
 import { acceptsEventStream, sendPlainError } from "./errors.ts";
+import { isWebSocketHandshake } from "./io/upgrade.ts";
 
 /** Overhead counted for each header name and each header value, in bytes. RFC 9113 counts 32 bytes per field. */
 const STRING_OVERHEAD_BYTES = 16;
@@ -94,7 +95,7 @@ class HttpConnection implements ConnectionProtocol {
   onRequest(req: IncomingMessage): void {
     this.#latest = req;
     this.#hasAdvanced = true;
-    this.#isUpgraded = isUpgraded(req);
+    this.#isUpgraded = isWebSocketHandshake(req);
   }
 
   /** Called after Node has parsed a chunk. Any part of the chunk may belong to the headers of the next request. */

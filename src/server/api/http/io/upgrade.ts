@@ -5,7 +5,6 @@
 
 import { type IncomingMessage, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
-import { upgradingOnly } from "../../../../lib/node-internals.ts";
 
 /**
  * The WebSocket handshake requests whose sockets Node's HTTP server has handed over with its "upgrade" event.
@@ -13,16 +12,15 @@ import { upgradingOnly } from "../../../../lib/node-internals.ts";
 const handshakes = new WeakSet<IncomingMessage>();
 
 /**
- * An HTTP request class that makes Node honour the Upgrade header only for WebSocket handshakes on JSON
- * gateway paths. CONNECT requests keep Node's default handling.
+ * Returns whether Node should honour a request's Upgrade header, which it should only for a WebSocket handshake
+ * on a path of the JSON gateway.
  *
  * Otherwise Node would stop parsing every request that has an Upgrade header, and lose the body of a POST
  * from a client that merely offers HTTP/2.
  */
-export const SelectiveUpgradeRequest = upgradingOnly(({ method, url = "", headers }) => {
-  if (method === "CONNECT") return true;
+export function shouldUpgrade({ method, url = "", headers }: IncomingMessage): boolean {
   return /^\/v3(?:beta)?\//.test(url) && method === "GET" && headers.upgrade?.toLowerCase() === "websocket";
-});
+}
 
 /**
  * Creates an HTTP response object for a WebSocket handshake, so that the handshake can be routed like any
