@@ -158,7 +158,8 @@ export class PeerServer {
     if (path !== undefined) await freeSocketPath(path);
     const server = this.#create(address);
     const onError = (error: Error): void => this.#options.log.error("a peer listener failed", { error });
-    await bind(server, path === undefined ? { port, host } : { path }, onError);
+    const reusePort = this.#options.config.isPortReused;
+    await bind(server, path === undefined ? { port, host, reusePort } : { path }, onError);
     this.#servers.push(server);
     return path === undefined ? (server.address() as AddressInfo).port : 0;
   }

@@ -88,7 +88,7 @@ export class HttpHandlers {
         at === undefined
           ? undefined
           : at.path === undefined
-            ? { host: at.host, port: at.port }
+            ? { host: at.host, port: at.port, reusePort: config.isPortReused }
             : { path: at.path },
       tls: at?.isTls ? tls : undefined,
       // A gateway request in JSON can be larger than the same request in protobuf.

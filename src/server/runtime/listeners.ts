@@ -94,11 +94,17 @@ export type EarlyPorts = readonly (StartupListener | undefined)[];
  * Binds the TCP ports for gRPC at the beginning of startup. A client that connects early then waits up to 10
  * seconds for the member to become ready, instead of being refused.
  */
-export function openEarlyPorts({ clientListeners }: Config, clock: Clock, log: Logger): Promise<EarlyPorts> {
+export function openEarlyPorts(
+  { clientListeners, isPortReused: reusePort }: Config,
+  clock: Clock,
+  log: Logger,
+): Promise<EarlyPorts> {
   const connectionLimiter = new ConnectionLimiter(clientConnectionsMax(descriptorsMax()), clock, log);
   return Promise.all(
-    clientListeners.map((at) =>
-      at.path === undefined ? StartupListener.open(at, connectionLimiter, clock, log) : undefined,
+    clientListeners.map(({ host, port, path }) =>
+      path === undefined
+        ? StartupListener.open({ host, port, reusePort }, connectionLimiter, clock, log)
+        : undefined,
     ),
   );
 }
@@ -254,7 +260,7 @@ function createTransport(
 
 /** Returns the listen addresses of the gRPC transport. */
 function addressesOf(
-  { clientListeners }: Config,
+  { clientListeners, isPortReused }: Config,
   tls: TlsSource | undefined,
   earlyPorts: EarlyPorts,
 ): Pick<TransportOptions, keyof TransportAddress | "alsoListen"> {
@@ -262,6 +268,7 @@ function addressesOf(
     host,
     port,
     path,
+    reusePort: isPortReused,
     acceptsPlaintext,
     tls: isTls ? tls : undefined,
     startupListener: earlyPorts[i],

@@ -55,7 +55,7 @@ async function assertBindable(context: StartContext, earlyPorts: EarlyPorts): Pr
       await freeSocketPath(path);
     }
     const server = createServer((socket) => socket.destroy());
-    await bind(server, path === undefined ? { host, port } : { path });
+    await bind(server, path === undefined ? { host, port, reusePort: config.isPortReused } : { path });
     servers.push(server);
   };
   try {

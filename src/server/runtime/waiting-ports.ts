@@ -43,7 +43,7 @@ export async function openWaitingPorts(
     ({ host, port, path, isTls }) =>
       new HttpServer({
         ...shared,
-        address: path === undefined ? { host, port } : { path },
+        address: path === undefined ? { host, port, reusePort: config.isPortReused } : { path },
         tls: isTls ? tls.client : undefined,
       }),
   );

@@ -5,7 +5,6 @@
 
 import {
   createServer,
-  type IncomingMessage,
   type RequestListener,
   type Server,
   type ServerOptions,
@@ -35,7 +34,8 @@ import { handshakeResponse, shouldUpgrade } from "./io/upgrade.ts";
 import { RequestLimit } from "./request-limit.ts";
 
 /** A listen address: a host and port, or the path of a Unix socket. */
-export type HttpAddress = { readonly host: string; readonly port: number } | { readonly path: string };
+export type HttpAddress =
+  { readonly host: string; readonly port: number; readonly reusePort?: boolean } | { readonly path: string };
 
 export interface HttpServerOptions {
   readonly listener: RequestListener;

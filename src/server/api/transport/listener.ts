@@ -78,7 +78,7 @@ class Listener {
    * EADDRINUSE, EACCES or ENOTFOUND.
    */
   async listen(): Promise<number> {
-    const { host, port, path, startupListener } = this.#address;
+    const { host, port, path, reusePort, startupListener } = this.#address;
     const onError = (error: Error): void =>
       this.#options.log.warn("failed to accept a connection", { error });
     if (path !== undefined) {
@@ -87,7 +87,7 @@ class Listener {
       return 0;
     }
     if (startupListener !== undefined) await startupListener.transferTo(this.#server, onError);
-    else await bind(this.#server, { host, port }, onError);
+    else await bind(this.#server, { host, port, reusePort }, onError);
     return (this.#server.address() as AddressInfo).port;
   }
 

@@ -40,14 +40,14 @@ export class StartupListener {
    * when the gRPC server tries to bind the same port.
    */
   static async open(
-    { host, port }: { readonly host: string; readonly port: number },
+    at: { readonly host: string; readonly port: number; readonly reusePort?: boolean },
     limiter: ConnectionLimiter,
     clock: Clock,
     log: Logger,
   ): Promise<StartupListener | undefined> {
     const listener = new StartupListener(limiter, clock, log);
     try {
-      await bind(listener.#server, { host, port }, ignore);
+      await bind(listener.#server, at, ignore);
       return listener;
     } catch {
       return undefined;

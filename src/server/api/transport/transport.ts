@@ -173,6 +173,8 @@ export interface ListenAddress {
   readonly port: number;
   /** Path of a Unix socket to use instead of `host` and `port`. */
   readonly path?: string | undefined;
+  /** Whether the TCP socket gets SO_REUSEPORT. */
+  readonly reusePort?: boolean | undefined;
   readonly tls: TlsSource | undefined;
   /** Whether a TLS port also accepts plaintext connections. */
   readonly acceptsPlaintext?: boolean | undefined;

@@ -81,7 +81,6 @@ export const compatibilityFlags: readonly CompatibilityFlag[] = [
     "",
     "the JSON gateway calls the API within the same process, so it needs no client key",
   ),
-  ignored("socket-reuse-port", "boolean", "false", "Node 20 does not support SO_REUSEPORT"),
   ignored("socket-reuse-address", "boolean", "false", "Node always sets SO_REUSEADDR"),
   ignored("logger", "string", "zap", "MetaStore does not offer a choice of logging library"),
   ignored("enable-pprof", "boolean", "false", "Go's pprof profiles are not available in Node"),

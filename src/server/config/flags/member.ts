@@ -107,6 +107,13 @@ export const memberFlags = {
       "Additional URLs that serve health checks and metrics. During startup, they already respond " +
       "while the member waits for a quorum, before the client URLs do.",
   }),
+  isPortReused: setting("socket-reuse-port", "etcd", "MEMBER", {
+    parser: asBoolean,
+    default: "false",
+    help:
+      "Set SO_REUSEPORT on the TCP listeners, so that other processes with this option can bind the same " +
+      "ports and receive a share of their connections. macOS and Windows do not support it.",
+  }),
   configFile: ruleInput("config-file", "etcd", "MEMBER", {
     parser: asText,
     help:
