@@ -19,10 +19,10 @@ type Api = typeof import("@opentelemetry/api");
  * because few users need them and they would double the installed size.
  */
 export const tracingPackages = {
-  "@opentelemetry/api": "1.9.0",
-  "@opentelemetry/resources": "2.12.1",
-  "@opentelemetry/sdk-trace": "2.12.1",
-  "@opentelemetry/exporter-trace-otlp-grpc": "0.223.2",
+  "@opentelemetry/api": "1.10.0",
+  "@opentelemetry/resources": "3.2.0",
+  "@opentelemetry/sdk-trace": "3.2.0",
+  "@opentelemetry/exporter-trace-otlp-grpc": "0.303.0",
 } as const;
 
 export interface Tracing {

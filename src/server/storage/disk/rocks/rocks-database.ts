@@ -30,7 +30,7 @@ import { RocksIterator } from "./rocks-iterator.ts";
  * Name and tested version of the optional npm package that provides RocksDB (see
  * docs/internals/adr/0001-rocksdb-binding.md).
  */
-export const rocksPackage = { name: "rocksdb-native", version: "3.18.1" } as const;
+export const rocksPackage = { name: "rocksdb-native", version: "3.21.2" } as const;
 
 const lockName = "metastore.lock";
 /** Maximum number of background jobs (memtable flushes and compactions) that RocksDB runs at a time. */
