@@ -2,6 +2,13 @@
 // The `metastore` executable. It runs the bundled program with a V8 code cache, because compiling the bundle
 // takes longer than most commands.
 
+// An older Node must be able to parse this file, so that it reaches this check.
+const nodeMajorMin = Number(require("../package.json").engines.node.replace(">=", ""));
+if (Number.parseInt(process.versions.node, 10) < nodeMajorMin) {
+  console.error(`metastore needs Node ${nodeMajorMin} or later, but this is Node ${process.versions.node}`);
+  process.exit(1);
+}
+
 // Without a listener, SIGUSR1 opens Node's debugger to every local user. Log rotation scripts often send it.
 process.on("SIGUSR1", () => {});
 

@@ -1,4 +1,4 @@
-# Runs the CI tier and the release check on the oldest supported Node version and on the recommended one.
+# Runs the CI tier and the release check.
 name: CI
 
 on:
@@ -17,17 +17,13 @@ jobs:
   test:
     runs-on: ubuntu-24.04
     timeout-minutes: 45
-    strategy:
-      fail-fast: false
-      matrix:
-        node: [20, 26]
     steps:
       - uses: actions/checkout@d23441a48e516b6c34aea4fa41551a30e30af803 # v6.1.0
         with:
           persist-credentials: false
       - uses: actions/setup-node@249970729cb0ef3589644e2896645e5dc5ba9c38 # v6.5.0
         with:
-          node-version: ${{ matrix.node }}
+          node-version: 26
           cache: npm
       # Go builds the etcd with which the tests compare MetaStore.
       - uses: actions/setup-go@924ae3a1cded613372ab5595356fb5720e22ba16 # v6.5.0
@@ -47,9 +43,9 @@ jobs:
         run: |
           sudo git config --system --add safe.directory "$GITHUB_WORKSPACE"
           sudo --preserve-env env "PATH=$PATH" bash .ci/run | tee "$RUNNER_TEMP/ci.log"
-      - name: Check that only the version of Node has caused skips
+      - name: Check that no test was skipped
         run: |
-          if grep '^skipped: ' "$RUNNER_TEMP/ci.log" | grep -Ev ': requires Node [0-9]+$'; then
+          if grep '^skipped: ' "$RUNNER_TEMP/ci.log"; then
             echo "::error::These tests did not run. Install what they need in this workflow."
             exit 1
           fi

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
-import { writeFileSync } from "node:fs";
+import { spawnSync } from "node:child_process";
+import { readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { freePort } from "../../support/harness/ports.ts";
 import { repositoryRoot } from "../../support/harness/programs.ts";
@@ -48,8 +49,27 @@ describe("A member on a system that lacks a facility", () => {
     await startAfter('process.execve = () => { throw new Error("EPERM"); };');
   });
 
-  it("serves if Node's executable cannot be run again, for which older releases of Node abort", async () => {
+  it("serves if Node's executable cannot be run again, for which Node 26.0 aborts", async () => {
     await startAfter("process.execPath = __filename; process.execve = () => process.exit(134);");
+  });
+});
+
+describe("metastore on an older Node", () => {
+  afterEach(cleanUp);
+
+  it("names the version that it needs in one line, and creates no file", async () => {
+    const preload = join(temporaryFolder(), "preload.cjs");
+    writeFileSync(preload, 'Object.defineProperty(process.versions, "node", { value: "25.9.0" });');
+    const urls = ["--listen-client-urls=http://127.0.0.1:0", "--listen-peer-urls=http://127.0.0.1:0"];
+    const args = ["--require", preload, join(await buildCli(), "bin/run.js"), "serve", ...urls];
+    const cwd = temporaryFolder();
+    const { status, stdout, stderr } = spawnSync(process.execPath, args, {
+      cwd,
+      encoding: "utf8",
+      timeout: 30_000,
+    });
+    assert.equal(stderr, "metastore needs Node 26 or later, but this is Node 25.9.0\n");
+    assert.deepEqual([status, stdout, readdirSync(cwd)], [1, "", []]);
   });
 });
 
