@@ -33,7 +33,7 @@ export const defineRequire =
  *
  * - Express loads iconv-lite's character tables for its body parsers.
  * - grpc-js loads @grpc/proto-loader for channelz and ORCA load reports.
- * - oclif loads semver to warn about Node versions older than 18, and ignores a failure to load it.
+ * - oclif loads semver to warn about an unsupported Node, and ignores a failure to load it.
  * - oclif loads typescript to run commands from source, and falls back to the built files without it.
  * - Ink imports its devtools.js if DEV=true, and prints a warning if React DevTools is not installed.
  */

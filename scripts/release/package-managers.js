@@ -61,7 +61,6 @@ export function checkPackageManager(manager, archive, scratch) {
     assert.ok(command, `the error names no command of ${manager}: ${stderr}`);
     return true;
   });
-  // npm passes this repository's engine-strict to its scripts, and the newest OpenTelemetry declares a newer Node.
-  shell(manager === "npm" ? `${command} --engine-strict=false` : command, project);
+  shell(command, project);
   run();
 }

@@ -35,8 +35,6 @@ export class AtomicGuard {
       return await this.#currentAttempt.run(attempt, work);
     } finally {
       this.#runningAttempts.delete(attempt);
-      // Before Node 24, an enabled storage slows down every promise of the process.
-      if (this.#runningAttempts.size === 0) this.#currentAttempt.disable();
     }
   }
 

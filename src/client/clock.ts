@@ -18,7 +18,7 @@ export interface ClientClock {
 export const systemClock: ClientClock = {
   nowMs: () => performance.now(),
   after(delayMs, fn, options) {
-    // Since Node 24, a negative delay prints a warning. It results from a deadline that has already passed.
+    // A negative delay prints a warning. It results from a deadline that has already passed.
     const handle = setTimeout(fn, Math.min(Math.max(0, delayMs), TIMER_MS_MAX));
     if (options?.isUnref) handle.unref();
     return { cancel: () => cancelTimer(handle, delayMs) };

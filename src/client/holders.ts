@@ -11,7 +11,6 @@ export class Holders {
   /** The callbacks, as members of `#holders`, that have started the code which is running now. */
   readonly #callers = new AsyncLocalStorage<readonly { readonly name: string | undefined }[]>();
   readonly #whenNone: (() => void)[] = [];
-  #callbackCount = 0;
 
   /** True if the calling code was started by a callback that has not returned yet. */
   get isInCallback(): boolean {
@@ -36,13 +35,9 @@ export class Holders {
     const holder = { name };
     const remove = this.add(holder);
     const outer = this.#callers.getStore()?.filter((each) => this.#holders.has(each)) ?? [];
-    this.#callbackCount += 1;
     try {
       return await this.#callers.run([...outer, holder], callback);
     } finally {
-      this.#callbackCount -= 1;
-      // Before Node 24, an enabled storage slows down every promise of the process.
-      if (this.#callbackCount === 0) this.#callers.disable();
       remove();
     }
   }

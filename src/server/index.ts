@@ -39,7 +39,6 @@ export {
 export type { ConfigInput, FlagSpec } from "./config/index.ts";
 export {
   type Config,
-  defaultQuotaBytes,
   largerHeapBytes,
   loadConfig,
   readGoFlags,

@@ -13,7 +13,6 @@ import { limits } from "../../src/lib/limits.ts";
 import type { DuplexStream, TransportFactory } from "../../src/server/api/transport/transport.ts";
 import { defaultConfig } from "../../src/server/config/index.ts";
 import { until } from "../support/harness/polling.ts";
-import { skipIf } from "../support/harness/skip.ts";
 import {
   call,
   duplex,
@@ -396,13 +395,7 @@ export function describeConnections(name: string, create: TransportFactory): voi
       assert.equal(hasGoaway, false);
     });
 
-    it("keeps the connection open when a client cancels thousands of calls", async function () {
-      // Node versions before 24 enforce nghttp2's reset limit (a burst of 1,000, then 33 per second) and
-      // cannot configure it.
-      skipIf(
-        this,
-        name === "@grpc/grpc-js" && Number(process.versions.node.split(".")[0]) < 24 && "requires Node 24",
-      );
+    it("keeps the connection open when a client cancels thousands of calls", async () => {
       let count = 0;
       const { port } = await start({
         "/t.T/Chat": duplex((stream) => {

@@ -57,19 +57,4 @@ describe("The tiers of tests", () => {
   it("plan at most two hours for the gate", () => {
     assert.ok(minutesOf("release") <= 120, `the steps add up to ${minutesOf("release")} minutes`);
   });
-
-  it("expect each skip that an older version of Node causes", () => {
-    const reasons = testFiles.flatMap((file) => {
-      const source = readFileSync(join(repositoryRoot, file), "utf8");
-      return Array.from(
-        source.matchAll(/skipIf\([^;]*"([^"]*Node \d[^"]*)"/g),
-        ([, reason]) => `${file}: ${reason}`,
-      );
-    });
-    assert.notDeepEqual(reasons, []);
-    assert.deepEqual(
-      reasons.filter((reason) => !suites["on-node"].expectedSkips.test(reason)),
-      [],
-    );
-  });
 });

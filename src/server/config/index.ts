@@ -15,7 +15,6 @@ export { defaultClusterToken } from "./flags/member.ts";
 export type { NamedFile } from "./flags/tls.ts";
 export {
   availableMemory,
-  defaultQuotaBytes,
   largerHeapBytes,
   type MemoryBudget,
   memoryBudgetOf,

@@ -118,7 +118,7 @@ export function availableMemory(): AvailableMemory {
   );
   const workerHeapMib = resourceLimits.maxOldGenerationSizeMb;
   return {
-    // Without a limit, Node returns undefined, 0 or a huge number, depending on its version and the system.
+    // Without a limit, Node returns 0 or a huge number, depending on the system.
     totalBytes: Math.min(
       totalmem(),
       process.constrainedMemory() || Number.POSITIVE_INFINITY,

@@ -1,7 +1,7 @@
 /**
  * The memory engine's hash table, which finds the history of a key.
  *
- * It hashes the keys itself, and uses the hashes as the keys of its Maps. Since Node 26, V8 interns every string that is a key of a Map
+ * It hashes the keys itself, and uses the hashes as the keys of its Maps. V8 interns every string that is a key of a Map
  * or Set: it adds the string to one table for the whole process, which each full garbage collection scans without yielding.
  * With millions of keys, that scan would pause the member for hundreds of milliseconds.
  */

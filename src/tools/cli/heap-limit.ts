@@ -60,28 +60,27 @@ export function restartWithHeap(config: object, heapBytes: number | undefined): 
 
 /** Replaces the process with one that runs the same command line. Returns if that is impossible or has been done. */
 export function replaceProcess(config: object, { heapBytes, v8Flags = [], env }: HeapSettings): void {
-  // Node has this function since 22.15. It throws on Windows.
-  const { execve } = process as { execve?: (file: string, args: string[], env: object) => never };
-  if (execve === undefined || process.platform === "win32") return;
+  if (process.execve === undefined || process.platform === "win32") return;
   if (workerPathOf(config) === undefined || wouldLoseInput() || !canRunNode()) return;
   const flags = [
     ...(heapBytes === undefined ? [] : [`--max-old-space-size=${toMib(heapBytes)}`]),
     ...v8Flags,
   ];
   for (const stream of [process.stdout, process.stderr]) restoreBlockingMode(stream);
+  const args = [process.argv0, ...flags, ...process.execArgv, ...process.argv.slice(1)];
   try {
-    execve(process.execPath, [process.argv0, ...flags, ...process.execArgv, ...process.argv.slice(1)], {
+    process.execve(process.execPath, args, {
       ...process.env,
       ...env,
       [ADDED_FLAGS_VARIABLE]: flags.join(" "),
     });
   } catch {
-    // The process is unchanged, so the caller continues as on a Node without this function.
+    // The process is unchanged, so the caller continues as on Windows.
   }
 }
 
 /**
- * Returns whether the system can run Node's executable, which it cannot under some emulators. Older releases of Node abort the
+ * Returns whether the system can run Node's executable, which it cannot under some emulators. Node 26.0 aborts the
  * process if `execve` fails, so catching its error is not enough.
  */
 function canRunNode(): boolean {

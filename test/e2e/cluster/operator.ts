@@ -44,6 +44,4 @@ async function runDrill(folder: string, storage: string): Promise<ScenarioResult
   }
 }
 
-// Exit explicitly. Node 20 sometimes spins forever on a request that it has lost, instead of exiting when the
-// event loop is empty.
 process.exit(await main());

@@ -66,6 +66,4 @@ async function main(): Promise<number> {
   return failed === 0 ? 0 : 1;
 }
 
-// Exit explicitly. Node 20 sometimes spins forever on a request that it has lost, instead of exiting when the
-// event loop is empty.
 process.exit(await main());

@@ -16,17 +16,13 @@ import {
 } from "../support/cli-process.ts";
 
 /**
- * A preload script that reports negative timer delays on every Node version. It also makes the monotonic clock
- * advance with each reading, so that every poll ends after the next one was due.
+ * A preload script that makes the monotonic clock advance with each reading, so that every poll ends after the next
+ * one was due. Node warns of a negative delay.
  */
-const timerSpy = `
-const [setTimer, now] = [setTimeout, performance.now.bind(performance)];
+const fastClock = `
+const now = performance.now.bind(performance);
 let readings = 0;
-performance.now = () => now() + 100 * readings++;
-globalThis.setTimeout = (callback, delayMs, ...rest) => {
-  if (delayMs < 0) process.emitWarning("negative delay");
-  return setTimer(callback, delayMs, ...rest);
-};`;
+performance.now = () => now() + 100 * readings++;`;
 
 describe("metastore browse", function () {
   this.timeout(120_000);
@@ -44,12 +40,12 @@ describe("metastore browse", function () {
 
   it("shows a value and the lease count, and exits without a warning or a negative timer delay", async () => {
     await metastore(["put", "greeting", "hello", "--ttl", "600", "--endpoints", server.endpoint]);
-    const spy = join(temporaryFolder(), "spy.cjs");
-    writeFileSync(spy, timerSpy);
+    const preload = join(temporaryFolder(), "preload.cjs");
+    writeFileSync(preload, fastClock);
     terminal = PseudoTerminal.run([
       process.execPath,
       "-r",
-      spy,
+      preload,
       program,
       "browse",
       "--endpoints",

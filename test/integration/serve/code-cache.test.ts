@@ -1,8 +1,6 @@
 import assert from "node:assert/strict";
 import { chownSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { limits } from "../../../src/lib/limits.ts";
-import { defaultQuotaBytes, largerHeapBytes } from "../../../src/server/index.ts";
 import { skipIf } from "../../support/harness/skip.ts";
 import { buildCli } from "../support/cli-build.ts";
 import { metastore, startTestServer, temporaryFolder } from "../support/cli-process.ts";
@@ -39,12 +37,7 @@ describe("V8 code cache", () => {
     };
     await run();
     const first = cacheFiles(folder);
-    // If Node cannot replace the process, a larger heap needs a worker thread, which has a cache of its own.
-    const isInWorker =
-      !("execve" in process) &&
-      defaultQuotaBytes("memory") < limits.quotaBytes &&
-      largerHeapBytes() !== undefined;
-    assert.equal(first.size, isInWorker ? 3 : 2);
+    assert.equal(first.size, 2);
     await run();
     assert.deepEqual(cacheFiles(folder), first, "a cache that V8 rejected would have been rewritten");
   });

@@ -11,11 +11,10 @@ if (!require("node:worker_threads").isMainThread) require("node:fs").writeSync(2
 const url = "http://127.0.0.1:0";
 const settings = { name: "configured", "listen-client-urls": url, "listen-peer-urls": url };
 
-describe("A member with 2 GiB of memory, on a Node that can replace its process", function () {
+describe("A member with 2 GiB of memory", function () {
   this.timeout(60_000);
   before(function () {
     skipIf(this, process.platform !== "linux" && "requires Linux");
-    skipIf(this, !("execve" in process) && "requires Node 22");
   });
   afterEach(cleanUp);
 

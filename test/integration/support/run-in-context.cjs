@@ -11,8 +11,6 @@ for (const name of Object.getOwnPropertyNames(globalThis)) {
   if (!(name in contextGlobal)) Object.defineProperty(contextGlobal, name, { get: () => globalThis[name] });
 }
 Object.assign(contextGlobal, { console });
-// Node 20 adds these symbols only to its main context. Jest copies them in the same way.
-for (const name of ["dispose", "asyncDispose"]) contextGlobal.Symbol[name] ??= Symbol[name];
 
 const modules = new Map();
 

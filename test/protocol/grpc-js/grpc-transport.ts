@@ -102,7 +102,7 @@ export class GrpcTransport implements Transport {
     this.#server.tryShutdown((error) => {
       if (error) this.#options.log.debug("the gRPC server closed with an error", { error });
     });
-    // Wait for the sessions, not for tryShutdown. Since Node 24 its callback runs immediately, because
+    // Wait for the sessions, not for tryShutdown. Its callback runs immediately, because
     // closing the server marks the sessions as closed.
     const drained = Promise.withResolvers<void>();
     this.#onSessionsGone = drained.resolve;

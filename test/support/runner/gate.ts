@@ -3,12 +3,9 @@ import { execFileSync } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { availableParallelism, totalmem } from "node:os";
 import { join } from "node:path";
-import { nodeVersion } from "./install-node.ts";
 import { relaxationLines } from "./relaxed-checks.ts";
 import { hasFailed, type Result } from "./step.ts";
 
-/** The newest LTS version of Node, on which the gate runs. */
-export const GATE_NODE_MAJOR = 26;
 export const GATE_PAGE = "docs/reports/release.md";
 
 /** A mistake in the options, or a host or checkout on which the tier cannot run. */
@@ -69,8 +66,8 @@ export function writeGatePage(root: string, { commit, seed, stepCount, minutes, 
     "",
     `**${headline}** ${passedCount} of ${stepCount} steps ended without a failure, in one run of ${Math.round(minutes)} minutes.`,
     "",
-    `The run used Node ${nodeVersion()} and seed ${seed}, on ${host}, and ended on ${new Date().toISOString().slice(0, 10)}.`,
-    "The gate runs samples of the long suites. It does not include the soak test, other versions of Node or a real Kubernetes cluster,",
+    `The run used Node ${process.version} and seed ${seed}, on ${host}, and ended on ${new Date().toISOString().slice(0, 10)}.`,
+    "The gate runs samples of the long suites. It does not include the soak test or a real Kubernetes cluster,",
     "which belong to the [nightly and weekly tiers](nightly.md).",
     "",
     "| `npm test --` | Passed | Failed | Skipped | Minutes |",

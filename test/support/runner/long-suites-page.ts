@@ -3,7 +3,6 @@
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type Checkout, checkoutOf } from "./gate.ts";
-import { nodeVersion } from "./install-node.ts";
 import { isRelaxed, relaxationLines } from "./relaxed-checks.ts";
 import { hasFailed, type Result } from "./step.ts";
 import { stagesOf } from "./tiers.ts";
@@ -32,8 +31,7 @@ export function recordResults(root: string, { checkout, seed, results }: LongRun
     const result = results.find((each) => each.name === name);
     if (result === undefined) continue;
     const minutes = (result.seconds / 60).toFixed(1);
-    const node = line.startsWith("on-node") ? "as named" : nodeVersion();
-    rows.set(line, [verdictOf(result), now.commit.slice(0, 8), node, seed, minutes].join(" | "));
+    rows.set(line, [verdictOf(result), now.commit.slice(0, 8), process.version, seed, minutes].join(" | "));
   }
   writeFileSync(path, pageOf(rows));
   return `The results are in ${LONG_SUITES_PAGE}.`;

@@ -15,8 +15,7 @@ import { isBuildCurrent } from "../../../scripts/build-stamp.cjs";
 import { buildEtcd } from "../../compatibility/etcd-suites/programs.ts";
 import { missingCgroupSupport } from "../../e2e/memory/cgroup.ts";
 import { findProgram, repositoryRoot } from "../harness/programs.ts";
-import { checkoutOf, cleanCommitOf, GATE_NODE_MAJOR, GATE_PAGE, SetupError, writeGatePage } from "./gate.ts";
-import { switchToNode } from "./install-node.ts";
+import { checkoutOf, cleanCommitOf, GATE_PAGE, SetupError, writeGatePage } from "./gate.ts";
 import { recordResults } from "./long-suites-page.ts";
 import type { Counts } from "./output.ts";
 import { hasFailed, type Result, runStages } from "./step.ts";
@@ -103,7 +102,6 @@ async function runTier(tier: Tier, args: string[]): Promise<number> {
     process.env["METASTORE_SEED"] = String(seed);
     console.log(`To repeat this run, set METASTORE_SEED=${seed}`);
   }
-  if (commit !== undefined) switchToNode(GATE_NODE_MAJOR);
   const checkout = isLong ? checkoutOf(repositoryRoot) : undefined;
 
   const interruption = new AbortController();

@@ -31,7 +31,6 @@ function matching(pattern: RegExp): string[] {
   return testFiles.filter((file) => whole.test(file));
 }
 
-// Commands name `node` instead of this process's executable, because the gate puts another version on the PATH.
 export const node = (...args: string[]): Command => ["node", ...args];
 export const mocha = (...args: string[]): Command => [
   "node",
@@ -113,11 +112,6 @@ export const suites = {
     summary: "Known vulnerabilities of the dependencies that a release contains",
     command: node("test/support/runner/audit.ts"),
     expectedSkips: /the registry offers no audit/,
-  },
-  "on-node": {
-    summary: "A command on another major version of Node",
-    command: node("test/support/runner/on-node.ts"),
-    expectedSkips: /: requires Node \d+$/,
   },
   coverage: {
     summary: "Branch coverage: above 95 % for MVCC, storage and leases, and 97 % for Raft",

@@ -69,7 +69,6 @@ const table = {
     [5, "deploy"],
   ],
   nightly: [
-    [17, "on-node 20 npm test -- ci"],
     [140, "simulation --seeds 1000 --seed SEED --storage mixed"],
     [13, "cluster --seed SEED"],
     [9, "cluster-tests"],
@@ -104,11 +103,6 @@ const table = {
   ],
   // These steps check code that rarely changes, other projects' programs, or the tests themselves.
   weekly: [
-    [17, "on-node 22 npm test -- ci"],
-    [17, "on-node 24 npm test -- ci"],
-    [1, "on-node 20 npm test -- package"],
-    [1, "on-node 22 npm test -- package"],
-    [1, "on-node 24 npm test -- package"],
     [5, "coverage"],
     [20, "simulation --seeds 1000 --seed SEED --storage memory"],
     [25, "simulation --regressions"],

@@ -161,7 +161,7 @@ function flagsGiven(execArgv: readonly string[], tune = disableMarkingTasks): st
 }
 
 async function peakBytes(nodeFlags: readonly string[]): Promise<number> {
-  // The default young generation of newer Node versions is so large that the workload's objects can die in it.
+  // The default young generation is so large that the workload's objects can die in it.
   const flags = ["--max-semi-space-size=1", ...nodeFlags];
   const { stdout } = await run(process.execPath, [...flags, churn]);
   return Number(stdout);

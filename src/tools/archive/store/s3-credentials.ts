@@ -39,8 +39,6 @@ export async function credentialSourceOf(
   // Keys in the environment override AWS_PROFILE, as in the AWS CLI. The SDK has the opposite order.
   const keys = keysIn(env, bucket);
   if (keys !== undefined) return { get: async () => keys };
-  // The warning announces that later releases of the SDK need Node 22, which does not concern the bundled one.
-  process.env["AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED"] = "true";
   const { defaultProvider } = await import("./libraries.ts");
   const newChain = () =>
     defaultProvider({

@@ -1,4 +1,8 @@
-/** Parses the value of every time flag. It accepts each notation in which the CLI, the console or a member's log prints a time. */
+/**
+ * Parses the value of every time flag. It accepts each notation in which the CLI, the console or a member's log prints a time.
+ *
+ * It uses `Date`, because `Temporal` takes a zone such as TZ=JST-9 for UTC, and throws if TZ is empty.
+ */
 
 import { UsageError } from "../../../lib/errors.ts";
 import { parseDuration } from "../../../lib/settings.ts";

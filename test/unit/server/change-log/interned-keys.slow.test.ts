@@ -1,4 +1,4 @@
-/** Only Node 26 and later intern the keys of a Map, so only there can this test fail. `key-table.ts` explains the cost. */
+/** V8 interns the keys of a Map. `key-table.ts` explains the cost. */
 
 import assert from "node:assert/strict";
 import { setFlagsFromString } from "node:v8";

@@ -24,7 +24,7 @@ async function replaceConnections(): Promise<void> {
   const sockets = Array.from({ length: AT_A_TIME }, () => {
     const socket = new Duplex({ read() {}, write: (_chunk, _encoding, done) => done() });
     transport.connect(socket, "peer");
-    // Since Node 24, every stream survives until a full collection, and its listeners would keep the connection alive.
+    // Every stream survives until a full collection, and its listeners would keep the connection alive.
     socket.once("close", () => socket.removeAllListeners());
     return socket;
   });

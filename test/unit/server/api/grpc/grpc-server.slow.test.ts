@@ -29,7 +29,7 @@ describe("GrpcServer with thousands of short-lived connections", () => {
   it("frees closed connections early enough that V8's old-generation heap barely grows", async function () {
     this.timeout(60_000);
     // The flags turn off the decisions of V8 that depend on timing. With a Map of connections, the growth is about 40 MB.
-    // Since Node 24, the sockets alone take 10 MB.
+    // The sockets alone take 10 MB.
     const flags = [
       "--expose-gc",
       "--min-semi-space-size=16",
