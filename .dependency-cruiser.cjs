@@ -3,9 +3,12 @@
 const layers = [
   ["lib", "^src/lib/"],
   ["undo", "^src/undo/"],
+  ["fingerprint", "^src/migrations/fingerprint\\.ts$"],
   ["change-files", "^src/change-log/"],
+  ["change-file-migrations", "^src/migrations/change-log/"],
   ["tls", "^src/tls/"],
   ["codec", "^src/codec/"],
+  ["tool-migrations", "^src/migrations/tools/"],
   ["util", "^src/server/util/"],
   ["raft", "^src/server/raft/"],
   ["storage", "^src/server/storage/"],
@@ -14,10 +17,13 @@ const layers = [
   ["lease", "^src/server/lease/"],
   ["watch", "^src/server/watch/"],
   ["state", "^src/server/state/"],
+  ["state-migrations", "^src/migrations/state/"],
   ["change-log", "^src/server/change-log/"],
   ["backup-format", "^src/server/backup-format/"],
+  ["backup-migrations", "^src/migrations/backup/"],
   ["config", "^src/server/config/"],
   ["node", "^src/server/node/"],
+  ["member-migrations", "^src/migrations/member/"],
   ["peer", "^src/server/peer/"],
   ["api", "^src/server/api/"],
   ["server-support", "^src/server/(failpoints|logging|metrics)/"],
@@ -40,6 +46,7 @@ const layerRules = layers.map(([name, path], position) => ({
 
 const modules = [
   ...["tls", "codec", "client", "testing", "change-log", "undo"],
+  ...["change-log", "state", "backup", "member"].map((name) => `migrations/${name}`),
   ...["archive", "archive/store", "doctor", "mirror", "monitor", "plan", "playground", "record", "transfer", "tui", "undo"].map(
     (name) => `tools/${name}`,
   ),
