@@ -296,7 +296,7 @@ function toStamp(origin: Omit<ChangeStamp, "timeMs">, timeMs: number, flags: num
   return flags & flag.isTimeUpperBound ? { ...stamp, isTimeUpperBound: true } : stamp;
 }
 
-class FieldReader {
+export class FieldReader {
   readonly #bytes: Buffer;
   #at = 0;
 

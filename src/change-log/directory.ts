@@ -13,10 +13,9 @@ import {
   DamagedFileError,
   FILE_SUFFIX,
   fileNameOf,
-  NewerFormatError,
+  UnknownFormatError,
 } from "./file-format.ts";
-import { ChangeFileReader } from "./file-reader.ts";
-import type { Span } from "./types.ts";
+import { ChangeFileReader, type EarlierReaderOf } from "./file-reader.ts";
 
 const TEMPORARY_SUFFIX = ".tmp";
 
@@ -24,6 +23,12 @@ const TEMPORARY_SUFFIX = ".tmp";
 export interface TemporaryFile {
   readonly sizeBytes: number;
   append(buffers: readonly Uint8Array[]): Promise<void>;
+}
+
+export interface DirectoryOptions {
+  readonly earlierReaderOf: EarlierReaderOf;
+  /** If true, temporary and corrupt files are left to the process that writes the directory. */
+  readonly isReadOnly?: boolean;
 }
 
 /** Methods reject with the error of the disk, unless they say otherwise. */
@@ -36,12 +41,20 @@ export class ChangeDirectory {
   /** The names of the temporary files that are in use, each with a promise that resolves when its use ends. */
   readonly #temporaryNames = new Map<string, Promise<void>>();
   #temporaryCount = 0;
-  /** The names of the files that have a newer format. They are not in `files`. */
-  readonly #newerNames = new Set<string>();
+  /** The intact files that are not in `files`, by name, each with its first revision. Only a request to forget deletes them. */
+  readonly #ignored = new Map<string, number>();
+  readonly #earlierReaderOf: EarlierReaderOf;
+  /** Set once a scan has found a file whose format is unknown. */
+  unknownFormat: { readonly path: string; readonly reason: string } | undefined;
   readonly #unreadable = new WeakSet<ChangeFile>();
 
-  /** @param options - With `isReadOnly`, temporary and corrupt files are left to the process that writes the directory. */
-  constructor(path: string, disk: ChangeDisk, log: Logger, { isReadOnly = false } = {}) {
+  constructor(
+    path: string,
+    disk: ChangeDisk,
+    log: Logger,
+    { earlierReaderOf, isReadOnly = false }: DirectoryOptions,
+  ) {
+    this.#earlierReaderOf = earlierReaderOf;
     this.#isReadOnly = isReadOnly;
     this.path = path;
     this.disk = disk;
@@ -57,7 +70,7 @@ export class ChangeDirectory {
   readonly isReadable = (file: ChangeFile): boolean => !this.#unreadable.has(file);
 
   get isEmpty(): boolean {
-    return this.#files.length + this.#newerNames.size === 0;
+    return this.#files.length + this.#ignored.size === 0;
   }
 
   get sizeBytes(): number {
@@ -69,7 +82,7 @@ export class ChangeDirectory {
     // A file that is added during the scan is not in this list, and therefore cannot look deleted.
     const listed = this.#files;
     const names = new Set(await this.disk.run((fs) => fs.readDirectory(this.path)).catch(emptyIfMissing));
-    for (const name of this.#newerNames) if (!names.delete(name)) this.#newerNames.delete(name);
+    for (const name of this.#ignored.keys()) if (!names.delete(name)) this.#ignored.delete(name);
     for (const file of listed) if (!names.delete(fileNameOf(file))) this.#dropMissing(file);
     for (const name of names) {
       if (name.endsWith(FILE_SUFFIX)) await this.#adopt(name);
@@ -89,9 +102,9 @@ export class ChangeDirectory {
     this.#temporaryNames.set(name, ended.promise);
     try {
       await this.#writeTemporary(path, write);
-      const reader = await ChangeFileReader.open(this.disk, path);
+      const reader = await ChangeFileReader.open(this.disk, path, this.#earlierReaderOf);
       await (isVerified ? reader.verify() : Promise.resolve()).finally(() => reader.close());
-      await this.#setNewerAside(fileNameOf(reader.file));
+      await this.#setIgnoredAside(fileNameOf(reader.file));
       await this.disk.run((fs) => fs.rename(path, join(this.path, fileNameOf(reader.file))));
       this.#insert(reader.file);
       await this.disk.run((fs) => fs.syncDirectory(this.path));
@@ -122,17 +135,6 @@ export class ChangeDirectory {
     await this.disk.run((fs) => fs.syncDirectory(this.path));
   }
 
-  /** Deletes the files of a newer format that `isUnwanted` selects by the spans in their names. */
-  async removeNewer(isUnwanted: (span: Span) => boolean): Promise<void> {
-    for (const name of this.#newerNames) {
-      const [from = 0, to = 0] = name.split(/[-.]/, 2).map(Number);
-      if (!isUnwanted({ from, to })) continue;
-      await this.#unlink(name);
-      await this.disk.run((fs) => fs.syncDirectory(this.path));
-      this.#newerNames.delete(name);
-    }
-  }
-
   /**
    * Deletes abandoned temporary files, and the files whose names begin before `revision`. Call this once `files` has none of those,
    * because that list lacks the files that could not be read or deleted.
@@ -142,9 +144,12 @@ export class ChangeDirectory {
     const unwanted = names.filter((name) =>
       name.endsWith(TEMPORARY_SUFFIX)
         ? !this.#temporaryNames.has(name)
-        : Number.parseInt(name, 10) < revision,
+        : (this.#ignored.get(name) ?? Number.parseInt(name, 10)) < revision,
     );
-    for (const name of unwanted) await this.#unlink(name);
+    for (const name of unwanted) {
+      await this.#unlink(name);
+      this.#ignored.delete(name);
+    }
     if (unwanted.length > 0) await this.disk.run((fs) => fs.syncDirectory(this.path));
   }
 
@@ -161,7 +166,12 @@ export class ChangeDirectory {
   async read<T>(file: ChangeFile, use: (reader: ChangeFileReader) => Promise<T>): Promise<T> {
     let reader: ChangeFileReader | undefined;
     try {
-      reader = await ChangeFileReader.open(this.disk, join(this.path, fileNameOf(file)), file);
+      reader = await ChangeFileReader.open(
+        this.disk,
+        join(this.path, fileNameOf(file)),
+        this.#earlierReaderOf,
+        file,
+      );
       return await use(reader);
     } catch (error) {
       if (reader === undefined && errorCode(error) === "ENOENT") this.#dropMissing(file);
@@ -197,34 +207,41 @@ export class ChangeDirectory {
     }
   }
 
-  /** Frees a name if a file of a newer format has it. */
-  async #setNewerAside(name: string): Promise<void> {
-    if (!this.#newerNames.has(name)) return;
-    const otherName = name.replace(FILE_SUFFIX, `.newer${FILE_SUFFIX}`);
+  /** Frees a name if an ignored file has it. */
+  async #setIgnoredAside(name: string): Promise<void> {
+    const from = this.#ignored.get(name);
+    if (from === undefined) return;
+    const otherName = name.replace(FILE_SUFFIX, `.ignored${FILE_SUFFIX}`);
     await this.disk.run((fs) => fs.rename(join(this.path, name), join(this.path, otherName)));
-    this.#newerNames.add(otherName).delete(name);
+    this.#ignored.set(otherName, from).delete(name);
   }
 
   async #adopt(name: string): Promise<void> {
     if (this.#files.some((file) => fileNameOf(file) === name)) return;
+    const path = join(this.path, name);
     try {
-      const reader = await ChangeFileReader.open(this.disk, join(this.path, name));
+      const reader = await ChangeFileReader.open(this.disk, path, this.#earlierReaderOf);
       reader.close();
-      if (fileNameOf(reader.file) !== name) throw new DamagedFileError("it has the name of another file");
-      this.#insert(reader.file);
+      if (fileNameOf(reader.file) === name) this.#insert(reader.file);
+      else this.#ignore(name, reader.file.from, `its name should be ${fileNameOf(reader.file)}`);
     } catch (error) {
-      if (error instanceof NewerFormatError) {
-        this.#newerNames.add(name);
-        this.#log.warn("ignoring a file of the change log that has a newer format", {
-          path: join(this.path, name),
-        });
-        return;
+      if (error instanceof UnknownFormatError) {
+        this.unknownFormat = { path, reason: error.message };
+        this.#ignore(name, Number.parseInt(name, 10), error.message);
       }
       // One unreadable file must not hide the others. It is a gap until a later scan can read it.
       if (!(error instanceof DamagedFileError)) return;
       this.#reportDamage(name, error);
       await this.#unlink(name);
     }
+  }
+
+  #ignore(name: string, from: number, reason: string): void {
+    this.#ignored.set(name, from);
+    this.#log.warn("keeping a file of the change log that cannot be used", {
+      path: join(this.path, name),
+      reason,
+    });
   }
 
   #insert(added: ChangeFile): void {

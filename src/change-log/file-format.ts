@@ -11,12 +11,14 @@
 import { brotliCompressSync, brotliDecompressSync, constants } from "node:zlib";
 import type { ByteString } from "../lib/bytes.ts";
 import { crc32 } from "../lib/hash/crc32.ts";
+import { needsLaterRelease } from "../lib/version.ts";
 import type { Thinnable } from "./thinning-rule.ts";
 import type { Span } from "./types.ts";
 
-/** The last bytes of a file. The digit is the version of the format. */
-const MAGIC = "MSCHANG1";
-export const TRAILER_BYTES = 8 + MAGIC.length;
+/** The version of the format that this release writes. It follows `MAGIC` as the last byte of a file. */
+export const FILE_FORMAT = 2;
+const MAGIC = "MSCHANG";
+export const TRAILER_BYTES = 8 + MAGIC.length + 1;
 export const FILE_SUFFIX = ".changes";
 /** Length to which the keys in the index are cut, in bytes. */
 export const INDEX_KEY_BYTES_MAX = 256;
@@ -54,7 +56,7 @@ export interface FileOrigin {
   readonly timelineId: string;
   /** The time by the writer's clock. It is the age of a file whose changes have no times. */
   readonly writtenAtMs: number;
-  /** How often the file has been thinned. It gives each result a name of its own. */
+  /** How often the file has been thinned or converted. It gives each result a name of its own. */
   readonly generation?: number | undefined;
 }
 
@@ -86,6 +88,7 @@ export interface FileSummary extends Span, FileOrigin {
 
 /** A file that exists. */
 export interface ChangeFile extends FileSummary {
+  readonly format: number;
   readonly sizeBytes: number;
 }
 
@@ -94,8 +97,10 @@ export class DamagedFileError extends Error {
   override readonly name = "DamagedFileError";
 }
 
-/** A file ends like one that a later version of MetaStore has written. */
-export class NewerFormatError extends DamagedFileError {}
+/** A file has a format that this release does not know. */
+export class UnknownFormatError extends Error {
+  override readonly name = "UnknownFormatError";
+}
 
 /** Returns the name of a file. Names sort by revision. */
 export function fileNameOf({ from, to, generation }: Span & Pick<FileOrigin, "generation">): string {
@@ -118,17 +123,23 @@ export function encodeSummary(summary: FileSummary): Buffer {
   const trailer = Buffer.alloc(TRAILER_BYTES);
   trailer.writeUInt32LE(json.length, 0);
   trailer.writeUInt32LE(crc32(json), 4);
-  trailer.write(MAGIC, 8, "latin1");
+  trailer.write(MAGIC + FILE_FORMAT, 8, "latin1");
   return Buffer.concat([json, trailer]);
 }
 
-/** Returns the place of the summary. @throws DamagedFileError if `trailer` is not the end of a change file. */
-export function decodeTrailer(trailer: Buffer, fileBytes: number): Extent {
-  const magic = trailer.toString("latin1", 8);
-  if (/^MSCHANG\d$/.test(magic) && magic > MAGIC) throw new NewerFormatError("it has a newer format");
-  if (magic !== MAGIC) throw new DamagedFileError("it is cut short, or has an unknown format");
+/**
+ * Returns the format of a file and the place of its summary.
+ * @throws DamagedFileError if `trailer` is not the end of a change file, and UnknownFormatError.
+ */
+export function decodeTrailer(trailer: Buffer, fileBytes: number): { format: number; summary: Extent } {
+  const ending = trailer.toString("latin1", 8);
+  if (!ending.startsWith(MAGIC) || ending === MAGIC) throw new DamagedFileError("it is cut short");
+  const digit = ending.slice(MAGIC.length);
+  if (!/\d/.test(digit)) throw new DamagedFileError("the number of its format is unreadable");
+  const format = Number(digit);
+  if (format > FILE_FORMAT) throw new UnknownFormatError(needsLaterRelease(format));
   const length = trailer.readUInt32LE(0);
   const offset = fileBytes - TRAILER_BYTES - length;
   if (offset < 0) throw new DamagedFileError("its summary is longer than the file");
-  return [offset, length, trailer.readUInt32LE(4)];
+  return { format, summary: [offset, length, trailer.readUInt32LE(4)] };
 }

@@ -12,6 +12,7 @@ import {
   decodeTrailer,
   decompress,
   type Extent,
+  FILE_FORMAT,
   type FileSummary,
   INDEX_KEY_BYTES_MAX,
   type LossRow,
@@ -19,6 +20,16 @@ import {
 } from "./file-format.ts";
 import { isBelowEnd } from "./intervals.ts";
 import type { Change, Interval, Loss, TimeRow } from "./types.ts";
+
+/** An open file with its summary as it is stored. */
+export interface OpenFile {
+  readonly disk: ChangeDisk;
+  readonly handle: FsFile;
+  readonly file: ChangeFile;
+}
+
+/** Returns a reader that presents a file of an earlier format in today's terms. */
+export type EarlierReaderOf = (opened: OpenFile) => ChangeFileReader;
 
 /** Every method rejects with DamagedFileError if the file's bytes are wrong, and otherwise with the error of the disk. */
 export class ChangeFileReader {
@@ -30,17 +41,23 @@ export class ChangeFileReader {
   /** The last large value that was read. The next block usually has it as a previous version. */
   #large = { offset: -1, value: EMPTY };
 
-  private constructor(disk: ChangeDisk, handle: FsFile, file: ChangeFile) {
+  constructor({ disk, handle, file }: OpenFile) {
     this.file = file;
     this.#disk = disk;
     this.#handle = handle;
   }
 
   /** @param known - The file's summary, if the caller has read it before. */
-  static async open(disk: ChangeDisk, path: string, known?: ChangeFile): Promise<ChangeFileReader> {
+  static async open(
+    disk: ChangeDisk,
+    path: string,
+    earlierReaderOf: EarlierReaderOf,
+    known?: ChangeFile,
+  ): Promise<ChangeFileReader> {
     const handle = await disk.run((fs) => fs.open(path, { access: "read" }));
     try {
-      return new ChangeFileReader(disk, handle, known ?? (await readSummary(disk, handle)));
+      const opened = { disk, handle, file: known ?? (await readSummary(disk, handle)) };
+      return opened.file.format < FILE_FORMAT ? earlierReaderOf(opened) : new ChangeFileReader(opened);
     } catch (error) {
       disk.cleanUp(() => handle.close());
       throw error;
@@ -48,11 +65,11 @@ export class ChangeFileReader {
   }
 
   async index(): Promise<BlockEntry[]> {
-    return JSON.parse((await this.#readPart(this.file.index)).toString());
+    return JSON.parse((await this.readPart(this.file.index)).toString());
   }
 
   async times(): Promise<TimeRow[]> {
-    const steps: TimeRow[] = JSON.parse((await this.#readPart(this.file.times)).toString());
+    const steps: TimeRow[] = JSON.parse((await this.readPart(this.file.times)).toString());
     let [revision, timeMs] = [0, 0];
     return steps.map((step) => {
       revision += step[0];
@@ -63,7 +80,7 @@ export class ChangeFileReader {
 
   async losses(): Promise<Loss[]> {
     if (this.file.lossCount === 0) return [];
-    const rows: LossRow[] = JSON.parse((await this.#readPart(this.file.losses)).toString());
+    const rows: LossRow[] = JSON.parse((await this.readPart(this.file.losses)).toString());
     let from = 0;
     return rows.map(([step, length, prefixIndex, operation]) => {
       from += step;
@@ -73,12 +90,12 @@ export class ChangeFileReader {
 
   async block({ extent, isRaw, values = [] }: BlockEntry, selection: BlockSelection): Promise<Change[]> {
     const records: ({ value: ByteString } | undefined)[] = [];
-    const changes = decodeBlock(await this.#readPart(extent, isRaw), selection, records);
+    const changes = decodeBlock(await this.readPart(extent, isRaw), selection, records);
     for (const [index, part] of values.entries()) {
       const [record, [offset]] = [records[index], part.extent];
       if (record === undefined) continue;
       if (this.#large.offset !== offset)
-        this.#large = { offset, value: fromBytes(await this.#readPart(part.extent, part.isRaw)) };
+        this.#large = { offset, value: fromBytes(await this.readPart(part.extent, part.isRaw)) };
       record.value = this.#large.value;
     }
     return changes;
@@ -102,7 +119,7 @@ export class ChangeFileReader {
     this.#disk.cleanUp(() => this.#handle.close());
   }
 
-  async #readPart(extent: Extent, isRaw = false): Promise<Buffer> {
+  protected async readPart(extent: Extent, isRaw = false): Promise<Buffer> {
     const bytes = await readChecked(this.#disk, this.#handle, extent).catch(this.#noteDamage);
     return isRaw ? bytes : decompress(bytes);
   }
@@ -121,10 +138,9 @@ export function mayHaveKeysIn({ keyMin, keyMax }: BlockEntry, interval: Interval
 async function readSummary(disk: ChangeDisk, handle: FsFile): Promise<ChangeFile> {
   const sizeBytes = await disk.run(() => handle.size());
   const trailer = await readAt(disk, handle, Math.max(0, sizeBytes - TRAILER_BYTES), TRAILER_BYTES);
-  const json = await readChecked(disk, handle, decodeTrailer(trailer, sizeBytes));
-  const summary: FileSummary = JSON.parse(json.toString());
-  if (summary.thinnable === undefined) throw new DamagedFileError("it has an unknown format");
-  return { ...summary, sizeBytes };
+  const { format, summary: extent } = decodeTrailer(trailer, sizeBytes);
+  const summary: FileSummary = JSON.parse((await readChecked(disk, handle, extent)).toString());
+  return { ...summary, format, sizeBytes };
 }
 
 async function readChecked(disk: ChangeDisk, handle: FsFile, extent: Extent): Promise<Buffer> {

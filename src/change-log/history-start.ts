@@ -19,11 +19,14 @@ export class HistoryStart {
   dropped = { revision: 0, timeMs: 0 };
   readonly #path: string;
   readonly #disk: ChangeDisk;
+  readonly #upgrade: (text: string) => string;
   #newLogRevision = 0;
   /** The text of the file, or undefined until the file has been read. */
   #storedText: string | undefined;
 
-  constructor(path: string, disk: ChangeDisk) {
+  /** @param upgrade - Converts the text that an earlier release has stored, and returns any other text as it is. */
+  constructor(path: string, disk: ChangeDisk, upgrade: (text: string) => string) {
+    this.#upgrade = upgrade;
     this.#path = path;
     this.#disk = disk;
   }
@@ -64,7 +67,6 @@ export class HistoryStart {
     const files = directory.files.filter((file) => expiry.isExpired(endTimeMsOf(file)));
     for (const { to } of files) this.advanceTo(to);
     await this.discard(directory, files);
-    await directory.removeNewer(({ to }) => to <= this.revision);
   }
 
   /** Deletes files without moving the start. */
@@ -81,7 +83,7 @@ export class HistoryStart {
       const text = (await this.#disk.run((fs) => readWhole(fs, this.#path))).toString();
       // A corrupt file counts as 0, which reports every missing change as a gap.
       const [, start = 0, revision = 0, timeMs = 0] =
-        /^(\d{1,16}) (\d{1,16}) (\d{1,16})\n$/.exec(text)?.map(Number) ?? [];
+        /^(\d{1,16}) (\d{1,16}) (\d{1,16})\n$/.exec(this.#upgrade(text))?.map(Number) ?? [];
       this.advanceTo(start);
       if (revision > this.dropped.revision) this.dropped = { revision, timeMs };
       this.#storedText = text;

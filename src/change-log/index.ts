@@ -1,12 +1,13 @@
 /** The files of a change log: their format, reading, writing, merging and retention. It depends on neither the server nor the CLI. See DESIGN.md. */
 
+export { type BlockSelection, FieldReader } from "./block.ts";
 export { fileCovering, gapAround, gapsIn, redundantFiles } from "./coverage.ts";
 export { ChangeDirectory } from "./directory.ts";
 export { ChangeDisk } from "./disk.ts";
 export { Exclusions } from "./exclusions.ts";
 export { Expiry } from "./expiry.ts";
-export { type ChangeFile, type FileOrigin, fileNameOf } from "./file-format.ts";
-export { type ChangeFileReader, mayHaveKeysIn } from "./file-reader.ts";
+export { type BlockEntry, type ChangeFile, FILE_FORMAT, type FileOrigin, fileNameOf } from "./file-format.ts";
+export { ChangeFileReader, mayHaveKeysIn, type OpenFile } from "./file-reader.ts";
 export { ChangeFileWriter } from "./file-writer.ts";
 export { HistoryStart } from "./history-start.ts";
 export { contains, isSingleKey, keyTestOf, overlapsPrefix } from "./intervals.ts";
@@ -27,5 +28,6 @@ export {
 } from "./retention.ts";
 export { isInRunUpTo, isRepeatedRoutine, RunEnds } from "./run-ends.ts";
 export { Thinner } from "./thinner.ts";
-export type { Change, ChangeRecord, ChangeStamp, Gap, Interval, Span, TimeRow } from "./types.ts";
+export { newThinnable } from "./thinning-rule.ts";
+export type { Change, ChangeRecord, ChangeStamp, Gap, Interval, Loss, Span, TimeRow } from "./types.ts";
 export { largestPrefixes } from "./usage.ts";

@@ -5,7 +5,7 @@
 
 import { assert } from "../lib/assert.ts";
 import type { ChangeDirectory } from "./directory.ts";
-import type { BlockEntry, ChangeFile } from "./file-format.ts";
+import { type BlockEntry, type ChangeFile, FILE_FORMAT } from "./file-format.ts";
 import type { ChangeFileReader } from "./file-reader.ts";
 import { ChangeFileWriter } from "./file-writer.ts";
 import type { Change, Loss, TimeRow } from "./types.ts";
@@ -27,11 +27,14 @@ type Batches = AsyncIterable<readonly Change[]>;
 export class ReplacedInputError extends Error {}
 
 /**
- * Returns consecutive files that are worth merging, or undefined if there are none.
+ * Returns the next files to rewrite as one: a single file of an earlier format, or else consecutive files that are worth merging.
+ * Returns undefined if there are none.
  *
  * @param periodMsMax - The longest period that the result may cover. A file expires as a whole.
  */
 export function chooseMerge(files: readonly ChangeFile[], periodMsMax: number): ChangeFile[] | undefined {
+  const earlier = files.findLast(({ format }) => format < FILE_FORMAT);
+  if (earlier !== undefined) return [earlier];
   for (let start = 0; start < files.length; start++) {
     const inputs: ChangeFile[] = [];
     for (const file of files.slice(start, start + INPUTS)) {
@@ -81,7 +84,8 @@ export async function mergeFiles(
 ): Promise<ChangeFile> {
   const last = inputs.at(-1);
   assert(last !== undefined, "a merge has no inputs");
-  const origin = { ...last, generation: thin && (last.generation ?? 0) + 1 };
+  // A result with the span of its input needs another name, because a reader may still know the input's summary.
+  const origin = { ...last, generation: from === last.from ? (last.generation ?? 0) + 1 : undefined };
   const merged = await withReaders(directory, inputs, [], (readers) =>
     directory.add(async (target) => {
       const writer = new ChangeFileWriter(target);

@@ -25,6 +25,7 @@ import type { Clock } from "../../lib/clock.ts";
 import { RequestError } from "../../lib/errors.ts";
 import type { Fs } from "../../lib/fs/fs.ts";
 import type { Logger } from "../../lib/logger.ts";
+import { earlierReaderOf, upgradeStart } from "../../migrations/change-log/index.ts";
 import { type ChangeSaver, FIRST_REVISION } from "../mvcc/index.ts";
 import { ambiguousTimeError, CLOCK_STEP_MS_MAX, type StateMachine } from "../state/index.ts";
 import type { MemberPaths } from "../storage/index.ts";
@@ -90,10 +91,11 @@ export class ChangeLog implements ChangeSaver {
       options.paths.changeLog,
       new ChangeDisk(options.fs, options.clock),
       options.log,
+      { earlierReaderOf },
     );
     this.#epoch = state.store.epoch;
     this.#savedRevision = state.store.intactRevision;
-    this.start = new HistoryStart(options.paths.changeLogStart, this.directory.disk);
+    this.start = new HistoryStart(options.paths.changeLogStart, this.directory.disk, upgradeStart);
     this.#thinner = new Thinner(this.directory, options.log);
     this.expiry = new Expiry(options.settings.retentionMs, options.clock, options.log);
     if (this.isEnabled) state.store.changeSaver = this;
@@ -286,7 +288,6 @@ export class ChangeLog implements ChangeSaver {
       log.info("lowered the default of --change-log-max-size to fit the disk", { sizeLimitBytes });
     this.limits = limits;
     this.isWithoutSpace = sizeLimitBytes === 0;
-    if (this.isWithoutSpace) await directory.removeNewer(() => true);
     await this.#deleteOldest(urgentFiles);
   }
 

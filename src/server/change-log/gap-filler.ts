@@ -3,7 +3,13 @@
  * every member, so any file that covers a missing revision will do. Members may have cut their files differently.
  */
 
-import { type ChangeFile, endTimeMsOf, filesOverLimit, type Gap } from "../../change-log/index.ts";
+import {
+  type ChangeFile,
+  endTimeMsOf,
+  FILE_FORMAT,
+  filesOverLimit,
+  type Gap,
+} from "../../change-log/index.ts";
 import { DecodeError } from "../../lib/errors.ts";
 import type { ChangeLog } from "./change-log.ts";
 
@@ -74,9 +80,13 @@ export class GapFiller {
     await (method === changeLogMethods.list ? changeLog.waitUntilSaved() : changeLog.open());
     const files = changeLog.files.filter((file) => file.from >= changeLog.firstRevision);
     if (method === changeLogMethods.list) {
+      // Members of 0.1.0 and earlier send 0 and get no file, because format 1 stood for two layouts.
+      const formatMax = offset;
       const offer: Offer = {
         ...(changeLog.isEnabled && { startRevision: changeLog.startRevision }),
-        files: newestThatFit(files.filter((file) => file.to >= from && file.from <= to)),
+        files: newestThatFit(
+          files.filter((file) => file.to >= from && file.from <= to && file.format <= formatMax),
+        ),
       };
       return Buffer.from(JSON.stringify(offer));
     }
@@ -87,7 +97,11 @@ export class GapFiller {
 
   async #fillFrom(peer: bigint, gap: Gap): Promise<void> {
     const changeLog = this.#changeLog;
-    const list = await this.#peers.call(peer, changeLogMethods.list, encodeNumbers(gap.from, gap.to, 0));
+    const list = await this.#peers.call(
+      peer,
+      changeLogMethods.list,
+      encodeNumbers(gap.from, gap.to, FILE_FORMAT),
+    );
     const offer = JSON.parse(Buffer.from(list).toString()) as Offer;
     let { startRevision = 0 } = offer;
     let fetchedCount = 0;
@@ -162,7 +176,7 @@ function newestThatFit(files: readonly ChangeFile[]): ChangeFile[] {
   });
 }
 
-/** Encodes a request, which has the first and the last revision, and an offset in the file. */
+/** Encodes a request, which has the first and the last revision, and an offset in the file. For a list, the third number is the newest format that the caller reads. */
 function encodeNumbers(from: number, to: number, offset: number): Buffer {
   return Buffer.from(`${from} ${to} ${offset}`, "latin1");
 }

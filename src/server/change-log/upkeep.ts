@@ -144,7 +144,6 @@ export class Upkeep {
     for (;;) {
       const { firstRevision } = changeLog;
       await directory.remove(directory.files.filter(({ to }) => to < firstRevision));
-      await directory.removeNewer(({ from }) => from < firstRevision);
       const file = directory.files.find(({ from }) => from < firstRevision);
       if (file === undefined) return;
       // Forgetting matters more than the later changes in the file, which the peers may have.

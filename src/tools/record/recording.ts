@@ -23,6 +23,7 @@ import { createDirectoryDurably } from "../../lib/fs/file-operations.ts";
 import { DirectoryLocked, type Fs, type FsLock } from "../../lib/fs/fs.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { hexId } from "../../lib/text/format.ts";
+import { recordFormat } from "./directory-format.ts";
 import { Timeline } from "./timeline.ts";
 
 /** Two segments of the write-ahead log of etcd, which may share the disk. */
@@ -75,6 +76,7 @@ export class Recording {
     // An existing directory keeps its mode, because others may use it. The folders of the timelines are private in any case.
     await createDirectoryDurably(fs, path);
     this.#lock = await fs.lock(join(path, LOCK_NAME));
+    await recordFormat(fs, path);
     const { settings, save } = await readKeptLimits(fs, join(path, LIMITS_NAME), this.#options.settings, log);
     await save();
     this.#options = { ...this.#options, settings };
@@ -120,13 +122,15 @@ export class Recording {
     return sparingLimitsOf(settings, space, this.#files);
   }
 
-  /** Merges some small files of the current timeline. `pause` rejects to abandon the merge. */
+  /** Merges some small files, or converts one of an earlier format. `pause` rejects to abandon that. */
   async merge(pause: () => Promise<void>): Promise<void> {
-    const directory = this.timelines.at(-1)?.directory;
     const periodMsMax = MERGED_PERIOD_SHARE * this.#options.settings.retentionMs;
-    const inputs = directory && chooseMerge(directory.files, periodMsMax);
-    if (!directory || !inputs?.[0] || (await this.#readLimits()).isDiskFull) return;
-    await mergeFiles(directory, inputs, inputs[0].from, pause);
+    for (const { directory } of this.timelines.toReversed()) {
+      const inputs = chooseMerge(directory.files, periodMsMax);
+      if (!inputs?.[0]) continue;
+      if (!(await this.#readLimits()).isDiskFull) await mergeFiles(directory, inputs, inputs[0].from, pause);
+      return;
+    }
   }
 
   /** Deletes the files that are too old, and thins or deletes those that exceed the size limit. `pause` rejects to abandon that. */

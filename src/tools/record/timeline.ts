@@ -1,6 +1,6 @@
 /** The folder with the changes of one cluster between two restores, and the check whether a cluster still has that past. */
 
-import { basename, join } from "node:path";
+import { basename, dirname, join } from "node:path";
 import {
   ChangeDirectory,
   type ChangeDisk,
@@ -12,6 +12,8 @@ import type { KeyValue, MetaStoreError, Namespace } from "../../client/index.ts"
 import { type ByteString, fromUtf8, prefixEnd, toBytes } from "../../lib/bytes.ts";
 import { type Logger, silentLogger } from "../../lib/logger.ts";
 import { hexId } from "../../lib/text/format.ts";
+import { earlierReaderOf, upgradeStart } from "../../migrations/change-log/index.ts";
+import { assertKnownFormat, unknownFormatError } from "./directory-format.ts";
 
 /** The name of a folder has the time, the cluster ID and the revision of its start, so creating it records all three atomically. */
 const FOLDER_NAME = /^(\d{13})-([0-9a-f]+)-(\d+)$/;
@@ -35,14 +37,18 @@ export class Timeline {
     this.id = id;
     this.clusterId = clusterId;
     this.origin = { revision: Number(revision), timeMs: Number(timeMs) };
-    this.directory = new ChangeDirectory(path, disk, log ?? silentLogger, { isReadOnly: log === undefined });
-    this.start = new HistoryStart(join(path, "start"), disk);
+    this.directory = new ChangeDirectory(path, disk, log ?? silentLogger, {
+      earlierReaderOf,
+      isReadOnly: log === undefined,
+    });
+    this.start = new HistoryStart(join(path, "start"), disk, upgradeStart);
     this.start.advanceTo(this.origin.revision);
   }
 
   /** Returns the timelines in a recorder's directory, oldest first, without reading them. `path` can also be one timeline. */
   static async list(path: string, disk: ChangeDisk, log?: Logger): Promise<Timeline[]> {
     const names = await disk.run((fs) => fs.readDirectory(path));
+    await disk.run((fs) => assertKnownFormat(fs, FOLDER_NAME.test(basename(path)) ? dirname(path) : path));
     const paths = [path, ...names.map((name) => join(path, name))];
     return paths
       .filter((each) => FOLDER_NAME.test(basename(each)))
@@ -57,6 +63,8 @@ export class Timeline {
   /** Reads the list of files, and then the start, which the recorder advances before it deletes files. */
   async load(): Promise<void> {
     await this.directory.scan();
+    const { unknownFormat } = this.directory;
+    if (unknownFormat !== undefined) throw unknownFormatError(unknownFormat.path, unknownFormat.reason);
     await this.start.load();
   }
 

@@ -9,6 +9,7 @@ import {
   ChangeFileWriter,
   type Span,
 } from "../../../src/change-log/index.ts";
+import { earlierReaderOf } from "../../../src/migrations/change-log/index.ts";
 import type { Fs } from "../../../src/lib/fs/fs.ts";
 import { SimClock } from "../../simulation/environment/clock.ts";
 
@@ -33,7 +34,7 @@ export function addChangeFile(
 
 /** Returns every change in a file, in the file's order. */
 export async function readChangeFile(fs: Fs, path: string): Promise<Change[]> {
-  const reader = await ChangeFileReader.open(new ChangeDisk(fs, new SimClock()), path);
+  const reader = await ChangeFileReader.open(new ChangeDisk(fs, new SimClock()), path, earlierReaderOf);
   const changes: Change[] = [];
   await reader.verify();
   for (const entry of await reader.index())

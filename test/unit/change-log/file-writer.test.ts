@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { ChangeFileReader } from "../../../src/change-log/file-reader.ts";
 import { ChangeDisk, ChangeFileWriter } from "../../../src/change-log/index.ts";
+import { earlierReaderOf } from "../../../src/migrations/change-log/index.ts";
 import type { ByteString } from "../../../src/lib/bytes.ts";
 import type { Fs } from "../../../src/lib/fs/fs.ts";
 import { SimClock } from "../../simulation/environment/clock.ts";
@@ -35,7 +36,7 @@ async function fileOf(values: readonly string[]): Promise<ChangeFileReader> {
     read: async (into: Buffer, offset: number) => bytes.copy(into, 0, offset),
   };
   const fs = { open: async () => handle } as unknown as Fs;
-  return ChangeFileReader.open(new ChangeDisk(fs, new SimClock()), "file");
+  return ChangeFileReader.open(new ChangeDisk(fs, new SimClock()), "file", earlierReaderOf);
 }
 
 describe("ChangeFileWriter", () => {

@@ -13,6 +13,7 @@ import {
 } from "../../../src/change-log/index.ts";
 import { type ByteString, EMPTY, fromUtf8 } from "../../../src/lib/bytes.ts";
 import { silentLogger } from "../../../src/lib/logger.ts";
+import { earlierReaderOf } from "../../../src/migrations/change-log/index.ts";
 import { SimClock } from "../../simulation/environment/clock.ts";
 import { SimFs } from "../../simulation/environment/disk.ts";
 import { addChangeFile, readChangeFile } from "./change-files.ts";
@@ -56,7 +57,9 @@ describe("The files of a change log", () => {
 
   beforeEach(() => {
     fs = new SimFs({ seed: 1 });
-    directory = new ChangeDirectory("/changes", new ChangeDisk(fs, new SimClock()), silentLogger);
+    directory = new ChangeDirectory("/changes", new ChangeDisk(fs, new SimClock()), silentLogger, {
+      earlierReaderOf,
+    });
   });
 
   it("return every field of their changes, across blocks and with revisions above 32 bits", async () => {

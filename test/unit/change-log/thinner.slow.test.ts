@@ -12,6 +12,7 @@ import {
 } from "../../../src/change-log/index.ts";
 import { compare, EMPTY, fromBytes, fromUtf8 } from "../../../src/lib/bytes.ts";
 import { silentLogger } from "../../../src/lib/logger.ts";
+import { earlierReaderOf } from "../../../src/migrations/change-log/index.ts";
 import { streakAfter } from "../../../src/undo/index.ts";
 import { SimClock } from "../../simulation/environment/clock.ts";
 import { SimFs } from "../../simulation/environment/disk.ts";
@@ -22,7 +23,12 @@ const noPause = async () => {};
 /** A log of incompressible puts, which starts a second after a full hour. */
 class LogFixture {
   readonly fs = new SimFs({ seed: 1 });
-  readonly directory = new ChangeDirectory("/changes", new ChangeDisk(this.fs, new SimClock()), silentLogger);
+  readonly directory = new ChangeDirectory(
+    "/changes",
+    new ChangeDisk(this.fs, new SimClock()),
+    silentLogger,
+    { earlierReaderOf },
+  );
   readonly thinner = new Thinner(this.directory, silentLogger);
   readonly changes: Change[] = [];
   timeMs = Date.UTC(2026, 0, 1) + 1_000;

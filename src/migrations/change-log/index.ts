@@ -1,0 +1,14 @@
+/** Presents the change files and the start of a change log of earlier releases in today's terms. See ../DESIGN.md. */
+
+import { ChangeFileReader, type OpenFile } from "../../change-log/index.ts";
+import { FirstLayoutReader, hasFirstLayout } from "./first-layout.ts";
+
+/** Returns a reader for a file of format 1. That number stood for two layouts, of which the second is that of format 2. */
+export function earlierReaderOf(opened: OpenFile): ChangeFileReader {
+  return hasFirstLayout(opened.file) ? new FirstLayoutReader(opened) : new ChangeFileReader(opened);
+}
+
+/** The start of a change log used to be one number, without the end of the newest dropped file. */
+export function upgradeStart(text: string): string {
+  return text.replace(/^(\d+)\n$/, "$1 0 0\n");
+}
