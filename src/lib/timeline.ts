@@ -189,7 +189,8 @@ export function describeFork(left: DataEnd, right: DataEnd): string {
 
 /** Returns a line such as "1f3a… (restore at 2026-03-01T04:05:06Z, from 9bc2… at revision 42)". */
 export function describeTimeline({ id, reason, timeMs, parentId, forkRevision }: TimelineRecord): string {
-  const time = new Date(timeMs).toISOString().replace(/\.\d+Z$/, "Z");
+  // The first releases did not record when a cluster began.
+  const time = timeMs === 0 ? "" : ` at ${new Date(timeMs).toISOString().replace(/\.\d+Z$/, "Z")}`;
   const parent = parentId === "" ? "" : `, from ${parentId}`;
-  return `${id} (${reason} at ${time}${parent}${forkRevision > 0 ? ` at revision ${forkRevision}` : ""})`;
+  return `${id} (${reason}${time}${parent}${forkRevision > 0 ? ` at revision ${forkRevision}` : ""})`;
 }

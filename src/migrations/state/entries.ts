@@ -36,12 +36,9 @@ export function fingerprintInLog(entries: readonly Entry[]): string | undefined 
   return undefined;
 }
 
-/**
- * Rewrites the entries that a member has applied under cluster version 0, so that today's rules give the same state.
- * @param clusterVersion - The version before the first entry.
- */
-export function upgradeEntries(entries: readonly Entry[], clusterVersion: number): Entry[] {
-  let isUnversioned = clusterVersion === 0;
+/** Rewrites entries that begin under cluster version 0, so that today's rules give the state that its rules gave. */
+export function upgradeEntries(entries: readonly Entry[]): Entry[] {
+  let isUnversioned = true;
   return entries.map((entry) => {
     if (!isUnversioned) return entry;
     isUnversioned = !isCommand(entry, "clusterVersion");

@@ -10,11 +10,12 @@ import type { Fs } from "../../lib/fs/fs.ts";
 import { limits } from "../../lib/limits.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { decodeRestoredLog, type RestoredLog } from "../backup-format/index.ts";
-import { dataFormatOf, newClusterOf } from "../bootstrap/index.ts";
+import { newClusterOf } from "../bootstrap/index.ts";
 import { assertClusterVersionKnown, encodeStateChunk } from "../state/index.ts";
 import {
   blocksOf,
   DataDir,
+  dataFormatOf,
   type EngineKind,
   etcdPathsIn,
   isAuxiliaryFile,

@@ -8,7 +8,8 @@ import type { Fs } from "../../lib/fs/fs.ts";
 import { limits } from "../../lib/limits.ts";
 import { silentLogger } from "../../lib/logger.ts";
 import type { TimelineRecord } from "../../lib/timeline.ts";
-import { PRODUCT_VERSION } from "../api/index.ts";
+import { PRODUCT_VERSION } from "../../lib/version.ts";
+import { assertNotMidway, openEarlierMember } from "../../migrations/member/index.ts";
 import { encodeBackup } from "../backup-format/index.ts";
 import { createMemberState, type MemberState, recover } from "../bootstrap/index.ts";
 import { replayLog } from "../node/index.ts";
@@ -34,6 +35,8 @@ interface StoppedMemberOptions {
    * the member last ran.
    */
   readonly walDir?: string | undefined;
+  /** The directory in which a database of an earlier release is converted. Default: that of the system. */
+  readonly scratchParent?: string;
   /**
    * Opens the state machine of the stopped member that is being backed up. This function must not modify the
    * member's database, which is at `path`.
@@ -71,12 +74,23 @@ async function replayStoppedMember(
   const member = await DataDir.describe(fs, path);
   if (member === undefined) throw (await DataDir.holdsEtcd(fs, path)) ? usedByEtcd(path) : noMember(path);
   await DataDir.assertUnlocked(fs, path);
+  await assertNotMidway(fs, member);
   const { identity, engine, paths } = member;
   const directory = await WalDir.locate(fs, paths, options.walDir);
   if (directory !== paths.wal) await WalDir.assertUnlocked(fs, directory);
   const wal = await readWal({ fs, log: silentLogger, directory, ...identity });
   const snapshotRecord = wal.snapshots.at(-1);
   const entries = wal.entries.filter(({ index }) => index > (snapshotRecord?.index ?? 0));
+  const earlier = await openEarlierMember({
+    fs,
+    clock,
+    member,
+    log: { entries, snapshotRecord },
+    commit: Number.POSITIVE_INFINITY,
+    scratchParent: options.scratchParent ?? tmpdir(),
+    openState: (database) => openState(database, engine),
+  });
+  if (earlier !== undefined) return { ...earlier, identity };
   const { state, durable, close } = await openState(paths.database, engine);
   try {
     const snapshots = new FileSnapshotStore({ fs, directory: paths.snapshots, ...identity });
@@ -208,7 +222,7 @@ function offlineAccess(fs: Fs, scratchParent: string) {
   const assertIntact = (): void => {
     if (failure !== undefined) throw failure;
   };
-  return { fs, clock, openState, release, assertIntact };
+  return { fs, clock, scratchParent, openState, release, assertIntact };
 }
 
 function noMember(path: string): UsageError {

@@ -13,7 +13,7 @@ import { limits } from "../../lib/limits.ts";
 import { silentLogger } from "../../lib/logger.ts";
 import { termFloorAt, timelineReason } from "../../lib/timeline.ts";
 import type { Origin } from "../backup-format/index.ts";
-import { dataFormatOf, type MemberAddress, newClusterOf } from "../bootstrap/index.ts";
+import { type MemberAddress, newClusterOf } from "../bootstrap/index.ts";
 import {
   availableMemory,
   type ConfigInput,
@@ -38,6 +38,7 @@ import {
 import {
   createWal,
   DataDir,
+  dataFormatOf,
   type EngineKind,
   FileSnapshotStore,
   type MemberIdentity,

@@ -9,6 +9,6 @@ export { createMemberState } from "./create-state.ts";
 export { type FindMembers, withDiscoveredMembers } from "./discovery.ts";
 export type { OpenedMember } from "./first-start.ts";
 export { openMember, recoverLog, type StartSteps } from "./open-member.ts";
-export { dataFormatOf, type MemberState, type MemberStorage, recover } from "./open-storage.ts";
+export { type MemberState, type MemberStorage, recover } from "./open-storage.ts";
 export { isNewInstance, recordInstance, setRemovedDataAside } from "./rejoin/removed-member.ts";
 export { createStartContext, type Embedding, type StartContext } from "./start-context.ts";

@@ -19,6 +19,7 @@ import { assertOwnDataDir, contradictsInitialCluster } from "./data-dir-checks.t
 import { assertNoDataLossMarker } from "./data-loss-marker.ts";
 import { type OpenedMember, openByFlags } from "./first-start.ts";
 import { assertForceable, forceNewCluster, type RecoveredLog } from "./force-new-cluster.ts";
+import { migrateMember } from "./migrate-member.ts";
 import {
   type InspectedMember,
   type MemberStorage,
@@ -112,6 +113,11 @@ export async function openMember(
       if (!found.isPristine) await assertOwnMember(context, found, steps);
       await steps.assertCanServe();
     },
+    migrate: (directory, found) =>
+      migrateMember(context, directory, found, {
+        openState: (path) => createMemberState({ ...stateOptions, path, isOffline: true }),
+        assertStartable: checks.assertStartable,
+      }),
   };
   const open = (identify: () => Promise<MemberIdentity>): Promise<MemberStorage> =>
     openMemberStorage({

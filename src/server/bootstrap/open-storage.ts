@@ -11,6 +11,7 @@ import { errorCode, isResourceShortage, StorageFailure, UsageError } from "../..
 import type { Fs } from "../../lib/fs/fs.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { Metrics } from "../../lib/metrics/metrics.ts";
+import { finishMigration } from "../../migrations/member/index.ts";
 import { ChangeLog } from "../change-log/index.ts";
 import {
   assertLoadable,
@@ -20,17 +21,13 @@ import {
   snapshotSizeCheck,
 } from "../node/index.ts";
 import type { SnapshotMetadata } from "../raft/index.ts";
-import {
-  clusterVersionBaseline,
-  decodeStateChunk,
-  type StateMachine,
-  type StateMeta,
-} from "../state/index.ts";
+import { decodeStateChunk, type StateMachine, type StateMeta } from "../state/index.ts";
 import {
   createWal,
   DataDir,
   DiskActivity,
   dataDirFormats,
+  dataFormatOf,
   type EngineKind,
   FileSnapshotStore,
   type InspectedWal,
@@ -109,6 +106,8 @@ export interface StartChecks {
   readonly emptyState: () => StateMachine;
   /** Throws if the member must not start. */
   readonly assertStartable: (found: InspectedMember) => Promise<void>;
+  /** Converts the files of a release that had no timelines, after the same checks. Returns false if there are none. */
+  readonly migrate: (directory: DataDir, found: InspectedWal) => Promise<boolean>;
 }
 
 export interface MemberStorageOptions {
@@ -189,9 +188,12 @@ export async function openMemberStorage(given: MemberStorageOptions): Promise<Me
       return { ...member, changeLog };
     };
 
-    // Read and check everything. None of this changes the directory.
+    // Read and check everything. Only a migration changes the directory, and it makes the checks first.
     if (await WalDir.isInUse(fs, paths)) walDir = await WalDir.open(fs, paths, options.walDir, log);
+    const finish = () => finishMigration(fs, directory.member, walDir?.path ?? paths.wal);
+    await finish();
     let found = await inspect();
+    if (await options.checks?.migrate(directory, found)) found = await finish().then(inspect);
     const term = Math.max(found.hardState.term, found.entries.at(-1)?.term ?? 0);
     const isPristine = isPristineRaftState(found.snapshotRecord !== undefined, term);
     const inMemory = engine === "memory" ? await openState(found) : undefined;
@@ -204,6 +206,7 @@ export async function openMemberStorage(given: MemberStorageOptions): Promise<Me
     });
 
     // Prepare the directory for writing. From here on, only an I/O error or an unusable new --wal-dir fails the start.
+    await directory.raiseFormat(dataDirFormats.first);
     if (walDir === undefined) {
       walDir = await WalDir.open(fs, paths, options.walDir, log);
       if (walDir !== undefined) found = await inspect();
@@ -386,11 +389,6 @@ export async function recover(
   } else {
     durable?.assertConsistent();
   }
-}
-
-/** Returns the data directory format that corresponds to a cluster version. */
-export function dataFormatOf(clusterVersion: number): number {
-  return dataDirFormats.first + clusterVersion - clusterVersionBaseline;
 }
 
 async function load(

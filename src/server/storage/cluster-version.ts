@@ -11,8 +11,7 @@ import { UsageError } from "../../lib/errors.ts";
  * sets a version.
  *
  * A cluster version is a number that defines which commands the log may contain and how they are applied.
- * Lower versions belonged to unreleased builds. They are not reused, so that members and data from those
- * builds can be rejected.
+ * A migration converts the data of lower versions.
  */
 export const clusterVersionBaseline = 6;
 
@@ -20,7 +19,10 @@ export const clusterVersionBaseline = 6;
  * Maps the internal cluster version numbers, oldest first, to the etcd release that is reported to clients.
  * Several numbers may map to the same release. state/DESIGN.md explains how to add a version.
  */
-export const clusterVersions: readonly string[] = ["3.7.0"];
+export const clusterVersions: readonly string[] = ["3.7.0", "3.7.0"];
+
+/** The first cluster version in which every member reads the operation of a write. */
+export const clusterVersionOperations = 7;
 
 /** The newest cluster version that this build supports. */
 export const clusterVersionKnown = clusterVersionBaseline + clusterVersions.length - 1;

@@ -1,6 +1,6 @@
 /** Creates, opens and validates the directory (--data-dir) in which a member keeps its persistent state. */
 
-import { dirname, join } from "node:path";
+import { join } from "node:path";
 import { assert } from "../../lib/assert.ts";
 import { isDiskFull, StorageFailure, UsageError } from "../../lib/errors.ts";
 import {
@@ -12,18 +12,25 @@ import {
 import { DirectoryLocked, errorCode, type Fs, type FsLock } from "../../lib/fs/fs.ts";
 import { crc32 } from "../../lib/hash/crc32.ts";
 import type { Logger } from "../../lib/logger.ts";
-import { clusterVersionBaseline, clusterVersionKnown } from "./cluster-version.ts";
+import { PRODUCT_VERSION } from "../../lib/version.ts";
+import { clusterVersionKnown } from "./cluster-version.ts";
 import { finishTakeOver, holdsEtcd, holdsSuccessor, replaceEtcd, usedByEtcd } from "./etcd-files.ts";
 import { holdsForeignFiles, type MemberPaths, pathsIn, setAsidePathOf } from "./member-paths.ts";
 import { recoveryHint } from "./recovery-hint.ts";
 import { removeTempSnapshots } from "./snapshot/index.ts";
 
+const FIRST_FORMAT = 8;
+
 /**
- * The oldest and newest data directory format that this build reads. Each cluster version has its own format,
- * so that a build rejects a directory whose Raft log it would apply incorrectly. Lower formats were used
- * only by unreleased builds.
+ * Returns the format of a data directory whose cluster has this version. A later version has a later format, so that a release
+ * rejects a directory whose Raft log it would apply incorrectly.
  */
-export const dataDirFormats = { first: clusterVersionBaseline + 1, last: clusterVersionKnown + 1 };
+export function dataFormatOf(clusterVersion: number): number {
+  return Math.max(FIRST_FORMAT, clusterVersion + 1);
+}
+
+/** The oldest and the newest format on which a member runs. A start migrates a directory of a lower format. */
+export const dataDirFormats = { first: FIRST_FORMAT, last: dataFormatOf(clusterVersionKnown) };
 
 /** Identifies the member that a data directory belongs to. */
 export interface MemberIdentity {
@@ -54,11 +61,16 @@ interface Metadata {
   readonly engine: EngineKind;
 }
 
+/** A member as its data directory describes it. */
+export interface StoredMember extends Metadata {
+  readonly paths: MemberPaths;
+}
+
 /**
  * A member's data directory, locked for this process. Its main contents are:
  *
  * - `lock.*`: the lock of the process that uses the directory (lib/fs/file-lock.ts)
- * - `member/metadata`: format version, cluster id, member id and engine
+ * - `member/metadata`: format version, the release that set it, cluster id, member id and engine
  * - `member/wal`, `member/snap`: the write-ahead log and the snapshots
  * - `member/wal-location`: identifies the separate WAL directory, if there is one (wal-dir.ts)
  * - `member/db`: the database of the RocksDB engine
@@ -129,17 +141,13 @@ export class DataDir {
     );
   }
 
-  /** Returns the identity, engine and paths of the member at `path`, if there is one. Changes and locks nothing. Throws StorageFailure. */
-  static async describe(
-    fs: Fs,
-    path: string,
-  ): Promise<{ identity: MemberIdentity; engine: EngineKind; paths: MemberPaths } | undefined> {
+  /** Describes the member at `path`, if there is one. Changes and locks nothing. Throws StorageFailure. */
+  static async describe(fs: Fs, path: string): Promise<StoredMember | undefined> {
     return await guard(path, async () => {
       const paths = pathsIn(join(path, "member"));
       const file = join(paths.member, "metadata");
       if ((await fs.stat(file)) === undefined) return undefined;
-      const { identity, engine } = decodeMetadata((await readWhole(fs, file)).toString("utf8"), file);
-      return { identity, engine, paths };
+      return { ...decodeMetadata((await readWhole(fs, file)).toString("utf8"), file), paths };
     });
   }
 
@@ -166,6 +174,12 @@ export class DataDir {
    */
   get engine(): EngineKind | undefined {
     return this.#metadata?.engine;
+  }
+
+  /** The member of an initialized directory. */
+  get member(): StoredMember {
+    assert(this.#metadata !== undefined, `${this.path} is not initialized`);
+    return { ...this.#metadata, paths: this.paths };
   }
 
   get paths(): MemberPaths {
@@ -395,7 +409,13 @@ async function inspect(fs: Fs, path: string, purpose: DataDirPurpose): Promise<M
 /** Encodes the metadata as one line of JSON. The checksum covers all other fields. */
 function encodeMetadata({ format, identity, engine }: Metadata): Buffer {
   const { clusterId, memberId } = identity;
-  const fields = { format, clusterId: clusterId.toString(16), memberId: memberId.toString(16), engine };
+  const fields = {
+    format,
+    release: PRODUCT_VERSION,
+    clusterId: clusterId.toString(16),
+    memberId: memberId.toString(16),
+    engine,
+  };
   return Buffer.from(`${JSON.stringify({ ...fields, checksum: checksumOf(fields) })}\n`, "utf8");
 }
 
@@ -411,18 +431,17 @@ function decodeMetadata(text: string, path: string): Metadata {
     throw corruptMetadata(path, error);
   }
   if (typeof value !== "object" || value === null) throw corruptMetadata(path);
-  const { format, clusterId, memberId, engine, checksum } = value as Record<string, unknown>;
+  const { checksum, ...fields } = value as Record<string, unknown>;
+  const { format, release, clusterId, memberId, engine = "memory" } = fields;
   if (typeof format !== "number") throw corruptMetadata(path);
   if (format > dataDirFormats.last) {
     throw new StorageFailure(
       `${path} has format ${format}, but this version of MetaStore reads only formats up to ${dataDirFormats.last}`,
-      "The data was written by a newer MetaStore. Start that version or a later one. The directory was not changed.",
+      `Start ${typeof release === "string" ? `MetaStore ${release}` : "the release that wrote it"} or a later release. The directory was not changed.`,
     );
   }
-  if (format < dataDirFormats.first) throw unreleasedFormat(path, format);
   if (typeof clusterId !== "string" || typeof memberId !== "string") throw corruptMetadata(path);
   if (engine !== "memory" && engine !== "rocksdb") throw corruptMetadata(path);
-  const fields = { format, clusterId, memberId, engine };
   const isHex = /^[0-9a-f]{1,16}$/.test(clusterId) && /^[0-9a-f]{1,16}$/.test(memberId);
   if (!isHex || checksum !== checksumOf(fields)) {
     throw corruptMetadata(path);
@@ -432,16 +451,6 @@ function decodeMetadata(text: string, path: string): Metadata {
     identity: { clusterId: BigInt(`0x${clusterId}`), memberId: BigInt(`0x${memberId}`) },
     engine,
   };
-}
-
-function unreleasedFormat(path: string, format: number): StorageFailure {
-  return new StorageFailure(
-    `${path} has format ${format}, which only development builds before MetaStore 0.1.0 can read`,
-    `The directory was not changed. To keep its data, use the build that wrote it to run "metastore snapshot save FILE --data-dir ${dirname(dirname(path))}". ` +
-      "In a cluster, stop all members, back up each one, and keep the backup with the highest log term (on a tie, the highest log index). " +
-      'With this build, run "metastore snapshot restore FILE --data-dir NEW-DIRECTORY" for each member, ' +
-      "adding the member's --name, cluster and --storage flags. Then start the members on the new directories.",
-  );
 }
 
 function corruptMetadata(path: string, cause?: unknown): StorageFailure {

@@ -7,8 +7,10 @@ export {
   DataDir,
   type DataDirPurpose,
   dataDirFormats,
+  dataFormatOf,
   type EngineKind,
   type MemberIdentity,
+  type StoredMember,
 } from "./data-dir.ts";
 export {
   assertRocksModule,
@@ -23,6 +25,8 @@ export {
   holdsRocksDatabase,
   makeScratchCopy,
   openRocksDatabase,
+  rootFormat,
+  rootKey,
   type SideChange,
 } from "./disk/index.ts";
 export { DiskActivity } from "./disk-activity.ts";
@@ -53,5 +57,6 @@ export {
   openWal,
   readWal,
   Wal,
+  writeWal,
 } from "./wal/index.ts";
-export { WalDir } from "./wal-dir.ts";
+export { replaceSegments, WalDir } from "./wal-dir.ts";

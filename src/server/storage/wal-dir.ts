@@ -234,13 +234,18 @@ async function copyLog(
   await writePairing(fs, paths.walLocation, { ...pairing, generation: COPYING });
   await syncAncestors(fs, walDir);
   await writePairing(fs, join(walDir, OWNER), pairing);
-  await removeSegments(fs, walDir);
-  for (const name of await fs.readDirectory(paths.wal)) {
-    if (parseSegmentName(name) !== undefined)
-      await writeAtomically(fs, join(walDir, name), await readWhole(fs, join(paths.wal, name)));
-  }
+  await replaceSegments(fs, paths.wal, walDir);
   await writePairing(fs, paths.walLocation, pairing);
   return pairing;
+}
+
+/** Replaces the log in the directory `to` by a copy of the log in `from`. After a crash, it must be repeated. */
+export async function replaceSegments(fs: Fs, from: string, to: string): Promise<void> {
+  await removeSegments(fs, to);
+  for (const name of await fs.readDirectory(from)) {
+    if (parseSegmentName(name) !== undefined)
+      await writeAtomically(fs, join(to, name), await readWhole(fs, join(from, name)));
+  }
 }
 
 async function removeSegments(fs: Fs, directory: string): Promise<void> {

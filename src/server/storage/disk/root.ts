@@ -5,8 +5,8 @@ import { corruptDatabase, type RecordPosition } from "./layout.ts";
 
 /**
  * The format numbers that are stored in the database's metadata. `whole` is the normal value. `inParts` is stored while
- * a large Raft command is only partly written, and makes crash recovery roll that command back. Lower numbers belonged
- * to unreleased builds, and are not reused.
+ * a large Raft command is only partly written, and makes crash recovery roll that command back. A migration converts
+ * the lower numbers.
  */
 export const rootFormat = { whole: 4, inParts: 5 } as const;
 export type RootFormat = (typeof rootFormat)[keyof typeof rootFormat];

@@ -7,3 +7,4 @@ export { createWal, type InspectedWal, inspectWal, type OpenedWal, openWal } fro
 export { readWal } from "./read.ts";
 export type { WalBatch, WalOptions, WalStats } from "./types.ts";
 export { Wal } from "./wal.ts";
+export { writeWal } from "./write-wal.ts";

@@ -1,0 +1,95 @@
+/**
+ * Replaces the snapshot, the log and the database of a member. The new files are built in `member/migration`, and raising the
+ * directory's format commits them. Before that, the old release can still start. After it, every start finishes the replacement.
+ */
+
+import { join } from "node:path";
+import { UsageError } from "../../lib/errors.ts";
+import { renameDurably } from "../../lib/fs/file-operations.ts";
+import type { Fs } from "../../lib/fs/fs.ts";
+import type { HardState } from "../../server/raft/index.ts";
+import {
+  type DataDir,
+  dataDirFormats,
+  FileSnapshotStore,
+  type MemberPaths,
+  pathsIn,
+  replaceSegments,
+  type StoredMember,
+  writeWal,
+} from "../../server/storage/index.ts";
+import type { EarlierMember } from "./earlier-member.ts";
+
+const stagingOf = ({ member }: MemberPaths): MemberPaths => pathsIn(join(member, "migration"));
+
+/** Builds the member's new files, and commits them. Call `finishMigration` next. */
+export async function replaceFiles(
+  fs: Fs,
+  directory: DataDir,
+  { state, entries }: EarlierMember,
+  hardState: HardState,
+): Promise<void> {
+  const { paths, identity } = directory.member;
+  const staging = stagingOf(paths);
+  await fs.removeTree(staging.member);
+  try {
+    for (const path of [staging.member, staging.snapshots, staging.wal]) await fs.createDirectory(path);
+    const { position } = state;
+    const { chunks, close } = state.openSnapshot();
+    await new FileSnapshotStore({ fs, directory: staging.snapshots, ...identity })
+      .write(position, chunks)
+      .finally(close);
+    await writeWal(
+      { fs, directory: staging.wal, ...identity },
+      position,
+      { ...hardState, commit: position.index },
+      entries,
+    );
+    for (const path of [staging.wal, staging.member, paths.member]) await fs.syncDirectory(path);
+  } catch (error) {
+    // The disk may be full, and the old release needs the space.
+    await fs.removeTree(staging.member).catch(() => undefined);
+    throw error;
+  }
+  await directory.raiseFormat(dataDirFormats.first);
+}
+
+/**
+ * Moves committed files into place. Does nothing if there are none, and can be repeated after a crash at any step.
+ * @param walPath - The directory of the member's log.
+ */
+export async function finishMigration(fs: Fs, member: StoredMember, walPath: string): Promise<void> {
+  const { paths } = member;
+  const staging = stagingOf(paths);
+  const finished = `${staging.member}.tmp`;
+  if (await isMidway(fs, member)) {
+    // The previous process may have ended before the commit was durable.
+    await fs.syncDirectory(paths.member);
+    await replaceSegments(fs, staging.wal, walPath);
+    if ((await fs.stat(staging.snapshots)) !== undefined) {
+      await fs.removeTree(paths.snapshots);
+      await fs.rename(staging.snapshots, paths.snapshots);
+    }
+    // The start builds a new database from the snapshot.
+    await fs.removeTree(paths.database);
+    for (const path of [paths.member, staging.member]) await fs.syncDirectory(path);
+    await renameDurably(fs, staging.member, finished);
+  }
+  if ((await fs.stat(finished)) === undefined) return;
+  // Once the member has appended to its log, `migration` must never come back.
+  await fs.syncDirectory(paths.member);
+  await fs.removeTree(finished);
+}
+
+/** Throws UsageError if a member's files are partly replaced, so that only a start can read them. */
+export async function assertNotMidway(fs: Fs, member: StoredMember): Promise<void> {
+  if (!(await isMidway(fs, member))) return;
+  throw new UsageError(
+    `the migration of ${member.paths.member} to this release was interrupted`,
+    "Start the member, which finishes the migration. No data is lost.",
+  );
+}
+
+async function isMidway(fs: Fs, { format, paths }: StoredMember): Promise<boolean> {
+  return format >= dataDirFormats.first && (await fs.stat(stagingOf(paths).member)) !== undefined;
+}
