@@ -3,7 +3,7 @@
 const layers = [
   ["lib", "^src/lib/"],
   ["undo", "^src/undo/"],
-  ["fingerprint", "^src/migrations/fingerprint\\.ts$"],
+  ["basic-migrations", "^src/migrations/[^/]+\\.ts$"],
   ["change-files", "^src/change-log/"],
   ["change-file-migrations", "^src/migrations/change-log/"],
   ["tls", "^src/tls/"],

@@ -220,6 +220,11 @@ export class MaintenanceClient {
     return { timelines, revision: header?.revision ?? 0, timeMs, term, index };
   }
 
+  /** @internal Returns whether the cluster stores writes without their operations until an upgrade is complete. */
+  async dropsOperations(options: MemberCallOptions = {}): Promise<boolean> {
+    return (await this.#timelines(options))?.dropsOperations === true;
+  }
+
   async #timelines(options: MemberCallOptions) {
     const response = await settled(this.#caller.callWithRetries(methods.timelines, {}, this.#at(options)));
     if (!(response instanceof MetaStoreError)) return response;

@@ -1122,9 +1122,12 @@ export interface TimelinesResponse {
   readonly lastIndex: number;
   /** The commit time of the last write that this member has applied, or 0. */
   readonly lastWriteTimeMs: number;
+  /** True if writes are stored without their operations, because a member that cannot read them has yet to be upgraded. */
+  readonly dropsOperations?: boolean;
 }
 
 export function writeTimelinesResponse(writer: Writer, message: TimelinesResponse): void {
+  writer.bool(48, message.dropsOperations ?? false);
   writer.int64(40, message.lastWriteTimeMs);
   writer.int64(32, message.lastIndex);
   writer.int64(24, message.lastTerm);
@@ -1138,6 +1141,7 @@ export function readTimelinesResponse(reader: Reader): TimelinesResponse {
   let lastTerm = 0;
   let lastIndex = 0;
   let lastWriteTimeMs = 0;
+  let dropsOperations = false;
   while (reader.hasMore) {
     const tag = reader.tag();
     if (tag === 10) header = reader.message(readResponseHeader);
@@ -1145,9 +1149,12 @@ export function readTimelinesResponse(reader: Reader): TimelinesResponse {
     else if (tag === 24) lastTerm = reader.uint64();
     else if (tag === 32) lastIndex = reader.uint64();
     else if (tag === 40) lastWriteTimeMs = reader.int64();
+    else if (tag === 48) dropsOperations = reader.bool();
     else reader.skip(tag);
   }
-  return { header, timelines, lastTerm, lastIndex, lastWriteTimeMs };
+  return dropsOperations === false
+    ? { header, timelines, lastTerm, lastIndex, lastWriteTimeMs }
+    : { header, timelines, lastTerm, lastIndex, lastWriteTimeMs, dropsOperations };
 }
 
 export const encodeTimelinesResponse = /* @__PURE__ */ encoder(writeTimelinesResponse);

@@ -1,5 +1,6 @@
 /** Implements `metastore operation`, which prints an ID with which a script groups its writes. */
 
+import { noOperationsText } from "../lib/api/stamp.ts";
 import { CommandError, ConnectedCommand, exitCode } from "../tools/cli/index.ts";
 import { startOperation } from "../tools/cli/operation.ts";
 
@@ -14,12 +15,13 @@ The command writes nothing, and needs no permission for any key. An operation do
   protected override async execute(): Promise<void> {
     const { flags } = await this.parse(Operation);
     const out = this.outputFor(flags);
-    const id = await startOperation((await this.connect(flags)).client);
+    const { client } = await this.connect(flags);
+    const id = await startOperation(client);
     if (id === undefined)
       throw new CommandError(
         "UNIMPLEMENTED",
         exitCode.runtime,
-        "the server is etcd, which records no operations",
+        (await client.maintenance.dropsOperations()) ? noOperationsText.upgrade : noOperationsText.etcd,
         "write the keys with one batch or import, which prints how to undo them",
       );
     if (out.isJson) await out.json({ id });

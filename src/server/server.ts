@@ -251,6 +251,7 @@ async function serve(
     reportExposure(config, () => node.authorizer.users.isEnabled, metrics, log);
     parts.versions = versions;
     versions.start();
+    await node.operationSupport.waitForAnswers();
     if (config.corruptionChecks.isAtStart)
       await new CorruptionCheck(node, log.forModule("corruption")).assertMatchesPeers();
   };

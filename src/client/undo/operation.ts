@@ -1,11 +1,13 @@
 /** Groups the writes of a program into an operation, which the server records with each change. */
 
+import { noOperationsText } from "../../lib/api/stamp.ts";
 import { grpcCode } from "../../lib/errors.ts";
 import { newOperationId } from "../../undo/index.ts";
 import { MetaStoreError } from "../errors.ts";
 import { toTxnRequest } from "../kv/txn.ts";
 import { type CallOptions, callOptionKinds } from "../options.ts";
 import { Scope } from "../scope.ts";
+import { methods } from "../transport/methods.ts";
 import type { Caller } from "../transport/unary-caller.ts";
 import { checkOptions, kinds } from "../validate.ts";
 
@@ -33,8 +35,12 @@ export async function startOperation(
   // An empty transaction needs no permission for any key.
   const { header } = await scope.kv.commit(toTxnRequest({ then: [] }), callOptions);
   const id = newOperationId(header);
-  if (id === undefined) {
-    const message = "the server is etcd, which records no operations";
+  const { caller } = scope.parts;
+  if (
+    id === undefined ||
+    (await caller.callWithRetries(methods.timelines, {}, callOptions)).dropsOperations
+  ) {
+    const message = id === undefined ? noOperationsText.etcd : noOperationsText.upgrade;
     throw new MetaStoreError({ grpc: grpcCode.unimplemented, message, endpoint: "" });
   }
   const stamping = (caller: Caller): Caller => ({

@@ -128,3 +128,9 @@ export function notePattern(text: string): RegExp {
   const literal = text.replace(/[\\^$.*+?()[\]{}|/]/g, "\\$&");
   return new RegExp(`(?<![\\p{L}\\p{N}][._+-]?)${literal}(?![._+-]?[\\p{L}\\p{N}])`, "u");
 }
+
+/** The reasons why an operation cannot be started. */
+export const noOperationsText = {
+  etcd: "the server is etcd, which records no operations",
+  upgrade: "the cluster records no operations until all of its members are upgraded",
+} as const;

@@ -24,4 +24,4 @@ export { headerDebugText } from "./transport/header-debug.ts";
 export { StartupListener } from "./transport/startup-listener.ts";
 export * from "./transport/transport.ts";
 export { TransportMetrics } from "./transport/transport-metrics.ts";
-export { ETCD_API_VERSION, PRODUCT_VERSION } from "./version.ts";
+export { ETCD_API_VERSION } from "./version.ts";

@@ -314,10 +314,10 @@ export class Operations {
     caller: Caller | undefined,
     call: CallContext,
   ): Pending<ApplyResults[K]> {
-    const { authorizer, proposer } = this.node;
+    const { authorizer, proposer, operationSupport } = this.node;
     // Authentication may have been disabled while the caller was verified. The log entry then names no user.
     const origin = needsStamp(command)
-      ? originOf(call, authorizer.users.isEnabled ? caller : undefined)
+      ? originOf(call, authorizer.users.isEnabled ? caller : undefined, operationSupport)
       : undefined;
     return proposer.submitCommand<K>(command, caller, call, false, origin);
   }

@@ -32,12 +32,17 @@ const NAME_FORMAT = { subject: `the name in ${authorHeader}`, sizeBytesMax: limi
  * Returns the origin of a client's write, or undefined if `caller` says everything.
  *
  * @param caller - The authenticated user that the log entry names, if any.
+ * @param support - While a member cannot read operations, the write is made without its operation.
  * @throws StatusError if the note or the operation is invalid, or if the unverified name is used and is invalid.
  */
-export function originOf(call: CallContext, caller: Caller | undefined): Origin | undefined {
+export function originOf(
+  call: CallContext,
+  caller: Caller | undefined,
+  support: { readonly isComplete: boolean },
+): Origin | undefined {
   const note = noteOf(call);
   const operation = operationOf(call);
-  if (operation !== EMPTY) return { ...authoredOrigin(call, caller, note), operation };
+  if (operation !== EMPTY && support.isComplete) return { ...authoredOrigin(call, caller, note), operation };
   return caller !== undefined && note === EMPTY ? undefined : authoredOrigin(call, caller, note);
 }
 

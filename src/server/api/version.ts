@@ -9,7 +9,3 @@
 
 /** The etcd release whose API this server implements, as major.minor.patch. */
 export const ETCD_API_VERSION = "3.7.4";
-/**
- * The version of MetaStore itself. test/unit/server/api/version.test.ts checks that it matches package.json.
- */
-export const PRODUCT_VERSION = "0.1.0";

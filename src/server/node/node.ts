@@ -39,6 +39,7 @@ import { removedError } from "./membership/fatal-errors.ts";
 import { IdentityChecks } from "./membership/identity-checks.ts";
 import { LearnerAutoPromotion } from "./membership/learner-auto-promotion.ts";
 import { MemberChanges } from "./membership/member-changes.ts";
+import { OperationSupport } from "./membership/operation-support.ts";
 import { createPeerHandler } from "./peer-handler.ts";
 import type { PeerNetwork } from "./peer-network.ts";
 import { ForwardedProposals } from "./proposals/forwarded-proposals.ts";
@@ -116,6 +117,7 @@ export class MemberNode {
   readonly commitTimeProposer: CommitTimeProposer;
   readonly fastElection: FastElection;
   readonly versionUpgrade: ClusterVersionUpgrade;
+  readonly operationSupport: OperationSupport;
   readonly identityInfo: IdentityChecks;
   readonly snapshotter: Snapshotter;
   readonly snapshotTransfer: SnapshotTransfer;
@@ -214,6 +216,7 @@ export class MemberNode {
     this.commitTimeProposer = new CommitTimeProposer(this);
     this.fastElection = new FastElection(this);
     this.versionUpgrade = new ClusterVersionUpgrade(this);
+    this.operationSupport = new OperationSupport(this);
     this.snapshotTransfer = new SnapshotTransfer(this);
     this.diskFailover = new DiskFailover(this);
     this.#autoPromotion = new LearnerAutoPromotion(this);

@@ -1,15 +1,23 @@
 /** Starts operations, and reads the variable with which a script makes several commands one operation. */
 
-import type { Header, Namespace } from "../../client/index.ts";
+import type { Header, MetaStoreClient, Namespace } from "../../client/index.ts";
 import { splitOperation } from "../../lib/api/stamp.ts";
 import { UsageError } from "../../lib/errors.ts";
 import { isOperationOf, newOperationId } from "../../undo/index.ts";
 
 export const operationVariable = "METASTORE_OPERATION";
 
-/** Returns the ID of a new operation, or undefined if the server is etcd. */
-export async function startOperation(store: Namespace): Promise<string | undefined> {
-  return newOperationId(await readHeader(store));
+/** Returns the ID of a new operation, or undefined if the server would not record it. */
+export async function startOperation(client: MetaStoreClient): Promise<string | undefined> {
+  return await ifRecorded(client, newOperationId(await readHeader(client)));
+}
+
+/** Returns an operation unless the server would drop it. The command then prints revisions as the ID of its writes, as on etcd. */
+export async function ifRecorded(
+  client: MetaStoreClient,
+  operation: string | undefined,
+): Promise<string | undefined> {
+  return operation === undefined || (await client.maintenance.dropsOperations()) ? undefined : operation;
 }
 
 /**

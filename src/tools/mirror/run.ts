@@ -12,6 +12,7 @@ import { toBytes } from "../../lib/bytes.ts";
 import { countText } from "../../lib/text/format.ts";
 import { Journal, newOperationId, type Plan, writesOf } from "../../undo/index.ts";
 import { ExitWith } from "../cli/errors/exit-codes.ts";
+import { ifRecorded } from "../cli/operation.ts";
 import { undoIdOf } from "../cli/output/undo-hint.ts";
 import { keysWith, SpillFile, stoppedError } from "../plan/index.ts";
 import type { Clusters } from "./clusters.ts";
@@ -193,7 +194,8 @@ async function copy(mirror: Running, signal: AbortSignal, options: ClusterMirror
     mirror.isConfirmed = true;
     mirror.isUncertain = false;
     const journal = new Journal(plan);
-    if (mirror.unfinished === undefined) mirror.operation = options.operation ?? newOperationId(plan.base);
+    if (mirror.unfinished === undefined)
+      mirror.operation = await ifRecorded(mirror.clusters.destination, options.operation ?? newOperationId(plan.base));
     mirror.unfinished = journal;
     const signalled = await writeCopy(mirror, journal, signal, options);
     const { create: created, overwrite: overwritten, delete: deleted, ...others } = journal.counts();

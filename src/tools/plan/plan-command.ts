@@ -12,6 +12,7 @@ import { CommandError, type ExitCode, ExitWith, exitCode } from "../cli/errors/e
 import { ExplainedError } from "../cli/errors/explained-error.ts";
 import { noteFlag } from "../cli/flags.ts";
 import { SAME_PERIOD_ADVICE } from "../cli/input/times.ts";
+import { ifRecorded } from "../cli/operation.ts";
 import { shellWord } from "../cli/output/escape.ts";
 import type { JsonRecord } from "../cli/output/json-records.ts";
 import type { Output } from "../cli/output/output.ts";
@@ -99,7 +100,10 @@ export abstract class PlanCommand extends ConnectedCommand {
     const { connected, out, command, note, warnings, overwriteCommand } = given;
     const authors = [...(given.authors ?? [])].sort(([, left], [, right]) => right - left);
     const authorFields = given.authors && { authors: authors.map(([author, keys]) => ({ author, keys })) };
-    const operation = given.operation ?? connected.options.operation ?? newOperationId(plan.base);
+    const operation = await ifRecorded(
+      connected.client,
+      given.operation ?? connected.options.operation ?? newOperationId(plan.base),
+    );
     const run = { ...given, operation, fields: { ...given.fields, ...authorFields } };
     if (flags["dry-run"]) return this.#printDryRun(plan, run, authors);
     if (plan.writeCount === 0) return this.#report(new Journal(plan), run, undefined, undefined);

@@ -14,6 +14,7 @@ export function createTimelineService({ node }: ServiceContext): Handlers<"metas
         lastTerm: node.raft.lastTerm,
         lastIndex: node.raft.lastIndex,
         lastWriteTimeMs: node.state.commitTimes.latestTimeMs ?? 0,
+        dropsOperations: !node.operationSupport.isComplete,
       }),
   };
 }

@@ -55,6 +55,7 @@ export class ClusterVersionMonitor {
 
   #poll(): void {
     this.#node.versionUpgrade.proposeIfSupported();
+    this.#node.operationSupport.ask();
     this.#recordIfChanged();
   }
 

@@ -157,6 +157,13 @@ export const admissionRules = [
       `incompatible version: this member runs ${options.serverVersion}, not ${JSON.stringify(peer.serverVersion.slice(0, 20))}`,
   },
   {
+    name: "release",
+    status: 412,
+    rejects: ({ peer }) => peer.isTooOld === true,
+    message: ({ peer }) =>
+      `incompatible version: member ${hexId(peer.from)} runs a release that cannot run beside this one; stop all members, and then start each with this release`,
+  },
+  {
     name: "cluster-version",
     status: 412,
     rejects: ({ peer, status }) => peer.versionKnown < status.clusterVersion,

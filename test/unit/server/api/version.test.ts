@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
-import { ETCD_API_VERSION, PRODUCT_VERSION } from "../../../../src/server/api/index.ts";
+import { PRODUCT_VERSION } from "../../../../src/lib/version.ts";
+import { ETCD_API_VERSION } from "../../../../src/server/api/index.ts";
 import { clusterVersions } from "../../../../src/server/state/index.ts";
 
 describe("The server's version numbers", () => {

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { SystemClock } from "../../../../src/lib/clock.ts";
-import { ETCD_API_VERSION, PRODUCT_VERSION } from "../../../../src/server/api/index.ts";
+import { PRODUCT_VERSION } from "../../../../src/lib/version.ts";
+import { ETCD_API_VERSION } from "../../../../src/server/api/index.ts";
 import { ServerMetrics } from "../../../../src/server/metrics/metrics.ts";
 import { assertExposed } from "../../../support/metrics.ts";
 

@@ -1,12 +1,11 @@
 import assert from "node:assert/strict";
 import { UsageError } from "../../../../src/lib/errors.ts";
-import { dataFormatOf } from "../../../../src/server/bootstrap/open-storage.ts";
 import {
   clusterVersionBaseline,
   clusterVersionKnown,
   encodeStateChunk,
 } from "../../../../src/server/state/index.ts";
-import { dataDirFormats } from "../../../../src/server/storage/index.ts";
+import { dataDirFormats, dataFormatOf } from "../../../../src/server/storage/index.ts";
 import { createState } from "../../../simulation/members/state-member.ts";
 
 describe("The cluster version", () => {

@@ -1,7 +1,7 @@
 /** Generates the OpenAPI 3.1 document of the REST API from its route table. */
 
 import { z } from "zod";
-import { PRODUCT_VERSION } from "../../version.ts";
+import { PRODUCT_VERSION } from "../../../../lib/version.ts";
 import { problemSchema } from "./problem.ts";
 import { defineRoute, type ResponseDescription, type Route } from "./route.ts";
 

@@ -9,6 +9,7 @@
 import { encodeInto, writeSnapshotResponse } from "../../../../codec/index.ts";
 import { corruptSourceText, grpcCode, RequestError, StatusError } from "../../../../lib/errors.ts";
 import { limits } from "../../../../lib/limits.ts";
+import { PRODUCT_VERSION } from "../../../../lib/version.ts";
 import type { Caller } from "../../../auth/index.ts";
 import { encodeBackup } from "../../../backup-format/index.ts";
 import { type BackupMetadata, clusterVersionText } from "../../../state/index.ts";
@@ -17,7 +18,6 @@ import { digestBytes } from "../../../util/sha256.ts";
 import type { Handlers } from "../../dispatch/rpc-table.ts";
 import { headerAt } from "../../response-header.ts";
 import type { ServerStream } from "../../transport/transport.ts";
-import { PRODUCT_VERSION } from "../../version.ts";
 import type { ServiceContext } from "../shared/service-context.ts";
 import { createWritableWaiter } from "../shared/wait-writable.ts";
 import { BackupBuffer } from "./backup-buffer.ts";
