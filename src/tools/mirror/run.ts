@@ -195,7 +195,10 @@ async function copy(mirror: Running, signal: AbortSignal, options: ClusterMirror
     mirror.isUncertain = false;
     const journal = new Journal(plan);
     if (mirror.unfinished === undefined)
-      mirror.operation = await ifRecorded(mirror.clusters.destination, options.operation ?? newOperationId(plan.base));
+      mirror.operation = await ifRecorded(
+        mirror.clusters.destination,
+        options.operation ?? newOperationId(plan.base),
+      );
     mirror.unfinished = journal;
     const signalled = await writeCopy(mirror, journal, signal, options);
     const { create: created, overwrite: overwritten, delete: deleted, ...others } = journal.counts();

@@ -9,8 +9,8 @@ import {
   ChangeFileWriter,
   type Span,
 } from "../../../src/change-log/index.ts";
-import { earlierReaderOf } from "../../../src/migrations/change-log/index.ts";
 import type { Fs } from "../../../src/lib/fs/fs.ts";
+import { earlierReaderOf } from "../../../src/migrations/change-log/index.ts";
 import { SimClock } from "../../simulation/environment/clock.ts";
 
 /** Adds a file with the changes in the given order. Each revision is committed at as many seconds as its number. */

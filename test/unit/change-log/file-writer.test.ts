@@ -2,9 +2,9 @@ import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { ChangeFileReader } from "../../../src/change-log/file-reader.ts";
 import { ChangeDisk, ChangeFileWriter } from "../../../src/change-log/index.ts";
-import { earlierReaderOf } from "../../../src/migrations/change-log/index.ts";
 import type { ByteString } from "../../../src/lib/bytes.ts";
 import type { Fs } from "../../../src/lib/fs/fs.ts";
+import { earlierReaderOf } from "../../../src/migrations/change-log/index.ts";
 import { SimClock } from "../../simulation/environment/clock.ts";
 
 /** Writes each value as a block of its own, and returns a reader of the file. */

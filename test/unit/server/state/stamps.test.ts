@@ -161,7 +161,7 @@ describe("The origin of a client's write", () => {
 
   it("names the verified certificate, or else the address without its port", () => {
     const authorOf = (values: Parameters<typeof callWith>[0]) => {
-      const { authorKind: kind, author } = originOf(callWith(values), undefined)!;
+      const { authorKind: kind, author } = originOf(callWith(values), undefined, { isComplete: true })!;
       return [kind, author];
     };
     assert.deepEqual(authorOf({ commonName: "zoë" }), [authorKind.certificate, fromUtf8("zoë")]);
@@ -172,8 +172,11 @@ describe("The origin of a client's write", () => {
   it("ignores an unverified name, even an invalid one, if the client has a user or a certificate", () => {
     for (const name of ["root", "%ff"]) {
       const metadata = new Map([["metastore-author", name]]);
-      assert.equal(originOf(callWith({ metadata }), callerOf("ada")), undefined);
-      assert.equal(originOf(callWith({ metadata, commonName: "ada" }), undefined)?.author, "ada");
+      assert.equal(originOf(callWith({ metadata }), callerOf("ada"), { isComplete: true }), undefined);
+      assert.equal(
+        originOf(callWith({ metadata, commonName: "ada" }), undefined, { isComplete: true })?.author,
+        "ada",
+      );
     }
   });
 
@@ -183,7 +186,7 @@ describe("The origin of a client's write", () => {
   });
 
   it("adds nothing to the log entry of an authenticated user without a note", () => {
-    assert.equal(originOf(callWith({}), callerOf("ada")), undefined);
+    assert.equal(originOf(callWith({}), callerOf("ada"), { isComplete: true }), undefined);
   });
 
   it("enters the log", async () => {
