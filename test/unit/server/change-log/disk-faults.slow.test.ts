@@ -226,6 +226,32 @@ describe(`The change log on a faulty disk (METASTORE_SEED=${SEED})`, () => {
     assert.equal(await isKept(), false);
   });
 
+  it("keeps an intact file that has another name until its changes are forgotten", async () => {
+    const fixture = await ChangeLogFixture.start();
+    const member = fixture.cluster.leader;
+    await fixture.addFiles(1);
+    const bytes = member.fs.contentOf(join(DIRECTORY, fileNameOf(member.node.changeLog.files[0]!)));
+    const path = join(DIRECTORY, "copy.changes");
+    member.fs.place(path, bytes);
+    await fixture.cluster.pass(12_000);
+    assert.deepEqual(member.fs.contentOf(path), bytes);
+    await fixture.forget(3);
+    await fixture.cluster.settle(member.node.changeLogUpkeep.eraseForgotten());
+    assert.equal(await member.fs.stat(path), undefined);
+  });
+
+  it("offers no file to a peer of a release that would misread it", async () => {
+    const fixture = await ChangeLogFixture.start();
+    const { gapFiller } = fixture.cluster.leader.node.changeLogUpkeep;
+    await fixture.addFiles(1);
+    const offeredTo = async (format: number): Promise<number> => {
+      const request = Buffer.from(`2 ${fixture.revision} ${format}`);
+      const list = await fixture.cluster.settle(gapFiller.handleCall("change-files", request));
+      return JSON.parse(Buffer.from(list).toString()).files.length;
+    };
+    assert.deepEqual([await offeredTo(0), await offeredTo(2)], [0, 1]);
+  });
+
   it("saves the next compaction after its directory was deleted", async () => {
     const fixture = await ChangeLogFixture.start();
     const member = fixture.cluster.leader;

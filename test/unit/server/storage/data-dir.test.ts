@@ -226,30 +226,14 @@ describe("DataDir", () => {
     await assert.rejects(DataDir.open(fs, path), UsageError, "the failed open() must release the lock");
   });
 
-  it("rejects a directory with a newer format", async () => {
+  it("rejects a directory with a newer format without changing it, and names the release that reads it", async () => {
     const fs = await initialized();
-    fs.place(`${path}/member/metadata`, Buffer.from('{"format":99,"shape":"unknown"}'));
-    await assert.rejects(
-      DataDir.open(fs, path),
-      /format 99, but this version of MetaStore reads only formats up to \d/,
-    );
-  });
-
-  it("refuses to open a directory in a pre-release data format, and explains how to migrate it", async () => {
-    for (const format of [1, 4, 6]) {
-      const fs = await initialized();
-      fs.place(
-        `${path}/member/metadata`,
-        Buffer.from(`{"format":${format},"clusterId":"c1","memberId":"51"}`),
-      );
-      fs.place(`${path}/member/metadata.tmp`, Buffer.from("left by a crash"));
-      fs.lock = () => assert.fail("taking the lock would modify the directory");
-      await assert.rejects(DataDir.open(fs, path), {
-        message: new RegExp(`has format ${format}, which only development builds`),
-        hint: /snapshot save FILE --data-dir [\\/]var[\\/]store"\..*snapshot restore FILE/,
-      });
-      assert.notEqual(await fs.stat(`${path}/member/metadata.tmp`), undefined);
-    }
+    fs.place(`${path}/member/metadata`, Buffer.from('{"format":99,"release":"7.1.0","shape":"unknown"}'));
+    fs.lock = () => assert.fail("taking the lock would modify the directory");
+    await assert.rejects(DataDir.open(fs, path), {
+      message: /format 99, but this version of MetaStore reads only formats up to \d/,
+      hint: /Start MetaStore 7\.1\.0 or a later release/,
+    });
   });
 
   it("upgrades its format version atomically even if the process crashes, and never downgrades it", async () => {

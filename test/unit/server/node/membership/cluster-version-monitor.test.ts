@@ -13,6 +13,7 @@ describe("ClusterVersionMonitor", () => {
     const context = partialNode({
       state: node,
       versionUpgrade: { proposeIfSupported: () => node.polls++ },
+      operationSupport: { ask() {} },
       clock,
       log: { ...silentLogger, warn: (text) => void warnings.push(text) },
     });
