@@ -1,9 +1,8 @@
 /**
- * Replaces the snapshot, the log and the database of a member. The new files are built in `member/migration`, and raising the
+ * Replaces the snapshot, the log and the database of a member. The new files are built beside the old ones, and raising the
  * directory's format commits them. Before that, the old release can still start. After it, every start finishes the replacement.
  */
 
-import { join } from "node:path";
 import { UsageError } from "../../lib/errors.ts";
 import { renameDurably } from "../../lib/fs/file-operations.ts";
 import type { Fs } from "../../lib/fs/fs.ts";
@@ -13,16 +12,19 @@ import {
   dataDirFormats,
   FileSnapshotStore,
   type MemberPaths,
-  pathsIn,
   replaceSegments,
   type StoredMember,
   writeWal,
 } from "../../server/storage/index.ts";
 import type { EarlierMember } from "./earlier-member.ts";
 
-const stagingOf = ({ member }: MemberPaths): MemberPaths => pathsIn(join(member, "migration"));
+/** The new log is the last to go, so its folder shows that the replacement is not finished. */
+const stagingOf = ({ wal, snapshots }: MemberPaths): Pick<MemberPaths, "wal" | "snapshots"> => ({
+  wal: `${wal}.migrated`,
+  snapshots: `${snapshots}.migrated`,
+});
 
-/** Builds the member's new files, and commits them. Call `finishMigration` next. */
+/** Builds the member's new files, and commits them. Call `finishMigration` before and after. */
 export async function replaceFiles(
   fs: Fs,
   directory: DataDir,
@@ -31,9 +33,8 @@ export async function replaceFiles(
 ): Promise<void> {
   const { paths, identity } = directory.member;
   const staging = stagingOf(paths);
-  await fs.removeTree(staging.member);
   try {
-    for (const path of [staging.member, staging.snapshots, staging.wal]) await fs.createDirectory(path);
+    for (const path of Object.values(staging)) await fs.createDirectory(path);
     const { position } = state;
     const { chunks, close } = state.openSnapshot();
     await new FileSnapshotStore({ fs, directory: staging.snapshots, ...identity })
@@ -45,23 +46,24 @@ export async function replaceFiles(
       { ...hardState, commit: position.index },
       entries,
     );
-    for (const path of [staging.wal, staging.member, paths.member]) await fs.syncDirectory(path);
+    for (const path of [staging.wal, paths.member]) await fs.syncDirectory(path);
   } catch (error) {
     // The disk may be full, and the old release needs the space.
-    await fs.removeTree(staging.member).catch(() => undefined);
+    await discardStaged(fs, paths).catch(() => undefined);
     throw error;
   }
   await directory.raiseFormat(dataDirFormats.first);
 }
 
 /**
- * Moves committed files into place. Does nothing if there are none, and can be repeated after a crash at any step.
+ * Moves committed files into place, and removes uncommitted ones. It can be repeated after a crash at any step.
  * @param walPath - The directory of the member's log.
  */
 export async function finishMigration(fs: Fs, member: StoredMember, walPath: string): Promise<void> {
   const { paths } = member;
+  if (member.format < dataDirFormats.first) return await discardStaged(fs, paths);
   const staging = stagingOf(paths);
-  const finished = `${staging.member}.tmp`;
+  const finished = `${staging.wal}.tmp`;
   if (await isMidway(fs, member)) {
     // The previous process may have ended before the commit was durable.
     await fs.syncDirectory(paths.member);
@@ -72,11 +74,11 @@ export async function finishMigration(fs: Fs, member: StoredMember, walPath: str
     }
     // The start builds a new database from the snapshot.
     await fs.removeTree(paths.database);
-    for (const path of [paths.member, staging.member]) await fs.syncDirectory(path);
-    await renameDurably(fs, staging.member, finished);
+    await fs.syncDirectory(paths.member);
+    await renameDurably(fs, staging.wal, finished);
   }
   if ((await fs.stat(finished)) === undefined) return;
-  // Once the member has appended to its log, `migration` must never come back.
+  // Once the member has appended to its log, the staged one must never come back.
   await fs.syncDirectory(paths.member);
   await fs.removeTree(finished);
 }
@@ -90,6 +92,10 @@ export async function assertNotMidway(fs: Fs, member: StoredMember): Promise<voi
   );
 }
 
+async function discardStaged(fs: Fs, paths: MemberPaths): Promise<void> {
+  for (const path of Object.values(stagingOf(paths))) await fs.removeTree(path);
+}
+
 async function isMidway(fs: Fs, { format, paths }: StoredMember): Promise<boolean> {
-  return format >= dataDirFormats.first && (await fs.stat(stagingOf(paths).member)) !== undefined;
+  return format >= dataDirFormats.first && (await fs.stat(stagingOf(paths).wal)) !== undefined;
 }

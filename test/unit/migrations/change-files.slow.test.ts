@@ -22,7 +22,9 @@ import { SimFs } from "../../simulation/environment/disk.ts";
 import { filesIn, unpackRelease } from "../../support/fixtures/release/fixtures.ts";
 
 async function scanned(fs: SimFs): Promise<ChangeDirectory> {
-  const directory = new ChangeDirectory("/changes", new ChangeDisk(fs, new SimClock()), silentLogger, { earlierReaderOf });
+  const directory = new ChangeDirectory("/changes", new ChangeDisk(fs, new SimClock()), silentLogger, {
+    earlierReaderOf,
+  });
   await directory.scan();
   await directory.remove(redundantFiles(directory.files));
   return directory;
@@ -45,8 +47,26 @@ async function contentsOf(directory: ChangeDirectory): Promise<unknown[]> {
       const changes: string[] = [];
       for (const entry of await reader.index())
         for (const change of await reader.block(entry, { hasKey: () => true, keysOnly: false }))
-          changes.push(JSON.stringify(change, (name, value) => (name === "streak" ? value || undefined : name === "lease" ? `${value}` : value), undefined));
-      contents.push(file.from, file.to, await reader.times(), await reader.losses(), changes.map((text) => JSON.parse(text)).sort((left, right) => left.record.modRevision - right.record.modRevision || left.record.sub - right.record.sub));
+          changes.push(
+            JSON.stringify(
+              change,
+              (name, value) =>
+                name === "streak" ? value || undefined : name === "lease" ? `${value}` : value,
+              undefined,
+            ),
+          );
+      contents.push(
+        file.from,
+        file.to,
+        await reader.times(),
+        await reader.losses(),
+        changes
+          .map((text) => JSON.parse(text))
+          .sort(
+            (left, right) =>
+              left.record.modRevision - right.record.modRevision || left.record.sub - right.record.sub,
+          ),
+      );
     });
   }
   return contents;
@@ -65,7 +85,9 @@ describe("the change files of an earlier release", () => {
       const original = new SimFs({ seed: 1 });
       await original.createDirectory("/changes");
       await original.syncDirectory("/");
-      for (const [name, bytes] of Object.entries(filesIn(join(folder, "memory/member/changes"), (read) => read)))
+      for (const [name, bytes] of Object.entries(
+        filesIn(join(folder, "memory/member/changes"), (read) => read),
+      ))
         original.place(join("/changes", name), bytes!);
       const before = await scanned(original.copy({ seed: 1 }));
       assert.deepEqual(new Set(before.files.map(({ format }) => format)), new Set([1]));
@@ -76,8 +98,16 @@ describe("the change files of an earlier release", () => {
         if (!fs.isCrashed) return assert.ok(crashAt > 3, "the conversion has too few steps");
         for (const mode of ["clean", "dropped", "torn"] as const) {
           const rebooted = fs.reboot(mode, { seed: crashAt });
-          assert.deepEqual(await contentsOf(await scanned(rebooted)), expected, `step and seed ${crashAt}, ${mode}`);
-          assert.deepEqual(await contentsOf(await convert(rebooted)), expected, `step and seed ${crashAt}, ${mode}`);
+          assert.deepEqual(
+            await contentsOf(await scanned(rebooted)),
+            expected,
+            `step and seed ${crashAt}, ${mode}`,
+          );
+          assert.deepEqual(
+            await contentsOf(await convert(rebooted)),
+            expected,
+            `step and seed ${crashAt}, ${mode}`,
+          );
         }
       }
     });
@@ -99,7 +129,10 @@ describe("the change files of an earlier release", () => {
     writeFileSync(join(timeline!.directory.path, fileNameOf({ from: 900, to: 901 })), "12345678MSCHANG3");
     const before = filesIn(path, (bytes) => bytes);
     await assert.rejects(timeline!.load(), /900-.*901\.changes: it has format 3, which only a release after/);
-    assert.deepEqual(filesIn(path, (bytes) => bytes), before);
+    assert.deepEqual(
+      filesIn(path, (bytes) => bytes),
+      before,
+    );
     writeFileSync(join(path, "format"), "3\n");
     await assert.rejects(Timeline.list(path, disk), new RegExp(`${basename(path)}: it has format 3`));
   });

@@ -169,11 +169,18 @@ describe("the migration of a data directory from before timelines", function () 
     const dataDir = unpack("23672d8c", "memory");
     const { identity } = (await DataDir.describe(new NodeFs(), dataDir))!;
     const before = filesIn(dataDir, (bytes) => bytes);
-    const answer = async () => ({ ...identity, members: [], clusterFingerprint: "8e9e05c52164694d-myb0a1c2" });
+    const answer = async () => ({
+      ...identity,
+      members: [],
+      clusterFingerprint: "8e9e05c52164694d-myb0a1c2",
+    });
     await assert.rejects(start(new NodeFs(), { dataDir, engine: "memory" }, answer as never), {
       hint: /Stop all members/,
     });
-    assert.deepEqual(filesIn(dataDir, (bytes) => bytes), before);
+    assert.deepEqual(
+      filesIn(dataDir, (bytes) => bytes),
+      before,
+    );
   });
 
   it("leaves the old files to the old release if the disk is too full", async () => {
