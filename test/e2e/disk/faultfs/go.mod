@@ -1,7 +1,7 @@
 module metastore.dev/faultfs
 
-go 1.26.0
+go 1.27.0
 
 require github.com/hanwen/go-fuse/v2 v2.12.1
 
-require golang.org/x/sys v0.28.0 // indirect
+require golang.org/x/sys v0.51.0 // indirect
