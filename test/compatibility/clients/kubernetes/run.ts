@@ -6,13 +6,14 @@
  * half an hour on two cores.
  */
 import { spawnSync } from "node:child_process";
-import { existsSync, mkdirSync, mkdtempSync, rmSync } from "node:fs";
+import { existsSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { dirname, join } from "node:path";
+import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
 import { checkBuild, findProgram, repositoryRoot } from "../../../support/harness/index.ts";
 import { skipSuite } from "../../../support/harness/summary.ts";
+import { buildFolder } from "../../etcd-suites/programs.ts";
 import { ApiServer } from "./api-server.ts";
 import { Objects, ObjectWatch } from "./objects.ts";
 import { Store } from "./store.ts";
@@ -25,9 +26,8 @@ const USER = "kubernetes";
 
 function buildApiServer(): string {
   const module = join(repositoryRoot, "test/compatibility/clients/kubernetes");
-  const program = join(tmpdir(), "metastore-kubernetes", "kube-apiserver");
+  const program = join(buildFolder(module), "kube-apiserver");
   if (existsSync(program)) return program;
-  mkdirSync(dirname(program), { recursive: true });
   const args = ["build", "-o", program, "k8s.io/kubernetes/cmd/kube-apiserver"];
   const { status } = spawnSync(findProgram("go") as string, args, { cwd: module, stdio: "inherit" });
   if (status !== 0) throw new Error("could not build kube-apiserver");
