@@ -1,6 +1,6 @@
 module metastore/test/etcd-suites
 
-go 1.26.0
+go 1.27.0
 
 require (
 	github.com/VividCortex/ewma v1.2.0 // indirect

@@ -1,7 +1,7 @@
 // Pins h2spec, at the latest version that is available as a Go module, and its dependencies.
 module metastore/test/conformance/h2spec
 
-go 1.26.0
+go 1.27.0
 
 tool github.com/summerwind/h2spec/cmd/h2spec
 
