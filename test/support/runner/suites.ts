@@ -432,7 +432,7 @@ export const suites = {
   "grpc-clients": {
     summary: "gRPC clients in Go, Java, JavaScript, Python and Rust",
     command: node("test/compatibility/clients/stacks/run.ts"),
-    needs: ["go", "javac", "mvn", "python3", "cargo"],
+    needs: ["go", "javac", "mvn", "python3.15", "cargo"],
   },
   h2spec: {
     summary: "HTTP/2 conformance",

@@ -26,6 +26,8 @@ export interface Stack {
 
 const here = join(repositoryRoot, "test/compatibility/clients/stacks");
 const protos = join(repositoryRoot, "proto");
+/** Name of the interpreter, also inside a cached virtual environment, where `python` may be an older version. */
+const PYTHON = "python3.15";
 
 export const stacks: readonly Stack[] = [
   {
@@ -51,12 +53,12 @@ export const stacks: readonly Stack[] = [
   {
     name: "python",
     title: "Python grpcio",
-    missing: () => missingProgram("python3") ?? missingVenv(),
+    missing: () => missingProgram(PYTHON) ?? missingVenv(),
     build: (cache) => {
-      const python = join(cache, "venv", "bin", "python");
+      const python = join(cache, "venv", "bin", PYTHON);
       const generate = ["-m", "grpc_tools.protoc", `-I${protos}`, `--python_out=${cache}`];
       return [
-        { program: "python3", args: ["-m", "venv", join(cache, "venv")], cwd: cache },
+        { program: PYTHON, args: ["-m", "venv", join(cache, "venv")], cwd: cache },
         {
           program: python,
           args: [
@@ -78,7 +80,7 @@ export const stacks: readonly Stack[] = [
       ];
     },
     client: (cache) => ({
-      program: join(cache, "venv", "bin", "python"),
+      program: join(cache, "venv", "bin", PYTHON),
       args: ["-u", join(here, "python", "client.py")],
       cwd: cache,
     }),
@@ -88,6 +90,8 @@ export const stacks: readonly Stack[] = [
     title: "grpc-java",
     missing: () => missingProgram("java") ?? missingProgram("javac") ?? missingProgram("mvn"),
     build: (cache) => [
+      // Maven keeps the jars of earlier versions, which would stay on the class path.
+      { program: "rm", args: ["-rf", join(cache, "libraries")], cwd: cache },
       {
         program: "mvn",
         args: ["-q", "-B", "-f", join(here, "java", "pom.xml"), `-Dclient.folder=${cache}`, "package"],
@@ -96,7 +100,13 @@ export const stacks: readonly Stack[] = [
     ],
     client: (cache) => ({
       program: "java",
-      args: ["-Xmx1g", "-cp", `${join(cache, "classes")}:${join(cache, "libraries", "*")}`, "Client"],
+      args: [
+        "-Xmx1g",
+        "--enable-native-access=ALL-UNNAMED",
+        "-cp",
+        `${join(cache, "classes")}:${join(cache, "libraries", "*")}`,
+        "Client",
+      ],
       cwd: cache,
     }),
   },
@@ -120,6 +130,6 @@ function missingProgram(program: string): string | undefined {
 }
 
 function missingVenv(): string | undefined {
-  const { status } = spawnSync("python3", ["-c", "import venv, ensurepip"]);
-  return status === 0 ? undefined : "python3 lacks the venv or ensurepip module";
+  const { status } = spawnSync(PYTHON, ["-c", "import venv, ensurepip"]);
+  return status === 0 ? undefined : `${PYTHON} cannot import the venv and ensurepip modules`;
 }
