@@ -30,7 +30,10 @@ jobs:
         with:
           go-version-file: test/compatibility/etcd-suites/go.mod
           cache-dependency-path: test/**/go.sum
-      # The runner already has Chromium, PowerShell, Python, OpenSSL, curl and jq.
+      - uses: actions/setup-python@6d4fd22b20465ccc0f7354476588e8df7c9ca0e0 # v7.1.0
+        with:
+          python-version: "3.15"
+      # The runner already has Chromium, PowerShell, OpenSSL, curl and jq.
       - name: Install the programs that the suites need
         run: |
           sudo apt-get update

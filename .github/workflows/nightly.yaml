@@ -65,10 +65,27 @@ jobs:
           cache: npm
       - uses: actions/setup-go@924ae3a1cded613372ab5595356fb5720e22ba16 # v6.5.0
         with:
-          # This module needs the newest Go of all.
-          go-version-file: test/compatibility/clients/vitess/go.mod
+          go-version-file: test/compatibility/etcd-suites/go.mod
           cache: false
-      # The runner already has conda, Chromium, a JDK, Maven and Cargo.
+      - uses: actions/setup-python@6d4fd22b20465ccc0f7354476588e8df7c9ca0e0 # v7.1.0
+        with:
+          python-version: "3.15"
+      - uses: actions/setup-java@d1374f8ac74474200d16ef8ecee22c7ae7a51880 # v6.3.0
+        if: matrix.step == 'grpc-clients'
+        with:
+          distribution: temurin
+          java-version: 25
+      # The runner's own Maven downloads the required one. It writes to its working directory, and the checkout must stay clean.
+      - name: Install Maven and Rust
+        if: matrix.step == 'grpc-clients'
+        working-directory: ${{ runner.temp }}
+        run: |
+          maven=3.10.3
+          mvn --batch-mode dependency:unpack "-Dartifact=org.apache.maven:apache-maven:$maven:tar.gz:bin" "-DoutputDirectory=$PWD"
+          echo "$PWD/apache-maven-$maven/bin" >> "$GITHUB_PATH"
+          rustup toolchain install 1.100 --profile minimal
+          rustup default 1.100
+      # The runner already has conda and Chromium.
       - name: Install the programs that the suites need
         run: |
           sudo --preserve-env env "PATH=$PATH" .ci/install-tools "$RUNNER_TEMP/tools"

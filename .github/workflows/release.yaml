@@ -33,6 +33,9 @@ jobs:
         with:
           go-version-file: test/compatibility/etcd-suites/go.mod
           cache: false
+      - uses: actions/setup-python@6d4fd22b20465ccc0f7354476588e8df7c9ca0e0 # v7.1.0
+        with:
+          python-version: "3.15"
       - name: Install the programs that the suites need
         run: |
           sudo --preserve-env env "PATH=$PATH" .ci/install-tools "$RUNNER_TEMP/tools"
