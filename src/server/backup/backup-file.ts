@@ -10,6 +10,7 @@ import { type FileCipher, newFileCipher } from "../../lib/fs/file-cipher.ts";
 import { writeFully } from "../../lib/fs/file-operations.ts";
 import { errorCode, type Fs, type FsFile } from "../../lib/fs/fs.ts";
 import { secretUint32 } from "../../lib/secure-random.ts";
+import { isSnapshotBackup } from "../../migrations/backup/index.ts";
 import { isBolt, metaPageBytes } from "../backup-format/index.ts";
 import { blocksOf } from "../storage/index.ts";
 import { corruptBackupError } from "./chunk-source.ts";
@@ -90,7 +91,7 @@ export class BackupFile {
         signal?.throwIfAborted();
         if (start.length < metaPageBytes) {
           start = Buffer.concat([start, block.subarray(0, metaPageBytes)]);
-          if (start.length >= metaPageBytes) assertDatabaseHeader(name, start);
+          if (start.length >= metaPageBytes) assertBackupHeader(name, start);
         }
         if (sizeBytes + block.length > (freeBytes * FREE_SPACE_PERCENT_MAX) / 100) {
           const reason = `it needs more than ${FREE_SPACE_PERCENT_MAX}% of the ${freeBytes} free bytes`;
@@ -137,9 +138,9 @@ export interface PipedBackup {
   readonly signal?: AbortSignal | undefined;
 }
 
-/** Throws StorageFailure unless `start`, the first bytes of the backup `name`, are those of a bbolt database. */
-export function assertDatabaseHeader(name: string, start: Buffer): void {
-  if (!isBolt(start))
+/** Throws unless `start`, the first bytes of the file `name`, are those of a backup. */
+export function assertBackupHeader(name: string, start: Buffer): void {
+  if (!isBolt(start) && !isSnapshotBackup(name, start))
     throw corruptBackupError(name, "the file does not start with the header of an etcd database");
 }
 

@@ -5,6 +5,7 @@
 
 import { StorageFailure, UsageError } from "../../lib/errors.ts";
 import { crc32 } from "../../lib/hash/crc32.ts";
+import { upgradeOrigin } from "../../migrations/backup/index.ts";
 import { EtcdReader, type Origin } from "../backup-format/index.ts";
 import { type BackupMetadata, encodeStateChunk, type StateChunk } from "../state/index.ts";
 import { blocksOf, snapshotChunkBytesMax, type VersionedRecord } from "../storage/index.ts";
@@ -59,7 +60,7 @@ async function sourceOf(
   { sizeBytes, sha256 }: BackupDigest,
 ): Promise<ChunkSource> {
   try {
-    const reader = await EtcdReader.open(file, databaseBytes, snapshotChunkBytesMax);
+    const reader = await EtcdReader.open(file, databaseBytes, snapshotChunkBytesMax, upgradeOrigin);
     const { header, meta, origin, lastOrigin } = reader.metadata;
     const chunks = chunksOf(reader, name, sizeBytes);
     return { header, meta, takenAtMs: origin?.takenAtMs, lastOrigin, sha256, chunks };

@@ -6,13 +6,15 @@
 import type { AlarmMember, Member } from "../../codec/index.ts";
 import { toUtf8 } from "../../lib/bytes.ts";
 import type { TimelineRecord } from "../../lib/timeline.ts";
+import { isSnapshotBackup } from "../../migrations/backup/index.ts";
 import { metaPageBytes, type Origin } from "../backup-format/index.ts";
 import type { StateMeta } from "../state/index.ts";
 import type { SnapshotHeader, VersionedRecord } from "../storage/index.ts";
 import { crc32c } from "../util/crc32c.ts";
-import { assertDatabaseHeader, type BackupFile } from "./backup-file.ts";
+import { assertBackupHeader, type BackupFile } from "./backup-file.ts";
 import { type BackupEnd, type ChunkSource, corruptBackupError } from "./chunk-source.ts";
 import { ChunkStats, type OrphanedKey } from "./chunk-stats.ts";
+import { openEarlierSource } from "./earlier-source.ts";
 import { openEtcdDatabase, openEtcdSource } from "./etcd-source.ts";
 
 /** Summary of a backup that has been fully validated. */
@@ -39,7 +41,7 @@ export interface BackupReport extends BackupEnd, Pick<ChunkSource, "sha256"> {
    */
   readonly clusterId: bigint;
   readonly memberId: bigint;
-  /** The timeline of the backup and its ancestors, newest first. Empty if etcd wrote the backup. */
+  /** The timeline of the backup and its ancestors, newest first. Empty if etcd or a release without timelines wrote it. */
   readonly timelines: readonly TimelineRecord[];
   /** Index of the last Raft log entry that was applied when the backup was taken. */
   readonly index: number;
@@ -77,18 +79,24 @@ export class BackupReader {
    * propagate.
    */
   static async open(file: BackupFile, skipsHashCheck = false): Promise<BackupReader> {
-    const start = Buffer.alloc(metaPageBytes);
-    const read = await file.read(start, 0);
-    assertDatabaseHeader(file.name, start.subarray(0, read));
-    return new BackupReader(file.name, await openEtcdSource(file, skipsHashCheck));
+    const start = await startOf(file);
+    assertBackupHeader(file.name, start);
+    const source = isSnapshotBackup(file.name, start)
+      ? openEarlierSource(file, skipsHashCheck ? "compute" : "verify")
+      : openEtcdSource(file, skipsHashCheck);
+    return new BackupReader(file.name, await source);
   }
 
   /**
-   * Opens the database file in a data directory that etcdutl has restored. Unlike an etcd backup, this file
-   * does not end with a checksum.
+   * Opens a file without reading all of it for a checksum: the database in a data directory that etcdutl has restored, which has
+   * none, or a backup of which only the metadata is needed.
    */
   static async ofDatabase(file: BackupFile): Promise<BackupReader> {
-    return new BackupReader(file.name, await openEtcdDatabase(file));
+    const isEarlier = isSnapshotBackup(file.name, await startOf(file));
+    return new BackupReader(
+      file.name,
+      await (isEarlier ? openEarlierSource(file, "omit") : openEtcdDatabase(file)),
+    );
   }
 
   /**
@@ -141,6 +149,11 @@ export class BackupReader {
       alarms: meta.alarms,
     };
   }
+}
+
+async function startOf(file: BackupFile): Promise<Buffer> {
+  const start = Buffer.alloc(metaPageBytes);
+  return start.subarray(0, await file.read(start, 0));
 }
 
 /** Validates a whole backup and returns its report. Throws StorageFailure if it is corrupt. */

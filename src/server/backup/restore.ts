@@ -252,14 +252,15 @@ interface TimelineStart {
  * `members` as the membership, without alarms, and with a pending timeline.
  */
 export function initialStateOf(
-  { header: { metadata }, meta }: Pick<BackupReader, "header" | "meta">,
+  { header: { clusterId, metadata }, meta }: Pick<BackupReader, "header" | "meta">,
   members: readonly MemberAddress[],
   { bumpRevision, revisionKnown, parent }: TimelineStart,
 ): Omit<NewMember, "identity"> {
   const currentRevision = meta.currentRevision + (bumpRevision ?? 0);
   const records = [...(parent?.timelines ?? meta.timeline?.records ?? [])];
+  // A backup from before timelines has no records either, but etcd's has no cluster ID.
   const pending = {
-    reason: records.length > 0 ? timelineReason.restore : timelineReason.import,
+    reason: records.length > 0 || clusterId !== 0n ? timelineReason.restore : timelineReason.import,
     forkRevision: parent?.revision ?? meta.currentRevision,
     revisionKnown,
   };

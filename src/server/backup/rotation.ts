@@ -10,6 +10,7 @@ import { createDirectoryDurably } from "../../lib/fs/file-operations.ts";
 import { DirectoryLocked, errorCode, type Fs, type FsLock } from "../../lib/fs/fs.ts";
 import { hexId } from "../../lib/text/format.ts";
 import { type DataEnd, findDiscontinuity, type TimelinePoint, timelineStartMs } from "../../lib/timeline.ts";
+import { isAbandoned, upgradeBackupName } from "../../migrations/backup/index.ts";
 import { BackupFile } from "./backup-file.ts";
 import { BackupReader, type BackupReport } from "./reader.ts";
 import { cannotCreate, saveBackup, saveValidated } from "./save.ts";
@@ -233,6 +234,7 @@ async function countBeforeBreak(
   for (const [i, path] of [...paths.entries()].reverse()) {
     const at = await older.positionOf(path).catch(() => undefined);
     if (at === undefined || findDiscontinuity(pointOf(at), pointOf(next), newest.timelines)) return i + 1;
+    if (isAbandoned(at, next)) return i + 1;
     next = at;
   }
   return 0;
@@ -259,7 +261,7 @@ export async function positionOf(fs: Fs, path: string): Promise<Position> {
 }
 
 function positionInName(path: string): Position | undefined {
-  const [, , savedAt, clusterId, revision, id, timeMs] = BACKUP_NAME.exec(basename(path)) ?? [];
+  const [, , savedAt, clusterId, revision, id, timeMs] = partsOf(basename(path)) ?? [];
   if (clusterId === undefined) return undefined;
   return {
     clusterId: BigInt(`0x${clusterId}`),
@@ -270,14 +272,16 @@ function positionInName(path: string): Position | undefined {
 }
 
 function sequenceOf(path: string): bigint {
-  return BigInt(BACKUP_NAME.exec(basename(path))?.[1] ?? 0);
+  return BigInt(partsOf(basename(path))?.[1] ?? 0);
 }
 
 function isTemporary(name: string): boolean {
   return TEMPORARY_SUFFIX.test(name) && isGeneratedName(name.replace(TEMPORARY_SUFFIX, ""));
 }
 
-export const isGeneratedName = (name: string): boolean => BACKUP_NAME.test(name);
+const partsOf = (name: string): RegExpExecArray | null => BACKUP_NAME.exec(upgradeBackupName(name));
+
+export const isGeneratedName = (name: string): boolean => partsOf(name) !== null;
 
 /**
  * Returns the backups among the names or paths in `names`, oldest first. Only the file names that `snapshot save --dir` generates

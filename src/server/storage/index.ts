@@ -39,6 +39,7 @@ export { contentBytesOf, costOf, labelBytesOf, RECORD_OVERHEAD_BYTES } from "./r
 export { recoveryHint } from "./recovery-hint.ts";
 export {
   blocksOf,
+  decodeSnapshotHeader,
   encodeSnapshot,
   FileSnapshotStore,
   readSnapshot,

@@ -31,7 +31,15 @@ import {
   revisionBytes,
   tombstoneSuffix,
 } from "./schema.ts";
-import { decodeLease, decodeMember, decodeOrigin, idOf, type Origin, toLeaseRecord } from "./values.ts";
+import {
+  decodeLease,
+  decodeMember,
+  decodeOrigin,
+  idOf,
+  type Origin,
+  type OriginUpgrade,
+  toLeaseRecord,
+} from "./values.ts";
 
 /** The metadata of a backup: everything except its leases and key-value records. */
 export interface EtcdMetadata {
@@ -71,14 +79,16 @@ export class EtcdReader {
    * @param sizeBytes - Size of the database, excluding the SHA-256 checksum at the end of the backup.
    * @param pageBytesMax - Maximum size of a bbolt page, including its overflow pages. It must exceed the size
    *   of the largest record.
+   * @throws LaterFormatError if the backup needs a later release.
    */
   static async open(
     file: Pick<FsFile, "read">,
     sizeBytes: number,
     pageBytesMax: number,
+    upgrade?: OriginUpgrade,
   ): Promise<EtcdReader> {
     const bolt = await BoltReader.open(file, sizeBytes, pageBytesMax);
-    return new EtcdReader(bolt, await readMetadata(bolt));
+    return new EtcdReader(bolt, await readMetadata(bolt, upgrade));
   }
 
   async *leases(): AsyncGenerator<LeaseRecord[], void> {
@@ -101,7 +111,7 @@ export class EtcdReader {
   }
 }
 
-async function readMetadata(bolt: BoltReader): Promise<EtcdMetadata> {
+async function readMetadata(bolt: BoltReader, upgrade: OriginUpgrade | undefined): Promise<EtcdMetadata> {
   const found = new Map((await pairsIn(bolt, bucketName.meta)).map(([key, value]) => [textOf(key), value]));
   const revisionAt = (name: string): number => {
     const bytes = found.get(name);
@@ -115,7 +125,7 @@ async function readMetadata(bolt: BoltReader): Promise<EtcdMetadata> {
   const currentRevision = Math.max(lastRevision, compactRevision);
   const index = numberAt(metaKey.index);
   const originBytes = found.get(metaKey.origin);
-  const lastOrigin = originBytes && decodeOrigin(originBytes);
+  const lastOrigin = originBytes && decodeOrigin(originBytes, upgrade);
   // etcd keeps MetaStore's metadata when it restores a backup and then modifies the database.
   const isCurrent = lastOrigin?.index === index && lastOrigin.revision === currentRevision;
   const origin = isCurrent ? lastOrigin : undefined;

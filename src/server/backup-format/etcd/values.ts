@@ -5,10 +5,20 @@
 
 import { decoder, encoder, type Member, type Reader, type Writer } from "../../../codec/index.ts";
 import { DecodeError } from "../../../lib/errors.ts";
+import { LaterFormatError } from "../../../lib/later-format.ts";
 import { limits } from "../../../lib/limits.ts";
 import { isTimelineId, type TimelineRecord } from "../../../lib/timeline.ts";
 import type { LeaseRecord } from "../../lease/index.ts";
 import type { ConfState } from "../../raft/index.ts";
+
+/**
+ * The number of the layout of everything that MetaStore adds to etcd's format: the origin, the quotas and the remaining time of
+ * a lease. It is the field `format` of the origin. That field and `productVersion` keep their meaning in every format.
+ */
+export const BACKUP_FORMAT = 1;
+
+/** Converts the fields of an origin that an earlier release wrote. */
+export type OriginUpgrade = (fields: Readonly<Record<string, unknown>>) => Readonly<Record<string, unknown>>;
 
 /**
  * Extra metadata that MetaStore stores in a backup, such as which member created the backup and when. etcd's
@@ -34,13 +44,31 @@ export interface Origin {
 export function encodeOrigin(origin: Origin): Buffer {
   const { clusterId, memberId, ...rest } = origin;
   return Buffer.from(
-    JSON.stringify({ clusterId: clusterId.toString(16), memberId: memberId.toString(16), ...rest }),
+    JSON.stringify({
+      format: BACKUP_FORMAT,
+      clusterId: clusterId.toString(16),
+      memberId: memberId.toString(16),
+      ...rest,
+    }),
   );
 }
 
-/** Decodes the JSON metadata that MetaStore adds to its backups. Throws DecodeError if it is malformed. */
-export function decodeOrigin(bytes: Buffer): Origin {
-  const found = objectOf(bytes);
+/**
+ * Decodes the JSON metadata that MetaStore adds to its backups. Throws DecodeError if it is malformed, and LaterFormatError if it
+ * needs a later release.
+ */
+export function decodeOrigin(bytes: Buffer, upgrade: OriginUpgrade = (fields) => fields): Origin {
+  const found = upgrade(objectOf(bytes));
+  const format = integerOf(found["format"]);
+  if (format > BACKUP_FORMAT) {
+    const release = /^[\w.+-]+$/.exec(String(found["productVersion"] ?? ""))?.[0];
+    throw new LaterFormatError("the snapshot", {
+      kind: "backup",
+      found: format,
+      known: BACKUP_FORMAT,
+      release,
+    });
+  }
   return {
     clusterId: idOf(found["clusterId"]),
     memberId: idOf(found["memberId"]),

@@ -6,12 +6,14 @@
 import { type ArchivedEntry, type Checkpoint, UnknownFieldError } from "../../../codec/index.ts";
 import { SystemClock } from "../../../lib/clock.ts";
 import { StorageFailure, UsageError } from "../../../lib/errors.ts";
+import { upgradeBase } from "../../../migrations/backup/index.ts";
+import { applyEarlierEntries } from "../../../migrations/state/index.ts";
 import type { Entry } from "../../raft/index.ts";
 import type { StateMachine } from "../../state/index.ts";
 import { readSnapshot } from "../../storage/index.ts";
 import { encodeStateBackup } from "../offline-backup.ts";
 import { type ScratchOptions, ScratchState } from "./scratch-state.ts";
-import { commitTimeOf, TimeCut } from "./time-cut.ts";
+import { commitTimeOf, mayJump, TimeCut } from "./time-cut.ts";
 
 /** Maximum number of entries that are applied between two checks of the memory and of cancellation. */
 const BATCH_ENTRIES_MAX = 1_000;
@@ -94,7 +96,7 @@ export async function replayArchive<Result>(
   const hold = clock instanceof SystemClock ? clock.holdProcess() : undefined;
   try {
     const { header, chunks } = await readSnapshot(source.base, `the base of ${source.name}`);
-    await scratch.load(chunks, header.metadata).finally(() => chunks.return());
+    await scratch.load(upgradeBase(chunks), header.metadata).finally(() => chunks.return());
     const point = await new Replay(scratch, options).run();
     const { state } = scratch;
     async function* backup(): AsyncGenerator<Uint8Array> {
@@ -194,9 +196,13 @@ class Replay {
     }
     const selected = this.#cut?.select(entries) ?? entries;
     for (let at = 0; at < selected.length && this.#revision < this.#revisionMax;) {
-      // Within one timeline an entry creates at most one revision, so a batch cannot pass the target.
-      const batch = selected.slice(at, at + Math.min(BATCH_ENTRIES_MAX, this.#revisionMax - this.#revision));
-      await this.#scratch.apply(batch as readonly Entry[]);
+      // An entry that may jump is applied alone. Any other creates at most one revision, so a batch cannot pass the target.
+      const before = this.#revision;
+      const batch = selected.slice(at, at + Math.min(BATCH_ENTRIES_MAX, this.#revisionMax - before));
+      const jumpAt = batch.findIndex(mayJump);
+      if (jumpAt >= 0) batch.length = Math.max(1, jumpAt);
+      await applyEarlierEntries(this.#scratch, batch as readonly Entry[]);
+      if (this.#revision > this.#revisionMax) throw this.#skipped(before);
       at += batch.length;
       this.#timeMs = batch.at(-1)!.timeMs;
       this.#options.onProgress?.(this.#point);
@@ -253,6 +259,13 @@ class Replay {
       edge === "starts"
         ? "Select a later point."
         : "Select an earlier point, or omit --at and --rev for the latest one.",
+    );
+  }
+
+  #skipped(before: number): UsageError {
+    return new UsageError(
+      `cannot restore revision ${this.#revisionMax}: in ${this.#options.source.name}, a forced recovery advanced the revision from ${before} to ${this.#revision}`,
+      `Select revision ${before} for the state that was recovered. Only an earlier chain can contain writes that were lost.`,
     );
   }
 

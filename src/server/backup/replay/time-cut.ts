@@ -11,6 +11,11 @@ export function commitTimeOf({ type, data }: ArchivedEntry): number | undefined 
   return command?.kind === "commitTime" ? command.timeMs : undefined;
 }
 
+/** Returns whether an entry may skip revisions. It records no commit time. */
+export function mayJump({ type, data }: ArchivedEntry): boolean {
+  return type === entryType.normal && hasCommandKind(data, "beginTimeline");
+}
+
 /** Selects the longest prefix of a log that is known to have been committed by `targetMs`. */
 export class TimeCut {
   /** The latest time up to the target that the log or a checkpoint has shown. */
@@ -59,13 +64,15 @@ export class TimeCut {
   }
 
   /** Returns a time by which the leader had accepted the entry. */
-  #latestTimeOf({ term, type, data, timeMs }: ArchivedEntry): number {
+  #latestTimeOf(entry: ArchivedEntry): number {
+    const { term, type, data, timeMs } = entry;
     if (this.#commitMs === undefined) return timeMs;
     // The leader records a new commit time before the first write of each second.
     const secondEndMs = this.#commitMs - (this.#commitMs % 1_000) + 999;
     // The member's clock is behind the leader's.
     if (timeMs < this.#commitMs) return secondEndMs;
-    if (timeMs <= this.#targetMs || type !== entryType.normal || data.length === 0) return timeMs;
+    if (timeMs <= this.#targetMs || type !== entryType.normal || data.length === 0 || mayJump(entry))
+      return timeMs;
     const command = decodeCommandEntry(data)?.command;
     if (command === undefined) return timeMs;
     const spec = specOf(command);

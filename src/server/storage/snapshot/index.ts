@@ -1,6 +1,6 @@
 /** Snapshot files, which let a member truncate its write-ahead log, and the byte format of those files. */
 export { blocksOf } from "./file.ts";
-export type { SnapshotHeader } from "./layout.ts";
+export { decodeSnapshotHeader, type SnapshotHeader } from "./layout.ts";
 export { FileSnapshotStore, removeTempSnapshots, type SnapshotStoreOptions } from "./store.ts";
 export {
   encodeSnapshot,
