@@ -150,8 +150,10 @@ async function archiveSources(
 }
 
 async function archiveSource({ url, identity }: ArchiveLocation, check: ArchiveCheck): Promise<Source> {
-  const { ancestryOf, newestPoint } = await import("../tools/archive/index.ts");
+  const { ancestryOf, newestPoint, unreadableChainError } = await import("../tools/archive/index.ts");
   const catalog = await check.catalog;
+  const unreadable = unreadableChainError(catalog);
+  if (unreadable !== undefined) throw unreadable;
   const point = newestPoint(catalog);
   if (point === undefined) {
     const hint = "Correct --archive, or leave it out.";

@@ -13,6 +13,7 @@ import {
   gapsOf,
   newestPoint,
   readCatalog,
+  unreadableChainError,
 } from "./catalog.ts";
 import { pointText } from "./choose-chain.ts";
 import { openObject } from "./format.ts";
@@ -49,6 +50,8 @@ export class ArchiveCheck {
   async findings(timeline: TimelineRecord | undefined, commands: CommandLines): Promise<Outcome[]> {
     try {
       const catalog = await this.catalog;
+      const unreadable = unreadableChainError(catalog);
+      if (unreadable !== undefined) throw unreadable;
       return [...listingFindings(catalog, timeline, commands), ...(await this.#keyFindings(catalog))];
     } catch (error) {
       if (this.hasTimedOut) return [{ notChecked: "the archive was not read in time; raise --timeout" }];

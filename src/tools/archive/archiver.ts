@@ -8,9 +8,9 @@ import { findAdmissionError } from "./admission.ts";
 import { ArchiverContext, type ArchiverOptions } from "./archiver-context.ts";
 import { declareMetrics } from "./archiver-metrics.ts";
 import { bridgeGap } from "./bridge.ts";
-import { type Catalog, gapsOf, readCatalog } from "./catalog.ts";
+import { type Catalog, gapsOf, readCatalog, unreadableChainError } from "./catalog.ts";
 import { ChainWriter } from "./chain-writer.ts";
-import { newChainFolder, parseChainFolder } from "./format.ts";
+import { FORMAT_VERSION, newChainFolder, parseChainFolder } from "./format.ts";
 import { expiredChains, removeChain } from "./retention.ts";
 import { type ChainState, Spool, type SpooledChain } from "./spool.ts";
 
@@ -174,8 +174,9 @@ export class Archiver {
     if (current?.isLive !== true) return "there is no chain that can be continued";
     const { point, replayBytes } = current.follower!.received;
     const { folder, baseBytes = 0 } = current.chain;
-    if (Math.abs(point.timeMs - parseChainFolder(folder)!.startMs) >= this.#options.baseEveryMs)
-      return "--base-every has passed";
+    const { version, startMs } = parseChainFolder(folder)!;
+    if (version < FORMAT_VERSION) return "the chain has an earlier format";
+    if (Math.abs(point.timeMs - startMs) >= this.#options.baseEveryMs) return "--base-every has passed";
     const { replayBytesMin = REPLAY_BYTES_MIN_DEFAULT } = this.#options;
     return replayBytes >= Math.max(replayBytesMin, baseBytes) ? "the log has grown" : undefined;
   }
@@ -278,6 +279,9 @@ export class Archiver {
       await context.retry("retention", signal, async () => {
         catalog = await readCatalog(store, { signal });
       });
+      const unreadable = unreadableChainError(catalog);
+      if (unreadable !== undefined)
+        log.warn("the archive has a chain that is neither read nor removed", { reason: unreadable.message });
       await this.#closeGaps(catalog, current?.chain.state);
       await context.attempt("retention", signal, async () => {
         const policy = { folder: current?.chain.folder ?? "", keepMs, baseEveryMs, nowMs: clock.wallMs() };

@@ -12,8 +12,8 @@ import { ENTRY_OVERHEAD_BYTES } from "./log-follower.ts";
 const SILENCE_MS = 10_000;
 
 /**
- * Adds the entries of a gap to the chain that precedes it. Returns false if the members no longer have them, or if that
- * chain is damaged.
+ * Adds the entries of a gap to the chain that precedes it. Returns false if the members no longer have them, if that
+ * chain is damaged, or if the timeline has no secret with which a reader could verify the bridge.
  */
 export async function bridgeGap(
   context: ArchiverContext,
@@ -23,7 +23,7 @@ export async function bridgeGap(
 ): Promise<boolean> {
   const { follow, encryption } = context.options;
   const chain = timeline.find(({ restorable }) => restorable?.end === before)!;
-  if (chain.damage !== undefined) return false;
+  if (chain.damage !== undefined || timelineSecret === "") return false;
   // A name has the term only for a checkpoint, so the bridge repeats any entries that follow the last one.
   const position = { timelineId: chain.timeline.id, index: before.index, term: before.term, entryHash: "" };
   let lastIndex = before.index;

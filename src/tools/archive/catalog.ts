@@ -1,10 +1,14 @@
 /** Derives an archive's chains, timelines and restorable periods from its listing, without decrypting anything. */
 
+import { UsageError } from "../../lib/errors.ts";
+import { LaterFormatError } from "../../lib/later-format.ts";
 import type { TimelineRecord } from "../../lib/timeline.ts";
+import { upgradeTimelines } from "../../migrations/tools/archive.ts";
 import {
   type ChainName,
   type ChainObject,
   FORMAT_VERSION,
+  formatOfFolder,
   type Point,
   parseChainFolder,
   parseObject,
@@ -53,6 +57,8 @@ export interface Catalog {
   readonly chains: readonly Chain[];
   /** In the order in which they began. Chains that have only parts of a base are left out. */
   readonly timelines: readonly Timeline[];
+  /** The folders of the chains that this release cannot read. They may have newer data than all of `chains`. */
+  readonly unreadable: readonly string[];
 }
 
 /** Lists an archive, or only the chain in `folder`. Objects that no archiver wrote are ignored. */
@@ -61,19 +67,42 @@ export async function readCatalog(
   { folder, signal }: { readonly folder?: string; readonly signal?: AbortSignal | undefined } = {},
 ): Promise<Catalog> {
   const folders = new Map<string, { name: ChainName; objects: ChainObject[] }>();
+  const unreadable = new Set<string>();
   for await (const listed of store.list(folder === undefined ? "" : `${folder}/`, signal)) {
     const first = listed.key.split("/", 1)[0]!;
     const name = folders.get(first)?.name ?? parseChainFolder(first);
-    if (name === undefined) continue;
-    const isKnown = name.version === FORMAT_VERSION;
-    const object = isKnown ? parseObject(listed) : undefined;
-    if (isKnown && object === undefined) continue;
+    if (name === undefined) {
+      if (first !== listed.key && formatOfFolder(first) !== undefined) unreadable.add(first);
+      continue;
+    }
+    const object = parseObject(listed);
+    if (object === undefined) continue;
     if (!folders.has(first)) folders.set(first, { name, objects: [] });
-    if (object !== undefined) folders.get(first)!.objects.push(object);
+    folders.get(first)!.objects.push(object);
   }
-  const chains = Array.from(folders.values(), ({ name, objects }) => toChain(name, objects));
+  const chains = upgradeTimelines(
+    Array.from(folders.values(), ({ name, objects }) => toChain(name, objects)),
+  );
   chains.sort((left, right) => left.startMs - right.startMs);
-  return { url: store.url, chains, timelines: toTimelines(chains) };
+  return { url: store.url, chains, timelines: toTimelines(chains), unreadable: [...unreadable] };
+}
+
+/** Returns the error for an archive with a chain that this release cannot read, or undefined if it has none. */
+export function unreadableChainError({ url, unreadable }: Catalog): UsageError | undefined {
+  const folder = unreadable.at(-1);
+  if (folder === undefined) return undefined;
+  const found = formatOfFolder(folder)!;
+  const alternative = "To restore one of the other chains with this release, name it with --chain.";
+  if (found > FORMAT_VERSION)
+    return new LaterFormatError(
+      `${url}/${folder}`,
+      { kind: "archive", found, known: FORMAT_VERSION },
+      alternative,
+    );
+  return new UsageError(
+    `${url}/${folder} looks like a chain, but its name is not valid in archive format ${found}`,
+    `Give the folder its original name, or move it out of the archive. ${alternative}`,
+  );
 }
 
 /** The last point of a timeline that can be restored. */
@@ -181,8 +210,10 @@ export function findTimeline(
 }
 
 /** Returns a pattern for the folders of a timeline's chains, for messages. */
-export function foldersOf({ url }: Catalog, [first]: Timeline): string {
-  return `${url}/*-tl${first!.timeline.id}-*`;
+export function foldersOf({ url }: Catalog, timeline: Timeline): string {
+  const part = `-tl${timeline[0]!.timeline.id}-`;
+  const patterns = timeline.map(({ folder }) => `${url}/${folder.includes(part) ? `*${part}*` : folder}`);
+  return [...new Set(patterns)].join(" ");
 }
 
 /** Returns a chain as its own archiver has written it. */
@@ -213,11 +244,6 @@ function toChain(name: ChainName, objects: readonly ChainObject[]): Chain {
   );
   const sizeBytes = objects.reduce((sum, object) => sum + object.sizeBytes, 0);
   const chain = { ...name, objects, sizeBytes, points, lastIndex, restorable: undefined, damage: undefined };
-  if (name.version !== FORMAT_VERSION)
-    return {
-      ...chain,
-      damage: `it has format version ${name.version}, which needs a later release of MetaStore`,
-    };
   const [manifest, ...others] = objectsOf(objects, "manifest");
   // A head is written after the manifest, and removed before it.
   if (manifest === undefined)

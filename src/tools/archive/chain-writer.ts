@@ -102,7 +102,8 @@ export class ChainWriter {
       held = [];
       heldBytes = 0;
     }
-    const { timelineSecret } = this.chain.state!;
+    // Anyone could start a bridge with an empty secret.
+    const timelineSecret = this.chain.state!.timelineSecret || undefined;
     const { spoolPath } = context.options;
     await put({ kind: "manifest", parts, point: start }, encodeManifest({ timelineSecret, spoolPath }));
     this.baseIndex = start.index;

@@ -1,6 +1,6 @@
 /** Chooses the chain from which a point is restored. */
 
-import { StorageFailure, UsageError } from "../../lib/errors.ts";
+import { UsageError } from "../../lib/errors.ts";
 import {
   compareData,
   describeFork,
@@ -23,8 +23,9 @@ import {
   type RestorableChain,
   type Timeline,
   timelineEnds,
+  unreadableChainError,
 } from "./catalog.ts";
-import { damaged, FORMAT_VERSION, type Point } from "./format.ts";
+import { damaged, type Point } from "./format.ts";
 
 export type Target =
   | { readonly kind: "latest" }
@@ -54,16 +55,13 @@ const STATUS_HINT = "metastore archive status shows the periods that can be rest
  * the newest timeline.
  *
  * @throws CommandError (not found) if the archive is empty or the target is in a gap, UsageError if several timelines
- *   can be meant, and StorageFailure if the target is in a damaged part.
+ *   can be meant or a chain needs a later release, and StorageFailure if the target is in a damaged part.
  */
 export function chooseChain(catalog: Catalog, target: Target, chainId?: string): Choice {
   const chains = catalog.chains.filter(({ id, folder }) => [undefined, id, folder].includes(chainId));
+  const unreadable = unreadableChainError(catalog);
+  if (unreadable !== undefined && (chainId === undefined || chains.length === 0)) throw unreadable;
   if (chainId !== undefined && chains.length === 0) throw notFound(`${catalog.url} has no chain ${chainId}`);
-  const unknown = chains.find(({ version }) => version !== FORMAT_VERSION);
-  if (unknown !== undefined) {
-    const hint = "Use the release that wrote the chain, or choose another chain with --chain.";
-    throw new StorageFailure(`cannot read chain ${unknown.id}: ${unknown.damage}`, hint);
-  }
   const timelines = catalog.timelines
     .map((timeline) => timeline.filter((chain) => chains.includes(chain)))
     .filter((timeline) => timeline.length > 0);
@@ -134,6 +132,7 @@ export function newerDataWarnings(
       return `the archive has ${order} data, up to ${pointText(end)}, in chain ${end.chainId} of ${where}${fork}`;
     }),
     ...bases.map(({ startMs }) => `the base from ${timeText(startMs)} is newer, but incomplete`),
+    ...catalog.unreadable.map((folder) => `${folder} may have newer data, but this release cannot read it`),
   ];
 }
 

@@ -5,6 +5,7 @@ import type { ArchivedEntry } from "../../codec/index.ts";
 import { StorageFailure } from "../../lib/errors.ts";
 import { secretBytes } from "../../lib/secure-random.ts";
 import { type TimelineRecord, timelineReason } from "../../lib/timeline.ts";
+import { upgradeChainFolder } from "../../migrations/tools/archive.ts";
 import {
   decodeObject,
   type Encryption,
@@ -13,8 +14,11 @@ import {
   type StoredObject,
 } from "./store/index.ts";
 
-/** The version of the format, with which the name of each chain's folder starts. */
-export const FORMAT_VERSION = 1;
+/**
+ * The number of the layout of a chain's names and objects. In every format, the name of a chain's folder starts with it. The
+ * contents of the base and of the entries follow the cluster version instead.
+ */
+export const FORMAT_VERSION = 2;
 
 /** Maximum size of an object's decoded content. It is far above what the archiver writes, and limits a reader's memory. */
 const CONTENT_BYTES_MAX = 512 * 1024 * 1024;
@@ -64,8 +68,8 @@ export type ObjectName =
 
 /** The content of a manifest. */
 export interface Manifest {
-  /** The timeline's secret, with which each bridge of the chain must start. */
-  readonly timelineSecret: string;
+  /** The timeline's secret, with which each bridge of the chain must start. Without it, the chain can have no bridge. */
+  readonly timelineSecret?: string | undefined;
   /** The absolute path of the spool on the archiver's host. */
   readonly spoolPath: string;
 }
@@ -83,7 +87,7 @@ const NUMBER = String.raw`(\d{1,16})`;
 const ID = "([0-9a-f]{16})";
 const REASON = `(${Object.keys(timelineReason).join("|")})`;
 const FOLDER = new RegExp(
-  `^v(\\d+)-(${TIME})-tl${ID}-${REASON}-(${TIME})-r${NUMBER}-p${ID}?-f${NUMBER}-${ID}$`,
+  `^v${FORMAT_VERSION}-(${TIME})-tl${ID}-${REASON}-(${TIME})-r${NUMBER}-p${ID}?-f${NUMBER}-${ID}$`,
 );
 const SUFFIX = /-(\d+)b\.gz(?:\.age)?$/;
 const STEM = new RegExp(
@@ -98,10 +102,17 @@ export function newChainFolder(timeline: TimelineRecord, startMs: number): strin
   return `v${FORMAT_VERSION}-${timeInName(startMs)}-${record}-${secretBytes(8).toString("hex")}`;
 }
 
-/** Returns undefined if `folder` is not the folder of a chain. */
+/** Returns the format that a folder has if it is that of a chain, even of one that this release cannot read. */
+export function formatOfFolder(folder: string): number | undefined {
+  const [, version, start = ""] = new RegExp(`^v(\\d+)-(${TIME})?`).exec(folder) ?? [];
+  const isChain = Number(version) > FORMAT_VERSION || !Number.isNaN(parseTimeInName(start));
+  return isChain ? Number(version) : undefined;
+}
+
+/** Returns undefined if `folder` is not the folder of a chain that this release can read. */
 export function parseChainFolder(folder: string): ChainName | undefined {
-  const [, version, start, timelineId, reason, time, first, parentId = "", fork, id] =
-    FOLDER.exec(folder) ?? [];
+  const [, start, timelineId, reason, time, first, parentId = "", fork, id] =
+    FOLDER.exec(upgradeChainFolder(folder)) ?? [];
   if (id === undefined) return undefined;
   const startMs = parseTimeInName(start!);
   const timeline = {
@@ -113,7 +124,7 @@ export function parseChainFolder(folder: string): ChainName | undefined {
     forkRevision: Number(fork),
   };
   if (Number.isNaN(startMs + timeline.timeMs)) return undefined;
-  return { folder, version: Number(version), startMs, timeline, id };
+  return { folder, version: formatOfFolder(folder)!, startMs, timeline, id };
 }
 
 /** Returns undefined if an archiver does not write a file with the name of `object`. */
@@ -180,7 +191,7 @@ export async function openObject(
   const content = await decodeObject(bytes, { name, identities, sizeBytesMax: CONTENT_BYTES_MAX });
   const [header = "", stem, previous = ""] = /^(.*)\n(.*)\n/.exec(content.toString("latin1", 0, 512)) ?? [];
   if (stem !== key.replace(SUFFIX, "")) {
-    const isOfArchive = stem !== undefined && FOLDER.test(stem.split("/")[0]!);
+    const isOfArchive = stem !== undefined && formatOfFolder(stem) !== undefined;
     throw damaged(
       `${name} is a foreign object: ${isOfArchive ? `it was written as ${stem}` : "no archiver wrote it"}`,
     );

@@ -15,6 +15,7 @@ export {
   readCatalog,
   type TimelineEnd,
   timelineEnds,
+  unreadableChainError,
 } from "./catalog.ts";
 export { ChainReader, type ChainReaderOptions, highestRevision, type LogEvent } from "./chain-reader.ts";
 export { chainSource } from "./chain-source.ts";

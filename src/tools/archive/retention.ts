@@ -51,10 +51,8 @@ export function expiredChains(catalog: Catalog, policy: RetentionPolicy): Chain[
     .filter((chain) => !ends.includes(chain) && !foreign.includes(chain))
     .filter(({ points }) => points.every(({ timeMs }) => timeMs < nowMs - policy.keepMs));
   const abandoned = catalog.chains.filter(
-    ({ version, points, startMs }) =>
-      version === own.version &&
-      points.length === 0 &&
-      startMs < Math.min(own.startMs, nowMs - ABANDONED_AFTER_MS),
+    ({ points, startMs }) =>
+      points.length === 0 && startMs < Math.min(own.startMs, nowMs - ABANDONED_AFTER_MS),
   );
   return [...abandoned, ...expired];
 }

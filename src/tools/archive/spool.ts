@@ -8,6 +8,8 @@ import type { FollowPosition } from "../../codec/index.ts";
 import { UsageError } from "../../lib/errors.ts";
 import { createDirectoryDurably, readWhole, writeAtomically } from "../../lib/fs/file-operations.ts";
 import { DirectoryLocked, errorCode, type Fs, type FsLock } from "../../lib/fs/fs.ts";
+import { LaterFormatError } from "../../lib/later-format.ts";
+import { upgradeSpool } from "../../migrations/tools/spool.ts";
 import { stateDirectory } from "../cli/index.ts";
 import type { ArchiverOptions } from "./archiver-context.ts";
 import type { Timeline } from "./catalog.ts";
@@ -15,14 +17,19 @@ import { pointText } from "./choose-chain.ts";
 import {
   type ChainObject,
   digestOf,
+  FORMAT_VERSION,
+  formatOfFolder,
   type Point,
   parseChainFolder,
   parseObject,
   type SealedObject,
 } from "./format.ts";
 
-/** Matches a chain's directory: the hashes of the destination and of the recipients, and the chain's folder. */
-const CHAIN_DIRECTORY = /^([0-9a-f]{12})\.([0-9a-f]{12})\.(.+)$/;
+/** The number of the layout of a chain's directory. In every format, the directory's name starts with "s", this number and a dot. */
+export const SPOOL_FORMAT = 1;
+
+/** Matches a chain's directory: the format, the hashes of the destination and of the recipients, and the chain's folder. */
+const CHAIN_DIRECTORY = /^s\d+\.([0-9a-f]{12})\.([0-9a-f]{12})\.(.+)$/;
 /** Matches a segment's file: the object's name, and the hash of its bytes. */
 const SEGMENT_FILE = /^(segment-.+)\.([0-9a-f]{12})$/;
 const STATE_FILE = "state";
@@ -68,8 +75,9 @@ export async function spoolWarning(
   let newest: SpooledSegment | undefined;
   try {
     for (const name of await fs.readDirectory(spoolPath)) {
-      const folder = CHAIN_DIRECTORY.exec(name)?.[3];
-      if (folder === undefined || !timeline.some((chain) => chain.folder === folder)) continue;
+      assertReadable(spoolPath, name);
+      const folder = timeline.find((chain) => name.endsWith(`.${chain.folder}`))?.folder;
+      if (folder === undefined) continue;
       for (const file of await fs.readDirectory(join(spoolPath, name))) {
         const segment = segmentIn(folder, file, 0);
         if (segment !== undefined && segment.lastIndex > (newest?.lastIndex ?? storedIndex)) newest = segment;
@@ -109,6 +117,8 @@ export class Spool {
     const { fs, spoolPath, log } = this.#options;
     try {
       await this.#ensureLocked();
+      for (const name of await fs.readDirectory(spoolPath)) assertReadable(spoolPath, name);
+      await upgradeSpool(fs, spoolPath);
       for (const name of await fs.readDirectory(spoolPath)) {
         const [, destination, recipients, folder = ""] = CHAIN_DIRECTORY.exec(name) ?? [];
         if (parseChainFolder(folder) === undefined) continue;
@@ -125,6 +135,7 @@ export class Spool {
       }
     } catch (error) {
       await this.close();
+      if (error instanceof LaterFormatError) throw error;
       const hint = "Pass --spool with a writable directory that no other archiver uses.";
       if (error instanceof DirectoryLocked)
         throw new UsageError(`process ${error.pid} is already using the spool ${spoolPath}`, hint);
@@ -136,7 +147,7 @@ export class Spool {
   async create(folder: string, state: ChainState): Promise<SpooledChain> {
     const { fs, spoolPath } = this.#options;
     await this.#ensureLocked();
-    const path = join(spoolPath, `${this.#destination}.${this.#recipients}.${folder}`);
+    const path = join(spoolPath, `s${SPOOL_FORMAT}.${this.#destination}.${this.#recipients}.${folder}`);
     const chain = new SpooledChain(fs, path, folder);
     try {
       await createDirectoryDurably(fs, path);
@@ -253,6 +264,25 @@ export class SpooledChain {
       return undefined;
     });
   }
+}
+
+/** Throws LaterFormatError for the directory of a chain that a later release has spooled. Its segments may exist nowhere else. */
+function assertReadable(spoolPath: string, name: string): void {
+  const formats = [
+    { kind: "spool", found: Number(/^s(\d+)\./.exec(name)?.[1] ?? 0), known: SPOOL_FORMAT },
+    {
+      kind: "archive",
+      found: formatOfFolder(CHAIN_DIRECTORY.exec(name)?.[3] ?? "") ?? 0,
+      known: FORMAT_VERSION,
+    },
+  ];
+  const later = formats.find(({ found, known }) => found > known);
+  if (later !== undefined)
+    throw new LaterFormatError(
+      join(spoolPath, name),
+      later,
+      "To archive with this release, pass another --spool.",
+    );
 }
 
 function segmentIn(folder: string, file: string, sizeBytes: number): SpooledSegment | undefined {

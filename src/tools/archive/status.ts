@@ -2,7 +2,15 @@
 
 import { describeTimeline, type TimelineRecord } from "../../lib/timeline.ts";
 import { CommandError, exitCode, formatSize, type Output } from "../cli/index.ts";
-import { type Catalog, type Chain, gapsOf, type Period, periodsOf, timelineEnds } from "./catalog.ts";
+import {
+  type Catalog,
+  type Chain,
+  gapsOf,
+  type Period,
+  periodsOf,
+  timelineEnds,
+  unreadableChainError,
+} from "./catalog.ts";
 import { pointText, startTimeText, timeText } from "./choose-chain.ts";
 import type { Point } from "./format.ts";
 
@@ -10,7 +18,7 @@ const BAR_COLUMNS = 36;
 
 /**
  * Prints the report.
- * @throws CommandError if the archive is damaged, empty or stale.
+ * @throws CommandError if the archive is unreadable, damaged, empty or stale.
  */
 export async function printStatus(
   out: Output,
@@ -43,6 +51,7 @@ export async function printStatus(
         objects: chain.objects.length,
         sizeBytes: chain.sizeBytes,
       })),
+      ...(catalog.unreadable.length > 0 && { unreadable: catalog.unreadable }),
     });
   } else if (catalog.chains.length > 0) {
     await printTimelines(out, catalog, nowMs);
@@ -50,18 +59,22 @@ export async function printStatus(
       ["CHAIN", "TIMELINE", "STATE", "FROM", "REVISIONS", "SIZE"],
       catalog.chains.map(chainRow),
     );
-    if (newest !== undefined && newest.timeMs <= nowMs + ageMsMax)
+    if (newest !== undefined && catalog.unreadable.length === 0 && newest.timeMs <= nowMs + ageMsMax)
       await out.line(`\nThe newest point is ${pointText(newest)}, ${spanText(nowMs - newest.timeMs)} ago.`);
   }
   if (problem !== undefined) throw problem;
 }
 
 function problemOf(
-  { url, chains }: Catalog,
+  catalog: Catalog,
   newest: Point | undefined,
   nowMs: number,
   ageMsMax: number,
 ): CommandError | undefined {
+  const { url, chains } = catalog;
+  const unreadable = unreadableChainError(catalog);
+  if (unreadable !== undefined)
+    return new CommandError("UNREADABLE", exitCode.usage, unreadable.message, unreadable.hint);
   const damaged = chains.filter(({ damage }) => damage !== undefined);
   if (damaged.length > 0) {
     const message = damaged.map(({ id, damage }) => `chain ${id} is damaged: ${damage}`).join("; ");

@@ -17,10 +17,12 @@ import {
   chooseChain,
   chooseNewest,
   concurrentWith,
+  findTimeline,
   isRestorable,
   pointText,
   type RestorableChain,
   readCatalog,
+  unreadableChainError,
 } from "../archive/index.ts";
 import { identitiesOf, openStore } from "../archive/store/index.ts";
 import type { ArchiveLocation } from "../cli/contexts/selection.ts";
@@ -64,6 +66,8 @@ export async function readArchivedKeys(options: ArchivedKeysOptions) {
   const store = await openStore(location.url, { access: "read" });
   const statusHint = `"metastore archive status ${shellWord(store.url)}" shows what it contains`;
   const catalog = relatedPart(await readCatalog(store), options.timelines);
+  const unreadable = unreadableChainError(catalog);
+  if (unreadable !== undefined) throw unreadable;
   if (catalog.timelines.length === 0) {
     const subject = options.timelines === undefined ? "" : " of this cluster";
     throw new UsageError(
@@ -85,7 +89,10 @@ export async function readArchivedKeys(options: ArchivedKeysOptions) {
 /** Returns the catalog without the timelines of other clusters. */
 function relatedPart(catalog: Catalog, timelines: readonly TimelineRecord[] | undefined): Catalog {
   if (timelines === undefined) return catalog;
-  const ids = timelines.map(({ id }) => id);
+  // The archive can show an ancestor that the cluster has no record of.
+  const ids = timelines.flatMap((own) =>
+    ancestryOf(catalog, findTimeline(catalog, own.id)?.[0]?.timeline ?? own).map(({ id }) => id),
+  );
   const related = catalog.timelines.filter(
     ([first]) =>
       first !== undefined && ancestryOf(catalog, first.timeline).some(({ id }) => ids.includes(id)),
