@@ -70,12 +70,16 @@ Plans are saved in $XDG_STATE_HOME/metastore/plans, by default under ~/.local/st
 }
 
 async function printPlans(out: Output): Promise<void> {
-  const plans = await listPlans();
+  let hasOthers = false;
+  const plans = await listPlans(({ message }) => {
+    hasOthers = true;
+    out.notice(`warning: ${message}`);
+  });
   const list = new ListPrinter(out, "plans");
   for (const { path, time, command, note, clusterId } of plans)
     await list.add({ path, time, command, note, clusterId }, `${path}\t${time}\t${note}`);
   await list.end({ count: plans.length });
-  if (plans.length === 0 && !out.isJson) out.notice("There is no unfinished plan.");
+  if (plans.length === 0 && !hasOthers && !out.isJson) out.notice("There is no unfinished plan.");
 }
 
 /** @throws CommandError (exit code 6) if the cluster is not the one of the plan, or has another timeline. */

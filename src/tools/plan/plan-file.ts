@@ -18,13 +18,17 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { UsageError } from "../../lib/errors.ts";
+import { LaterFormatError } from "../../lib/later-format.ts";
 import { secretBytes } from "../../lib/secure-random.ts";
+import { upgradePlan } from "../../migrations/tools/plan.ts";
 import { type ClusterPoint, Journal, type JournalEntry, Plan, type WriteLabel } from "../../undo/index.ts";
 import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
 import { createPrivateDirectory, stateDirectory } from "../cli/state-directory.ts";
 import type { SpillFile } from "./spill-file.ts";
 
-const FORMAT = "metastore plan 1";
+/** The number of the layout of the header, the steps and the journal. In every format, the header has it in the field `format`. */
+export const PLAN_FORMAT = 2;
+const FORMAT = `metastore plan ${PLAN_FORMAT}`;
 const fileName = /^metastore-\w+-[0-9a-f]+\.plan$/;
 /** The steps are written in chunks of about this many characters. */
 const CHUNK_LENGTH = 65_536;
@@ -181,14 +185,21 @@ export class PlanFile {
   }
 }
 
-/** Returns the saved plans of this user, oldest first. */
-export async function listPlans(): Promise<(Header & { readonly path: string })[]> {
+/**
+ * Returns the saved plans of this user, oldest first.
+ * @param onLaterFormat - Called for each plan that needs a later release.
+ */
+export async function listPlans(
+  onLaterFormat: (error: LaterFormatError) => void,
+): Promise<(Header & { readonly path: string })[]> {
   const plans = [];
   for (const directory of planDirectories()) {
     for (const name of namesIn(directory).filter((each) => fileName.test(each))) {
       const path = join(directory, name);
       const lines = linesOf(path);
-      const header = await headerOf(path, lines).catch(() => undefined);
+      const header = await headerOf(path, lines).catch((error: unknown) => {
+        if (error instanceof LaterFormatError) onLaterFormat(error);
+      });
       await lines.return();
       if (header !== undefined) plans.push({ ...header, path });
     }
@@ -216,7 +227,7 @@ async function* linesOf(path: string): AsyncGenerator<string, void> {
     // Anyone can put a file into the temporary directory.
     const { uid } = fstatSync(fd);
     if (uid !== (process.getuid?.() ?? uid)) throw new Error("it belongs to another user");
-    yield* createInterface({ input, crlfDelay: Number.POSITIVE_INFINITY });
+    yield* upgradePlan(createInterface({ input, crlfDelay: Number.POSITIVE_INFINITY }));
   } finally {
     input.destroy();
   }
@@ -229,6 +240,8 @@ async function headerOf(path: string, lines: AsyncGenerator<string, void>): Prom
   });
   const header = parse(first.value);
   if (header?.format === FORMAT) return header;
+  const found = Number(/^metastore plan (\d+)$/.exec(String(header?.format))?.[1]);
+  if (found > PLAN_FORMAT) throw new LaterFormatError(path, { kind: "plan", found, known: PLAN_FORMAT });
   throw new UsageError(`${path} is not a plan that this version of MetaStore can read`, hint);
 }
 

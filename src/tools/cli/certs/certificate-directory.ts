@@ -10,6 +10,7 @@ import { join } from "node:path";
 import { UsageError } from "../../../lib/errors.ts";
 import { createDirectoryDurably } from "../../../lib/fs/file-operations.ts";
 import { NodeFs } from "../../../lib/fs/fs.ts";
+import { LaterFormatError } from "../../../lib/later-format.ts";
 import {
   type CertifiedKey,
   certificatesIn,
@@ -18,7 +19,9 @@ import {
 } from "../../../tls/index.ts";
 import { CRL_FILE } from "./certificate-info.ts";
 
-/** The record of all certificates that were issued in a directory. Each line has a serial number and a name. */
+/** The number of the directory's layout, in the line "format=N" of `ISSUED_FILE`. A directory without that line has format 1. */
+export const CERTIFICATES_FORMAT = 1;
+/** The record of all certificates that were issued in a directory. Each other line has a serial number and a name. */
 const ISSUED_FILE = "ca.issued";
 /** The lines of `.gitignore` for the files that contain a private key. `cert export` writes the .p12 files. */
 const KEY_PATTERNS = ["/*.key", "/*.p12"];
@@ -105,6 +108,7 @@ export async function makeCertificates(
   const members = owners.filter(({ hosts }) => hosts.length > 0);
   const files = [...owners.map(({ name }) => name), ...members.map(({ name }) => `${name}-peer`)];
   assertUniqueNames(files);
+  const { hasFormat } = await readIssued(folder);
   if (!isOverwriting) await assertNotExisting(files.flatMap((file) => Object.values(pathsOf(folder, file))));
   const clientCa = await openCa(folder, "ca", "MetaStore client CA");
   const peerCa = members.length === 0 ? undefined : await openCa(folder, "peer-ca", "MetaStore peer CA");
@@ -138,6 +142,7 @@ export async function makeCertificates(
   const lines = issued.map(
     ({ files, pair }) => `${new X509Certificate(pair.cert).serialNumber} ${files.name}\n`,
   );
+  if (!hasFormat) lines.unshift(`format=${CERTIFICATES_FORMAT}\n`);
   await appendFile(join(folder, ISSUED_FILE), lines.join(""), { flush: true });
   for (const { files, pair } of issued) await writePair(files, pair, isOverwriting);
   await new NodeFs().syncDirectory(folder);
@@ -146,11 +151,19 @@ export async function makeCertificates(
 
 /** Returns the serial numbers of the certificates that `makeCertificates` has issued for `name` in `folder`. */
 export async function issuedSerials(name: string, folder: string): Promise<string[]> {
-  const path = join(folder, ISSUED_FILE);
-  const lines = (await exists(path)) ? (await readFile(path, "utf8")).split(/\r?\n/) : [];
-  return lines
+  return (await readIssued(folder)).lines
     .map((line) => line.split(" "))
     .flatMap(([serial = "", owner]) => (owner === name ? [serial] : []));
+}
+
+/** Reads the record of a directory. Throws LaterFormatError if the directory needs a later release. */
+async function readIssued(folder: string): Promise<{ lines: string[]; hasFormat: boolean }> {
+  const path = join(folder, ISSUED_FILE);
+  const lines = (await exists(path)) ? (await readFile(path, "utf8")).split(/\r?\n/) : [];
+  const found = Number(lines.findLast((line) => line.startsWith("format="))?.slice("format=".length) ?? 0);
+  if (found > CERTIFICATES_FORMAT)
+    throw new LaterFormatError(folder, { kind: "certificate directory", found, known: CERTIFICATES_FORMAT });
+  return { lines, hasFormat: found > 0 };
 }
 
 /**

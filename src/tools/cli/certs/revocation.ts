@@ -16,6 +16,7 @@ export async function revokeCertificates(
   name: string,
   folder: string,
 ): Promise<{ readonly path: string; readonly serials: string[] }> {
+  const issued = await issuedSerials(name, folder);
   const ca = await readCa(join(folder, "ca.pem"), join(folder, "ca.key"));
   if (ca === undefined) {
     throw new UsageError(
@@ -26,7 +27,7 @@ export async function revokeCertificates(
   const present = (await certificatesAt(folder))
     .filter((each) => each.name === name && !each.certificate.ca)
     .map(({ certificate }) => certificate.serialNumber);
-  const serials = [...new Set([...(await issuedSerials(name, folder)), ...present])];
+  const serials = [...new Set([...issued, ...present])];
   if (serials.length === 0) {
     throw new UsageError(
       `no certificate was issued for ${JSON.stringify(name)} in ${folder}`,

@@ -9,7 +9,7 @@ import { createDirectoryDurably } from "../../../lib/fs/file-operations.ts";
 import { NodeFs } from "../../../lib/fs/fs.ts";
 import { CommandError, exitCode } from "../errors/exit-codes.ts";
 import { shellWord } from "../output/escape.ts";
-import { type Contexts, invalidConfig, toContexts } from "./context.ts";
+import { CONFIG_FORMAT, type Contexts, invalidConfig, toContexts } from "./context.ts";
 
 const LOCK_TIMEOUT_MS = 5_000;
 const LOCK_RETRY_MS = 20;
@@ -68,6 +68,8 @@ function tryUpdate(path: string, change: (document: Document, before: Contexts) 
   try {
     try {
       const document = readDocument(path);
+      // An existing file does not get the field, because the releases that predate it would then reject that file.
+      if (document.contents === null) document.set("format", CONFIG_FORMAT);
       change(document, toContexts(document.toJS(), path));
       fs.writeFileSync(file, document.toString({ lineWidth: 0 }));
       fs.fsyncSync(file);

@@ -1,7 +1,11 @@
 /** Defines a context, which is a named set of connection settings, and validates its fields. */
 
 import { UsageError } from "../../../lib/errors.ts";
+import { LaterFormatError } from "../../../lib/later-format.ts";
 import { parseDuration } from "../../../lib/settings.ts";
+
+/** The number of the config file's layout, in its field `format`. A file without that field has format 1. */
+export const CONFIG_FORMAT = 1;
 
 export const contextColors = ["red", "green", "yellow", "blue", "magenta", "cyan"] as const;
 
@@ -54,6 +58,7 @@ const isMapping = (value: unknown): value is Record<string, unknown> =>
 
 const text: Rule = ["a non-empty string", isText];
 const boolean: Rule = ["true or false", (value) => typeof value === "boolean"];
+const format: Rule = [`${CONFIG_FORMAT}`, (value) => value === CONFIG_FORMAT];
 const mapping: Rule = ["a mapping", isMapping];
 
 const tlsRules: Record<keyof ContextTls, Rule> = {
@@ -128,12 +133,14 @@ export function contextProblem(name: string, value: unknown): string | undefined
 
 /**
  * Validates the parsed content of the config file at `path`.
- * @throws UsageError if a field is unknown or invalid.
+ * @throws UsageError if a field is unknown or invalid, or if the file needs a later release.
  */
 export function toContexts(content: unknown, path: string): Contexts {
-  const file = (content ?? {}) as { current?: string; contexts?: Record<string, Context> };
+  const file = (content ?? {}) as { format?: unknown; current?: string; contexts?: Record<string, Context> };
+  if (typeof file.format === "number" && file.format > CONFIG_FORMAT)
+    throw new LaterFormatError(path, { kind: "config file", found: file.format, known: CONFIG_FORMAT });
   const problem =
-    fieldProblem(file, { current: text, contexts: mapping }, "") ??
+    fieldProblem(file, { format, current: text, contexts: mapping }, "") ??
     Object.entries(file.contexts ?? {})
       .map(([name, context]) => contextProblem(name, context))
       .find((each) => each !== undefined);

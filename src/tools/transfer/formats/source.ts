@@ -6,8 +6,10 @@
  */
 
 import { crc32 } from "../../../lib/hash/crc32.ts";
+import { LaterFormatError } from "../../../lib/later-format.ts";
 import { hexId } from "../../../lib/text/format.ts";
 import type { TimelinePoint } from "../../../lib/timeline.ts";
+import { upgradeTokenFields } from "../../../migrations/tools/source-token.ts";
 
 /** The point that an export reads. It is a result of {@link namespacedPoint}, or has the cluster ID {@link BACKUP_ID}. */
 export type ExportPoint = TimelinePoint;
@@ -74,9 +76,12 @@ function namespacedId(id: bigint, namespace: string): bigint {
 /** The letters that stand for the hexadecimal digits 0 to f. */
 const LETTERS = "jkqvwxyzJKQVWXYZ";
 
-const tokenPattern = new RegExp(
-  `^[${LETTERS}]{1,16}(?:_[${LETTERS}]{1,16}){3}(?:(?:_[${LETTERS}]{1,16}){2})?$`,
-);
+/** The number of the layout of a token. In every format, a token starts with it and two underscores, and ends with the checksum. */
+export const TOKEN_FORMAT = 1;
+
+const FIELD = `[${LETTERS}]{1,16}`;
+/** The groups are the format, which the tokens of earlier releases lack, and the fields before the checksum. */
+const tokenPattern = new RegExp(`^(?:(${FIELD})__)?(${FIELD}(?:_${FIELD})+)_${FIELD}$`);
 
 /** Returns true if a value has the form of a token, whatever its checksum. A name such as `x_y_z` is too short. */
 export function isTokenLike(value: unknown): boolean {
@@ -87,16 +92,26 @@ export function isTokenLike(value: unknown): boolean {
 export function toSourceToken(point: ExportPoint, kv?: { key: Buffer; revision: number }): string {
   const numbers = [BigInt.asUintN(64, point.clusterId), BigInt(`0x${point.timelineId ?? 0}`), point.revision];
   if (kv !== undefined) numbers.push(kv.revision, crc32(kv.key));
-  const body = numbers.map(toLetters).join("_");
+  const body = `${toLetters(TOKEN_FORMAT)}__${numbers.map(toLetters).join("_")}`;
   return `${body}_${checksumOf(body)}`;
 }
 
-/** Returns what a token says about `key`, or undefined if the token is invalid. */
+/**
+ * Returns what a token says about `key`, or undefined if the token is invalid.
+ * @throws LaterFormatError if the token needs a later release.
+ */
 export function fromSourceToken(token: unknown, key?: Buffer): Source | undefined {
   if (typeof token !== "string" || !tokenPattern.test(token)) return undefined;
   const parts = token.split("_");
   if (parts.pop() !== checksumOf(parts.join("_"))) return undefined;
-  const [clusterId, timelineId, revision, modRevision, keyHash] = parts.map(fromLetters);
+  const [, format, body] = tokenPattern.exec(token)!;
+  const found = format === undefined ? 0 : Number(fromLetters(format));
+  if (found > TOKEN_FORMAT)
+    throw new LaterFormatError("the export", { kind: "token", found, known: TOKEN_FORMAT });
+  const fields = body!.split("_").map(fromLetters);
+  const [clusterId, timelineId, revision, modRevision, keyHash] =
+    found === 0 ? upgradeTokenFields(fields) : fields;
+  if (revision === undefined) return undefined;
   const isSameKey = key !== undefined && Number(keyHash) === crc32(key);
   return {
     clusterId: hexId(clusterId!),
