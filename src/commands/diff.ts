@@ -44,7 +44,7 @@ export default class Diff extends ConnectedCommand {
       helpValue: "<A[..B]>",
       exclusive: ["since"],
     }),
-    since: timeFlag({ description: `Compare with the state at this time. ${timeHelp}`, aliases: ["at"] }),
+    since: timeFlag({ description: `Compare with the state at this time. ${timeHelp}` }),
     until: untilFlag({
       description: "Compare up to and including this time, instead of up to the present.",
       exclusive: ["rev"],

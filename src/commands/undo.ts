@@ -107,15 +107,13 @@ ${planHelp}`;
     ...controllerFlags,
   };
 
-  protected readonly impliesAll: boolean = false;
-
   protected override readsChangeLog = true;
 
   protected override async execute(): Promise<void> {
     const { args, flags, raw } = await this.parse(Undo);
     const out = this.outputFor(flags);
     const given = withNamespace(parseChoice(args.target ?? [], flags), flags["kubernetes-namespace"]);
-    const isAll = flags.all || flags.auth || this.impliesAll;
+    const isAll = flags.all || flags.auth;
     const isNamed = Boolean(given.ids?.length) || (given.namespace ?? flags.rev) !== undefined;
     if (!isNamed) (isAll ? assertSelective : assertCanPick)(given.filter, flags.yes);
     const connected = await this.connect(flags, {

@@ -25,7 +25,6 @@ export const selectionFlags = {
     description:
       "Select the changes of this user, certificate name, address or unverified name. Can be repeated.",
     helpValue: "<author>",
-    aliases: ["author"],
   }),
   note: Flags.string({
     description: "Select the changes whose note contains these whole words.",

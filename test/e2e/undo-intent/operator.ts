@@ -81,7 +81,7 @@ export class Operator {
   /** Undoes everything that matches a filter, or with `within`, the matching part of an entry. */
   async undoMatching(filter: Filter, overwrites = false, within?: Entry): Promise<Undo> {
     const chosen = (await this.#select(filter)).filter((change) => within?.changes.includes(change) ?? true);
-    const command = within ? ["undo", within.id] : pick(this.#prng, [["undo", "--all"], ["revert"]]);
+    const command = within ? ["undo", within.id] : ["undo", "--all"];
     return this.#undo(this.#cli, chosen, overwrites, () =>
       this.#cli.run([...command, ...wordsOf(filter)], overwrites),
     );

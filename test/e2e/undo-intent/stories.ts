@@ -177,7 +177,7 @@ export const metastoreStories: Record<string, Story> = {
     );
     await operator.undoMatching({ prefix: area, note: pick(prng, ["v2.4", pick(prng, notes)]) });
     if (isHeads(prng))
-      await operator.expectRejection("exact", ["revert", area, "--note=hotfix"], USAGE_EXIT_CODE);
+      await operator.expectRejection("exact", ["undo", "--all", area, "--note=hotfix"], USAGE_EXIT_CODE);
   },
 
   async "borrowed operation"(scene) {

@@ -1,4 +1,4 @@
-/** Compares what `revert` wrote and reported with the rules in `src/undo/DESIGN.md`. */
+/** Compares what `undo --all` wrote and reported with the rules in `src/undo/DESIGN.md`. */
 
 import assert from "node:assert/strict";
 import { countFields, type Report } from "../undo/judge.ts";

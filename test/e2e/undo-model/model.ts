@@ -25,7 +25,7 @@ export interface Origin {
   readonly note?: string | undefined;
 }
 
-/** The arguments of `log` and `revert`. */
+/** The arguments of `log` and `undo --all`. */
 export interface Selection {
   readonly prefixes: readonly string[];
   readonly by?: readonly string[];
@@ -74,7 +74,7 @@ export class Model {
     this.revision = revision;
   }
 
-  /** A revision that no author has created is the expiry of a lease, or a write of `revert`. */
+  /** A revision that no author has created is the expiry of a lease, or a write of `undo --all`. */
   originOf({ revision, before, after }: Change): Origin {
     const isLeaseEnd = after === undefined && before!.lease !== "0";
     const other = isLeaseEnd ? (this.releases.get(before!.lease) ?? expiryOrigin) : commandOrigin;

@@ -1,5 +1,5 @@
 /**
- * Entry point of `npm test -- undo-model`. Compares `log`, `history`, `get`, `diff` and `revert` on three members
+ * Entry point of `npm test -- undo-model`. Compares `log`, `history`, `get`, `diff` and `undo --all` on three members
  * with a model that forgets nothing. README.md describes the checks.
  *
  * Options: `[--seed 1] [--seeds 1 | --minutes N] [--storage memory|rocksdb|mixed] [--rounds 5] [--thinning]`.

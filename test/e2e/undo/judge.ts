@@ -16,7 +16,7 @@ export interface Goal {
 
 /** What the test knows about a command and its resumptions. */
 export interface Evidence {
-  /** "import", "rollback" or "revert". */
+  /** "import", "rollback" or "undo". */
   readonly command: string;
   readonly history: History;
   /** Returns undefined for a key that the command must leave alone. */
@@ -69,7 +69,7 @@ export function judgeWrites(evidence: Evidence): string[] {
   return evidence.command === "import" ? problems : [...problems, ...judgeOrder(evidence)];
 }
 
-/** A rollback or a revert puts its keys in the order in which they were created. */
+/** A rollback or an undo puts its keys in the order in which they were created. */
 function judgeOrder({ history, keys, goalOf }: Evidence): string[] {
   const createRevisionOf = ({ key }: Change): number => goalOf(key)?.wanted?.createRevision ?? 0;
   const puts = keys
@@ -105,8 +105,8 @@ function problemOfWrites([write, repeated]: readonly Change[], evidence: Evidenc
   const isAbsentAgain = before === undefined && history.stateAt(key, seenAt) === undefined;
   const wasAbsentInPlan = goal.seenAt === undefined && statesInPlan(key, evidence).includes(undefined);
   if (isAbsentAgain || (before === undefined && wasAbsentInPlan)) return undefined;
-  // While a revert plans, a key that has the bad value again is no conflict. Afterwards, every change is one.
-  const isBadValue = evidence.command === "revert" && isSame(before, history.stateAt(key, seenAt));
+  // While an undo plans, a key that has the bad value again is no conflict. Afterwards, every change is one.
+  const isBadValue = evidence.command === "undo" && isSame(before, history.stateAt(key, seenAt));
   const lost = history.byOthers(key, isBadValue ? plannedRevision : seenAt, revision);
   return lost.length > 0 ? "a concurrent write was lost" : undefined;
 }
@@ -191,7 +191,7 @@ function isTrue(action: keyof typeof countFields | undefined, key: string, evide
   if (action === "leased")
     return states.some(isSkipped) || concurrent.some(({ content }) => content?.hasLease);
   if (action === "conflict" && goal.isAdded && evidence.isCompacted) return true;
-  const bad = evidence.command === "revert" ? history.stateAt(key, goal.seenAt) : undefined;
+  const bad = evidence.command === "undo" ? history.stateAt(key, goal.seenAt) : undefined;
   if (action === "conflict" && bad !== undefined) return concurrent.length > 0 || !isSame(states[0], bad);
   if (action === "conflict") return history.byOthers(key, goal.seenAt ?? startRevision).length > 0;
   return !statesInPlan(key, evidence).every(isWanted);

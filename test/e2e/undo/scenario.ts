@@ -47,7 +47,7 @@ const commands = [
   "import of a yaml export",
   "import of plain values",
   "rollback",
-  "revert",
+  "undo",
 ] as const;
 
 export function pick<T>(prng: Prng, items: readonly T[]): T {
@@ -58,7 +58,7 @@ export function drawScenario(seed: number): Scenario {
   const prng = createPrng(seed);
   const chance = (percent: number): boolean => prng.below(100) < percent;
   const maybeWrite = (percent: number): Action[] => (chance(percent) ? ["write"] : []);
-  const command = pick(prng, [...commands, "rollback", "revert"] as const);
+  const command = pick(prng, [...commands, "rollback", "undo"] as const);
   const isLarge = chance(50);
   const writes = Array.from({ length: 4 }, (): WriteFaults => {
     const delivery = chance(25)

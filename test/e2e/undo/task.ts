@@ -30,7 +30,7 @@ export async function prepareTask(stage: Stage): Promise<Task> {
   const { scenario, prng, others, keys } = stage;
   await others.commit(keys.filter(() => prng.below(4) > 0).map((key) => op.put(key, others.newValue())));
   for (let count = prng.below(3); count > 0; count--) await others.change([pick(prng, keys)]);
-  if (scenario.command === "rollback" || scenario.command === "revert") return prepareUndo(stage);
+  if (scenario.command === "rollback" || scenario.command === "undo") return prepareUndo(stage);
   return scenario.command === "import of plain values" ? preparePlainImport(stage) : prepareBulkEdit(stage);
 }
 
@@ -54,7 +54,7 @@ async function prepareUndo({ scenario, prng, history, others, prefix, keys }: St
     };
   }
   return {
-    args: ["revert", `${before + 1}..${after}`, prefix],
+    args: ["undo", "--all", `${before + 1}..${after}`, prefix],
     goalOf(key) {
       if (!key.startsWith(prefix) || history.byOthers(key, before, after).length === 0) return undefined;
       const [wanted, result] = [history.stateAt(key, before), history.stateAt(key, after)];

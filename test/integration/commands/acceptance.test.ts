@@ -231,7 +231,6 @@ describe("CLI commands against a single server", function () {
       ["--debug put k v", "expected a command, but got --debug", "put the command before its flags; .*"],
       ["help nosuch", 'unknown command "nosuch"', "metastore --help"],
       ["stop", 'unknown command "stop"', "stop a server gracefully with Ctrl-C, .*"],
-      ["archive log", 'unknown command "archive log"', "metastore log PREFIX, which needs no archive"],
       ["get a --jq .b", "unknown flag --jq", "pipe the output into jq, .*"],
       ["get a --prefx", "unknown flag --prefx", "--prefix"],
       ["put -dash val", "unknown flag -dash", 'if a key or value starts with a dash, put "--" before it; .*'],
@@ -470,11 +469,6 @@ describe("CLI commands against a single server", function () {
     const help = await metastore(["lease", "grant", "--help"], { env: byNpx });
     assert.match(help.stdout.toString("utf8"), /\$ npx metastore-kv lease grant 60\n/);
     assert.match((await metastore(["gett"], { env: byNpx })).stderr, /Try: +npx metastore-kv get\n/);
-  });
-
-  it("neither lists nor suggests the hidden command revert", async () => {
-    assert.doesNotMatch(await text(["--help"]), /revert/);
-    assert.doesNotMatch((await run(["revrt"])).stderr, /revert/);
   });
 
   it("help shows a command's summary followed by examples, and documents the exit codes", async () => {

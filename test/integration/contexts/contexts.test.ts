@@ -151,9 +151,9 @@ describe("The CLI's help", function () {
   this.timeout(120_000);
   after(cleanUp);
 
-  it("lists every command but the hidden alias in at most 80 columns", async () => {
+  it("lists every command in at most 80 columns", async () => {
     const help = (await metastore(["--help"], { env: { OCLIF_COLUMNS: "200" } })).stdout.toString();
-    for (const name of Object.keys(commands).filter((each) => each !== "revert"))
+    for (const name of Object.keys(commands))
       assert.match(help, new RegExp(`^  ${name.split(" ")[0]} +[A-Z]`, "m"));
     assert.deepEqual(
       help.split("\n").filter((line) => line.length > 80),

@@ -44,7 +44,6 @@ const argumentsOf: Record<string, string> = {
   put: "k v",
   "quota set": "k --max-keys 1",
   resume: "DIR/keys.plan",
-  revert: "2 k --yes",
   "role grant": "r read k",
   "role revoke": "r k",
   rollback: "--prefix k --rev 1 --yes",

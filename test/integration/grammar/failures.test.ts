@@ -105,7 +105,6 @@ const rows: Record<string, Row> = {
   operation: { args: "", noPermission: succeeds },
   put: { args: "k v" },
   resume: { args: "DIR/keys.plan" },
-  revert: { args: "2 k --yes" },
   "quota list": { args: "", noPermission: succeeds },
   "quota remove": { args: "k" },
   "quota set": { args: "k --max-keys 1" },

@@ -113,13 +113,11 @@ describe("What metastore undo takes back", function () {
     assert.deepEqual(await contents(), {});
   });
 
-  for (const command of ["undo --all", "revert"]) {
-    it(`selects only the equal note with "${command}"`, async () => {
-      await release("v2.4-rc1", "v2.4", "v2.4.1", "after v2.4");
-      await run(`${command} --note v2.4 --yes`);
-      assert.deepEqual(Object.keys(await contents()), ["after v2.4", "v2.4-rc1", "v2.4.1"]);
-    });
-  }
+  it("selects only the equal note with --all", async () => {
+    await release("v2.4-rc1", "v2.4", "v2.4.1", "after v2.4");
+    await run("undo --all --note v2.4 --yes");
+    assert.deepEqual(Object.keys(await contents()), ["after v2.4", "v2.4-rc1", "v2.4.1"]);
+  });
 
   it("writes nothing without a terminal if several notes match", async () => {
     await release("deploy api", "deploy web");

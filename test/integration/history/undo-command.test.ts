@@ -203,7 +203,7 @@ describe("metastore undo", function () {
       await root.put("config/c", "intended");
       await until(() => Date.now() > Date.parse(since) + 1_000, "the next second has begun");
       await root.put("config/b", "BAD", { note: "edge" });
-      const { stderr } = await run(`revert --note edge --since ${since} --yes`, { code: 6 });
+      const { stderr } = await run(`undo --all --note edge --since ${since} --yes`, { code: 6 });
       assert.match(stderr, /Not included: .* after --since.*changed config\/a/s);
       assert.deepEqual(await contents(), { a: "BAD", b: "good", c: "intended" });
       await run(`${suggested(stderr, "To undo those too")} --yes`);
@@ -212,14 +212,14 @@ describe("metastore undo", function () {
 
     it("names it in a list and if nothing else is selected, but not for other keys", async () => {
       const flags = `--note alone --since ${await mistake("alone")}`;
-      assert.match((await run(`revert ${flags} --yes`, { code: 3 })).stderr, /changed config\/a/);
+      assert.match((await run(`undo --all ${flags} --yes`, { code: 3 })).stderr, /changed config\/a/);
       const { stderr } = await run(`log ${flags}`);
       assert.match((await run(suggested(stderr, "To list those"))).stdout, /config\/a/);
       assert.doesNotMatch((await run(`log config/b ${flags}`)).stderr, /Not included/);
     });
 
     it("names what a plan includes although it may be after --until", async () => {
-      const { stderr } = await run(`revert --note end --until ${await mistake("end")} --yes`);
+      const { stderr } = await run(`undo --all --note end --until ${await mistake("end")} --yes`);
       assert.match(stderr, /Included: .* after --until.*changed config\/a/s);
     });
   });

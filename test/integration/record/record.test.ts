@@ -311,7 +311,7 @@ describe("metastore record against etcd", function () {
     await recordAndCompact();
     const [{ time }] = JSON.parse((await run("history b --json")).stdout).changes;
     const { stderr } = await run(
-      `revert --since 1h --until ${new Date(Date.parse(time) - 1).toISOString()} --yes`,
+      `undo --all --since 1h --until ${new Date(Date.parse(time) - 1).toISOString()} --yes`,
     );
     assert.match(stderr, /Not included: .* before --until.*created b/s);
     await run(`${/To undo those too: metastore (.*)/.exec(stderr)![1]} --yes`, 0, []);

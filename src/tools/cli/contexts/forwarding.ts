@@ -16,10 +16,10 @@ import { resolveCluster } from "./selection.ts";
  * It also matches quoted text, without capturing it, so that a command inside quotes is skipped. A test checks that no command is missing.
  */
 const suggestedCommand =
-  / '[^']*'|(?<![.\w/-])(metastore (?:(?:alarm|auth|cluster|leader|lease|member|quota|role|user) [a-z-]+|archive (?:run|verify)|snapshot save|bench|blame|browse|compact|defrag|del|diff|doctor|du|edit|elect|export|get|history|import|lock|log|ls|operation|put|record|resume|revert|rollback|txn|undo|version|wait|watch))(?![\w,-]| --help)/g;
+  / '[^']*'|(?<![.\w/-])(metastore (?:(?:alarm|auth|cluster|leader|lease|member|quota|role|user) [a-z-]+|archive (?:run|verify)|snapshot save|bench|blame|browse|compact|defrag|del|diff|doctor|du|edit|elect|export|get|history|import|lock|log|ls|operation|put|record|resume|rollback|txn|undo|version|wait|watch))(?![\w,-]| --help)/g;
 
 /** Matches the suggested commands that have the flag `--changes`. */
-const readerOfChanges = /^metastore (diff|get|history|log|resume|revert|rollback|undo)$/;
+const readerOfChanges = /^metastore (diff|get|history|log|resume|rollback|undo)$/;
 
 /**
  * Returns the arguments with which a suggested command reaches the same cluster, such as `["--endpoints", "a:2379"]`. A

@@ -11,7 +11,6 @@ const listHint = "metastore ls PREFIX";
  * exist.
  */
 const commandHints = new Map([
-  ["tree", "metastore ls PREFIX --tree"],
   ["list", listHint],
   ["keys", listHint],
   ["kv", 'get, put, del and txn are top-level commands, for example "metastore get KEY"'],
@@ -26,7 +25,6 @@ const commandHints = new Map([
   ["restore", "metastore snapshot restore FILE --data-dir DIR"],
   ["gateway", "etcd's own program works with MetaStore: etcd gateway start --endpoints HOST:PORT"],
   ["grpc-proxy", "etcd's own program works with MetaStore: etcd grpc-proxy start --endpoints HOST:PORT"],
-  ["archive log", "metastore log PREFIX, which needs no archive"],
   ["endpoint", "metastore cluster status or metastore cluster health; both query the --endpoints"],
 ]);
 
@@ -44,17 +42,7 @@ export function commandNotFound({ id, config }: { readonly id: string; readonly 
   throw new UsageError(`unknown command ${JSON.stringify(given)}`, commandHints.get(given) ?? nearest());
 
   function nearest(): string {
-    // A hidden alias is still suggested, because it is the name that users know from etcdctl.
-    const hiddenIds = config.commands
-      .filter((each) => each.hidden && !each.hiddenAliases.includes(each.id))
-      .map((each) => each.id);
-    const names = [
-      ...new Set(
-        config.commandIDs
-          .filter((command) => !hiddenIds.includes(command))
-          .map((command) => command.replaceAll(":", " ")),
-      ),
-    ];
+    const names = [...new Set(config.commandIDs.map((command) => command.replaceAll(":", " ")))];
     const found = suggest(words.slice(0, 2).join(" "), names) ?? suggest(words[0]!, names);
     return found === undefined
       ? `${config.bin} ${isTopic ? `${words[0]} ` : ""}--help`

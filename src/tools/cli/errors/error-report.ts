@@ -394,8 +394,6 @@ function unknownFlagText(
   const message = `unknown flag ${flag}`;
   if (flag === "--jq")
     return { message, hint: "pipe the output into jq, and add -o json unless it is a JSON value" };
-  if (flag === "--note" && "message" in flags)
-    return { message, hint: "to give the change a note, use -m; --note selects changes in log and undo" };
   if (nearest !== undefined) return { message, hint: `--${nearest}` };
   return { message, hint: Object.keys(args).length > 0 ? `${dashHint}; ${helpHint}` : helpHint };
 }

@@ -1,7 +1,5 @@
 import assert from "node:assert/strict";
-import { type Interfaces, Parser } from "@oclif/core";
 import { commands } from "../../../../../src/program.ts";
-import { toErrorReport } from "../../../../../src/tools/cli/errors/error-report.ts";
 import { noteFlag } from "../../../../../src/tools/cli/flags.ts";
 
 /** The commands and topics that never put or delete a key on their own behalf. */
@@ -25,15 +23,5 @@ describe("The flag -m", () => {
       if (flags?.["message"]?.parse !== noteFlag.parse) lacking.push(name);
     }
     assert.deepEqual(lacking, []);
-  });
-
-  it("is suggested for --note, which only selects changes", async () => {
-    const parse = async (name: string) => {
-      const { flags } = (await commands[name]!()).default as { flags?: Interfaces.FlagInput };
-      return (await Parser.parse(["--note", "OPS-7"], { flags: flags! })).flags;
-    };
-    const undo = await parse("undo");
-    assert.deepEqual([undo["message"], undo["note"]], [undefined, "OPS-7"]);
-    await assert.rejects(parse("put"), (error) => /use -m/.test(toErrorReport(error).hint ?? ""));
   });
 });
