@@ -115,10 +115,10 @@ Exits with code 4 if the cluster is unreachable or has no quorum, with code 9 if
         if (hasArchive && identity && error instanceof UsageError) return open(identity);
         throw error;
       });
-      const { timelines, revision, note, term, index, members } = await server
+      const { clusterId, timelines, revision, note, term, index, members } = await server
         .inspectBackup(backup)
         .finally(() => backup.close());
-      const end = { timelines, revision, timeMs: note?.takenAtMs, term, index };
+      const end = { clusterId, timelines, revision, timeMs: note?.takenAtMs, term, index };
       snapshots.push({ ...end, kind: "snapshot", location: snapshot, members, keyFiles });
     }
     return { directories, snapshots };

@@ -4,7 +4,7 @@
  */
 
 import { decoder, type Reader } from "../../codec/index.ts";
-import { DecodeError, UsageError } from "../../lib/errors.ts";
+import { DecodeError, StorageFailure } from "../../lib/errors.ts";
 import type { FsFile } from "../../lib/fs/fs.ts";
 import { crc32 } from "../../lib/hash/crc32.ts";
 import {
@@ -41,15 +41,15 @@ export interface SnapshotBackup {
 
 /**
  * Returns whether a file that starts with these bytes is such a backup.
- * @throws UsageError if it is a snapshot file of another format, which only members write.
+ * @throws StorageFailure if it is a snapshot file of another format, which only members write.
  */
 export function isSnapshotBackup(name: string, start: Buffer): boolean {
   if (start.length < PREAMBLE_BYTES || start.toString("latin1", 0, MAGIC.length) !== MAGIC) return false;
   const format = start.readUInt32LE(MAGIC.length);
   if (format === FORMAT) return true;
-  throw new UsageError(
-    `${name} is not a backup, but a member's snapshot file of format ${format}`,
-    'Make a backup of the stopped member with "metastore snapshot save FILE --data-dir DIR", using the release that it ran or a later one.',
+  throw new StorageFailure(
+    `${name} does not start with the header of an etcd database: it is a member's snapshot file of format ${format}, and not a backup`,
+    'Use another backup, or make one from the stopped member with "metastore snapshot save FILE --data-dir DIR".',
   );
 }
 
@@ -60,7 +60,7 @@ export async function readSnapshotBackup(file: Source): Promise<SnapshotBackup> 
   if (start.readUInt32LE(start.length - 4) !== crc32(start, 0, 0, start.length - 4))
     throw new DecodeError("header checksum mismatch");
   const frames: Frame[] = [];
-  for (let position = headerBytes; ; ) {
+  for (let position = headerBytes; ;) {
     const sizeBytes = (await bytesAt(file, position, CHUNK_HEADER_BYTES)).readUInt32LE(0);
     if (sizeBytes === 0) break;
     frames.push({ position, sizeBytes });

@@ -8,6 +8,7 @@ import { basename, dirname, join, resolve } from "node:path";
 import { getHeapStatistics } from "node:v8";
 import type { Fs } from "../../lib/fs/fs.ts";
 import { compareData, describeFork, isMissedBy, isPreferred } from "../../lib/timeline.ts";
+import { withKnownTimeline } from "../../migrations/tools/backup-timeline.ts";
 import { DataDir } from "../storage/index.ts";
 import { describeStoppedMember, type StoppedMember } from "./offline-backup.ts";
 import { isGeneratedName, type Position, positionOf } from "./rotation.ts";
@@ -34,9 +35,12 @@ export async function findBackups(fs: Fs, paths: readonly string[]): Promise<Fou
 }
 
 /** Returns a warning that names the best of the backups that have writes that `restored` lacks. */
-export function newerBackupWarning(backups: readonly FoundBackup[], restored: Position): string | undefined {
+export function newerBackupWarning(backups: readonly FoundBackup[], backup: Position): string | undefined {
+  const all = [backup, ...backups.map(({ at }) => at)];
+  const restored = withKnownTimeline(backup, all);
   let newest: FoundBackup | undefined;
-  for (const { path, at } of backups) {
+  for (const { path, at: recorded } of backups) {
+    const at = withKnownTimeline(recorded, all);
     // A generated name has no ancestors, but each cluster has a directory of its own for such backups.
     const isOfCluster = isGeneratedName(basename(path)) || isRelated(at, restored);
     if (!isOfCluster || !isMissedBy(at, restored)) continue;
@@ -89,11 +93,12 @@ export function highestRevisionOf(members: readonly FoundMember[]): number {
 }
 
 /** Returns a warning for each member that has, or may have, writes that `restored` lacks. */
-export function newerMemberWarnings(members: readonly FoundMember[], restored: Position): string[] {
+export function newerMemberWarnings(members: readonly FoundMember[], backup: Position): string[] {
   return members.flatMap(({ path, member }) => {
     const advice = `copy it with "metastore snapshot save FILE --data-dir ${path}" and restore that file instead`;
     if (member === undefined)
       return `warning: ${path} may have newer data, but is too large to check. If it does, ${advice}.`;
+    const restored = withKnownTimeline(backup, [member]);
     const isNewer = isRelated(member, restored) && isMissedBy(member, restored);
     return isNewer ? warningOf(`the data directory ${path}`, member, restored, advice) : [];
   });

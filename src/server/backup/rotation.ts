@@ -11,6 +11,7 @@ import { DirectoryLocked, errorCode, type Fs, type FsLock } from "../../lib/fs/f
 import { hexId } from "../../lib/text/format.ts";
 import { type DataEnd, findDiscontinuity, type TimelinePoint, timelineStartMs } from "../../lib/timeline.ts";
 import { isAbandoned, upgradeBackupName } from "../../migrations/backup/index.ts";
+import { withKnownTimeline } from "../../migrations/tools/backup-timeline.ts";
 import { BackupFile } from "./backup-file.ts";
 import { BackupReader, type BackupReport } from "./reader.ts";
 import { cannotCreate, saveBackup, saveValidated } from "./save.ts";
@@ -146,7 +147,7 @@ export async function newestBackup(fs: Fs, directory: string, paths: readonly st
       "Check the location. To restore a snapshot with another name, pass that file.",
     );
   }
-  const readable = [];
+  const readable: (Position & { readonly path: string })[] = [];
   for (const path of backups.toReversed()) {
     const at = await positionOf(fs, path).catch(() => undefined);
     if (at !== undefined) readable.push({ path, ...at });
@@ -158,7 +159,8 @@ export async function newestBackup(fs: Fs, directory: string, paths: readonly st
   if (ahead === undefined) {
     const { timeMs: startMs = Number.POSITIVE_INFINITY } = newest.timelines[0] ?? {};
     const original = readable.find(
-      (other) => timelineStartMs(other) < startMs && (other.timeMs ?? 0) > startMs,
+      (other) =>
+        timelineStartMs(withKnownTimeline(other, readable)) < startMs && (other.timeMs ?? 0) > startMs,
     );
     if (original === undefined) return newest.path;
     throw new UsageError(

@@ -15,6 +15,7 @@ import {
   timelineReason,
   timelineStartMs,
 } from "../../lib/timeline.ts";
+import { withKnownTimeline } from "../../migrations/tools/backup-timeline.ts";
 import { failureText, plainText } from "../monitor/index.ts";
 import type { CommandLines } from "./command-lines.ts";
 import type { Examination, ListedMember } from "./examination.ts";
@@ -33,6 +34,8 @@ export interface Source extends DataEnd {
   readonly index: number;
   /** The member list in the data. It is empty for an archive, whose contents are not read. */
   readonly members: readonly Member[];
+  /** Undefined for an endpoint or an archive. */
+  readonly clusterId?: bigint;
   /** The member that holds the data. Undefined for an archive or a snapshot. */
   readonly memberId?: bigint;
   /** The files with the secret keys that a restore needs. */
@@ -72,9 +75,9 @@ export async function checkRecovery(
  */
 export function newestData(sources: readonly Source[], commands: CommandLines): Outcome[] {
   if (sources.every(({ isDefault }) => isDefault)) return [];
-  const sorted = sources.toSorted(
-    (a, b) => timelineStartMs(b) - timelineStartMs(a) || b.term - a.term || b.index - a.index,
-  );
+  const sorted = sources
+    .map((source) => withKnownTimeline(source, sources))
+    .sort((a, b) => timelineStartMs(b) - timelineStartMs(a) || b.term - a.term || b.index - a.index);
   const ends = endsOfTimelines(sorted);
   const newest = ends.reduceRight((best, end) => (isPreferred(end, best) ? end : best));
   const isCurrent = (source: Source): boolean => isSameTimeline(source, newest);
