@@ -11,7 +11,7 @@ export default class ArchiveStatus extends BaseCommand {
   static override description =
     `Needs neither the cluster nor the secret key, because it reads only the names and sizes of the objects. To check their contents, use archive verify.
 
-The exit code is 3 if the archive is empty, 6 if its newest point is older than --max-age, and 74 if an object is missing or has the wrong size. A gap between two chains is shown, but is not an error.`;
+The exit code is 2 if a chain needs a later release, 3 if the archive is empty, 6 if its newest point is older than --max-age, and 74 if an object is missing or has the wrong size. A gap between two chains is shown, but is not an error.`;
   static override examples = [
     "<%= config.bin %> <%= command.id %> s3://bucket/prod",
     "<%= config.bin %> <%= command.id %> /mnt/archive --max-age 5m --json",

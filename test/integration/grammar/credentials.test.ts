@@ -109,7 +109,7 @@ describe("Every command that connects", function () {
     const owners = ["server=127.0.0.1", "context", "variables"].map(parseOwner);
     await makeCertificates(owners, { folder, days: 1, isOverwriting: false });
     const plan = [
-      { format: "metastore plan 1", namespace: "", length: 1 },
+      { format: "metastore plan 2", namespace: "", length: 1 },
       { action: "create", key: "k" },
     ];
     writeFileSync(join(folder, "keys.plan"), plan.map((line) => JSON.stringify(line)).join("\n"));

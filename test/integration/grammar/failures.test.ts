@@ -158,7 +158,7 @@ describe("Every command", function () {
     const folder = temporaryFolder();
     writeFileSync(join(folder, "keys.yaml"), "k: v\n");
     const plan = [
-      { format: "metastore plan 1", namespace: "", length: 1 },
+      { format: "metastore plan 2", namespace: "", length: 1 },
       { action: "create", key: "k" },
     ];
     writeFileSync(join(folder, "keys.plan"), plan.map((line) => JSON.stringify(line)).join("\n"));

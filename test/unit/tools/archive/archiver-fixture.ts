@@ -31,6 +31,8 @@ export function clusterError(code: string): Error {
 export class ScriptedCluster {
   readonly log: ArchivedEntry[] = [];
   timeline = timelineOf(1, 0);
+  /** False for a timeline that began before timelines had secrets. */
+  hasSecret = true;
   term = 2;
   /** Positions before this index are rejected. */
   compactedIndex = 0;
@@ -82,7 +84,7 @@ export class ScriptedCluster {
         revision: index,
         sizeBytes: base.length,
         timeline: this.timeline,
-        timelineSecret: `known to members of ${this.timeline.id}`,
+        timelineSecret: this.hasSecret ? `known to members of ${this.timeline.id}` : "",
       };
       yield { kind: "baseStart", ...start, timeMs: this.#clock.wallMs() };
       for (let at = 0; at < base.length; at += 1_000)

@@ -150,8 +150,8 @@ describe("An archive", () => {
     const before = await readCatalog(store);
     const head = keysOf(id, "head")[0]!;
     for (const key of [
-      head.replace(/^v1-\d{8}/, "v1-99999999"),
-      head.replace(/\d{8}(T[\d.]+Z-r)/, "99999999$1"),
+      head.replace(/^v2-\d{8}/, "v2-99999999"),
+      head.replace(/\d{8}(T[\d.]+Z-r40)/, "99999999$1"),
       head.replace("-r40-", `-r${"9".repeat(20)}-`),
     ])
       store.objects.set(key, store.objects.get(head)!);
@@ -327,8 +327,8 @@ describe("An archive", () => {
 
     it("rejects a later format version, unless another chain is chosen", async () => {
       const id = await addUsualChain();
-      store.objects.set(`${newChainFolder(original, timeAt(4)).replace("v1", "v2")}/new`, Buffer.alloc(1));
-      await assert.rejects(choose(latest), /format version 2/);
+      store.objects.set(`${newChainFolder(original, timeAt(4)).replace("v2", "v3")}/new`, Buffer.alloc(1));
+      await assert.rejects(choose(latest), /archive format 3/);
       assert.equal(await chosenId(latest, id), id);
     });
   });
