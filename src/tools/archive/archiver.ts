@@ -115,6 +115,14 @@ export class Archiver {
     return this.#writers.findLast(({ chain }) => chain.baseBytes !== undefined);
   }
 
+  /** True while a chain that can get no bridge is still on its way to the newest base. A listing would show a gap. */
+  get #isCatchingUp(): boolean {
+    return this.#writers.some(
+      ({ chain, isLive, stored }) =>
+        isLive && chain.state!.timelineSecret === "" && (stored?.point.index ?? 0) < this.#current!.baseIndex,
+    );
+  }
+
   #spawn(task: Promise<void>): void {
     const guarded = this.#context
       .spawn(task, this.#ended.signal)
@@ -273,7 +281,7 @@ export class Archiver {
     const { signal } = this.#ended;
     const periodMs = Math.max(intervalMs, Math.min(keepMs / 4, RETENTION_INTERVAL_MS_MAX));
     for (;;) {
-      await context.until(() => this.#current?.stored !== undefined, signal);
+      await context.until(() => this.#current?.stored !== undefined && !this.#isCatchingUp, signal);
       const current = this.#current;
       let catalog!: Catalog;
       await context.retry("retention", signal, async () => {

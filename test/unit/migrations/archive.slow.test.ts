@@ -24,6 +24,7 @@ import { rocksSkipReason } from "../../contract/rocks-module.ts";
 import { SimFs } from "../../simulation/environment/disk.ts";
 import { MemoryStore } from "../../support/archive/memory-store.ts";
 import { replay } from "../../support/archive/recording.ts";
+import { settleIo, until } from "../../support/harness/polling.ts";
 import { skipIf } from "../../support/harness/skip.ts";
 import { Fixture, filesIn } from "../tools/archive/archiver-fixture.ts";
 
@@ -142,6 +143,17 @@ describe("Archiver after an upgrade", () => {
       assert.deepEqual(expired, [earlier]);
     });
   }
+
+  it("reports no gap while a chain without a secret catches up with the new base", async () => {
+    fixture.cluster.hasSecret = false;
+    const process = fixture.start({ fs: await earlierChain(layouts[1]!) });
+    // The clock stands still until then, so the old chain has stored nothing beyond its spool.
+    await until(() => process.lines.some((line) => line.startsWith("stored the base")), "a new base");
+    await settleIo();
+    await fixture.untilArchived();
+    await process.stop();
+    assert.equal(await process.metric("gaps"), 0);
+  });
 
   it("converts a spool to the same files after a crash at any step", async () => {
     const original = await earlierChain(layouts[0]!);
