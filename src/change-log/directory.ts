@@ -6,15 +6,10 @@
 import { join } from "node:path";
 import { errorCode } from "../lib/errors.ts";
 import { createDirectoryDurably, writeFully } from "../lib/fs/file-operations.ts";
+import { LaterFormatError } from "../lib/later-format.ts";
 import type { Logger } from "../lib/logger.ts";
 import type { ChangeDisk } from "./disk.ts";
-import {
-  type ChangeFile,
-  DamagedFileError,
-  FILE_SUFFIX,
-  fileNameOf,
-  UnknownFormatError,
-} from "./file-format.ts";
+import { type ChangeFile, DamagedFileError, FILE_SUFFIX, fileNameOf } from "./file-format.ts";
 import { ChangeFileReader, type EarlierReaderOf } from "./file-reader.ts";
 
 const TEMPORARY_SUFFIX = ".tmp";
@@ -44,8 +39,8 @@ export class ChangeDirectory {
   /** The intact files that are not in `files`, by name, each with its first revision. Only a request to forget deletes them. */
   readonly #ignored = new Map<string, number>();
   readonly #earlierReaderOf: EarlierReaderOf;
-  /** Set once a scan has found a file whose format is unknown. */
-  unknownFormat: { readonly path: string; readonly reason: string } | undefined;
+  /** Set once a scan has found a file of a later release. */
+  laterFormat: LaterFormatError | undefined;
   readonly #unreadable = new WeakSet<ChangeFile>();
 
   constructor(
@@ -225,8 +220,8 @@ export class ChangeDirectory {
       if (fileNameOf(reader.file) === name) this.#insert(reader.file);
       else this.#ignore(name, reader.file.from, `its name should be ${fileNameOf(reader.file)}`);
     } catch (error) {
-      if (error instanceof UnknownFormatError) {
-        this.unknownFormat = { path, reason: error.message };
+      if (error instanceof LaterFormatError) {
+        this.laterFormat = error;
         this.#ignore(name, Number.parseInt(name, 10), error.message);
       }
       // One unreadable file must not hide the others. It is a gap until a later scan can read it.

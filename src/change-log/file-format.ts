@@ -11,7 +11,7 @@
 import { brotliCompressSync, brotliDecompressSync, constants } from "node:zlib";
 import type { ByteString } from "../lib/bytes.ts";
 import { crc32 } from "../lib/hash/crc32.ts";
-import { needsLaterRelease } from "../lib/version.ts";
+import { LaterFormatError } from "../lib/later-format.ts";
 import type { Thinnable } from "./thinning-rule.ts";
 import type { Span } from "./types.ts";
 
@@ -97,11 +97,6 @@ export class DamagedFileError extends Error {
   override readonly name = "DamagedFileError";
 }
 
-/** A file has a format that this release does not know. */
-export class UnknownFormatError extends Error {
-  override readonly name = "UnknownFormatError";
-}
-
 /** Returns the name of a file. Names sort by revision. */
 export function fileNameOf({ from, to, generation }: Span & Pick<FileOrigin, "generation">): string {
   return `${String(from).padStart(16, "0")}-${String(to).padStart(16, "0")}${generation ? `.${generation}` : ""}${FILE_SUFFIX}`;
@@ -129,7 +124,7 @@ export function encodeSummary(summary: FileSummary): Buffer {
 
 /**
  * Returns the format of a file and the place of its summary.
- * @throws DamagedFileError if `trailer` is not the end of a change file, and UnknownFormatError.
+ * @throws DamagedFileError if `trailer` is not the end of a change file, and LaterFormatError.
  */
 export function decodeTrailer(trailer: Buffer, fileBytes: number): { format: number; summary: Extent } {
   const ending = trailer.toString("latin1", 8);
@@ -137,7 +132,8 @@ export function decodeTrailer(trailer: Buffer, fileBytes: number): { format: num
   const digit = ending.slice(MAGIC.length);
   if (!/\d/.test(digit)) throw new DamagedFileError("the number of its format is unreadable");
   const format = Number(digit);
-  if (format > FILE_FORMAT) throw new UnknownFormatError(needsLaterRelease(format));
+  if (format > FILE_FORMAT)
+    throw new LaterFormatError("a file", { kind: "change log", found: format, known: FILE_FORMAT });
   const length = trailer.readUInt32LE(0);
   const offset = fileBytes - TRAILER_BYTES - length;
   if (offset < 0) throw new DamagedFileError("its summary is longer than the file");

@@ -13,7 +13,7 @@ import { type ByteString, fromUtf8, prefixEnd, toBytes } from "../../lib/bytes.t
 import { type Logger, silentLogger } from "../../lib/logger.ts";
 import { hexId } from "../../lib/text/format.ts";
 import { earlierReaderOf, upgradeStart } from "../../migrations/change-log/index.ts";
-import { assertKnownFormat, unknownFormatError } from "./directory-format.ts";
+import { assertKnownFormat } from "./directory-format.ts";
 
 /** The name of a folder has the time, the cluster ID and the revision of its start, so creating it records all three atomically. */
 const FOLDER_NAME = /^(\d{13})-([0-9a-f]+)-(\d+)$/;
@@ -63,8 +63,7 @@ export class Timeline {
   /** Reads the list of files, and then the start, which the recorder advances before it deletes files. */
   async load(): Promise<void> {
     await this.directory.scan();
-    const { unknownFormat } = this.directory;
-    if (unknownFormat !== undefined) throw unknownFormatError(unknownFormat.path, unknownFormat.reason);
+    if (this.directory.laterFormat !== undefined) throw this.directory.laterFormat;
     await this.start.load();
   }
 

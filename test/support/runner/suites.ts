@@ -119,9 +119,9 @@ export const suites = {
   },
   "full-storage": {
     summary:
-      "Crashes and corruption at every step of the WAL, the engines, backups, the archiver and the change log",
+      "Crashes and corruption at every step of the WAL, the engines, backups, the archiver, the change log and migrations",
     ...tests(
-      /unit\/.*\/(wal\/(crash|corruption)|rocks-database|(bolt|backup)\/reader|backup\/restore|archiver|change-log\/model)(\.slow)?|contract\/disk-database/,
+      /unit\/.*\/(wal\/(crash|corruption)|rocks-database|(bolt|backup)\/reader|backup\/restore|archiver|change-log\/model|migrations\/member-crash)(\.slow)?|contract\/disk-database/,
       { jobs: 2, isFull: true },
     ),
     needs: ["age"],

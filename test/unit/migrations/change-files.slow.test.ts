@@ -128,12 +128,12 @@ describe("the change files of an earlier release", () => {
     const [timeline] = await Timeline.list(path, disk, silentLogger);
     writeFileSync(join(timeline!.directory.path, fileNameOf({ from: 900, to: 901 })), "12345678MSCHANG3");
     const before = filesIn(path, (bytes) => bytes);
-    await assert.rejects(timeline!.load(), /900-.*901\.changes: it has format 3, which only a release after/);
+    await assert.rejects(timeline!.load(), /has change log format 3, which needs a later release/);
     assert.deepEqual(
       filesIn(path, (bytes) => bytes),
       before,
     );
     writeFileSync(join(path, "format"), "3\n");
-    await assert.rejects(Timeline.list(path, disk), new RegExp(`${basename(path)}: it has format 3`));
+    await assert.rejects(Timeline.list(path, disk), new RegExp(`${basename(path)} has recording format 3`));
   });
 });
