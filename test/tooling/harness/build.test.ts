@@ -21,7 +21,7 @@ describe("A clone", function () {
   /** Creates a clone with a current build. Its program and its prepare.js only print their names. */
   function createBuiltClone(): void {
     for (const folder of ["src", "dist"]) mkdirSync(join(root, folder));
-    for (const path of ["bin", "scripts/build-stamp.cjs"])
+    for (const path of ["bin", "package.json", "scripts/build-stamp.cjs"])
       cpSync(join(repositoryRoot, path), join(root, path), { recursive: true });
     for (const path of [...buildInputs, "oclif.manifest.json"])
       if (!existsSync(join(root, path))) writeFileSync(join(root, path), "{}");

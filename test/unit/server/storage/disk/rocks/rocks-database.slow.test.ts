@@ -46,7 +46,7 @@ describe("RocksDatabase", () => {
           error.message,
           "--storage rocksdb needs the module rocksdb-native, which cannot be loaded: Cannot find package 'rocksdb-native'",
         );
-        assert.match(error.hint, /^Use "--storage memory", .*: npm install rocksdb-native@3\.18\.1$/);
+        assert.match(error.hint, /^Use "--storage memory", .*: npm install rocksdb-native@3\.21\.2$/);
         return true;
       });
       assert.deepEqual(await readdir(path), []);
