@@ -15,6 +15,8 @@ export const commonOptions = {
   bundle: true,
   platform: "node",
   target: "node26",
+  // The main entry point of minimatch has its dependencies bundled in, which would hide them from the SBOM.
+  alias: { minimatch: "minimatch/raw" },
   // This inlines numeric constants. Bundling turns top-level constants into variables, which V8 does not
   // fold.
   minifySyntax: true,
