@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { EventEmitter, once } from "node:events";
 import { test } from "node:test";
 import { startCluster } from "metastore-kv/testing";
-import { runService } from "./service.js";
+import { runService } from "./service.ts";
 
 test("a standby instance takes over with the current configuration when the leader stops", async () => {
   await using cluster = await startCluster({ members: 3 });

@@ -103,6 +103,8 @@ describe("The client's documentation", function () {
     for (const [index, example] of examples.entries())
       writeFileSync(join(folder, `${index}.mts`), toProgram(example, server.endpoint));
     const flags = ["--strict", "--target", "es2022", "--module", "node16", "--types", "node"];
+    // The guide runs its examples with Node, which only strips their types.
+    flags.push("--erasableSyntaxOnly", "--verbatimModuleSyntax");
     const files = examples.map((_, index) => `${index}.mts`);
     const tsc = [join(tools, "typescript-native/bin/tsc"), ...flags, "--typeRoots", join(tools, "@types")];
     await run(process.execPath, [...tsc, ...files], { cwd: folder }).catch(({ stdout }) =>

@@ -162,7 +162,16 @@ describe("installed npm package", function () {
         { cwd: folder },
       ).catch((error) => assert.fail(error.stdout || error));
     const stricter = ["--exactOptionalPropertyTypes", "--noUncheckedIndexedAccess"];
-    await check("--module", "node16", ...stricter, "c.mts", "d.cts", "mixed.cts", ...examples);
+    await check(
+      "--module",
+      "node16",
+      ...stricter,
+      "c.mts",
+      "d.cts",
+      "mixed.cts",
+      "--allowImportingTsExtensions",
+      ...examples,
+    );
     await check("--module", "esnext", "--moduleResolution", "bundler", "c.mts");
   });
 
