@@ -6,23 +6,19 @@ import { join } from "node:path";
 import { connect, type MetaStoreClient, prefix } from "../../../src/client/index.ts";
 import { revisionFloorAt } from "../../../src/lib/timeline.ts";
 import { rocksSkipReason } from "../../contract/rocks-module.ts";
-import { unpackDirectory } from "../../support/fixtures/release/contents.ts";
-import { repositoryRoot } from "../../support/harness/index.ts";
+import { unpackRelease, rootUser as user } from "../../support/fixtures/release/fixtures.ts";
 import { skipIf } from "../../support/harness/skip.ts";
 import { run } from "../grammar/in-process.ts";
 import { cleanUp, metastore, startTestServer, temporaryFolder } from "../support/cli-process.ts";
-
-const fixture = join(repositoryRoot, "test/support/fixtures/archive/0.1.0");
-const user = { name: "root", password: "root password" };
 
 describe("Restoring a data directory from an archive or a directory of backups", function () {
   this.timeout(120_000);
   const clients: MetaStoreClient[] = [];
   let archive: string[];
   before(() => {
-    const url = temporaryFolder();
-    unpackDirectory(join(fixture, "objects.gz"), url);
-    archive = ["archive", "restore", url, "--identity", join(fixture, "identity.txt")];
+    const folder = temporaryFolder();
+    unpackRelease("8b050521", folder, ["archive", "identity.txt"]);
+    archive = ["archive", "restore", join(folder, "archive"), "--identity", join(folder, "identity.txt")];
   });
   after(() => {
     for (const client of clients) client.destroy();
@@ -59,7 +55,7 @@ describe("Restoring a data directory from an archive or a directory of backups",
       const floor = revisionFloorAt(Date.now());
       await succeeds(...archive, ...into(first));
       const { server, client } = await serve(first, engine);
-      const config = await client.kv.range(prefix("config/"));
+      const config = await client.kv.range(prefix("/config/"));
       assert.ok(config.count > 0);
       assert.ok(config.header.revision >= floor, String(config.header.revision));
 

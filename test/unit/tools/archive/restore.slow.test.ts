@@ -11,96 +11,35 @@ import {
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { NodeFs } from "../../../../src/lib/fs/fs.ts";
 import { timelineReason } from "../../../../src/lib/timeline.ts";
 import { inspectBackup } from "../../../../src/server/backup/index.ts";
-import type { ReplayedState } from "../../../../src/server/index.ts";
 import { decodeStateChunk } from "../../../../src/server/state/index.ts";
 import { readSnapshot } from "../../../../src/server/storage/index.ts";
 import { newChainFolder, sealObject } from "../../../../src/tools/archive/format.ts";
-import {
-  type Chain,
-  chainSource,
-  chooseChain,
-  readCatalog,
-  type Target,
-} from "../../../../src/tools/archive/index.ts";
-import { generateKeyPair, identitiesOf, openStore } from "../../../../src/tools/archive/store/index.ts";
+import { type Chain, readCatalog } from "../../../../src/tools/archive/index.ts";
+import { generateKeyPair, openStore } from "../../../../src/tools/archive/store/index.ts";
 import { exitCode } from "../../../../src/tools/cli/errors/exit-codes.ts";
 import { run } from "../../../integration/grammar/in-process.ts";
-import { replay } from "../../../support/archive/recording.ts";
 import { timelineOf } from "../../../support/archive/timeline.ts";
-import type { RecordedPoint } from "../../../support/fixtures/archive/record.ts";
-import { unpackDirectory } from "../../../support/fixtures/release/contents.ts";
-import { repositoryRoot } from "../../../support/harness/index.ts";
+import { expectedOf, unpackRelease } from "../../../support/fixtures/release/fixtures.ts";
 import { fileOf } from "../../server/backup/backup-fixture.ts";
 
-const fixtures = join(repositoryRoot, "test/support/fixtures/archive");
-const pointsOf = (name: string): RecordedPoint[] =>
-  JSON.parse(readFileSync(join(fixtures, name, "points.json"), "utf8"));
-
-async function describePoint({ state }: ReplayedState): Promise<Omit<RecordedPoint, "timeMs">> {
-  const { hashRevision: revision, compactRevision, hash } = await state.store.hashKv(0);
-  const { users } = state.authorizer;
-  const view = state.lessor.openSnapshot();
-  const leases = Array.from(view.leases, ({ id }) => String(id)).sort();
-  view.close();
-  const quotas = state.quotas.stored?.rules.length ?? 0;
-  return {
-    revision,
-    compactRevision,
-    hash,
-    leases,
-    users: users.userNames(),
-    isAuthEnabled: users.isEnabled,
-    quotas,
-  };
-}
-
-describe("The archives that earlier releases have written", function () {
-  this.timeout(120_000);
-  let url: string;
-  beforeEach(() => {
-    url = mkdtempSync(join(tmpdir(), "metastore-archive-"));
-  });
-  afterEach(() => rmSync(url, { recursive: true }));
-
-  for (const name of new Set(["0.1.0", ...readdirSync(fixtures).filter((each) => /^\d/.test(each))]))
-    it(`${name} restores each recorded point by revision and by time, and the last one as the latest`, async () => {
-      unpackDirectory(join(fixtures, name, "objects.gz"), url);
-      const store = await openStore(url, { access: "read", fs: new NodeFs() });
-      const identities = await identitiesOf({ identity: [join(fixtures, name, "identity.txt")] });
-      const catalog = await readCatalog(store);
-      const points = pointsOf(name);
-      for (const [at, { timeMs, ...expected }] of points.entries()) {
-        const targets: Target[] = [
-          { kind: "time", timeMs },
-          { kind: "revision", revision: expected.revision },
-        ];
-        if (at === points.length - 1) targets.push({ kind: "latest" });
-        for (const wanted of targets) {
-          const { chain, target } = chooseChain(catalog, wanted);
-          assert.deepEqual(
-            await replay(chainSource({ store, chain, identities }), target, describePoint),
-            expected,
-          );
-        }
-      }
-    });
-});
+const release = "8b050521";
+const revisions = expectedOf(release).archivePoints!.map(({ contents }) => contents.revision);
 
 describe("archive restore", function () {
   this.timeout(120_000);
-  const identity = join(fixtures, "0.1.0/identity.txt");
+  let identity: string;
   let directory: string;
   let url: string;
   let output: string;
 
   beforeEach(() => {
     directory = mkdtempSync(join(tmpdir(), "metastore-archive-"));
-    url = join(directory, "objects");
+    url = join(directory, "archive");
+    identity = join(directory, "identity.txt");
     output = join(directory, "backup.snap");
-    unpackDirectory(join(fixtures, "0.1.0/objects.gz"), url);
+    unpackRelease(release, directory, ["archive", "identity.txt"]);
     writeFileSync(output, "an earlier backup");
   });
   afterEach(() => rmSync(directory, { recursive: true }));
@@ -130,24 +69,23 @@ describe("archive restore", function () {
       readdirSync(directory)
         .filter((name) => name !== "key.txt")
         .sort(),
-      ["backup.snap", "objects"],
+      ["archive", "backup.snap", "identity.txt"],
     );
     assert.equal(readFileSync(output, "utf8"), "an earlier backup");
   }
 
   it("replaces the file with a private backup, and reports the age of its point and the newer data", async () => {
-    const points = pointsOf("0.1.0");
-    const { revision } = points[1]!;
+    const revision = revisions[1];
     const { exitCode: code, stdout, stderr } = await restore(["--rev", `${revision}`]);
     assert.equal(code, 0, stderr);
     assert.match(stdout, new RegExp(`^Restored revision ${revision} at \\S+ \\(\\d+ \\w+ ago\\)`));
     assert.match(stdout, / snapshot restore \S+ --data-dir DIR\n$/);
-    assert.match(stderr, new RegExp(`warning: .* newer data, up to revision ${points.at(-1)!.revision} `));
+    assert.match(stderr, new RegExp(`warning: .* newer data, up to revision ${revisions.at(-1)} `));
     const [{ timeline }] = (await readCatalog(await openStore(url, { access: "read" }))).chains as [Chain];
     assert.deepEqual((await inspectBackup(fileOf(readFileSync(output)))).timelines, [timeline]);
     assert.equal(statSync(output).mode & 0o777, 0o600);
-    const exported = await run(["export", "--snapshot", output, "config/", "--prefix"]);
-    assert.equal(exported.stdout.trim().split("\n").length, 14);
+    const exported = await run(["export", "--snapshot", output, "/config/", "--prefix"]);
+    assert.equal(exported.stdout.trim().split("\n").length, 4);
   });
 
   it("starts a member above the revisions of a timeline whose clock was ahead, but not above a forged name", async () => {
@@ -193,7 +131,7 @@ describe("archive restore", function () {
     await assertFails(restore(), exitCode.storageFailure, /segment-.* is corrupt/);
     rmSync(path);
     await assertFails(restore(), exitCode.storageFailure, /entries \d+ to \d+ are missing/);
-    assert.equal((await restore(["--rev", `${pointsOf("0.1.0")[0]!.revision}`])).exitCode, 0);
+    assert.equal((await restore(["--rev", `${revisions[0]}`])).exitCode, 0);
   });
 
   it("writes nothing with a wrong key, or for a point before the base or in the future", async () => {
