@@ -2,18 +2,23 @@
 
 import assert from "node:assert/strict";
 import { X509Certificate } from "node:crypto";
-import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { mock } from "node:test";
+import { parseRetention } from "../../src/change-log/index.ts";
 import { connect, type MetaStoreClient, prefix } from "../../src/client/index.ts";
+import { SystemClock } from "../../src/lib/clock.ts";
+import { NodeFs } from "../../src/lib/fs/fs.ts";
+import { silentLogger } from "../../src/lib/logger.ts";
+import type { ArchiverOptions } from "../../src/tools/archive/archiver-context.ts";
+import { Spool } from "../../src/tools/archive/spool.ts";
+import { Recording } from "../../src/tools/record/recording.ts";
 import { rocksSkipReason } from "../contract/rocks-module.ts";
 import { run } from "../integration/grammar/in-process.ts";
 import {
+  assertContents,
   configValues,
   describeStore,
-  type Part,
-  partsOf,
-  type StoreContents,
   stateParts,
 } from "../support/fixtures/release/contents.ts";
 import {
@@ -29,6 +34,8 @@ import {
 } from "../support/fixtures/release/fixtures.ts";
 import { skipIf } from "../support/harness/skip.ts";
 import { ServerFixture } from "./server/server-fixture.ts";
+
+const fs = new NodeFs();
 
 describe("The fixtures of the releases", () => {
   it("are those that the releases have written", () => {
@@ -64,8 +71,8 @@ for (const release of releases)
     const path = (...names: string[]): string => join(fixture.folder, ...names);
     const unpack = (...names: string[]) => unpackRelease(release, fixture.folder, names);
 
-    async function serve(name: string, storage = "memory"): Promise<void> {
-      const server = await fixture.start({ "data-dir": path(name), storage, ...keepChanges });
+    async function serve(name: string, flags: Record<string, string> = {}): Promise<void> {
+      const server = await fixture.start({ "data-dir": path(name), ...keepChanges, ...flags });
       endpoints = server.addresses.client[0]!;
       client?.destroy();
       client = connect({ endpoints, user: rootUser, timeoutMs: 60_000 });
@@ -76,12 +83,6 @@ for (const release of releases)
       const { exitCode, stdout, stderr } = await run(words);
       assert.equal(exitCode, 0, stderr);
       return stdout;
-    }
-
-    async function assertContents(contents: StoreContents, only: readonly Part[] = partsOf(contents)) {
-      const parts = only.filter((part) => part in contents);
-      const wanted = Object.fromEntries(parts.map((part) => [part, contents[part]]));
-      assert.deepEqual(await describeStore(client, parts), wanted);
     }
 
     async function valuesUnder(under: string): Promise<Record<string, string>> {
@@ -100,13 +101,15 @@ for (const release of releases)
       assertRestores(name, "undo", `${revision}`, `/${name}/`, "--yes", ...flags);
 
     async function serveBackup(file: string, ...flags: string[]): Promise<void> {
-      const member = [
-        `--data-dir=${path(`${file}.data`)}`,
-        `--initial-advertise-peer-urls=${expected.peerUrl}`,
-      ];
-      const cluster = `--initial-cluster=default=${expected.peerUrl}`;
       const before = readFileSync(path(file));
-      await succeeds("snapshot", "restore", path(file), "--bump-revision=0", cluster, ...member, ...flags);
+      await succeeds(
+        "snapshot",
+        "restore",
+        path(file),
+        "--bump-revision=0",
+        `--data-dir=${path(`${file}.data`)}`,
+        ...flags,
+      );
       assert.ok(readFileSync(path(file)).equals(before), "the backup has changed");
       await serve(`${file}.data`);
     }
@@ -117,8 +120,8 @@ for (const release of releases)
       it(`is whole in the data directory "${name}", where its deletions can be undone`, async function () {
         skipIf(this, engine === "rocksdb" && rocksSkipReason);
         unpack(name);
-        await serve(name, engine);
-        await assertContents(contents);
+        await serve(name, { storage: engine });
+        await assertContents(client, contents);
         await assertUndoes("recent", recentDeletion);
         if (contents.changes === undefined) return;
         await assert.rejects(client.kv.range("/", { revision: oldDeletion }), { etcdCode: "compacted" });
@@ -129,7 +132,7 @@ for (const release of releases)
         it(`is whole, except for stamps and changes, in the backup of "${name}"`, async () => {
           unpack(`${name}.snap`);
           await serveBackup(`${name}.snap`);
-          await assertContents(contents, stateParts);
+          await assertContents(client, contents, stateParts);
         });
     }
 
@@ -166,7 +169,7 @@ for (const release of releases)
       it("is whole in an encrypted backup", async () => {
         unpack("memory.snap.gz.age", "identity.txt");
         await serveBackup("memory.snap.gz.age", `--identity=${path("identity.txt")}`);
-        await assertContents(memory.contents, stateParts);
+        await assertContents(client, memory.contents, stateParts);
       });
 
     if (expected.archivePoints !== undefined) {
@@ -181,9 +184,33 @@ for (const release of releases)
         for (const { contents } of points) {
           await restore(`${contents.revision}.snap`, `--rev=${contents.revision}`);
           await serveBackup(`${contents.revision}.snap`);
-          await assertContents(contents);
+          await assertContents(client, contents);
         }
         assert.deepEqual(filesIn(path("archive"), sha256), before);
+      });
+
+      it("has a spool from which an archiver continues its chain", async () => {
+        unpack("spool", "identity.txt");
+        // The name of a chain begins with a hash of its destination, which was a temporary path.
+        const [name] = readdirSync(path("spool"));
+        const hash = sha256(Buffer.from("archive")).slice(0, 12);
+        renameSync(path("spool", name!), path("spool", name!.replace(/[0-9a-f]{12}/, hash)));
+        const recipients = [/age1\w+/.exec(readFileSync(path("identity.txt"), "utf8"))![0]] as const;
+        const encryption = { kind: "age", recipients } as const;
+        const options = {
+          fs,
+          spoolPath: path("spool"),
+          destination: "archive",
+          encryption,
+          log: silentLogger,
+        };
+        const spool = new Spool(options as Partial<ArchiverOptions> as ArchiverOptions);
+        await spool.open();
+        await spool.close();
+        assert.deepEqual(
+          spool.chains.map(({ state }) => state?.point.revision),
+          [points.at(-1)!.contents.revision],
+        );
       });
 
       it("has each point of the archive at its time, and the last one as the latest", async () => {
@@ -197,9 +224,27 @@ for (const release of releases)
     }
 
     if (expected.recordedDeletion !== undefined)
-      it("has a recording of etcd, from which a compacted deletion can be undone", async () => {
-        unpack("recorder", "etcd.snap");
-        await serveBackup("etcd.snap");
+      it("has a recording of etcd that a recorder keeps, and from which a compacted deletion can be undone", async () => {
+        unpack("recorder");
+        const settings = {
+          retentionMs: parseRetention("36500d", "the test"),
+          sizeBytesMax: undefined,
+          excluded: [],
+        };
+        const recording = new Recording({
+          path: path("recorder"),
+          settings,
+          fs,
+          clock: new SystemClock(),
+          log: silentLogger,
+        });
+        await recording.open();
+        await recording.removeUnwanted(async () => {}).finally(() => recording.close());
+        // With the same peer URL and the same writes, a member has the cluster ID and the past of that etcd.
+        await serve("etcd", { "change-log-retention": "0", "initial-advertise-peer-urls": expected.peerUrl });
+        for (const letter of "abc") await client.kv.put(`/old/${letter}`, `old ${letter}`);
+        await client.kv.delete(prefix("/old/"));
+        await client.kv.compact((await client.kv.put("/last", "value")).header.revision, { physical: true });
         await assertUndoes("old", expected.recordedDeletion!, `--changes=${path("recorder")}`);
       });
 
@@ -235,7 +280,7 @@ for (const release of releases)
         const context = [`--config=${path("config.yaml")}`, "--context=prod"];
         const text = readFileSync(path("config.yaml"), "utf8");
         writeFileSync(path("config.yaml"), text.replace(/127\.0\.0\.1:\d+/, endpoints));
-        assert.equal(await succeeds("get", "color", ...context), "red\n");
+        assert.equal(await succeeds("get", "color", ...context), "red");
         assert.match((await run(["put", "color", "blue", ...context])).stderr, /read-only/);
       });
 
@@ -250,7 +295,6 @@ for (const release of releases)
         assert.ok(certificate("bob.pem").verify(authority.publicKey));
         const serial = Buffer.from(certificate("admin.pem").serialNumber, "hex");
         await succeeds("cert", "revoke", "admin", `--dir=${path("certificates")}`);
-        const list = readFileSync(path("certificates/ca.crl"), "utf8").replace(/-----.*-----/g, "");
-        assert.ok(Buffer.from(list, "base64").includes(serial));
+        assert.ok(readFileSync(path("certificates/ca.crl")).includes(serial));
       });
   });
