@@ -11,7 +11,7 @@ import { rocksSkipReason } from "../../contract/rocks-module.ts";
 import { cleared, commandsOf, doctor, reported, runFix } from "../../integration/doctor/doctor-run.ts";
 import { buildCli } from "../../integration/support/cli-build.ts";
 import { cleanUp, startTestServer, temporaryFolder } from "../../integration/support/cli-process.ts";
-import { buildNextVersion, checkBuild, findProgram, repositoryRoot } from "../../support/harness/index.ts";
+import { buildRevision, checkBuild, findProgram, repositoryRoot } from "../../support/harness/index.ts";
 import { until, untilSucceeds } from "../../support/harness/polling.ts";
 import { freePort } from "../../support/harness/ports.ts";
 import { replaceOnDisk } from "../../support/harness/replace-on-disk.ts";
@@ -298,13 +298,17 @@ describe("The diagnostic command 'metastore doctor' on a real cluster", function
   }
 
   it("reports mixed versions during a rolling upgrade", async () => {
-    const program = buildNextVersion(temporaryFolder());
-    const { cluster, flags } = await start();
+    const { program, remove } = buildRevision("8b050521", temporaryFolder());
+    cleanUps.push(remove);
+    const { cluster, flags } = await start({ program });
     for (const [index, member] of cluster.members.entries()) {
-      member.setProgram(program);
+      member.setProgram(join(repositoryRoot, "bin/run.js"));
       await restart(member);
       if (index === 0)
-        assert.match((await reported(flags, "mixed-versions")).message, /MetaStore 99\.0\.0 .* on m1\./);
+        assert.match(
+          (await reported(flags, "mixed-versions")).message,
+          /MetaStore 0\.1\.0 [^;]* on m2 and m3\b/,
+        );
     }
     await cleared(flags, "mixed-versions");
   });

@@ -3,7 +3,6 @@
  * and a minimal gRPC client.
  */
 export { build, checkBuild, copySources } from "./build.ts";
-export { buildNextVersion, nextVersionText } from "./next-version.ts";
 export { freePorts } from "./ports.ts";
 export { findProgram, repositoryRoot, versionOf } from "./programs.ts";
 export {
@@ -16,7 +15,7 @@ export {
   type WireEvent,
   watchCreate,
 } from "./raw-client.ts";
-export { buildRevision, hasRevision, type Revision } from "./revision.ts";
+export { buildRevision, type Revision } from "./revision.ts";
 export { type ProcessUsage, type ServerKind, type ServerOptions, ServerProcess } from "./server-process.ts";
 export { noUserConfig } from "./user-config.ts";
 export { Message, type WireKeyValue } from "./wire.ts";

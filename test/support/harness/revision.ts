@@ -21,17 +21,15 @@ export interface Revision {
 const git = (...args: string[]): string =>
   execFileSync("git", args, { cwd: repositoryRoot, encoding: "utf8", stdio: ["ignore", "pipe", "inherit"] });
 
-/** Returns whether the repository contains the revision. A shallow clone lacks older commits. */
-export function hasRevision(revision: string): boolean {
-  const args = ["cat-file", "-e", `${revision}^{commit}`];
-  return spawnSync("git", args, { cwd: repositoryRoot, stdio: "ignore" }).status === 0;
-}
-
 /**
  * Checks out a revision into a worktree under `folder` and builds it. Reuses this repository's node_modules
  * if the lockfiles are identical.
  */
 export function buildRevision(revision: string, folder: string): Revision {
+  if (spawnSync("git", ["cat-file", "-e", `${revision}^{commit}`], { cwd: repositoryRoot }).status !== 0)
+    throw new Error(
+      `revision ${revision} is not in this clone; check its name, or run git fetch --unshallow`,
+    );
   const name = git("rev-parse", "--short", `${revision}^{commit}`).trim();
   const worktree = join(folder, `revision-${name}`);
   mkdirSync(folder, { recursive: true });

@@ -245,7 +245,7 @@ export const suites = {
     ...tests(/e2e\/cluster\/rejoin\/.*/),
   },
   upgrade: {
-    summary: "A rolling upgrade and a rollback, under load",
+    summary: "A rolling upgrade from the previous release and a rollback, under load",
     command: node("test/e2e/cluster/upgrade.ts"),
   },
   stamps: {

@@ -72,6 +72,7 @@ const table = {
     [140, "simulation --seeds 1000 --seed SEED --storage mixed"],
     [13, "cluster --seed SEED"],
     [9, "cluster-tests"],
+    [8, "upgrade --from 3ab0233c --seed SEED"],
     [20, "chaos --minutes 20 --storage mixed --quiet --seed SEED"],
     [45, "disk --seed SEED"],
     [7, "operator-tests"],

@@ -1,15 +1,18 @@
-/**
- * Scenario: a rolling upgrade from one build of MetaStore to another under load. `upgrade.ts` prepares the
- * two builds.
- */
+/** Scenario: a rolling upgrade from an earlier build to the working tree under load. `upgrade.ts` prepares the earlier build. */
 
+import assert from "node:assert/strict";
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
+import { pathToFileURL } from "node:url";
 import { createPrng } from "../../../../src/lib/prng.ts";
+import { clusterVersionKnown } from "../../../../src/server/state/index.ts";
+import { filesIn, sha256 } from "../../../support/fixtures/release/fixtures.ts";
+import { repositoryRoot } from "../../../support/harness/index.ts";
 import { until, untilSucceeds } from "../../../support/harness/polling.ts";
 import { verifyRun } from "../checks/verdict.ts";
 import { Cluster, type Member } from "../harness/index.ts";
+import { type Deletion, OperatorCommands } from "../workload/operator-commands.ts";
 import { Workload } from "../workload/workload.ts";
 import {
   clusterOptions,
@@ -21,37 +24,27 @@ import {
 } from "./scenario.ts";
 
 export interface RollingUpgradeOptions extends ScenarioOptions {
-  /** Path of the old build's `bin/run.js`. `after` is the same for the new build. */
+  /** Path of the old build's `bin/run.js`. */
   readonly before: string;
-  readonly after: string;
-  /** The highest cluster version that the new build supports. */
-  readonly finalVersion: string;
   /** Approximate duration of the workload, in seconds. */
   readonly seconds: number;
 }
 
+const after = join(repositoryRoot, "bin", "run.js");
+const SNAPSHOT_COUNT = 400;
 /**
  * Snapshot often and retain few entries, so that a member that was down briefly needs a snapshot from a
  * leader of either build.
  */
-const SNAPSHOT_FLAGS = ["--snapshot-count", "400", "--snapshot-catchup-entries", "50"];
+const SNAPSHOT_FLAGS = ["--snapshot-count", `${SNAPSHOT_COUNT}`, "--snapshot-catchup-entries", "50"];
 const COMPACT_EVERY_MS = 1_000;
 const KEPT_REVISIONS = 200;
 const READY_LIMIT_MS = 60_000;
-/**
- * Maximum time for the members to agree on the new cluster version. They poll each other ten times a second.
- */
-const AGREED_LIMIT_MS = 10_000;
 /**
  * Number of phases between which the duration of the run is divided. A phase follows each restart and
  * leadership transfer.
  */
 const PHASES = 10;
-
-interface Versions {
-  readonly etcdserver: string;
-  readonly etcdcluster: string;
-}
 
 /** Upgrades one member at a time, and rolls one member back while the cluster version still allows it. */
 export async function rollingUpgrade(options: RollingUpgradeOptions): Promise<ScenarioResult> {
@@ -71,11 +64,12 @@ export async function rollingUpgrade(options: RollingUpgradeOptions): Promise<Sc
           stats: {
             starts: upgrade.starts,
             "leadership transfers": upgrade.transfers,
+            "imports undone": upgrade.commands.imports,
             acknowledged: recorder.acknowledged,
             "retryable errors": [...recorder.errors.values()].reduce((sum, count) => sum + count, 0),
             "operations checked": verdict.operationsChecked,
             "snapshots between members": snapshotsIn(cluster),
-            "cluster version": options.finalVersion,
+            "cluster version": clusterVersionKnown,
           },
         };
       },
@@ -88,90 +82,144 @@ class Upgrade {
   readonly violations: string[] = [];
   starts = 0;
   transfers = 0;
+  readonly commands: OperatorCommands;
+  /** The members that run the new build. */
+  readonly #upgraded = new Set<Member>();
   readonly #cluster: Cluster;
   readonly #workload: Workload;
   readonly #options: RollingUpgradeOptions;
-  #initialVersion = "";
 
   constructor(cluster: Cluster, workload: Workload, options: RollingUpgradeOptions) {
     this.#cluster = cluster;
     this.#workload = workload;
     this.#options = options;
+    const programOf = (member: Member) => (this.#upgraded.has(member) ? after : options.before);
+    this.commands = new OperatorCommands(workload, options.folder, programOf);
   }
 
   async run(): Promise<void> {
-    const { before, after } = this.#options;
+    const { before, log } = this.#options;
     const [first, second, third] = this.#cluster.members as [Member, Member, Member];
     const compacting = setInterval(() => this.#compact(), COMPACT_EVERY_MS);
     try {
-      this.#initialVersion = (await versionsOf(first)).etcdcluster;
-      await this.#waitOnePhase();
+      const deletions = await this.#deleteAndCompact(first);
+      const oldFormat = formatOf(first);
       await this.#restartWith(first, after, "upgraded");
       await this.#transferLeadershipTo(first);
       await this.#restartWith(second, before, "restarted on the old build under an upgraded leader");
-      await this.#restartWith(first, before, "rolled back");
-      await this.#restartWith(first, after, "upgraded again");
+      const rolledBack = await this.#rollBack(first, formatOf(first) !== oldFormat);
+      await this.#restartWith(rolledBack, after, "upgraded");
       await this.#transferLeadershipTo(second);
       await this.#restartWith(second, after, "upgraded while it was the leader");
       await this.#transferLeadershipTo(third);
-      await this.#checkClusterVersion(this.#initialVersion);
+      const changes = [rolledBack, second].map((member) => ({ member, count: versionChangesOf(member) }));
       await this.#restartWith(third, after, "upgraded while it was the leader");
-      await this.#waitForFinalVersion(this.#cluster.members);
-      await this.#checkOldBuildIsRejected(third);
+      const oldVersion = await clusterVersionOf(before);
+      if (oldVersion === clusterVersionKnown) log("both builds have the same cluster version");
+      else {
+        const hasRisen = () => changes.every(({ member, count }) => versionChangesOf(member) > count);
+        await until(hasRisen, "the cluster version rises", READY_LIMIT_MS);
+        log(`the cluster version has risen from ${oldVersion}`);
+      }
+      await this.#runPhase([third]);
+      for (const member of this.#cluster.members) await this.commands.undoDeletion(member, deletions.pop()!);
+      log("each member has undone a compacted deletion from before the upgrade");
+      if (oldVersion < clusterVersionKnown) await this.#checkOldBuildCannotJoin();
+      this.#assertRunning();
     } finally {
       clearInterval(compacting);
     }
   }
 
-  /**
-   * Checks that the old build can no longer run once the cluster version has been raised. A new learner must
-   * log the version conflict, and an existing member must exit. Both must work again on the new build.
-   */
-  async #checkOldBuildIsRejected(member: Member): Promise<void> {
-    const { before, after, log } = this.#options;
+  /** Returns a deletion for each member, once only the change logs have them, and neither the stores nor the Raft logs. */
+  async #deleteAndCompact(through: Member): Promise<Deletion[]> {
+    const deletions: Deletion[] = [];
+    for (const name of this.#cluster.names)
+      deletions.push(await this.commands.writeAndDelete(through, `deleted-${name}/`));
+    const { revision } = deletions.at(-1)!;
+    await until(() => this.#workload.loggedRevision > revision + 2 * SNAPSHOT_COUNT, undefined, 300_000);
+    for (const { admin } of this.#cluster.members)
+      await untilSucceeds(() => assert.rejects(admin.client.kv.range("any", { revision }), /compacted/));
+    return deletions;
+  }
+
+  /** Returns to the old build, which must reject a migrated directory unchanged. Such a member is replaced. */
+  async #rollBack(member: Member, isMigrated: boolean): Promise<Member> {
+    const { before, log } = this.#options;
+    if (!isMigrated) {
+      await this.#restartWith(member, before, "rolled back, because both builds have the same format");
+      return member;
+    }
+    await this.#stop(member);
+    const files = filesIn(join(member.folder, "data"), sha256);
+    const logged = logOf(member).length;
+    this.#start(member, before);
+    await until(() => !member.process.isRunning, "the old build rejects a migrated directory");
+    await member.kill();
+    assert.match(logOf(member).slice(logged), /newer (version of )?MetaStore/);
+    assert.deepEqual(
+      filesIn(join(member.folder, "data"), sha256),
+      files,
+      "the old build changed the directory",
+    );
+    await this.#cluster.remove(member, READY_LIMIT_MS);
+    const replacement = await this.#cluster.add(true, READY_LIMIT_MS);
+    await this.#cluster.promote(replacement, READY_LIMIT_MS);
+    await replacement.ready(READY_LIMIT_MS);
+    log(`${member.name} is rejected by the old build, and ${replacement.name} replaces it on that build`);
+    await this.#runPhase([replacement]);
+    return replacement;
+  }
+
+  /** Checks that a new learner on the old build logs the version conflict, and joins on the new build. */
+  async #checkOldBuildCannotJoin(): Promise<void> {
     const late = await this.#cluster.add(true, READY_LIMIT_MS);
     const incompatible = /incompatible version: the cluster is at [\d.]+, which/;
     await until(
-      () => incompatible.test(logOf(late)) || undefined,
-      "the old build logs that its version is incompatible",
+      () => incompatible.test(logOf(late)),
+      "the old build logs its incompatible version",
       READY_LIMIT_MS,
     );
-    log(`${late.name} is rejected on the old build`);
-    await this.#start(late, after);
+    await late.stop();
+    this.#start(late, after);
     await this.#cluster.promote(late, READY_LIMIT_MS);
     await late.ready(READY_LIMIT_MS);
-    log(`${late.name} has joined on the new build`);
-    await member.stop();
-    member.setProgram(before);
-    member.spawn();
-    await member.exited;
-    if (!/written by a newer MetaStore/.test(logOf(member))) {
-      this.violations.push(
-        `the old build did not report that ${member.name}'s data was written by a newer version`,
-      );
-    }
-    log(`${member.name} can no longer be rolled back`);
-    await member.kill();
-    await this.#start(member, after);
-    await member.ready(READY_LIMIT_MS);
+    this.#options.log(`${late.name} is rejected on the old build, and has joined on the new one`);
   }
 
+  /** Restarts a member during an import through another one. */
   async #restartWith(member: Member, program: string, what: string): Promise<void> {
+    const restart = async (): Promise<void> => {
+      await this.#stop(member);
+      this.#start(member, program);
+      await member.ready(READY_LIMIT_MS);
+      this.#options.log(`${member.name} ${what}`);
+    };
+    const other = this.#cluster.members.find((each) => each !== member)!;
+    await Promise.all([this.commands.importAndUndo(other), restart()]);
+    await this.#runPhase();
+  }
+
+  async #stop(member: Member): Promise<void> {
+    this.#assertRunning();
     const { exitCode } = await member.stop();
     if (exitCode !== 0) this.violations.push(`${member.name} stopped with exit code ${exitCode}`);
-    await this.#start(member, program);
-    await member.ready(READY_LIMIT_MS);
-    this.#options.log(`${member.name} ${what}`);
-    await this.#waitOnePhase();
   }
 
-  async #start(member: Member, program: string): Promise<void> {
-    if (member.isUp) await member.stop();
+  #start(member: Member, program: string): void {
+    if (program === after) this.#upgraded.add(member);
+    else this.#upgraded.delete(member);
     member.setProgram(program);
     member.spawn();
     this.starts++;
   }
 
+  #assertRunning(): void {
+    for (const { name, process } of this.#cluster.upMembers)
+      assert.ok(process.isRunning, `${name} has exited:\n${process.logTail()}`);
+  }
+
+  /** Moves the leadership, and imports through the leader and through a follower that runs the other build. */
   async #transferLeadershipTo(member: Member): Promise<void> {
     await untilSucceeds(async () => {
       const leader = await this.#cluster.waitForLeader();
@@ -179,34 +227,21 @@ class Upgrade {
     }, READY_LIMIT_MS);
     this.transfers++;
     this.#options.log(`${member.name} is the leader`);
-    await this.#waitOnePhase();
+    const other = this.#cluster.members.find(
+      (each) => this.#upgraded.has(each) !== this.#upgraded.has(member),
+    )!;
+    await this.#runPhase([member, other]);
   }
 
-  async #checkClusterVersion(version: string): Promise<void> {
-    for (const member of this.#cluster.members) {
-      const { etcdcluster } = await versionsOf(member);
-      if (etcdcluster !== version)
-        this.violations.push(
-          `${member.name} reports cluster version ${etcdcluster} while a member still runs the old build`,
-        );
+  /** Lets the workload run, with an import and its undo through each of the members. */
+  async #runPhase(members: readonly Member[] = []): Promise<void> {
+    const elapsed = sleep((this.#options.seconds * 1_000) / PHASES);
+    try {
+      for (const member of members) await this.commands.importAndUndo(member);
+      await elapsed;
+    } finally {
+      this.#assertRunning();
     }
-  }
-
-  async #waitForFinalVersion(members: readonly Member[]): Promise<void> {
-    const wanted = this.#options.finalVersion;
-    await until(
-      async () => {
-        const found = await Promise.all(members.map(versionsOf));
-        return found.every(({ etcdcluster }) => etcdcluster === wanted) || undefined;
-      },
-      `all members are at ${wanted}`,
-      AGREED_LIMIT_MS,
-    ).catch((error: Error) => this.violations.push(error.message));
-    this.#options.log(`the cluster version went from ${this.#initialVersion} to ${wanted}`);
-  }
-
-  #waitOnePhase(): Promise<void> {
-    return sleep((this.#options.seconds * 1_000) / PHASES);
   }
 
   #compact(): void {
@@ -216,8 +251,18 @@ class Upgrade {
   }
 }
 
-async function versionsOf({ endpoint }: Member): Promise<Versions> {
-  return (await (await fetch(`http://${endpoint}/version`)).json()) as Versions;
+/** Reads the newest cluster version of a build from its sources, because a member reports several versions under one name. */
+async function clusterVersionOf(program: string): Promise<number> {
+  const module = pathToFileURL(join(program, "../../src/server/storage/cluster-version.ts"));
+  return (await import(module.href)).clusterVersionKnown;
+}
+
+function versionChangesOf(member: Member): number {
+  return logOf(member).split("cluster version is set").length - 1;
+}
+
+function formatOf({ folder }: Member): number {
+  return JSON.parse(readFileSync(join(folder, "data/member/metadata"), "utf8")).format;
 }
 
 /** Empty while the process has not opened it. */
