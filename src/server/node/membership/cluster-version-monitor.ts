@@ -64,7 +64,10 @@ export class ClusterVersionMonitor {
     if (version === this.#recordedVersion) return;
     this.#recordedVersion = version;
     const { log } = this.#node;
-    log.info("cluster version is set", { clusterVersion: clusterVersionText(version) });
+    log.info("cluster version is set", {
+      clusterVersion: clusterVersionText(version),
+      clusterLevel: version,
+    });
     this.#recorded = this.#recordVersion(version).catch((error: unknown) =>
       // The next start tries again. Until then, an older build would find the version in the log and exit.
       log.warn("failed to record the cluster version in the data directory", { error }),

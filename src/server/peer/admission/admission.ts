@@ -169,7 +169,7 @@ export const admissionRules = [
     rejects: ({ peer, status }) => peer.versionKnown < status.clusterVersion,
     message: ({ peer, status }) =>
       `incompatible version: the cluster is at ${clusterVersionText(status.clusterVersion)}, which member ` +
-      `${hexId(peer.from)} does not support; upgrade that member`,
+      `${hexId(peer.from)} does not support at level ${status.clusterVersion}; upgrade that member`,
   },
   {
     name: "removed",
