@@ -74,6 +74,4 @@ async function upgrade(before: string, folder: string, storage: Storage): Promis
   }
 }
 
-// Exit explicitly. Node 20 sometimes spins forever on a request that it has lost, instead of exiting when the
-// event loop is empty.
 process.exit(await main());
