@@ -121,7 +121,7 @@ export const suites = {
     summary:
       "Crashes and corruption at every step of the WAL, the engines, backups, the archiver, the change log and migrations",
     ...tests(
-      /unit\/.*\/(wal\/(crash|corruption)|rocks-database|(bolt|backup)\/reader|backup\/restore|archiver|change-log\/model|migrations\/member-crash)(\.slow)?|contract\/disk-database/,
+      /unit\/.*\/(wal\/(crash|corruption)|rocks-database|(bolt|backup)\/reader|backup\/restore|archiver|change-log\/model)(\.slow)?|unit\/migrations\/member-crash\.slow|contract\/disk-database/,
       { jobs: 2, isFull: true },
     ),
     needs: ["age"],

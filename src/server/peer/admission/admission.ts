@@ -8,7 +8,7 @@ import type { Clock } from "../../../lib/clock.ts";
 import { hexId } from "../../../lib/text/format.ts";
 import type { Config } from "../../config/index.ts";
 import type { StopReason } from "../../node/index.ts";
-import { clusterVersionText } from "../../state/index.ts";
+import { clusterVersionBaseline, clusterVersionText } from "../../state/index.ts";
 import type { Handshake } from "../http/headers.ts";
 import type { PeerLimits } from "../limits.ts";
 import type { PeerIdentity, PeerStatus } from "../types.ts";
@@ -159,7 +159,8 @@ export const admissionRules = [
   {
     name: "release",
     status: 412,
-    rejects: ({ peer }) => peer.isTooOld === true,
+    // Two releases report the baseline but lack some of its commands. The next rule rejects those before them.
+    rejects: ({ peer }) => peer.lacksTimelineHeader === true && peer.versionKnown === clusterVersionBaseline,
     message: ({ peer }) =>
       `incompatible version: member ${hexId(peer.from)} runs a release that cannot run beside this one; stop all members, and then start each with this release`,
   },

@@ -41,8 +41,8 @@ export interface Handshake {
    */
   readonly fingerprint: string;
   readonly timelineId: string;
-  /** True if the sender is from before the header for `timelineId`. Such a release cannot run beside this one. */
-  readonly isTooOld?: true;
+  /** True if the sender is from before the header for `timelineId`. */
+  readonly lacksTimelineHeader?: true;
   /**
    * True if the sender knows that the receiver has run as a member of the cluster before. Always false in a
    * response that rejects the connection.
@@ -100,7 +100,7 @@ export function decodeHandshake(headers: IncomingHttpHeaders): Handshake {
     peerUrls: text("X-Peer-URLs").split(",").filter(Boolean),
     fingerprint: text(FINGERPRINT_HEADER),
     timelineId: text("X-Metastore-Timeline"),
-    ...(headers["x-metastore-timeline"] === undefined && { isTooOld: true }),
+    ...(headers["x-metastore-timeline"] === undefined && { lacksTimelineHeader: true }),
     hasReceiverStarted: text("X-Metastore-Has-Started") === "true",
     lastIndex: readCount(headers, "x-metastore-last-index"),
     hasLeaderContact: text("X-Metastore-Is-Led") === "true",

@@ -1,7 +1,15 @@
 import assert from "node:assert/strict";
 import { messageType } from "../../../../src/server/raft/index.ts";
 import { until } from "../../../support/harness/polling.ts";
-import { isConnected, message, PeerFixture, startWithPeers, type TestMember } from "./peer-fixture.ts";
+import {
+  isConnected,
+  message,
+  PeerFixture,
+  rawConnection,
+  startWithPeers,
+  streamRequest,
+  type TestMember,
+} from "./peer-fixture.ts";
 
 const textsOf = (member: TestMember, text: string): string[] =>
   member.log.lines.filter((line) => line.message === text).map(({ fields }) => String(fields["reason"]));
@@ -20,6 +28,16 @@ describe("Peers with different versions", () => {
     assert.deepEqual([fresh.network.versionKnown(1n), old.network.versionKnown(2n)], [0, 1]);
     await old.network.close();
     await until(() => fresh.network.versionKnown(1n) === undefined, "forgotten");
+  });
+
+  it("say that all members must stop if one is from before the names of timelines", async () => {
+    const [old, fresh] = [await fixture.member(1n), await fixture.member(2n)];
+    startWithPeers(fresh, [old, fresh]);
+    const connection = await rawConnection(fresh.url);
+    const headers = { "X-Metastore-Version-Known": "6", "X-Metastore-History": "00000000000000ab" };
+    connection.socket.write(streamRequest(1n, 2n, headers));
+    await until(() => connection.received.includes("stop all members"), "the rejection");
+    assert.match(connection.received.toString(), /^HTTP\/1\.1 412 /);
   });
 
   it("refuse to connect and log why if one of them does not support the cluster's current version", async () => {
