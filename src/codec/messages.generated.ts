@@ -1122,7 +1122,7 @@ export interface TimelinesResponse {
   readonly lastIndex: number;
   /** The commit time of the last write that this member has applied, or 0. */
   readonly lastWriteTimeMs: number;
-  /** True if writes are stored without their operations, because a member that cannot read them has yet to be upgraded. */
+  /** True if operations are not stored, because a member that may not read them has yet to be upgraded. */
   readonly dropsOperations?: boolean;
 }
 

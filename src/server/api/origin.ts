@@ -8,6 +8,7 @@ import { isUtf8 } from "node:buffer";
 import {
   authorHeader,
   joinAuthor,
+  noOperationsText,
   noteHeader,
   operationHeader,
   operationProblemOf,
@@ -32,17 +33,22 @@ const NAME_FORMAT = { subject: `the name in ${authorHeader}`, sizeBytesMax: limi
  * Returns the origin of a client's write, or undefined if `caller` says everything.
  *
  * @param caller - The authenticated user that the log entry names, if any.
- * @param support - While a member cannot read operations, the write is made without its operation.
- * @throws StatusError if the note or the operation is invalid, or if the unverified name is used and is invalid.
+ * @param support - A cluster with a member that cannot read operations has never had them, so the write is made without one.
+ * @throws StatusError if the note or the operation is invalid, if the unverified name is used and is invalid, or if it is unknown
+ *   whether every member reads operations. Dropping one could then make the undo of a script silently partial.
  */
 export function originOf(
   call: CallContext,
   caller: Caller | undefined,
-  support: { readonly isComplete: boolean },
+  support: { readonly isComplete: boolean; readonly isLacking?: boolean },
 ): Origin | undefined {
   const note = noteOf(call);
   const operation = operationOf(call);
   if (operation !== EMPTY && support.isComplete) return { ...authoredOrigin(call, caller, note), operation };
+  if (operation !== EMPTY && !support.isLacking) {
+    const text = `${noOperationsText.upgrade}; start the member that is down, or remove it`;
+    throw new StatusError(grpcCode.failedPrecondition, text);
+  }
   return caller !== undefined && note === EMPTY ? undefined : authoredOrigin(call, caller, note);
 }
 

@@ -13,6 +13,8 @@ export class OperationSupport {
   readonly #node: MemberNode;
   /** The last answer of each peer. It stays while the peer is down for its upgrade. */
   readonly #answers = new Map<bigint, boolean>();
+  /** True once a peer of 0.1.0 has answered. That release writes operations, so no member that is down can be older. */
+  #hasWriter = false;
   readonly #askedAtMs = new Map<bigint, number>();
 
   constructor(node: MemberNode) {
@@ -24,6 +26,11 @@ export class OperationSupport {
     return this.#doubtfulPeers().length === 0;
   }
 
+  /** True if a member is known not to read operations. While neither this nor `isComplete` holds, a member's release is unknown. */
+  get isLacking(): boolean {
+    return this.#doubtfulPeers().some((peer) => this.#answers.has(peer));
+  }
+
   /** Asks the connected peers that are not known to read operations. Call this periodically. */
   ask(): void {
     const { clock, network, peerRpc } = this.#node;
@@ -33,7 +40,11 @@ export class OperationSupport {
       this.#askedAtMs.set(peer, clock.nowMs());
       peerRpc
         .statusReportOf(peer, ASK_MS)
-        .then((report) => this.#answers.set(peer, readsOperations(report)))
+        .then((report) => {
+          const answer = readsOperations(report);
+          this.#answers.set(peer, answer);
+          this.#hasWriter ||= answer;
+        })
         // The peer stays doubtful, and is asked again.
         .catch(() => undefined);
     }
@@ -57,8 +68,8 @@ export class OperationSupport {
       const { id } = member;
       const version = network.versionKnown(id);
       if (version !== undefined && version >= clusterVersionOperations) this.#answers.set(id, true);
-      const isAbsent = version === undefined && !hasStarted(member);
-      return id === memberId || isAbsent || this.#answers.get(id) ? [] : id;
+      const isPresumed = version === undefined && (this.#hasWriter || !hasStarted(member));
+      return id === memberId || (this.#answers.get(id) ?? isPresumed) ? [] : id;
     });
   }
 }

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { originOf } from "../../../../../src/server/api/origin.ts";
 import { OperationSupport } from "../../../../../src/server/node/membership/operation-support.ts";
 import { SimClock } from "../../../../simulation/environment/clock.ts";
 import { settleIo } from "../../../../support/harness/polling.ts";
@@ -29,7 +30,7 @@ function clusterOf(...peers: (keyof typeof releases)[]) {
     await settleIo();
     return support.isComplete;
   };
-  return { peers, state, isComplete };
+  return { peers, state, support, isComplete };
 }
 
 describe("OperationSupport", () => {
@@ -41,6 +42,21 @@ describe("OperationSupport", () => {
         assert.equal(await isComplete(), true, `${peers}`);
       }
     }
+  });
+
+  it("keeps operations if it starts while one member of 0.1.0 is down", async () => {
+    assert.equal(await clusterOf("0.1.0", "down").isComplete(), true);
+  });
+
+  it("lets a write lose its operation only in a cluster that has never had operations", async () => {
+    const call = { peer: "127.0.0.1:1", metadata: new Map([["metastore-operation", "1-aaaaaaaaaa"]]) };
+    const originIn = async ({ support, isComplete }: ReturnType<typeof clusterOf>) => {
+      await isComplete();
+      return originOf(call as never, undefined, support);
+    };
+    assert.equal((await originIn(clusterOf("0.1.0", "0.2.0")))?.operation, "1-aaaaaaaaaa");
+    assert.equal((await originIn(clusterOf("3ab0233c", "down")))?.operation, undefined);
+    await assert.rejects(originIn(clusterOf("0.2.0", "down")), /start the member that is down/);
   });
 
   it("has no operations until the last member of 3ab0233c is upgraded", async () => {
