@@ -19,9 +19,10 @@ export interface Job {
   finish?(): Promise<void>;
 }
 
-export const COUNTER_KEY = "status/counter";
-/** The keys that programs rewrite all the time, with their authors. Those authors do other work too. */
-const routineKeys = { "status/heartbeat": "scheduler", [COUNTER_KEY]: "deploy" };
+/** The keys that programs rewrite all the time and that a person may edit, with their authors. */
+export const editedRoutineKeys = { "status/monitor": "monitor", "status/counter": "deploy" };
+/** Nobody edits the scheduler's heartbeat. That could join two pieces of the scheduler's work, which is a documented limit. */
+const routineKeys = { "status/heartbeat": "scheduler", ...editedRoutineKeys };
 /** The names of the keys in a folder. There are few, so that tasks often meet on a key. */
 const names = ["0", "1", "2", "3"];
 

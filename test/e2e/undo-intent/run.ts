@@ -2,7 +2,8 @@
  * Entry point of `npm test -- undo-intent`. Judges undo in the CLI, the Node client and the web console by what the actors know
  * about their own work. README.md describes the checks.
  *
- * Options: `[--seed 1] [--seeds 1 | --minutes N] [--storage memory|rocksdb|etcd] [--members 1] [--stories PATTERN]`.
+ * Options: `[--seed 1] [--seeds 1 | --minutes N] [--storage memory|rocksdb|etcd] [--members 1] [--stories PATTERN]`, or
+ * `--injected-bugs`.
  */
 
 import assert from "node:assert/strict";
@@ -14,6 +15,7 @@ import { checkBuild, findProgram } from "../../support/harness/index.ts";
 import { seedOptions, seedsOf, Tally } from "../../support/harness/seeds.ts";
 import { printSummary, skipSuite } from "../../support/harness/summary.ts";
 import { launchChromium } from "../browser/chromium.ts";
+import { runInjectedBugs } from "../undo/injected-bugs.ts";
 import { textOf } from "./ledger.ts";
 import { Site, type Store, stores } from "./site.ts";
 import { Trial } from "./trial.ts";
@@ -25,6 +27,7 @@ const { values: flags } = parseArgs({
     storage: { type: "string" },
     members: { type: "string", default: "1" },
     stories: { type: "string", default: "" },
+    "injected-bugs": { type: "boolean" },
   },
 });
 const selected = stores.filter((store) => store === (flags.storage ?? store));
@@ -32,6 +35,7 @@ assert.ok(selected.length > 0, `--storage must be one of ${stores.join(", ")}`);
 const programs = selected.map((store) => (store === "etcd" ? "etcd" : "chromium"));
 const missing = programs.find((name) => findProgram(name) === undefined);
 if (missing !== undefined) process.exit(skipSuite("undo-intent", `${missing} is not on the PATH`));
+if (flags["injected-bugs"]) process.exit(await runInjectedBugs("undo-intent"));
 checkBuild();
 const browser = programs.includes("chromium") ? await launchChromium() : undefined;
 const tally = new Tally();

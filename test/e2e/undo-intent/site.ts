@@ -17,7 +17,7 @@ export type Store = (typeof stores)[number];
 export const OPERATOR = "root";
 export const PASSWORD = "secret";
 export const TIMEOUT_MS = 120_000;
-const users = [OPERATOR, "installer", "deploy", "alice", "bob", "mallory", "scheduler"];
+const users = [OPERATOR, "installer", "deploy", "alice", "bob", "mallory", "scheduler", "monitor"];
 
 export class Site {
   readonly folder: string;

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import type { Prng } from "../../../src/lib/prng.ts";
 import { pick } from "../undo/scenario.ts";
-import { type Actors, COUNTER_KEY, type Job } from "./actors.ts";
+import { type Actors, editedRoutineKeys, type Job } from "./actors.ts";
 import type { Filter } from "./adapters.ts";
 import { keysOf, type Task } from "./ledger.ts";
 import type { Operator } from "./operator.ts";
@@ -152,8 +152,7 @@ export const commonStories: Record<string, Story> = {
   async "edit of a busy key"(scene) {
     const { site, prng, actors, operator, prod } = scene;
     const { task } = actors.plain("alice", "reset");
-    // An edit of the heartbeat can join the work in "program with a heartbeat", which is a documented limit.
-    await actors.put(task, COUNTER_KEY, `${prod}1`);
+    await actors.put(task, pick(prng, Object.keys(editedRoutineKeys)), `${prod}1`);
     const { revision } = site.ledger;
     if (isHeads(prng)) await passTime(scene);
     const list = await operator.list({ since: (await operator.times(prod)).get(revision)! });
@@ -168,6 +167,27 @@ export const commonStories: Record<string, Story> = {
 
 /** The stories that need authors, notes or operations. */
 export const metastoreStories: Record<string, Story> = {
+  async "edits around a job"(scene) {
+    const { actors, operator, area, prod } = scene;
+    const job = actors.plain("deploy", "release").task;
+    await actors.put(job, `${prod}1`, `${prod}2`);
+    await actors.put(actors.plain("bob", "in between").task, `${prod}1`);
+    await actors.put(job, `${prod}1`);
+    await actors.put(actors.plain("alice", "hotfix").task, `${prod}2`);
+    await passTime(scene);
+    await operator.undoMatching({ prefix: area, note: "release" });
+  },
+
+  async "recreated key"(scene) {
+    const { site, actors, operator, area, prod } = scene;
+    const tasks = [await actors.deleteFolder("alice", prod), actors.plain("bob", "repair").task];
+    await actors.put(tasks[1]!, `${prod}1`);
+    await passTime(scene);
+    for (const task of tasks.toReversed()) await operator.undoTask(task, area);
+    const changes = site.ledger.changesOf(...tasks);
+    operator.judgeOf().checkRestored("undoing both does not restore the initial state", changes);
+  },
+
   async "similar notes"(scene) {
     const { prng, actors, operator, area } = scene;
     const notes = ["v2.4", "v2.4.1", "v2.4-rc1", "hotfix for v2.4", "hotfix for v2.5"];
@@ -216,6 +236,8 @@ export const slowStories: Record<string, SlowStory> = {
     const [work, mistake] = [actors.plain("scheduler"), actors.plain("scheduler")];
     for (const folder of [staging, prod]) await work.step(folder);
     return async () => {
+      await mistake.step(prod);
+      await actors.beat();
       await runJobs(scene, [mistake, prod]);
       const changes = site.ledger.changesOf(mistake.task);
       const since = (await operator.times(area)).get(changes[0]!.revision)!;

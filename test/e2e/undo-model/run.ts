@@ -2,7 +2,8 @@
  * Entry point of `npm test -- undo-model`. Compares `log`, `history`, `get`, `diff` and `undo --all` on three members
  * with a model that forgets nothing. README.md describes the checks.
  *
- * Options: `[--seed 1] [--seeds 1 | --minutes N] [--storage memory|rocksdb|mixed] [--rounds 5] [--thinning]`.
+ * Options: `[--seed 1] [--seeds 1 | --minutes N] [--storage memory|rocksdb|mixed] [--rounds 5] [--thinning]`, or
+ * `--injected-bugs`.
  */
 
 import assert from "node:assert/strict";
@@ -15,6 +16,7 @@ import { seedOptions, seedsOf, Tally } from "../../support/harness/seeds.ts";
 import { storageOf } from "../../support/harness/storages.ts";
 import { printSummary } from "../../support/harness/summary.ts";
 import { mountOrSkip } from "../disk/thinning-crash.ts";
+import { runInjectedBugs } from "../undo/injected-bugs.ts";
 import { Site } from "./site.ts";
 import { Trial } from "./trial.ts";
 
@@ -24,8 +26,10 @@ const { values: flags } = parseArgs({
     storage: { type: "string", default: "mixed" },
     rounds: { type: "string", default: "5" },
     thinning: { type: "boolean" },
+    "injected-bugs": { type: "boolean" },
   },
 });
+if (flags["injected-bugs"]) process.exit(await runInjectedBugs("undo-model"));
 const [storage, rounds] = [storageOf(flags.storage), Number(flags.rounds)];
 assert.ok(rounds >= 1, "--rounds must be at least 1");
 const tally = new Tally();

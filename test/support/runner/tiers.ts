@@ -108,6 +108,8 @@ const table = {
     [20, "simulation --seeds 1000 --seed SEED --storage memory"],
     [25, "simulation --regressions"],
     [1, "simulation --injected-bugs --time 15s"],
+    [3, "undo-model --injected-bugs"],
+    [3, "undo-intent --injected-bugs"],
     [70, "model-check"],
     [5, "model-check --injected-bugs --states 30000"],
     [42, "full-storage"],

@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { transformSync } from "esbuild";
+import { undoBugs } from "../../e2e/undo/injected-bugs.ts";
 import { applyMutant, mutants } from "../../simulation/faults/mutants.ts";
 import { regressions } from "../../simulation/faults/regressions.ts";
 import { injectedBugMutants } from "../../simulation/model-check/injected-bugs.ts";
@@ -9,7 +10,7 @@ import { repositoryRoot } from "../../support/harness/programs.ts";
 
 describe("The mutants that prove that a checker can fail", () => {
   it("each change one place in the current source, and have valid syntax", () => {
-    for (const mutant of Object.values(mutants)) {
+    for (const mutant of [...Object.values(mutants), ...undoBugs]) {
       const mutated = applyMutant(mutant, readFileSync(join(repositoryRoot, mutant.file), "utf8"));
       transformSync(mutated, { loader: "ts", sourcefile: mutant.file, logLevel: "silent" });
     }
