@@ -14,7 +14,7 @@ import {
 } from "../tools/cli/index.ts";
 import { ListPrinter } from "../tools/cli/output/list-printer.ts";
 import { authorText, noteText, timeText } from "../tools/cli/output/stamp-text.ts";
-import { PastReader } from "../tools/undo/index.ts";
+import { PastStore, readKeys, stampsOf } from "../tools/undo/index.ts";
 
 const headers = ["KEY", "REV", "TIME", "AUTHOR", "NOTE"];
 /** Maximum width of a column. A longer cell shifts only the rest of its own row. */
@@ -44,9 +44,9 @@ In a pipe, prints one KEY<TAB>REVISION<TAB>TIME<TAB>AUTHOR<TAB>NOTE line per key
     const { args, flags } = await this.parse(Blame);
     const out = this.outputFor(flags);
     const connected = await this.connect(flags, { maxResponseBytes: limits.bulkResponseBytesMax });
-    const pastReader = new PastReader(connected.client, out, { isSilent: true });
+    const store = new PastStore(connected.client);
     const range = connected.library.prefix(args.prefix ?? "");
-    const { revision, pages } = await pastReader.readKeys(range, flags, { keysOnly: true });
+    const { revision, pages } = await readKeys(store, range, flags, { keysOnly: true });
     const printer = new ListPrinter(out, "keys");
     const isTable = out.format === "table";
     // The rows are printed page by page, so a column can only become wider.
@@ -61,7 +61,7 @@ In a pipe, prints one KEY<TAB>REVISION<TAB>TIME<TAB>AUTHOR<TAB>NOTE line per key
     let count = 0;
     for await (const kvs of pages) {
       const versions = kvs.map(({ key, revision }) => ({ key, revision }));
-      const stamps = await pastReader.stampsOf(kvs);
+      const stamps = await stampsOf(store, kvs);
       const rows = versions.map(({ key, revision }, index) => {
         const stamp = stamps[index]!;
         const time = isTable ? timeText(stamp) : (stamp.time ?? "");

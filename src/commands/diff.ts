@@ -16,6 +16,7 @@ import {
 import { parseRevisionRange } from "../tools/cli/input/points.ts";
 import { ListPrinter } from "../tools/cli/output/list-printer.ts";
 import { byText, revisionText } from "../tools/cli/output/stamp-text.ts";
+import { ProgressLine } from "../tools/cli/terminal/progress.ts";
 import { SpillFile } from "../tools/plan/index.ts";
 import {
   differenceRecord,
@@ -23,7 +24,9 @@ import {
   diffText,
   type KeyDifference,
   type LastChange,
-  PastReader,
+  PastStore,
+  readKeys,
+  reportLateTimes,
   withLastChanges,
 } from "../tools/undo/index.ts";
 
@@ -69,19 +72,21 @@ export default class Diff extends ConnectedCommand {
       );
     const connected = await this.connect(flags, { maxResponseBytes: limits.bulkResponseBytesMax });
     const range = connected.library.prefix(args.prefix ?? "");
-    const pastReader = await PastReader.open(connected, out);
-    const before = await pastReader.readKeys(range, {
+    const progress = new ProgressLine(out, "reading");
+    const store = await PastStore.open(connected, progress);
+    await reportLateTimes(out, store, flags.since, flags.until);
+    const before = await readKeys(store, range, {
       rev: revisions?.from,
       at: flags.since,
       mayPrecedeCluster: true,
     });
-    const after = await pastReader.readKeys(range, { rev: revisions?.to, at: flags.until });
+    const after = await readKeys(store, range, { rev: revisions?.to, at: flags.until });
     const [from, to] = [before.revision, after.revision];
     const printer = new ListPrinter(out, "changes");
     const counts = { added: 0, changed: 0, removed: 0 };
     const print = async (each: KeyDifference, last?: LastChange): Promise<void> => {
       counts[each.type] += 1;
-      if (out.isTerminal) pastReader.progress.clear();
+      if (out.isTerminal) progress.clear();
       if (out.isJson || flags.keys) {
         const cells = [each.type.toUpperCase(), keyText(each.key), byText(last ?? {})];
         return printer.add(
@@ -96,13 +101,13 @@ export default class Diff extends ConnectedCommand {
     const spillFile = () => (this.#spillFile ??= new SpillFile());
     try {
       // Scripts split the lines of --keys, so those have no author.
-      const hasAuthors = (!flags.keys || out.format !== "simple") && (await pastReader.stamps.isSupported());
+      const hasAuthors = (!flags.keys || out.format !== "simple") && (await store.stamps.isSupported());
       if (hasAuthors)
-        for await (const [each, last] of withLastChanges(pastReader, comparison, spillFile))
+        for await (const [each, last] of withLastChanges(store, comparison, spillFile))
           await print(each, last);
       else for await (const each of differencesOf(comparison)) await print(each);
     } finally {
-      pastReader.progress.clear();
+      progress.clear();
     }
     await printer.end({ fromRevision: from, toRevision: to, counts });
     out.remark(

@@ -38,7 +38,7 @@ import {
   textFormats,
   writeDirectory,
 } from "../tools/transfer/index.ts";
-import { isCompacted, PastReader } from "../tools/undo/index.ts";
+import { isCompacted, PastStore, readKeys } from "../tools/undo/index.ts";
 
 export default class Export extends ConnectedCommand {
   static override summary = "Write the keys under a prefix, at one revision, in a form that import reads.";
@@ -174,8 +174,7 @@ If there is no key to export, nothing is written and the exit code is 3. If the 
     if (flags.archive !== undefined) return await readArchive();
     const connected = await this.connect(flags, { maxResponseBytes: limits.bulkResponseBytesMax });
     const { client, library } = connected;
-    const pastReader = new PastReader(client, out, { isSilent: true });
-    const keys = await pastReader.readKeys(library.prefix(prefix), flags).catch((error) => {
+    const keys = await readKeys(new PastStore(client), library.prefix(prefix), flags).catch((error) => {
       if (location === undefined || !isCompacted(error)) throw error;
     });
     if (keys === undefined) return await readArchive(await client.maintenance.timelines());

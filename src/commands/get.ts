@@ -119,13 +119,16 @@ With --rev or --at, a compacted state is read from the change log. Exits with co
     const read = async (): Promise<Result> =>
       client.kv.range(target, { ...options, revision: (await resolveRevision(client, flags)) ?? 0 });
     const readPast = async (error: MetaStoreError): Promise<Result> => {
-      const { isCompacted, PastReader, rangeOfKey } = await import("../tools/undo/index.ts");
+      const { isCompacted, PastStore, rangeOfKey, readKeys, reportLateTimes } = await import(
+        "../tools/undo/index.ts"
+      );
       const needsRecordedTime = error.code === "UNIMPLEMENTED" && connected.changesPath !== undefined;
       if (!isCompacted(error) && !needsRecordedTime) throw error;
       const range = isRange ? (target as KeyRange) : rangeOfKey(args.key);
       const keysOnly = (flags.keys || flags.count) && sort?.by !== "value";
-      const pastReader = await PastReader.open(connected, out, { isSilent: true });
-      return toResult(await pastReader.readKeys(range, flags, { keysOnly }), options);
+      const store = await PastStore.open(connected);
+      await reportLateTimes(out, store, flags.at);
+      return toResult(await readKeys(store, range, flags, { keysOnly }), options);
     };
     const result = await (flags.rev || flags.at ? read().catch(readPast) : read());
     if (flags.count) {

@@ -19,7 +19,8 @@ import {
   gapError,
   type HistoryEntry,
   objectChangeText,
-  PastReader,
+  PastStore,
+  readHistory,
   reportStart,
   valueText,
 } from "../tools/undo/index.ts";
@@ -65,7 +66,7 @@ Compacted changes are read from the change log. THINNED stands for a put of a bu
       if (text) await out.bytes(text);
       newer = older;
     };
-    for await (const item of (await PastReader.open(connected, out)).readHistory(args.key)) {
+    for await (const item of readHistory(await PastStore.open(connected), args.key)) {
       if ("isStart" in item) {
         // A gap beyond the end of a full list hides nothing that was asked for.
         if (item.isStart || !flags.limit || count < flags.limit) gaps.push(item);

@@ -2,6 +2,7 @@
 
 import { Flags } from "@oclif/core";
 import type { Gap } from "../change-log/index.ts";
+import type { ByteString } from "../lib/bytes.ts";
 import { UsageError } from "../lib/errors.ts";
 import { limits } from "../lib/limits.ts";
 import { countText } from "../lib/text/format.ts";
@@ -12,25 +13,31 @@ import {
   parseWholeNumber,
   withProgramName,
 } from "../tools/cli/index.ts";
+import { commandText } from "../tools/cli/output/command-text.ts";
+import { ProgressLine } from "../tools/cli/terminal/progress.ts";
 import { selectionFlags } from "../tools/undo/flags.ts";
 import {
-  commandLineFor,
+  assertSupports,
+  caveatLines,
+  excludedReporter,
   findPeriodEdges,
   LogPrinter,
   LogReader,
   omissionFields,
-  PastReader,
+  PastStore,
   parseChoice,
-  periodEdgeLines,
   printChangeSets,
+  reportLatePeriod,
   reportOmissions,
+  reportRecorder,
 } from "../tools/undo/index.ts";
 import {
   ChangeSetReader,
+  commandFor,
   type Filter,
   keySetOf,
   type Selection,
-  select,
+  selectAll,
   selectChoice,
 } from "../undo/index.ts";
 
@@ -40,7 +47,9 @@ const DEFAULT_LIMIT = 20;
 /** What every form of the list needs. */
 interface Listing {
   readonly out: Output;
-  readonly pastReader: PastReader;
+  readonly store: PastStore;
+  readonly progress: ProgressLine;
+  readonly onExcluded: (prefix: ByteString) => void;
   readonly selection: Selection;
   /** Maximum number of entries, or 0 for all. */
   readonly limit: number;
@@ -115,53 +124,56 @@ In JSON, the field omitted counts the keys that the record of a revision leaves 
     if (flags.auth)
       return (await import("../tools/undo/auth.ts")).logAuth(connected.client, filter, out, flags.limit);
 
-    const pastReader = await PastReader.open(connected, out);
-    await pastReader.assertSupports(filter);
-    await pastReader.reportRecorder();
-    const selection = await (follow ? select(pastReader, filter) : selectChoice(pastReader, choice));
+    const progress = new ProgressLine(out, "reading");
+    const store = await PastStore.open(connected, progress);
+    await assertSupports(store, filter);
+    await reportRecorder(out, store);
+    await reportLatePeriod(out, store, filter);
+    const selection = await (follow ? selectAll(store, filter) : selectChoice(store, choice));
     const suggest = (command: string) => withProgramName(this.hintFor(command));
-    pastReader.progress.clear();
+    const edges = await findPeriodEdges(store, choice, "log").finally(() => progress.clear());
     // A heartbeat is at the edge of nearly every period.
-    for (const edge of await findPeriodEdges(pastReader, choice))
+    for (const edge of edges)
       if (!edge.isIncluded && edge.sets.length > 0)
-        for (const line of periodEdgeLines(edge, choice, "log", suggest)) out.notice(line);
+        for (const line of caveatLines(edge, suggest)) out.notice(line);
     const limit = flags.limit ?? defaultLimitOf(selection, follow || out.format === "table");
-    const listing = { out, pastReader, selection, limit };
+    const onExcluded = excludedReporter(out, progress, store, selection.filter);
+    const listing = { out, store, progress, onExcluded, selection, limit };
     const detail = detailOf(flags);
     if (follow) return this.#follow(listing, detail ?? "summary");
     const listed = detail
       ? this.#listRevisions(listing, detail)
       : this.#listSets(listing, flags.limit === undefined);
-    this.#conclude(listing, await listed.finally(() => pastReader.progress.clear()), detail === undefined);
+    this.#conclude(listing, await listed.finally(() => progress.clear()), detail === undefined);
   }
 
   async #listSets(listing: Listing, isDefaultLimit: boolean): Promise<Listed> {
-    const { out, pastReader, selection, limit } = listing;
-    const reader = new ChangeSetReader(pastReader, selection);
-    const listed = await printChangeSets(out, reader, pastReader.progress, {
+    const { out, store, progress, onExcluded, selection, limit } = listing;
+    const reader = new ChangeSetReader(store, selection);
+    const listed = await printChangeSets(out, reader, progress, {
       sets: limit || Number.POSITIVE_INFINITY,
       isOneScreen: isDefaultLimit && limit > 0,
     });
     await reader.close();
-    for (const prefix of reader.missing.excluded) pastReader.reportExcluded(prefix, selection.filter);
+    for (const prefix of reader.missing.excluded) onExcluded(prefix);
     return { ...listed, unstampedCount: reader.unstampedCount };
   }
 
   async #listRevisions(listing: Listing, detail: "keys" | "patch"): Promise<Listed> {
-    const { out, pastReader, selection, limit } = listing;
-    const reader = new LogReader(pastReader, { selection, detail, foldsRoutine: detail === "patch" });
+    const { out, store, progress, onExcluded, selection, limit } = listing;
+    const reader = new LogReader(store, { selection, detail, onExcluded, foldsRoutine: detail === "patch" });
     this.#reader = reader;
     const printer = this.#printerFor(listing, reader, detail, false);
     let count = 0;
     let stoppedAt: number | undefined;
     for await (const entry of reader.newestFirst(limit)) {
-      pastReader.progress.clear();
+      progress.clear();
       await printer.print(entry);
       if (++count !== limit) continue;
       if (entry.revision > Math.max(selection.query.from, 2)) stoppedAt = entry.revision;
       break;
     }
-    pastReader.progress.clear();
+    progress.clear();
     const folded = reader.foldedCount;
     await printer.end({
       more: stoppedAt !== undefined,
@@ -177,14 +189,14 @@ In JSON, the field omitted counts the keys that the record of a revision leaves 
   }
 
   async #follow(listing: Listing, detail: "summary" | "keys" | "patch"): Promise<void> {
-    const { out, pastReader, selection, limit } = listing;
+    const { out, store, progress, onExcluded, selection, limit } = listing;
     assertFollowable(selection.filter, selection.query.keys);
-    const reader = new LogReader(pastReader, { selection, detail });
+    const reader = new LogReader(store, { selection, detail, onExcluded });
     this.#reader = reader;
     const printer = this.#printerFor(listing, reader, detail, true);
     const entries = reader.follow(limit, {
       onLive: () => {
-        pastReader.progress.clear();
+        progress.clear();
         reportOmissions(out, reader.gaps, reader.unstampedCount, false);
         out.remark("waiting for changes; press Ctrl-C to stop");
       },
@@ -192,7 +204,7 @@ In JSON, the field omitted counts the keys that the record of a revision leaves 
         out.notice(`${endpoint} is unavailable: ${message}; retrying`),
     });
     for await (const entry of entries) {
-      pastReader.progress.clear();
+      progress.clear();
       await printer.print(entry);
     }
   }
@@ -221,7 +233,7 @@ In JSON, the field omitted counts the keys that the record of a revision leaves 
   }
 
   #suggest(filter: Filter, ...words: string[]): string {
-    return withProgramName(this.hintFor(commandLineFor(filter, ...words)));
+    return withProgramName(this.hintFor(commandText(commandFor(filter, ...words))));
   }
 
   protected override async dispose(): Promise<void> {

@@ -13,7 +13,7 @@ import {
   PlanFile,
   readBase,
 } from "../tools/plan/index.ts";
-import { PastReader } from "../tools/undo/index.ts";
+import { PastStore } from "../tools/undo/index.ts";
 import { describeDiscontinuity, type Journal } from "../undo/index.ts";
 
 export default class Resume extends PlanCommand {
@@ -45,7 +45,7 @@ Plans are saved in $XDG_STATE_HOME/metastore/plans, by default under ~/.local/st
     const out = this.outputFor(flags);
     if (args.file === undefined) return printPlans(out);
     const connected = await this.connect(flags);
-    const { header, journal, ownerPid, open } = await PlanFile.load(args.file, this.spillFile);
+    const { header, journal, caveats, ownerPid, open } = await PlanFile.load(args.file, this.spillFile);
     if (ownerPid !== undefined && !flags.force) {
       throw new CommandError(
         "CONDITION_FAILED",
@@ -54,16 +54,13 @@ Plans are saved in $XDG_STATE_HOME/metastore/plans, by default under ~/.local/st
         "wait for it or stop it; if that process is another program, add --force",
       );
     }
-    const { command, note, operation, namespace, warnings = [], overwriteCommand } = header;
+    const { command, note, operation, namespace, overwriteCommand } = header;
     if (namespace !== namespaceOf(connected))
       throw otherClusterError(`it was made in the namespace ${JSON.stringify(namespace)}`);
     await assertSameCluster(connected.client, journal);
-    const history =
-      connected.changesPath === undefined
-        ? undefined
-        : await PastReader.open(connected, out, { isSilent: true });
+    const history = connected.changesPath === undefined ? undefined : await PastStore.open(connected);
     const file = open();
-    const run = { connected, out, command, note, operation, warnings, overwriteCommand };
+    const run = { connected, out, command, note, operation, caveats, overwriteCommand };
     await this.clearControllers(journal.plan, false, flags, run);
     await this.write(journal, file, run, { isStale: true, repeatsUnknown: flags.force, history });
   }

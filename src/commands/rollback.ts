@@ -1,5 +1,6 @@
 /** Implements `metastore rollback`, which restores keys to an earlier state by writing new revisions. */
 
+import { fromBytes } from "../lib/bytes.ts";
 import { UsageError } from "../lib/errors.ts";
 import { limits } from "../lib/limits.ts";
 import {
@@ -12,16 +13,20 @@ import {
   prefixFlag,
   quotedKey,
 } from "../tools/cli/index.ts";
-import { keyText, shellWord } from "../tools/cli/output/escape.ts";
+import { commandText } from "../tools/cli/output/command-text.ts";
+import { ProgressLine } from "../tools/cli/terminal/progress.ts";
 import { controllerFlags, PlanCommand, planFlags, planHelp } from "../tools/plan/index.ts";
 import { kubernetesHelp, leaseHelp, oldEncryptionKeyFlag } from "../tools/undo/flags.ts";
 import {
+  assertCanSplitAt,
   assertNoRedoByAge,
-  PastReader,
+  caveatFields,
+  PastStore,
   planRollback,
+  printedCaveats,
   rangeOfKey,
   recordUndoOnEtcd,
-  redoWarnings,
+  reportLateTimes,
 } from "../tools/undo/index.ts";
 import { keysIn } from "../undo/index.ts";
 
@@ -72,18 +77,18 @@ ${leaseHelp} ${planHelp}`;
     }
     const connected = await this.connect(flags, { maxResponseBytes: limits.bulkResponseBytesMax });
     const range = args.key ? rangeOfKey(args.key) : connected.library.prefix(target);
-    const pastReader = await PastReader.open(connected, out);
-    await pastReader.assertCanSplitAt(flags.at, keysIn(range));
+    const progress = new ProgressLine(out, "reading");
+    const store = await PastStore.open(connected, progress);
+    await assertCanSplitAt(store, flags.at, keysIn(range)).finally(() => progress.clear());
+    await reportLateTimes(out, store, flags.at);
     const options = {
       isExplicit: args.key !== undefined,
       acceptsOldEncryptionKey: flags["old-encryption-key"],
     };
-    const replan = () =>
-      planRollback(pastReader, range, flags, this.spillFile, options).finally(() =>
-        pastReader.progress.clear(),
-      );
-    const { plan, authors, operation, to, span, redoneSpan } = await replan();
-    assertNoRedoByAge(redoneSpan, parsed.raw);
+    const makePlan = () =>
+      planRollback(store, range, flags, this.spillFile, options).finally(() => progress.clear());
+    const { plan, authors, operation, note, to, span, caveats } = await makePlan();
+    assertNoRedoByAge(caveats, parsed.raw);
     if (plan.length + plan.counts.unchanged === 0) {
       const subject = `${args.key ? "key" : "a key with the prefix"} ${quotedKey(target)}`;
       const message = `${subject} exists neither now nor at revision ${to}`;
@@ -91,19 +96,19 @@ ${leaseHelp} ${planHelp}`;
         ? await keyNotFound(connected, { name: "rollback", key: args.key, parsed }, message)
         : new CommandError("NOT_FOUND", exitCode.notFound, message, "check the prefix and the revision");
     }
-    const note = flags.message ?? `rollback to ${to}`;
+    const targetWords = [...(args.key ? [] : ["--prefix"]), { key: fromBytes(target) }];
     await this.carryOut(plan, flags, {
       connected,
       out,
       command: "rollback",
-      note,
+      note: flags.message ?? note,
       operation,
-      fields: { toRevision: to, ...(redoneSpan && { redone: redoneSpan }) },
-      warnings: redoWarnings(redoneSpan),
+      fields: { toRevision: to, ...caveatFields(caveats) },
+      caveats: printedCaveats(caveats, (command) => this.withCommands(command)),
       authors,
-      overwriteCommand: `metastore rollback ${args.key ? "" : "--prefix "}${shellWord(keyText(target))} --rev ${to}`,
-      beforeWrite: (final) => recordUndoOnEtcd(pastReader, out, final, span, parsed.raw),
-      replan,
+      overwriteCommand: commandText(["metastore", "rollback", ...targetWords, "--rev", `${to}`]),
+      beforeWrite: (final) => recordUndoOnEtcd(store, out, final, span, parsed.raw),
+      replan: async () => ({ plan: (await makePlan()).plan }),
     });
   }
 }

@@ -1,38 +1,48 @@
 /** Implements `metastore undo`, which takes back the chosen changes and keeps all others. */
 
 import { Flags } from "@oclif/core";
-import { toBytes } from "../lib/bytes.ts";
 import { UsageError } from "../lib/errors.ts";
 import { limits } from "../lib/limits.ts";
 import { CommandError, type Connected, exitCode, keyArgument, type Output } from "../tools/cli/index.ts";
-import { toJsonField } from "../tools/cli/output/escape.ts";
+import { commandText } from "../tools/cli/output/command-text.ts";
 import { canPrompt } from "../tools/cli/terminal/confirm.ts";
+import { ProgressLine } from "../tools/cli/terminal/progress.ts";
 import { controllerFlags, PlanCommand, planFlags, planHelp } from "../tools/plan/index.ts";
 import { kubernetesHelp, leaseHelp, oldEncryptionKeyFlag, selectionFlags } from "../tools/undo/flags.ts";
 import {
-  acceptGaps,
+  announceCaveats,
+  assertCanSplitAt,
   assertNoRedoByAge,
-  changeSetRecord,
-  commandLineFor,
+  assertSupports,
+  caveatFields,
+  caveatLines,
   findPeriodEdges,
   findRedoneOnEtcd,
   gapError,
-  longerHistoryNotice,
-  omissionFields,
-  PastReader,
-  type PeriodEdge,
+  PastStore,
   parseChoice,
-  periodEdgeLines,
   pickChanges,
   pickNote,
+  printedCaveats,
   recordUndoOnEtcd,
   repeatCommandOf,
-  reportStart,
-  reportUnstamped,
+  reportLatePeriod,
+  reportRecorder,
   type Tokens,
-  warningsOf,
 } from "../tools/undo/index.ts";
-import { type Choice, type Filter, keySetOf, planUndo, UndoError } from "../undo/index.ts";
+import {
+  assertNeedsNoConsent,
+  type Caveat,
+  type Choice,
+  commandFor,
+  type Filter,
+  gapsIn,
+  keySetOf,
+  ofKind,
+  planUndo,
+  UndoError,
+  type UndoPlan,
+} from "../undo/index.ts";
 
 /** The default note of changes to users and roles. That of a plan also names its revisions. */
 const AUTH_NOTE = "undo";
@@ -45,6 +55,16 @@ type UndoFlags = Readonly<
 > & {
   readonly message: string | undefined;
 };
+
+/** What an undo reads from, and prints to. */
+interface Session {
+  readonly connected: Connected;
+  readonly out: Output;
+  readonly store: PastStore;
+  readonly progress: ProgressLine;
+  /** Adapts a command to the program's name and the connection flags. */
+  readonly suggest: (command: string) => string;
+}
 
 export default class Undo extends PlanCommand {
   static override summary = "Choose changes from a list, and take them back.";
@@ -127,120 +147,98 @@ ${planHelp}`;
         undoAuth(client, filter, out, { ...flags, raw }, AUTH_NOTE),
       );
     }
-    const pastReader = await PastReader.open(connected, out);
-    await pastReader.assertSupports(given.filter);
-    await pastReader.reportRecorder();
-    const edges = await findPeriodEdges(pastReader, given);
+    const progress = new ProgressLine(out, "reading");
+    const store = await PastStore.open(connected, progress);
+    const session = {
+      connected,
+      out,
+      store,
+      progress,
+      suggest: (command: string) => this.withCommands(command),
+    };
+    await assertSupports(store, given.filter);
+    await reportRecorder(out, store);
+    const edges = await findPeriodEdges(store, given, "undo").finally(() => progress.clear());
     const isPicked = !isNamed && !isAll;
-    if (isPicked) for (const line of this.#edgeLines(edges, given)) out.notice(line);
-    const choice = isPicked ? await pickChanges(out, pastReader, given.filter) : given;
-    if (choice === undefined) {
-      const hint = `"${commandLineFor(given.filter, "log")} --keys" lists all changes, including those to keys with leases`;
-      throw new CommandError("NOT_FOUND", exitCode.notFound, "found no change set to undo", hint);
-    }
+    const choice = isPicked ? await pick(given.filter, edges, session) : given;
     if (!isNamed && !choice.ids?.length)
       for (const time of [given.filter.since, given.filter.until])
-        await pastReader.assertCanSplitAt(time, keySetOf(given.filter));
+        await assertCanSplitAt(store, time, keySetOf(given.filter)).finally(() => progress.clear());
+    if (!isPicked) await reportLatePeriod(out, store, given.filter);
     await withOneNote(choice, flags, (each) =>
-      this.#undo(each, isPicked ? [] : edges, { ...flags, raw }, pastReader, { connected, out }),
-    );
-  }
-
-  #edgeLines(edges: readonly PeriodEdge[], choice: Choice): string[] {
-    return edges.flatMap((edge) =>
-      periodEdgeLines(edge, choice, "undo", (command) => this.withCommands(command)),
+      this.#undo(each, isPicked ? [] : edges, { ...flags, raw }, session),
     );
   }
 
   async #undo(
     choice: Choice,
-    edges: readonly PeriodEdge[],
+    edges: readonly Caveat[],
     flags: UndoFlags & { readonly raw: Tokens },
-    pastReader: PastReader,
-    run: { readonly connected: Connected; readonly out: Output },
+    session: Session,
   ): Promise<void> {
-    const { out } = run;
-    const clear = () => pastReader.progress.clear();
-    const nameLongerHistory = longerHistoryNotice(run.connected, out);
+    const { connected, out, store, progress, suggest } = session;
     const options = {
       lists: this.spillFile,
       overwrites: flags.overwrite,
       prefersEarlierEncrypted: flags["earlier-encrypted"],
       acceptsOldEncryptionKey: flags["old-encryption-key"],
     };
-    const planned = await planUndo(pastReader, choice, {
-      ...options,
-      acceptGaps(gaps) {
-        clear();
-        return acceptGaps(out, gaps, flags, nameLongerHistory);
-      },
-    })
-      .finally(clear)
-      .catch((error) => {
-        if (error instanceof UndoError && error.problem.kind === "nothingSelected")
-          for (const line of this.#edgeLines(edges, choice)) out.notice(line);
-        return withoutWiderAdvice(error);
-      });
-    const { plan, span, gaps, authors, operation, selectedSpan } = planned;
-    const isPeriod =
-      choice.runs === undefined &&
-      (choice.ids ?? []).every((id) => id.kind === "revisions" && id.to === undefined);
-    const redoneSpan =
-      planned.redoneSpan ?? (isPeriod ? await findRedoneOnEtcd(pastReader, plan, selectedSpan) : undefined);
-    assertNoRedoByAge(redoneSpan, flags.raw);
-    const warnings = warningsOf({ ...planned, redoneSpan }, (command) => this.withCommands(command));
-    warnings.push(...this.#edgeLines(edges, choice));
-    // A recorder is usually late by milliseconds, so the changes after --until are only named.
-    plan.leavesOutRelated ||= edges.some(({ flag }) => flag === "since");
-    if (span === undefined) warnings.push("The operation has written nothing.");
-    reportUnstamped(out, planned.unstampedCount);
-    for (const start of gaps.filter(({ isStart }) => isStart)) reportStart(out, start);
-    if (gaps.length + planned.laterGaps.length > 0 || planned.precedingGap) await nameLongerHistory();
-    const fields = {
-      fromRevision: span?.from ?? null,
-      toRevision: span?.to ?? null,
-      ...(redoneSpan && { redone: redoneSpan }),
-      ...(gaps.length > 0 && omissionFields(gaps)),
-      ...(planned.laterGaps.length > 0 && {
-        laterGaps: planned.laterGaps.map(({ from, to }) => ({ from, to })),
-      }),
-      ...(planned.busyKeys.length > 0 && {
-        busyKeys: planned.busyKeys.map(({ key, spans }) => ({ ...toJsonField("key", toBytes(key)), spans })),
-      }),
-      ...(planned.nearbyBusyKeys.length > 0 && {
-        nearbyBusyKeys: planned.nearbyBusyKeys.map((key) => toJsonField("key", toBytes(key))),
-      }),
-      ...(edges.length > 0 && {
-        periodEdges: edges.map(({ flag, isIncluded, from, to }) => ({
-          flag,
-          included: isIncluded,
-          from,
-          to,
-        })),
-      }),
-      neighbours: planned.neighbours.map(changeSetRecord),
-    };
-    const note = flags.message ?? planned.note;
+    const makePlan = () => planUndo(store, choice, options).finally(() => progress.clear());
+    const planned = await makePlan().catch((error) => {
+      if (error instanceof UndoError && error.problem.kind === "nothingSelected")
+        printCaveats(edges, session);
+      return withoutWiderAdvice(error);
+    });
+    const { plan, span, authors, operation, selectedSpan } = planned;
+    const caveats = [...(await findUnrecordedRedo(planned, session)), ...planned.caveats, ...edges];
+    await announceCaveats(caveats, flags, session);
+    assertNoRedoByAge(caveats, flags.raw);
     const repeatCommand = repeatCommandOf(choice, planned);
+    const repeatedFlags = REPEATED_FLAGS.filter((name) => flags[name]).map((name) => `--${name}`);
     await this.carryOut(plan, flags, {
-      ...run,
+      connected,
+      out,
       command: "undo",
-      note,
+      note: flags.message ?? planned.note,
       operation,
-      fields,
+      fields: {
+        fromRevision: span?.from ?? null,
+        toRevision: span?.to ?? null,
+        neighbours: [],
+        ...caveatFields(caveats),
+      },
       authors,
-      warnings,
-      overwriteCommand:
-        repeatCommand &&
-        [repeatCommand, ...REPEATED_FLAGS.filter((name) => flags[name]), "overwrite"].join(" --"),
-      beforeWrite: (final) => recordUndoOnEtcd(pastReader, out, final, selectedSpan, flags.raw),
-      replan: () =>
-        planUndo(pastReader, choice, {
-          ...options,
-          ...(gaps.length > 0 && { acceptGaps: () => undefined }),
-        }).finally(clear),
+      caveats: printedCaveats(caveats, suggest),
+      overwriteCommand: repeatCommand && commandText([...repeatCommand, ...repeatedFlags, "--overwrite"]),
+      beforeWrite: (final) => recordUndoOnEtcd(store, out, final, selectedSpan, flags.raw),
+      async replan() {
+        const fresh = await makePlan();
+        if (gapsIn(caveats).length === 0) assertNeedsNoConsent(fresh.caveats);
+        return { plan: fresh.plan, caveats: printedCaveats(fresh.caveats, suggest) };
+      },
     });
   }
+}
+
+/** @throws CommandError (exit code 3) if there is nothing to choose. */
+async function pick(filter: Filter, edges: readonly Caveat[], session: Session): Promise<Choice> {
+  const { out, store, progress } = session;
+  printCaveats(edges, session);
+  await reportLatePeriod(out, store, filter);
+  const choice = await pickChanges(out, progress, store, filter);
+  if (choice !== undefined) return choice;
+  const hint = `"${commandText([...commandFor(filter, "log"), "--keys"])}" lists all changes, including those to keys with leases`;
+  throw new CommandError("NOT_FOUND", exitCode.notFound, "found no change set to undo", hint);
+}
+
+function printCaveats(caveats: readonly Caveat[], { out, suggest }: Session): void {
+  for (const line of caveats.flatMap((caveat) => caveatLines(caveat, suggest))) out.notice(line);
+}
+
+/** The engine finds only the undos that the cluster has recorded, and etcd records none. */
+async function findUnrecordedRedo(planned: UndoPlan, { store, progress }: Session): Promise<Caveat[]> {
+  if (!planned.isOpenEnded || ofKind(planned.caveats, "redone").length > 0) return [];
+  return findRedoneOnEtcd(store, planned.plan, planned.selectedSpan).finally(() => progress.clear());
 }
 
 /** The usual advice at a gap is to select the later revisions. Here that would undo everything except the mistake. */
@@ -289,6 +287,6 @@ function assertCanPick(filter: Filter, yes: boolean): void {
       : "; to undo everything that matches, add --all";
   throw new UsageError(
     `the change set to undo is not specified, and ${yes ? "--yes turns off the list" : "there is no terminal to choose one on"}`,
-    `"${commandLineFor(filter, "log")}" prints the IDs; then run "metastore undo ID --yes"${all}`,
+    `"${commandText(commandFor(filter, "log"))}" prints the IDs; then run "metastore undo ID --yes"${all}`,
   );
 }

@@ -7,7 +7,8 @@ import type { Span } from "../lib/api/change-query.ts";
 import type { JsonStamp } from "../lib/api/stamp.ts";
 import type { ByteString } from "../lib/text/byte-string.ts";
 import type { Change } from "./change.ts";
-import { commonFolderOf, originOf, SAMPLE_KEYS_MAX } from "./change-set.ts";
+import { originOf, SAMPLE_KEYS_MAX } from "./change-set.ts";
+import { commonFolderOf } from "./key-set.ts";
 import { isRoutine, overwriteCountOf, RUN_PAUSE_MS_MAX } from "./streak.ts";
 
 export interface BusyRun extends Span {

@@ -17,7 +17,6 @@ import {
   changeCountOf,
   checkOf,
   checkText,
-  commonFolderOf,
   isKubernetesWrite,
   isLeaseTraffic,
   joinsSet,
@@ -27,7 +26,7 @@ import {
   type SampleKey,
 } from "./change-set.ts";
 import { entryId, type Scope, scopeText } from "./id.ts";
-import { namesIn } from "./key-set.ts";
+import { commonFolderOf, namesIn } from "./key-set.ts";
 import { isUnwantedRoutine, routineNameOf } from "./kubernetes/key.ts";
 import { endedOperationId, startRevisionOf } from "./operation-id.ts";
 import type { Selection } from "./selection.ts";

@@ -10,7 +10,6 @@ import type { ByteString } from "../lib/text/byte-string.ts";
 import { countText } from "../lib/text/format.ts";
 import { type Change, type ChangeType, changeTypes, hasLease } from "./change.ts";
 import { hashOf, hashText } from "./hash.ts";
-import { sharedLengthOf } from "./key-set.ts";
 import { holdsObject, locate, routineNameOf } from "./kubernetes/key.ts";
 
 /** The longest pause within a guessed set. It is short, because two sets can be undone one after the other, but one cannot be split. */
@@ -110,12 +109,6 @@ export function deletionText({ sample, deletedObject, counts }: ChangeSet): stri
   if (resource === "namespaces") return `deleted the Kubernetes namespace ${name}`;
   if (counts.deleted === 1) return undefined;
   return `deleted ${sample.find(({ key }) => key === deletedObject)?.objectName ?? deletedObject} and ${countText(counts.deleted - 1, "dependent object")}`;
-}
-
-/** Returns the longest prefix of two keys that ends with a slash. */
-export function commonFolderOf(left: string, right: string): ByteString {
-  const shared = left.slice(0, sharedLengthOf(left, right));
-  return shared.slice(0, shared.lastIndexOf("/") + 1) as ByteString;
 }
 
 export function changeCountOf({ counts }: Pick<ChangeSet, "counts">): number {

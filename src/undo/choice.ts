@@ -7,14 +7,10 @@ import { resolveEntry, wrongIdError } from "./entry.ts";
 import { UndoError } from "./errors.ts";
 import type { ChangeId, Scope } from "./id.ts";
 import { coverOf, namesIn } from "./key-set.ts";
-import {
-  type DeletionSelection,
-  selectListedDeletion,
-  selectNamespace,
-} from "./kubernetes/select-deletion.ts";
+import { type Deletion, selectListedDeletion, selectNamespace } from "./kubernetes/select-deletion.ts";
 import { isOperationOf } from "./operation-id.ts";
 import { Missing, readChanges } from "./read-changes.ts";
-import { assertExists, type Filter, narrowed, readableKeys, type Selection, select } from "./selection.ts";
+import { assertExists, type Filter, narrowed, readableKeys, type Selection, selectAll } from "./selection.ts";
 import type { HistoryStore } from "./store.ts";
 import { overwriteCountOf } from "./streak.ts";
 import { hullOf, originTagOf } from "./undone.ts";
@@ -31,20 +27,24 @@ export interface Choice {
   readonly namespace?: string | undefined;
 }
 
-/** One part of a choice. */
-export interface Chosen extends DeletionSelection {
-  readonly id?: ChangeId;
-  /** True if a check value has proved that none of the changes is missing. */
-  readonly isVerified?: boolean;
-  /** True for an operation that is known to have written nothing. */
-  readonly isEmptyOperation?: boolean;
-  /** True if others have sent the ID of the chosen operation too. */
-  readonly hasOtherAuthors?: boolean;
-  /** True for whole runs, whose routine writes need not be read. */
-  readonly isWholeRuns?: boolean;
-}
+/** One part of a choice. Its kind is all that the later stages know about the form of an ID. */
+export type Part = Selection & {
+  /** The ID, if the part was chosen by one. */
+  readonly idText?: string;
+} & (
+    | { readonly kind: "period" }
+    /** Open revisions reach to the present. */
+    | { readonly kind: "revisions"; readonly isSingle: boolean; readonly isOpen: boolean }
+    /** An entry of a list. Its check value has proved that none of its changes is missing. */
+    | { readonly kind: "entry" }
+    /** An empty operation is known to have written nothing. Other authors have sent its ID too. */
+    | { readonly kind: "operation"; readonly isEmpty: boolean; readonly hasOtherAuthors: boolean }
+    /** The routine writes of whole runs need not be read. */
+    | { readonly kind: "runs"; readonly isWhole: boolean }
+    | Deletion
+  );
 
-export type Parts = readonly [Chosen, ...Chosen[]];
+export type Parts = readonly [Part, ...Part[]];
 
 /** @throws UndoError if an ID does not select what it did when it was printed. */
 export async function resolveChoice(
@@ -52,14 +52,14 @@ export async function resolveChoice(
   { filter, ids = [], runs = [], namespace }: Choice,
 ): Promise<Parts> {
   const [startKey] = ids.flatMap((id) => ("scope" in id && id.scope.prefixes) || []);
-  const all = await select(store, filter, startKey);
+  const all = await selectAll(store, filter, startKey);
   assertExists(filter.revisions?.from ?? 1, all.point);
   if (namespace !== undefined) return [await selectNamespace(store, all, namespace)];
-  const parts: Chosen[] = [];
-  for (const id of ids) parts.push({ ...(await resolveId(store, all, id)), id });
+  const parts: Part[] = [];
+  for (const id of ids) parts.push({ ...(await resolveId(store, all, id)), idText: id.text });
   if (runs.length > 0) parts.push(await resolveRuns(store, all, runs));
-  const [first = all, ...others] = parts;
-  return [first, ...others];
+  const [first, ...others] = parts;
+  return [first ?? { ...all, kind: "period" }, ...others];
 }
 
 /** Returns one selection with all parts of a choice, for a list. */
@@ -67,7 +67,7 @@ export async function selectChoice(store: HistoryStore, choice: Choice): Promise
   const parts = await resolveChoice(store, choice);
   if (parts.length === 1) return parts[0];
   const span = hullOf(parts.map(({ query }) => query));
-  return narrowed(await select(store, choice.filter), span, (change) =>
+  return narrowed(await selectAll(store, choice.filter), span, (change) =>
     parts.some((part) => part.includes(change)),
   );
 }
@@ -96,16 +96,22 @@ export function chooseNote(
   );
 }
 
-async function resolveId(store: HistoryStore, all: Selection, id: ChangeId): Promise<Chosen> {
+async function resolveId(store: HistoryStore, all: Selection, id: ChangeId): Promise<Part> {
   if (id.kind === "revisions") {
     assertExists(id.from, all.point);
-    return narrowed(all, { from: id.from, to: id.to ?? all.point.revision });
+    const span = { from: id.from, to: id.to ?? all.point.revision };
+    return {
+      ...narrowed(all, span),
+      kind: "revisions",
+      isSingle: id.from === id.to,
+      isOpen: id.to === undefined,
+    };
   }
   const scope = joinScopes(all.scope, id.scope);
   if (id.kind === "operation") return { ...(await resolveOperation(store, all, id)), scope };
   if (id.scope.object !== undefined) return selectListedDeletion(store, all, id, id.scope.object);
   const { query, includes } = await resolveEntry(store, id, all.point.revision);
-  return { ...narrowed(all, query, includes), scope, isVerified: true };
+  return { ...narrowed(all, query, includes), scope, kind: "entry" };
 }
 
 /** An operation belongs to its first writer, because others can see its ID only after that write. */
@@ -113,7 +119,7 @@ async function resolveOperation(
   store: HistoryStore,
   all: Selection,
   id: Extract<ChangeId, { kind: "operation" }>,
-): Promise<Chosen> {
+): Promise<Part> {
   const { operation, from, to = all.point.revision, scope } = id;
   if (to > all.point.revision || !all.point.timelineId) throw wrongIdError(id);
   const query = { keys: await readableKeys(store, {}), from, to, operation };
@@ -133,9 +139,9 @@ async function resolveOperation(
       { kind: "otherKeys" },
       `the operation ${operation} has changed keys that you may not read, or that are outside your namespace`,
     );
-  const isEmptyOperation = owner === undefined && !hasOtherKeys;
-  if (isEmptyOperation && missing.error) throw missing.error;
-  if (isEmptyOperation && (id.to !== undefined || !isOperationOf(operation, all.point.timelineId)))
+  const isEmpty = owner === undefined && !hasOtherKeys;
+  if (isEmpty && missing.error) throw missing.error;
+  if (isEmpty && (id.to !== undefined || !isOperationOf(operation, all.point.timelineId)))
     throw wrongIdError(id);
   const part = {
     ...query,
@@ -144,13 +150,14 @@ async function resolveOperation(
   };
   return {
     ...narrowed(all, part, ({ stamp }) => originOf(stamp) === owner),
-    isEmptyOperation,
+    kind: "operation",
+    isEmpty,
     hasOtherAuthors: origins.size > 1,
   };
 }
 
 /** Selects runs from their first writes, as far as the filter's period reaches, up to the last writes that the list has seen. */
-async function resolveRuns(store: HistoryStore, all: Selection, runs: readonly BusyRun[]): Promise<Chosen> {
+async function resolveRuns(store: HistoryStore, all: Selection, runs: readonly BusyRun[]): Promise<Part> {
   const ends = new Map(runs.map(({ id, to }) => [id, to]));
   const keys = coverOf([...new Set(runs.map(({ key }) => key))].sort(compare).map((key) => ({ key })));
   const partial = new Set(runs.filter(({ isPartial }) => isPartial).map(({ id }) => id));
@@ -169,11 +176,12 @@ async function resolveRuns(store: HistoryStore, all: Selection, runs: readonly B
         from = Math.min(from, change.revision);
     if (partial.size === 0) break;
   }
-  const isWholeRuns = partial.size === 0 && all.filter.authors === undefined;
-  const part = { keys, from: partial.size === 0 ? from : 1, to, skipsRoutine: isWholeRuns };
+  const isWhole = partial.size === 0 && all.filter.authors === undefined;
+  const part = { keys, from: partial.size === 0 ? from : 1, to, skipsRoutine: isWhole };
   return {
     ...narrowed(all, part, (change) => change.revision <= (ends.get(runIdOf(change)) ?? 0)),
-    isWholeRuns,
+    kind: "runs",
+    isWhole,
   };
 }
 

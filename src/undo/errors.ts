@@ -46,14 +46,7 @@ export class UndoError extends Error {
   }
 }
 
-const THINNED_TEXT = "cannot be undone, because the change log has thinned the values before them";
-
-/** Returns the sentence with which a plan names a gap that it leaves out. */
-export function leftOutText(gap: Gap): string {
-  return gap.thinned
-    ? `The changes ${gapText(gap)} ${THINNED_TEXT}.`
-    : `Not examined: the changes ${gapText(gap)}, which can no longer be read.`;
-}
+export const THINNED_TEXT = "cannot be undone, because the change log has thinned the values before them";
 
 export function gapError(gaps: readonly Gap[]): UndoError {
   const problem = gaps[0]?.thinned ? THINNED_TEXT : "have been compacted, and are not in a change log";

@@ -1,6 +1,17 @@
 /** The engine of undo, which lists, selects, plans and writes for the CLI, the web console and the client. See DESIGN.md. */
 
+export { type ApplyOptions, apply, assertNeedsNoConsent, isComplete } from "./apply.ts";
 export { type BusyRun, groupRuns } from "./busy-runs.ts";
+export {
+  type Caveat,
+  type CaveatText,
+  caveatText,
+  type Effect,
+  gapsIn,
+  NAMED_MAX,
+  ofKind,
+  type PeriodEdge,
+} from "./caveats.ts";
 export {
   authorOf,
   type Change,
@@ -15,7 +26,6 @@ export {
 export {
   type ChangeSet,
   changeCountOf,
-  commonFolderOf,
   deletionText,
   durationText,
   effectText,
@@ -23,11 +33,21 @@ export {
 } from "./change-set.ts";
 export { ChangeSetReader } from "./change-set-reader.ts";
 export { type Choice, chooseNote, selectChoice } from "./choice.ts";
+export { type Command, commandFor, type Word } from "./command.ts";
 export { firstChangeOf } from "./entry.ts";
-export { excludedError, gapError, gapText, leftOutText, UndoError, type UndoProblem } from "./errors.ts";
+export { excludedError, gapError, gapText, UndoError, type UndoProblem } from "./errors.ts";
 export { hashOf } from "./hash.ts";
 export { type ChangeId, idOf, parseIds } from "./id.ts";
-export { coverOf, type KeySet, keySetOf, keysIn, limitedTo, namesIn, onlyKey } from "./key-set.ts";
+export {
+  commonFolderOf,
+  coverOf,
+  type KeySet,
+  keySetOf,
+  keysIn,
+  limitedTo,
+  namesIn,
+  onlyKey,
+} from "./key-set.ts";
 export { limitToConfirmed } from "./kubernetes/confirmed-plan.ts";
 export { type Clearance, checkControllerManager, managerAdvice } from "./kubernetes/controller-manager.ts";
 export { ControllerPause } from "./kubernetes/controller-manager-pause.ts";
@@ -40,13 +60,13 @@ export {
 } from "./kubernetes/key.ts";
 export { isFoldedWrite } from "./kubernetes/object-entries.ts";
 export { objectNameOf } from "./kubernetes/object-name.ts";
+export { ObjectSteps } from "./kubernetes/object-steps.ts";
 export { hasObjectView, type ObjectView, viewObject } from "./kubernetes/object-view.ts";
-export { KubernetesPolicy, type PolicyOptions } from "./kubernetes/policy.ts";
+export type { PolicyOptions } from "./kubernetes/policy.ts";
 export { endedOperationId, isOperationOf, newOperationId, startRevisionOf } from "./operation-id.ts";
 export { BATCH_BYTES, inBatches } from "./plan/batches.ts";
 export { describeDiscontinuity } from "./plan/discontinuity.ts";
 export {
-  isComplete,
   isRestored,
   Journal,
   type JournalEntry,
@@ -55,14 +75,23 @@ export {
   writesOf,
 } from "./plan/journal.ts";
 export { filter, type Keyed, type Lists, listsInMemory } from "./plan/lists.ts";
-export { type ControllerManagerNeed, isHarmful, Plan, type Step, sizeBytesOf } from "./plan/plan.ts";
+export {
+  type ControllerManagerNeed,
+  isHarmful,
+  isWrite,
+  type KeyAction,
+  Plan,
+  type Step,
+  sizeBytesOf,
+} from "./plan/plan.ts";
 export { findDeletions } from "./plan/reads.ts";
-export { applyPlan, OversizedStepError, type WriterOptions } from "./plan/writer.ts";
-export { type BuiltPlan, LeaseReader, PlanBuilder } from "./plan-builder.ts";
+export { OversizedStepError, type WriterOptions } from "./plan/writer.ts";
+export { LeaseReader, PlanBuilder } from "./plan-builder.ts";
 export { type PlanOptions, planUndo, type UndoPlan } from "./plan-undo.ts";
-export { isWrite, type KeyAction, restoreActionFor } from "./planner.ts";
+export { restoreActionFor } from "./planner.ts";
 export { Missing, readChanges } from "./read-changes.ts";
-export { type Filter, lacksStamp, type Selection, select, testOf } from "./selection.ts";
+export { type ReviewedPlan, review } from "./review.ts";
+export { type Filter, lacksStamp, type Selection, selectAll, testOf } from "./selection.ts";
 export type {
   ClusterPoint,
   Committed,

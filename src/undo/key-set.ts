@@ -103,7 +103,7 @@ export function coverOf(items: Iterable<{ readonly key: ByteString }>): KeySet {
 }
 
 /** Returns the length of the common start of two keys. */
-export function sharedLengthOf(left: string, right: string): number {
+function sharedLengthOf(left: string, right: string): number {
   let length = 0;
   while (length < left.length && left[length] === right[length]) length++;
   return length;
@@ -146,4 +146,10 @@ function matches(key: string, { first, middle, last }: Pattern): boolean {
     at += part.length;
   }
   return key.length - last.length >= at && key.endsWith(last);
+}
+
+/** Returns the longest prefix of two keys that ends with a slash. */
+export function commonFolderOf(left: string, right: string): ByteString {
+  const shared = left.slice(0, sharedLengthOf(left, right));
+  return shared.slice(0, shared.lastIndexOf("/") + 1) as ByteString;
 }

@@ -9,7 +9,7 @@ import { type ByteString, compare } from "../lib/text/byte-string.ts";
 import type { Change } from "./change.ts";
 import { type ChangeSet, isKubernetesWrite, joinsSet, originOf, PAUSE_MS_MAX } from "./change-set.ts";
 import { ChangeSetReader } from "./change-set-reader.ts";
-import type { Chosen } from "./choice.ts";
+import type { Part } from "./choice.ts";
 import { originFilterOf } from "./entry.ts";
 import { startRevisionOf } from "./operation-id.ts";
 import { type KeySetQuery, Missing, readChanges } from "./read-changes.ts";
@@ -34,19 +34,19 @@ export interface Neighbours {
 /** `first` and `last` are the oldest and the newest of the chosen changes. */
 export async function findNeighbours(
   store: HistoryStore,
-  chosen: Chosen,
+  chosen: Part,
   first: Change,
   last: Change,
 ): Promise<Neighbours> {
-  const { id, point } = chosen;
+  const { point } = chosen;
   const { stamp } = first;
   const origin = originOf(stamp);
-  if (chosen.hasOtherAuthors)
+  if (chosen.kind === "operation" && chosen.hasOtherAuthors)
     return search(store, chosen, chosen.query, (change) => originOf(change.stamp) !== origin);
   // A single revision is usually meant exactly, unless a note or an operation ties it to others.
   const isTied =
-    id?.kind === "revisions" && id.from === id.to && (stamp.note ?? stamp.operation) !== undefined;
-  if (!(id?.kind === "entry" || isTied) || !hasComparableOrigin(first)) return { sets: [] };
+    chosen.kind === "revisions" && chosen.isSingle && (stamp.note ?? stamp.operation) !== undefined;
+  if (!(isListed(chosen) || isTied) || !hasComparableOrigin(first)) return { sets: [] };
 
   const period = stamp.operation
     ? { from: startRevisionOf(stamp.operation) + 1, to: point.revision }
@@ -81,12 +81,17 @@ export async function findNeighbours(
  */
 export async function findNearbyBusyKeys(
   store: HistoryStore,
-  { id, query: { keys, only }, point, includes }: Chosen,
+  chosen: Part,
   first: Change,
   last: Change,
 ): Promise<ByteString[]> {
   const { stamp } = first;
-  if (id?.kind !== "entry" || only || stamp.operation || !hasComparableOrigin(first)) return [];
+  const {
+    query: { keys, only },
+    point,
+    includes,
+  } = chosen;
+  if (!isListed(chosen) || only || stamp.operation || !hasComparableOrigin(first)) return [];
   const period = await periodAround(store, first, last, point.revision, ROUND_PAUSE_MS_MAX);
   const query = { keys, ...period, ...originFilterOf(stamp), keysOnly: true, expectedCount: 100 };
   const found = new Set<ByteString>();
@@ -98,6 +103,10 @@ export async function findNearbyBusyKeys(
     if (count >= CHANGES_MAX) break;
   }
   return [...found].sort(compare);
+}
+
+function isListed({ kind, idText }: Part): boolean {
+  return kind === "entry" || (kind === "deletion" && idText !== undefined);
 }
 
 function hasComparableOrigin(change: Change): boolean {
@@ -112,7 +121,7 @@ function hasComparableOrigin(change: Change): boolean {
  */
 export async function findSetInProgress(
   store: HistoryStore,
-  { query: { keys }, point }: Chosen,
+  { query: { keys }, point }: Part,
   first: Change,
   stamp: JsonStamp,
 ): Promise<Span | undefined> {
@@ -168,7 +177,7 @@ async function periodAround(
 
 async function search(
   store: HistoryStore,
-  chosen: Chosen,
+  chosen: Part,
   query: KeySetQuery,
   isRelated: (change: Change) => boolean,
 ): Promise<Neighbours> {

@@ -2,11 +2,10 @@
 
 import type { ByteString } from "../lib/text/byte-string.ts";
 import { hasLease, NO_LEASE, type Version } from "./change.ts";
-import type { KubernetesPolicy } from "./kubernetes/policy.ts";
 import { newOperationId } from "./operation-id.ts";
 import type { List, Lists } from "./plan/lists.ts";
-import { Plan, type Step } from "./plan/plan.ts";
-import { isWrite, type Leases, type UndoStep } from "./planner.ts";
+import { isWrite, Plan, type Step } from "./plan/plan.ts";
+import type { Leases, UndoStep } from "./planner.ts";
 import type { ClusterPoint, UndoStore } from "./store.ts";
 import { formatUndone, type Undone } from "./undone.ts";
 
@@ -20,30 +19,21 @@ export interface BuiltPlan {
 
 /** Collects steps in any order, and returns a plan that has them in the order of their ranks. */
 export class PlanBuilder {
+  /** True once a step has been added, even one that needs no write. */
+  hasSteps = false;
   readonly #plan: Plan;
   readonly #authors = new Map<string, number>();
   readonly #ranked: List<{ readonly key: ByteString; readonly step: Step }>;
-  #hasSteps = false;
 
   constructor(lists: Lists, base: ClusterPoint) {
     this.#plan = new Plan(lists, base);
     this.#ranked = lists.sortedList();
   }
 
-  /** Adds the steps that a policy has taken. Call this after all other steps have been added. */
-  async addObjects(policy: KubernetesPolicy, from: number): Promise<void> {
-    const { steps, controllerManager } = await policy.decide(
-      { from, to: this.#plan.base.revision },
-      this.#hasSteps,
-    );
-    for (const { step, rank } of steps) this.add(step, rank);
-    this.#plan.controllerManager = controllerManager;
-  }
-
   /** By default, keys are written in the order in which they were created, because whatever a key depends on is usually older. */
   add(undoStep: UndoStep, rank = undoStep.wanted?.createRevision ?? 0): void {
     const { wanted, current, authors, ...rest } = undoStep;
-    this.#hasSteps = true;
+    this.hasSteps = true;
     if (rest.action === "unchanged") {
       this.#plan.counts.unchanged++;
       return;

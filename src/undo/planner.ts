@@ -12,17 +12,7 @@
 import type { ByteString } from "../lib/text/byte-string.ts";
 import { hasLease, isSameState, NO_LEASE, type Version } from "./change.ts";
 import type { KeyPast } from "./key-past.ts";
-
-/**
- * What happens to one key.
- *
- * - `create`, `overwrite`, `delete`: the key is written, on the condition that it is still in its current state.
- * - `unchanged`: the key already has the wanted state.
- * - `leased`: the key is skipped, because the rules for leases forbid the write.
- * - `conflict`: the key is skipped, because it has a later change.
- * - `kept`: the key is skipped, because the policy for Kubernetes' objects forbids the write.
- */
-export type KeyAction = "create" | "overwrite" | "delete" | "unchanged" | "leased" | "conflict" | "kept";
+import { isWrite, type KeyAction, type StepRemarks } from "./plan/plan.ts";
 
 export interface Leases {
   /** Returns whether a lease exists. It is called only for the lease of a wanted state. */
@@ -34,25 +24,6 @@ export interface Restoration {
   readonly key: ByteString;
   readonly wanted: Version | undefined;
   readonly current: Version | undefined;
-}
-
-/** What the user has to know about a step besides its values. */
-export interface StepRemarks {
-  /** The authors of the later changes that were not chosen. A write discards these changes, and a conflict keeps them. */
-  readonly laterAuthors?: readonly string[] | undefined;
-  /**
-   * The authors that changed the key between two chosen changes. The write restores their state, so the chosen changes before
-   * theirs are not taken back.
-   */
-  readonly keptAuthors?: readonly string[] | undefined;
-  /** True if the value to restore is itself the result of a chosen change, which can no longer be read. */
-  readonly isWantedSelected?: boolean | undefined;
-  /** Why a Kubernetes object is kept as it is, or what to check after its write. It can contain names, so escape it for display. */
-  readonly remark?: string | undefined;
-  /** True if no controller will make up for what the remark describes. */
-  readonly isLoss?: boolean | undefined;
-  /** The kubectl command that does what the step has left out. */
-  readonly command?: string | undefined;
 }
 
 /** One key of a plan. A put writes the value and the lease of `wanted`. */
@@ -148,8 +119,4 @@ function isNamedAfterLease(key: string, version: Version | undefined): boolean {
 function hasNewHolder(wanted: Version, current: Version | undefined): boolean {
   if (current === undefined || !hasLease(wanted) || !hasLease(current)) return false;
   return wanted.lease !== current.lease && wanted.createRevision !== current.createRevision;
-}
-
-export function isWrite(action: string): action is "create" | "overwrite" | "delete" {
-  return action === "create" || action === "overwrite" || action === "delete";
 }

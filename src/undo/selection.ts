@@ -38,7 +38,11 @@ export interface Selection {
  * Returns the selection of everything that passes a filter. Without a prefix, it covers the keys that the user may read.
  * @param startKey - A key that the user may read, if the filter does not show one. Only etcd needs it.
  */
-export async function select(store: HistoryStore, filter: Filter, startKey = OPEN_END): Promise<Selection> {
+export async function selectAll(
+  store: HistoryStore,
+  filter: Filter,
+  startKey = OPEN_END,
+): Promise<Selection> {
   const { since, until, revisions, authors, note, isDeletionsOnly } = filter;
   const keys = await readableKeys(store, filter);
   const point = await store.now(keys.ranges.find(({ key }) => key !== OPEN_END)?.key ?? startKey);

@@ -11,7 +11,6 @@
  */
 
 import { authorKinds, splitAuthor } from "../lib/api/stamp.ts";
-import { isKubernetesObject } from "./kubernetes/key.ts";
 
 /** Number of overwrites from which a run is routine. */
 export const ROUTINE_OVERWRITES = 10;
@@ -23,6 +22,8 @@ const SHARED_TURNS = 20;
 const TURN_BITS = 5;
 const TURN_MASK = 2 ** TURN_BITS - 1;
 const OVERWRITES_MAX = 2 ** 25 - 1;
+/** The start of a Kubernetes object in protobuf, encrypted, in CBOR or in JSON. */
+const OBJECT_START = /^(?:k8s|\xd9\xd9\xf7|\{"(?:apiVersion|kind)")/;
 
 interface StreakStamp {
   readonly authorKind: number;
@@ -53,6 +54,14 @@ export function streakAfter(
   if (turns === SHARED_TURNS) return (overwrites << TURN_BITS) | turns;
   if (previous.stamp.author !== stamp.author) return turns + 1;
   return (overwrites << TURN_BITS) | (overwrites < ROUTINE_OVERWRITES ? turns : 0);
+}
+
+/**
+ * Returns whether a key holds an object that a person may have changed. Leases are only renewed. The result determines stored state,
+ * so changing it needs a new cluster version. Undo therefore has its own test, which is free to change.
+ */
+function isKubernetesObject(key: string, value: string): boolean {
+  return key.startsWith("/") && OBJECT_START.test(value) && !/\/(?:master)?leases\//.test(key);
 }
 
 function continues(earlier: StreakStamp, later: StreakStamp): boolean {

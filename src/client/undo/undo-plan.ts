@@ -78,6 +78,8 @@ export interface UndoSummary {
    * transactions of a listed set also wrote busy keys, because those writes are left.
    */
   readonly isComplete: boolean;
+  /** What else a person should know about the plan, in the sentences of `metastore undo`. Their wording can change in any release. */
+  readonly caveats: readonly string[];
   /** The IDs of nearby change sets with the same author and note. They may belong to the same work, but are not undone. */
   readonly neighbourIds: readonly string[];
   /** True if revisions around the selected ones cannot be read, so that `laterAuthors` and `neighbourIds` may lack entries. */

@@ -5,13 +5,16 @@ import { grpcCode } from "../../lib/errors.ts";
 import { limits } from "../../lib/limits.ts";
 import { countText } from "../../lib/text/format.ts";
 import {
-  applyPlan,
+  apply,
+  assertNeedsNoConsent,
+  caveatText,
   isComplete,
   isRestored,
   Journal,
   listsInMemory,
   managerAdvice,
   OversizedStepError,
+  ofKind,
   type UndoPlan as Planned,
   parseIds,
   planUndo,
@@ -96,25 +99,34 @@ async function makePlan(
   const { overwrite, prefix, maxBytes = limits.clientUndoBytesMax, timeoutMs, signal } = options;
   const filter = { prefixes: prefix === undefined ? [] : [toSeparatedPrefix(call, prefix)] };
   const store = new ClientStore(keys, scope.leases, { timeoutMs, signal });
-  const planned = await scope.run(call, allKeys, () =>
-    planUndo(store, { ids, filter }, { lists: listsInMemory(maxBytes), overwrites: overwrite }).catch(
-      (error) => {
-        throw toClientError(error, signal);
-      },
-    ),
-  );
+  const planned = await scope.run(call, allKeys, async () => {
+    try {
+      const made = await planUndo(
+        store,
+        { ids, filter },
+        { lists: listsInMemory(maxBytes), overwrites: overwrite },
+      );
+      // A program cannot be asked.
+      assertNeedsNoConsent(made.caveats);
+      return made;
+    } catch (error) {
+      throw toClientError(error, signal);
+    }
+  });
   return toPlan(keys, scope, planned);
 }
 
 function toPlan(keys: StoreCalls, scope: Scope, planned: Planned): UndoPlan {
   const journal = new Journal(planned.plan);
   const steps = Array.from(planned.plan, toStep);
+  const { caveats } = planned;
   const summary = {
-    neighbourIds: planned.neighbours.map(({ id }) => id),
-    hasGaps: planned.laterGaps.length > 0 || planned.precedingGap !== undefined,
+    caveats: caveats.map((caveat) => caveatText(caveat).sentence),
+    neighbourIds: ofKind(caveats, "neighbours").flatMap(({ sets }) => sets.map(({ id }) => id)),
+    hasGaps: ofKind(caveats, "laterGap", "precedingGap").length > 0,
   };
   let isApplying = false;
-  const apply = async (options: WriteCallOptions = {}): Promise<UndoResult> => {
+  const applyPlan = async (options: WriteCallOptions = {}): Promise<UndoResult> => {
     checkOptions("apply", options, writeCallOptionKinds);
     if (isApplying) throw new TypeError("apply: the plan is already being applied");
     isApplying = true;
@@ -123,7 +135,7 @@ function toPlan(keys: StoreCalls, scope: Scope, planned: Planned): UndoPlan {
     });
     return {
       ...summary,
-      isComplete: isComplete(journal),
+      isComplete: isComplete(journal.results(), caveats),
       undoId: undoIdOf(writesOf(journal, planned.operation)),
       steps: Array.from(journal.results(), ([step, outcome]) => ({
         ...(steps[step.index] as UndoStep),
@@ -134,9 +146,12 @@ function toPlan(keys: StoreCalls, scope: Scope, planned: Planned): UndoPlan {
   };
   return {
     ...summary,
-    isComplete: !planned.plan.leavesOutRelated && steps.every((step) => step.isComplete),
+    isComplete: isComplete(
+      Array.from(planned.plan, (step) => [step, step.action] as const),
+      caveats,
+    ),
     steps,
-    apply,
+    apply: applyPlan,
   };
 }
 
@@ -161,7 +176,7 @@ function toStep(step: Step): UndoStep {
 async function write(
   keys: StoreCalls,
   scope: Scope,
-  { operation, note: defaultNote }: Planned,
+  { operation, note: defaultNote, caveats }: Planned,
   journal: Journal,
   { note = defaultNote, timeoutMs = scope.parts.timeoutMs, signal }: WriteCallOptions,
 ): Promise<void> {
@@ -169,7 +184,8 @@ async function write(
   const stop = signal ?? new AbortController().signal;
   try {
     await scope.run("undo", allKeys, () =>
-      applyPlan(store, journal, {
+      apply(store, journal, {
+        unaccepted: caveats,
         note,
         operation,
         retryMs: timeoutMs,

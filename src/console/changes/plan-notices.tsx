@@ -1,12 +1,17 @@
 /** Says what a plan destroys, and what it does not cover. */
 
-import { countText } from "../../lib/text/format.ts";
-import { type ChangeSet, gapText, leftOutText, type Step } from "../../undo/index.ts";
+import { shellWordOn } from "../../lib/text/shell-word.ts";
+import {
+  type Caveat,
+  type CaveatText,
+  type ChangeSet,
+  type Command,
+  caveatText,
+  type Step,
+} from "../../undo/index.ts";
 import { Button, Notice } from "../components/index.ts";
-import { PlainText } from "../keys/display.tsx";
-import { OmissionNotices, toOmissions } from "../keys/omissions.tsx";
+import { KeyText, PlainText } from "../keys/display.tsx";
 import { ChangeSetHeading } from "./change-set.tsx";
-import type { Preview } from "./run-undo.ts";
 import { ShortList } from "./short-list.tsx";
 import { keysText } from "./step-list.tsx";
 
@@ -28,82 +33,98 @@ export function Harm({ writes }: { readonly writes: readonly Step[] }) {
   );
 }
 
-interface LimitationsProps {
-  readonly preview: Preview;
-  /** If set, each neighbour has a button that calls this. */
-  readonly onUndo?: (set: ChangeSet) => void;
+interface CaveatsProps {
+  readonly caveats: readonly Caveat[];
+  /** If set, each change set that a caveat names has a button that calls this. */
+  readonly onUndo?: ((set: ChangeSet) => void) | undefined;
 }
 
-export function Limitations({ preview, onUndo }: LimitationsProps) {
-  const { gaps, precedingGap, laterGaps, unstampedCount, excluded, earlierDeletions } = preview;
-  const lines = [
-    ...gaps.map(leftOutText),
-    precedingGap &&
-      `The change set may have begun earlier, but the changes ${gapText(precedingGap)} can no longer be read.`,
-    ...laterGaps.map(
-      (gap) =>
-        `The later changes ${gapText(gap)} can no longer be read, so this undo may discard one without naming it.`,
-    ),
-    preview.busyKeys.length > 0 &&
-      `Not included: ${countText(preview.busyKeys.length, "busy key")} that the same transactions wrote. To undo those writes too, choose them under "Busy keys".`,
-    preview.nearbyBusyKeys.length > 0 &&
-      'Not included: busy keys that the same author rewrote at that time. If their values are wrong too, limit the list to that period and choose them under "Busy keys".',
-    unstampedCount > 0 &&
-      `Not included: ${countText(unstampedCount, "change")} whose author or time is not recorded.`,
-  ];
+export function Caveats({ caveats, onUndo }: CaveatsProps) {
   return (
     <>
-      {lines.map(
-        (line) =>
-          line && (
-            <Notice key={line} tone="warning">
-              {line}
-            </Notice>
-          ),
-      )}
-      <OmissionNotices omissions={toOmissions([], excluded)} />
-      {earlierDeletions.map(({ text, command }) => (
-        <Notice key={command} tone="warning">
-          {text} <code>{command}</code>.
+      {caveats.map(caveatText).map((text) => (
+        <Notice key={text.sentence} tone="warning">
+          {text.sets ? (
+            <Sets sentence={text.sentence} sets={text.sets} onUndo={onUndo} />
+          ) : (
+            <PlainText text={text.sentence} />
+          )}
+          {text.keys && <Examples keys={text.keys} />}
+          <Advice {...text} />
         </Notice>
       ))}
-      <Neighbours sets={preview.neighbours} onUndo={onUndo} />
     </>
   );
 }
 
-function Neighbours({
-  sets,
-  onUndo,
-}: {
-  readonly sets: readonly ChangeSet[];
-  readonly onUndo: LimitationsProps["onUndo"];
-}) {
-  const [first] = sets;
-  if (first === undefined) return null;
-  const { operation, note } = first.stamp;
-  const guess =
-    note === undefined ? "by the same author at about that time" : "with the same author and note";
+function Examples({ keys }: { readonly keys: readonly string[] }) {
   return (
-    <Notice tone="warning">
-      <details class="neighbours" open={onUndo !== undefined}>
-        <summary>
-          Not included: {countText(sets.length, "other change set")}{" "}
-          {operation ? "with the ID of this operation" : guess}
-        </summary>
-        <ShortList items={sets}>
-          {(set) => (
-            <li key={set.id}>
-              <ChangeSetHeading set={set} />
-              {onUndo && (
-                <Button icon="restore" onClick={() => onUndo(set)}>
-                  Undo…
-                </Button>
-              )}
-            </li>
+    <p>
+      Such as{" "}
+      {keys.map((key, index) => (
+        <span key={key}>
+          {index > 0 && ", "}
+          <KeyText bytes={key} />
+        </span>
+      ))}
+    </p>
+  );
+}
+
+function Advice({ advice = [], consoleAdvice }: CaveatText) {
+  if (consoleAdvice)
+    return (
+      <>
+        {consoleAdvice.map((text) => (
+          <p key={text}>{text}</p>
+        ))}
+      </>
+    );
+  return (
+    <>
+      {advice.map(({ text, command }) => (
+        <p key={text + commandText(command ?? [])}>
+          {text}
+          {command && (
+            <>
+              :{" "}
+              <code>
+                <KeyText bytes={commandText(command)} />
+              </code>
+            </>
           )}
-        </ShortList>
-      </details>
-    </Notice>
+        </p>
+      ))}
+    </>
+  );
+}
+
+/** The browser does not know the user's shell, so this quotes for a POSIX shell. */
+function commandText(command: Command): string {
+  return command.map((word) => shellWordOn("linux", typeof word === "string" ? word : word.key)).join(" ");
+}
+
+interface SetsProps extends Pick<CaveatsProps, "onUndo"> {
+  readonly sentence: string;
+  readonly sets: readonly ChangeSet[];
+}
+
+function Sets({ sentence, sets, onUndo }: SetsProps) {
+  return (
+    <details class="neighbours" open={onUndo !== undefined}>
+      <summary>{sentence}</summary>
+      <ShortList items={sets}>
+        {(set) => (
+          <li key={set.id}>
+            <ChangeSetHeading set={set} />
+            {onUndo && (
+              <Button icon="restore" onClick={() => onUndo(set)}>
+                Undo…
+              </Button>
+            )}
+          </li>
+        )}
+      </ShortList>
+    </details>
   );
 }

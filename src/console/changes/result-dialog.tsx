@@ -1,10 +1,10 @@
 /** Shows what an undo has done to each key. It looks like a success only if every chosen change was taken back. */
 
 import { useMemo } from "preact/hooks";
-import { isComplete, managerAdvice, UndoError, undoIdOf, writesOf } from "../../undo/index.ts";
+import { isComplete, managerAdvice, ofKind, UndoError, undoIdOf, writesOf } from "../../undo/index.ts";
 import { Button, Dialog, ErrorNotice, Notice } from "../components/index.ts";
 import { capitalized } from "./change-set.tsx";
-import { Limitations } from "./plan-notices.tsx";
+import { Caveats } from "./plan-notices.tsx";
 import { failureOf } from "./rest-store.ts";
 import type { Preview, Result } from "./run-undo.ts";
 import { keysText, type Row, StepList } from "./step-list.tsx";
@@ -37,7 +37,7 @@ export function ResultDialog({ subject, preview, result, onUndo, onClose }: Undo
     <Dialog title="Result of the undo" actions={actions} isWide onClose={onClose}>
       <Summary subject={subject} preview={preview} result={result} />
       {subject.heading}
-      <Limitations preview={preview} onUndo={(set) => onUndo(subjectOfSet(set))} />
+      <Caveats caveats={preview.caveats} onUndo={(set) => onUndo(subjectOfSet(set))} />
       <StepList rows={rows} />
     </Dialog>
   );
@@ -52,8 +52,8 @@ function Summary({
   const restoredCount = create + overwrite + deleted;
   const isAll =
     error === undefined &&
-    isComplete(journal) &&
-    leftOut.length + preview.lostGaps.length + preview.unstampedCount === 0;
+    isComplete(journal.results(), preview.caveats) &&
+    leftOut.length + ofKind(preview.caveats, "gap", "unstamped").length === 0;
   const isFull = failureOf(error).kind === "quota";
   return (
     <>

@@ -1,8 +1,8 @@
 /** Calls the engine to plan and to write an undo, within the memory that the console allows itself. */
 
-import type { Gap } from "../../lib/api/change-query.ts";
 import {
-  applyPlan,
+  type ApplyOptions,
+  apply,
   isWrite,
   Journal,
   listsInMemory,
@@ -10,7 +10,6 @@ import {
   type Step,
   UndoError,
   type UndoPlan,
-  type WriterOptions,
 } from "../../undo/index.ts";
 import { request } from "../api.ts";
 import { RestStore } from "./rest-store.ts";
@@ -24,8 +23,6 @@ const RETRY_MS = 10_000;
 
 export interface Preview extends UndoPlan {
   readonly steps: readonly Step[];
-  /** Chosen revisions that cannot be read. The user has to accept them before the plan is written. */
-  readonly lostGaps: readonly Gap[];
 }
 
 export interface Result {
@@ -43,20 +40,15 @@ export async function previewUndo(
   if (changeCount > PLAN_CHANGES_MAX)
     throw new UndoError({ kind: "tooLarge" }, `the undo has more than ${PLAN_CHANGES_MAX} changes`);
   const store = new RestStore(request, signal);
-  const lostGaps: Gap[] = [];
-  const planned = await planUndo(store, choice, {
-    lists: listsInMemory(PLAN_BYTES_MAX),
-    overwrites,
-    acceptGaps: (gaps) => void lostGaps.push(...gaps),
-  });
-  return { ...planned, steps: [...planned.plan], lostGaps };
+  const planned = await planUndo(store, choice, { lists: listsInMemory(PLAN_BYTES_MAX), overwrites });
+  return { ...planned, steps: [...planned.plan] };
 }
 
 /** Writes a plan without some of its keys. It reports a failure in its result. */
 export async function writeUndo(
   preview: Preview,
   leftOutKeys: ReadonlySet<string>,
-  options: Pick<WriterOptions, "note" | "stop" | "onProgress">,
+  options: Pick<ApplyOptions, "unaccepted" | "note" | "stop" | "onProgress">,
 ): Promise<Result> {
   const isLeftOut = ({ action, key }: Step) => isWrite(action) && leftOutKeys.has(key);
   const leftOut = preview.steps.filter(isLeftOut);
@@ -68,12 +60,15 @@ export async function writeUndo(
   );
   const journal = new Journal(plan);
   // The store gets no signal, because a stop has to wait for the outcome of the transaction in flight.
-  const error = await applyPlan(new RestStore(request), journal, {
+  const error = await apply(new RestStore(request), journal, {
     ...options,
     operation: preview.operation,
     retryMs: RETRY_MS,
     isStale: true,
     deletesAtFullQuota: true,
-  }).catch((failure) => (failure === options.stop.reason ? undefined : failure));
+  }).then(
+    () => undefined,
+    (failure) => (failure === options.stop.reason ? undefined : failure),
+  );
   return { journal, leftOut, error };
 }

@@ -3,7 +3,7 @@
 import type { ComponentChildren } from "preact";
 import { useEffect, useMemo, useRef, useState } from "preact/hooks";
 import { noteProblemOf } from "../../lib/api/stamp.ts";
-import { isHarmful, isWrite, type Step, UndoError } from "../../undo/index.ts";
+import { type Caveat, isHarmful, isWrite, type Step, UndoError } from "../../undo/index.ts";
 import { Button, Dialog, ErrorNotice, ErrorState, LoadingState, Meter, Notice } from "../components/index.ts";
 import { KeyText } from "../keys/display.tsx";
 import { changes } from "../keys/live.ts";
@@ -13,7 +13,7 @@ import { EditSwitch } from "../layout.tsx";
 import { useSession } from "../session.ts";
 import { useResource } from "../use-resource.ts";
 import { capitalized } from "./change-set.tsx";
-import { Harm, Limitations } from "./plan-notices.tsx";
+import { Caveats, Harm } from "./plan-notices.tsx";
 import { ResultDialog } from "./result-dialog.tsx";
 import { type Preview, previewUndo, type Result, writeUndo } from "./run-undo.ts";
 import { keysText, type Row, StepList } from "./step-list.tsx";
@@ -22,6 +22,7 @@ import type { UndoProps } from "./subject.tsx";
 /** What the user has confirmed. */
 interface Confirmed {
   readonly preview: Preview;
+  readonly unaccepted: readonly Caveat[];
   readonly leftOutKeys: ReadonlySet<string>;
   readonly writeCount: number;
   readonly note: string;
@@ -94,7 +95,7 @@ interface PlanProps extends UndoProps {
 }
 
 function PlanDialog({ subject, preview, isOutdated, onConfirm, onClose, children }: PlanProps) {
-  const { steps, plan, lostGaps } = preview;
+  const { steps, plan, caveats } = preview;
   const session = useSession();
   const [note, setNote] = useState(preview.note);
   const [leftOutKeys, setLeftOutKeys] = useState<ReadonlySet<string>>(new Set());
@@ -109,8 +110,10 @@ function PlanDialog({ subject, preview, isOutdated, onConfirm, onClose, children
     [writes, session.identity],
   );
   const isValid = writes.length > 0 && !forbidden && noteProblemOf(note) === undefined;
-  const canWrite = session.isEditing && isValid && (acceptsGaps || lostGaps.length === 0);
-  const confirm = () => onConfirm({ preview, leftOutKeys, writeCount: writes.length, note });
+  const gaps = caveats.filter(({ effect }) => effect === "needsConsent");
+  const unaccepted = acceptsGaps ? [] : gaps;
+  const canWrite = session.isEditing && isValid && unaccepted.length === 0;
+  const confirm = () => onConfirm({ preview, unaccepted, leftOutKeys, writeCount: writes.length, note });
   const actions = (
     <>
       <div class="undo-mode">
@@ -133,8 +136,8 @@ function PlanDialog({ subject, preview, isOutdated, onConfirm, onClose, children
           enter a prefix in the view.
         </Notice>
       )}
-      <Limitations preview={preview} />
-      {lostGaps.length > 0 && (
+      <Caveats caveats={caveats} />
+      {gaps.length > 0 && (
         <Option isChecked={acceptsGaps} onChange={setAcceptsGaps}>
           Undo only the changes that can be read
         </Option>
@@ -174,16 +177,25 @@ function Option({ isChecked, onChange, children }: OptionProps) {
   );
 }
 
-function WritingDialog({ preview, leftOutKeys, writeCount, note, ...props }: UndoProps & Confirmed) {
+function WritingDialog({
+  preview,
+  unaccepted,
+  leftOutKeys,
+  writeCount,
+  note,
+  ...props
+}: UndoProps & Confirmed) {
   const [writtenCount, setWrittenCount] = useState(0);
   const [result, setResult] = useState<Result>();
   const controller = useMemo(() => new AbortController(), []);
   useEffect(() => {
     const onProgress = (count: number) => setWrittenCount((sum) => sum + count);
-    void writeUndo(preview, leftOutKeys, { note, stop: controller.signal, onProgress }).then((ended) => {
-      setResult(ended);
-      changes.set({});
-    });
+    void writeUndo(preview, leftOutKeys, { unaccepted, note, stop: controller.signal, onProgress }).then(
+      (ended) => {
+        setResult(ended);
+        changes.set({});
+      },
+    );
     // The undo stops if the dialog disappears, as it does when the user navigates back.
     return () => controller.abort();
   }, []);

@@ -1,7 +1,7 @@
 /** Runs the engine's search for the list of the changes view. */
 
 import { useEffect, useMemo, useState } from "preact/hooks";
-import { type ChangeSet, ChangeSetReader, select } from "../../undo/index.ts";
+import { type ChangeSet, ChangeSetReader, selectAll } from "../../undo/index.ts";
 import { request } from "../api.ts";
 import { changes } from "../keys/live.ts";
 import { useSharedState } from "../shared-state.ts";
@@ -27,7 +27,7 @@ class Listing {
     this.isLoading = true;
     try {
       const store = new RestStore(request, this.controller.signal);
-      const reader = this.reader ?? new ChangeSetReader(store, await select(store, toFilter(filters)));
+      const reader = this.reader ?? new ChangeSetReader(store, await selectAll(store, toFilter(filters)));
       const count = this.sets.length + PAGE_SETS;
       this.#complete = this.#complete.concat(await reader.search(count - this.#complete.length));
       const found = [...this.#complete, ...reader.pendingSets()];

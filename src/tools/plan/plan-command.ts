@@ -23,7 +23,7 @@ import { confirm, yesFlag } from "../cli/terminal/confirm.ts";
 import { withProgress } from "../cli/terminal/progress.ts";
 import { type ControllerFlags, ControllerManager, MANAGER_NOTICE } from "./controller-manager.ts";
 import { HeldSignals } from "./held-signals.ts";
-import { PlanFile } from "./plan-file.ts";
+import { PlanFile, type PrintedCaveat } from "./plan-file.ts";
 import { countsText, keysWith, printPlan, printReport, questionFor, stoppedError } from "./report.ts";
 import { SpillFile } from "./spill-file.ts";
 import { printUndoReport } from "./undo-report.ts";
@@ -55,16 +55,20 @@ export interface PlanRun {
   readonly authors?: ReadonlyMap<string, number>;
   /** True if the question on the terminal has listed every key of the plan. */
   readonly isPlanShown?: boolean;
-  /** Sentences that the user should read before confirming. They also follow the result. */
-  readonly warnings?: readonly string[];
+  /** What the user should read before confirming. It also follows the result. */
+  readonly caveats?: readonly PrintedCaveat[];
   /** The command line that also restores the keys with later changes, if it is known. */
   readonly overwriteCommand?: string | undefined;
   /** Makes the plan again, once Kubernetes' controllers have stopped changing its objects. */
-  readonly replan?: () => Promise<{ readonly plan: Plan }>;
+  readonly replan?: () => Promise<Planned>;
   /** Called with the final plan. If it throws, nothing is written. */
   readonly beforeWrite?: (plan: Plan) => Promise<void>;
   /** The end of the sentence "skipped 3 keys that ...", and the hint of that error. */
   readonly conflicts?: { readonly cause: string; readonly hint: string };
+}
+
+interface Planned extends Pick<PlanRun, "caveats"> {
+  readonly plan: Plan;
 }
 
 /** Authors with their numbers of keys, the largest first. */
@@ -97,7 +101,7 @@ export abstract class PlanCommand extends ConnectedCommand {
     flags: { readonly "dry-run": boolean; readonly yes: boolean } & ControllerFlags,
     given: PlanRun,
   ): Promise<void> {
-    const { connected, out, command, note, warnings, overwriteCommand } = given;
+    const { connected, out, command, note, overwriteCommand } = given;
     const authors = [...(given.authors ?? [])].sort(([, left], [, right]) => right - left);
     const authorFields = given.authors && { authors: authors.map(([author, keys]) => ({ author, keys })) };
     const operation = await ifRecorded(
@@ -109,11 +113,12 @@ export abstract class PlanCommand extends ConnectedCommand {
     if (plan.writeCount === 0) return this.#report(new Journal(plan), run, undefined, undefined);
 
     const isPlanShown = !flags.yes && (await ask(plan, authors, run)) && out.isTerminal;
-    const journal = new Journal(await this.#settled(plan, flags, run));
+    const { plan: settled, caveats = [] } = await this.#settled({ ...run, plan }, flags, run);
+    const journal = new Journal(settled);
     await run.beforeWrite?.(journal.plan);
     const file = PlanFile.create(
       journal,
-      { command, note, operation, namespace: namespaceOf(connected), warnings, overwriteCommand },
+      { command, note, operation, namespace: namespaceOf(connected), caveats, overwriteCommand },
       this.spillFile,
     );
     if (file !== undefined && !journal.plan.fitsOneTransaction && !out.isJson)
@@ -122,18 +127,21 @@ export abstract class PlanCommand extends ConnectedCommand {
           `This ${command} is not atomic. If it is interrupted, finish it with: ${resumeText(file)}${this.#manager?.resumeFlag ?? ""}`,
         ),
       );
-    await this.write(journal, file, { ...run, isPlanShown }, { isStale: !flags.yes });
+    await this.write(journal, file, { ...run, caveats, isPlanShown }, { isStale: !flags.yes });
   }
 
   /** Returns a confirmed plan in the form that it has once Kubernetes' controllers can no longer interfere. */
-  async #settled(confirmed: Plan, flags: ControllerFlags, run: PlanRun): Promise<Plan> {
-    if (confirmed.controllerManager === undefined) return confirmed;
-    await this.clearControllers(confirmed, confirmed.fitsOneTransaction, flags, run);
-    const plan = await replanned(confirmed, run);
+  async #settled(confirmed: Planned, flags: ControllerFlags, run: PlanRun): Promise<Planned> {
+    const { controllerManager, fitsOneTransaction } = confirmed.plan;
+    if (controllerManager === undefined) return confirmed;
+    await this.clearControllers(confirmed.plan, fitsOneTransaction, flags, run);
+    const fresh = await replanned(confirmed, run);
     // A restarted manager can have continued the deletion while the user read the plan.
     const hasContinued =
-      plan.controllerManager?.deletionEndRevision !== confirmed.controllerManager.deletionEndRevision;
-    return hasContinued && this.#manager?.clearance === "restarted" ? this.#settled(plan, flags, run) : plan;
+      fresh.plan.controllerManager?.deletionEndRevision !== controllerManager.deletionEndRevision;
+    return hasContinued && this.#manager?.clearance === "restarted"
+      ? this.#settled(fresh, flags, run)
+      : fresh;
   }
 
   /** Checks or pauses Kubernetes' controller manager if a plan needs that. A pause lasts until the end of `write`, or of the command. */
@@ -182,11 +190,12 @@ export abstract class PlanCommand extends ConnectedCommand {
     await this.#report(journal, run, kept, error);
   }
 
-  async #printDryRun(plan: Plan, { out, fields, warnings = [] }: PlanRun, authors: Authors): Promise<void> {
+  async #printDryRun(plan: Plan, run: PlanRun, authors: Authors): Promise<void> {
+    const { out, fields } = run;
     this.exitsOnBrokenPipe = true;
     await printPlan(out, plan, { dryRun: true, ...fields });
     if (out.isJson) return;
-    for (const line of [...authorLines(authors), ...warnings]) out.notice(line);
+    for (const line of [...authorLines(authors), ...caveatLines(run)]) out.notice(line);
     out.notice(`Dry run, nothing was written. Plan: ${countsText(plan.counts)}.`);
     for (const line of atomicityLines(plan)) out.notice(line);
     if (plan.controllerManager !== undefined) out.notice(MANAGER_NOTICE);
@@ -206,10 +215,11 @@ export abstract class PlanCommand extends ConnectedCommand {
     if (isUndo)
       code = await printUndoReport(out, journal, {
         fields,
+        caveats: run.caveats ?? [],
         overwriteHint: this.withCommands(overwriteHintOf(command, overwriteCommand)),
       });
     else await printReport(out, journal, { listsWrites: false, isPlanShown, fields });
-    if (!out.isJson) for (const line of run.warnings ?? []) out.notice(line);
+    if (!out.isJson) for (const line of caveatLines(run)) out.notice(line);
     if (failure !== undefined) throw failure;
     if (journal.plan.isReversible) (isUndo ? printUndoHint : reportWrites)(this, out, writes);
     this.#summary = undefined;
@@ -239,13 +249,17 @@ export abstract class PlanCommand extends ConnectedCommand {
 }
 
 /** Shows the plan and asks. Returns true if every key was shown. Throws like {@link confirm}. */
-async function ask(plan: Plan, authors: Authors, { command, warnings = [] }: PlanRun): Promise<boolean> {
+async function ask(plan: Plan, authors: Authors, run: PlanRun): Promise<boolean> {
   const { action, details = [], isWhole } = await questionFor(plan);
   const more =
     isWhole && plan.fitsOneTransaction ? [] : ["--dry-run shows the whole plan.", ...atomicityLines(plan)];
-  if (plan.counts.conflict > 0 && command !== "import")
+  if (plan.counts.conflict > 0 && run.command !== "import")
     more.push("--overwrite would also restore the conflicts, and discard the later changes.");
-  await confirm({ action, details: [...details, ...more, ...authorLines(authors), ...warnings], yes: false });
+  await confirm({
+    action,
+    details: [...details, ...more, ...authorLines(authors), ...caveatLines(run)],
+    yes: false,
+  });
   await confirm({
     action: `undo the changes of ${authors.length} different authors`,
     yes: authors.length < 2,
@@ -254,9 +268,10 @@ async function ask(plan: Plan, authors: Authors, { command, warnings = [] }: Pla
 }
 
 /** Brings a confirmed plan up to date, and says how it has changed. */
-async function replanned(confirmed: Plan, { replan, out }: PlanRun): Promise<Plan> {
+async function replanned(confirmed: Planned, { replan, out }: PlanRun): Promise<Planned> {
   if (replan === undefined) return confirmed;
-  const { plan, addedCount, leftOutCount } = await limitToConfirmed((await replan()).plan, confirmed);
+  const fresh = await replan();
+  const { plan, addedCount, leftOutCount } = await limitToConfirmed(fresh.plan, confirmed.plan);
   if (addedCount > 0 && !out.isJson)
     out.notice(
       `Also restoring ${countText(addedCount, "object")} that these deletions took along after the plan was made.`,
@@ -265,7 +280,14 @@ async function replanned(confirmed: Plan, { replan, out }: PlanRun): Promise<Pla
     out.notice(
       `Not included: other changes to ${countText(leftOutCount, "key")} after the plan was made. To see them, run the command again with --dry-run.`,
     );
-  return plan;
+  // The user has read the notes, but must learn why the undo has become incomplete.
+  const omissionsOf = ({ caveats = [] }: Planned) => caveats.filter(({ effect }) => effect === "incomplete");
+  const added = omissionsOf(confirmed).length > 0 ? [] : omissionsOf(fresh);
+  return { plan, caveats: [...(confirmed.caveats ?? []), ...added] };
+}
+
+function caveatLines({ caveats = [] }: PlanRun): string[] {
+  return caveats.flatMap(({ lines }) => lines);
 }
 
 function atomicityLines({ fitsOneTransaction }: Plan): string[] {

@@ -21,7 +21,14 @@ import { UsageError } from "../../lib/errors.ts";
 import { LaterFormatError } from "../../lib/later-format.ts";
 import { secretBytes } from "../../lib/secure-random.ts";
 import { upgradePlan } from "../../migrations/tools/plan.ts";
-import { type ClusterPoint, Journal, type JournalEntry, Plan, type WriteLabel } from "../../undo/index.ts";
+import {
+  type ClusterPoint,
+  type Effect,
+  Journal,
+  type JournalEntry,
+  Plan,
+  type WriteLabel,
+} from "../../undo/index.ts";
 import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
 import { createPrivateDirectory, stateDirectory } from "../cli/state-directory.ts";
 import type { SpillFile } from "./spill-file.ts";
@@ -33,6 +40,12 @@ const fileName = /^metastore-\w+-[0-9a-f]+\.plan$/;
 /** The steps are written in chunks of about this many characters. */
 const CHUNK_LENGTH = 65_536;
 
+/** A caveat as the user has read it. The file has only that, so a new kind of caveat needs no new format. */
+export interface PrintedCaveat {
+  readonly effect: Effect;
+  readonly lines: readonly string[];
+}
+
 /** What a command says about its plan. */
 export interface PlanPurpose extends WriteLabel {
   /** The name of the command, such as "undo". */
@@ -40,15 +53,17 @@ export interface PlanPurpose extends WriteLabel {
   /** The namespace of the context, or "". */
   readonly namespace: string;
   /** The parts of the report that only the original command can derive. */
-  readonly warnings?: readonly string[] | undefined;
+  readonly caveats?: readonly PrintedCaveat[] | undefined;
   readonly overwriteCommand?: string | undefined;
 }
 
-interface Header extends PlanPurpose, ClusterPoint {
+interface Header extends Omit<PlanPurpose, "caveats">, ClusterPoint {
   readonly format: typeof FORMAT;
   readonly time: string;
   readonly length: number;
   readonly unchanged: number;
+  /** The lines of all caveats, and whether one of them makes the undo incomplete. */
+  readonly warnings?: readonly string[] | undefined;
   readonly leavesOutRelated: boolean;
   readonly controllerManager: Plan["controllerManager"];
 }
@@ -105,7 +120,6 @@ export class PlanFile {
     const { clusterId, timelineId, revision } = header;
     const plan = new Plan(spillFile, { clusterId, timelineId, revision });
     plan.counts.unchanged = header.unchanged;
-    plan.leavesOutRelated = header.leavesOutRelated;
     plan.controllerManager = header.controllerManager;
     while (plan.length < header.length) {
       const step = parse((await lines.next()).value);
@@ -124,7 +138,10 @@ export class PlanFile {
       else if (entry !== undefined) journal.record(entry);
     }
     const open = (): PlanFile => new PlanFile(path, openSync(path, "a"), false).#follow(journal);
-    return { header, journal, ownerPid: isRunning(pid) ? pid : undefined, open };
+    const caveats: PrintedCaveat[] = [
+      { effect: header.leavesOutRelated ? "incomplete" : "note", lines: header.warnings ?? [] },
+    ];
+    return { header, journal, caveats, ownerPid: isRunning(pid) ? pid : undefined, open };
   }
 
   /** Closes the file and keeps it for `resume`. */
@@ -144,17 +161,19 @@ export class PlanFile {
     rmSync(this.path, { force: true });
   }
 
-  #save(plan: Plan, purpose: PlanPurpose): void {
+  #save(plan: Plan, { caveats, overwriteCommand, ...purpose }: PlanPurpose): void {
     const { length, base, counts } = plan;
     const time = new Date().toISOString();
     const header: Header = {
       format: FORMAT,
       ...purpose,
+      warnings: caveats?.flatMap(({ lines }) => lines),
+      overwriteCommand,
       ...base,
       time,
       length,
       unchanged: counts.unchanged,
-      leavesOutRelated: plan.leavesOutRelated,
+      leavesOutRelated: caveats?.some(({ effect }) => effect === "incomplete") ?? false,
       controllerManager: plan.controllerManager,
     };
     let chunk = JSON.stringify(header);

@@ -4,7 +4,7 @@
  */
 
 import { countText, wrap } from "../../lib/text/format.ts";
-import type { Journal, Step } from "../../undo/index.ts";
+import type { Effect, Journal, Step } from "../../undo/index.ts";
 import { isComplete, isWrite, UNKNOWN_AUTHOR } from "../../undo/index.ts";
 import { type ExitCode, exitCode } from "../cli/errors/exit-codes.ts";
 import { toLine } from "../cli/output/escape.ts";
@@ -51,6 +51,7 @@ interface UndoResult {
 
 export interface UndoReportOptions {
   readonly fields: JsonRecord;
+  readonly caveats: readonly { readonly effect: Effect }[];
   /** The sentence that says how to restore the kept keys too. */
   readonly overwriteHint: string;
 }
@@ -59,7 +60,7 @@ export interface UndoReportOptions {
 export async function printUndoReport(
   out: Output,
   journal: Journal,
-  { fields, overwriteHint }: UndoReportOptions,
+  { fields, caveats, overwriteHint }: UndoReportOptions,
 ): Promise<ExitCode | undefined> {
   const result = resultOf(journal);
   const { discarded, kept, partial, leased, doubtful } = result;
@@ -89,7 +90,7 @@ export async function printUndoReport(
     if (!out.isJson) for (const line of remarks) out.notice(line);
   }
   if (doubtful.count > 0) return exitCode.compacted;
-  return isComplete(journal) ? undefined : exitCode.conditionFailed;
+  return isComplete(journal.results(), caveats) ? undefined : exitCode.conditionFailed;
 }
 
 function resultOf(journal: Journal): UndoResult {

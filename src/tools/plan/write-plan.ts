@@ -2,19 +2,13 @@
 
 import { ClientStore, type MetaStoreClient, MetaStoreError } from "../../client/index.ts";
 import { toBytes } from "../../lib/bytes.ts";
-import {
-  applyPlan,
-  type Journal,
-  OversizedStepError,
-  UndoError,
-  type WriterOptions,
-} from "../../undo/index.ts";
+import { type ApplyOptions, apply, type Journal, OversizedStepError, UndoError } from "../../undo/index.ts";
 import { ExplainedError } from "../cli/errors/explained-error.ts";
 import { toCommandError } from "../cli/errors/undo-problems.ts";
 import { quotedKey } from "../cli/output/escape.ts";
 import { inputError } from "./origin.ts";
 
-export interface WriteOptions extends WriterOptions {
+export interface WriteOptions extends Omit<ApplyOptions, "unaccepted"> {
   /** Cancels the requests in flight. */
   readonly cancel: AbortSignal;
   /** The source of past changes, if that is not the cluster alone. */
@@ -22,7 +16,7 @@ export interface WriteOptions extends WriterOptions {
   readonly onSend?: ClientStore["onSend"];
 }
 
-/** Throws like {@link applyPlan}. */
+/** Writes a plan whose caveats the user has accepted. Throws like {@link apply}. */
 export async function writePlan(
   client: MetaStoreClient,
   journal: Journal,
@@ -32,7 +26,7 @@ export async function writePlan(
   store.onSend = options.onSend;
   const { history } = options;
   if (history) store.changePages = (query) => history.changePages(query);
-  await applyPlan(store, journal, options).catch((error) => {
+  await apply(store, journal, { ...options, unaccepted: [] }).catch((error) => {
     if (error instanceof OversizedStepError) throw explainSize(error);
     // The command advises resuming the plan, which checks the controller manager again.
     if (error instanceof UndoError)

@@ -30,7 +30,7 @@ import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
 import { shellWord } from "../cli/output/escape.ts";
 import type { Output } from "../cli/output/output.ts";
 import { byteProgress } from "../cli/terminal/progress.ts";
-import type { Point } from "./past-reader.ts";
+import type { Point } from "./past-state.ts";
 
 export interface ArchivedKeysOptions {
   readonly location: ArchiveLocation;

@@ -16,9 +16,11 @@ import { ExitWith, exitCode } from "../cli/errors/exit-codes.ts";
 import type { Output } from "../cli/output/output.ts";
 import { noteText } from "../cli/output/stamp-text.ts";
 import { withClusterName } from "../cli/terminal/cluster-label.ts";
+import type { ProgressLine } from "../cli/terminal/progress.ts";
 import { searchedText } from "./change-set-list.ts";
 import { busyText, runsText, sampleText, summaryOf } from "./change-set-text.ts";
-import type { PastReader } from "./past-reader.ts";
+import { excludedReporter } from "./past-notices.ts";
+import type { PastStore } from "./past-store.ts";
 
 /** One search ends at this number of further sets. The user can then ask for another. */
 const SEARCH_SETS = 30;
@@ -31,22 +33,24 @@ const promptOptions = { output: process.stderr, withGuide: false };
  */
 export async function pickChanges(
   out: Output,
-  pastReader: PastReader,
+  progress: ProgressLine,
+  store: PastStore,
   filter: Filter,
 ): Promise<Choice | undefined> {
-  const reader = new ChangeSetReader(pastReader, await selectChoice(pastReader, { filter }));
+  const reader = new ChangeSetReader(store, await selectChoice(store, { filter }));
+  const reportExcluded = excludedReporter(out, progress, store, filter);
   let complete: ChangeSet[] = [];
   try {
     for (;;) {
       const [knownCount, knownGapCount] = [complete.length, reader.missing.gaps.length];
       complete = complete.concat(await reader.search(SEARCH_SETS));
-      pastReader.progress.clear();
-      for (const prefix of reader.missing.excluded) pastReader.reportExcluded(prefix, filter);
+      progress.clear();
+      for (const prefix of reader.missing.excluded) reportExcluded(prefix);
       for (const gap of reader.missing.gaps.slice(knownGapCount))
         out.notice(`The changes ${gapText(gap)} cannot be read.`);
       if (!reader.isDone && knownCount === 0)
         out.notice(
-          `To shorten the list, add a prefix${pastReader.hasAuthors ? ", --by, --note" : ", --match"} or --exclude.`,
+          `To shorten the list, add a prefix${store.recorded ? ", --match" : ", --by, --note"} or --exclude.`,
         );
       const choice = await pickAmong([...complete, ...reader.pendingSets()], knownCount, reader, filter);
       if (choice !== "further") return choice;

@@ -10,7 +10,8 @@ import { escapeControls, keyText, toJsonField } from "../cli/output/escape.ts";
 import { type JsonRecord, toPutRecord } from "../cli/output/json-records.ts";
 import { unifiedDiff } from "../cli/terminal/unified-diff.ts";
 import { SortedList, type SpillFile } from "../plan/index.ts";
-import type { PastKeys, PastReader } from "./past-reader.ts";
+import { type PastKeys, stampsOf } from "./past-state.ts";
+import type { PastStore } from "./past-store.ts";
 
 /** Maximum number and size of the differences that wait for their stamps. */
 const BATCH_KEYS = 1_000;
@@ -68,7 +69,7 @@ function differenceTypeOf(
 
 /** Yields each difference with its last change. That is undefined if a deletion is in a gap of the history. */
 export async function* withLastChanges(
-  pastReader: PastReader,
+  store: PastStore,
   comparison: Comparison,
   spillFile: () => SpillFile,
 ): AsyncGenerator<readonly [KeyDifference, LastChange | undefined], void> {
@@ -78,10 +79,10 @@ export async function* withLastChanges(
   let lastDeletionOf: DeletionLookup | undefined;
   for await (const batch of batchesOf(differencesOf(comparison))) {
     const existing = batch.flatMap((difference) => newerOf(difference) ?? []);
-    const stamps = (await pastReader.stampsOf(existing)).values();
+    const stamps = (await stampsOf(store, existing)).values();
     // Finding the deletions reads the history between the states, so it waits until a key turns out to be deleted.
     if (existing.length < batch.length)
-      lastDeletionOf ??= await findDeletions(pastReader, comparison, spillFile());
+      lastDeletionOf ??= await findDeletions(store, comparison, spillFile());
     for (const difference of batch) {
       const kv = newerOf(difference);
       if (kv === undefined) yield [difference, lastDeletionOf?.(fromBytes(difference.key))];
@@ -111,7 +112,7 @@ type DeletionLookup = (key: ByteString) => LastChange | undefined;
 
 /** Reads the deletions between two states into a list on disk, because there can be more than fit in memory. */
 async function findDeletions(
-  pastReader: PastReader,
+  store: PastStore,
   { range, before, after }: Comparison,
   spillFile: SpillFile,
 ): Promise<DeletionLookup> {
@@ -120,7 +121,7 @@ async function findDeletions(
   const to = Math.max(before.revision, after.revision);
   const query = { keys: keysIn(range), from, to, only: "delete", keysOnly: true } as const;
   const missing = new Missing();
-  for await (const { changes } of readChanges(pastReader, query, missing)) {
+  for await (const { changes } of readChanges(store, query, missing)) {
     // A deletion before a gap need not be the last one.
     if (missing.gaps.length > 0) break;
     for (const { key, revision, stamp } of changes) deletions.push({ key, last: { revision, ...stamp } });

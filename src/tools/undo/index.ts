@@ -1,8 +1,8 @@
 /** Finds past states, and connects `log`, `undo` and `rollback` to the undo engine. See DESIGN.md. */
 
+export { announceCaveats, caveatFields, caveatLines, printedCaveats } from "./caveat-output.ts";
 export { printChangeSets } from "./change-set-list.ts";
 export { pickChanges, pickNote } from "./change-set-picker.ts";
-export { changeSetRecord } from "./change-set-text.ts";
 export {
   differenceRecord,
   differencesOf,
@@ -18,14 +18,15 @@ export {
   assertNoRedoByAge,
   findRedoneOnEtcd,
   recordUndoOnEtcd,
-  redoWarnings,
   type Tokens,
 } from "./moved-period.ts";
 export { objectChangeText, valueText } from "./object-history.ts";
-export { gapError, omissionFields, reportOmissions, reportStart, reportUnstamped } from "./omissions.ts";
-export { isCompacted, type PastKeys, PastReader } from "./past-reader.ts";
-export { findPeriodEdges, type PeriodEdge, periodEdgeLines } from "./period-edges.ts";
+export { gapError, omissionFields, reportOmissions, reportStart } from "./omissions.ts";
+export { assertCanSplitAt, assertSupports } from "./past-checks.ts";
+export { excludedReporter, reportLatePeriod, reportLateTimes, reportRecorder } from "./past-notices.ts";
+export { isCompacted, type PastKeys, readHistory, readKeys, stampsOf } from "./past-state.ts";
+export { PastStore } from "./past-store.ts";
+export { findPeriodEdges } from "./period-edges.ts";
 export { planRollback } from "./rollback.ts";
-export { commandLineFor, parseChoice, repeatCommandOf } from "./selection-arguments.ts";
+export { parseChoice, repeatCommandOf } from "./selection-arguments.ts";
 export { StampReader } from "./stamp-reader.ts";
-export { acceptGaps, longerHistoryNotice, warningsOf } from "./warnings.ts";

@@ -20,7 +20,8 @@ import {
 import { currentRevision } from "../cli/input/points.ts";
 import { type Extent, SpillFile } from "../plan/index.ts";
 import { gapError } from "./omissions.ts";
-import { isCompacted, type PastReader } from "./past-reader.ts";
+import { isCompacted } from "./past-state.ts";
+import type { PastStore } from "./past-store.ts";
 
 /** How much of each revision `log` prints: a summary, every key, or every key with its values. */
 export type Detail = "summary" | "keys" | "patch";
@@ -55,6 +56,8 @@ export interface LogQuery {
   readonly detail: Detail;
   /** If true, Kubernetes' routine changes are only counted. That needs the values of a patch. */
   readonly foldsRoutine?: boolean;
+  /** Called with a prefix whose changes the change log has left out. */
+  readonly onExcluded: (prefix: Change["key"]) => void;
 }
 
 export interface FollowListener {
@@ -71,14 +74,14 @@ export class LogReader {
   /** The number of changes that lack the author or the time that the selection compares. */
   unstampedCount = 0;
   foldedCount = 0;
-  readonly #pastReader: PastReader;
+  readonly #store: PastStore;
   readonly #query: LogQuery;
   /** The size of the `changes` of the entry that is being read. */
   #groupBytes = 0;
   readonly #spillFile = new SpillFile();
 
-  constructor(pastReader: PastReader, query: LogQuery) {
-    this.#pastReader = pastReader;
+  constructor(store: PastStore, query: LogQuery) {
+    this.#store = store;
     this.#query = query;
   }
 
@@ -157,7 +160,7 @@ export class LogReader {
     from: number,
     onState: (error?: MetaStoreError) => void,
   ): AsyncGenerator<number, void> {
-    const { client } = this.#pastReader;
+    const { client } = this.#store;
     try {
       const watcher = client.watch(range, { startRevision: from });
       watcher.on("created", () => onState()).on("disconnected", onState);
@@ -177,7 +180,7 @@ export class LogReader {
     { from, to }: Span,
     order: { isOldestFirst?: boolean; expectedCount?: number },
   ): AsyncGenerator<LogEntry, void> {
-    const { selection, detail } = this.#query;
+    const { selection, detail, onExcluded } = this.#query;
     const values = {
       keysOnly: detail !== "patch",
       hasPrevious: detail === "patch",
@@ -189,10 +192,10 @@ export class LogReader {
     const includes = to > selection.query.to ? testOf(query) : selection.includes;
     const handlers = {
       onGap: this.#missing.onGap,
-      onExcluded: (prefix: Change["key"]) => this.#pastReader.reportExcluded(prefix, selection.filter),
+      onExcluded,
     };
     let entry: LogEntry | undefined;
-    for await (const { changes, endsWithinRevision } of readChanges(this.#pastReader, query, handlers)) {
+    for await (const { changes, endsWithinRevision } of readChanges(this.#store, query, handlers)) {
       this.unstampedCount += changes.filter(({ stamp }) => lacksStamp(query, stamp)).length;
       for (const change of changes.filter(includes)) {
         if (this.#query.foldsRoutine && (await isFoldedWrite(change, selection))) {

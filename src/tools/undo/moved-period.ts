@@ -20,19 +20,21 @@ import { type ByteString, fromUtf8 } from "../../lib/bytes.ts";
 import { UsageError } from "../../lib/errors.ts";
 import { secretBytes } from "../../lib/secure-random.ts";
 import {
+  type Caveat,
   type Change,
   coverOf,
   hashOf,
   isWrite,
   limitedTo,
   Missing,
+  ofKind,
   type Plan,
   readChanges,
 } from "../../undo/index.ts";
 import { ageMsOf } from "../cli/input/times.ts";
 import type { Output } from "../cli/output/output.ts";
 import { createPrivateDirectory, stateDirectory } from "../cli/state-directory.ts";
-import type { PastReader } from "./past-reader.ts";
+import type { PastStore } from "./past-store.ts";
 
 const RECORD_SUFFIX = ".undo";
 /** A script can run one command for each of many prefixes. */
@@ -42,15 +44,6 @@ const KEY_HASHES_MAX = 1_000;
 /** The words of a command line, as oclif has parsed them. */
 export type Tokens = readonly { readonly flag?: string; readonly input: string }[];
 
-/** @param redone - What an earlier undo took back, if the plan can bring some of it back. */
-export function redoWarnings(redone: Span | undefined): string[] {
-  return redone
-    ? [
-        `This can bring back changes of the revisions ${redone.from}..${redone.to}, which an earlier undo selected.`,
-      ]
-    : [];
-}
-
 /** Returns the flag with an age, such as `--since 10m`, of a command that writes. */
 export function ageFlagOf(tokens: Tokens): string | undefined {
   const age = tokens.find(
@@ -59,8 +52,9 @@ export function ageFlagOf(tokens: Tokens): string | undefined {
   return age && !tokens.some(({ flag }) => flag === "dry-run") ? `--${age.flag} ${age.input}` : undefined;
 }
 
-/** @throws UsageError if a command that writes has selected such a plan by an age. */
-export function assertNoRedoByAge(redone: Span | undefined, tokens: Tokens): void {
+/** @throws UsageError if a command that writes has selected by an age a plan that can bring undone changes back. */
+export function assertNoRedoByAge(caveats: readonly Caveat[], tokens: Tokens): void {
+  const redone = ofKind(caveats, "redone")[0]?.span;
   const ageFlag = ageFlagOf(tokens);
   if (redone === undefined || ageFlag === undefined) return;
   throw new UsageError(
@@ -84,39 +78,39 @@ interface UndoRecord {
 }
 
 /**
- * Returns what an earlier undo on etcd took back, if a plan for some of its keys includes that undo but not all that it took back.
+ * Returns a caveat with what an earlier undo on etcd took back, if a plan for some of its keys includes that undo but not all that it took back.
  * @param span - The revisions that the plan takes back.
  */
 export async function findRedoneOnEtcd(
-  pastReader: PastReader,
+  store: PastStore,
   plan: Plan,
   span: Span | undefined,
-): Promise<Span | undefined> {
-  const { recording, client } = pastReader;
-  if (recording === undefined || span === undefined) return undefined;
+): Promise<Caveat[]> {
+  const { recorded, client } = store;
+  if (recorded === undefined || span === undefined) return [];
   // A restored etcd can have the same cluster ID, so the user's older records may be from another timeline.
-  const own = readRecords(userFolderOf(plan)).filter(({ timeMs }) => timeMs >= recording.startTimeMs);
-  const records = [...readRecords(recording.path), ...own]
+  const own = readRecords(userFolderOf(plan)).filter(({ timeMs }) => timeMs >= recorded.startTimeMs);
+  const records = [...readRecords(recorded.path), ...own]
     .filter(({ undone }) => undone.from < span.from && span.to > undone.to)
     .sort((left, right) => left.plannedRevision - right.plannedRevision);
-  if (records.length === 0) return undefined;
+  if (records.length === 0) return [];
   const hashes = new Set(records.flatMap(({ keyHashes }) => keyHashes));
   const keysByHash = new Map<number, ByteString>();
   for (const { key, action } of plan)
     if (isWrite(action) && hashes.has(keyHashOf(client, key))) keysByHash.set(keyHashOf(client, key), key);
   // Until a compaction, rollback also restores the keys that the recorder excludes.
-  const stores = [pastReader.quiet(), new ClientStore(client, client.leases)];
+  const stores = [store, new ClientStore(client, client.leases)];
   for (const { undone, plannedRevision, keyHashes } of records.reverse()) {
     const keys = keyHashes.flatMap((hash) => keysByHash.get(hash) ?? []);
     // An undo writes a key only if it is unchanged since the plan. Only its next change can be the undo's, even if `resume` made it.
     const later = { from: plannedRevision + 1, to: plan.base.revision };
     for await (const { key, revision } of readFirstChanges(stores, keys, later)) {
-      if (revision >= span.from) return undone;
+      if (revision >= span.from) return [{ kind: "redone", effect: "note", span: undone }];
       // The writes of older undos to this key precede the span too.
       keysByHash.delete(keyHashOf(client, key));
     }
   }
-  return undefined;
+  return [];
 }
 
 /** Yields the first known change of each key in a span. Each store is asked for the keys that the previous one excludes. */
@@ -143,13 +137,13 @@ async function* readFirstChanges(
 
 /** @throws UsageError if the record cannot be saved and the command has an age, because nothing would stop its repetition. */
 export async function recordUndoOnEtcd(
-  { recording, client }: PastReader,
+  { recorded, client }: PastStore,
   out: Output,
   plan: Plan,
   undone: Span | undefined,
   tokens: Tokens,
 ): Promise<void> {
-  const folder = recording?.path ?? userFolderOf(plan);
+  const folder = recorded?.path ?? userFolderOf(plan);
   if (folder === undefined || undone === undefined) return;
   const stride = Math.ceil(plan.writeCount / KEY_HASHES_MAX);
   const keyHashes: number[] = [];

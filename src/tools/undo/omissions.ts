@@ -2,8 +2,12 @@
 
 import type { Gap } from "../../lib/api/change-query.ts";
 import type { ByteString } from "../../lib/bytes.ts";
-import { countText } from "../../lib/text/format.ts";
-import { excludedError as excludedProblem, gapError as gapProblem, gapText } from "../../undo/index.ts";
+import {
+  caveatText,
+  excludedError as excludedProblem,
+  gapError as gapProblem,
+  gapText,
+} from "../../undo/index.ts";
 import type { CommandError } from "../cli/errors/exit-codes.ts";
 import { OLDER_HINT, toCommandError } from "../cli/errors/undo-problems.ts";
 import type { JsonRecord } from "../cli/output/json-records.ts";
@@ -28,11 +32,6 @@ export function reportStart(out: Output, start: Gap): void {
   out.notice(`The history ${gapText(start)} is no longer kept; ${OLDER_HINT}.`);
 }
 
-export function reportUnstamped(out: Output, unstampedCount: number): void {
-  if (unstampedCount > 0)
-    out.notice(`Left out ${countText(unstampedCount, "change")} without a recorded author or time.`);
-}
-
 /**
  * Says which changes a list lacks.
  * @throws CommandError (exit code 8) if the history has a gap, or if `isStartNeeded` and its start is missing.
@@ -43,7 +42,8 @@ export function reportOmissions(
   unstampedCount: number,
   isStartNeeded: boolean,
 ): void {
-  reportUnstamped(out, unstampedCount);
+  if (unstampedCount > 0)
+    out.notice(caveatText({ kind: "unstamped", effect: "note", count: unstampedCount }).sentence);
   if (gaps.some(({ isStart }) => !isStart || isStartNeeded)) throw gapError(gaps);
   if (out.format !== "json") for (const start of gaps) reportStart(out, start);
 }

@@ -3,40 +3,41 @@
  * changes of a second the time of the first one. A recorder gives a change the time at which it was received.
  */
 
-import type { Span } from "../../lib/api/change-query.ts";
 import {
-  type BusyRun,
+  type Caveat,
   type ChangeSet,
   ChangeSetReader,
   type Choice,
+  commandFor,
   hullOf,
+  type PeriodEdge,
   selectChoice,
 } from "../../undo/index.ts";
 import { DELAY_MS_MAX } from "../record/index.ts";
-import { busyText, headlineOf } from "./change-set-text.ts";
-import type { PastReader } from "./past-reader.ts";
-import { commandLineFor, originWordsOf } from "./selection-arguments.ts";
-import { NAMED_MAX } from "./warnings.ts";
+import type { PastStore } from "./past-store.ts";
+import { originWordsOf } from "./selection-arguments.ts";
 
 const SECOND_MS = 1_000;
 
-/** The changes at one end of a period that pass the other filters. */
-export interface PeriodEdge extends Span {
-  readonly flag: "since" | "until";
-  readonly isIncluded: boolean;
-  readonly sets: readonly ChangeSet[];
-  readonly runs: readonly BusyRun[];
-}
-
-/** Returns the ends of the period that have such changes. The changes that a list leaves out, such as locks, do not count. */
-export async function findPeriodEdges(pastReader: PastReader, choice: Choice): Promise<PeriodEdge[]> {
+/**
+ * Returns the ends of the period that have such changes. The changes that a list leaves out, such as locks, do not count.
+ * @param verb - The command to suggest for those changes.
+ */
+export async function findPeriodEdges(
+  store: PastStore,
+  choice: Choice,
+  verb: "undo" | "log",
+): Promise<(Caveat & PeriodEdge)[]> {
   const [sinceMs, untilMs] = [choice.filter.since?.getTime(), choice.filter.until?.getTime()];
-  const edges: PeriodEdge[] = [];
+  const edges: (Caveat & PeriodEdge)[] = [];
   const add = async (side: Pick<PeriodEdge, "flag" | "isIncluded">, firstMs: number, lastMs: number) => {
-    const found = firstMs <= lastMs && (await changesBetween(pastReader.quiet(), choice, firstMs, lastMs));
-    if (found) edges.push({ ...side, ...found });
+    const found = firstMs <= lastMs && (await changesBetween(store, choice, firstMs, lastMs));
+    if (!found) return;
+    // A recorder is usually late by milliseconds, so the changes after --until are only named.
+    const effect = side.flag === "since" ? "incomplete" : "note";
+    edges.push({ kind: "periodEdge", effect, ...side, ...found, command: commandOf(found, choice, verb) });
   };
-  const isRecorded = !pastReader.hasAuthors;
+  const isRecorded = store.recorded !== undefined;
   if (sinceMs !== undefined && !isRecorded)
     await add({ flag: "since", isIncluded: false }, startOfSecond(sinceMs), sinceMs - 1);
   if (untilMs === undefined) return edges;
@@ -50,38 +51,18 @@ export async function findPeriodEdges(pastReader: PastReader, choice: Choice): P
   return edges;
 }
 
-/** @param suggest - Adapts a command to the program's name and the connection flags. */
-export function periodEdgeLines(
-  edge: PeriodEdge,
-  choice: Choice,
-  command: "undo" | "log",
-  suggest: (command: string) => string,
-): string[] {
-  const { flag, isIncluded, sets, runs } = edge;
-  const doubt =
-    flag === "until" && !isIncluded
-      ? "before --until, and were recorded later"
-      : `after --${flag}, in the same second`;
-  const label = command === "undo" ? "To undo those too" : "To list those";
-  return [
-    `${isIncluded ? "Included" : "Not included"}: changes that may be from ${doubt}:`,
-    ...sets.slice(0, NAMED_MAX).map((set) => `  ${set.id}  ${headlineOf(set)}`),
-    ...(sets.length > NAMED_MAX ? [`  and ${sets.length - NAMED_MAX} more`] : []),
-    ...(runs.length > 0 ? [`  ${busyText(runs)}`] : []),
-    isIncluded
-      ? `They have the revisions ${edge.from}..${edge.to}. To separate them, use --rev instead of times.`
-      : `${label}: ${suggest(commandFor(edge, choice, command))}`,
-  ];
-}
-
 /** The command has no times, because a longer period could include the writes of the first undo. */
-function commandFor({ from, to, sets }: PeriodEdge, { filter, ids = [] }: Choice, command: string): string {
-  if (ids.length > 0) return commandLineFor({}, command, ...sets.map(({ id }) => id));
-  return commandLineFor(filter, command, "--rev", `${from}..${to}`, ...originWordsOf(filter));
+function commandOf(
+  { from, to, sets }: Pick<PeriodEdge, "from" | "to" | "sets">,
+  { filter, ids = [] }: Choice,
+  verb: string,
+): PeriodEdge["command"] {
+  if (ids.length > 0) return commandFor({}, verb, ...sets.map(({ id }) => id));
+  return commandFor(filter, verb, "--rev", `${from}..${to}`, ...originWordsOf(filter));
 }
 
 async function changesBetween(
-  store: PastReader,
+  store: PastStore,
   { filter, ids = [] }: Choice,
   firstMs: number,
   lastMs: number,

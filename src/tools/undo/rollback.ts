@@ -3,44 +3,48 @@
 import { toVersion } from "../../change-log/to-undo.ts";
 import { type KeyRange, type KeyValue, thinnedError } from "../../client/index.ts";
 import { ANY_UNDO, type Span } from "../../lib/api/change-query.ts";
-import { EMPTY, fromBytes, OPEN_END, prefixEnd, toBytes } from "../../lib/bytes.ts";
+import { EMPTY, fromBytes, OPEN_END, prefixEnd } from "../../lib/bytes.ts";
 import { UsageError } from "../../lib/errors.ts";
 import {
   authorOf,
-  type BuiltPlan,
+  type Caveat,
+  commandFor,
   firstChangeOf,
   isUnwantedRoutine,
-  KubernetesPolicy,
   keysIn,
   LeaseReader,
   Missing,
+  ObjectSteps,
   PlanBuilder,
   type PolicyOptions,
+  type ReviewedPlan,
   readChanges,
   restoreActionFor,
+  review,
   undoneBefore,
 } from "../../undo/index.ts";
 import { ExplainedError } from "../cli/errors/explained-error.ts";
 import { thinnedHint } from "../cli/errors/undo-problems.ts";
-import { keyText, shellWord } from "../cli/output/escape.ts";
+import { commandText } from "../cli/output/command-text.ts";
 import type { SpillFile } from "../plan/index.ts";
 import { readBase } from "../plan/index.ts";
 import { withLastChanges } from "./differences.ts";
 import { findRedoneOnEtcd } from "./moved-period.ts";
-import type { PastReader, Point } from "./past-reader.ts";
+import { type Point, readKeys } from "./past-state.ts";
+import type { PastStore } from "./past-store.ts";
 
 /**
  * Returns the plan, the revision of the point, and the revisions that it takes back. The authors are those of the last change of each key.
  * @throws UsageError if the revision does not exist yet.
  */
 export async function planRollback(
-  pastReader: PastReader,
+  store: PastStore,
   range: KeyRange,
   point: Point,
   spillFile: SpillFile,
-  options: PolicyOptions = {},
-): Promise<BuiltPlan & { readonly to: number; readonly span: Span; readonly redoneSpan: Span | undefined }> {
-  const { client } = pastReader;
+  { isExplicit = false, ...options }: PolicyOptions & { readonly isExplicit?: boolean } = {},
+): Promise<ReviewedPlan & { readonly to: number; readonly span: Span }> {
+  const { client } = store;
   const start = await readBase(client, range);
   if ((point.rev ?? 0) > start.revision) {
     throw new UsageError(
@@ -48,8 +52,8 @@ export async function planRollback(
       `specify revision ${start.revision} or an earlier one`,
     );
   }
-  const past = await pastReader.readKeys(range, point, { acceptsThinned: true });
-  const before = await pastReader.readKeys(range, {});
+  const past = await readKeys(store, range, point, { acceptsThinned: true });
+  const before = await readKeys(store, range, {});
   // The keys of the past state that have no difference are unchanged.
   let unchanged = 0;
   async function* countedPages(): AsyncGenerator<readonly KeyValue[]> {
@@ -60,14 +64,11 @@ export async function planRollback(
     }
   }
   const after = { ...past, pages: countedPages() };
-  const builder = new PlanBuilder(spillFile, { ...start, revision: before.revision });
-  const leases = new LeaseReader(pastReader);
-  const policy = new KubernetesPolicy(pastReader, options);
-  for await (const [difference, last] of withLastChanges(
-    pastReader,
-    { range, before, after },
-    () => spillFile,
-  )) {
+  const present = { ...start, revision: before.revision };
+  const steps = new PlanBuilder(spillFile, present);
+  const leases = new LeaseReader(store);
+  const objectSteps = new ObjectSteps({ isExplicit });
+  for await (const [difference, last] of withLastChanges(store, { range, before, after }, () => spillFile)) {
     const current = toVersion(difference.before?.message);
     const wanted = toVersion(difference.after?.message);
     if (wanted !== undefined) unchanged--;
@@ -80,35 +81,39 @@ export async function planRollback(
       action: restoreActionFor(restoration, leases),
       authors: author === undefined ? [] : [author],
     };
-    if (!policy.takes(step)) builder.add(step);
+    if (!objectSteps.takes(step)) steps.add(step);
   }
-  await builder.addObjects(policy, after.revision + 1);
   const period = { from: after.revision + 1, to: before.revision };
-  const span = await fromFirstChange(pastReader, range, period);
-  const planned = builder.finish({ parts: [span], unchangedCount: 0 });
+  const span = await fromFirstChange(store, range, period);
+  const undone = { parts: [span], unchangedCount: 0 };
+  const planned = await review(
+    store,
+    { point: present, span: period, steps, objectSteps, undone, caveats: [] },
+    options,
+  );
   planned.plan.counts.unchanged += unchanged;
-  const redoneSpan =
+  const caveats =
     start.timelineId && planned.plan.writeCount > 0
-      ? await findRedone(pastReader, range, period)
-      : await findRedoneOnEtcd(pastReader, planned.plan, period);
-  return { ...planned, to: after.revision, span, redoneSpan };
+      ? await findRedone(store, range, period)
+      : await findRedoneOnEtcd(store, planned.plan, period);
+  return { ...planned, note: `rollback to ${after.revision}`, to: after.revision, span, caveats };
 }
 
 /** Starts a span at the first change in a range, so that the writes to other keys do not count as taken back. */
-async function fromFirstChange(pastReader: PastReader, range: KeyRange, span: Span): Promise<Span> {
+async function fromFirstChange(store: PastStore, range: KeyRange, span: Span): Promise<Span> {
   const missing = new Missing();
-  const first = await firstChangeOf(pastReader, { keys: keysIn(range), ...span }, missing);
+  const first = await firstChangeOf(store, { keys: keysIn(range), ...span }, missing);
   return first === undefined || missing.error ? span : { ...span, from: first.revision };
 }
 
-/** Returns what an undo in a span took back, if that began before the span. etcd records no undos. */
-async function findRedone(pastReader: PastReader, range: KeyRange, span: Span): Promise<Span | undefined> {
+/** Returns a caveat with what an undo in a span took back, if that began before the span. etcd records no undos. */
+async function findRedone(store: PastStore, range: KeyRange, span: Span): Promise<Caveat[]> {
   const query = { keys: keysIn(range), ...span, operation: ANY_UNDO, keysOnly: true, skipsRoutine: true };
-  for await (const { changes } of readChanges(pastReader, query, new Missing())) {
+  for await (const { changes } of readChanges(store, query, new Missing())) {
     const redone = changes.map(({ stamp }) => undoneBefore(stamp.undoes, span.from)).find(Boolean);
-    if (redone !== undefined) return redone;
+    if (redone !== undefined) return [{ kind: "redone", effect: "note", span: redone }];
   }
-  return undefined;
+  return [];
 }
 
 /** Kubernetes' leases are the first values that a full log drops, and a rollback never writes them. */
@@ -117,7 +122,9 @@ function assertKept(version: KeyValue["message"], { key, rangeEnd }: KeyRange, r
   const error = thinnedError(version);
   const prefix = key === OPEN_END ? EMPTY : key;
   if (rangeEnd !== prefixEnd(prefix)) throw error;
-  const command = `metastore undo --all ${shellWord(keyText(toBytes(prefix)))} --rev ${revision + 1}.. --skip-gaps`;
+  const command = commandText(
+    commandFor({}, "undo", "--all", { key: prefix }, "--rev", `${revision + 1}..`, "--skip-gaps"),
+  );
   throw new ExplainedError(error, {
     hint: `${thinnedHint(version.key)}; to restore the other keys, run "${command}"`,
   });

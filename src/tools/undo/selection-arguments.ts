@@ -1,10 +1,17 @@
 /** Turns the arguments of `log` and `undo` into a choice for the engine, and into the commands that their hints suggest. */
 
-import { type ByteString, fromBytes, toBytes } from "../../lib/bytes.ts";
+import { type ByteString, fromBytes } from "../../lib/bytes.ts";
 import { UsageError } from "../../lib/errors.ts";
-import { type ChangeId, type Choice, type Filter, parseIds, type UndoPlan } from "../../undo/index.ts";
+import {
+  type ChangeId,
+  type Choice,
+  type Command,
+  commandFor,
+  type Filter,
+  parseIds,
+  type UndoPlan,
+} from "../../undo/index.ts";
 import { parseRevisionRange } from "../cli/input/points.ts";
-import { keyText, shellWord } from "../cli/output/escape.ts";
 
 /** The values of `selectionFlags`. */
 export interface SelectionFlagValues {
@@ -61,24 +68,9 @@ export function parseChoice(
   return { filter, ids };
 }
 
-/** Returns a command line that applies `words` to the same keys as a filter, such as `metastore undo 4711 config/`. */
-export function commandLineFor(
-  { prefixes = [], match = [], exclude = [], isDeletionsOnly }: Filter,
-  ...words: string[]
-): string {
-  const textOf = (key: ByteString) => keyText(toBytes(key));
-  const scope = [
-    ...(prefixes.some(({ length }) => length === 0) ? [] : prefixes.map(textOf)),
-    ...match.flatMap((pattern) => ["--match", textOf(pattern)]),
-    ...exclude.flatMap((pattern) => ["--exclude", textOf(pattern)]),
-    ...(isDeletionsOnly ? ["--deleted"] : []),
-  ];
-  return ["metastore", ...words, ...scope.map(shellWord)].join(" ");
-}
-
 /** Returns the flags for the authors and the note of a filter. */
 export function originWordsOf({ authors = [], note }: Filter): string[] {
-  return [...authors.flatMap((author) => ["--by", author]), ...(note ? ["--note", note] : [])].map(shellWord);
+  return [...authors.flatMap((author) => ["--by", author]), ...(note ? ["--note", note] : [])];
 }
 
 /**
@@ -88,13 +80,12 @@ export function originWordsOf({ authors = [], note }: Filter): string[] {
 export function repeatCommandOf(
   { ids = [], runs, namespace, filter }: Choice,
   { selectedSpan }: UndoPlan,
-): string | undefined {
+): Command | undefined {
   if (selectedSpan === undefined || (runs ?? namespace) !== undefined) return undefined;
   const { from, to } = selectedSpan;
   const hasPeriod = (filter.since ?? filter.until ?? filter.revisions) !== undefined;
   const isOpen = ids.some((id) => id.kind === "revisions" && id.to === undefined);
-  const commandWith = (...words: string[]) =>
-    commandLineFor(filter, "undo", ...words, ...originWordsOf(filter));
+  const commandWith = (...words: string[]) => commandFor(filter, "undo", ...words, ...originWordsOf(filter));
   if (ids.length > 0 && !hasPeriod && !isOpen) return commandWith(...ids.map(({ text }) => text));
   // With --rev, an ID that consists of revisions would be a prefix.
   const named = ids.filter(({ kind }) => kind !== "revisions");

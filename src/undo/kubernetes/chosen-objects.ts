@@ -2,7 +2,7 @@
 
 import { type ByteString, compare } from "../../lib/text/byte-string.ts";
 import { type Change, UNKNOWN_AUTHOR } from "../change.ts";
-import type { Chosen } from "../choice.ts";
+import type { Part } from "../choice.ts";
 import { coverOf, intersection, keySetOf } from "../key-set.ts";
 import type { UndoStep } from "../planner.ts";
 import { Missing } from "../read-changes.ts";
@@ -19,7 +19,7 @@ import {
 import { containerKeysOf, keyOf, locate, routineNameOf } from "./key.ts";
 import { type Decoder, loadDecoder } from "./object.ts";
 import type { Intent } from "./object-rules.ts";
-import { type EncryptionOptions, KubernetesPolicy, type PolicyOptions } from "./policy.ts";
+import type { ObjectIntents } from "./object-steps.ts";
 import { findClusters } from "./select-deletion.ts";
 import {
   beginsDeletion,
@@ -35,6 +35,12 @@ import {
   stateOf,
   versionOf,
 } from "./state.ts";
+
+export interface IntentOptions {
+  readonly overwrites?: boolean | undefined;
+  /** If true, an encrypted object that was written just before its removal gets the version before that. */
+  readonly prefersEarlierEncrypted?: boolean | undefined;
+}
 
 export class ChosenObjects {
   readonly #store: HistoryStore;
@@ -80,8 +86,8 @@ export class ChosenObjects {
   }
 
   /** Yields the marks that a selection of deletions lacks, and what the deletions of a period have taken along after its end. */
-  async *impliedBy(part: Chosen, { onGap }: Missing): AsyncGenerator<Change, void> {
-    if (part.root !== undefined || (part.id !== undefined && part.id.kind !== "revisions")) return;
+  async *impliedBy(part: Part, { onGap }: Missing): AsyncGenerator<Change, void> {
+    if (part.kind === "entry" || part.kind === "operation" || part.kind === "deletion") return;
     await this.decode();
     const { query, point } = part;
     // The read of the part itself has reported the excluded prefixes.
@@ -145,18 +151,16 @@ export class ChosenObjects {
   }
 
   /** Ends the collection. */
-  async policyFor(
-    parts: readonly Chosen[],
-    options: EncryptionOptions & PolicyOptions,
-  ): Promise<KubernetesPolicy> {
+  async readIntents(parts: readonly Part[], options: IntentOptions): Promise<ObjectIntents> {
     await this.#sort();
     await this.#findUnmarked(options.prefersEarlierEncrypted === true, parts[0]?.point.revision ?? 0);
-    return new KubernetesPolicy(this.#store, {
-      ...options,
-      isExplicit: parts.every(({ id }) => id !== undefined && (id.kind !== "revisions" || id.from === id.to)),
+    return {
+      isExplicit: parts.every((part) =>
+        part.kind === "revisions" ? part.isSingle : part.idText !== undefined,
+      ),
       possiblyMarked: this.possiblyMarked,
       intentOf: (step) => this.#intentOf(step, options.overwrites === true),
-    });
+    };
   }
 
   /** Reads what preceded the removals of encrypted objects. */

@@ -10,9 +10,8 @@ import { UndoError } from "../errors.ts";
 import { inBatches } from "../plan/batches.ts";
 import type { Journal } from "../plan/journal.ts";
 import { filter } from "../plan/lists.ts";
-import { type Plan, type Step, sizeBytesOf } from "../plan/plan.ts";
+import { isWrite, type Plan, type Step, sizeBytesOf } from "../plan/plan.ts";
 import { readVersions } from "../plan/reads.ts";
-import { isWrite } from "../planner.ts";
 import type { UndoStore } from "../store.ts";
 import { type CascadeEvent, Cascades, cascadeEventOf } from "./cascades.ts";
 import { DEFINITIONS, locate } from "./key.ts";
@@ -62,9 +61,7 @@ export async function limitToConfirmed(fresh: Plan, confirmed: Plan): Promise<Li
       addedCount++;
     } else leftOutCount++;
   }
-  const plan = fresh.withSteps(steps);
-  plan.leavesOutRelated ||= confirmed.leavesOutRelated;
-  return { plan, addedCount, leftOutCount };
+  return { plan: fresh.withSteps(steps), addedCount, leftOutCount };
 }
 
 /** If this is false, the old step stays. It is skipped, or its condition fails. */

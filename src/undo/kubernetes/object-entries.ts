@@ -5,17 +5,11 @@
 
 import type { ByteString } from "../../lib/text/byte-string.ts";
 import type { Change } from "../change.ts";
-import {
-  type ChangeSet,
-  commonFolderOf,
-  isKubernetesWrite,
-  isUnlabelled,
-  SAMPLE_KEYS_MAX,
-} from "../change-set.ts";
+import { type ChangeSet, isKubernetesWrite, isUnlabelled, SAMPLE_KEYS_MAX } from "../change-set.ts";
 import type { ChangeSetGrouper } from "../change-set-grouper.ts";
 import { UndoError } from "../errors.ts";
 import { entryId } from "../id.ts";
-import { namesIn } from "../key-set.ts";
+import { commonFolderOf, namesIn } from "../key-set.ts";
 import { Missing, readChanges } from "../read-changes.ts";
 import type { Selection } from "../selection.ts";
 import type { HistoryStore } from "../store.ts";

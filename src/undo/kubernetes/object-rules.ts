@@ -1,7 +1,8 @@
 /** The rules of the policy that need only the versions of one object. DESIGN.md gives their reasons. */
 
 import type { Change } from "../change.ts";
-import type { KeyAction, StepRemarks, UndoStep } from "../planner.ts";
+import type { KeyAction, StepRemarks } from "../plan/plan.ts";
+import type { UndoStep } from "../planner.ts";
 import { DEFINITIONS, holdsObject, isCustomResource, isTransient, type Location } from "./key.ts";
 import {
   hasFinalizer,

@@ -5,31 +5,17 @@ import { UNKNOWN_AUTHOR } from "../change.ts";
 import { UndoError } from "../errors.ts";
 import { keySetOf } from "../key-set.ts";
 import type { ControllerManagerNeed } from "../plan/plan.ts";
+import { isWrite } from "../plan/plan.ts";
 import { readVersions } from "../plan/reads.ts";
-import { isWrite, type UndoStep } from "../planner.ts";
+import type { UndoStep } from "../planner.ts";
 import { Missing } from "../read-changes.ts";
 import type { HistoryStore } from "../store.ts";
 import { systemTime } from "./controller-manager.ts";
-import {
-  COMPACTION_KEY,
-  DEFINITIONS,
-  holdsObject,
-  keyOfNamespace,
-  type Location,
-  locate,
-  routineNameOf,
-  USUAL_PREFIXES,
-} from "./key.ts";
+import { DEFINITIONS, keyOfNamespace, type Location, locate, USUAL_PREFIXES } from "./key.ts";
 import { readLastVersions } from "./last-versions.ts";
 import { type Decoder, loadDecoder } from "./object.ts";
-import {
-  type Candidate,
-  type Intent,
-  jobOfLostPod,
-  verdictFor,
-  withLaterEdit,
-  withSafeVersion,
-} from "./object-rules.ts";
+import { type Candidate, jobOfLostPod, verdictFor, withLaterEdit, withSafeVersion } from "./object-rules.ts";
+import type { ObjectSteps } from "./object-steps.ts";
 import { type Decision, type RelationOptions, Relations } from "./relations.ts";
 import {
   beginsDeletion,
@@ -49,17 +35,7 @@ import { folderOf, readSurroundings } from "./surroundings.ts";
 const cascadingResources = new Set(["namespaces", "services", "nodes", DEFINITIONS]);
 const IGNORED_REMARK = "Kubernetes maintains pods, events, leases, allocations and status by itself";
 
-export interface EncryptionOptions extends Pick<RelationOptions, "acceptsOldEncryptionKey"> {
-  /** If true, an encrypted object that was written just before its removal gets the version before that. */
-  readonly prefersEarlierEncrypted?: boolean | undefined;
-}
-
-export interface PolicyOptions extends RelationOptions {
-  /** Returns what the chosen changes of an object ask for. Without this function, every later change is undone, as in a rollback. */
-  readonly intentOf?: ((step: UndoStep) => Intent | undefined) | undefined;
-  /** The `kept` steps of objects without a chosen change. */
-  readonly possiblyMarked?: readonly UndoStep[];
-}
+export type PolicyOptions = Omit<RelationOptions, "isExplicit">;
 
 export interface PolicyResult {
   readonly steps: readonly { readonly step: UndoStep; readonly rank?: number | undefined }[];
@@ -68,27 +44,15 @@ export interface PolicyResult {
 
 export class KubernetesPolicy {
   readonly #store: HistoryStore;
-  readonly #options: PolicyOptions;
-  readonly #taken: { readonly step: UndoStep; readonly intent: Intent | undefined }[] = [];
-  /** One of the steps that the plan does not name. */
+  readonly #objects: ObjectSteps;
+  readonly #options: RelationOptions;
   #ignored: UndoStep | undefined;
 
-  constructor(store: HistoryStore, options: PolicyOptions) {
+  constructor(store: HistoryStore, objects: ObjectSteps, options: PolicyOptions) {
     this.#store = store;
-    this.#options = options;
-  }
-
-  /** Returns true if a key is Kubernetes'. {@link decide} then returns its step. */
-  takes(step: UndoStep): boolean {
-    const { key, wanted, current } = step;
-    const { intentOf } = this.#options;
-    const intent = intentOf?.(step);
-    const isObject =
-      intent !== undefined || holdsObject(key, wanted?.value) || holdsObject(key, current?.value);
-    if (!isObject && key !== COMPACTION_KEY) return false;
-    if (routineNameOf(key) !== undefined || (intentOf && !intent)) this.#ignored = step;
-    else this.#taken.push({ step, intent });
-    return true;
+    this.#objects = objects;
+    this.#options = { ...options, isExplicit: objects.intents.isExplicit };
+    this.#ignored = objects.ignored;
   }
 
   /**
@@ -97,8 +61,11 @@ export class KubernetesPolicy {
    */
   async decide(since: Span, hasOtherKeys: boolean): Promise<PolicyResult> {
     const result =
-      this.#taken.length === 0 ? { steps: [] } : await this.#decideTaken(await loadDecoder(), since);
-    const steps = [...result.steps, ...(this.#options.possiblyMarked ?? []).map((step) => ({ step }))];
+      this.#objects.taken.length === 0 ? { steps: [] } : await this.#decideTaken(await loadDecoder(), since);
+    const steps = [
+      ...result.steps,
+      ...(this.#objects.intents.possiblyMarked ?? []).map((step) => ({ step })),
+    ];
     if (result.steps.length > 0 || hasOtherKeys || this.#ignored === undefined) return { ...result, steps };
     // An undo that has nothing else to do must not look like a success.
     const { key, wanted, current } = this.#ignored;
@@ -116,8 +83,8 @@ export class KubernetesPolicy {
     const isManifest = ({ key, wanted, current }: UndoStep) =>
       foreign.has((locate(key) as Location).prefix) &&
       [wanted, current].every((version) => version === undefined || version.value.startsWith("{"));
-    const manifests = this.#taken.filter(({ step }) => isManifest(step));
-    const candidates = this.#taken
+    const manifests = this.#objects.taken.filter(({ step }) => isManifest(step));
+    const candidates = this.#objects.taken
       .filter(({ step }) => !isManifest(step))
       .map(({ step, intent }): Candidate => {
         const current = stateOf(decoder, step.current);
@@ -172,8 +139,8 @@ export class KubernetesPolicy {
 
   /** Returns the unusual prefixes that lack the namespace `default`, which every cluster has. */
   async #foreignPrefixes(): Promise<Set<string>> {
-    const prefixes = new Set(this.#taken.flatMap(({ step }) => locate(step.key)?.prefix ?? []));
-    const taken = new Set(this.#taken.map(({ step }) => step.key));
+    const prefixes = new Set(this.#objects.taken.flatMap(({ step }) => locate(step.key)?.prefix ?? []));
+    const taken = new Set(this.#objects.taken.map(({ step }) => step.key));
     const items = [...prefixes]
       .map((prefix) => ({ prefix, key: keyOfNamespace(prefix, "default") }))
       .filter(({ prefix, key }) => !USUAL_PREFIXES.includes(prefix) && !taken.has(key));

@@ -1,7 +1,7 @@
 /** The rules of the policy that relate an object to others: its namespace, its definition, its owners, its volume and its addresses. */
 
 import type { ByteString } from "../../lib/text/byte-string.ts";
-import { isWrite } from "../planner.ts";
+import { isWrite } from "../plan/plan.ts";
 import { verdictWithout } from "./hidden-owners.ts";
 import { containerKeysOf, keyOf, keyOfNamespace, locate, ownerKeysOf } from "./key.ts";
 import {

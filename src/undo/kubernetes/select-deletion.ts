@@ -1,8 +1,7 @@
 /** Selects the changes of one cascade, by its ID or by the name of a namespace. */
 
-import type { Gap } from "../../lib/api/change-query.ts";
+import type { Gap, Span } from "../../lib/api/change-query.ts";
 import type { ByteString } from "../../lib/text/byte-string.ts";
-import { countText } from "../../lib/text/format.ts";
 import type { Change } from "../change.ts";
 import { checkText } from "../change-set.ts";
 import { firstChangeOf, wrongIdError } from "../entry.ts";
@@ -18,15 +17,17 @@ import { holdsObject, isTransient, keyOfNamespace, type Location, locate, USUAL_
 import { beginsDeletion, isDerived, isLive, objectChanges } from "./state.ts";
 
 /** How long before the deletion of a namespace the deletion of one of its objects may belong to the same mistake. */
-const EARLIER_MINUTES = 10;
+export const EARLIER_MINUTES = 10;
 
 /** The change that began a cascade. */
 export type Root = Pick<Change, "key" | "revision" | "stamp">;
 
-export interface DeletionSelection extends Selection {
-  readonly root?: Root;
+/** The part of a choice that is one cascade. */
+export interface Deletion extends Selection {
+  readonly kind: "deletion";
+  readonly root: Root;
   /** Revisions that cannot be read, and that may have more of the cascade or a later deletion of the namespace. */
-  readonly laterGaps?: readonly Gap[];
+  readonly laterGaps: readonly Gap[];
 }
 
 /** Returns the check value in the ID of a cascade. It covers only the start, because the deletion may still be in progress. */
@@ -60,7 +61,7 @@ export async function selectListedDeletion(
   all: Selection,
   id: Extract<ChangeId, { kind: "entry" }>,
   key: ByteString,
-): Promise<DeletionSelection> {
+): Promise<Deletion> {
   if (id.to > all.point.revision || locate(key) === undefined) throw wrongIdError(id);
   const missing = new Missing();
   const root = await firstChangeOf(store, { keys: onlyKey(key), from: id.from, to: id.from }, missing);
@@ -77,11 +78,11 @@ export async function selectNamespace(
   store: HistoryStore,
   all: Selection,
   namespace: string,
-): Promise<DeletionSelection> {
+): Promise<Deletion | (Selection & { readonly kind: "period" })> {
   const [prefix = USUAL_PREFIXES[0] as ByteString] = await findClusters(store, all);
   const { from, to } = all.query;
   if (all.filter.revisions !== undefined)
-    return narrowed(all, { keys: keysInNamespace(prefix, namespace), from, to });
+    return { ...narrowed(all, { keys: keysInNamespace(prefix, namespace), from, to }), kind: "period" };
   const missing = new Missing();
   const { gaps, onGap } = missing;
   let isWithinDeletion = false;
@@ -111,7 +112,7 @@ async function selectCascade(
   root: Root,
   listedTo: number,
   missing: Missing,
-): Promise<DeletionSelection> {
+): Promise<Deletion> {
   const location = locate(root.key) as Location;
   const cluster = keysOfCluster(location.prefix, namespaceOf(location));
   const nameOf = ({ revision, key }: Root) => `${revision} ${key}`;
@@ -126,6 +127,7 @@ async function selectCascade(
   return {
     ...all,
     query: { keys: intersection(cluster, within), from, to: last.revision },
+    kind: "deletion",
     root,
     laterGaps: missing.gaps,
     hasStart: true,
@@ -133,31 +135,25 @@ async function selectCascade(
   };
 }
 
-/** The start of a sentence, and the command that ends it. */
-export interface EarlierDeletions {
-  readonly text: string;
-  readonly command: string;
+/** The objects of a namespace that were deleted in some revisions before it. */
+export interface EarlierDeletions extends Span {
+  /** The start of the cluster's keys, unless it is a usual one. */
+  readonly prefix: ByteString | undefined;
+  readonly namespace: string;
+  readonly count: number;
 }
 
 /**
- * Returns a warning for each namespace whose objects were deleted shortly before it. `kubectl delete -f` and `helm uninstall` can
- * do that, and the cascade of the namespace then has almost nothing left to undo.
+ * Looks for objects that were deleted shortly before their namespace. `kubectl delete -f` and `helm uninstall` can do that, and the
+ * cascade of the namespace then has almost nothing left to undo.
  */
-export async function earlierDeletionsOf(
-  store: HistoryStore,
-  parts: readonly DeletionSelection[],
-): Promise<EarlierDeletions[]> {
-  const found = await Promise.all(parts.map(({ root }) => root && deletionsBefore(store, root)));
-  return found.filter((each) => each !== undefined);
-}
-
-async function deletionsBefore(
+export async function findEarlierDeletions(
   store: HistoryStore,
   { key, revision, stamp }: Root,
 ): Promise<EarlierDeletions | undefined> {
   const { prefix, resource, name } = locate(key) as Location;
   if (resource !== "namespaces" || stamp.time === undefined) return undefined;
-  // Any writer can choose these words, and the user pastes them into a shell. Those of a real cluster need no quotes.
+  // Any writer can choose these words, and the user reads them in a command. A real cluster has no other characters.
   if (![prefix, name].every((word) => /^[\w/][\w./:-]*$/.test(word))) return undefined;
   const sinceMs = Date.parse(stamp.time) - EARLIER_MINUTES * 60_000;
   const from = ((await store.revisionAt(sinceMs - 1)) ?? 0) + 1;
@@ -171,11 +167,10 @@ async function deletionsBefore(
       existing.add(change.key);
     if (!existing.has(change.key) && beginsDeletion(change)) starts.push(change.revision);
   }
-  if (starts.length === 0) return undefined;
-  return {
-    text: `This leaves out ${countText(starts.length, "object")} of ${name} deleted in the ${EARLIER_MINUTES} minutes before the namespace. To restore those too, then run`,
-    command: `metastore undo ${starts.at(-1)}..${query.to}${USUAL_PREFIXES.includes(prefix) ? "" : ` ${prefix}`} --kubernetes-namespace ${name} --deleted`,
-  };
+  const first = starts.at(-1);
+  if (first === undefined) return undefined;
+  const ownPrefix = USUAL_PREFIXES.includes(prefix) ? undefined : prefix;
+  return { prefix: ownPrefix, namespace: name, count: starts.length, from: first, to: query.to };
 }
 
 function keysInNamespace(prefix: ByteString, namespace: string): KeySet {

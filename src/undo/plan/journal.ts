@@ -3,10 +3,9 @@
 import type { Span } from "../../lib/api/change-query.ts";
 import { splitOperation } from "../../lib/api/stamp.ts";
 import { countText } from "../../lib/text/format.ts";
-import { isWrite, type KeyAction } from "../planner.ts";
 import type { ClusterPoint } from "../store.ts";
 import { type Writes, withRevision } from "../writes.ts";
-import type { NumberedStep, Plan, Step } from "./plan.ts";
+import { isWrite, type KeyAction, type NumberedStep, type Plan, type Step } from "./plan.ts";
 
 /**
  * What happened to a key: an action, or one of the following.
@@ -147,12 +146,6 @@ export function writesOf(journal: Journal, label: string | undefined): Writes {
     keyCount: create + overwrite + deleted,
     isOpen: unknown > 0,
   };
-}
-
-/** Returns whether every key of a plan has its wanted state, so that every chosen change has been taken back. */
-export function isComplete(journal: Journal): boolean {
-  for (const [step, outcome] of journal.results()) if (!isRestored(step, outcome)) return false;
-  return !journal.plan.leavesOutRelated;
 }
 
 /** Returns whether a step with this outcome takes back every chosen change of its key, or leaves that to a controller. */

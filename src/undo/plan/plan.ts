@@ -1,18 +1,47 @@
 /**
  * The plans of `import`, `rollback`, `undo` and `mirror`. A plan lists each key that differs from its wanted state, with
- * its values. Writing the plan therefore needs no history. The steps of an undo are chosen by `../planner.ts`.
+ * its values. Writing the plan therefore needs no history.
  */
 
 import { limits } from "../../lib/limits.ts";
 import type { ByteString } from "../../lib/text/byte-string.ts";
 import { holdsObject } from "../kubernetes/key.ts";
-import { isWrite, type KeyAction, type StepRemarks } from "../planner.ts";
 import type { ClusterPoint, ConditionalWrite } from "../store.ts";
 import { BATCH_BYTES } from "./batches.ts";
 import type { List, Lists } from "./lists.ts";
 
 /** Upper bound of the bytes that a key adds to a transaction, besides the key and the value themselves. */
 const STEP_OVERHEAD_BYTES = 64;
+
+/**
+ * What happens to one key.
+ *
+ * - `create`, `overwrite`, `delete`: the key is written, on the condition that it is still in its current state.
+ * - `unchanged`: the key already has the wanted state.
+ * - `leased`: the key is skipped, because the rules for leases forbid the write.
+ * - `conflict`: the key is skipped, because it has a later change.
+ * - `kept`: the key is skipped, because the policy for Kubernetes' objects forbids the write.
+ */
+export type KeyAction = "create" | "overwrite" | "delete" | "unchanged" | "leased" | "conflict" | "kept";
+
+/** What the user has to know about a step besides its values. */
+export interface StepRemarks {
+  /** The authors of the later changes that were not chosen. A write discards these changes, and a conflict keeps them. */
+  readonly laterAuthors?: readonly string[] | undefined;
+  /**
+   * The authors that changed the key between two chosen changes. The write restores their state, so the chosen changes before
+   * theirs are not taken back.
+   */
+  readonly keptAuthors?: readonly string[] | undefined;
+  /** True if the value to restore is itself the result of a chosen change, which can no longer be read. */
+  readonly isWantedSelected?: boolean | undefined;
+  /** Why a Kubernetes object is kept as it is, or what to check after its write. It can contain names, so escape it for display. */
+  readonly remark?: string | undefined;
+  /** True if no controller will make up for what the remark describes. */
+  readonly isLoss?: boolean | undefined;
+  /** The kubectl command that does what the step has left out. */
+  readonly command?: string | undefined;
+}
 
 /** A key of a plan, which is either written or skipped. */
 export interface Step extends ConditionalWrite, StepRemarks {
@@ -52,11 +81,6 @@ export class Plan implements Iterable<NumberedStep> {
   };
   /** Number of steps. Keys that already have their wanted state are only counted. */
   length = 0;
-  /**
-   * True if the user may expect the undo to include writes that are no part of the choice: those of other authors with the ID of the
-   * operation, those of busy keys in the chosen transactions, or those in the second in which the period starts.
-   */
-  leavesOutRelated = false;
   /** Set if a running kube-controller-manager could delete the restored objects again. */
   controllerManager: ControllerManagerNeed | undefined;
   readonly #puts: List<Step>;
@@ -94,7 +118,6 @@ export class Plan implements Iterable<NumberedStep> {
   withSteps(steps: Iterable<Step>, lists = this.lists): Plan {
     const plan = new Plan(lists, this.base);
     plan.counts.unchanged = this.counts.unchanged;
-    plan.leavesOutRelated = this.leavesOutRelated;
     plan.controllerManager = this.controllerManager;
     for (const step of steps) plan.addStep(step);
     return plan;
@@ -126,4 +149,8 @@ export function sizeBytesOf({ key, after }: Pick<Step, "key" | "after">): number
 /** Returns whether a step deletes a key, or discards a change that was not chosen. A plan shows these steps first. */
 export function isHarmful({ action, laterAuthors }: Step): boolean {
   return action === "delete" || (isWrite(action) && laterAuthors !== undefined);
+}
+
+export function isWrite(action: string): action is "create" | "overwrite" | "delete" {
+  return action === "create" || action === "overwrite" || action === "delete";
 }

@@ -7,14 +7,6 @@
 import { assert } from "../../lib/assert.ts";
 import { hasLease, NO_LEASE, type Version } from "../change.ts";
 import { UndoError } from "../errors.ts";
-import { assertResourcesStay, followControllers } from "../kubernetes/confirmed-plan.ts";
-import {
-  type Clearance,
-  checkControllerManager,
-  managerError,
-  systemTime,
-  type Time,
-} from "../kubernetes/controller-manager.ts";
 import type { ClusterPoint, Committed, KeyCondition, UndoStore, WriteLabel } from "../store.ts";
 import { inBatches } from "./batches.ts";
 import { describeDiscontinuity } from "./discontinuity.ts";
@@ -38,6 +30,16 @@ export class OversizedStepError extends Error {
   }
 }
 
+/** Keeps another program from reversing the writes of a plan. The writer repeats each call after a temporary failure. */
+export interface WriteGuard {
+  /** Called before the first new transaction. It can update the conditions in the journal. */
+  before(): Promise<void>;
+  /** Sends a transaction, and can add a condition to it. */
+  commit(send: (condition?: KeyCondition) => Promise<Committed>): Promise<Committed>;
+  /** Called after the last transaction. */
+  after(): Promise<void>;
+}
+
 export interface WriterOptions extends WriteLabel {
   /** How long the writer retries a transaction after its first temporary failure. */
   readonly retryMs: number;
@@ -49,9 +51,6 @@ export interface WriterOptions extends WriteLabel {
   readonly repeatsUnknown?: boolean;
   /** If true and a quota rejects a put, the deletions are still made. For an undo, they are what frees the space. */
   readonly deletesAtFullQuota?: boolean;
-  /** What the caller has found out about the controller manager. Without it, the writer checks the manager if the plan needs that. */
-  readonly controllerManager?: Clearance | undefined;
-  readonly time?: Pick<Time, "sleep"> | undefined;
   /** Called with the number of keys that were written since the last call. */
   readonly onProgress?: (count: number) => void;
 }
@@ -60,24 +59,33 @@ export interface WriterOptions extends WriteLabel {
  * Writes the open steps of a plan. The journal is exact whether this resolves or rejects.
  * @throws The reason of `options.stop`, or the error of a request that failed for good.
  */
-export function applyPlan(store: UndoStore, journal: Journal, options: WriterOptions): Promise<void> {
-  return new Writer(store, journal, options).run();
+export async function writeSteps(
+  store: UndoStore,
+  journal: Journal,
+  options: WriterOptions,
+  guard?: WriteGuard,
+): Promise<void> {
+  assert(
+    guard !== undefined || journal.plan.controllerManager === undefined,
+    "a plan that a controller manager can reverse has no guard",
+  );
+  await new Writer(store, journal, options, guard).run();
 }
 
 class Writer {
   readonly #store: UndoStore;
   readonly #journal: Journal;
   readonly #options: WriterOptions;
+  readonly #guard: WriteGuard | undefined;
   /** The highest revision that the cluster is known to have reached. */
   #revision: number;
-  #clearance: Clearance | undefined;
 
-  constructor(store: UndoStore, journal: Journal, options: WriterOptions) {
+  constructor(store: UndoStore, journal: Journal, options: WriterOptions, guard: WriteGuard | undefined) {
     this.#store = store;
     this.#journal = journal;
     this.#options = options;
     this.#revision = journal.reached.revision;
-    this.#clearance = options.controllerManager;
+    this.#guard = guard;
   }
 
   async run(): Promise<void> {
@@ -85,7 +93,7 @@ class Writer {
     const write = (batch: readonly NumberedStep[]) => this.#retrying(() => this.#write(batch));
     if (journal.sent) await this.#retrying(() => this.#settle(this.#sentSteps()));
     if (this.#options.repeatsUnknown) journal.reopenUnknown();
-    await this.#retrying(() => this.#checkControllers());
+    await this.#retrying(async () => this.#guard?.before());
     if (this.#options.isStale) await this.#retrying(() => this.#skipStale());
     if (journal.sent) await inBatches(this.#store.failureOf, this.#sentSteps(), sizeBytesOf, write);
     try {
@@ -112,34 +120,12 @@ class Writer {
         );
       throw error;
     }
-    if (journal.plan.controllerManager !== undefined)
-      await this.#retrying(() =>
-        assertResourcesStay(this.#store, journal, (delayMs) => this.#sleep(delayMs)),
-      );
-  }
-
-  async #sleep(delayMs: number): Promise<void> {
-    const { stop, time = systemTime } = this.#options;
-    await time.sleep(delayMs, stop);
-    stop.throwIfAborted();
-  }
-
-  async #checkControllers(): Promise<void> {
-    const { plan, transactions } = this.#journal;
-    if (plan.controllerManager === undefined || this.#journal.openSteps().next().done) return;
-    this.#clearance ??= await checkControllerManager(this.#store, plan.controllerManager, {
-      isAtomic: plan.fitsOneTransaction && transactions === 0,
-      stop: this.#options.stop,
-    });
-    await followControllers(this.#store, this.#journal);
+    await this.#retrying(async () => this.#guard?.after());
   }
 
   #commit(steps: readonly NumberedStep[]): Promise<Committed> {
-    const clearance = this.#clearance;
-    // A server with lower limits than the default has made the writer divide the plan.
-    if (clearance === "restarted" && this.#journal.counts().pending > 0) throw managerError("running");
-    const send = (guard?: KeyCondition) => this.#store.commit(steps, this.#options, guard);
-    return typeof clearance === "object" ? clearance.commit(send) : send();
+    const send = (condition?: KeyCondition) => this.#store.commit(steps, this.#options, condition);
+    return this.#guard ? this.#guard.commit(send) : send();
   }
 
   #sentSteps(): NumberedStep[] {

@@ -1,22 +1,9 @@
 /** Writes plans inside the test process, and returns what happened to their keys. */
 
-import { PassThrough } from "node:stream";
 import { type MetaStoreClient, OutcomeUnknownError } from "../../../src/client/index.ts";
-import { Output } from "../../../src/tools/cli/output/output.ts";
 import { type WriteOptions, writePlan } from "../../../src/tools/plan/write-plan.ts";
-import { PastReader } from "../../../src/tools/undo/past-reader.ts";
 import { Journal } from "../../../src/undo/plan/journal.ts";
 import type { Plan } from "../../../src/undo/plan/plan.ts";
-
-/** Returns the reader of a cluster, which prints nothing. */
-export function pastReaderOf(client: MetaStoreClient): PastReader {
-  const out = new Output(
-    { format: "simple", isColored: false, isQuiet: true },
-    new PassThrough(),
-    new PassThrough(),
-  );
-  return new PastReader(client, out);
-}
 
 /** Writes the open steps of a plan, and returns {@link outcomesOf} its journal. */
 export async function write(

@@ -197,7 +197,7 @@ describe("metastore undo for a Kubernetes namespace", function () {
     await client.delete(namespaceKey("uninstalled"));
     await compact();
     const { stdout, stderr } = await run("undo --kubernetes-namespace uninstalled --yes");
-    const command = /leaves out 2 objects.*"metastore (undo [^"]*)"/s.exec(stdout + stderr)?.[1];
+    const command = /leaves out 2 objects.*then run: metastore (undo [^\n]*)/s.exec(stdout + stderr)?.[1];
     assert.ok(command, stdout + stderr);
     await run(`${command} --yes`);
     assert.deepEqual(await contents(), expected);

@@ -7,8 +7,8 @@ import { watchCatchUpLimits } from "../../../src/server/watch/catch-up.ts";
 import { startCluster, type TestCluster } from "../../../src/testing/index.ts";
 import { parseChoice } from "../../../src/tools/undo/index.ts";
 import { type Detail, type LogEntry, LogReader } from "../../../src/tools/undo/log-reader.ts";
+import { PastStore } from "../../../src/tools/undo/past-store.ts";
 import { selectChoice } from "../../../src/undo/index.ts";
-import { pastReaderOf } from "./fixture.ts";
 
 const lineOf = ({ revision, counts }: LogEntry): string =>
   `${revision} +${counts.created} ~${counts.changed} -${counts.deleted}`;
@@ -26,13 +26,13 @@ describe("LogReader", function () {
     options: { rev?: string; prefixes?: string[]; detail?: Detail } = {},
   ): Promise<LogReader> {
     const { prefixes = [], detail = "summary" } = options;
-    const pastReader = pastReaderOf(store);
+    const pastStore = new PastStore(store);
     const choice = parseChoice(
       prefixes.map((each) => Buffer.from(each)),
       options,
     );
-    const selection = await selectChoice(pastReader, choice);
-    readers.push(new LogReader(pastReader, { selection, detail }));
+    const selection = await selectChoice(pastStore, choice);
+    readers.push(new LogReader(pastStore, { selection, detail, onExcluded: assert.fail }));
     return readers.at(-1)!;
   }
 

@@ -8,8 +8,9 @@ import { between, type KeyValue, type MetaStoreClient, op, prefix } from "../../
 import { createPrng, type Prng } from "../../../src/lib/prng.ts";
 import { SpillFile } from "../../../src/tools/plan/index.ts";
 import { planRollback } from "../../../src/tools/undo/index.ts";
+import { PastStore } from "../../../src/tools/undo/past-store.ts";
 import { forEachServer } from "../../contract/client/servers.ts";
-import { pastReaderOf, write } from "./fixture.ts";
+import { write } from "./fixture.ts";
 
 const firstSeed = Number(process.env["METASTORE_SEED"] ?? 1);
 const historyCount = process.env["METASTORE_FULL"] === "1" ? 200 : 4;
@@ -152,7 +153,7 @@ async function checkRollback(client: MetaStoreClient, model: Model, to: number):
     if (after ? isAlive && !hasNewOwner : !before?.lease) writes.push(difference);
   }
   const spillFile = new SpillFile();
-  const { plan } = await planRollback(pastReaderOf(client), prefix("p/"), { rev: to }, spillFile);
+  const { plan } = await planRollback(new PastStore(client), prefix("p/"), { rev: to }, spillFile);
   const outcomes = await write(client, plan);
   spillFile.close();
   assert.equal(outcomes.filter((outcome) => !outcome.startsWith("leased")).length, writes.length);

@@ -7,13 +7,14 @@ import { assertSameCluster } from "../../../src/commands/resume.ts";
 import { ambiguousTimeError } from "../../../src/server/state/commit-times.ts";
 import { PlanFile, SpillFile } from "../../../src/tools/plan/index.ts";
 import { parseChoice, planRollback } from "../../../src/tools/undo/index.ts";
+import { PastStore } from "../../../src/tools/undo/past-store.ts";
 import type { SelectionFlagValues } from "../../../src/tools/undo/selection-arguments.ts";
-import { isComplete, planUndo } from "../../../src/undo/index.ts";
+import { isComplete, ofKind, planUndo } from "../../../src/undo/index.ts";
 import { Journal } from "../../../src/undo/plan/journal.ts";
 import { Plan } from "../../../src/undo/plan/plan.ts";
 import { readAll } from "../../contract/client/follow-fixture.ts";
 import { forEachServer } from "../../contract/client/servers.ts";
-import { loseNextResponse, outcomesOf, pastReaderOf, write } from "./fixture.ts";
+import { loseNextResponse, outcomesOf, write } from "./fixture.ts";
 
 const purpose = { command: "undo", note: "test", operation: undefined, namespace: "" };
 
@@ -34,13 +35,13 @@ forEachServer("The plans of rollback and undo", (server) => {
   const contents = async () => Object.fromEntries(await readAll(store));
   const currentRevision = async () => (await store.kv.range("a")).header.revision;
   const rollback = async (rev: number) =>
-    (await planRollback(pastReaderOf(store), allKeys, { rev }, spillFile)).plan;
+    (await planRollback(new PastStore(store), allKeys, { rev }, spillFile)).plan;
   const select = (flags: SelectionFlagValues, ...prefixes: string[]) => {
     const choice = parseChoice(
       prefixes.map((each) => Buffer.from(each)),
       flags,
     );
-    return planUndo(pastReaderOf(store), choice, { lists: spillFile });
+    return planUndo(new PastStore(store), choice, { lists: spillFile });
   };
   const undo = async (from: number, to = from) => (await select({ rev: `${from}..${to}` })).plan;
   /** Erases the history, as every compaction of etcd does. */
@@ -178,7 +179,8 @@ forEachServer("The plans of rollback and undo", (server) => {
       const { grpc, message } = ambiguousTimeError(0, [1, revision]);
       store.revisionAt = () =>
         Promise.reject(new MetaStoreError({ grpc, message, endpoint: "", outcome: "not-applied" }));
-      const { plan, neighbours } = await select({}, String(revision));
+      const { plan, caveats } = await select({}, String(revision));
+      const neighbours = ofKind(caveats, "neighbours").flatMap(({ sets }) => sets);
       assert.deepEqual([await write(store, plan), neighbours.length], [["delete b"], 1]);
     });
 
@@ -270,13 +272,13 @@ forEachServer("The plans of rollback and undo", (server) => {
     await putAll("ab", "old");
     const { revision } = await store.delete(allKeys);
     await store.put("a", "theirs");
-    const pastReader = pastReaderOf(store);
-    const changePages = pastReader.changePages.bind(pastReader);
-    pastReader.changePages = async function* (query) {
+    const pastStore = new PastStore(store);
+    const changePages = pastStore.changePages.bind(pastStore);
+    pastStore.changePages = async function* (query) {
       yield* changePages(query);
       await store.delete("a", { note: "retired" });
     };
-    const planned = await planUndo(pastReader, parseChoice([], { rev: `${revision}` }), { lists: spillFile });
+    const planned = await planUndo(pastStore, parseChoice([], { rev: `${revision}` }), { lists: spillFile });
     assert.deepEqual(await write(store, planned.plan), [`${deletedAgain.action} a`, "create b"]);
     assert.deepEqual(laterAuthorsOf(planned.plan, "a"), [deletedAgain.author]);
   });
@@ -361,11 +363,16 @@ forEachServer("The plans of rollback and undo", (server) => {
 
   it("does not report a resumed undo as complete if its plan left out related changes", async () => {
     const journal = await restoring("a");
-    journal.plan.leavesOutRelated = true;
-    const file = PlanFile.create(journal, purpose, spillFile)!;
-    const { journal: loaded } = await PlanFile.load(file.path, spillFile).finally(() => file.remove());
+    const file = PlanFile.create(
+      journal,
+      { ...purpose, caveats: [{ effect: "incomplete", lines: [] }] },
+      spillFile,
+    )!;
+    const { journal: loaded, caveats } = await PlanFile.load(file.path, spillFile).finally(() =>
+      file.remove(),
+    );
     assert.deepEqual(
-      [await write(store, loaded, { isStale: true }), isComplete(loaded)],
+      [await write(store, loaded, { isStale: true }), isComplete(loaded.results(), caveats)],
       [["create a"], false],
     );
   });

@@ -105,7 +105,7 @@ function planFile(): string {
     namespace: "app/",
     note: "a note",
     operation: "7-ak9tfxtbda",
-    warnings: ["a warning"],
+    caveats: [{ effect: "note", lines: ["a warning"] }],
     overwriteCommand: "a command",
   };
   const journal = new Journal(plan);

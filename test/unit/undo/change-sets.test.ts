@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { type ChangeSet, ChangeSetReader, effectText, parseIds, select } from "../../../src/undo/index.ts";
+import { type ChangeSet, ChangeSetReader, effectText, parseIds, selectAll } from "../../../src/undo/index.ts";
 import { bytes, MemoryStore, repeated } from "./fixture.ts";
 
 const storeWith = (...revisions: string[]) => new MemoryStore().write(...revisions);
@@ -145,7 +145,7 @@ describe("ChangeSetReader", () => {
 
   it("returns a set while a writer that never pauses is still open", async () => {
     const store = storeWith("0 app a", "0 app b", "9 app c", "12 ann d", "18 app e");
-    const reader = new ChangeSetReader(store, await select(store, {}));
+    const reader = new ChangeSetReader(store, await selectAll(store, {}));
     assert.deepEqual((await reader.search(1)).map(lineOf), ["4 ann created 1 key"]);
     assert.deepEqual(
       reader.pendingSets().map((set) => [set.isPartial, lineOf(set)]),
@@ -157,7 +157,7 @@ describe("ChangeSetReader", () => {
     const store = storeWith("0 ann z");
     const id = store.newOperation();
     store.write(`0 ann#${id} a`, `0 bob#${id} b`, `0 bob#${id} c`);
-    const reader = new ChangeSetReader(store, await select(store, {}));
+    const reader = new ChangeSetReader(store, await selectAll(store, {}));
     await reader.readPage();
     const [set] = reader.pendingSets();
     assert.deepEqual([set?.isPartial, (await store.undo(set?.id)).keys], [true, ["b", "c"]]);
@@ -173,7 +173,7 @@ describe("ChangeSetReader", () => {
     );
     const last = store.changes.at(-1)!;
     for (let i = 0; i < 10_000; i++) store.changes.push({ ...last, key: bytes(`d${i}`)[0]! });
-    const reader = new ChangeSetReader(store, await select(store, {}));
+    const reader = new ChangeSetReader(store, await selectAll(store, {}));
     assert.deepEqual(
       (await reader.search(30)).map(({ stamp }) => stamp.author),
       ["job", "ci"],

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { setImmediate } from "node:timers/promises";
 import type { ByteString } from "../../../src/lib/bytes.ts";
 import {
-  applyPlan,
+  apply,
   type Clearance,
   type ControllerManagerNeed,
   ControllerPause,
@@ -141,7 +141,13 @@ describe("undo under Kubernetes' controller manager", () => {
     return plan.withSteps(steps);
   }
   const write = (steps: readonly Step[], controllerManager?: Clearance) =>
-    applyPlan(cluster, new Journal(planOf(steps)), { note: "", retryMs: 0, stop, controllerManager });
+    apply(cluster, new Journal(planOf(steps)), {
+      unaccepted: [],
+      note: "",
+      retryMs: 0,
+      stop,
+      controllerManager,
+    });
   const things = () =>
     Object.entries(cluster.state()).flatMap(([key, value]) => (key.includes("/things/") ? [value] : []));
 

@@ -4,7 +4,7 @@ import { type ChangeQuery, originTestOf } from "../../../src/lib/api/change-quer
 import { type JsonStamp, splitOperation } from "../../../src/lib/api/stamp.ts";
 import type { ByteString } from "../../../src/lib/bytes.ts";
 import {
-  applyPlan,
+  apply,
   type Change,
   type ChangeSet,
   ChangeSetReader,
@@ -19,11 +19,12 @@ import {
   listsInMemory,
   NO_LEASE,
   newOperationId,
+  ofKind,
   type PlanOptions,
   parseIds,
   planUndo,
   type StreakSource,
-  select,
+  selectAll,
   streakAfter,
   type UndoStore,
   undoIdOf,
@@ -76,7 +77,7 @@ export class MemoryStore implements UndoStore {
   }
 
   async list(filter: Filter = {}) {
-    const reader = new ChangeSetReader(this, await select(this, filter));
+    const reader = new ChangeSetReader(this, await selectAll(this, filter));
     const sets: ChangeSet[] = [];
     while (!reader.isDone) sets.push(...(await reader.readPage()));
     return {
@@ -87,12 +88,17 @@ export class MemoryStore implements UndoStore {
     };
   }
 
-  async undo(chosen: string | undefined | Choice, options: Partial<PlanOptions> = {}) {
+  async undo(
+    chosen: string | undefined | Choice,
+    options: Partial<PlanOptions> & { acceptsGaps?: boolean } = {},
+  ) {
     const choice = typeof chosen === "object" ? chosen : { filter: {}, ids: [...parseIds(chosen!)!] };
     const planned = await planUndo(this, choice, { lists: listsInMemory(2 ** 24), ...options });
     const journal = new Journal(planned.plan);
-    await applyPlan(this, journal, {
+    const { caveats } = planned;
+    await apply(this, journal, {
       ...planned,
+      unaccepted: options.acceptsGaps ? [] : caveats,
       controllerManager: "confirmed",
       retryMs: 0,
       time: this.time,
@@ -104,7 +110,13 @@ export class MemoryStore implements UndoStore {
       ...planned,
       steps,
       keys: steps.map(({ key }) => key).sort(),
-      isComplete: isComplete(journal),
+      isComplete: isComplete(journal.results(), caveats),
+      neighbours: ofKind(caveats, "neighbours").flatMap(({ sets }) => sets),
+      laterGaps: ofKind(caveats, "laterGap"),
+      busyKeys: ofKind(caveats, "busyKeys").flatMap(({ writes }) => writes),
+      nearbyBusyKeys: ofKind(caveats, "nearbyBusyKeys").flatMap(({ keys }) => keys),
+      redoneSpan: ofKind(caveats, "redone")[0]?.span,
+      earlierDeletions: ofKind(caveats, "earlierDeletions"),
       undoId,
       outcomes: Array.from(journal.results(), ([, outcome]) => outcome),
     };

@@ -244,7 +244,7 @@ describe("planUndo", () => {
     it("names the key whose wanted value is gone, and restores the others if the user accepts that", async () => {
       const store = thinnedStore();
       await assert.rejects(store.undo("15..22"), /"k" from revision 15 on .* thinned/);
-      await store.undo("15..22", { acceptGaps() {} });
+      await store.undo("15..22", { acceptsGaps: true });
       assert.deepEqual(store.state(), { k: "v21" });
     });
 

@@ -4,7 +4,7 @@ import { KeyRange } from "../../../../src/client/index.ts";
 import type { ByteString } from "../../../../src/lib/bytes.ts";
 import { SpillFile } from "../../../../src/tools/plan/index.ts";
 import { toKeyValue } from "../../../../src/tools/undo/differences.ts";
-import type { PastReader } from "../../../../src/tools/undo/past-reader.ts";
+import type { PastStore } from "../../../../src/tools/undo/past-store.ts";
 import { planRollback } from "../../../../src/tools/undo/rollback.ts";
 import type { Filter, PlanOptions } from "../../../../src/undo/index.ts";
 import { bytes, MemoryStore } from "../fixture.ts";
@@ -98,17 +98,20 @@ export class Cluster extends MemoryStore {
     const keys = [...new Set(this.changes.map(({ key }) => key))]
       .filter((key) => key.startsWith(prefix))
       .sort();
+    const readPage = async (revision: number) => {
+      const versions = await this.get(keys, revision);
+      return { revision, kvs: keys.flatMap((key, index) => toKeyValue(key, versions[index]) ?? []) };
+    };
+    const latest = this.revision;
     const reader = Object.assign(this, {
-      client: { kv: { range: async () => ({ header: { clusterId: 1n, revision: this.revision } }) } },
-      stampsOf: async () => [],
-      readKeys: async (_range: KeyRange, { rev = this.revision }) => {
-        const versions = await this.get(keys, rev);
-        return {
-          revision: rev,
-          pages: [keys.flatMap((key, index) => toKeyValue(key, versions[index]) ?? [])],
-        };
+      client: {
+        kv: { range: async () => ({ header: { clusterId: 1n, revision: latest } }) },
+        async *pastPages(_range: KeyRange, { revision }: { revision: number }) {
+          yield await readPage(revision || latest);
+        },
       },
-    }) as unknown as PastReader;
+      stamps: { read: async () => [] },
+    }) as unknown as PastStore;
     const range = new KeyRange(prefix as ByteString, `${prefix}\xff` as ByteString);
     const spillFile = new SpillFile();
     try {

@@ -5,7 +5,7 @@
 
 import type { Interval } from "../../../../../lib/api/change-query.ts";
 import { limits } from "../../../../../lib/limits.ts";
-import { type ChangeSet, ChangeSetReader, type Filter, select } from "../../../../../undo/index.ts";
+import { type ChangeSet, ChangeSetReader, type Filter, selectAll } from "../../../../../undo/index.ts";
 import { FIRST_REVISION } from "../../../../mvcc/index.ts";
 import type { RestRequest } from "../route.ts";
 import { jsonTime } from "./change-pages.ts";
@@ -23,7 +23,7 @@ export async function searchChangeSets(
   const { clock, query } = request;
   const deadlineMs = clock.nowMs() + limits.changeSearchMsMax;
   const store = new MemberStore(request, ranges);
-  const selection = await select(store, filter);
+  const selection = await selectAll(store, filter);
   const reader = new ChangeSetReader(store, selection);
   const { grouper } = reader;
   const sets: ChangeSet[] = [];

@@ -1,0 +1,93 @@
+/** Stage 3 of an undo applies the rules for keys to the evidence. It has no store, so equal evidence gives an equal draft. */
+
+import type { Gap, Span } from "../lib/api/change-query.ts";
+import type { Caveat } from "./caveats.ts";
+import type { Version } from "./change.ts";
+import { SAMPLE_KEYS_MAX } from "./change-set.ts";
+import type { Evidence, GatherOptions } from "./gather.ts";
+import type { KeyEvent, KeyPast } from "./key-past.ts";
+import { isUnwantedRoutine } from "./kubernetes/key.ts";
+import { ObjectSteps } from "./kubernetes/object-steps.ts";
+import { PlanBuilder } from "./plan-builder.ts";
+import { type UndoStep, undoStepFor } from "./planner.ts";
+import type { ClusterPoint } from "./store.ts";
+import { hullOf, type Undone } from "./undone.ts";
+
+export interface Draft {
+  /** The point at which the planning began. */
+  readonly point: ClusterPoint;
+  /** The first and the last revision to take back. It is undefined for an operation that wrote nothing. */
+  readonly span: Span | undefined;
+  /** The steps of plain keys, which are final. */
+  readonly steps: PlanBuilder;
+  readonly objectSteps: ObjectSteps;
+  /** What the writes will record. */
+  readonly undone: Undone;
+  readonly caveats: readonly Caveat[];
+}
+
+export function decide(evidence: Evidence, { lists, overwrites = false }: GatherOptions): Draft {
+  const { point, parts } = evidence.selected;
+  const steps = new PlanBuilder(lists, point);
+  const objectSteps = new ObjectSteps(evidence.objects);
+  let redone: Span | undefined;
+  let thinned: Gap | undefined;
+  let unchangedCount = 0;
+  let isPartial = false;
+  let leavesOutKey = false;
+  for (const { past, current } of evidence.keys()) {
+    const step = stepFor(past, current, evidence, overwrites);
+    if (step.action !== "unchanged" && parts[0].idText === undefined)
+      redone ??= past.redoneFrom(parts[0].query.from);
+    if (objectSteps.takes(step) || (step.wanted?.isThinned && isUnwantedRoutine(step.key))) continue;
+    if (step.action === "unchanged") unchangedCount += past.chosenCount;
+    leavesOutKey ||= step.action === "conflict" || step.wanted?.isThinned === true;
+    isPartial ||= step.keptAuthors !== undefined;
+    if (step.wanted?.isThinned) thinned = withThinnedKey(thinned, past.startOf(overwrites));
+    else steps.add(step);
+  }
+  const spans = [...evidence.spans].map(([originTag, span]) => ({ ...span, originTag }));
+  const caveats = [...evidence.caveats];
+  if (redone) caveats.unshift({ kind: "redone", effect: "note", span: redone });
+  if (thinned) caveats.push({ kind: "gap", effect: "needsConsent", gap: thinned });
+  return {
+    point,
+    span: spans.length > 0 ? hullOf(spans) : undefined,
+    steps,
+    objectSteps,
+    // A list credits the count to each chosen set, where it could make up for a key that was left out.
+    undone: { parts: spans, unchangedCount: leavesOutKey ? 0 : unchangedCount, isPartial },
+    caveats,
+  };
+}
+
+/**
+ * A key that an older set has since given its wanted state is a conflict. This undo has nothing to write, and so leaves no record
+ * that could keep the undo of that set from bringing the chosen change back. That undo notices the overlap itself only if its set
+ * has also written the key before.
+ */
+function stepFor(
+  past: KeyPast,
+  current: Version | undefined,
+  { leases, olderSets }: Evidence,
+  overwrites: boolean,
+): UndoStep {
+  const step = undoStepFor(past, current, leases, overwrites);
+  const reversal = past.reversalAt(current);
+  const set = reversal && olderSets.get(reversal.originTag);
+  const isInterleaved =
+    set && reversal.revision <= set.to && (past.first.before?.modRevision ?? 0) < set.from;
+  return isInterleaved ? { ...step, action: "conflict", laterAuthors: past.laterAuthorsAt(current) } : step;
+}
+
+/** Extends the gap of the keys that the plan leaves out, because their wanted values have been thinned. */
+function withThinnedKey(gap: Gap | undefined, { key, revision }: KeyEvent): Gap {
+  const {
+    from = revision,
+    to = revision,
+    thinned: { keys, keyCount } = { keys: [], keyCount: 0 },
+  } = gap ?? {};
+  const thinned = { keys: [...keys, key].slice(0, SAMPLE_KEYS_MAX), keyCount: keyCount + 1 };
+  const span = { from: Math.min(from, revision), to: Math.max(to, revision) };
+  return { ...span, fromTimeMs: 0, toTimeMs: 0, isStart: false, thinned };
+}

@@ -1,0 +1,197 @@
+/** The first read of `gather`: the chosen changes, and what they imply for Kubernetes' objects. */
+
+import type { Gap, Span } from "../lib/api/change-query.ts";
+import type { ByteString } from "../lib/text/byte-string.ts";
+import type { BusyWrites, Caveat } from "./caveats.ts";
+import type { Change } from "./change.ts";
+import type { Part } from "./choice.ts";
+import { excludedError, gapError, UndoError } from "./errors.ts";
+import { KeyEvents } from "./key-events.ts";
+import { namesIn } from "./key-set.ts";
+import { ChosenObjects } from "./kubernetes/chosen-objects.ts";
+import { isUnwantedRoutinePrefix } from "./kubernetes/key.ts";
+import { startRevisionOf } from "./operation-id.ts";
+import type { Lists } from "./plan/lists.ts";
+import { Missing } from "./read-changes.ts";
+import { readChosen } from "./read-chosen.ts";
+import { partOf, type Selected } from "./select.ts";
+import { lacksStamp } from "./selection.ts";
+import type { HistoryStore } from "./store.ts";
+import { overwriteCountOf } from "./streak.ts";
+
+/** A part with its oldest and its newest change. */
+export interface PartEnds {
+  readonly part: Part;
+  readonly first: Change;
+  readonly last: Change;
+}
+
+export interface ChosenChanges {
+  readonly events: KeyEvents;
+  readonly objects: ChosenObjects;
+  /** The parts that have a change. */
+  readonly ends: readonly PartEnds[];
+  /** The span of the chosen changes of each origin, by its tag. */
+  readonly spans: ReadonlyMap<string, Span>;
+  /** The keys that the chosen transactions have written too, and that are in no set. */
+  readonly busyKeys: ReadonlyMap<ByteString, BusyWrites>;
+  readonly caveats: readonly Caveat[];
+}
+
+/** @throws UndoError if no chosen change can be read, or if an ID selects none. */
+export function gatherChosen(store: HistoryStore, selected: Selected, lists: Lists): Promise<ChosenChanges> {
+  return new ChosenReader(store, selected, lists).read();
+}
+
+class ChosenReader {
+  readonly #store: HistoryStore;
+  readonly #selected: Selected;
+  readonly #events: KeyEvents;
+  readonly #objects: ChosenObjects;
+  readonly #missing = new Missing();
+  readonly #spans = new Map<string, Span>();
+  readonly #busyKeys = new Map<ByteString, BusyWrites & { readonly previous: number | undefined }>();
+  #unstampedCount = 0;
+  /** The revision after which the oldest chosen operation began. */
+  #operationStart = Number.POSITIVE_INFINITY;
+
+  constructor(store: HistoryStore, selected: Selected, lists: Lists) {
+    this.#store = store;
+    this.#selected = selected;
+    this.#events = new KeyEvents(lists);
+    this.#objects = new ChosenObjects(store);
+  }
+
+  async read(): Promise<ChosenChanges> {
+    const ends: PartEnds[] = [];
+    let unusedId: string | undefined;
+    for (const part of this.#selected.parts) {
+      const { first, last, isUsed } = await this.#readPart(part);
+      if (first && last) ends.push({ part, first, last });
+      if (!isUsed) unusedId ??= part.idText;
+    }
+    for await (const change of this.#objects.earlierMarks(this.#missing)) this.#add(change);
+    this.#assertSelectsChanges(unusedId);
+    return {
+      events: this.#events,
+      objects: this.#objects,
+      ends,
+      spans: this.#spans,
+      busyKeys: this.#busyKeys,
+      caveats: this.#caveats(),
+    };
+  }
+
+  /** A part is unused if it selects nothing, although no prefix or pattern narrows it. */
+  async #readPart(
+    part: Part,
+  ): Promise<Partial<Record<"first" | "last", Change | undefined>> & { isUsed: boolean }> {
+    const { onGap } = this.#missing;
+    const onExcluded = (prefix: ByteString): void => {
+      // Kubernetes' leases and events are usually excluded. They would otherwise block every undo that has no prefix.
+      if (part.kind !== "entry" && !isUnwantedRoutinePrefix(prefix, namesIn(part.filter)))
+        throw excludedError(prefix);
+    };
+    if (part.kind === "deletion") for (const gap of part.laterGaps) onGap(gap);
+    let isUsed = isEmptyOperation(part) || namesIn(part.filter).length > 0;
+    let first: Change | undefined;
+    let last: Change | undefined;
+    const isChosen = (change: Change) => partOf(this.#selected, change) === part;
+    for await (const changes of readChosen(this.#store, part.query, isChosen, { onGap, onExcluded })) {
+      if (part.kind === "entry") this.#addBusyKeys(part, changes);
+      for (const change of changes) {
+        if (lacksStamp(part.query, change.stamp)) this.#unstampedCount++;
+        isUsed ||= part.includes(change);
+        if (!isChosen(change)) continue;
+        this.#add(change, part);
+        first = change;
+        last ??= change;
+      }
+      await this.#objects.decode();
+    }
+    for await (const change of this.#objects.impliedBy(part, this.#missing)) {
+      this.#add(change);
+      isUsed = true;
+    }
+    return { first, last, isUsed };
+  }
+
+  #addBusyKeys(part: Part, changes: readonly Change[]): void {
+    const revisions = new Set(changes.filter(part.includes).map(({ revision }) => revision));
+    for (const change of changes) {
+      const { key, revision, before } = change;
+      if (!revisions.has(revision) || this.#selected.parts.some((each) => each.includes(change))) continue;
+      // The changes arrive newest first.
+      const { spans = [], previous } = this.#busyKeys.get(key) ?? {};
+      const joined = previous === revision ? spans[0] : undefined;
+      const span = { from: revision, to: joined?.to ?? revision };
+      this.#busyKeys.set(key, {
+        key,
+        spans: [span, ...spans.slice(joined ? 1 : 0)],
+        previous: before?.modRevision,
+      });
+    }
+  }
+
+  #add(change: Change, part?: Part): void {
+    const { key, revision, before, stamp, beforeStamp, streak } = change;
+    this.#objects.add(change);
+    const previous = before &&
+      beforeStamp && {
+        key,
+        revision: before.modRevision,
+        before: undefined,
+        after: before,
+        stamp: beforeStamp,
+      };
+    const { originTag } = this.#events.addChosen(change, {
+      ...(part?.kind === "runs" && part.isWhole && overwriteCountOf(streak) > 0 && { isContinuation: true }),
+      ...(previous &&
+        partOf(this.#selected, previous) &&
+        part?.kind !== "entry" && { isBeforeSelected: true }),
+    });
+    if (stamp.operation)
+      this.#operationStart = Math.min(this.#operationStart, startRevisionOf(stamp.operation));
+    const { from = revision, to = revision } = this.#spans.get(originTag) ?? {};
+    this.#spans.set(originTag, { from: Math.min(from, revision), to: Math.max(to, revision) });
+  }
+
+  #assertSelectsChanges(unusedId: string | undefined): void {
+    const { gaps } = this.#missing;
+    if (this.#spans.size === 0 && !this.#selected.parts.every(isEmptyOperation)) {
+      if (gaps.length > 0) throw gapError(gaps);
+      const revision = this.#objects.possiblyMarked[0]?.current?.modRevision;
+      const suspect = `, but revision ${revision} may have begun the deletion of an encrypted Secret`;
+      throw new UndoError({ kind: "nothingSelected" }, `no change is selected${revision ? suspect : ""}`);
+    }
+    if (unusedId !== undefined && gaps.length === 0)
+      throw new UndoError({ kind: "nothingSelected" }, `${unusedId} selects no change`);
+  }
+
+  #caveats(): Caveat[] {
+    const caveats = this.#missing.gaps.map(
+      (gap): Caveat =>
+        this.#isInChoice(gap)
+          ? { kind: "gap", effect: "needsConsent", gap }
+          : { kind: "historyStart", effect: "note", gap },
+    );
+    if (this.#unstampedCount > 0)
+      caveats.push({ kind: "unstamped", effect: "note", count: this.#unstampedCount });
+    if (this.#busyKeys.size > 0)
+      caveats.push({ kind: "busyKeys", effect: "incomplete", writes: [...this.#busyKeys.values()] });
+    if (this.#spans.size === 0) caveats.push({ kind: "emptyOperation", effect: "note" });
+    return caveats;
+  }
+
+  /**
+   * A choice without a start means the changes that are still kept, so the start of the history is no gap in it, unless a chosen
+   * operation began before it.
+   */
+  #isInChoice({ isStart, to }: Gap): boolean {
+    return !isStart || to > this.#operationStart || this.#selected.parts.some((part) => part.hasStart);
+  }
+}
+
+function isEmptyOperation(part: Part): boolean {
+  return part.kind === "operation" && part.isEmpty;
+}

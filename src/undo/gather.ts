@@ -1,0 +1,231 @@
+/** Stage 2 of an undo reads everything that the rules for keys depend on. */
+
+import type { Gap, Span } from "../lib/api/change-query.ts";
+import type { JsonStamp } from "../lib/api/stamp.ts";
+import type { ByteString } from "../lib/text/byte-string.ts";
+import type { Caveat } from "./caveats.ts";
+import { isSameState, type Version } from "./change.ts";
+import { type ChangeSet, originOf, SAMPLE_KEYS_MAX } from "./change-set.ts";
+import { type ChosenChanges, gatherChosen, type PartEnds } from "./gather-chosen.ts";
+import type { KeyPast } from "./key-past.ts";
+import { coverOf, limitedTo } from "./key-set.ts";
+import type { IntentOptions } from "./kubernetes/chosen-objects.ts";
+import type { ObjectIntents } from "./kubernetes/object-steps.ts";
+import { findEarlierDeletions } from "./kubernetes/select-deletion.ts";
+import { findNearbyBusyKeys, findNeighbours, findSetInProgress } from "./neighbours.ts";
+import { inBatches } from "./plan/batches.ts";
+import { filter, type List, type Lists } from "./plan/lists.ts";
+import { LeaseReader } from "./plan-builder.ts";
+import type { Leases } from "./planner.ts";
+import { Missing, readChanges } from "./read-changes.ts";
+import { partOf, type Selected } from "./select.ts";
+import type { UndoStore } from "./store.ts";
+import { hullOf } from "./undone.ts";
+
+export interface GatherOptions extends IntentOptions {
+  readonly lists: Lists;
+  /** If true, the changes of others do not protect a key. The steps name their authors. */
+  readonly overwrites?: boolean | undefined;
+}
+
+export interface Evidence extends Pick<ChosenChanges, "spans"> {
+  readonly selected: Selected;
+  /** Yields each key with a chosen change, in ascending order. The keys can be on disk. */
+  readonly keys: () => Iterable<{ readonly past: KeyPast; readonly current: Version | undefined }>;
+  readonly leases: Leases;
+  /** The sets of others that were in progress when the chosen entry began, by the tags of their origins. */
+  readonly olderSets: ReadonlyMap<string, Span | undefined>;
+  readonly objects: ObjectIntents;
+  readonly selectedSpan: Span | undefined;
+  readonly caveats: readonly Caveat[];
+}
+
+interface Present {
+  /** The current state of each key, in ascending order, and whether others may have changed it since its first chosen change. */
+  readonly states: List<{
+    readonly key: ByteString;
+    readonly current: Version | undefined;
+    readonly mayHaveOthers: boolean;
+  }>;
+  readonly leases: Leases;
+  /** The first revision in which others may have done so. */
+  readonly othersFrom: number;
+}
+
+/** @throws UndoError if no chosen change can be read, an ID selects none, or the lists are full. */
+export async function gather(
+  store: UndoStore,
+  selected: Selected,
+  options: GatherOptions,
+): Promise<Evidence> {
+  const { lists, overwrites } = options;
+  const chosen = await gatherChosen(store, selected, lists);
+  const around = await readAround(store, selected, chosen.ends);
+  const pasts = () => chosen.events.pasts(around.precedingGap?.to ?? 0);
+  const entry = overwrites ? undefined : onlyEntryOf(selected, chosen);
+  const present = await readPresent(store, pasts(), lists, entry !== undefined);
+  // The changes of others are read after the keys, because a missing key may have been deleted in the meantime.
+  const others = await readOthers(store, selected, chosen, present, entry !== undefined);
+  const keys = () => withStates(pasts(), present);
+  return {
+    selected,
+    keys,
+    leases: present.leases,
+    olderSets: await readOlderSets(store, entry, keys(), others.stamps),
+    objects: await chosen.objects.readIntents(selected.parts, options),
+    spans: chosen.spans,
+    selectedSpan: chosen.ends.length > 0 ? hullOf(chosen.ends.map(spanOf)) : undefined,
+    caveats: [
+      ...selected.caveats,
+      ...chosen.caveats,
+      ...others.gaps.map((gap): Caveat => ({ kind: "laterGap", effect: "note", gap })),
+      ...around.caveats,
+      ...(await readNearbyBusyKeys(store, chosen, present)),
+      ...(await readEarlierDeletions(store, selected)),
+    ],
+  };
+}
+
+function spanOf({ first, last }: PartEnds): Span {
+  return { from: first.revision, to: last.revision };
+}
+
+/** Returns the entry of a list, if it is the whole choice and its author is known. */
+function onlyEntryOf({ parts }: Selected, { ends: [ends] }: ChosenChanges): PartEnds | undefined {
+  return parts.length === 1 && ends?.part.kind === "entry" && ends.first.stamp.authorKind ? ends : undefined;
+}
+
+/** Looks for the sets that were not chosen, and that may belong to the same work. */
+async function readAround(
+  store: UndoStore,
+  { parts }: Selected,
+  ends: readonly PartEnds[],
+): Promise<{ readonly precedingGap: Gap | undefined; readonly caveats: readonly Caveat[] }> {
+  const found: ChangeSet[] = [];
+  let precedingGap: Gap | undefined;
+  for (const { part, first, last } of ends) {
+    const { sets, gap } = await findNeighbours(store, part, first, last);
+    found.push(...sets.filter(({ to }) => !found.some((known) => known.to === to)));
+    precedingGap ??= gap;
+  }
+  const isChosen = ({ from, to, stamp }: ChangeSet) =>
+    ends.some(
+      ({ first, last }) =>
+        first.revision <= from && to <= last.revision && originOf(first.stamp) === originOf(stamp),
+    );
+  const sets = found.filter((set) => !isChosen(set));
+  const hasOtherAuthors = parts.some((part) => part.kind === "operation" && part.hasOtherAuthors);
+  const caveats: Caveat[] = [];
+  if (precedingGap) caveats.push({ kind: "precedingGap", effect: "note", gap: precedingGap });
+  if (sets.length > 0)
+    caveats.push({ kind: "neighbours", effect: hasOtherAuthors ? "incomplete" : "note", sets });
+  return { precedingGap, caveats };
+}
+
+/** @param isEntry - If true, it also matters who has given a key its wanted state. */
+async function readPresent(
+  store: UndoStore,
+  pasts: Iterable<KeyPast>,
+  lists: Lists,
+  isEntry: boolean,
+): Promise<Present> {
+  const states: Present["states"] = lists.list();
+  const leases = new LeaseReader(store);
+  let othersFrom = Number.POSITIVE_INFINITY;
+  const sizeBytesOf = ({ key, first, result }: KeyPast) =>
+    key.length + Math.max(first.before?.value.length ?? 0, result?.value.length ?? 0);
+  await inBatches(store.failureOf, pasts, sizeBytesOf, async (batch) => {
+    const versions = await store.get(batch.map(({ key }) => key));
+    for (const [index, past] of batch.entries()) {
+      const { key, first, result } = past;
+      const current = versions[index];
+      const isUntouched = result !== undefined && current?.modRevision === result.modRevision;
+      const isSettled = isSameState(current, first.before) && (!isEntry || isSameState(current, result));
+      const mayHaveOthers = past.mayBeInterleaved || !(isUntouched || isSettled);
+      if (mayHaveOthers) othersFrom = Math.min(othersFrom, first.revision + 1);
+      states.push({ key, current, mayHaveOthers }, current?.value.length);
+      await leases.read(first.before);
+      await leases.read(past.startOf(false).before);
+    }
+  });
+  return { states, leases, othersFrom };
+}
+
+/**
+ * Adds the changes of others to the events. The keys are still in the state that the plan shows, so a gap does not prevent the undo.
+ * @param isEntry - If true, the result has a stamp for each origin, by its tag.
+ */
+async function readOthers(
+  store: UndoStore,
+  selected: Selected,
+  { events, objects }: ChosenChanges,
+  { states, othersFrom }: Present,
+  isEntry: boolean,
+): Promise<{ readonly stamps: ReadonlyMap<string, JsonStamp>; readonly gaps: readonly Gap[] }> {
+  const stamps = new Map<string, JsonStamp>();
+  const cover = coverOf(filter(states, ({ mayHaveOthers }) => mayHaveOthers));
+  const [range] = cover.ranges;
+  if (range === undefined) return { stamps, gaps: [] };
+  const { parts } = selected;
+  const keys = limitedTo(
+    cover,
+    parts.length === 1 ? parts[0].query.keys.ranges : await store.readableRanges(),
+  );
+  const { revision: to } = await store.now(range.key);
+  const query = { keys, from: othersFrom, to, keysOnly: true, skipsRoutine: true };
+  const missing = new Missing();
+  for await (const { changes } of readChanges(store, query, missing)) {
+    for (const change of changes.filter((each) => partOf(selected, each) === undefined)) {
+      const { originTag } = events.addOther(change);
+      if (isEntry) stamps.set(originTag, change.stamp);
+      objects.addRemoval(change);
+    }
+  }
+  return { stamps, gaps: missing.gaps };
+}
+
+function* withStates(pasts: Iterable<KeyPast>, present: Present): ReturnType<Evidence["keys"]> {
+  const states = present.states[Symbol.iterator]();
+  for (const past of pasts) yield { past, current: states.next().value?.current };
+}
+
+async function readOlderSets(
+  store: UndoStore,
+  entry: PartEnds | undefined,
+  keys: ReturnType<Evidence["keys"]>,
+  stamps: ReadonlyMap<string, JsonStamp>,
+): Promise<Evidence["olderSets"]> {
+  const sets = new Map<string, Span | undefined>();
+  if (entry === undefined || stamps.size === 0) return sets;
+  for (const { past, current } of keys) {
+    const { originTag = "" } = past.reversalAt(current) ?? {};
+    const stamp = stamps.get(originTag);
+    if (stamp !== undefined && !sets.has(originTag))
+      sets.set(originTag, await findSetInProgress(store, entry.part, entry.first, stamp));
+  }
+  return sets;
+}
+
+async function readNearbyBusyKeys(
+  store: UndoStore,
+  { ends, busyKeys }: ChosenChanges,
+  { states }: Present,
+): Promise<Caveat[]> {
+  const found = new Set<ByteString>();
+  for (const { part, first, last } of ends)
+    for (const key of await findNearbyBusyKeys(store, part, first, last))
+      if (!busyKeys.has(key)) found.add(key);
+  if (found.size > 0) for (const { key } of states) found.delete(key);
+  return found.size === 0
+    ? []
+    : [{ kind: "nearbyBusyKeys", effect: "note", keys: [...found].slice(0, SAMPLE_KEYS_MAX) }];
+}
+
+async function readEarlierDeletions(store: UndoStore, { parts }: Selected): Promise<Caveat[]> {
+  const caveats: Caveat[] = [];
+  for (const part of parts) {
+    const deletions = part.kind === "deletion" && (await findEarlierDeletions(store, part.root));
+    if (deletions) caveats.push({ kind: "earlierDeletions", effect: "note", ...deletions });
+  }
+  return caveats;
+}

@@ -1,0 +1,40 @@
+/**
+ * Stage 4 of an undo applies the policy for Kubernetes, whose reads depend on the steps, and orders the writes. A rollback makes its
+ * own draft, and joins here.
+ */
+
+import { type Caveat, gapsIn } from "./caveats.ts";
+import type { Draft } from "./decide.ts";
+import { KubernetesPolicy, type PolicyOptions } from "./kubernetes/policy.ts";
+import type { BuiltPlan } from "./plan-builder.ts";
+import type { HistoryStore } from "./store.ts";
+
+export interface ReviewedPlan extends BuiltPlan, Pick<Draft, "span" | "caveats"> {
+  /** The default note of the writes. */
+  readonly note: string;
+}
+
+/** Uses up the draft, because copying its steps would double the size of the lists. */
+export async function review(
+  store: HistoryStore,
+  draft: Draft,
+  options: PolicyOptions,
+): Promise<ReviewedPlan> {
+  const { point, span, steps } = draft;
+  const policy = new KubernetesPolicy(store, draft.objectSteps, options);
+  const objects = await policy.decide({ from: span?.from ?? 1, to: point.revision }, steps.hasSteps);
+  for (const { step, rank } of objects.steps) steps.add(step, rank);
+  const built = steps.finish(draft.undone);
+  built.plan.controllerManager = objects.controllerManager;
+  // Otherwise a key's current value shows every later change that matters.
+  const mayDiscard = built.plan.counts.create > 0 || options.overwrites === true;
+  const gaps = gapsIn(draft.caveats);
+  const applies = (caveat: Caveat) =>
+    caveat.kind !== "laterGap" || (mayDiscard && !gaps.some(({ to }) => to === caveat.gap.to));
+  return {
+    ...built,
+    span,
+    note: span === undefined ? "undo" : `undo ${[...new Set([span.from, span.to])].join("..")}`,
+    caveats: draft.caveats.filter(applies),
+  };
+}
