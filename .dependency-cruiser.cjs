@@ -2,10 +2,16 @@
 // through its index.ts, and the deterministic core depends on neither Node nor npm packages.
 const layers = [
   ["lib", "^src/lib/"],
-  ["undo", "^src/undo/"],
+  ["history", "^src/history/[^/]+\\.ts$"],
   ["basic-migrations", "^src/migrations/[^/]+\\.ts$"],
-  ["change-files", "^src/change-log/"],
+  ["change-files", "^src/history/change-files/"],
   ["change-file-migrations", "^src/migrations/change-log/"],
+  ["kube-objects", "^src/undo/kube-objects/"],
+  ["plan", "^src/undo/plan/"],
+  ["change-sets", "^src/undo/change-sets/"],
+  ["key-rules", "^src/undo/key-rules/"],
+  ["kube-policy", "^src/undo/kube-policy/"],
+  ["undo", "^src/undo/[^/]+\\.ts$"],
   ["tls", "^src/tls/"],
   ["codec", "^src/codec/"],
   ["tool-migrations", "^src/migrations/tools/"],
@@ -45,9 +51,9 @@ const layerRules = layers.map(([name, path], position) => ({
 }));
 
 const modules = [
-  ...["tls", "codec", "client", "testing", "change-log", "undo"],
+  ...["tls", "codec", "client", "testing", "history", "history/change-files", "undo"],
   ...["change-log", "state", "backup", "member"].map((name) => `migrations/${name}`),
-  ...["archive", "archive/store", "doctor", "mirror", "monitor", "plan", "playground", "record", "transfer", "tui", "undo"].map(
+  ...["archive", "archive/store", "doctor", "mirror", "monitor", "past", "plan-runner", "playground", "record", "transfer", "tui", "undo-cli"].map(
     (name) => `tools/${name}`,
   ),
   ...[
@@ -61,8 +67,10 @@ const modules = [
 const additionalEntryPoints = {
   "tools/archive": ["store/index", "store/flags"],
   "tools/archive/store": ["flags"],
-  "tools/undo": ["flags", "auth", "archived-keys"],
-  "change-log": ["to-undo"],
+  "tools/past": ["archived-keys"],
+  "tools/undo-cli": ["flags", "auth"],
+  history: ["change-files/index", "change-files/to-change"],
+  "history/change-files": ["to-change"],
   codec: ["json/txn-document"],
   "tools/monitor": ["model/index"],
   "server/storage": ["cluster-version"],
@@ -111,22 +119,41 @@ module.exports = {
       to: { path: "^src/server/", pathNot: "^src/server/index\\.ts$" },
     },
     {
-      name: "only-commands-and-undo-import-server",
+      name: "only-commands-and-past-import-server",
       severity: "error",
-      from: { path: "^src/(client|tools)/", pathNot: "^src/tools/undo/" },
+      from: { path: "^src/(client|tools)/", pathNot: "^src/tools/past/" },
       to: { path: "^src/server/" },
     },
     {
-      name: "only-commands-and-undo-import-archive",
+      name: "only-commands-and-past-import-archive",
       severity: "error",
-      from: { path: "^src/", pathNot: "^src/(tools/(archive|undo)|commands)/" },
+      from: { path: "^src/", pathNot: "^src/(tools/(archive|past)|commands)/" },
       to: { path: "^src/tools/archive/" },
     },
     {
-      name: "only-commands-import-undo",
+      name: "only-commands-import-undo-cli",
       severity: "error",
-      from: { path: "^src/", pathNot: "^src/(tools/undo|commands)/" },
-      to: { path: "^src/tools/undo/" },
+      from: { path: "^src/", pathNot: "^src/(tools/undo-cli|commands)/" },
+      to: { path: "^src/tools/undo-cli/" },
+    },
+    {
+      name: "only-commands-and-undo-cli-import-past",
+      severity: "error",
+      from: { path: "^src/", pathNot: "^src/(tools/(past|undo-cli)|commands)/" },
+      to: { path: "^src/tools/past/" },
+    },
+    {
+      name: "stored-state-is-independent-of-undo",
+      comment: "A rule of undo must be free to change without a cluster version. Only the REST API's list of change sets needs undo.",
+      severity: "error",
+      from: { path: "^src/(server|migrations|codec|tls)/", pathNot: "^src/server/api/http/rest/changes/" },
+      to: { path: "^src/undo/" },
+    },
+    {
+      name: "history-api-below-undo-api",
+      severity: "error",
+      from: { path: "^src/client/history-api/" },
+      to: { path: "^src/(client/undo-api|undo)/" },
     },
     {
       name: "only-commands-import-mirror-and-transfer",
@@ -168,10 +195,10 @@ module.exports = {
       to: { path: "^src/tools/(cli|tui)/" },
     },
     {
-      name: "cli-below-plan",
+      name: "cli-below-plan-runner",
       severity: "error",
       from: { path: "^src/tools/cli/" },
-      to: { path: "^src/tools/plan/" },
+      to: { path: "^src/tools/plan-runner/" },
     },
     {
       name: "tools-below-commands",
@@ -184,13 +211,13 @@ module.exports = {
       comment: "The web console shares only the API's definitions, text formatting, the rules of undo and the monitor's model.",
       severity: "error",
       from: { path: "^src/console/" },
-      to: { path: "^src/", pathNot: "^src/(console/|undo/|lib/(api|text)/|lib/timeline\\.ts|tools/monitor/model/index\\.ts)" },
+      to: { path: "^src/", pathNot: "^src/(console/|history/[^/]+$|undo/|lib/(api|text)/|lib/timeline\\.ts|tools/monitor/model/index\\.ts)" },
     },
     {
       name: "no-node-in-the-browser",
       comment: "The web console and the code that it shares may not import Node modules.",
       severity: "error",
-      from: { path: "^src/(console/|undo/|lib/(api|text)/|tools/monitor/model/)" },
+      from: { path: "^src/(console/|history/[^/]+$|undo/|lib/(api|text)/|tools/monitor/model/)" },
       to: { dependencyTypes: ["core"] },
     },
     {
@@ -257,7 +284,7 @@ module.exports = {
       comment: "The server reaches the file system through lib/fs/fs.ts, so that tests can replace it.",
       severity: "error",
       from: {
-        path: "^src/(lib|change-log|tls|codec|server)/",
+        path: "^src/(lib|history|tls|codec|server)/",
         pathNot: [
           `^src/lib/(docs-pointer|source-positions|fs/(fs|${fsInternals}))\\.ts$`,
           "^src/server/(logging/log-file|util/(import-optional|install-command|socket-path))\\.ts$",

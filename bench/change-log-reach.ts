@@ -12,7 +12,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
-import { DEFAULT_BYTES_MAX } from "../src/change-log/index.ts";
+import { DEFAULT_BYTES_MAX } from "../src/history/change-files/index.ts";
 import {
   buildRevision,
   checkBuild,

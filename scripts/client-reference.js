@@ -61,13 +61,13 @@ const pages = [
     title: "History",
     summary: "Read earlier values, and who changed them when. These methods are experimental.",
     methods: ["history", "stamps", "diff", "changes", "revisionAt", "commitTimes", "oldest"],
-    files: /^client\/(history\/|keys\/commit-times)/,
+    files: /^client\/(history-api\/|keys\/commit-times)/,
   },
   {
     title: "Undo",
     summary: "Group writes into an operation, and take them back. These methods are experimental.",
     methods: ["operation", "undo", "previewUndo"],
-    files: /^client\/undo\//,
+    files: /^client\/undo-api\//,
   },
   {
     title: "Administration",

@@ -15,7 +15,7 @@ import {
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { FILE_SUFFIX } from "../../src/change-log/file-format.ts";
+import { FILE_SUFFIX } from "../../src/history/change-files/file-format.ts";
 import { checkBuild, noUserConfig, ServerProcess } from "../../test/support/harness/index.ts";
 import { metastoreCommand, Program } from "../../test/support/harness/program.ts";
 import { repositoryRoot } from "../../test/support/harness/programs.ts";

@@ -60,16 +60,16 @@ export type {
   ViewFollowOptions,
 } from "./follow/follow.ts";
 export type { Mirror, MirrorEvents, MirrorOptions } from "./follow/mirror.ts";
-export type { ChangesOptions } from "./history/changes.ts";
-export type { Difference, DiffOptions } from "./history/diff.ts";
+export type { ChangesOptions } from "./history-api/changes.ts";
+export type { Difference, DiffOptions } from "./history-api/diff.ts";
 export type {
   HistoryChange,
   HistoryCompacted,
   HistoryGap,
   HistoryOptions,
   HistoryThinned,
-} from "./history/history.ts";
-export type { Stamp } from "./history/stamps.ts";
+} from "./history-api/history.ts";
+export type { Stamp } from "./history-api/stamps.ts";
 export {
   type Codec,
   type Entry,
@@ -138,9 +138,9 @@ export type { SnapshotDownload } from "./snapshot-download.ts";
 /** @internal */
 export { type Endpoint, parseEndpoints } from "./transport/endpoint.ts";
 /** @internal */
-export { ClientStore, failureOf, pointOf } from "./undo/client-store.ts";
-export { UndoIncompleteError, UndoRejectedError } from "./undo/errors.ts";
-export type { OperationOptions } from "./undo/operation.ts";
+export { ClientStore, failureOf, pointOf } from "./undo-api/client-store.ts";
+export { UndoIncompleteError, UndoRejectedError } from "./undo-api/errors.ts";
+export type { OperationOptions } from "./undo-api/operation.ts";
 export type {
   AppliedUndoStep,
   UndoAction,
@@ -149,7 +149,7 @@ export type {
   UndoResult,
   UndoStep,
   UndoSummary,
-} from "./undo/undo-plan.ts";
+} from "./undo-api/undo-plan.ts";
 /** @internal */
 export type { RawWatch } from "./watch/raw-watch.ts";
 export type { WatchEvent } from "./watch/watch-event.ts";

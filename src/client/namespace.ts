@@ -1,6 +1,6 @@
 /** The main API of the client, such as `get`, `put`, `watch` and `lock`, applied to the keys under one prefix. */
 
-import type { Change } from "../change-log/index.ts";
+import type { Change } from "../history/change-files/index.ts";
 import type { ChangePage, ChangeQuery } from "../lib/api/change-query.ts";
 import { toUtf8 } from "../lib/bytes.ts";
 import type { LockOptions } from "./concurrency/acquire.ts";
@@ -12,9 +12,9 @@ import { Session, type SessionOptions } from "./concurrency/session.ts";
 import type { Transaction } from "./concurrency/transaction.ts";
 import { type FollowOptions, followKeys, type KeyChange, type Synced } from "./follow/follow.ts";
 import { Mirror, type MirrorOptions } from "./follow/mirror.ts";
-import { readChangePages, readReadableRanges } from "./history/change-pages.ts";
-import { type ChangesOptions, changesOf } from "./history/changes.ts";
-import { type Difference, type DiffOptions, diffKeys } from "./history/diff.ts";
+import { readChangePages, readReadableRanges } from "./history-api/change-pages.ts";
+import { type ChangesOptions, changesOf } from "./history-api/changes.ts";
+import { type Difference, type DiffOptions, diffKeys } from "./history-api/diff.ts";
 import {
   type HistoryChange,
   type HistoryCompacted,
@@ -22,8 +22,8 @@ import {
   type HistoryOptions,
   type HistoryThinned,
   keyHistory,
-} from "./history/history.ts";
-import { readStamps, type Stamp } from "./history/stamps.ts";
+} from "./history-api/history.ts";
+import { readStamps, type Stamp } from "./history-api/stamps.ts";
 import { type Codec, checkCodec, type Decoder, text } from "./keys/codec.ts";
 import {
   commitTimes,
@@ -62,9 +62,9 @@ import type { TxnResult } from "./kv/results.ts";
 import { type Txn, toTxnRequest } from "./kv/txn.ts";
 import type { CallOptions, WriteCallOptions } from "./options.ts";
 import type { Scope } from "./scope.ts";
-import { type OperationOptions, startOperation } from "./undo/operation.ts";
-import { previewUndo, undoChanges } from "./undo/undo.ts";
-import type { UndoOptions, UndoPlan, UndoResult } from "./undo/undo-plan.ts";
+import { type OperationOptions, startOperation } from "./undo-api/operation.ts";
+import { previewUndo, undoChanges } from "./undo-api/undo.ts";
+import type { UndoOptions, UndoPlan, UndoResult } from "./undo-api/undo-plan.ts";
 import type { WatchEvent } from "./watch/watch-event.ts";
 import type { Watcher, WatchOptions } from "./watch/watcher.ts";
 

@@ -1191,7 +1191,7 @@ export interface ChangesRequest {
   /** The ID of an operation, "none" for the writes that belong to no operation, or "undo" for those of every undo. */
   readonly operation?: string;
   /**
-   * Permits leaving out the routine writes of busy keys, which src/undo/streak.ts defines. The result still has the first
+   * Permits leaving out the routine writes of busy keys, which src/history/streak.ts defines. The result still has the first
    * routine write of each run, and the newest one within the requested revisions.
    */
   readonly skipsRoutine?: boolean;
@@ -3913,7 +3913,7 @@ export interface KeyRecord {
   /** Not set for a change that was restored from a backup. */
   readonly stamp?: StoredStamp | undefined;
   /**
-   * How a put continues the puts before it (see src/undo/streak.ts). It is set whenever the stamp is, so that all records
+   * How a put continues the puts before it (see src/history/streak.ts). It is set whenever the stamp is, so that all records
    * with stamps are decoded to objects of one shape.
    */
   readonly streak?: number | undefined;

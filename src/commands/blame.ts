@@ -14,7 +14,7 @@ import {
 } from "../tools/cli/index.ts";
 import { ListPrinter } from "../tools/cli/output/list-printer.ts";
 import { authorText, noteText, timeText } from "../tools/cli/output/stamp-text.ts";
-import { PastStore, readKeys, stampsOf } from "../tools/undo/index.ts";
+import { PastStore, readKeys, stampsOf } from "../tools/past/index.ts";
 
 const headers = ["KEY", "REV", "TIME", "AUTHOR", "NOTE"];
 /** Maximum width of a column. A longer cell shifts only the rest of its own row. */

@@ -17,7 +17,6 @@ import { parseRevisionRange } from "../tools/cli/input/points.ts";
 import { ListPrinter } from "../tools/cli/output/list-printer.ts";
 import { byText, revisionText } from "../tools/cli/output/stamp-text.ts";
 import { ProgressLine } from "../tools/cli/terminal/progress.ts";
-import { SpillFile } from "../tools/plan/index.ts";
 import {
   differenceRecord,
   differencesOf,
@@ -28,7 +27,8 @@ import {
   readKeys,
   reportLateTimes,
   withLastChanges,
-} from "../tools/undo/index.ts";
+} from "../tools/past/index.ts";
+import { SpillFile } from "../tools/plan-runner/index.ts";
 
 export default class Diff extends ConnectedCommand {
   static override summary = "Show how the keys under a prefix have changed.";

@@ -23,7 +23,8 @@ import {
 import { escapeControls, quotedKey } from "../tools/cli/output/escape.ts";
 import type { Output } from "../tools/cli/output/output.ts";
 import { withProgress } from "../tools/cli/terminal/progress.ts";
-import { namespaceOf, SpillFile } from "../tools/plan/index.ts";
+import { isCompacted, PastStore, readKeys } from "../tools/past/index.ts";
+import { namespaceOf, SpillFile } from "../tools/plan-runner/index.ts";
 import {
   BACKUP_ID,
   BackupKeys,
@@ -38,7 +39,6 @@ import {
   textFormats,
   writeDirectory,
 } from "../tools/transfer/index.ts";
-import { isCompacted, PastStore, readKeys } from "../tools/undo/index.ts";
 
 export default class Export extends ConnectedCommand {
   static override summary = "Write the keys under a prefix, at one revision, in a form that import reads.";
@@ -166,7 +166,7 @@ If there is no key to export, nothing is written and the exit code is 3. If the 
   async #readServer(flags: SourceFlags, prefix: Buffer, out: Output): Promise<AsyncIterable<Page> | Page[]> {
     const { archive: location, namespace = "" } = await resolveCluster(flags, process.env);
     const readArchive = async (timelines?: readonly TimelineRecord[]): Promise<Page[]> => {
-      const { readArchivedKeys } = await import("../tools/undo/archived-keys.ts");
+      const { readArchivedKeys } = await import("../tools/past/archived-keys.ts");
       const options = { location: location!, namespace, prefix, point: flags, timelines, out };
       const { revision, kvs } = await readArchivedKeys(options);
       return [{ clusterId: BACKUP_ID, revision, count: kvs.length, kvs }];

@@ -24,7 +24,7 @@ import {
   toText,
   wholeNumberFlag,
 } from "../tools/cli/index.ts";
-import type { PastKeys } from "../tools/undo/index.ts";
+import type { PastKeys } from "../tools/past/index.ts";
 
 const sortFields = {
   key: "key",
@@ -120,7 +120,7 @@ With --rev or --at, a compacted state is read from the change log. Exits with co
       client.kv.range(target, { ...options, revision: (await resolveRevision(client, flags)) ?? 0 });
     const readPast = async (error: MetaStoreError): Promise<Result> => {
       const { isCompacted, PastStore, rangeOfKey, readKeys, reportLateTimes } = await import(
-        "../tools/undo/index.ts"
+        "../tools/past/index.ts"
       );
       const needsRecordedTime = error.code === "UNIMPLEMENTED" && connected.changesPath !== undefined;
       if (!isCompacted(error) && !needsRecordedTime) throw error;

@@ -1,6 +1,6 @@
 /** Implements `metastore history`, which lists the changes of one key. */
 
-import type { Gap } from "../change-log/index.ts";
+import type { Gap } from "../history/change-files/index.ts";
 import { UsageError } from "../lib/errors.ts";
 import {
   ConnectedCommand,
@@ -23,7 +23,7 @@ import {
   readHistory,
   reportStart,
   valueText,
-} from "../tools/undo/index.ts";
+} from "../tools/past/index.ts";
 
 export default class History extends ConnectedCommand {
   static override summary = "List the changes of a key, newest first.";

@@ -15,7 +15,14 @@ import {
   takeStdin,
 } from "../tools/cli/index.ts";
 import { withProgress } from "../tools/cli/terminal/progress.ts";
-import { countsText, namespaceOf, PlanCommand, planFlags, planHelp, printPlan } from "../tools/plan/index.ts";
+import {
+  countsText,
+  namespaceOf,
+  PlanCommand,
+  planFlags,
+  planHelp,
+  printPlan,
+} from "../tools/plan-runner/index.ts";
 import {
   type EntrySink,
   formatOfFile,

@@ -1,7 +1,8 @@
 /** Implements `metastore log`, which lists the change sets or the revisions that changed the keys under a prefix. */
 
 import { Flags } from "@oclif/core";
-import type { Gap } from "../change-log/index.ts";
+import type { Gap } from "../history/change-files/index.ts";
+import { keySetOf } from "../history/index.ts";
 import type { ByteString } from "../lib/bytes.ts";
 import { UsageError } from "../lib/errors.ts";
 import { limits } from "../lib/limits.ts";
@@ -15,27 +16,28 @@ import {
 } from "../tools/cli/index.ts";
 import { commandText } from "../tools/cli/output/command-text.ts";
 import { ProgressLine } from "../tools/cli/terminal/progress.ts";
-import { selectionFlags } from "../tools/undo/flags.ts";
 import {
   assertSupports,
-  caveatLines,
   excludedReporter,
-  findPeriodEdges,
-  LogPrinter,
-  LogReader,
   omissionFields,
   PastStore,
-  parseChoice,
-  printChangeSets,
   reportLatePeriod,
   reportOmissions,
   reportRecorder,
-} from "../tools/undo/index.ts";
+} from "../tools/past/index.ts";
+import { selectionFlags } from "../tools/undo-cli/flags.ts";
+import {
+  caveatLines,
+  findPeriodEdges,
+  LogPrinter,
+  LogReader,
+  parseChoice,
+  printChangeSets,
+} from "../tools/undo-cli/index.ts";
 import {
   ChangeSetReader,
   commandFor,
   type Filter,
-  keySetOf,
   type Selection,
   selectAll,
   selectChoice,
@@ -122,7 +124,7 @@ In JSON, the field omitted counts the keys that the record of a revision leaves 
     const connected = await this.connect(flags, { maxResponseBytes: limits.bulkResponseBytesMax });
     await this.exitWhenPipeCloses();
     if (flags.auth)
-      return (await import("../tools/undo/auth.ts")).logAuth(connected.client, filter, out, flags.limit);
+      return (await import("../tools/undo-cli/auth.ts")).logAuth(connected.client, filter, out, flags.limit);
 
     const progress = new ProgressLine(out, "reading");
     const store = await PastStore.open(connected, progress);

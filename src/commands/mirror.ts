@@ -33,7 +33,7 @@ import {
   runMirror,
   verify,
 } from "../tools/mirror/index.ts";
-import { HeldSignals, questionFor } from "../tools/plan/index.ts";
+import { HeldSignals, questionFor } from "../tools/plan-runner/index.ts";
 import type { Plan } from "../undo/index.ts";
 
 /**

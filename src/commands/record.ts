@@ -3,7 +3,7 @@
 import { resolve } from "node:path";
 import { setDefaultHighWaterMark } from "node:stream";
 import { Args, Flags } from "@oclif/core";
-import { type ChangeLogSettings, DEFAULT_RETENTION, parseRetention } from "../change-log/index.ts";
+import { type ChangeLogSettings, DEFAULT_RETENTION, parseRetention } from "../history/change-files/index.ts";
 import { fromUtf8 } from "../lib/bytes.ts";
 import { SystemClock } from "../lib/clock.ts";
 import { UsageError } from "../lib/errors.ts";

@@ -5,6 +5,7 @@ import type { Namespace } from "../client/index.ts";
 import { toBytes } from "../lib/bytes.ts";
 import { CommandError, changesFlag, exitCode, type Output } from "../tools/cli/index.ts";
 import { ListPrinter } from "../tools/cli/output/list-printer.ts";
+import { PastStore } from "../tools/past/index.ts";
 import {
   controllerFlags,
   listPlans,
@@ -12,8 +13,7 @@ import {
   PlanCommand,
   PlanFile,
   readBase,
-} from "../tools/plan/index.ts";
-import { PastStore } from "../tools/undo/index.ts";
+} from "../tools/plan-runner/index.ts";
 import { describeDiscontinuity, type Journal } from "../undo/index.ts";
 
 export default class Resume extends PlanCommand {

@@ -1,5 +1,6 @@
 /** Implements `metastore rollback`, which restores keys to an earlier state by writing new revisions. */
 
+import { keysIn } from "../history/index.ts";
 import { fromBytes } from "../lib/bytes.ts";
 import { UsageError } from "../lib/errors.ts";
 import { limits } from "../lib/limits.ts";
@@ -15,20 +16,16 @@ import {
 } from "../tools/cli/index.ts";
 import { commandText } from "../tools/cli/output/command-text.ts";
 import { ProgressLine } from "../tools/cli/terminal/progress.ts";
-import { controllerFlags, PlanCommand, planFlags, planHelp } from "../tools/plan/index.ts";
-import { kubernetesHelp, leaseHelp, oldEncryptionKeyFlag } from "../tools/undo/flags.ts";
+import { assertCanSplitAt, PastStore, rangeOfKey, reportLateTimes } from "../tools/past/index.ts";
+import { controllerFlags, PlanCommand, planFlags, planHelp } from "../tools/plan-runner/index.ts";
+import { kubernetesHelp, leaseHelp, oldEncryptionKeyFlag } from "../tools/undo-cli/flags.ts";
 import {
-  assertCanSplitAt,
   assertNoRedoByAge,
   caveatFields,
-  PastStore,
   planRollback,
   printedCaveats,
-  rangeOfKey,
   recordUndoOnEtcd,
-  reportLateTimes,
-} from "../tools/undo/index.ts";
-import { keysIn } from "../undo/index.ts";
+} from "../tools/undo-cli/index.ts";
 
 export default class Rollback extends PlanCommand {
   static override summary = "Restore a key or a prefix to an earlier state.";

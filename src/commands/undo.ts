@@ -1,35 +1,38 @@
 /** Implements `metastore undo`, which takes back the chosen changes and keeps all others. */
 
 import { Flags } from "@oclif/core";
+import { keySetOf, UndoError } from "../history/index.ts";
 import { UsageError } from "../lib/errors.ts";
 import { limits } from "../lib/limits.ts";
 import { CommandError, type Connected, exitCode, keyArgument, type Output } from "../tools/cli/index.ts";
 import { commandText } from "../tools/cli/output/command-text.ts";
 import { canPrompt } from "../tools/cli/terminal/confirm.ts";
 import { ProgressLine } from "../tools/cli/terminal/progress.ts";
-import { controllerFlags, PlanCommand, planFlags, planHelp } from "../tools/plan/index.ts";
-import { kubernetesHelp, leaseHelp, oldEncryptionKeyFlag, selectionFlags } from "../tools/undo/flags.ts";
+import {
+  assertCanSplitAt,
+  assertSupports,
+  gapError,
+  PastStore,
+  reportLatePeriod,
+  reportRecorder,
+} from "../tools/past/index.ts";
+import { controllerFlags, PlanCommand, planFlags, planHelp } from "../tools/plan-runner/index.ts";
+import { kubernetesHelp, leaseHelp, oldEncryptionKeyFlag, selectionFlags } from "../tools/undo-cli/flags.ts";
 import {
   announceCaveats,
-  assertCanSplitAt,
   assertNoRedoByAge,
-  assertSupports,
   caveatFields,
   caveatLines,
   findPeriodEdges,
   findRedoneOnEtcd,
-  gapError,
-  PastStore,
   parseChoice,
   pickChanges,
   pickNote,
   printedCaveats,
   recordUndoOnEtcd,
   repeatCommandOf,
-  reportLatePeriod,
-  reportRecorder,
   type Tokens,
-} from "../tools/undo/index.ts";
+} from "../tools/undo-cli/index.ts";
 import {
   assertNeedsNoConsent,
   type Caveat,
@@ -37,10 +40,8 @@ import {
   commandFor,
   type Filter,
   gapsIn,
-  keySetOf,
   ofKind,
   planUndo,
-  UndoError,
   type UndoPlan,
 } from "../undo/index.ts";
 
@@ -141,7 +142,7 @@ ${planHelp}`;
       note: AUTH_NOTE,
     });
     if (flags.auth) {
-      const { startAuthUndo, undoAuth } = await import("../tools/undo/auth.ts");
+      const { startAuthUndo, undoAuth } = await import("../tools/undo-cli/auth.ts");
       const { client } = this.reconnectWithOperation(connected, await startAuthUndo(connected.client));
       return withOneNote(given, flags, ({ filter }) =>
         undoAuth(client, filter, out, { ...flags, raw }, AUTH_NOTE),

@@ -28,7 +28,7 @@ import { type JsonRecord, toEventRecord } from "../tools/cli/output/json-records
 import type { Output } from "../tools/cli/output/output.ts";
 import { byText } from "../tools/cli/output/stamp-text.ts";
 import { ChangeRunner, parseDebounce, splitCommand } from "../tools/cli/scripting/index.ts";
-import { StampReader } from "../tools/undo/index.ts";
+import { StampReader } from "../tools/past/index.ts";
 
 /** How often a watch with --until-rev requests a progress notification. */
 const progressIntervalMs = 200;

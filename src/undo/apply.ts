@@ -1,12 +1,11 @@
 /** Stage 5 of an undo writes a plan that the user has confirmed, and says whether the result is complete. */
 
+import { gapError, type UndoStore } from "../history/index.ts";
 import type { Caveat, Effect } from "./caveats.ts";
-import { gapError } from "./errors.ts";
-import { controllerGuard, type GuardOptions } from "./kubernetes/controller-guard.ts";
+import { controllerGuard, type GuardOptions } from "./kube-policy/controller-guard.ts";
 import { isRestored, type Journal, type Outcome } from "./plan/journal.ts";
 import type { Step } from "./plan/plan.ts";
 import { type WriterOptions, writeSteps } from "./plan/writer.ts";
-import type { UndoStore } from "./store.ts";
 
 export interface ApplyOptions extends WriterOptions, GuardOptions {
   /** The caveats of the plan that the user has not accepted. */

@@ -3,14 +3,14 @@
  * escape and lay out a {@link CaveatText}, so a new kind needs an entry here and the stage that finds it.
  */
 
+import { gapText, THINNED_TEXT } from "../history/index.ts";
 import type { Gap, Span } from "../lib/api/change-query.ts";
 import type { ByteString } from "../lib/text/byte-string.ts";
 import { countText } from "../lib/text/format.ts";
-import type { BusyRun } from "./busy-runs.ts";
-import type { ChangeSet } from "./change-set.ts";
+import type { BusyRun } from "./change-sets/busy-runs.ts";
+import type { ChangeSet } from "./change-sets/change-set.ts";
+import { EARLIER_MINUTES, type EarlierDeletions } from "./change-sets/select-deletion.ts";
 import { type Command, commandFor } from "./command.ts";
-import { gapText, THINNED_TEXT } from "./errors.ts";
-import { EARLIER_MINUTES, type EarlierDeletions } from "./kubernetes/select-deletion.ts";
 
 /** Maximum number of sets, keys or other notes that a caveat names. */
 export const NAMED_MAX = 5;

@@ -1,7 +1,7 @@
 /** The commands that undo suggests. They stay lists of words until an adapter prints them, so that each word is quoted once. */
 
 import type { ByteString } from "../lib/text/byte-string.ts";
-import type { Filter } from "./selection.ts";
+import type { Filter } from "./change-sets/selection.ts";
 
 /** A key is kept apart from text, because its bytes need escapes besides the shell's quotes. */
 export type Word = string | { readonly key: ByteString };

@@ -1,17 +1,16 @@
 /** Stage 3 of an undo applies the rules for keys to the evidence. It has no store, so equal evidence gives an equal draft. */
 
+import type { ClusterPoint, Version } from "../history/index.ts";
 import type { Gap, Span } from "../lib/api/change-query.ts";
 import type { Caveat } from "./caveats.ts";
-import type { Version } from "./change.ts";
-import { SAMPLE_KEYS_MAX } from "./change-set.ts";
+import { SAMPLE_KEYS_MAX } from "./change-sets/change-set.ts";
+import { hullOf, type Undone } from "./change-sets/undone.ts";
 import type { Evidence, GatherOptions } from "./gather.ts";
-import type { KeyEvent, KeyPast } from "./key-past.ts";
-import { isUnwantedRoutine } from "./kubernetes/key.ts";
-import { ObjectSteps } from "./kubernetes/object-steps.ts";
+import type { KeyEvent, KeyPast } from "./key-rules/key-past.ts";
+import { type UndoStep, undoStepFor } from "./key-rules/planner.ts";
+import { isUnwantedRoutine } from "./kube-objects/key.ts";
+import { ObjectSteps } from "./kube-policy/object-steps.ts";
 import { PlanBuilder } from "./plan-builder.ts";
-import { type UndoStep, undoStepFor } from "./planner.ts";
-import type { ClusterPoint } from "./store.ts";
-import { hullOf, type Undone } from "./undone.ts";
 
 export interface Draft {
   /** The point at which the planning began. */

@@ -1,23 +1,27 @@
 /** The first read of `gather`: the chosen changes, and what they imply for Kubernetes' objects. */
 
+import {
+  type Change,
+  excludedError,
+  gapError,
+  type HistoryStore,
+  Missing,
+  namesIn,
+  overwriteCountOf,
+  startRevisionOf,
+  UndoError,
+} from "../history/index.ts";
 import type { Gap, Span } from "../lib/api/change-query.ts";
 import type { ByteString } from "../lib/text/byte-string.ts";
 import type { BusyWrites, Caveat } from "./caveats.ts";
-import type { Change } from "./change.ts";
-import type { Part } from "./choice.ts";
-import { excludedError, gapError, UndoError } from "./errors.ts";
+import type { Part } from "./change-sets/choice.ts";
+import { lacksStamp } from "./change-sets/selection.ts";
 import { KeyEvents } from "./key-events.ts";
-import { namesIn } from "./key-set.ts";
-import { ChosenObjects } from "./kubernetes/chosen-objects.ts";
-import { isUnwantedRoutinePrefix } from "./kubernetes/key.ts";
-import { startRevisionOf } from "./operation-id.ts";
+import { isUnwantedRoutinePrefix } from "./kube-objects/key.ts";
+import { ChosenObjects } from "./kube-policy/chosen-objects.ts";
 import type { Lists } from "./plan/lists.ts";
-import { Missing } from "./read-changes.ts";
 import { readChosen } from "./read-chosen.ts";
 import { partOf, type Selected } from "./select.ts";
-import { lacksStamp } from "./selection.ts";
-import type { HistoryStore } from "./store.ts";
-import { overwriteCountOf } from "./streak.ts";
 
 /** A part with its oldest and its newest change. */
 export interface PartEnds {

@@ -1,26 +1,31 @@
 /** Stage 2 of an undo reads everything that the rules for keys depend on. */
 
+import {
+  coverOf,
+  isSameState,
+  limitedTo,
+  Missing,
+  readChanges,
+  type UndoStore,
+  type Version,
+} from "../history/index.ts";
 import type { Gap, Span } from "../lib/api/change-query.ts";
 import type { JsonStamp } from "../lib/api/stamp.ts";
 import type { ByteString } from "../lib/text/byte-string.ts";
 import type { Caveat } from "./caveats.ts";
-import { isSameState, type Version } from "./change.ts";
-import { type ChangeSet, originOf, SAMPLE_KEYS_MAX } from "./change-set.ts";
+import { type ChangeSet, originOf, SAMPLE_KEYS_MAX } from "./change-sets/change-set.ts";
+import { findNearbyBusyKeys, findNeighbours, findSetInProgress } from "./change-sets/neighbours.ts";
+import { findEarlierDeletions } from "./change-sets/select-deletion.ts";
+import { hullOf } from "./change-sets/undone.ts";
 import { type ChosenChanges, gatherChosen, type PartEnds } from "./gather-chosen.ts";
-import type { KeyPast } from "./key-past.ts";
-import { coverOf, limitedTo } from "./key-set.ts";
-import type { IntentOptions } from "./kubernetes/chosen-objects.ts";
-import type { ObjectIntents } from "./kubernetes/object-steps.ts";
-import { findEarlierDeletions } from "./kubernetes/select-deletion.ts";
-import { findNearbyBusyKeys, findNeighbours, findSetInProgress } from "./neighbours.ts";
+import type { KeyPast } from "./key-rules/key-past.ts";
+import type { Leases } from "./key-rules/planner.ts";
+import type { IntentOptions } from "./kube-policy/chosen-objects.ts";
+import type { ObjectIntents } from "./kube-policy/object-steps.ts";
 import { inBatches } from "./plan/batches.ts";
 import { filter, type List, type Lists } from "./plan/lists.ts";
 import { LeaseReader } from "./plan-builder.ts";
-import type { Leases } from "./planner.ts";
-import { Missing, readChanges } from "./read-changes.ts";
 import { partOf, type Selected } from "./select.ts";
-import type { UndoStore } from "./store.ts";
-import { hullOf } from "./undone.ts";
 
 export interface GatherOptions extends IntentOptions {
   readonly lists: Lists;

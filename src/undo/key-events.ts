@@ -1,12 +1,12 @@
 /** Collects the changes that a plan depends on in any order, and yields them as the past of each key. */
 
+import { authorOf, type Change, typeOf } from "../history/index.ts";
 import type { JsonStamp } from "../lib/api/stamp.ts";
 import type { ByteString } from "../lib/text/byte-string.ts";
-import { authorOf, type Change, typeOf } from "./change.ts";
-import { originOf, PAUSE_MS_MAX } from "./change-set.ts";
-import { type KeyEvent, type KeyPast, keyPastsOf } from "./key-past.ts";
+import { originOf, PAUSE_MS_MAX } from "./change-sets/change-set.ts";
+import { originTagOf } from "./change-sets/undone.ts";
+import { type KeyEvent, type KeyPast, keyPastsOf } from "./key-rules/key-past.ts";
 import type { List, Lists } from "./plan/lists.ts";
-import { originTagOf } from "./undone.ts";
 
 export class KeyEvents {
   readonly #events: List<{

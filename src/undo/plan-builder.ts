@@ -1,13 +1,18 @@
 /** Turns the steps of an undo or a rollback into a plan that can be shown and written. */
 
+import {
+  type ClusterPoint,
+  hasLease,
+  NO_LEASE,
+  newOperationId,
+  type UndoStore,
+  type Version,
+} from "../history/index.ts";
 import type { ByteString } from "../lib/text/byte-string.ts";
-import { hasLease, NO_LEASE, type Version } from "./change.ts";
-import { newOperationId } from "./operation-id.ts";
+import { formatUndone, type Undone } from "./change-sets/undone.ts";
+import type { Leases, UndoStep } from "./key-rules/planner.ts";
 import type { List, Lists } from "./plan/lists.ts";
 import { isWrite, Plan, type Step } from "./plan/plan.ts";
-import type { Leases, UndoStep } from "./planner.ts";
-import type { ClusterPoint, UndoStore } from "./store.ts";
-import { formatUndone, type Undone } from "./undone.ts";
 
 export interface BuiltPlan {
   readonly plan: Plan;

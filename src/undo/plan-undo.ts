@@ -1,13 +1,13 @@
 /** Plans an undo in four stages. The adapter then shows the plan, asks, and passes it to the fifth stage, `apply`. */
 
+import type { UndoStore } from "../history/index.ts";
 import type { Span } from "../lib/api/change-query.ts";
-import type { Choice } from "./choice.ts";
+import type { Choice } from "./change-sets/choice.ts";
 import { decide } from "./decide.ts";
 import { type GatherOptions, gather } from "./gather.ts";
-import type { PolicyOptions } from "./kubernetes/policy.ts";
+import type { PolicyOptions } from "./kube-policy/policy.ts";
 import { type ReviewedPlan, review } from "./review.ts";
 import { type Selected, select } from "./select.ts";
-import type { UndoStore } from "./store.ts";
 
 export type PlanOptions = GatherOptions & PolicyOptions;
 

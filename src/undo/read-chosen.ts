@@ -3,12 +3,18 @@
  * values at the ends of its runs. After many such values, a search without values therefore finds those ends.
  */
 
+import {
+  type Change,
+  type HistoryStore,
+  type KeySetQuery,
+  Missing,
+  type MissingHandlers,
+  overwriteCountOf,
+  readChanges,
+  type Version,
+} from "../history/index.ts";
 import type { Span } from "../lib/api/change-query.ts";
 import { type ByteString, EMPTY } from "../lib/text/byte-string.ts";
-import type { Change, Version } from "./change.ts";
-import { type KeySetQuery, Missing, type MissingHandlers, readChanges } from "./read-changes.ts";
-import type { HistoryStore } from "./store.ts";
-import { overwriteCountOf } from "./streak.ts";
 
 /** Size of the values that are worth a further query to avoid. */
 const SKIPPED_BYTES_MIN = 8 * 1024 * 1024;

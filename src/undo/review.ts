@@ -3,11 +3,11 @@
  * own draft, and joins here.
  */
 
+import type { HistoryStore } from "../history/index.ts";
 import { type Caveat, gapsIn } from "./caveats.ts";
 import type { Draft } from "./decide.ts";
-import { KubernetesPolicy, type PolicyOptions } from "./kubernetes/policy.ts";
+import { KubernetesPolicy, type PolicyOptions } from "./kube-policy/policy.ts";
 import type { BuiltPlan } from "./plan-builder.ts";
-import type { HistoryStore } from "./store.ts";
 
 export interface ReviewedPlan extends BuiltPlan, Pick<Draft, "span" | "caveats"> {
   /** The default note of the writes. */

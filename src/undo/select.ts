@@ -1,10 +1,8 @@
 /** Stage 1 of an undo resolves what the user has chosen. No later stage looks at an ID, or at the words of a note. */
 
+import { type Change, type ClusterPoint, type HistoryStore, Missing, readChanges } from "../history/index.ts";
 import type { Caveat } from "./caveats.ts";
-import type { Change } from "./change.ts";
-import { type Choice, chooseNote, type Part, type Parts, resolveChoice } from "./choice.ts";
-import { Missing, readChanges } from "./read-changes.ts";
-import type { ClusterPoint, HistoryStore } from "./store.ts";
+import { type Choice, chooseNote, type Part, type Parts, resolveChoice } from "./change-sets/choice.ts";
 
 export interface Selected {
   /** The present, when the choice was resolved. */

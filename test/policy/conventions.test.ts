@@ -86,7 +86,7 @@ const bans: readonly Ban[] = [
     appliesTo: everywhere,
     // The client's backoff jitter is exempt, because the simulator does not run the client.
     // Operation IDs are made only by clients too, and in a browser, which cannot import node:crypto.
-    except: ["src/lib/secure-random.ts", "src/client/transport/backoff.ts", "src/undo/operation-id.ts"],
+    except: ["src/lib/secure-random.ts", "src/client/transport/backoff.ts", "src/history/operation-id.ts"],
     matches: ["Math.random()", "crypto.randomBytes(4)", "randomUUID()"],
     nonMatches: ["prng.below(6)"],
   },

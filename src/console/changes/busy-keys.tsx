@@ -1,8 +1,9 @@
 /** The line into which the list folds the writes of busy keys. It expands to their runs, which can be chosen and undone. */
 
 import { useMemo, useState } from "preact/hooks";
+import { commonFolderOf } from "../../history/index.ts";
 import { countText } from "../../lib/text/format.ts";
-import { type BusyRun, commonFolderOf, groupRuns, SAMPLE_KEYS_MAX } from "../../undo/index.ts";
+import { type BusyRun, groupRuns, SAMPLE_KEYS_MAX } from "../../undo/index.ts";
 import { Button } from "../components/index.ts";
 import { KeyText } from "../keys/display.tsx";
 import { Author, Note } from "../keys/stamp.tsx";

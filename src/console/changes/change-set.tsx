@@ -2,8 +2,8 @@
 
 import type { ComponentChildren } from "preact";
 import { useEffect, useMemo, useState } from "preact/hooks";
+import { type Change, readChanges, typeOf } from "../../history/index.ts";
 import {
-  type Change,
   type ChangeSet,
   changeCountOf,
   deletionText,
@@ -11,9 +11,7 @@ import {
   effectText,
   hasObjectView,
   objectNameOf,
-  readChanges,
   selectChoice,
-  typeOf,
 } from "../../undo/index.ts";
 import { request } from "../api.ts";
 import { Badge, Button, ErrorState, LoadingState } from "../components/index.ts";

@@ -1,17 +1,5 @@
 /** Lets the undo engine reach a cluster through the REST API. It needs nothing of a browser, so tests can run it in Node. */
 
-import type { ChangePage, ChangeQuery, Interval } from "../../lib/api/change-query.ts";
-import type {
-  History,
-  Identity,
-  JsonVersion,
-  KeyChange,
-  KeyChangeList,
-  TxnResult,
-} from "../../lib/api/rest-types.ts";
-import { type JsonStamp, noteHeader, operationHeader } from "../../lib/api/stamp.ts";
-import { type ByteString, OPEN_END, prefixEnd } from "../../lib/text/byte-string.ts";
-import { timelineHeader } from "../../lib/timeline.ts";
 import {
   type Change,
   type ClusterPoint,
@@ -26,7 +14,19 @@ import {
   type UndoStore,
   type Version,
   type WriteLabel,
-} from "../../undo/index.ts";
+} from "../../history/index.ts";
+import type { ChangePage, ChangeQuery, Interval } from "../../lib/api/change-query.ts";
+import type {
+  History,
+  Identity,
+  JsonVersion,
+  KeyChange,
+  KeyChangeList,
+  TxnResult,
+} from "../../lib/api/rest-types.ts";
+import { type JsonStamp, noteHeader, operationHeader } from "../../lib/api/stamp.ts";
+import { type ByteString, OPEN_END, prefixEnd } from "../../lib/text/byte-string.ts";
+import { timelineHeader } from "../../lib/timeline.ts";
 import { ApiError, DisconnectedError, hasCode } from "../api-errors.ts";
 import { readableRangesOf } from "../keys/model/access.ts";
 import { keyOf, percentEncode, valueIn } from "../keys/model/bytes.ts";

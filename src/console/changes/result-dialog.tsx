@@ -1,7 +1,8 @@
 /** Shows what an undo has done to each key. It looks like a success only if every chosen change was taken back. */
 
 import { useMemo } from "preact/hooks";
-import { isComplete, managerAdvice, ofKind, UndoError, undoIdOf, writesOf } from "../../undo/index.ts";
+import { UndoError } from "../../history/index.ts";
+import { isComplete, managerAdvice, ofKind, undoIdOf, writesOf } from "../../undo/index.ts";
 import { Button, Dialog, ErrorNotice, Notice } from "../components/index.ts";
 import { capitalized } from "./change-set.tsx";
 import { Caveats } from "./plan-notices.tsx";

@@ -1,5 +1,6 @@
 /** Calls the engine to plan and to write an undo, within the memory that the console allows itself. */
 
+import { UndoError } from "../../history/index.ts";
 import {
   type ApplyOptions,
   apply,
@@ -8,7 +9,6 @@ import {
   listsInMemory,
   planUndo,
   type Step,
-  UndoError,
   type UndoPlan,
 } from "../../undo/index.ts";
 import { request } from "../api.ts";

@@ -1,6 +1,7 @@
 /** Lists the keys of a plan or a result, with one line each. Keys with the same action and remarks form a group, and harm comes first. */
 
 import { useMemo, useState } from "preact/hooks";
+import { UNKNOWN_AUTHOR } from "../../history/index.ts";
 import { countText } from "../../lib/text/format.ts";
 import {
   hasObjectView,
@@ -9,7 +10,6 @@ import {
   type Outcome,
   objectNameOf,
   type Step,
-  UNKNOWN_AUTHOR,
 } from "../../undo/index.ts";
 import { Badge, Icon } from "../components/index.ts";
 import { DiffLines, KeyText, PlainText } from "../keys/display.tsx";

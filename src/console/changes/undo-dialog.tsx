@@ -2,8 +2,9 @@
 
 import type { ComponentChildren } from "preact";
 import { useEffect, useMemo, useRef, useState } from "preact/hooks";
+import { UndoError } from "../../history/index.ts";
 import { noteProblemOf } from "../../lib/api/stamp.ts";
-import { type Caveat, isHarmful, isWrite, type Step, UndoError } from "../../undo/index.ts";
+import { type Caveat, isHarmful, isWrite, type Step } from "../../undo/index.ts";
 import { Button, Dialog, ErrorNotice, ErrorState, LoadingState, Meter, Notice } from "../components/index.ts";
 import { KeyText } from "../keys/display.tsx";
 import { changes } from "../keys/live.ts";

@@ -59,7 +59,7 @@ export interface JsonStamp {
   readonly note?: string;
   /** The ID of the operation that the write is a part of. */
   readonly operation?: string;
-  /** Present if the write is an undo. It says which changes were taken back, in the format of src/undo/undone.ts, or is `auth`. */
+  /** Present if the write is an undo. It says which changes were taken back, in the format of src/undo/change-sets/undone.ts, or is `auth`. */
   readonly undoes?: string;
 }
 

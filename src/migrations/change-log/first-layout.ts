@@ -14,7 +14,7 @@ import {
   type Loss,
   newThinnable,
   type OpenFile,
-} from "../../change-log/index.ts";
+} from "../../history/change-files/index.ts";
 import { EMPTY } from "../../lib/bytes.ts";
 
 const flag = {

@@ -1,6 +1,6 @@
 /** Presents the change files and the start of a change log of earlier releases in today's terms. See ../DESIGN.md. */
 
-import { ChangeFileReader, type OpenFile } from "../../change-log/index.ts";
+import { ChangeFileReader, type OpenFile } from "../../history/change-files/index.ts";
 import { FirstLayoutReader, hasFirstLayout } from "./first-layout.ts";
 
 /** Returns a reader for a file of format 1. That number stood for two layouts, of which the second is that of format 2. */

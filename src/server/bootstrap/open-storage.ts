@@ -4,7 +4,7 @@
  */
 
 import { join } from "node:path";
-import { type ChangeLogSettings, readKeptLimits } from "../../change-log/index.ts";
+import { type ChangeLogSettings, readKeptLimits } from "../../history/change-files/index.ts";
 import { assert } from "../../lib/assert.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { errorCode, isResourceShortage, StorageFailure, UsageError } from "../../lib/errors.ts";

@@ -20,7 +20,7 @@ import {
   sizeLimitsOf,
   Thinner,
   urgentFiles,
-} from "../../change-log/index.ts";
+} from "../../history/change-files/index.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { RequestError } from "../../lib/errors.ts";
 import type { Fs } from "../../lib/fs/fs.ts";

@@ -10,7 +10,7 @@ import {
   type PageQuery,
   type Position,
   type Span,
-} from "../../change-log/index.ts";
+} from "../../history/change-files/index.ts";
 import type { ChangePage } from "../../lib/api/change-query.ts";
 import { limits } from "../../lib/limits.ts";
 import { FIRST_REVISION } from "../mvcc/index.ts";

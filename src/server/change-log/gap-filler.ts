@@ -9,7 +9,7 @@ import {
   FILE_FORMAT,
   filesOverLimit,
   type Gap,
-} from "../../change-log/index.ts";
+} from "../../history/change-files/index.ts";
 import { DecodeError } from "../../lib/errors.ts";
 import type { ChangeLog } from "./change-log.ts";
 

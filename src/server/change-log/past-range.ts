@@ -4,6 +4,12 @@
  */
 
 import {
+  createRangeRequest,
+  type KeyValue,
+  type RangeRequest,
+  type RangeResponse,
+} from "../../codec/index.ts";
+import {
   type Change,
   type ChangeFile,
   type ChangeRecord,
@@ -14,13 +20,7 @@ import {
   isSingleKey,
   mayHaveKeysIn,
   overlapsPrefix,
-} from "../../change-log/index.ts";
-import {
-  createRangeRequest,
-  type KeyValue,
-  type RangeRequest,
-  type RangeResponse,
-} from "../../codec/index.ts";
+} from "../../history/change-files/index.ts";
 import { type ByteString, compare, EMPTY, keyAfter, OPEN_END } from "../../lib/bytes.ts";
 import { limits } from "../../lib/limits.ts";
 import type { ChangeLog } from "./change-log.ts";

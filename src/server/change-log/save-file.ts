@@ -13,7 +13,7 @@ import {
   type FileOrigin,
   type Span,
   type TimeRow,
-} from "../../change-log/index.ts";
+} from "../../history/change-files/index.ts";
 import { type ByteString, EMPTY } from "../../lib/bytes.ts";
 import type { ChangeReader, Store } from "../mvcc/index.ts";
 import type { VersionedRecord } from "../storage/index.ts";

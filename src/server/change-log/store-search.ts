@@ -13,7 +13,7 @@ import {
   PageCollector,
   type PageQuery,
   type Span,
-} from "../../change-log/index.ts";
+} from "../../history/change-files/index.ts";
 import type { ByteString } from "../../lib/bytes.ts";
 import type { ChangeReader } from "../mvcc/index.ts";
 

@@ -11,7 +11,7 @@ import {
   mergeFiles,
   ReplacedInputError,
   redundantFiles,
-} from "../../change-log/index.ts";
+} from "../../history/change-files/index.ts";
 import { pauseAfterWork } from "../../lib/async/throttle.ts";
 import type { Timer } from "../../lib/clock.ts";
 import type { Metrics } from "../../lib/metrics/metrics.ts";

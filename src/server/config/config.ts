@@ -3,7 +3,7 @@
  * file.
  */
 
-import type { ChangeLogSettings } from "../../change-log/index.ts";
+import type { ChangeLogSettings } from "../../history/change-files/index.ts";
 import { UsageError } from "../../lib/errors.ts";
 import { limits } from "../../lib/limits.ts";
 import type { OriginPolicy } from "../../lib/origin-check.ts";

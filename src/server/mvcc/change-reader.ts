@@ -1,6 +1,6 @@
 /** Reads changes with the versions that they replaced, for the change log and its queries. */
 
-import { type Change, type Interval, isSingleKey, type Span } from "../../change-log/index.ts";
+import { type Change, type Interval, isSingleKey, type Span } from "../../history/change-files/index.ts";
 import type { ByteString } from "../../lib/bytes.ts";
 import type { Engine, VersionedRecord } from "../storage/index.ts";
 import { prefetchAtRevision } from "./prefetch.ts";

@@ -23,7 +23,7 @@ export interface VersionedRecord {
   readonly tombstone: boolean;
   /** Absent if the change was made before the cluster recorded stamps, or was restored from a backup. */
   readonly stamp?: RecordStamp | undefined;
-  /** How a put continues the puts before it, from `streakAfter` in src/undo/streak.ts. It is kept and omitted with the stamp. */
+  /** How a put continues the puts before it, from `streakAfter` in src/history/streak.ts. It is kept and omitted with the stamp. */
   readonly streak?: number | undefined;
 }
 

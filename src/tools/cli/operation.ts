@@ -1,9 +1,9 @@
 /** Starts operations, and reads the variable with which a script makes several commands one operation. */
 
 import type { Header, MetaStoreClient, Namespace } from "../../client/index.ts";
+import { isOperationOf, newOperationId } from "../../history/index.ts";
 import { splitOperation } from "../../lib/api/stamp.ts";
 import { UsageError } from "../../lib/errors.ts";
-import { isOperationOf, newOperationId } from "../../undo/index.ts";
 
 export const operationVariable = "METASTORE_OPERATION";
 

@@ -5,7 +5,7 @@ import type { ByteString } from "../../lib/bytes.ts";
 import { UsageError } from "../../lib/errors.ts";
 import { secretBytes } from "../../lib/secure-random.ts";
 import { findDiscontinuity } from "../../lib/timeline.ts";
-import type { KeyContent } from "../plan/index.ts";
+import type { KeyContent } from "../plan-runner/index.ts";
 
 /** What to do with a key that has a lease at the source: leave the key out, or copy it without the lease. */
 export const leaseModes = ["skip", "ignore"] as const;

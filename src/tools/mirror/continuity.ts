@@ -5,7 +5,8 @@
 
 import type { KeyValue, MetaStoreError } from "../../client/index.ts";
 import { pointOf } from "../../client/index.ts";
-import { type ClusterPoint, describeDiscontinuity } from "../../undo/index.ts";
+import type { ClusterPoint } from "../../history/index.ts";
+import { describeDiscontinuity } from "../../undo/index.ts";
 import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
 import { quotedKey } from "../cli/output/escape.ts";
 import { type Clusters, readHeader } from "./clusters.ts";

@@ -5,7 +5,7 @@ import { countText } from "../../lib/text/format.ts";
 import { findDiscontinuity } from "../../lib/timeline.ts";
 import { type Journal, Plan } from "../../undo/index.ts";
 import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
-import { addCandidate, type HeldSignals, readBase, type SpillFile, writePlan } from "../plan/index.ts";
+import { addCandidate, type HeldSignals, readBase, type SpillFile, writePlan } from "../plan-runner/index.ts";
 import { ClusterComparison, wantedOf } from "./clusters.ts";
 import { discontinuityError } from "./continuity.ts";
 import type { ClusterMirror } from "./live.ts";

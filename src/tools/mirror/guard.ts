@@ -17,7 +17,7 @@ import { type ByteString, toBytes } from "../../lib/bytes.ts";
 import type { Step } from "../../undo/index.ts";
 import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
 import { quotedKey } from "../cli/output/escape.ts";
-import { readKeys } from "../plan/index.ts";
+import { readKeys } from "../plan-runner/index.ts";
 import type { Continuity } from "./continuity.ts";
 
 /** A change that a mirror makes at its destination: a put of `after`, or a deletion if that is undefined. */

@@ -8,13 +8,14 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 import { MetaStoreError } from "../../client/index.ts";
+import { newOperationId } from "../../history/index.ts";
 import { toBytes } from "../../lib/bytes.ts";
 import { countText } from "../../lib/text/format.ts";
-import { Journal, newOperationId, type Plan, writesOf } from "../../undo/index.ts";
+import { Journal, type Plan, writesOf } from "../../undo/index.ts";
 import { ExitWith } from "../cli/errors/exit-codes.ts";
 import { ifRecorded } from "../cli/operation.ts";
 import { undoIdOf } from "../cli/output/undo-hint.ts";
-import { keysWith, SpillFile, stoppedError } from "../plan/index.ts";
+import { keysWith, SpillFile, stoppedError } from "../plan-runner/index.ts";
 import type { Clusters } from "./clusters.ts";
 import { Continuity, discontinuityError } from "./continuity.ts";
 import { assertSameSource, type CopyOptions, noteFor, planCopy, writeCopy } from "./copy.ts";

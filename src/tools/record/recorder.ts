@@ -1,8 +1,8 @@
 /** Keeps one watch of all keys open, and hands its changes to the writer of the current timeline. It sends etcd only reads. */
 
 import { setTimeout as sleep } from "node:timers/promises";
-import { gapsIn } from "../../change-log/index.ts";
 import { CompactedError, type MetaStoreClient, type MetaStoreError } from "../../client/index.ts";
+import { gapsIn } from "../../history/change-files/index.ts";
 import type { Metrics } from "../../lib/metrics/metrics.ts";
 import { hexId } from "../../lib/text/format.ts";
 import { Recording, type RecordingOptions } from "./recording.ts";

@@ -1,6 +1,7 @@
 /** The recorder's directory, with one folder for each timeline. It applies the retention and the size limit to all of them. */
 
 import { dirname, join } from "node:path";
+import type { Header } from "../../client/index.ts";
 import {
   ChangeDisk,
   type ChangeFile,
@@ -16,8 +17,7 @@ import {
   sparingLimitsOf,
   Thinner,
   urgentFiles,
-} from "../../change-log/index.ts";
-import type { Header } from "../../client/index.ts";
+} from "../../history/change-files/index.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { createDirectoryDurably } from "../../lib/fs/file-operations.ts";
 import { DirectoryLocked, type Fs, type FsLock } from "../../lib/fs/fs.ts";

@@ -1,8 +1,13 @@
 /** Divides the responses of a watch into runs of changes that fit in memory, and writes a run in the order of a file. */
 
-import type { Change, ChangeFileWriter, ChangeRecord, ChangeStamp } from "../../change-log/index.ts";
 import type { RawWatch } from "../../client/index.ts";
 import { type Event, eventType, type WatchResponse } from "../../codec/index.ts";
+import type {
+  Change,
+  ChangeFileWriter,
+  ChangeRecord,
+  ChangeStamp,
+} from "../../history/change-files/index.ts";
 import { compare, EMPTY } from "../../lib/bytes.ts";
 
 /** Approximate memory for the changes that are sorted together. */

@@ -1,5 +1,5 @@
 /**
- * Derives the streaks of etcd's puts, which src/undo/streak.ts defines.
+ * Derives the streaks of etcd's puts, which src/history/streak.ts defines.
  *
  * The time of a change that was received late is known only to lie between two bounds. Such a put continues the run of a key that is
  * not busy only if its pause must have been short. It continues the run of a busy key if its pause may have been short.
@@ -10,8 +10,8 @@ import {
   type ChangeFileReader,
   type ChangeRecord,
   RecentKeys,
-} from "../../change-log/index.ts";
-import { isRoutine, RUN_PAUSE_MS_MAX, streakAfter } from "../../undo/index.ts";
+} from "../../history/change-files/index.ts";
+import { isRoutine, RUN_PAUSE_MS_MAX, streakAfter } from "../../history/index.ts";
 
 /** Number of changes after which `load` stops. */
 const LOADED_CHANGES_MAX = 50_000;

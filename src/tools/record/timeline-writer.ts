@@ -7,7 +7,7 @@ import {
   Exclusions,
   type Span,
   type TimeRow,
-} from "../../change-log/index.ts";
+} from "../../history/change-files/index.ts";
 import type { Recording, RecordingOptions } from "./recording.ts";
 import { RUN_BYTES, type Run, stampAt, toChange, writeSorted } from "./runs.ts";
 import { Streaks } from "./streaks.ts";

@@ -1,14 +1,14 @@
 /** The folder with the changes of one cluster between two restores, and the check whether a cluster still has that past. */
 
 import { basename, dirname, join } from "node:path";
+import type { KeyValue, MetaStoreError, Namespace } from "../../client/index.ts";
 import {
   ChangeDirectory,
   type ChangeDisk,
   type ChangeRecord,
   HistoryStart,
   PageCollector,
-} from "../../change-log/index.ts";
-import type { KeyValue, MetaStoreError, Namespace } from "../../client/index.ts";
+} from "../../history/change-files/index.ts";
 import { type ByteString, fromUtf8, prefixEnd, toBytes } from "../../lib/bytes.ts";
 import { type Logger, silentLogger } from "../../lib/logger.ts";
 import { hexId } from "../../lib/text/format.ts";

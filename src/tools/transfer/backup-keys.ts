@@ -1,7 +1,7 @@
 /** Finds the keys that `export --snapshot` writes. It sorts on disk, so that they need not fit in memory. */
 
 import { type ByteString, fromBytes, toBytes } from "../../lib/bytes.ts";
-import { type Extent, SortedList, type SpillFile } from "../plan/index.ts";
+import { type Extent, SortedList, type SpillFile } from "../plan-runner/index.ts";
 import type { ExportedKey } from "./formats/entry.ts";
 
 /** A version of a key in a backup. */

@@ -8,14 +8,22 @@ import {
   type MetaStoreError,
   prefix,
 } from "../../client/index.ts";
+import type { ClusterPoint } from "../../history/index.ts";
 import { fromBytes, toBytes } from "../../lib/bytes.ts";
 import { UsageError } from "../../lib/errors.ts";
 import { hexId } from "../../lib/text/format.ts";
 import { findDiscontinuity } from "../../lib/timeline.ts";
-import { type ClusterPoint, findDeletions, inBatches, Plan } from "../../undo/index.ts";
+import { findDeletions, inBatches, Plan } from "../../undo/index.ts";
 import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
 import { parseLeaseId } from "../cli/input/lease-id.ts";
-import { addCandidate, type Candidate, contentOf, inputError, readBase, readKeys } from "../plan/index.ts";
+import {
+  addCandidate,
+  type Candidate,
+  contentOf,
+  inputError,
+  readBase,
+  readKeys,
+} from "../plan-runner/index.ts";
 import {
   isBackup,
   isSameCluster,

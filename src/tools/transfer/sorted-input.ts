@@ -9,7 +9,7 @@ import {
   originText,
   SortedList,
   type SpillFile,
-} from "../plan/index.ts";
+} from "../plan-runner/index.ts";
 import type { Entry, EntrySink } from "./formats/entry.ts";
 import { isBackup, type Source } from "./formats/source.ts";
 

@@ -1,7 +1,7 @@
 /** Groups the operations of a plan or a mirror into transactions that fit the limits of the server. */
 
+import type { HistoryStore } from "../../history/index.ts";
 import { limits } from "../../lib/limits.ts";
-import type { HistoryStore } from "../store.ts";
 
 /**
  * Maximum total size of the keys and values that are combined in one transaction, in bytes. It leaves room for

@@ -1,7 +1,7 @@
 /** Puts the result of `findDiscontinuity` into words, for plans, `mirror` and `edit`. */
 
+import type { ClusterPoint } from "../../history/index.ts";
 import { findDiscontinuity } from "../../lib/timeline.ts";
-import type { ClusterPoint } from "../store.ts";
 
 /** Returns why `later` does not continue `earlier`, or undefined if it does. The text follows "the cluster" in a message. */
 export function describeDiscontinuity(earlier: ClusterPoint, later: ClusterPoint): string | undefined {

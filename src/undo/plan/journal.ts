@@ -1,11 +1,11 @@
 /** Records what has happened to each step of a plan. Reports are made from it, and a resumed plan replays it. */
 
+import type { ClusterPoint } from "../../history/index.ts";
 import type { Span } from "../../lib/api/change-query.ts";
 import { splitOperation } from "../../lib/api/stamp.ts";
 import { countText } from "../../lib/text/format.ts";
-import type { ClusterPoint } from "../store.ts";
-import { type Writes, withRevision } from "../writes.ts";
 import { isWrite, type KeyAction, type NumberedStep, type Plan, type Step } from "./plan.ts";
+import { type Writes, withRevision } from "./writes.ts";
 
 /**
  * What happened to a key: an action, or one of the following.

@@ -1,8 +1,8 @@
 /** The lists in which the engine keeps changes and steps. The CLI supplies lists on disk, and the other adapters use memory. */
 
+import { UndoError } from "../../history/index.ts";
 import { type ByteString, compare } from "../../lib/text/byte-string.ts";
 import { formatSize } from "../../lib/text/format.ts";
-import { UndoError } from "../errors.ts";
 
 /** Approximate memory that an item uses besides its key and values. */
 const ITEM_BYTES = 200;

@@ -3,13 +3,18 @@
  * not show that, because other clients may have changed the keys since, or written the same values.
  */
 
+import {
+  coverOf,
+  limitedTo,
+  onlyKey,
+  readChanges,
+  UndoError,
+  type UndoStore,
+  type Version,
+  type WriteLabel,
+} from "../../history/index.ts";
 import { type JsonStamp, splitOperation } from "../../lib/api/stamp.ts";
 import { compare } from "../../lib/text/byte-string.ts";
-import type { Version } from "../change.ts";
-import { UndoError } from "../errors.ts";
-import { coverOf, limitedTo, onlyKey } from "../key-set.ts";
-import { readChanges } from "../read-changes.ts";
-import type { UndoStore, WriteLabel } from "../store.ts";
 import type { Step } from "./plan.ts";
 import { readVersions } from "./reads.ts";
 

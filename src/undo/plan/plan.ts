@@ -3,10 +3,10 @@
  * its values. Writing the plan therefore needs no history.
  */
 
+import type { ClusterPoint, ConditionalWrite } from "../../history/index.ts";
 import { limits } from "../../lib/limits.ts";
 import type { ByteString } from "../../lib/text/byte-string.ts";
-import { holdsObject } from "../kubernetes/key.ts";
-import type { ClusterPoint, ConditionalWrite } from "../store.ts";
+import { holdsObject } from "../kube-objects/key.ts";
 import { BATCH_BYTES } from "./batches.ts";
 import type { List, Lists } from "./lists.ts";
 

@@ -1,11 +1,15 @@
 /** The reads that planning and writing share. They need permission only for the keys concerned. */
 
+import {
+  coverOf,
+  type HistoryStore,
+  limitedTo,
+  Missing,
+  readChanges,
+  type Version,
+} from "../../history/index.ts";
 import type { Span } from "../../lib/api/change-query.ts";
 import type { ByteString } from "../../lib/text/byte-string.ts";
-import type { Version } from "../change.ts";
-import { coverOf, limitedTo } from "../key-set.ts";
-import { Missing, readChanges } from "../read-changes.ts";
-import type { HistoryStore } from "../store.ts";
 import { inBatches } from "./batches.ts";
 import type { Keyed, Lists } from "./lists.ts";
 

@@ -4,10 +4,18 @@
  * conditions, a transaction with an unknown outcome can be sent again too.
  */
 
+import {
+  type ClusterPoint,
+  type Committed,
+  hasLease,
+  type KeyCondition,
+  NO_LEASE,
+  UndoError,
+  type UndoStore,
+  type Version,
+  type WriteLabel,
+} from "../../history/index.ts";
 import { assert } from "../../lib/assert.ts";
-import { hasLease, NO_LEASE, type Version } from "../change.ts";
-import { UndoError } from "../errors.ts";
-import type { ClusterPoint, Committed, KeyCondition, UndoStore, WriteLabel } from "../store.ts";
 import { inBatches } from "./batches.ts";
 import { describeDiscontinuity } from "./discontinuity.ts";
 import type { Journal, Outcome } from "./journal.ts";

@@ -1,19 +1,19 @@
 /** Every change of one timeline, as read from etcd before each compaction, and the comparisons with a recorder's directory. */
 
 import assert from "node:assert/strict";
+import { allKeys, type MetaStoreClient } from "../../../src/client/index.ts";
 import {
   type Change,
   ChangeDisk,
   type ChangeRecord,
   redundantFiles,
   type Span,
-} from "../../../src/change-log/index.ts";
-import { allKeys, type MetaStoreClient } from "../../../src/client/index.ts";
+} from "../../../src/history/change-files/index.ts";
 import { SystemClock } from "../../../src/lib/clock.ts";
 import { NodeFs } from "../../../src/lib/fs/fs.ts";
 import { crc32 } from "../../../src/lib/hash/crc32.ts";
+import { RecordedPast } from "../../../src/tools/past/recorded-past.ts";
 import { Timeline } from "../../../src/tools/record/index.ts";
-import { RecordedPast } from "../../../src/tools/undo/recorded-past.ts";
 import { untilSucceeds } from "../../support/harness/polling.ts";
 
 const isIn = (spans: readonly Span[], revision: number) =>

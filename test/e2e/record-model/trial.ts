@@ -5,7 +5,7 @@ import { randomBytes } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import { allKeys, type KeyValue, op, prefix } from "../../../src/client/index.ts";
 import { createPrng, type Prng } from "../../../src/lib/prng.ts";
-import { RecordedPast } from "../../../src/tools/undo/recorded-past.ts";
+import { RecordedPast } from "../../../src/tools/past/recorded-past.ts";
 import { until, untilSucceeds } from "../../support/harness/polling.ts";
 import { crashes, crashWhileThinning } from "../disk/thinning-crash.ts";
 import { Model } from "./model.ts";

@@ -28,7 +28,7 @@ interface Detection {
 export const undoBugs: readonly (Mutant & Partial<Record<Suite, Detection>>)[] = [
   {
     rule: "a later edit is not overwritten",
-    file: "src/undo/planner.ts",
+    file: "src/undo/key-rules/planner.ts",
     from: 'if (!overwrites) return "conflict";',
     to: "",
     "undo-model": { options: ["--seed=2", "--rounds=2"], failure: /is reported as "/ },
@@ -39,7 +39,7 @@ export const undoBugs: readonly (Mutant & Partial<Record<Suite, Detection>>)[] =
   },
   {
     rule: "an edit between two chosen changes is kept",
-    file: "src/undo/key-past.ts",
+    file: "src/undo/key-rules/key-past.ts",
     from: "return overwrites ? this.first : this.#resumed;",
     to: "return this.first;",
     "undo-model": { options: ["--seed=2", "--rounds=2"], failure: /is reported as "/ },
@@ -50,14 +50,14 @@ export const undoBugs: readonly (Mutant & Partial<Record<Suite, Detection>>)[] =
   },
   {
     rule: "a held lock is not deleted",
-    file: "src/undo/planner.ts",
+    file: "src/undo/key-rules/planner.ts",
     from: "if (wanted === undefined) return false;",
     to: "if (wanted === undefined) return true;",
     "undo-model": { options: ["--seed=2", "--rounds=2"], failure: /is reported as "/ },
   },
   {
     rule: "a later change that has been undone is no conflict",
-    file: "src/undo/key-past.ts",
+    file: "src/undo/key-rules/key-past.ts",
     from: "if (index >= 0) return this.#others[index - 1]?.effect ?? noEffect;",
     to: "",
     "undo-intent": {
@@ -67,7 +67,7 @@ export const undoBugs: readonly (Mutant & Partial<Record<Suite, Detection>>)[] =
   },
   {
     rule: "an entry does not include its author's heartbeat",
-    file: "src/undo/entry.ts",
+    file: "src/undo/change-sets/entry.ts",
     from: "if (matches(0)) return { query, includes: isMember };",
     to: "if (matches(0)) return { query, includes: () => true };",
     "undo-intent": {

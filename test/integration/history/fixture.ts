@@ -1,7 +1,7 @@
 /** Writes plans inside the test process, and returns what happened to their keys. */
 
 import { type MetaStoreClient, OutcomeUnknownError } from "../../../src/client/index.ts";
-import { type WriteOptions, writePlan } from "../../../src/tools/plan/write-plan.ts";
+import { type WriteOptions, writePlan } from "../../../src/tools/plan-runner/write-plan.ts";
 import { Journal } from "../../../src/undo/plan/journal.ts";
 import type { Plan } from "../../../src/undo/plan/plan.ts";
 

@@ -5,9 +5,9 @@ import { allKeys, type MetaStoreClient, op, prefix } from "../../../src/client/i
 import { limits } from "../../../src/lib/limits.ts";
 import { watchCatchUpLimits } from "../../../src/server/watch/catch-up.ts";
 import { startCluster, type TestCluster } from "../../../src/testing/index.ts";
-import { parseChoice } from "../../../src/tools/undo/index.ts";
-import { type Detail, type LogEntry, LogReader } from "../../../src/tools/undo/log-reader.ts";
-import { PastStore } from "../../../src/tools/undo/past-store.ts";
+import { PastStore } from "../../../src/tools/past/past-store.ts";
+import { parseChoice } from "../../../src/tools/undo-cli/index.ts";
+import { type Detail, type LogEntry, LogReader } from "../../../src/tools/undo-cli/log-reader.ts";
 import { selectChoice } from "../../../src/undo/index.ts";
 
 const lineOf = ({ revision, counts }: LogEntry): string =>

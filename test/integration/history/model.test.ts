@@ -6,9 +6,9 @@
 import assert from "node:assert/strict";
 import { between, type KeyValue, type MetaStoreClient, op, prefix } from "../../../src/client/index.ts";
 import { createPrng, type Prng } from "../../../src/lib/prng.ts";
-import { SpillFile } from "../../../src/tools/plan/index.ts";
-import { planRollback } from "../../../src/tools/undo/index.ts";
-import { PastStore } from "../../../src/tools/undo/past-store.ts";
+import { PastStore } from "../../../src/tools/past/past-store.ts";
+import { SpillFile } from "../../../src/tools/plan-runner/index.ts";
+import { planRollback } from "../../../src/tools/undo-cli/index.ts";
 import { forEachServer } from "../../contract/client/servers.ts";
 import { write } from "./fixture.ts";
 

@@ -14,7 +14,7 @@ import {
   runMirror,
   verify,
 } from "../../../src/tools/mirror/index.ts";
-import type { HeldSignals } from "../../../src/tools/plan/index.ts";
+import type { HeldSignals } from "../../../src/tools/plan-runner/index.ts";
 import { findProgram, ServerProcess } from "../../support/harness/index.ts";
 import { until } from "../../support/harness/polling.ts";
 import { freePort } from "../../support/harness/ports.ts";

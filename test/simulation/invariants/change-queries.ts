@@ -1,6 +1,6 @@
 /** Compares what a member's query for changes returns, from its store and its change log, with the committed history. */
 
-import type { Change, Gap, PageQuery } from "../../../src/change-log/index.ts";
+import type { Change, Gap, PageQuery } from "../../../src/history/change-files/index.ts";
 import { OPEN_END, toUtf8 } from "../../../src/lib/bytes.ts";
 import { type ChangeLog, queryChanges } from "../../../src/server/change-log/index.ts";
 import type { Observers } from "../members/observers.ts";

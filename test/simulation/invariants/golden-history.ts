@@ -1,4 +1,4 @@
-import type { ChangeRecord } from "../../../src/change-log/index.ts";
+import type { ChangeRecord } from "../../../src/history/change-files/index.ts";
 import { fromUtf8, toUtf8 } from "../../../src/lib/bytes.ts";
 import type { VersionedRecord } from "../../../src/server/storage/index.ts";
 import type { EventSeen, KeyValueSeen, RevisionEvents } from "../../support/checkers/index.ts";

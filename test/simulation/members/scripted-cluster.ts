@@ -3,7 +3,7 @@
  * events.
  */
 
-import type { ChangeLogSettings } from "../../../src/change-log/index.ts";
+import type { ChangeLogSettings } from "../../../src/history/change-files/index.ts";
 import { TimeSlices } from "../../../src/lib/async/time-slices.ts";
 import { fromUtf8 } from "../../../src/lib/bytes.ts";
 import type { Clock } from "../../../src/lib/clock.ts";

@@ -11,7 +11,7 @@ import {
   HistoryStart,
   mergeFiles,
   redundantFiles,
-} from "../../../src/change-log/index.ts";
+} from "../../../src/history/change-files/index.ts";
 import { SystemClock } from "../../../src/lib/clock.ts";
 import { NodeFs } from "../../../src/lib/fs/fs.ts";
 import { silentLogger } from "../../../src/lib/logger.ts";

@@ -8,8 +8,8 @@ import { crc32 } from "../../../src/lib/hash/crc32.ts";
 import { makeCertificates } from "../../../src/tools/cli/certs/certificate-directory.ts";
 import { revokeCertificates } from "../../../src/tools/cli/certs/revocation.ts";
 import { readContexts, updateConfig } from "../../../src/tools/cli/contexts/config-file.ts";
-import { PlanFile } from "../../../src/tools/plan/index.ts";
-import { SpillFile } from "../../../src/tools/plan/spill-file.ts";
+import { PlanFile } from "../../../src/tools/plan-runner/index.ts";
+import { SpillFile } from "../../../src/tools/plan-runner/spill-file.ts";
 import { fromSourceToken } from "../../../src/tools/transfer/formats/source.ts";
 
 describe("The source token of an export", () => {

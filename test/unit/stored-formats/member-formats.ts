@@ -3,7 +3,8 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { brotliDecompressSync } from "node:zlib";
-import { FILE_FORMAT } from "../../../src/change-log/file-format.ts";
+import { encodeMemberChange, type MemberChange, type PutRequest } from "../../../src/codec/index.ts";
+import { FILE_FORMAT } from "../../../src/history/change-files/file-format.ts";
 import {
   ChangeDisk,
   ChangeFileWriter,
@@ -11,8 +12,7 @@ import {
   fileNameOf,
   HistoryStart,
   readKeptLimits,
-} from "../../../src/change-log/index.ts";
-import { encodeMemberChange, type MemberChange, type PutRequest } from "../../../src/codec/index.ts";
+} from "../../../src/history/change-files/index.ts";
 import { EMPTY, fromUtf8 } from "../../../src/lib/bytes.ts";
 import { SystemClock } from "../../../src/lib/clock.ts";
 import { NodeFs } from "../../../src/lib/fs/fs.ts";

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { setImmediate } from "node:timers/promises";
+import type { UndoError } from "../../../src/history/index.ts";
 import type { ByteString } from "../../../src/lib/bytes.ts";
 import {
   apply,
@@ -12,10 +13,9 @@ import {
   listsInMemory,
   Plan,
   type Step,
-  type UndoError,
 } from "../../../src/undo/index.ts";
-import type { CheckOptions, Time } from "../../../src/undo/kubernetes/controller-manager.ts";
-import { loadDecoder } from "../../../src/undo/kubernetes/object.ts";
+import { loadDecoder } from "../../../src/undo/kube-objects/object.ts";
+import type { CheckOptions, Time } from "../../../src/undo/kube-policy/controller-manager.ts";
 import { MemoryStore, timeAt } from "./fixture.ts";
 
 const prefix = "/registry/" as ByteString;

@@ -1,34 +1,36 @@
 /** A store in memory whose history a test writes as text, and the calls that an adapter makes to the engine. */
 
+import {
+  type Change,
+  type ConditionalWrite,
+  type KeyCondition,
+  keySetOf,
+  keysIn,
+  NO_LEASE,
+  newOperationId,
+  type StreakSource,
+  streakAfter,
+  type UndoStore,
+  type WriteLabel,
+} from "../../../src/history/index.ts";
 import { type ChangeQuery, originTestOf } from "../../../src/lib/api/change-query.ts";
 import { type JsonStamp, splitOperation } from "../../../src/lib/api/stamp.ts";
 import type { ByteString } from "../../../src/lib/bytes.ts";
 import {
   apply,
-  type Change,
   type ChangeSet,
   ChangeSetReader,
   type Choice,
-  type ConditionalWrite,
   type Filter,
   isComplete,
   Journal,
-  type KeyCondition,
-  keySetOf,
-  keysIn,
   listsInMemory,
-  NO_LEASE,
-  newOperationId,
   ofKind,
   type PlanOptions,
   parseIds,
   planUndo,
-  type StreakSource,
   selectAll,
-  streakAfter,
-  type UndoStore,
   undoIdOf,
-  type WriteLabel,
   writesOf,
 } from "../../../src/undo/index.ts";
 

@@ -1,12 +1,6 @@
 import assert from "node:assert/strict";
-import {
-  groupRuns,
-  keySetOf,
-  listsInMemory,
-  parseIds,
-  planUndo,
-  type UndoError,
-} from "../../../src/undo/index.ts";
+import { keySetOf, type UndoError } from "../../../src/history/index.ts";
+import { groupRuns, listsInMemory, parseIds, planUndo } from "../../../src/undo/index.ts";
 import { bytes, MemoryStore, repeated, timeAt } from "./fixture.ts";
 
 const storeWith = (...revisions: string[]) => new MemoryStore().write(...revisions);

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { keySetOf, Missing, readChanges } from "../../../src/undo/index.ts";
+import { keySetOf, Missing, readChanges } from "../../../src/history/index.ts";
 import { MemoryStore } from "./fixture.ts";
 
 describe("readChanges with a thinned version", () => {

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
+import type { Change, Version } from "../../../src/history/change.ts";
+import { streakAfter } from "../../../src/history/streak.ts";
 import type { ChangeQuery } from "../../../src/lib/api/change-query.ts";
 import { type ByteString, EMPTY } from "../../../src/lib/bytes.ts";
-import type { Change, Version } from "../../../src/undo/change.ts";
 import { readChosen } from "../../../src/undo/read-chosen.ts";
-import { streakAfter } from "../../../src/undo/streak.ts";
 
 const value = "v".repeat(1_000_000) as ByteString;
 const keys = {

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import type { Change } from "../../../src/undo/index.ts";
-import { parseUndone, UndoneChanges } from "../../../src/undo/undone.ts";
+import type { Change } from "../../../src/history/index.ts";
+import { parseUndone, UndoneChanges } from "../../../src/undo/change-sets/undone.ts";
 
 describe("the marks of undos, which any writer can forge", () => {
   it("have no more parts than an undo writes", () => {

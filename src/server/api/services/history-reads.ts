@@ -1,7 +1,7 @@
 /** Authorizes and runs the reads of past changes and states, for the History service and the REST API. */
 
-import type { Interval, PageQuery } from "../../../change-log/index.ts";
 import { createRangeRequest, type RangeRequest } from "../../../codec/index.ts";
+import type { Interval, PageQuery } from "../../../history/change-files/index.ts";
 import { EMPTY } from "../../../lib/bytes.ts";
 import { grpcCode, RequestError, StatusError } from "../../../lib/errors.ts";
 import { limits } from "../../../lib/limits.ts";

@@ -1,6 +1,5 @@
 /** The server side of the `metastorepb.History` service, which reports past changes and states, with their times and authors. */
 
-import { largestPrefixes } from "../../../change-log/index.ts";
 import {
   type ChangesRequest,
   type CommitTimesRequest,
@@ -18,6 +17,7 @@ import {
   type Stamp,
   type StampsRequest,
 } from "../../../codec/index.ts";
+import { largestPrefixes } from "../../../history/change-files/index.ts";
 import { isOperationFilter } from "../../../lib/api/change-query.ts";
 import { EMPTY, toUtf8 } from "../../../lib/bytes.ts";
 import { grpcCode, RequestError, StatusError } from "../../../lib/errors.ts";

@@ -1,6 +1,6 @@
 /** The flags for the storage quota, snapshots, compaction, corruption checks, and limits on client requests. */
 
-import { DEFAULT_RETENTION, parseRetention } from "../../../change-log/index.ts";
+import { DEFAULT_RETENTION, parseRetention } from "../../../history/change-files/index.ts";
 import { UsageError } from "../../../lib/errors.ts";
 import { limits } from "../../../lib/limits.ts";
 import { parseSize } from "../../../lib/settings.ts";

@@ -1,6 +1,6 @@
 /** The rules for the data directory, the quota, the cache, automatic compaction and corruption checks. */
 
-import type { ChangeLogSettings } from "../../../change-log/index.ts";
+import type { ChangeLogSettings } from "../../../history/change-files/index.ts";
 import { fromUtf8 } from "../../../lib/bytes.ts";
 import { UsageError } from "../../../lib/errors.ts";
 import { limits } from "../../../lib/limits.ts";

@@ -11,10 +11,10 @@ import type {
   RangeRequest,
   RangeResponse,
 } from "../../../codec/index.ts";
+import { streakAfter } from "../../../history/index.ts";
 import { assert } from "../../../lib/assert.ts";
 import { type ByteString, keyAfter } from "../../../lib/bytes.ts";
 import { RequestError } from "../../../lib/errors.ts";
-import { streakAfter } from "../../../undo/index.ts";
 import {
   costOf,
   type Engine,

@@ -4,11 +4,11 @@
  */
 
 import type { CompactedError, FailureReason, MetaStoreError } from "../../../client/index.ts";
+import type { UndoError } from "../../../history/index.ts";
 import { isBug } from "../../../lib/assert.ts";
 import { fromUtf8 } from "../../../lib/bytes.ts";
 import { type ErrorName, errorTable } from "../../../lib/errors.ts";
 import { withSourcePositions } from "../../../lib/source-positions.ts";
-import type { UndoError } from "../../../undo/index.ts";
 import { escapeControls, escapeJsonControls } from "../output/escape.ts";
 import { withProgramName } from "../program-name.ts";
 import { CommandError, type ExitCode, exitCode } from "./exit-codes.ts";

@@ -1,8 +1,9 @@
 /** Gives each failure of the undo engine its exit code, and advice in the terms of the commands. */
 
+import type { UndoError } from "../../../history/index.ts";
 import type { Gap } from "../../../lib/api/change-query.ts";
 import { type ByteString, toBytes } from "../../../lib/bytes.ts";
-import { managerAdvice, type UndoError } from "../../../undo/index.ts";
+import { managerAdvice } from "../../../undo/index.ts";
 import { keyText, quotedKey, shellWord } from "../output/escape.ts";
 import { noteText } from "../output/stamp-text.ts";
 import { CommandError, exitCode } from "./exit-codes.ts";

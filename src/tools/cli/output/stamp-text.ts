@@ -1,7 +1,7 @@
 /** Formats the author, time and note of a change. Clients choose names and notes, so both are always escaped. */
 
+import { authorOf } from "../../../history/index.ts";
 import type { JsonStamp } from "../../../lib/api/stamp.ts";
-import { authorOf } from "../../../undo/index.ts";
 import { escapeControls, toLine } from "./escape.ts";
 
 /** Returns the author on one line, or "-" if the author is unknown. An unverified name is always marked as such. */

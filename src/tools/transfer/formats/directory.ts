@@ -10,7 +10,7 @@ import { setImmediate as nextLoopIteration } from "node:timers/promises";
 import { type ByteString, toBytes, toUtf8 } from "../../../lib/bytes.ts";
 import { UsageError } from "../../../lib/errors.ts";
 import { quotedKey, shellWord } from "../../cli/output/escape.ts";
-import { inputError } from "../../plan/index.ts";
+import { inputError } from "../../plan-runner/index.ts";
 import type { ExportedKey } from "./entry.ts";
 import { assertEntrySize, type EntrySink, type FormatTraits, readSource, unrepresentable } from "./entry.ts";
 import { type ExportPoint, type Source, toSourceToken } from "./source.ts";

@@ -4,7 +4,7 @@ import { isUtf8 } from "node:buffer";
 import type { KeyValue } from "../../../client/index.ts";
 import { CommandError, exitCode } from "../../cli/errors/exit-codes.ts";
 import { quotedKey } from "../../cli/output/escape.ts";
-import { inputError, type Origin } from "../../plan/index.ts";
+import { inputError, type Origin } from "../../plan-runner/index.ts";
 import { type ExportPoint, fromSourceToken, isTokenLike, type Source, toSourceToken } from "./source.ts";
 
 /**

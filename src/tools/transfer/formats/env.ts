@@ -6,7 +6,7 @@
  */
 
 import { isUtf8 } from "node:buffer";
-import { inputError } from "../../plan/index.ts";
+import { inputError } from "../../plan-runner/index.ts";
 import {
   assertEntrySize,
   CLOSING_COMMENT,

@@ -4,7 +4,7 @@ import { UsageError } from "../../../lib/errors.ts";
 import { hexId } from "../../../lib/text/format.ts";
 import { quotedKey } from "../../cli/output/escape.ts";
 import type { JsonRecord } from "../../cli/output/json-records.ts";
-import { inputError } from "../../plan/index.ts";
+import { inputError } from "../../plan-runner/index.ts";
 import { base64Bytes, type EntrySink, textBytes } from "./entry.ts";
 import type { Source } from "./source.ts";
 

@@ -3,7 +3,7 @@
  * punctuation between the pieces; parsing a piece checks the rest.
  */
 
-import { inputError } from "../../plan/index.ts";
+import { inputError } from "../../plan-runner/index.ts";
 import { assertEntrySize, decodeText } from "./entry.ts";
 
 /**

@@ -6,7 +6,7 @@ import { parseJson } from "../../../lib/json.ts";
 import { hexId } from "../../../lib/text/format.ts";
 import { escapeJsonControls } from "../../cli/output/escape.ts";
 import { type JsonRecord, toPutRecord } from "../../cli/output/json-records.ts";
-import { inputError } from "../../plan/index.ts";
+import { inputError } from "../../plan-runner/index.ts";
 import {
   assertEntrySize,
   base64Bytes,

@@ -1,7 +1,7 @@
 /** Implements `import --replace-prefix`, which imports keys under another prefix than the one they had. */
 
 import { quotedKey } from "../../cli/output/escape.ts";
-import { inputError } from "../../plan/index.ts";
+import { inputError } from "../../plan-runner/index.ts";
 import type { EntrySink } from "./entry.ts";
 
 /**

@@ -12,7 +12,7 @@ import {
   type Scalar,
 } from "yaml";
 import { toYaml } from "../../../lib/text/yaml.ts";
-import { inputError } from "../../plan/index.ts";
+import { inputError } from "../../plan-runner/index.ts";
 import {
   assertEntrySize,
   CLOSING_COMMENT,

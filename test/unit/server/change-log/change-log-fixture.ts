@@ -1,6 +1,7 @@
 /** A scripted cluster with the change log turned on, and a model against which its queries are checked. */
 
 import assert from "node:assert/strict";
+import { createRangeRequest, type RequestOp } from "../../../../src/codec/index.ts";
 import type {
   Change,
   ChangeLogSettings,
@@ -9,8 +10,7 @@ import type {
   Interval,
   PageQuery,
   Position,
-} from "../../../../src/change-log/index.ts";
-import { createRangeRequest, type RequestOp } from "../../../../src/codec/index.ts";
+} from "../../../../src/history/change-files/index.ts";
 import {
   type ByteString,
   EMPTY,

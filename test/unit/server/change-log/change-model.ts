@@ -1,8 +1,13 @@
 /** A key-value store that forgets nothing. It is the reference for the change log, and shares only the definition of a streak with it. */
 
-import type { Change, ChangeRecord, Interval, PageQuery } from "../../../../src/change-log/index.ts";
+import type {
+  Change,
+  ChangeRecord,
+  Interval,
+  PageQuery,
+} from "../../../../src/history/change-files/index.ts";
+import { isRoutine, streakAfter } from "../../../../src/history/index.ts";
 import { type ByteString, EMPTY, OPEN_END } from "../../../../src/lib/bytes.ts";
-import { isRoutine, streakAfter } from "../../../../src/undo/index.ts";
 
 export type Write =
   | { readonly kind: "put"; readonly key: ByteString; readonly value: ByteString; readonly lease: bigint }

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
-import { fileNameOf } from "../../../../src/change-log/index.ts";
+import { fileNameOf } from "../../../../src/history/change-files/index.ts";
 import { fromUtf8 } from "../../../../src/lib/bytes.ts";
 import type { Fs } from "../../../../src/lib/fs/fs.ts";
 import { MissingChangesError } from "../../../../src/server/change-log/index.ts";

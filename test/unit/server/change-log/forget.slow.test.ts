@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { createDirectoryDurably } from "../../../../src/lib/fs/file-operations.ts";
 import { MissingChangesError } from "../../../../src/server/change-log/index.ts";
 import type { ScriptedMember } from "../../../simulation/members/scripted-cluster.ts";
-import { readChangeFile } from "../../change-log/change-files.ts";
+import { readChangeFile } from "../../history/change-files/change-files.ts";
 import { ChangeLogFixture, DIRECTORY, SEED } from "./change-log-fixture.ts";
 import { LogFaults } from "./log-faults.ts";
 

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import { ChangeFileReader } from "../../../../src/change-log/file-reader.ts";
-import { mergeFiles, type PageQuery } from "../../../../src/change-log/index.ts";
+import { ChangeFileReader } from "../../../../src/history/change-files/file-reader.ts";
+import { mergeFiles, type PageQuery } from "../../../../src/history/change-files/index.ts";
 import { EMPTY, fromUtf8 } from "../../../../src/lib/bytes.ts";
 import { ChangeReader } from "../../../../src/server/mvcc/change-reader.ts";
 import { ChangeLogFixture, engines, OPERATIONS, under } from "./change-log-fixture.ts";

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { fromUtf8 } from "../../../../src/lib/bytes.ts";
 import { MissingChangesError } from "../../../../src/server/change-log/index.ts";
 import { defaultConfig } from "../../../../src/server/config/index.ts";
-import { readChangeFile } from "../../change-log/change-files.ts";
+import { readChangeFile } from "../../history/change-files/change-files.ts";
 import { ChangeLogFixture, DIRECTORY, frequentSnapshots, SEED, under } from "./change-log-fixture.ts";
 
 const DAY_MS = 86_400_000;

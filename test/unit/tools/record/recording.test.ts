@@ -4,7 +4,7 @@ import { silentLogger } from "../../../../src/lib/logger.ts";
 import { Recording } from "../../../../src/tools/record/recording.ts";
 import { SimClock } from "../../../simulation/environment/clock.ts";
 import { SimFs } from "../../../simulation/environment/disk.ts";
-import { addChangeFile } from "../../change-log/change-files.ts";
+import { addChangeFile } from "../../history/change-files/change-files.ts";
 
 const MIB = 1024 ** 2;
 

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
+import { isRoutine } from "../../../../src/history/index.ts";
 import { EMPTY, fromUtf8 } from "../../../../src/lib/bytes.ts";
 import { Streaks, stampAt } from "../../../../src/tools/record/index.ts";
-import { isRoutine } from "../../../../src/undo/index.ts";
 
 describe("The recorder's streaks", () => {
   let streaks: Streaks;

@@ -2,10 +2,10 @@
 
 import { KeyRange } from "../../../../src/client/index.ts";
 import type { ByteString } from "../../../../src/lib/bytes.ts";
-import { SpillFile } from "../../../../src/tools/plan/index.ts";
-import { toKeyValue } from "../../../../src/tools/undo/differences.ts";
-import type { PastStore } from "../../../../src/tools/undo/past-store.ts";
-import { planRollback } from "../../../../src/tools/undo/rollback.ts";
+import { toKeyValue } from "../../../../src/tools/past/differences.ts";
+import type { PastStore } from "../../../../src/tools/past/past-store.ts";
+import { SpillFile } from "../../../../src/tools/plan-runner/index.ts";
+import { planRollback } from "../../../../src/tools/undo-cli/rollback.ts";
 import type { Filter, PlanOptions } from "../../../../src/undo/index.ts";
 import { bytes, MemoryStore } from "../fixture.ts";
 

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
+import { cascadeEventOf } from "../../../../src/undo/change-sets/cascades.ts";
+import { decodeChange } from "../../../../src/undo/change-sets/state.ts";
 import { deletionText } from "../../../../src/undo/index.ts";
-import { cascadeEventOf } from "../../../../src/undo/kubernetes/cascades.ts";
-import { loadDecoder } from "../../../../src/undo/kubernetes/object.ts";
-import { decodeChange } from "../../../../src/undo/kubernetes/state.ts";
+import { loadDecoder } from "../../../../src/undo/kube-objects/object.ts";
 import { bytes, repeated } from "../fixture.ts";
 import {
   Cluster,

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import type { ByteString } from "../../../../src/lib/bytes.ts";
-import { keysOfCluster } from "../../../../src/undo/kubernetes/cascades.ts";
-import { holdsObject, parseKubernetesKey } from "../../../../src/undo/kubernetes/key.ts";
+import { keysOfCluster } from "../../../../src/undo/change-sets/cascades.ts";
+import { holdsObject, parseKubernetesKey } from "../../../../src/undo/kube-objects/key.ts";
 
 describe("parseKubernetesKey", () => {
   const rows: [key: string, resourceNamespaceName: string | undefined][] = [

@@ -2,9 +2,9 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import * as fc from "fast-check";
 import { type ByteString, fromUtf8 } from "../../../../src/lib/bytes.ts";
+import { type State, textAt } from "../../../../src/undo/change-sets/state.ts";
 import { objectNameOf, viewObject } from "../../../../src/undo/index.ts";
-import { type Decoder, loadDecoder } from "../../../../src/undo/kubernetes/object.ts";
-import { type State, textAt } from "../../../../src/undo/kubernetes/state.ts";
+import { type Decoder, loadDecoder } from "../../../../src/undo/kube-objects/object.ts";
 import { stored, storedData } from "../../../support/kubernetes-protobuf.ts";
 
 /** Reads one Deployment of Kubernetes 1.34, as etcd had it or as kubectl printed it. */

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import type { ByteString } from "../../../../src/lib/bytes.ts";
-import { DamagedValueError, readFields, withField } from "../../../../src/undo/kubernetes/wire.ts";
+import { DamagedValueError, readFields, withField } from "../../../../src/undo/kube-objects/wire.ts";
 import { encoded } from "../../../support/kubernetes-protobuf.ts";
 
 describe("withField", () => {

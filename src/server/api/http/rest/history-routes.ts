@@ -1,7 +1,7 @@
 /** The route under `/v1/history`, which lists the changes to a key as `metastore history` does. */
 
 import { z } from "zod";
-import type { ChangeRecord } from "../../../../change-log/index.ts";
+import type { ChangeRecord } from "../../../../history/change-files/index.ts";
 import type { History, HistoryChange } from "../../../../lib/api/rest-types.ts";
 import type { JsonStamp } from "../../../../lib/api/stamp.ts";
 import { EMPTY } from "../../../../lib/bytes.ts";

@@ -1,7 +1,7 @@
 /** Reads the pages of the query for changes, for the routes under `/v1/changes` and `/v1/history`. */
 
 import { z } from "zod";
-import type { ChangeRecord, Gap, PageQuery } from "../../../../../change-log/index.ts";
+import type { ChangeRecord, Gap, PageQuery } from "../../../../../history/change-files/index.ts";
 import type { Omissions, PastValue } from "../../../../../lib/api/rest-types.ts";
 import type { ByteString } from "../../../../../lib/bytes.ts";
 import { limits } from "../../../../../lib/limits.ts";

@@ -1,20 +1,15 @@
 /** The routes under `/v1/changes`, which list change sets and the changes of single keys. Both cover only what the user may read. */
 
 import { z } from "zod";
-import type { ChangeRecord, Interval } from "../../../../../change-log/index.ts";
+import type { ChangeRecord, Interval } from "../../../../../history/change-files/index.ts";
+import { changeTypes, commonFolderOf } from "../../../../../history/index.ts";
 import { isOperationFilter } from "../../../../../lib/api/change-query.ts";
 import type { JsonVersion, KeyChangeList } from "../../../../../lib/api/rest-types.ts";
 import { type ByteString, EMPTY, fromBytes, toUtf8 } from "../../../../../lib/bytes.ts";
 import { RequestError } from "../../../../../lib/errors.ts";
 import { limits } from "../../../../../lib/limits.ts";
 import { hexId } from "../../../../../lib/text/format.ts";
-import {
-  type BusyRun,
-  type ChangeSet,
-  changeTypes,
-  commonFolderOf,
-  SAMPLE_KEYS_MAX,
-} from "../../../../../undo/index.ts";
+import { type BusyRun, type ChangeSet, SAMPLE_KEYS_MAX } from "../../../../../undo/index.ts";
 import { readableRanges, withHistory, withHistoryBudget } from "../../../services/history-reads.ts";
 import { prefixRange } from "../keys/read.ts";
 import { invalidRequest } from "../problem.ts";

@@ -1,7 +1,14 @@
 /** Lets the undo engine read this member's history for one page of `GET /v1/changes`. Use it inside `withHistory`. */
 
-import type { PageQuery } from "../../../../../change-log/index.ts";
-import { toChanges, toVersion } from "../../../../../change-log/to-undo.ts";
+import type { PageQuery } from "../../../../../history/change-files/index.ts";
+import { toChanges, toVersion } from "../../../../../history/change-files/to-change.ts";
+import {
+  type Change,
+  type ClusterPoint,
+  type HistoryStore,
+  UndoError,
+  type Version,
+} from "../../../../../history/index.ts";
 import {
   ANY_UNDO,
   type ChangePage,
@@ -12,13 +19,6 @@ import { type ByteString, EMPTY } from "../../../../../lib/bytes.ts";
 import { grpcCode, StatusError } from "../../../../../lib/errors.ts";
 import { limits } from "../../../../../lib/limits.ts";
 import { hexId } from "../../../../../lib/text/format.ts";
-import {
-  type Change,
-  type ClusterPoint,
-  type HistoryStore,
-  UndoError,
-  type Version,
-} from "../../../../../undo/index.ts";
 import { readableRanges, readRangeAt, revisionAt } from "../../../services/history-reads.ts";
 import type { RestRequest } from "../route.ts";
 import { ChangePages } from "./change-pages.ts";

@@ -1,0 +1,151 @@
+/** Runs a query for past changes against etcd, whose watches can read only forwards and only one range each. */
+
+import type { Change, ChangeRecord, Span } from "../../history/change-files/index.ts";
+import type { ChangePage, ChangeQuery } from "../../lib/api/change-query.ts";
+import { EMPTY } from "../../lib/bytes.ts";
+import { CompactedError } from "../errors.ts";
+import { toTarget } from "../kv/key.ts";
+import type { KeyValue } from "../kv/key-value.ts";
+import type { CallOptions } from "../options.ts";
+import type { Scope } from "../scope.ts";
+import { abortWith } from "../transport/abort.ts";
+import type { WatchEvent } from "../watch/watch-event.ts";
+import { replay } from "./replay.ts";
+
+/** The first window is small, so that the newest changes appear quickly. The later ones grow, which keeps a long search linear. */
+const FIRST_WINDOW_REVISIONS = 256;
+const WINDOW_GROWTH = 8;
+/** Size of the newest revisions of a window that are kept. The older ones are read again. */
+const WINDOW_BYTES_MAX = 32 * 1024 * 1024;
+/** Approximate memory that a change uses besides its key and values. */
+const CHANGE_BYTES = 400;
+/** Revision 1 is the empty store. */
+const FIRST_CHANGE = 2;
+
+/** Yields one page for each revision that has selected changes, and one for the compacted revisions. */
+export function watchPages(
+  scope: Scope,
+  query: ChangeQuery,
+  options: CallOptions,
+): AsyncGenerator<ChangePage<Change>, void> {
+  const read = (span: Span) => readRevisions(scope, { ...query, ...span }, options);
+  return query.isOldestFirst ? oldestFirst(read, query) : newestFirst(read, query);
+}
+
+type Read = (span: Span) => AsyncIterable<readonly Change[]>;
+
+async function* oldestFirst(read: Read, { from, to }: Span): AsyncGenerator<ChangePage<Change>, void> {
+  for (let next = from; ;) {
+    try {
+      for await (const changes of read({ from: next, to })) {
+        next = revisionOf(changes) + 1;
+        yield pageOf(changes);
+      }
+      return;
+    } catch (error) {
+      const oldest = oldestAfter(error, next);
+      yield* gapPage({ from: next, to: oldest - 1 }, next === from);
+      next = oldest;
+    }
+  }
+}
+
+async function* newestFirst(read: Read, query: Span): AsyncGenerator<ChangePage<Change>, void> {
+  let oldest = query.from;
+  let to = query.to;
+  for (let size = FIRST_WINDOW_REVISIONS; to >= oldest;) {
+    const from = Math.max(oldest, to - size + 1);
+    const window = await readWindow(read, { from, to }).catch((error: unknown) => {
+      oldest = oldestAfter(error, from);
+    });
+    if (window === undefined) continue;
+    for (const changes of window.revisions.reverse()) yield pageOf(changes);
+    size = window.from === from ? size * WINDOW_GROWTH : to - window.from + 1;
+    to = window.from - 1;
+  }
+  yield* gapPage({ from: query.from, to }, true);
+}
+
+/** Returns the newest revisions of a span that fit in memory, and the revision from which on they are complete. */
+async function readWindow(read: Read, span: Span) {
+  const revisions: (readonly Change[])[] = [];
+  let { from } = span;
+  let sizeBytes = 0;
+  for await (const changes of read(span)) {
+    revisions.push(changes);
+    sizeBytes += sizeOf(changes);
+    if (sizeBytes < WINDOW_BYTES_MAX || revisions.length === 1) continue;
+    for (const dropped of revisions.splice(0, revisions.length >> 1)) {
+      sizeBytes -= sizeOf(dropped);
+      from = revisionOf(dropped) + 1;
+    }
+  }
+  return { from, revisions };
+}
+
+/** Yields the changes of each revision, oldest first, by merging one watch for each range. */
+async function* readRevisions(
+  scope: Scope,
+  query: ChangeQuery,
+  options: CallOptions,
+): AsyncGenerator<Change[]> {
+  const { from, to, only, hasPrevious: previous = false } = query;
+  const stop = new AbortController();
+  abortWith(stop, options.signal);
+  const watchOptions = { ...options, from, to, previous, ...(only && { only }), signal: stop.signal };
+  const watches = query.ranges.map((range) => replay(scope, toTarget(range), watchOptions));
+  const next = async (index: number) => (await watches[index]!.next()).value ?? [];
+  try {
+    const heads = await Promise.all(watches.map((_, index) => next(index)));
+    while (heads.some(({ length }) => length > 0)) {
+      const revision = Math.min(...heads.map(([first]) => first?.revision ?? Number.POSITIVE_INFINITY));
+      const indexes = [...heads.keys()].filter((index) => heads[index]![0]?.revision === revision);
+      yield indexes.flatMap((index) => heads[index]!).map((event) => toChange(event, query));
+      for (const index of indexes) heads[index] = await next(index);
+    }
+  } finally {
+    stop.abort();
+    for (const watch of watches) watch.return().catch(() => undefined);
+  }
+}
+
+function toChange({ type, kv, previous, revision }: WatchEvent, query: ChangeQuery): Change {
+  // etcd silently leaves out the previous versions of the compaction revision, and an update would then look like a creation.
+  const lacksPrevious = previous === undefined && (type === "delete" || kv.version > 1);
+  if (lacksPrevious && query.hasPrevious && !query.isPreviousOptional)
+    throw new CompactedError(revision + 1, "");
+  const toRecord = ({ message }: KeyValue, tombstone: boolean): ChangeRecord => ({
+    ...message,
+    value: query.keysOnly ? EMPTY : message.value,
+    sub: 0,
+    tombstone,
+  });
+  return { record: toRecord(kv, type === "delete"), previous: previous && toRecord(previous, false) };
+}
+
+/** Returns the oldest readable revision that an error names, and rethrows any other error. */
+function oldestAfter(error: unknown, from: number): number {
+  if (!(error instanceof CompactedError) || error.isNewTimeline || error.compactRevision <= from) throw error;
+  return error.compactRevision;
+}
+
+function pageOf(changes: readonly Change[]): ChangePage<Change> {
+  return { changes, endsWithinRevision: false, gap: undefined, excluded: [] };
+}
+
+function* gapPage({ from, to }: Span, isStart: boolean): Generator<ChangePage<Change>> {
+  if (to < Math.max(from, FIRST_CHANGE)) return;
+  yield { ...pageOf([]), gap: { from, to, fromTimeMs: 0, toTimeMs: 0, isStart } };
+}
+
+function revisionOf(changes: readonly Change[]): number {
+  return changes[0]!.record.modRevision;
+}
+
+function sizeOf(changes: readonly Change[]): number {
+  return changes.reduce(
+    (sum, { record, previous }) =>
+      sum + CHANGE_BYTES + record.key.length + record.value.length + (previous?.value.length ?? 0),
+    0,
+  );
+}

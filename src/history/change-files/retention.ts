@@ -1,0 +1,128 @@
+/** Decides which files a change log keeps. */
+
+import type { ByteString } from "../../lib/bytes.ts";
+import { UsageError } from "../../lib/errors.ts";
+import { parseDuration } from "../../lib/settings.ts";
+import type { ChangeFile } from "./file-format.ts";
+
+export interface ChangeLogSettings {
+  /** How long changes are kept. 0 turns the log off. */
+  readonly retentionMs: number;
+  /** True if no retention was given. */
+  readonly isRetentionDefault?: boolean;
+  /** The limit on the size of the files. If undefined, it follows from the size of the file system. */
+  readonly sizeBytesMax: number | undefined;
+  /** The prefixes whose changes are not kept. */
+  readonly excluded: readonly ByteString[];
+}
+
+export const DEFAULT_RETENTION = "30d";
+
+/**
+ * Parses `--change-log-retention`, and returns milliseconds. It rejects a number without a unit, which means hours in
+ * --auto-compaction-retention and seconds in the commands.
+ */
+export function parseRetention(text: string, source: string): number {
+  if (text === "0") return 0;
+  if (/^(\d+(\.\d+)?[smhd])+$/.test(text)) return parseDuration(text);
+  throw new UsageError(
+    `${source}: ${JSON.stringify(text)} is not a valid duration`,
+    "Use a number with a unit, for example 12h or 90d, or 0 to turn the change log off.",
+  );
+}
+
+const GIB = 1024 ** 3;
+export const DEFAULT_BYTES_MAX = 4 * GIB;
+/** The share of the file system that the log may take by default, and also the share that it leaves free. */
+const FILE_SYSTEM_SHARE = 0.1;
+const SPARE_BYTES_MAX = GIB;
+/** The size up to which the log may use that free share, because deleting it would not relieve the disk. */
+const SMALL_LOG_BYTES = 64 * 1024 ** 2;
+/** The summaries of all files are in memory, and a thinned file can be tiny. This admits about a billion changes. */
+const FILES_MAX = 20_000;
+
+export interface DiskSpace {
+  readonly totalBytes: number;
+  readonly freeBytes: number;
+  /** The size of the log's own files. */
+  readonly logBytes: number;
+  /** The free space that others are known to need, such as a member for its next snapshot. */
+  readonly neededBytes: number;
+  /** The further space that the store needs to keep writing, such as for its write-ahead log. */
+  readonly reservedBytes: number;
+}
+
+/** The limits fall when the disk runs low, down to 0. */
+export interface SizeLimits {
+  /** The size of all files, above which they are thinned, and then the oldest are deleted. */
+  readonly logBytes: number;
+  /** The size up to which the newest file stays even if it exceeds `logBytes`. */
+  readonly newestFileBytes: number;
+  /** The size above which the store needs the space, so that deleting cannot wait for thinning. */
+  readonly urgentBytes: number;
+  /** The size of a file that can be written before anything is deleted. */
+  readonly addedFileBytes: number;
+}
+
+export function defaultBytesMaxOf(fileSystemBytes: number): number {
+  return Math.min(DEFAULT_BYTES_MAX, FILE_SYSTEM_SHARE * fileSystemBytes);
+}
+
+export function sizeLimitsOf({ sizeBytesMax }: ChangeLogSettings, space: DiskSpace): SizeLimits {
+  const shareBytes = FILE_SYSTEM_SHARE * space.totalBytes;
+  const unneededBytes = space.logBytes + space.freeBytes - space.neededBytes;
+  const availableBytes = Math.max(
+    0,
+    unneededBytes - Math.min(shareBytes, SPARE_BYTES_MAX),
+    Math.min(SMALL_LOG_BYTES, unneededBytes - space.reservedBytes),
+  );
+  const configuredBytes = sizeBytesMax ?? defaultBytesMaxOf(space.totalBytes);
+  return {
+    logBytes: Math.floor(Math.min(configuredBytes, availableBytes)),
+    newestFileBytes: availableBytes,
+    urgentBytes: Math.max(availableBytes, unneededBytes - space.reservedBytes),
+    addedFileBytes: Math.max(space.freeBytes - space.reservedBytes, space.freeBytes / 2),
+  };
+}
+
+/**
+ * Returns the limits of a log that stops growing on a full disk, instead of deleting its last files. It keeps every file that has a part
+ * of its last 64 MiB, or of a tenth of a small disk, unless its configured size is lower.
+ */
+export function sparingLimitsOf(
+  settings: ChangeLogSettings,
+  space: DiskSpace,
+  files: readonly ChangeFile[],
+): SizeLimits & { readonly isDiskFull: boolean } {
+  const limits = sizeLimitsOf(settings, space);
+  const defaultBytes = defaultBytesMaxOf(space.totalBytes);
+  const configuredBytes = Math.floor(settings.sizeBytesMax ?? defaultBytes);
+  const smallBytes = Math.floor(Math.min(SMALL_LOG_BYTES, defaultBytes, configuredBytes));
+  const lastBytes = files.reduceRight((sum, file) => (sum < smallBytes ? sum + file.sizeBytes : sum), 0);
+  const keptBytes = Math.max(smallBytes, lastBytes);
+  return {
+    ...limits,
+    logBytes: Math.max(limits.logBytes, Math.min(keptBytes, configuredBytes)),
+    newestFileBytes: Math.max(limits.newestFileBytes, keptBytes),
+    urgentBytes: Math.max(limits.urgentBytes, keptBytes),
+    isDiskFull: limits.urgentBytes < keptBytes && limits.urgentBytes <= space.logBytes,
+  };
+}
+
+/** Returns the oldest files, without which the others are within the limits. */
+export function filesOverLimit(files: readonly ChangeFile[], limits: SizeLimits): ChangeFile[] {
+  let sizeBytes = 0;
+  return files.toReversed().filter((file, index) => {
+    sizeBytes += file.sizeBytes;
+    return index >= FILES_MAX || sizeBytes > (index === 0 ? limits.newestFileBytes : limits.logBytes);
+  });
+}
+
+/** Returns the oldest files that have to be deleted without thinning the others first. */
+export function urgentFiles(files: readonly ChangeFile[], limits: SizeLimits): ChangeFile[] {
+  return filesOverLimit(files, {
+    ...limits,
+    logBytes: limits.urgentBytes,
+    newestFileBytes: limits.urgentBytes,
+  });
+}

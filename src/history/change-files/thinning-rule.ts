@@ -1,0 +1,132 @@
+/**
+ * Decides which values thinning may drop, and in which order.
+ *
+ * Only a version that is neither the first nor the last of its run can lose its value. Its **rank** grows with the time for which
+ * it stands, and falls with its size. The lowest ranks go first, so the runs that take the most space become samples at ever longer
+ * intervals while the others are still complete. The samples of all keys are taken at the same times, so those times can be read
+ * and restored as a whole.
+ */
+
+import { EMPTY } from "../../lib/bytes.ts";
+import { overwriteCountOf, ROUTINE_OVERWRITES } from "../index.ts";
+import { isSameVersion } from "./block.ts";
+import type { Change, ChangeRecord } from "./types.ts";
+
+/** Each is a multiple of the one before. A version that was current at a multiple of the last one is never dropped. */
+const SAMPLE_INTERVALS_MS = [1_000, 10_000, 60_000, 600_000, 3_600_000];
+/** The time for which a version stands if it was replaced within a second. Commit times do not show that. */
+const BRIEF_MS = 50;
+/** Added to the rank of a version from before its key was busy. Each rank stands for a factor of 8. */
+const EARLY_RANKS = 2;
+
+/** What thinning has to know about the change that replaced a version. */
+export interface Successor {
+  readonly streak?: number | undefined;
+  readonly stamp?: { readonly timeMs: number } | undefined;
+}
+
+/** What one pass over a file drops. */
+export interface Threshold {
+  readonly rank: number;
+  /** Whether it includes the versions from before their keys were busy. */
+  readonly hasEarly: boolean;
+}
+
+/** The size of the values that a file could drop, by rank and before compression. */
+export interface Thinnable {
+  readonly busy: number[];
+  readonly early: number[];
+}
+
+/** Returns whether the version before a put is neither the first nor the last of a run. */
+export function followsInnerVersion({ streak }: Successor): boolean {
+  return overwriteCountOf(streak) >= 2;
+}
+
+/** Applies a threshold to the versions of one file. */
+export class ThinningPass {
+  /** What a higher threshold would drop. */
+  readonly remaining = newThinnable();
+  readonly #threshold: Threshold;
+
+  constructor(threshold: Threshold) {
+    this.#threshold = threshold;
+  }
+
+  /** @param timeMs - The commit time of the version, or 0 if that is unknown. */
+  thin(
+    version: ChangeRecord,
+    successor: Successor | undefined,
+    timeMs = version.stamp?.timeMs ?? 0,
+  ): ChangeRecord {
+    const overwrites = overwriteCountOf(successor?.streak) - 1;
+    const rank = rankOf(version.value.length, overwrites, timeMs, successor?.stamp?.timeMs ?? 0);
+    if (rank === undefined) return version;
+    if (rank <= this.#threshold.rank && (overwrites >= ROUTINE_OVERWRITES || this.#threshold.hasEarly))
+      return { ...version, value: EMPTY, isThinned: true };
+    addTo(this.remaining, overwrites, rank, version.value.length);
+    return version;
+  }
+}
+
+export function newThinnable(): Thinnable {
+  return { busy: [], early: [] };
+}
+
+function addTo({ busy, early }: Thinnable, overwrites: number, rank: number, sizeBytes: number): void {
+  const sizes = overwrites < ROUTINE_OVERWRITES ? early : busy;
+  while (sizes.length <= rank) sizes.push(0);
+  sizes[rank] = (sizes[rank] ?? 0) + sizeBytes;
+}
+
+export function bytesUpTo({ busy, early }: Thinnable, { rank, hasEarly }: Threshold): number {
+  const sumOf = (sizes: readonly number[]) =>
+    sizes.reduce((sum, size, index) => sum + (index <= rank ? size : 0), 0);
+  return sumOf(busy) + (hasEarly ? sumOf(early) : 0);
+}
+
+/** Returns undefined for a version that is always kept. */
+function rankOf(sizeBytes: number, overwrites: number, fromMs: number, toMs: number): number | undefined {
+  if (overwrites < 1 || sizeBytes === 0) return undefined;
+  let standsForMs = BRIEF_MS;
+  for (const intervalMs of SAMPLE_INTERVALS_MS) {
+    if (Math.ceil(fromMs / intervalMs) === Math.ceil(toMs / intervalMs)) {
+      const bits = Math.clz32(sizeBytes) - Math.clz32(standsForMs) + 15;
+      return Math.floor(Math.max(0, bits) / 3) + (overwrites < ROUTINE_OVERWRITES ? EARLY_RANKS : 0);
+    }
+    standsForMs = intervalMs;
+  }
+  return undefined;
+}
+
+/** Estimates what a file could drop while it is written. A version at the edge of the file is assumed to be short-lived. */
+export class ThinnableCounter {
+  readonly #sizes = newThinnable();
+  #last: ChangeRecord | undefined;
+
+  add({ record, previous }: Change): void {
+    const last = this.#last;
+    const isAdjacent = isSameVersion(last, previous);
+    if (!isAdjacent) this.#endKey();
+    this.#last = record;
+    if (previous === undefined || !followsInnerVersion(record)) return;
+    const version = isAdjacent && last ? last : previous;
+    const timeMs = record.stamp?.timeMs ?? 0;
+    const sizeBytes = Math.max(version.value.length, previous.value.length);
+    this.#count(sizeBytes, overwriteCountOf(record.streak) - 1, version.stamp?.timeMs ?? timeMs, timeMs);
+  }
+
+  finish(): Thinnable {
+    this.#endKey();
+    return this.#sizes;
+  }
+
+  #endKey(): void {
+    if (this.#last) this.#count(this.#last.value.length, overwriteCountOf(this.#last.streak), 0, 0);
+  }
+
+  #count(sizeBytes: number, overwrites: number, fromMs: number, toMs: number): void {
+    const rank = rankOf(sizeBytes, overwrites, fromMs, toMs);
+    if (rank !== undefined) addTo(this.#sizes, overwrites, rank, sizeBytes);
+  }
+}

@@ -1,0 +1,63 @@
+/** The facts that a cluster records about its past, and the interface through which they are read. See DESIGN.md. */
+
+export {
+  authorOf,
+  type Change,
+  type ChangeType,
+  changeTypes,
+  hasLease,
+  isSameState,
+  NO_LEASE,
+  typeOf,
+  UNKNOWN_AUTHOR,
+  type Version,
+} from "./change.ts";
+export {
+  excludedError,
+  gapError,
+  gapText,
+  type ManagerProblem,
+  THINNED_TEXT,
+  UndoError,
+  type UndoProblem,
+} from "./errors.ts";
+export { hashOf, hashText } from "./hash.ts";
+export {
+  commonFolderOf,
+  coverOf,
+  intersection,
+  type KeyFilter,
+  type KeySet,
+  keySetOf,
+  keysIn,
+  limitedTo,
+  namesIn,
+  onlyKey,
+} from "./key-set.ts";
+export {
+  endedOperationId,
+  isOperationOf,
+  newOperationId,
+  randomText,
+  startRevisionOf,
+} from "./operation-id.ts";
+export { type KeySetQuery, Missing, type MissingHandlers, readChanges } from "./read-changes.ts";
+export type {
+  ClusterPoint,
+  Committed,
+  ConditionalWrite,
+  Failure,
+  FailureKind,
+  HistoryStore,
+  KeyCondition,
+  UndoStore,
+  WriteLabel,
+} from "./store.ts";
+export {
+  isRoutine,
+  overwriteCountOf,
+  ROUTINE_OVERWRITES,
+  RUN_PAUSE_MS_MAX,
+  type StreakSource,
+  streakAfter,
+} from "./streak.ts";

@@ -1,0 +1,19 @@
+/** Reads past changes and states for the commands. See DESIGN.md. */
+
+export {
+  differenceRecord,
+  differencesOf,
+  diffText,
+  type KeyDifference,
+  type LastChange,
+  toKeyValue,
+  withLastChanges,
+} from "./differences.ts";
+export { type HistoryEntry, rangeOfKey } from "./key-history.ts";
+export { objectChangeText, valueText } from "./object-history.ts";
+export { gapError, omissionFields, reportOmissions, reportStart } from "./omissions.ts";
+export { assertCanSplitAt, assertSupports } from "./past-checks.ts";
+export { excludedReporter, reportLatePeriod, reportLateTimes, reportRecorder } from "./past-notices.ts";
+export { isCompacted, type PastKeys, type Point, readHistory, readKeys, stampsOf } from "./past-state.ts";
+export { PastStore } from "./past-store.ts";
+export { StampReader } from "./stamp-reader.ts";

@@ -1,0 +1,56 @@
+/** The messages about changes that cannot be read. */
+
+import { excludedError as excludedProblem, gapError as gapProblem, gapText } from "../../history/index.ts";
+import type { Gap } from "../../lib/api/change-query.ts";
+import type { ByteString } from "../../lib/bytes.ts";
+import { caveatText } from "../../undo/index.ts";
+import type { CommandError } from "../cli/errors/exit-codes.ts";
+import { OLDER_HINT, toCommandError } from "../cli/errors/undo-problems.ts";
+import type { JsonRecord } from "../cli/output/json-records.ts";
+import type { Output } from "../cli/output/output.ts";
+
+export const WITHOUT_FILES_HINT = 'to read only what etcd still has, add --changes ""';
+
+/**
+ * Returns the error for gaps that make a result incomplete. They must be ordered newest first.
+ * @param remedy - What the command offers instead of selecting other revisions.
+ */
+export function gapError(gaps: readonly Gap[], remedy?: string): CommandError {
+  return toCommandError(gapProblem(gaps), remedy);
+}
+
+export function excludedError(prefix: ByteString, remedy: string): CommandError {
+  return toCommandError(excludedProblem(prefix), remedy);
+}
+
+/** Says where the readable history starts. */
+export function reportStart(out: Output, start: Gap): void {
+  out.notice(`The history ${gapText(start)} is no longer kept; ${OLDER_HINT}.`);
+}
+
+/**
+ * Says which changes a list lacks.
+ * @throws CommandError (exit code 8) if the history has a gap, or if `isStartNeeded` and its start is missing.
+ */
+export function reportOmissions(
+  out: Output,
+  gaps: readonly Gap[],
+  unstampedCount: number,
+  isStartNeeded: boolean,
+): void {
+  if (unstampedCount > 0)
+    out.notice(caveatText({ kind: "unstamped", effect: "note", count: unstampedCount }).sentence);
+  if (gaps.some(({ isStart }) => !isStart || isStartNeeded)) throw gapError(gaps);
+  if (out.format !== "json") for (const start of gaps) reportStart(out, start);
+}
+
+/** Returns the fields of a JSON document that say which changes its list lacks. */
+export function omissionFields(gaps: readonly Gap[]): JsonRecord {
+  const start = gaps.find(({ isStart }) => isStart);
+  return {
+    compactRevision: start === undefined ? null : start.to + 1,
+    gaps: gaps
+      .filter((gap) => gap !== start)
+      .map(({ from, to, thinned }) => ({ from, to, ...(thinned && { thinnedKeyCount: thinned.keyCount }) })),
+  };
+}

@@ -1,0 +1,352 @@
+/** Prints a plan, as a diff or above a question, and the report of what has happened to its keys. */
+
+import { isUtf8 } from "node:buffer";
+import type { MetaStoreError } from "../../client/index.ts";
+import { UNKNOWN_AUTHOR } from "../../history/index.ts";
+import { type ByteString, toBytes } from "../../lib/bytes.ts";
+import { countText } from "../../lib/text/format.ts";
+import type { Journal, KubernetesObject, Outcome } from "../../undo/index.ts";
+import { filter, isHarmful, isWrite, type Plan, type Step, viewObject } from "../../undo/index.ts";
+import { toErrorReport } from "../cli/errors/error-report.ts";
+import { CommandError, type ExitCode, type ExitWith } from "../cli/errors/exit-codes.ts";
+import { ExplainedError } from "../cli/errors/explained-error.ts";
+import { keyText, quotedKey, toJsonField, toLine } from "../cli/output/escape.ts";
+import type { JsonRecord } from "../cli/output/json-records.ts";
+import { ListPrinter } from "../cli/output/list-printer.ts";
+import type { Output } from "../cli/output/output.ts";
+import { authorsText } from "../cli/output/stamp-text.ts";
+import type { Confirmation } from "../cli/terminal/confirm.ts";
+import { changedFields, unifiedDiff } from "../cli/terminal/unified-diff.ts";
+import { kubernetesObjectOf, shortDiffOf, subjectOf } from "./kubernetes-object.ts";
+
+/** Maximum number of keys with each action that are listed above a question. */
+const LISTED_KEYS_MAX = 8;
+/** Maximum length of a value's excerpt above a question, and how much of it precedes the first difference. */
+const SHOWN_VALUE_CHARACTERS = 40;
+const CONTEXT_BYTES = 12;
+/** Maximum number of keys that an error message names. */
+const NAMED_KEYS_MAX = 5;
+/** Width of the action that precedes a key on a terminal. */
+const LABEL_COLUMNS = 11;
+export const LINE_COLUMNS = 80;
+/** Maximum number of changed fields that are listed for one key above a question. */
+const LISTED_FIELDS_MAX = 4;
+
+type Counts = Partial<Record<Outcome, number>>;
+
+/** The JSON field for the number of keys with each outcome. */
+const countFields: Record<Outcome, string> = {
+  create: "created",
+  overwrite: "overwritten",
+  delete: "deleted",
+  unchanged: "unchanged",
+  leased: "leased",
+  conflict: "conflicts",
+  kept: "kept",
+  unknown: "unknown",
+  pending: "pending",
+};
+
+/** The kinds of write in the order in which plans and results list them. */
+export const writeActions = ["delete", "overwrite", "create"] as const;
+
+/** Only a plan with Kubernetes' objects can have the field `kept`. */
+export function countsRecord(counts: Counts): JsonRecord {
+  return Object.fromEntries(
+    Object.entries(countFields)
+      .filter(([outcome]) => outcome !== "kept" || counts.kept)
+      .map(([outcome, field]) => [field, counts[outcome as Outcome] ?? 0]),
+  );
+}
+
+/** Returns a summary such as "2 created, 0 overwritten, 0 deleted, 5 unchanged, 1 skipped (conflict)". */
+export function countsText(counts: Counts): string {
+  const { create, overwrite, delete: deleted, unchanged, leased, conflict, unknown, pending } = counts;
+  return [
+    `${create} created, ${overwrite} overwritten, ${deleted} deleted, ${unchanged} unchanged`,
+    leased && `${leased} skipped (lease)`,
+    conflict && `${conflict} skipped (conflict)`,
+    counts.kept && `${counts.kept} kept (Kubernetes)`,
+    unknown && `${unknown} unknown`,
+    pending && `${pending} not written yet`,
+  ]
+    .filter(Boolean)
+    .join(", ");
+}
+
+/** Prints the whole plan as a diff, or in JSON with `fields` at the end. */
+export async function printPlan(out: Output, plan: Plan, fields: JsonRecord): Promise<void> {
+  const list = new ListPrinter(out, "changes");
+  if (out.isJson) for (const step of plan) await list.add(stepRecord(step), "");
+  else
+    for (const part of [filter(plan, isHarmful), filter(plan, (step) => !isHarmful(step))])
+      for (const step of part) await printDiff(out, step);
+  await list.end({ ...countsRecord(plan.counts), atomic: plan.fitsOneTransaction, ...fields });
+}
+
+function stepRecord(step: Step): JsonRecord {
+  const { action, key, before, after, lease } = step;
+  return {
+    action,
+    ...toJsonField("key", toBytes(key)),
+    ...kubernetesObjectOf(step),
+    ...(before !== undefined && toJsonField("prevValue", toBytes(before))),
+    ...(after !== undefined && toJsonField("value", toBytes(after))),
+    ...(isWrite(action) && lease !== undefined && lease !== "current" && { lease }),
+    ...remarkFields(step),
+  };
+}
+
+function remarkFields({ laterAuthors, keptAuthors, remark, isLoss = false, command }: Step): JsonRecord {
+  return {
+    ...(laterAuthors && { laterAuthors }),
+    ...(keptAuthors && { keptAuthors }),
+    ...(remark && { remark, loss: isLoss }),
+    ...(command && { command }),
+  };
+}
+
+async function printDiff(out: Output, step: Step): Promise<void> {
+  if (!isWrite(step.action)) return out.line(stepLines(step).join("\n"));
+  const key = toBytes(step.key);
+  for (const remark of remarksOf(step)) await out.line(`${label(step.action)}${keyText(key)}: ${remark}`);
+  if (kubernetesObjectOf(step)) await out.line(label(step.action) + subjectOf(step));
+  if (step.before === step.after)
+    return out.line(`Key ${keyText(key)} keeps its value; its lease changes to ${step.lease}`);
+  const [before, after] = [step.before, step.after].map((value) =>
+    value === undefined ? value : toBytes(value),
+  );
+  const view = await viewObject(step.key, step.before, step.after);
+  return out.bytes(unifiedDiff({ key, before, after, view }, out));
+}
+
+/** Steps that a question lists together, and of which it names only the first. */
+interface Group {
+  readonly first: Step;
+  readonly lines: string[];
+  count: number;
+}
+
+/**
+ * Returns the question for some steps, with their harm first. It lists keys of every action and of every author whose change is
+ * discarded, so that many harmless steps hide no harmful one. For the same reason, it has a line for each resource and namespace of
+ * Kubernetes. The first overwritten objects have a diff each. `isWhole` says whether it has every key and every such diff.
+ */
+export async function questionFor(
+  steps: Iterable<Step>,
+  place = "",
+): Promise<Omit<Confirmation, "yes"> & { readonly isWhole: boolean }> {
+  const counts: Counts = {};
+  const groups = new Map<string, Group>();
+  let diffCount = 0;
+  let hasWholeDiffs = true;
+  for (const step of steps) {
+    counts[step.action] = (counts[step.action] ?? 0) + 1;
+    const object = writtenObjectOf(step);
+    const isEdit = object !== undefined && step.action === "overwrite";
+    const diff = isEdit && diffCount++ < LISTED_KEYS_MAX ? await shortDiffOf(step) : undefined;
+    if (isEdit && !diff?.isWhole) hasWholeDiffs = false;
+    const name = [
+      step.action,
+      object?.resource,
+      object?.namespace,
+      diff && object?.name,
+      ...remarksOf(step),
+    ].join();
+    const group = groups.get(name) ?? { first: step, lines: diff?.lines ?? [], count: 0 };
+    if (group.count++ < LISTED_KEYS_MAX && !object) group.lines.push(...stepLines(step));
+    groups.set(name, group);
+  }
+  const order: readonly string[] = [...writeActions, "conflict", "leased", "kept"];
+  const rankOf = ({ first }: Group) => order.indexOf(first.action) + (isHarmful(first) ? 0 : order.length);
+  const sorted = [...groups].sort(
+    ([leftName, left], [rightName, right]) =>
+      rankOf(left) - rankOf(right) || leftName.localeCompare(rightName),
+  );
+  const parts = writeActions
+    .filter((action) => counts[action])
+    .map(
+      (action, index) => `${action} ${index === 0 ? countText(counts[action] ?? 0, "key") : counts[action]}`,
+    );
+  return {
+    action: [parts.slice(0, -1).join(", "), ...parts.slice(-1)].filter(Boolean).join(" and ") + place,
+    details: sorted.flatMap(([, group]) => groupLines(group)),
+    isWhole:
+      hasWholeDiffs &&
+      sorted.every(([, { count, lines }]) => count <= (lines.length > 0 ? LISTED_KEYS_MAX : 1)),
+  };
+}
+
+function writtenObjectOf(step: Step): KubernetesObject | undefined {
+  return isWrite(step.action) ? kubernetesObjectOf(step) : undefined;
+}
+
+function groupLines({ first, lines, count }: Group): string[] {
+  const object = writtenObjectOf(first);
+  const withRemarks = (line: string) => [line, ...remarksOf(first).map(indented)];
+  if (object)
+    return [
+      ...withRemarks(`${label(first.action)}${subjectOf(first)}${count > 1 ? ` and ${count - 1} more` : ""}`),
+      ...lines,
+    ];
+  return count > LISTED_KEYS_MAX
+    ? [...lines, ...withRemarks(`${label(first.action)}... and ${count - LISTED_KEYS_MAX} more`)]
+    : lines;
+}
+
+/** Returns what a write does besides changing a value. */
+function remarksOf({ action, laterAuthors, keptAuthors, isWantedSelected, remark }: Step): string[] {
+  const remarks = remark === undefined ? [] : [toLine(Buffer.from(remark))];
+  if (!isWrite(action)) return remarks;
+  return [
+    ...remarks,
+    ...(laterAuthors ? [`discards a later change by ${authorsText(laterAuthors)}`] : []),
+    ...(keptAuthors ? [`goes back only to a change by ${authorsText(keptAuthors)}`] : []),
+    ...(isWantedSelected ? ["the restored value may be a part of the mistake"] : []),
+  ];
+}
+
+/** Describes a step on one line if that fits, and otherwise on several. */
+function stepLines(step: Step): string[] {
+  const start = `${label(step.action)}${subjectOf(step)}:`;
+  const { parts, separator } = detailsOf(step);
+  const line = `${start} ${parts.join(separator)}`;
+  return [
+    ...(line.length <= LINE_COLUMNS ? [line] : [start, ...parts.flatMap(detailLines)]),
+    ...remarksOf(step).map(indented),
+  ];
+}
+
+/** Gives the new value of a field its own line if both values do not fit on one. */
+function detailLines(detail: string): string[] {
+  return (indented(detail).length <= LINE_COLUMNS ? [detail] : detail.split(/ (?=-> )/)).map(indented);
+}
+
+function detailsOf({ action, before, after, laterAuthors = [UNKNOWN_AUTHOR] }: Step): {
+  parts: string[];
+  separator?: string;
+} {
+  if (action === "conflict") return { parts: [`keeps a later change by ${authorsText(laterAuthors)}`] };
+  if (action === "kept") return { parts: ["is not written"] };
+  if (action === "leased") return { parts: ["only the owner of a lease can write it"] };
+  const fields = before && after ? changedFields(toBytes(before), toBytes(after)) : undefined;
+  if (fields !== undefined) {
+    const more =
+      fields.length > LISTED_FIELDS_MAX
+        ? [`and ${countText(fields.length - LISTED_FIELDS_MAX, "more field")}`]
+        : [];
+    return { parts: [...fields.slice(0, LISTED_FIELDS_MAX), ...more], separator: ", " };
+  }
+  const offset = excerptOffsetOf(before, after);
+  const values = [before, after].filter((value) => value !== undefined);
+  return {
+    parts: values.map((value, index) => `${index > 0 ? "-> " : ""}${excerptOf(value, offset)}`),
+    separator: " ",
+  };
+}
+
+export function indented(line: string): string {
+  return `${label("")}  ${line}`;
+}
+
+export function label(action: string): string {
+  return action.padEnd(LABEL_COLUMNS);
+}
+
+/** Returns where the excerpts of two values start, so that they show the first difference of two long values. */
+function excerptOffsetOf(before = "", after = ""): number {
+  let same = 0;
+  while (same < before.length && before[same] === after[same]) same++;
+  return same < SHOWN_VALUE_CHARACTERS / 2 || before === after ? 0 : same - CONTEXT_BYTES;
+}
+
+function excerptOf(value: ByteString, offset: number): string {
+  const bytes = toBytes(value);
+  if (value.length <= SHOWN_VALUE_CHARACTERS) return `"${toLine(bytes)}"`;
+  if (!isUtf8(bytes)) return `(${value.length} bytes)`;
+  // A cut within a character decodes to U+FFFD.
+  const rest = bytes.toString("utf8", offset, offset + 4 * SHOWN_VALUE_CHARACTERS).replace(/^\uFFFD+/, "");
+  const shown = Buffer.from([...rest].slice(0, SHOWN_VALUE_CHARACTERS).join(""));
+  return `"${offset > 0 ? "..." : ""}${toLine(shown)}${offset + shown.length < value.length ? "..." : ""}"`;
+}
+
+/**
+ * Prints what has happened to the keys of a plan, and then the totals. JSON lists every key. Text leaves out the
+ * keys that are unchanged or not written yet and, unless `listsWrites` is set, the written ones. If a question has
+ * listed the whole plan (`isPlanShown`), it also leaves out every key whose outcome is the planned one.
+ */
+export async function printReport(
+  out: Output,
+  journal: Journal,
+  {
+    listsWrites,
+    isPlanShown,
+    fields,
+  }: {
+    readonly listsWrites: boolean;
+    readonly isPlanShown?: boolean | undefined;
+    readonly fields: JsonRecord;
+  },
+): Promise<void> {
+  const list = new ListPrinter(out, "changes");
+  for (const [step, action] of journal.results()) {
+    const isListed = isWrite(action) ? listsWrites : action !== "pending" && action !== "unchanged";
+    if (!out.isJson && (!isListed || (isPlanShown && action === step.action))) continue;
+    const key = toBytes(step.key);
+    const start = out.format === "table" ? action.padEnd(LABEL_COLUMNS) : `${action}\t`;
+    await list.add(
+      { action, ...toJsonField("key", key), ...(action === step.action && remarkFields(step)) },
+      `${start.toUpperCase()}${keyText(key)}`,
+    );
+  }
+  const counts = journal.counts();
+  const { revision = null, transactions } = journal;
+  const atomic = transactions <= 1 && counts.conflict + counts.unknown + counts.pending === 0;
+  const totals = { ...countsRecord(counts), atomic, revision, ...fields };
+  if (out.isJson) return out.format === "jsonl" ? out.record(totals) : list.end(totals);
+  await out.line(countsText(counts));
+  if (revision !== null) out.remark(`rev ${revision}`);
+}
+
+/** Names the first keys with an outcome, as in `"a", "b" and 3 more`. */
+export function keysWith(journal: Journal, outcome: Outcome): string {
+  const names: string[] = [];
+  for (const [{ key }, each] of journal.results()) {
+    if (each === outcome && names.push(quotedKey(toBytes(key))) === NAMED_KEYS_MAX) break;
+  }
+  const more = journal.counts()[outcome] - names.length;
+  return `${names.join(", ")}${more > 0 ? ` and ${more} more` : ""}`;
+}
+
+/**
+ * Returns the error for a plan that has stopped early. It says what was written and how to continue.
+ * @param signalled - The reason of the stop, if it was a signal.
+ * @param remedy - What to do before `nextStep`.
+ */
+export function stoppedError(
+  error: Error,
+  journal: Journal,
+  nextStep: string | undefined,
+  signalled: ExitWith | undefined,
+  remedy = toErrorReport(error).hint,
+): Error {
+  const counts = journal.counts();
+  const report = toErrorReport(error);
+  const exit = (signalled?.exitCode as ExitCode | undefined) ?? report.exitCode;
+  const message = signalled ? "interrupted" : report.message;
+  const uncertainty =
+    counts.unknown > 0 ? "; the transaction with the unknown keys may have been applied" : "";
+  const summary = `${countsText(counts)}${uncertainty}`;
+  const hint = [signalled ? undefined : remedy, nextStep].filter(Boolean).join("; then ");
+  const cause = error instanceof ExplainedError ? error.cause : (error as MetaStoreError);
+  if (!("etcdCode" in (cause as Error)))
+    return new CommandError(signalled ? "INTERRUPTED" : report.code, exit, `${message}; ${summary}`, hint);
+  // The outcome of the last request alone would be misleading if the plan as a whole was partly applied.
+  const isTouched = journal.transactions + counts.unknown > 0;
+  const why = [signalled || cause.outcome === "unknown" ? undefined : report.why, summary].filter(Boolean);
+  const explanation = { exitCode: exit, message, why: why.join("; "), hint };
+  return new ExplainedError(
+    cause,
+    isTouched ? { ...explanation, outcome: "unknown", retryable: false } : explanation,
+  );
+}

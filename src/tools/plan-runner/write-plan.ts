@@ -1,0 +1,47 @@
+/** Writes a plan through the client, and words the failures for the commands. */
+
+import { ClientStore, type MetaStoreClient, MetaStoreError } from "../../client/index.ts";
+import { UndoError } from "../../history/index.ts";
+import { toBytes } from "../../lib/bytes.ts";
+import { type ApplyOptions, apply, type Journal, OversizedStepError } from "../../undo/index.ts";
+import { ExplainedError } from "../cli/errors/explained-error.ts";
+import { toCommandError } from "../cli/errors/undo-problems.ts";
+import { quotedKey } from "../cli/output/escape.ts";
+import { inputError } from "./origin.ts";
+
+export interface WriteOptions extends Omit<ApplyOptions, "unaccepted"> {
+  /** Cancels the requests in flight. */
+  readonly cancel: AbortSignal;
+  /** The source of past changes, if that is not the cluster alone. */
+  readonly history?: Pick<ClientStore, "changePages"> | undefined;
+  readonly onSend?: ClientStore["onSend"];
+}
+
+/** Writes a plan whose caveats the user has accepted. Throws like {@link apply}. */
+export async function writePlan(
+  client: MetaStoreClient,
+  journal: Journal,
+  options: WriteOptions,
+): Promise<void> {
+  const store = new ClientStore(client, client.leases, { signal: options.cancel });
+  store.onSend = options.onSend;
+  const { history } = options;
+  if (history) store.changePages = (query) => history.changePages(query);
+  await apply(store, journal, { ...options, unaccepted: [] }).catch((error) => {
+    if (error instanceof OversizedStepError) throw explainSize(error);
+    // The command advises resuming the plan, which checks the controller manager again.
+    if (error instanceof UndoError)
+      throw toCommandError(error, error.problem.kind === "controllerManager" ? "" : undefined);
+    // With no transaction in flight, the request was the writer's test of a size, which cannot be applied.
+    const wasTest =
+      error instanceof MetaStoreError && error.outcome === "unknown" && journal.sent === undefined;
+    throw wasTest ? error.with({ outcome: "not-applied" }) : error;
+  });
+}
+
+function explainSize({ step: { key, after, origin }, cause }: OversizedStepError): Error {
+  const message = `key ${quotedKey(toBytes(key))} with its value of ${after?.length ?? 0} bytes is too large for the server`;
+  const hint = "raise the server's --max-request-bytes";
+  if (origin === undefined) return new ExplainedError(cause as MetaStoreError, { message, hint });
+  return inputError(origin, message, `shorten the value, or ${hint}`);
+}

@@ -1,0 +1,16 @@
+/** Finds past states, and connects `log`, `undo` and `rollback` to the undo engine. See DESIGN.md. */
+
+export { announceCaveats, caveatFields, caveatLines, printedCaveats } from "./caveat-output.ts";
+export { printChangeSets } from "./change-set-list.ts";
+export { pickChanges, pickNote } from "./change-set-picker.ts";
+export { LogPrinter } from "./log-printer.ts";
+export { LogReader } from "./log-reader.ts";
+export {
+  assertNoRedoByAge,
+  findRedoneOnEtcd,
+  recordUndoOnEtcd,
+  type Tokens,
+} from "./moved-period.ts";
+export { findPeriodEdges } from "./period-edges.ts";
+export { planRollback } from "./rollback.ts";
+export { parseChoice, repeatCommandOf } from "./selection-arguments.ts";

@@ -1,0 +1,187 @@
+/**
+ * Follows one key from its first chosen change to the present. It finds the state to restore, the state that the mistake left
+ * behind, and the changes of others that are still in effect.
+ */
+
+import {
+  type Change,
+  type ChangeType,
+  hasLease,
+  isSameState,
+  UNKNOWN_AUTHOR,
+  type Version,
+} from "../../history/index.ts";
+import type { Span } from "../../lib/api/change-query.ts";
+import type { ByteString } from "../../lib/text/byte-string.ts";
+import { covers, parseUndone, undoneBefore } from "../change-sets/undone.ts";
+
+/** A change that the planner has to know about. Only a chosen one has its versions. */
+export interface KeyEvent
+  extends Pick<Change, "key" | "revision">,
+    Partial<Pick<Change, "before" | "after">> {
+  /** An `expiry` is a deletion by the cluster at the end of a lease. */
+  readonly kind: "chosen" | "other" | "expiry";
+  readonly author: string | undefined;
+  readonly type: ChangeType;
+  /** From `originTagOf`. */
+  readonly originTag: string;
+  /** The time of a change by a known author outside an operation. Only such a change can be in a guessed set. */
+  readonly timeMs?: number | undefined;
+  /** What the change took back, if it is an undo. */
+  readonly undoes?: string | undefined;
+  /** True if all changes since the preceding event are chosen too, and were only not read. */
+  readonly isContinuation?: boolean;
+  /** True if the change that wrote `before` belongs to the same work. */
+  readonly isBeforeSelected?: boolean;
+}
+
+/** What the changes of others amount to, as far as they have not been undone. */
+interface Effect {
+  readonly authors: readonly string[];
+  readonly first?: KeyEvent | undefined;
+  /** The last creation. */
+  readonly creation?: KeyEvent | undefined;
+  /** True if a deletion cannot be in one set with the creation before it. */
+  readonly isDeletedOnPurpose: boolean;
+}
+
+/** A guessed set is unlikely to last longer. If one does, the result is a conflict. */
+const SET_MS_MAX = 600_000;
+
+const noEffect: Effect = { authors: [], isDeletedOnPurpose: false };
+
+export class KeyPast {
+  readonly key: ByteString;
+  readonly first: KeyEvent;
+  /** The state after the last chosen change. */
+  result: Version | undefined;
+  chosenCount = 0;
+  /** The others that changed the key's state between two chosen changes. */
+  readonly keptAuthors = new Set<string>();
+  /** The others that wrote the key between two chosen changes after that, and left its state as it was. */
+  readonly passedAuthors = new Set<string>();
+  /** False if the revisions show that no other client has written the key between the chosen changes. */
+  mayBeInterleaved = false;
+  /** The chosen change that followed the last change of `keptAuthors`, or else the first. */
+  #resumed: KeyEvent;
+  #last: KeyEvent;
+  readonly #undos: string[] = [];
+  /** The revision of each author's last chosen change. */
+  readonly #authors = new Map<string, number>();
+  /** The changes since the last chosen one, each with what was in effect after it. */
+  #others: { readonly event: KeyEvent; readonly effect: Effect }[] = [];
+
+  constructor(first: KeyEvent) {
+    this.key = first.key;
+    this.first = first;
+    this.#resumed = first;
+    this.#last = first;
+    this.add(first);
+  }
+
+  /** Returns the change whose previous state is restored. Unless the user overwrites, that keeps what others wrote in between. */
+  startOf(overwrites: boolean): KeyEvent {
+    return overwrites ? this.first : this.#resumed;
+  }
+
+  /** Returns the authors of the chosen changes that are taken back. */
+  authorsOf(overwrites: boolean): string[] {
+    const { revision } = this.startOf(overwrites);
+    return [...this.#authors].filter(([, last]) => last >= revision).map(([author]) => author);
+  }
+
+  /**
+   * Returns whether a state is the one that the chosen changes left. If someone has deleted a key that had come back, its absence is
+   * that person's decision. A creation and a deletion with one origin may instead be one set, whose undo has nothing to write, or
+   * on etcd a creation and its undo. They must not block an earlier undo, so the plan only names them as discarded.
+   */
+  isUnchangedAt(state: Version | undefined): boolean {
+    return isSameState(state, this.result) && (state !== undefined || !this.#effect.isDeletedOnPurpose);
+  }
+
+  /** Returns the authors of the changes that have led from the last chosen change to a state, and that were not undone. */
+  laterAuthorsAt(state: Version | undefined): readonly string[] {
+    if (this.#effect.authors.length > 0 || isSameState(state, this.result)) return this.#effect.authors;
+    return [this.#others.at(-1)?.event.author ?? UNKNOWN_AUTHOR];
+  }
+
+  /** Returns the first of the later changes if they, and not an undo, have led back to the state before the chosen ones. */
+  reversalAt(state: Version | undefined): KeyEvent | undefined {
+    const { first } = this.#effect;
+    const isReversed = isSameState(state, this.first.before) && !isSameState(state, this.result);
+    return isReversed && !hasLease(this.result) && first?.undoes === undefined ? first : undefined;
+  }
+
+  /** Returns what an undo of this key took back, if the period that begins at a revision lacks some of that. */
+  redoneFrom(revision: number): Span | undefined {
+    const own = undoneBefore(this.first.undoes, this.first.revision);
+    return own ?? this.#undos.map((undoes) => undoneBefore(undoes, revision)).find(Boolean);
+  }
+
+  add(event: KeyEvent): void {
+    if (event.undoes !== undefined) this.#undos.push(event.undoes);
+    if (event.kind === "chosen") this.#addChosen(event);
+    // The expiry follows from the lease that a chosen change attached.
+    else if (event.kind === "expiry" && hasLease(this.result) && this.#effect.authors.length === 0)
+      this.result = undefined;
+    else if (event.revision > this.#last.revision)
+      this.#others.push({ event, effect: this.#effectAfter(event) });
+  }
+
+  get #effect(): Effect {
+    return this.#others.at(-1)?.effect ?? noEffect;
+  }
+
+  #addChosen(event: KeyEvent): void {
+    const { before, revision, isContinuation, author } = event;
+    // One transaction can change a key twice.
+    if (revision !== this.#last.revision && !isContinuation) {
+      this.mayBeInterleaved ||= before?.modRevision !== this.#last.revision;
+      for (const other of this.laterAuthorsAt(before)) this.passedAuthors.add(other);
+      if (!this.isUnchangedAt(before)) {
+        for (const other of this.passedAuthors) this.keptAuthors.add(other);
+        this.passedAuthors.clear();
+        this.#resumed = event;
+      }
+    }
+    if (author !== undefined) this.#authors.set(author, revision);
+    this.chosenCount++;
+    this.result = event.after;
+    this.#last = event;
+    this.#others = [];
+  }
+
+  /** An undo of later changes is no change of its own. It brings back what was in effect before them. */
+  #effectAfter(other: KeyEvent): Effect {
+    const { undoes, author = UNKNOWN_AUTHOR, type, originTag, timeMs = 0 } = other;
+    const undone = undoes === undefined ? undefined : parseUndone(undoes);
+    if (undone !== undefined && !covers(undone, this.#last)) {
+      const index = this.#others.findIndex(({ event }) => covers(undone, event));
+      if (index >= 0) return this.#others[index - 1]?.effect ?? noEffect;
+    }
+    const { authors, first = other, creation, isDeletedOnPurpose } = this.#effect;
+    const mayBeOneSet = originTag === creation?.originTag && timeMs - (creation.timeMs ?? 0) <= SET_MS_MAX;
+    return {
+      authors: authors.includes(author) ? authors : [...authors, author],
+      first,
+      creation: type === "created" ? other : creation,
+      isDeletedOnPurpose: isDeletedOnPurpose || (type === "deleted" && !mayBeOneSet),
+    };
+  }
+}
+
+/**
+ * Yields the past of each key that has a chosen change.
+ * @param events - Ordered by key, and then by revision.
+ */
+export function* keyPastsOf(events: Iterable<KeyEvent>): Generator<KeyPast> {
+  let past: KeyPast | undefined;
+  for (const event of events) {
+    if (event.key === past?.key) past.add(event);
+    else if (event.kind === "chosen") {
+      if (past !== undefined) yield past;
+      past = new KeyPast(event);
+    }
+  }
+  if (past !== undefined) yield past;
+}

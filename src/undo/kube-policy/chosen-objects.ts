@@ -1,0 +1,274 @@
+/** Collects the chosen changes of Kubernetes' objects, and finds the state that each object should get. policy.ts then decides. */
+
+import {
+  type Change,
+  coverOf,
+  type HistoryStore,
+  intersection,
+  keySetOf,
+  Missing,
+  UNKNOWN_AUTHOR,
+} from "../../history/index.ts";
+import { type ByteString, compare } from "../../lib/text/byte-string.ts";
+import { followCascades, keysOfCluster } from "../change-sets/cascades.ts";
+import type { Part } from "../change-sets/choice.ts";
+import { findClusters } from "../change-sets/select-deletion.ts";
+import {
+  beginsDeletion,
+  decodeChange,
+  isLive,
+  isMarked,
+  isObjectChange,
+  isSameContent,
+  isSameObject,
+  type ObjectChange,
+  objectChanges,
+  type State,
+  stateOf,
+  versionOf,
+} from "../change-sets/state.ts";
+import type { UndoStep } from "../key-rules/planner.ts";
+import { containerKeysOf, keyOf, locate, routineNameOf } from "../kube-objects/key.ts";
+import { type Decoder, loadDecoder } from "../kube-objects/object.ts";
+import {
+  nextReleaseKeyOf,
+  readForegroundMarks,
+  readLastUpdate,
+  readPossiblyMarked,
+  UNINSTALL_MS_MAX,
+  unmarkedVersionOf,
+} from "./encrypted-marks.ts";
+import type { Intent } from "./object-rules.ts";
+import type { ObjectIntents } from "./object-steps.ts";
+
+export interface IntentOptions {
+  readonly overwrites?: boolean | undefined;
+  /** If true, an encrypted object that was written just before its removal gets the version before that. */
+  readonly prefersEarlierEncrypted?: boolean | undefined;
+}
+
+export class ChosenObjects {
+  readonly #store: HistoryStore;
+  /** The chosen changes that have not been decoded yet. */
+  readonly #added: Change[] = [];
+  /** The chosen changes of each object, without those of its status alone. `#sort` orders them oldest first. */
+  readonly #changes = new Map<ByteString, ObjectChange[]>();
+  /** The last removal of each object, which may follow the chosen changes. */
+  readonly #removals = new Map<ByteString, Pick<Change, "revision" | "stamp">>();
+  readonly #unmarked = new Map<ObjectChange, ReturnType<typeof unmarkedVersionOf>>();
+  readonly #possiblyMarked = new Map<ByteString, UndoStep>();
+  #decoder: Decoder | undefined;
+
+  constructor(store: HistoryStore) {
+    this.#store = store;
+  }
+
+  /** The `kept` steps of the Secrets that a selection of deletions may have missed. */
+  get possiblyMarked(): UndoStep[] {
+    return [...this.#possiblyMarked.values()].filter(({ key }) => !this.#changes.has(key));
+  }
+
+  /** Takes any chosen change. Call {@link decode} after each page. */
+  add(change: Change): void {
+    if (isObjectChange(change) && routineNameOf(change.key) === undefined) this.#added.push(change);
+  }
+
+  /** Takes any change of a chosen key. It needs no values. */
+  addRemoval({ key, revision, stamp, after }: Change): void {
+    if (after === undefined && this.#changes.has(key) && revision > (this.#removals.get(key)?.revision ?? 0))
+      this.#removals.set(key, { revision, stamp });
+  }
+
+  async decode(): Promise<void> {
+    for (const added of this.#added.splice(0)) {
+      this.#decoder ??= await loadDecoder();
+      const change = decodeChange(this.#decoder, added);
+      const changes = this.#changes.get(change.key) ?? [];
+      if (!isSameContent(change.before, change.after)) changes.push(change);
+      this.#changes.set(change.key, changes);
+      this.addRemoval(change);
+    }
+  }
+
+  /** Yields the marks that a selection of deletions lacks, and what the deletions of a period have taken along after its end. */
+  async *impliedBy(part: Part, { onGap }: Missing): AsyncGenerator<Change, void> {
+    if (part.kind === "entry" || part.kind === "operation" || part.kind === "deletion") return;
+    await this.decode();
+    const { query, point } = part;
+    // The read of the part itself has reported the excluded prefixes.
+    const missing = { onGap, onExcluded: () => undefined };
+    const clusters = new Set([...this.#changes.keys()].flatMap((key) => locate(key)?.prefix ?? []));
+    if (query.only) for (const prefix of await findClusters(this.#store, part)) clusters.add(prefix);
+    const isRoot = (change: Change) => part.includes({ ...change, after: undefined });
+    for (const prefix of clusters) {
+      const keys = intersection(query.keys, keysOfCluster(prefix));
+      const roots = { to: query.to, has: isRoot };
+      if (!query.only && query.to === point.revision) continue;
+      if (query.only) {
+        const secrets = keySetOf({ prefixes: [keyOf({ prefix, resource: "secrets", name: "" })] });
+        const search = { keys: intersection(keys, secrets), from: query.from, to: point.revision };
+        for (const step of await readPossiblyMarked(this.#store, search, isRoot))
+          this.#possiblyMarked.set(step.key, step);
+      }
+      for await (const change of followCascades(
+        this.#store,
+        { keys, from: query.from, to: point.revision },
+        roots,
+        missing,
+      )) {
+        const isImplied = change.revision > query.to || (isRoot(change) && !part.includes(change));
+        if (isImplied && !this.#changes.get(change.key)?.some(({ revision }) => revision === change.revision))
+          yield change;
+      }
+    }
+  }
+
+  /** Yields the marks of the removed objects whose deletions began before the chosen changes. */
+  async *earlierMarks({ onGap }: Missing): AsyncGenerator<Change, void> {
+    await this.#sort();
+    const open = new Map<ByteString, number>();
+    for (const [key, changes] of this.#changes) {
+      const [first] = changes;
+      const isRemoved = changes.some(({ after }) => after === undefined);
+      if (
+        first &&
+        isRemoved &&
+        isMarked(first.before) &&
+        !isLive(first.after) &&
+        first.location.resource !== "pods"
+      )
+        open.set(key, first.revision);
+    }
+    const to = [...open.values()].reduce((left, right) => Math.max(left, right), 0);
+    const missing = new Missing();
+    for await (const change of objectChanges(
+      this.#store,
+      { keys: coverOfKeys(open.keys()), from: 1, to, expectedCount: open.size },
+      missing,
+    )) {
+      if (missing.gaps.length > 0) break;
+      if (change.revision >= (open.get(change.key) ?? 0) || isMarked(change.before)) continue;
+      yield { ...change, before: versionOf(change.before), after: versionOf(change.after) };
+      open.delete(change.key);
+      if (open.size === 0) return;
+    }
+    for (const gap of missing.gaps.slice(0, 1)) onGap(gap);
+  }
+
+  /** Ends the collection. */
+  async readIntents(parts: readonly Part[], options: IntentOptions): Promise<ObjectIntents> {
+    await this.#sort();
+    await this.#findUnmarked(options.prefersEarlierEncrypted === true, parts[0]?.point.revision ?? 0);
+    return {
+      isExplicit: parts.every((part) =>
+        part.kind === "revisions" ? part.isSingle : part.idText !== undefined,
+      ),
+      possiblyMarked: this.possiblyMarked,
+      intentOf: (step) => this.#intentOf(step, options.overwrites === true),
+    };
+  }
+
+  /** Reads what preceded the removals of encrypted objects. */
+  async #findUnmarked(prefersEarlier: boolean, present: number): Promise<void> {
+    const removals = [...this.#changes.values()]
+      .flat()
+      .filter(({ before, after }) => !after && before?.encryptionKey !== undefined && before.version > 1)
+      .sort((left, right) => left.revision - right.revision);
+    const updates = await this.#updatesBefore(removals);
+    const foregroundMarks = await readForegroundMarks(this.#store, [...updates.values()].flat(), present);
+    for (const removal of removals) {
+      const { key, location, revision, before } = removal;
+      const next = nextReleaseKeyOf(key);
+      const cascade = containerKeysOf(location)
+        .map((container) =>
+          this.#changes
+            .get(container)
+            ?.findLast((each) => each.revision < revision && (isLive(each.before) || isLive(each.after))),
+        )
+        .find((change) => change && beginsDeletion(change));
+      const known = updates.get(key) ?? (cascade || next ? [] : await readLastUpdate(this.#store, removal));
+      const evidence = {
+        updates: known.filter((update) => update.before?.createRevision === before?.createRevision),
+        foregroundMarks,
+        cascadeFrom: cascade?.revision,
+        isLatestRelease:
+          next !== undefined && !this.#changes.has(next) && !(await this.#store.get([next]))[0],
+        prefersEarlier,
+      };
+      this.#unmarked.set(removal, unmarkedVersionOf(removal, evidence));
+    }
+  }
+
+  /** Returns undefined for another program's key, and if only the status of an object has changed. */
+  #intentOf(step: UndoStep, overwrites: boolean): Intent | undefined {
+    const changes = this.#changes.get(step.key) ?? [];
+    const last = changes.at(-1);
+    if (last === undefined || this.#decoder === undefined) return undefined;
+    // As for any key, the undo goes back only to what others wrote between two chosen changes.
+    const resumed = changes.findLast(
+      (change, index) => index > 0 && !follows(changes[index - 1] as ObjectChange, change),
+    );
+    const first = changes[0] as ObjectChange;
+    const start = overwrites ? first : (resumed ?? first);
+    const { wanted, remark, isLoss } = this.#unmarked.get(start) ?? { wanted: start.before };
+    const deletion = changes.findLast(
+      (change) => wanted && change.before && beginsDeletion(change) && isSameObject(wanted, change.before),
+    );
+    const current = stateOf(this.#decoder, step.current);
+    const isRestored = deletion && !isLive(last.after) && isLive(current);
+    return {
+      wanted,
+      remark,
+      isLoss,
+      last: last.after ?? last.before,
+      isDeletion: deletion !== undefined || !isLive(last.after),
+      isOnlyDeletion: isRestored === true && deletion === start,
+      deleted: deletion?.before,
+      removal: this.#removals.get(step.key),
+      hasLaterChange: isLive(current) && !isSameContent(current, isRestored ? deletion.before : last.after),
+      keptAuthors: this.#isPartial(first, wanted) ? (step.keptAuthors ?? [UNKNOWN_AUTHOR]) : undefined,
+    };
+  }
+
+  /** Returns whether a state leaves the first chosen change in effect. Any version of the same object takes back a deletion. */
+  #isPartial(first: ObjectChange, wanted: State | undefined): boolean {
+    const original = this.#unmarked.get(first)?.wanted ?? first.before;
+    if (original && wanted && beginsDeletion(first)) return !isSameObject(original, wanted);
+    return !isSameContent(original, wanted);
+  }
+
+  async #sort(): Promise<void> {
+    await this.decode();
+    for (const changes of this.#changes.values())
+      changes.sort((left, right) => left.revision - right.revision);
+  }
+
+  /** Returns the recent updates of each key, newest first. The removals are ordered oldest first. */
+  async #updatesBefore(removals: readonly ObjectChange[]): Promise<Map<ByteString, ObjectChange[]>> {
+    const updates = new Map<ByteString, ObjectChange[]>();
+    const time = removals[0]?.stamp.time;
+    const from = (time && (await this.#store.revisionAt(Date.parse(time) - UNINSTALL_MS_MAX))) || 1;
+    const query = {
+      keys: coverOfKeys(removals.map(({ key }) => key)),
+      from,
+      to: removals.at(-1)?.revision ?? 0,
+    };
+    for await (const change of objectChanges(this.#store, query, new Missing()))
+      if (change.before && change.after)
+        updates.set(change.key, [...(updates.get(change.key) ?? []), change]);
+    return updates;
+  }
+}
+
+/** Returns whether only a controller or an undo can have written an object between two changes. */
+function follows(earlier: ObjectChange, later: ObjectChange): boolean {
+  if (earlier.after === undefined && later.before === undefined) return true;
+  return (
+    isSameContent(earlier.after ?? earlier.before, later.before) ||
+    (isMarked(earlier.after) && isMarked(later.before))
+  );
+}
+
+function coverOfKeys(keys: Iterable<ByteString>) {
+  return coverOf([...new Set(keys)].sort(compare).map((key) => ({ key })));
+}

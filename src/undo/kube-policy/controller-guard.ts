@@ -1,0 +1,46 @@
+/** Guards the writes of a plan against kube-controller-manager, and against a deletion that kube-apiserver has begun. */
+
+import type { UndoStore } from "../../history/index.ts";
+import type { Journal } from "../plan/journal.ts";
+import type { WriteGuard } from "../plan/writer.ts";
+import { assertResourcesStay, followControllers } from "./confirmed-plan.ts";
+import {
+  type Clearance,
+  checkControllerManager,
+  managerError,
+  systemTime,
+  type Time,
+} from "./controller-manager.ts";
+
+export interface GuardOptions {
+  /** What the caller has found out about the controller manager. Without it, the guard checks the manager if the plan needs that. */
+  readonly controllerManager?: Clearance | undefined;
+  readonly stop: AbortSignal;
+  readonly time?: Pick<Time, "sleep"> | undefined;
+}
+
+export function controllerGuard(store: UndoStore, journal: Journal, options: GuardOptions): WriteGuard {
+  const { stop, time = systemTime } = options;
+  const need = journal.plan.controllerManager;
+  let clearance = options.controllerManager;
+  return {
+    async before() {
+      if (need === undefined || journal.openSteps().next().done) return;
+      const isAtomic = journal.plan.fitsOneTransaction && journal.transactions === 0;
+      clearance ??= await checkControllerManager(store, need, { isAtomic, stop });
+      await followControllers(store, journal);
+    },
+    commit(send) {
+      // A server with lower limits than the default has made the writer divide the plan.
+      if (clearance === "restarted" && journal.counts().pending > 0) throw managerError("running");
+      return typeof clearance === "object" ? clearance.commit(send) : send();
+    },
+    async after() {
+      if (need === undefined) return;
+      await assertResourcesStay(store, journal, async (delayMs) => {
+        await time.sleep(delayMs, stop);
+        stop.throwIfAborted();
+      });
+    },
+  };
+}

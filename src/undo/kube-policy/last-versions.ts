@@ -1,0 +1,45 @@
+/** Reads the versions with which deleted objects ended. A rollback does not see them, and they can follow the changes of an undo. */
+
+import { coverOf, type HistoryStore, limitedTo, Missing } from "../../history/index.ts";
+import type { Span } from "../../lib/api/change-query.ts";
+import { compare } from "../../lib/text/byte-string.ts";
+import { beginsDeletion, isLive, jobOf, objectChanges, type State, uidOf } from "../change-sets/state.ts";
+import { isTransient } from "../kube-objects/key.ts";
+import type { Candidate } from "./object-rules.ts";
+
+/** Sets `lastStored` and `lastDeletion` of each readable object that is terminating or removed, and `removal` of an encrypted one. */
+export async function readLastVersions(
+  store: HistoryStore,
+  candidates: readonly Candidate[],
+  since: Span,
+): Promise<void> {
+  const open = new Map(
+    candidates
+      .filter((candidate) => {
+        const state = identityOf(candidate);
+        return (uidOf(state) || state?.encryptionKey) && !isLive(candidate.current);
+      })
+      .map((candidate) => [candidate.step.key, candidate]),
+  );
+  if (open.size === 0) return;
+  const cover = coverOf([...open.keys()].sort(compare).map((key) => ({ key })));
+  const keys = limitedTo(cover, await store.readableRanges());
+  // The plan reports the later revisions that cannot be read.
+  for await (const change of objectChanges(store, { keys, ...since }, new Missing())) {
+    const candidate = open.get(change.key);
+    if (candidate === undefined || uidOf(change.before) !== uidOf(identityOf(candidate))) continue;
+    const isEncrypted = candidate.wanted?.encryptionKey !== undefined;
+    candidate.lastStored ??= change.after ?? change.before;
+    if (!beginsDeletion(change)) continue;
+    if (isEncrypted) candidate.removal ??= change;
+    else candidate.lastDeletion = change;
+    open.delete(change.key);
+    if (open.size === 0) return;
+  }
+}
+
+/** Of the transient objects, only the pods of Jobs matter, even those that the chosen changes have created. */
+function identityOf({ location: { resource }, wanted, last }: Candidate): State | undefined {
+  if (!isTransient(resource)) return wanted;
+  return jobOf(last) && last;
+}

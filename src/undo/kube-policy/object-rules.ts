@@ -1,0 +1,297 @@
+/** The rules of the policy that need only the versions of one object. DESIGN.md gives their reasons. */
+
+import type { Change } from "../../history/index.ts";
+import {
+  hasFinalizer,
+  isDerived,
+  isLive,
+  isMarked,
+  isOwnedByPod,
+  isReplaceable,
+  isSameContent,
+  isSameObject,
+  jobOf,
+  type ObjectChange,
+  ownersOf,
+  type State,
+  textAt,
+  uidOf,
+  valuesAt,
+} from "../change-sets/state.ts";
+import type { UndoStep } from "../key-rules/planner.ts";
+import {
+  DEFINITIONS,
+  holdsObject,
+  isCustomResource,
+  isTransient,
+  type Location,
+} from "../kube-objects/key.ts";
+import type { KeyAction, StepRemarks } from "../plan/plan.ts";
+
+/** The resources that own no volume and run no pod. The deletion of no other object is ever suggested. */
+const harmlessResources = new Set([
+  "configmaps",
+  "secrets",
+  "ingresses",
+  "networkpolicies",
+  "roles",
+  "rolebindings",
+]);
+
+const JOB_FINALIZER = "batch.kubernetes.io/job-tracking";
+
+/** What the chosen changes ask for. */
+export interface Intent extends Pick<StepRemarks, "remark" | "isLoss" | "keptAuthors"> {
+  readonly wanted: State | undefined;
+  /** The last version that the chosen changes have seen. */
+  readonly last: State | undefined;
+  /** True if a deletion is undone. An absent or terminating object is then no conflict. */
+  readonly isDeletion: boolean;
+  /** True if nothing but a deletion is undone, so that a live object with the same UID needs no write. */
+  readonly isOnlyDeletion?: boolean;
+  /** The live version that the last chosen deletion ended. */
+  readonly deleted?: State | undefined;
+  removal?: Pick<Change, "revision" | "stamp"> | undefined;
+  /** True if more than the status has changed since the chosen changes. */
+  readonly hasLaterChange?: boolean;
+}
+
+export interface Candidate extends Intent {
+  /** The step that another program's key would get. */
+  readonly step: UndoStep;
+  readonly location: Location;
+  /** True if the prefix is not known to be that of a cluster. kubectl would then act on another object. */
+  readonly mayBeCopy: boolean;
+  readonly current: State | undefined;
+  /** The last version of a deleted object, whether or not its change is chosen. */
+  lastStored?: State | undefined;
+  /** The change with which the object's latest deletion began. */
+  lastDeletion?: ObjectChange;
+}
+
+/** An `ignored` object is maintained by Kubernetes, and is named only if the plan has nothing else. */
+export interface Verdict extends Pick<StepRemarks, "remark" | "isLoss" | "command"> {
+  readonly action: Exclude<KeyAction, "delete" | "leased"> | "ignored";
+}
+
+export function kept({ location, wanted, current }: Candidate, remark: string): Verdict {
+  return { action: "kept", remark, isLoss: !isReplaceable(location, wanted ?? current) };
+}
+
+/** @param isExplicit - Whether the user has chosen the object itself, instead of a period. */
+export function verdictFor(candidate: Candidate, overwrites: boolean, isExplicit: boolean): Verdict {
+  const { location, wanted, current, isDeletion } = candidate;
+  if (isTransient(location.resource)) return transientVerdictFor(candidate);
+  if (wanted?.value === current?.value) return { action: "unchanged" };
+  if (isDerived(location, wanted ?? current) && !(isDeletion && isLive(wanted)) && !isExplicit)
+    return { action: "ignored" };
+  if (wanted === undefined)
+    return {
+      ...kept(candidate, "undo never deletes an object, because that would bypass its finalizers"),
+      command: candidate.mayBeCopy ? undefined : deleteCommandFor(candidate),
+    };
+  if (isMarked(wanted)) return kept(candidate, "its earlier version is marked for deletion");
+  if (!holdsObject(candidate.step.key, wanted.value))
+    return kept(candidate, "its earlier value is not an object");
+  if (current !== undefined && isReplaced(candidate, wanted, current))
+    return kept(
+      candidate,
+      uidOf(wanted) && uidOf(current)
+        ? "a new object has its name, and undo never replaces an object that has another UID"
+        : "it exists again with an unreadable UID, so it may have been restored and edited, or be a new object",
+    );
+  if (isLive(current)) return editVerdictFor(candidate, overwrites);
+  if (!isDeletion) return kept(candidate, "it was deleted later; undo that deletion first");
+  if (isErased(candidate))
+    return kept(
+      candidate,
+      "its reclaim policy was Delete, so its data is gone; restore the data from a backup",
+    );
+  if (candidate.hasLaterChange && !overwrites) return { action: "conflict" };
+  const remark = remarkFor(candidate);
+  return { action: current === undefined ? "create" : "overwrite", remark, isLoss: candidate.isLoss };
+}
+
+function transientVerdictFor(candidate: Candidate): Verdict {
+  const { location, wanted, current, isDeletion } = candidate;
+  const isBarePod =
+    location.resource === "pods" && wanted?.object !== undefined && ownersOf(wanted).length === 0;
+  const isFinished = ["Succeeded", "Failed"].includes(textAt(wanted, "status.phase")) && !isMarked(wanted);
+  return isBarePod && isDeletion && !isFinished && !isLive(current)
+    ? kept(
+        candidate,
+        "a pod cannot be restored, and no controller owns this one; create it again from its manifest",
+      )
+    : { action: "ignored" };
+}
+
+/** An earlier undo may have restored the last version of an encrypted object, which gave its key another creation revision. */
+function isReplaced({ last }: Candidate, wanted: State, current: State): boolean {
+  return !isSameObject(wanted, current.value === last?.value ? last : current);
+}
+
+function editVerdictFor(candidate: Candidate, overwrites: boolean): Verdict {
+  const { wanted, current, last, isOnlyDeletion, hasLaterChange } = candidate;
+  if (isSameContent(wanted, current) || (isOnlyDeletion && current?.value !== last?.value))
+    return { action: "unchanged" };
+  const hazard = hazardOf(candidate, current);
+  if (hazard !== undefined) return kept(candidate, hazard);
+  return hasLaterChange && !overwrites
+    ? { action: "conflict" }
+    : { action: "overwrite", remark: remarkFor(candidate) };
+}
+
+/** Returns the harm of going back from the latest live version to the wanted one, if there is any. */
+function hazardOf(
+  { location: { resource }, wanted }: Candidate,
+  latest: State | undefined,
+): string | undefined {
+  const hasChanged = (...paths: string[]) =>
+    paths.some((path) => !["", textAt(wanted, path)].includes(textAt(latest, path)));
+  const isStorage = resource.startsWith("persistentvolume");
+  if (isStorage && hasChanged("spec.volumeName", "spec.claimRef.uid"))
+    return "its earlier version would separate a claim from its volume";
+  if (isStorage && hasChanged("spec.resources.requests.storage", "spec.capacity.storage"))
+    return "its earlier version has another size, and undo cannot resize a volume";
+  if (isStorage && latest !== undefined && isOwnedByPod(wanted) && !isOwnedByPod(latest))
+    return "its earlier version belongs to a pod, so Kubernetes would delete it with that pod";
+  if (resource === "jobs" && progressOf(latest) > progressOf(wanted))
+    return "its earlier version has an older status, so finished work would run again";
+  const isScaledDown = Number(textAt(wanted, "spec.replicas")) < Number(textAt(latest, "spec.replicas"));
+  if (isScaledDown && textAt(wanted, "spec.persistentVolumeClaimRetentionPolicy.whenScaled") === "Delete")
+    return "its earlier version has fewer replicas, and Kubernetes would delete the claims of the others";
+  const versions = valuesAt(wanted, "spec.versions.name");
+  const lost = valuesAt(latest, "status.storedVersions").find((name) => !versions.includes(name));
+  if (resource === DEFINITIONS && lost !== undefined)
+    return `its earlier definition lacks the stored version ${lost}, which would break every list of its resources`;
+  return undefined;
+}
+
+/** Returns a number that grows whenever a Job or one of its pods finishes. */
+function progressOf(job: State | undefined): number {
+  return podCountOf(job, "succeeded") + podCountOf(job, "failed") + Number(hasEnded(job));
+}
+
+function hasEnded(job: State | undefined): boolean {
+  return /Complete|Failed/.test(textAt(job, "status.conditions.type"));
+}
+
+/** Returns whether an unfinished Job has used up its `activeDeadlineSeconds`. A suspended one gets a new start time. */
+export function isPastDeadline(job: State | undefined, wallMs: number): boolean {
+  const durationMs = 1_000 * Number(textAt(job, "spec.activeDeadlineSeconds"));
+  const isActive = !hasEnded(job) && textAt(job, "spec.suspend") !== "true";
+  return isActive && durationMs > 0 && Date.parse(textAt(job, "status.startTime")) + durationMs <= wallMs;
+}
+
+function podCountOf(job: State | undefined, result: "succeeded" | "failed"): number {
+  return (
+    Number(textAt(job, `status.${result}`)) + valuesAt(job, `status.uncountedTerminatedPods.${result}`).length
+  );
+}
+
+/** Returns whether a Job has failed, or will once its controller has counted its pods. */
+export function hasFailed(job: State | undefined): boolean {
+  return (
+    /Fail/.test(textAt(job, "status.conditions.type")) ||
+    podCountOf(job, "failed") > Number(textAt(job, "spec.backoffLimit"))
+  );
+}
+
+/** Returns the owner of a pod that was deleted before it had finished, if that is a Job. */
+export function jobOfLostPod({ location, lastDeletion }: Candidate) {
+  const pod = lastDeletion?.before;
+  const isLost = location.resource === "pods" && !/Succeeded|Failed/.test(textAt(pod, "status.phase"));
+  return isLost ? jobOf(pod) : undefined;
+}
+
+/** Returns whether a Job exceeds its `backoffLimit` only because of some deleted pods. A Job that ends by itself deletes its pods too. */
+export function failsWithout(job: State | undefined, pods: readonly Candidate[]): boolean {
+  const conditions = ["type", "reason"].map((field) => textAt(job, `status.conditions.${field}`)).join();
+  if (/Complete|Success|DeadlineExceeded/.test(conditions)) return false;
+  // The controller lists a failed pod, removes its finalizer, and then moves it from the list to the count.
+  const known = new Set(valuesAt(job, "status.uncountedTerminatedPods.failed"));
+  const pending = pods.filter(
+    ({ current }) => hasFinalizer(current, JOB_FINALIZER) && !known.has(uidOf(current) ?? ""),
+  );
+  const excess = podCountOf(job, "failed") + pending.length - Number(textAt(job, "spec.backoffLimit"));
+  return excess > 0 && excess <= pods.length;
+}
+
+/** Returns what to check after a write. */
+function remarkFor({
+  location: { resource },
+  wanted,
+  current,
+  lastStored,
+  lastDeletion,
+  remark,
+}: Candidate): string | undefined {
+  const latest = current ?? lastStored ?? wanted;
+  // Administrators set the policy of a terminating volume to Retain in order to save its data.
+  const losesRetain = erasesOnRelease(wanted) && !erasesOnRelease(latest);
+  const losesRun = textAt(latest, "status.lastScheduleTime") > textAt(wanted, "status.lastScheduleTime");
+  const isRollingOut =
+    resource === "statefulsets" &&
+    textAt(current, "status.currentRevision") !== textAt(current, "status.updateRevision");
+  const generation = textAt(wanted, "metadata.generation");
+  const observed = ["status", "status.conditions"].flatMap((path) =>
+    valuesAt(wanted, `${path}.observedGeneration`),
+  );
+  const seemsReconciled =
+    isCustomResource(resource) &&
+    isLive(current) &&
+    generation !== textAt(current, "metadata.generation") &&
+    observed.includes(Number(generation));
+  return joinRemarks(
+    remark,
+    isRollingOut &&
+      "if a pod of the undone version is not ready, delete that pod, because a StatefulSet does not replace it",
+    seemsReconciled &&
+      "its old status says that it is reconciled, so its operator may not notice the undo until its spec changes again",
+    losesRetain && "its reclaim policy is Delete again, so deleting its claim erases its data",
+    losesRun && "it has an older lastScheduleTime, so it may repeat its latest run if that Job is gone",
+    hasFinalizer(lastDeletion?.after, "orphan") &&
+      "its deletion orphaned its dependents, which have no owner unless a controller adopts them or their changes are undone too",
+  );
+}
+
+/** Notes the later change of an object that was restored, edited and deleted again. */
+export function withLaterEdit(candidate: Candidate): Candidate {
+  const { location, wanted, deleted, lastDeletion } = candidate;
+  if (!deleted || !lastDeletion || isReplaceable(location, wanted)) return candidate;
+  const hasLaterChange = ![wanted, deleted].some((known) => isSameContent(known, lastDeletion.before));
+  return { ...candidate, hasLaterChange };
+}
+
+/** Gives a deleted object its last live version, if the wanted one would do harm. */
+export function withSafeVersion(candidate: Candidate): Candidate {
+  const latest = candidate.lastDeletion?.before;
+  const hazard = hazardOf(candidate, latest);
+  if (hazard === undefined) return candidate;
+  const remark = `it gets its last version from before the deletion, because ${hazard}`;
+  return { ...candidate, wanted: latest, remark, isLoss: !isSameContent(candidate.wanted, latest) };
+}
+
+export function joinRemarks(...remarks: (string | false | undefined)[]): string | undefined {
+  return remarks.filter(Boolean).join("; also, ") || undefined;
+}
+
+export function erasesOnRelease(volume: State | undefined): boolean {
+  return textAt(volume, "spec.persistentVolumeReclaimPolicy") === "Delete";
+}
+
+function isErased({ current, wanted, lastStored }: Candidate): boolean {
+  if (erasesOnRelease(current) && textAt(current, "status.phase") === "Released") return true;
+  // Kubernetes marks an object that has finalizers. Without a mark, the key was deleted directly, which leaves the data.
+  const isDirect = isLive(lastStored) && valuesAt(lastStored, "metadata.finalizers").length > 0;
+  return current === undefined && erasesOnRelease(lastStored ?? wanted) && !isDirect;
+}
+
+/** Any object can be the owner of a claim, so the command leaves the dependents. */
+function deleteCommandFor({ location, current }: Candidate): string | undefined {
+  const { resource, namespace, name } = location;
+  const isPlain = [namespace, name].every((word) => /^\w[\w.:-]*$/.test(word ?? ""));
+  return harmlessResources.has(resource) && isPlain && !isReplaceable(location, current)
+    ? `kubectl delete ${resource} ${name} --namespace ${namespace} --cascade=orphan`
+    : undefined;
+}

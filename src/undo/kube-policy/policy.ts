@@ -1,0 +1,193 @@
+/** Applies the policy for Kubernetes' objects to the steps of an undo or a rollback. DESIGN.md lists its rules. */
+
+import { type HistoryStore, keySetOf, Missing, UNKNOWN_AUTHOR, UndoError } from "../../history/index.ts";
+import type { Span } from "../../lib/api/change-query.ts";
+import {
+  beginsDeletion,
+  hasFinalizer,
+  isLive,
+  isMarked,
+  isReplaceable,
+  isUsualOwner,
+  objectChanges,
+  ownersOf,
+  stateOf,
+  uidOf,
+} from "../change-sets/state.ts";
+import type { UndoStep } from "../key-rules/planner.ts";
+import { DEFINITIONS, keyOfNamespace, type Location, locate, USUAL_PREFIXES } from "../kube-objects/key.ts";
+import { type Decoder, loadDecoder } from "../kube-objects/object.ts";
+import type { ControllerManagerNeed } from "../plan/plan.ts";
+import { isWrite } from "../plan/plan.ts";
+import { readVersions } from "../plan/reads.ts";
+import { systemTime } from "./controller-manager.ts";
+import { readLastVersions } from "./last-versions.ts";
+import { type Candidate, jobOfLostPod, verdictFor, withLaterEdit, withSafeVersion } from "./object-rules.ts";
+import type { ObjectSteps } from "./object-steps.ts";
+import { type Decision, type RelationOptions, Relations } from "./relations.ts";
+import { folderOf, readSurroundings } from "./surroundings.ts";
+
+/** The resources besides the usual owners whose deletion makes kube-controller-manager delete other objects. */
+const cascadingResources = new Set(["namespaces", "services", "nodes", DEFINITIONS]);
+const IGNORED_REMARK = "Kubernetes maintains pods, events, leases, allocations and status by itself";
+
+export type PolicyOptions = Omit<RelationOptions, "isExplicit">;
+
+export interface PolicyResult {
+  readonly steps: readonly { readonly step: UndoStep; readonly rank?: number | undefined }[];
+  readonly controllerManager?: ControllerManagerNeed | undefined;
+}
+
+export class KubernetesPolicy {
+  readonly #store: HistoryStore;
+  readonly #objects: ObjectSteps;
+  readonly #options: RelationOptions;
+  #ignored: UndoStep | undefined;
+
+  constructor(store: HistoryStore, objects: ObjectSteps, options: PolicyOptions) {
+    this.#store = store;
+    this.#objects = objects;
+    this.#options = { ...options, isExplicit: objects.intents.isExplicit };
+    this.#ignored = objects.ignored;
+  }
+
+  /**
+   * @param since - The revisions from the first undone change to the present.
+   * @param hasOtherKeys - Whether the plan has keys of other programs.
+   */
+  async decide(since: Span, hasOtherKeys: boolean): Promise<PolicyResult> {
+    const result =
+      this.#objects.taken.length === 0 ? { steps: [] } : await this.#decideTaken(await loadDecoder(), since);
+    const steps = [
+      ...result.steps,
+      ...(this.#objects.intents.possiblyMarked ?? []).map((step) => ({ step })),
+    ];
+    if (result.steps.length > 0 || hasOtherKeys || this.#ignored === undefined) return { ...result, steps };
+    // An undo that has nothing else to do must not look like a success.
+    const { key, wanted, current } = this.#ignored;
+    return {
+      steps: [
+        ...steps,
+        { step: { key, wanted, current, authors: [], action: "kept", remark: IGNORED_REMARK, isLoss: true } },
+      ],
+    };
+  }
+
+  async #decideTaken(decoder: Decoder, since: Span): Promise<PolicyResult> {
+    const { overwrites = false, isExplicit = false } = this.#options;
+    const foreign = await this.#foreignPrefixes();
+    const isManifest = ({ key, wanted, current }: UndoStep) =>
+      foreign.has((locate(key) as Location).prefix) &&
+      [wanted, current].every((version) => version === undefined || version.value.startsWith("{"));
+    const manifests = this.#objects.taken.filter(({ step }) => isManifest(step));
+    const candidates = this.#objects.taken
+      .filter(({ step }) => !isManifest(step))
+      .map(({ step, intent }): Candidate => {
+        const current = stateOf(decoder, step.current);
+        const wanted = intent ? intent.wanted : stateOf(decoder, step.wanted);
+        const location = locate(step.key) as Location;
+        return {
+          step,
+          location,
+          current,
+          wanted,
+          last: wanted,
+          mayBeCopy: foreign.has(location.prefix),
+          isDeletion: !isLive(current),
+          ...intent,
+        };
+      });
+    await readLastVersions(this.#store, candidates, since);
+    const decisions = candidates
+      .map(withLaterEdit)
+      .map(withSafeVersion)
+      .map(
+        (candidate): Decision => ({ ...candidate, verdict: verdictFor(candidate, overwrites, isExplicit) }),
+      );
+    const writes = decisions.filter(({ verdict }) => isWrite(verdict.action));
+    const examined = [...writes, ...decisions.filter(jobOfLostPod)];
+    const surroundings = await readSurroundings(this.#store, decoder, examined, since);
+    const relations = new Relations(decisions, surroundings, this.#options);
+    relations.apply(systemTime.wallMs());
+    await this.#assertDefinitionsAreQuiet(writes, since);
+    this.#ignored = decisions.find(({ verdict }) => verdict.action === "ignored")?.step ?? this.#ignored;
+    return {
+      steps: [...manifests, ...decisions.flatMap(stepsOf)],
+      controllerManager: managerNeedOf(decisions, relations),
+    };
+  }
+
+  /** kube-apiserver itself deletes the resources of a definition. Neither a pause nor the definition's return stops that. */
+  async #assertDefinitionsAreQuiet(writes: readonly Decision[], since: Span): Promise<void> {
+    const prefixes = writes
+      .filter(({ location, current }) => location.resource === DEFINITIONS && isMarked(current))
+      .map(({ location }) => folderOf({ ...location, resource: location.name }));
+    if (prefixes[0] === undefined) return;
+    const { revision } = await this.#store.now(prefixes[0]);
+    const query = { keys: keySetOf({ prefixes }), from: since.to + 1, to: revision };
+    for await (const change of objectChanges(this.#store, query, new Missing()))
+      if (beginsDeletion(change))
+        throw new UndoError(
+          { kind: "stillDeleting" },
+          `kube-apiserver is still deleting the resources of ${change.location.resource}, and an undo cannot stop that; nothing was written`,
+        );
+  }
+
+  /** Returns the unusual prefixes that lack the namespace `default`, which every cluster has. */
+  async #foreignPrefixes(): Promise<Set<string>> {
+    const prefixes = new Set(this.#objects.taken.flatMap(({ step }) => locate(step.key)?.prefix ?? []));
+    const taken = new Set(this.#objects.taken.map(({ step }) => step.key));
+    const items = [...prefixes]
+      .map((prefix) => ({ prefix, key: keyOfNamespace(prefix, "default") }))
+      .filter(({ prefix, key }) => !USUAL_PREFIXES.includes(prefix) && !taken.has(key));
+    const versions = await readVersions(this.#store, items);
+    return new Set(items.filter((_, index) => versions[index] === undefined).map(({ prefix }) => prefix));
+  }
+}
+
+function stepsOf(decision: Decision): PolicyResult["steps"] {
+  const { wanted, current, hasLaterChange, keptAuthors, rank } = decision;
+  const { action, ...remarks } = decision.verdict;
+  if (action === "ignored") return [];
+  const { key, authors, laterAuthors = [UNKNOWN_AUTHOR], isWantedSelected } = decision.step;
+  const isPartial = isWrite(action) && keptAuthors && !isReplaceable(decision.location, wanted);
+  const step = {
+    key,
+    action,
+    wanted,
+    current,
+    authors,
+    ...remarks,
+    ...(hasLaterChange && action !== "kept" && { laterAuthors }),
+    ...(isPartial && { keptAuthors }),
+    ...(isWantedSelected && !decision.isDeletion && { isWantedSelected }),
+  };
+  return [{ step, rank }];
+}
+
+/** The garbage collector remembers deleted owners, and deletes their dependents even if the owners exist again. */
+function managerNeedOf(
+  decisions: readonly Decision[],
+  relations: Relations,
+): ControllerManagerNeed | undefined {
+  const ownerUids = new Set(decisions.flatMap(({ wanted }) => ownersOf(wanted).map(({ uid }) => uid)));
+  const restored = decisions.filter(({ verdict, current }) => isWrite(verdict.action) && !isLive(current));
+  const endangered = restored.find((decision) => {
+    const {
+      location: { resource },
+      wanted,
+      current,
+    } = decision;
+    const isCollected = hasFinalizer(current, "foregroundDeletion") || hasFinalizer(current, "orphan");
+    const isOwner =
+      isUsualOwner(resource) || cascadingResources.has(resource) || ownerUids.has(uidOf(wanted) ?? "");
+    return isOwner || isCollected || relations.hasDeletedOwner(decision);
+  });
+  if (endangered === undefined) return undefined;
+  const { prefix } = endangered.location;
+  if (restored.some(({ current, removal }) => isMarked(current) || removal === undefined)) return { prefix };
+  const end = restored
+    .flatMap(({ removal }) => removal ?? [])
+    .reduce((left, right) => (left.revision > right.revision ? left : right));
+  return { prefix, deletionEndRevision: end.revision, deletionEndTime: end.stamp.time };
+}

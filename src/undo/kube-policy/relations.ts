@@ -1,0 +1,261 @@
+/** The rules of the policy that relate an object to others: its namespace, its definition, its owners, its volume and its addresses. */
+
+import type { ByteString } from "../../lib/text/byte-string.ts";
+import {
+  isDerived,
+  isLive,
+  isOwnedByPod,
+  ownersOf,
+  type State,
+  textAt,
+  uidOf,
+} from "../change-sets/state.ts";
+import { containerKeysOf, keyOf, keyOfNamespace, locate, ownerKeysOf } from "../kube-objects/key.ts";
+import { isWrite } from "../plan/plan.ts";
+import { verdictWithout } from "./hidden-owners.ts";
+import {
+  type Candidate,
+  erasesOnRelease,
+  failsWithout,
+  hasFailed,
+  isPastDeadline,
+  jobOfLostPod,
+  kept,
+  type Verdict,
+} from "./object-rules.ts";
+import { allocationsOf, boundKeyOf, folderOf, replicaClaimsOf, type Surroundings } from "./surroundings.ts";
+
+const NAMED_CLAIMS_MAX = 10;
+
+export interface Decision extends Candidate {
+  verdict: Verdict;
+  /** The position in the order of the writes, lowest first. It is set once the relations have been examined. */
+  rank?: number;
+}
+
+export interface RelationOptions {
+  readonly overwrites?: boolean | undefined;
+  /** True if the user has chosen the objects themselves, instead of a period. */
+  readonly isExplicit?: boolean | undefined;
+  /** If true, a value is restored although later writes have used another encryption key. */
+  readonly acceptsOldEncryptionKey?: boolean | undefined;
+}
+
+export class Relations {
+  readonly #byKey: ReadonlyMap<ByteString, Decision>;
+  readonly #byUid: ReadonlyMap<string | undefined, Decision>;
+  readonly #surroundings: Surroundings;
+  readonly #options: RelationOptions;
+
+  constructor(decisions: readonly Decision[], surroundings: Surroundings, options: RelationOptions) {
+    this.#byKey = new Map(decisions.map((decision) => [decision.step.key, decision]));
+    this.#byUid = new Map(decisions.map((decision) => [uidOf(decision.wanted), decision]));
+    this.#surroundings = surroundings;
+    this.#options = options;
+  }
+
+  /** Revises the verdicts of the writes, and ranks each after those that it depends on. */
+  apply(wallMs: number): void {
+    for (const decision of this.#byKey.values()) this.#examine(decision);
+    for (const decision of this.#byKey.values()) {
+      if (!isWrite(decision.verdict.action)) continue;
+      const remark =
+        this.#volumeProblem(decision) ?? this.#jobProblem(decision) ?? deadlineProblem(decision, wallMs);
+      if (remark !== undefined) decision.verdict = { ...decision.verdict, remark, isLoss: true };
+      // Until a namespace exists, kube-apiserver rejects writes to it. No controller can then replace an object that is yet to come.
+      if (decision.location.resource === "namespaces" && decision.current === undefined)
+        decision.rank = Number.MAX_SAFE_INTEGER;
+    }
+    this.#reportLostPods();
+  }
+
+  /** Returns whether the deletion of one of an object's owners is chosen too. */
+  hasDeletedOwner({ wanted }: Decision): boolean {
+    return ownersOf(wanted).some(({ uid }) => this.#byUid.get(uid)?.isDeletion);
+  }
+
+  #examine(decision: Decision): void {
+    if (decision.rank !== undefined || !isWrite(decision.verdict.action)) return;
+    // This also ends a cycle of owners.
+    decision.rank = decision.wanted?.createRevision ?? 0;
+    const obstacle =
+      this.#missingContainer(decision) ??
+      this.#missingOwner(decision) ??
+      this.#missingClaim(decision) ??
+      this.#missingReplicaClaim(decision) ??
+      this.#oldEncryptionKey(decision) ??
+      this.#takenAllocation(decision);
+    decision.verdict = obstacle === undefined ? this.#checkHiddenOwners(decision) : kept(decision, obstacle);
+  }
+
+  #checkHiddenOwners(decision: Decision): Verdict {
+    const missing = (this.#surroundings.hiddenOwners.get(decision) ?? []).filter(
+      ({ key, before }) => !this.#willExist(key, uidOf(before) ?? "", decision),
+    );
+    return verdictWithout(missing, decision, decision.verdict, this.#options.overwrites === true);
+  }
+
+  /** Returns the state that a key has once the plan is written, and ranks `dependent` after that write. */
+  #stateAfter(key: ByteString, dependent?: Decision): State | undefined {
+    const decision = this.#byKey.get(key);
+    if (decision === undefined) return this.#surroundings.states.get(key);
+    this.#examine(decision);
+    if (!isWrite(decision.verdict.action)) return decision.current;
+    if (dependent !== undefined) dependent.rank = Math.max(dependent.rank ?? 0, (decision.rank ?? 0) + 1);
+    return decision.wanted;
+  }
+
+  /** An encrypted object is assumed to have the UID. */
+  #willExist(key: ByteString, uid: string, dependent: Decision): boolean {
+    const state = this.#stateAfter(key, dependent);
+    return isLive(state) && (uidOf(state) ?? uid) === uid;
+  }
+
+  #missingContainer(decision: Decision): string | undefined {
+    const { location, current } = decision;
+    const missing = containerKeysOf(location).find((key) => !isLive(this.#stateAfter(key, decision)));
+    // With --etcd-servers-overrides, the namespaces of a resource are in another store.
+    const hasNamespaces =
+      this.#surroundings.states.get(keyOfNamespace(location.prefix, "default")) !== undefined;
+    if (missing === undefined || isLive(current) || !hasNamespaces) return undefined;
+    const { resource, name } = locate(missing) ?? {};
+    return `its ${resource === "namespaces" ? "namespace" : "definition"} ${name} is deleted; undo that deletion first`;
+  }
+
+  #missingOwner(decision: Decision): string | undefined {
+    const { location, wanted, current } = decision;
+    const owners = ownersOf(wanted);
+    if (owners.length === 0) return undefined;
+    const living = owners.filter((owner) => {
+      const chosen = this.#byUid.get(owner.uid);
+      const keys = chosen ? [chosen.step.key] : ownerKeysOf(location, owner);
+      const isStillOwned = isLive(current) && ownersOf(current).some(({ uid }) => uid === owner.uid);
+      return isStillOwned || keys.some((key) => this.#willExist(key, owner.uid, decision));
+    });
+    const isScaledClaim =
+      location.resource === "persistentvolumeclaims" &&
+      owners[0]?.kind === "Pod" &&
+      !isDerived(location, wanted);
+    if (living.length === 0 && isScaledClaim)
+      return `its StatefulSet was scaled down; ${periodAdvice(decision)}`;
+    if (living.length === 0)
+      return "its owner is deleted or has another UID, so the garbage collector would delete it";
+    const isCleanup =
+      isDerived(location, wanted) && !this.hasDeletedOwner(decision) && !this.#options.isExplicit;
+    return isCleanup ? "its owner was not deleted, so this counts as routine cleanup" : undefined;
+  }
+
+  #missingClaim(decision: Decision): string | undefined {
+    const key = boundKeyOf(decision);
+    if (key === undefined || !erasesOnRelease(decision.wanted)) return undefined;
+    const isBound = textAt(decision.wanted, "status.phase") !== "Released";
+    return isBound && this.#willExist(key, textAt(decision.wanted, "spec.claimRef.uid"), decision)
+      ? undefined
+      : "its earlier version has the reclaim policy Delete and no claim, so Kubernetes would erase its data";
+  }
+
+  #missingReplicaClaim(decision: Decision): string | undefined {
+    const deleted: string[] = [];
+    for (const { key } of replicaClaimsOf(decision)) {
+      if (this.#surroundings.unusedClaims.has(key)) continue;
+      const planned = this.#byKey.get(key);
+      // A claim that the set owns depends on this verdict, so it cannot be examined first.
+      const isOwned =
+        planned &&
+        isWrite(planned.verdict.action) &&
+        ownersOf(planned.wanted).some(({ uid }) => uid === uidOf(decision.wanted));
+      const claim = isOwned ? planned.wanted : this.#stateAfter(key, decision);
+      const name = locate(key)?.name ?? key;
+      if (!isLive(claim)) deleted.push(name);
+      else if (isOwnedByPod(claim))
+        return `its claim ${name} will be deleted when its pod ends; before that, ${periodAdvice(decision)}`;
+    }
+    if (deleted.length === 0) return undefined;
+    const more = deleted.length > NAMED_CLAIMS_MAX ? ` and ${deleted.length - NAMED_CLAIMS_MAX} more` : "";
+    const names = deleted.slice(0, NAMED_CLAIMS_MAX).join(", ") + more;
+    const [problem, deletions] =
+      deleted.length === 1
+        ? [`its claim ${names} is deleted, so that replica would get an empty volume`, "that deletion"]
+        : [`its claims ${names} are deleted, so its replicas would get empty volumes`, "those deletions"];
+    const advice = isLive(decision.current)
+      ? periodAdvice(decision)
+      : `undo ${deletions} together with this one`;
+    return `${problem}; ${advice}, or apply its manifest if you do not need the data`;
+  }
+
+  #oldEncryptionKey({ location, wanted }: Decision): string | undefined {
+    const used = wanted?.encryptionKey;
+    const latest = this.#surroundings.encryptionKeys.get(folderOf(location)) ?? used;
+    if (used === undefined || used === latest || this.#options.acceptsOldEncryptionKey) return undefined;
+    return `it is encrypted with the key ${used}, which later writes do not use, and one unreadable value breaks every list of ${location.resource}; if kube-apiserver still has that key, run the command with --old-encryption-key`;
+  }
+
+  /** Reserves the allocations if all are free. */
+  #takenAllocation({ step: { key }, location, wanted }: Decision): string | undefined {
+    const { holders } = this.#surroundings;
+    const allocations = allocationsOf(location, wanted);
+    for (const allocation of allocations) {
+      const holder = holders.get(location.prefix + allocation) ?? key;
+      if (holder === key) continue;
+      const { namespace, name } = locate(holder) ?? {};
+      return `its ${allocation} now belongs to ${namespace ? `${namespace}/` : ""}${name}; apply its manifest to get another one`;
+    }
+    for (const allocation of allocations) holders.set(location.prefix + allocation, key);
+    return undefined;
+  }
+
+  /** The deletion of a namespace, and `kubectl delete all`, remove the pods first, which their Job counts as failures. */
+  #jobProblem({ location: { prefix, resource, namespace = "" }, wanted }: Decision): string | undefined {
+    if (resource !== "jobs" || !hasFailed(wanted)) return undefined;
+    const deletion = this.#byKey.get(keyOfNamespace(prefix, namespace))?.lastDeletion;
+    const revision = wanted?.modRevision ?? 0;
+    const isLostPod = (pod: Decision) =>
+      jobOfLostPod(pod)?.uid === uidOf(wanted) && (pod.lastDeletion?.revision ?? 0) < revision;
+    return (deletion && deletion.revision < revision) || [...this.#byKey.values()].some(isLostPod)
+      ? "it failed after its pods were deleted, and does not start again; to run it, create a new Job"
+      : undefined;
+  }
+
+  /** A Job need not be in the plan, because a namespace's deletion removes it only after its pods have ended. */
+  #reportLostPods(): void {
+    const podsByJob = new Map<string, Decision[]>();
+    for (const pod of this.#byKey.values()) {
+      const uid = jobOfLostPod(pod)?.uid;
+      if (uid === undefined) continue;
+      if (!podsByJob.has(uid)) podsByJob.set(uid, []);
+      podsByJob.get(uid)?.push(pod);
+    }
+    for (const [uid, pods] of podsByJob) {
+      if (this.#byUid.get(uid)?.verdict.isLoss) continue;
+      const [pod] = pods as [Decision];
+      const name = jobOfLostPod(pod)?.name ?? "";
+      const job = this.#stateAfter(keyOf({ ...pod.location, resource: "jobs", name }));
+      if (!isLive(job) || uidOf(job) !== uid || !failsWithout(job, pods)) continue;
+      const remark = `its Job ${name} counts this deletion as a failure, and has no retry left; to run it, create a new Job`;
+      pod.verdict = { action: "kept", remark, isLoss: true };
+    }
+  }
+
+  #volumeProblem(decision: Decision): string | undefined {
+    const key = decision.location.resource === "persistentvolumeclaims" ? boundKeyOf(decision) : undefined;
+    if (key === undefined || isLive(decision.current)) return undefined;
+    const volume = this.#stateAfter(key);
+    const isBeingErased = erasesOnRelease(volume) && textAt(volume, "status.phase") === "Released";
+    const isTaken = !["", uidOf(decision.wanted)].includes(textAt(volume, "spec.claimRef.uid"));
+    if (volume === undefined || isBeingErased || isTaken)
+      return "its volume is gone or belongs to another claim, so it has no data; restore the data from a backup";
+    return isLive(volume) ? undefined : "its volume is still terminating; undo that deletion too";
+  }
+}
+
+function deadlineProblem({ location, wanted }: Decision, wallMs: number): string | undefined {
+  return location.resource === "jobs" && isPastDeadline(wanted, wallMs)
+    ? "its activeDeadlineSeconds have passed since its old start time, so it fails immediately; to run it, create a new Job"
+    : undefined;
+}
+
+/** The name comes from a key, so it is checked before it becomes a part of a command. */
+function periodAdvice({ location: { namespace = "" } }: Decision): string {
+  const name = /^[\w-]+$/.test(namespace) ? namespace : "NAMESPACE";
+  return `undo the whole mistake with --all --since TIME --match '*/${name}/*', and without --deleted; that undo also takes back the other changes in the namespace since TIME`;
+}
