@@ -1,5 +1,5 @@
 /**
- * Mistakes that must not compile, next to the code that was meant. Nothing here runs. The type check of `npm run check`
+ * Mistakes that must not compile, next to the code that was meant. Nothing here runs. `types.slow.test.ts`
  * fails if a line below `@ts-expect-error` has no error.
  */
 
