@@ -71,6 +71,12 @@ export class Author {
     return this.#commit([op.put(key, value)], undefined);
   }
 
+  /** Creates such a key with a lease that stays alive, like a lock with a fixed name. */
+  async hold(key: string): Promise<void> {
+    const { id } = await this.#client.leases.grant(3_600);
+    await this.#commit([op.put(key, this.name, { lease: id })], undefined);
+  }
+
   /** Gives the job's keys large values, `count` times. */
   async loop(count: number): Promise<void> {
     for (let index = 0; index < count; index++)

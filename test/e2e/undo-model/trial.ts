@@ -60,6 +60,7 @@ export class Trial {
     const [site, prng] = [this.#site, this.#prng];
     await site.enableAuth();
     this.#moveHome(site.home);
+    await this.#checkProtectedKeys();
     await this.#write(20);
     const kinds = [
       () => this.#restart(false),
@@ -87,6 +88,18 @@ export class Trial {
     }
     for (const member of site.cluster.members) await this.#checkWholeLog(member);
     assert.equal(this.#hasThinned, site.faultFs !== undefined, "whether a list has had thinned versions");
+  }
+
+  /** Undoes a key of each kind that the rules protect. Whether the random writes produce these cases depends on timing. */
+  async #checkProtectedKeys(): Promise<void> {
+    const [chosen, other] = this.#authors as [Author, Author];
+    await chosen.put("protected/later", "mistake");
+    await other.put("protected/later", "edit");
+    await chosen.put("protected/between", "mistake");
+    await other.put("protected/between", "edit");
+    await chosen.put("protected/between", "second mistake");
+    await chosen.hold("protected/held");
+    await this.#checkRevert(this.#site.home, { prefixes: ["protected/"], by: [chosen.name] });
   }
 
   /** Lets a job loop until a member crashes during thinning. Then reads the job's keys, and undoes all or a part of its loop. */

@@ -31,7 +31,7 @@ export const undoBugs: readonly (Mutant & Partial<Record<Suite, Detection>>)[] =
     file: "src/undo/key-rules/planner.ts",
     from: 'if (!overwrites) return "conflict";',
     to: "",
-    "undo-model": { options: ["--seed=2", "--rounds=2"], failure: /is reported as "/ },
+    "undo-model": { options: ["--seed=2", "--rounds=1"], failure: /protected\/later is reported as/ },
     "undo-intent": {
       options: ["--seed=1", "--storage=memory", "--stories=edits around a job"],
       failure: /another change is discarded without --overwrite/,
@@ -42,7 +42,7 @@ export const undoBugs: readonly (Mutant & Partial<Record<Suite, Detection>>)[] =
     file: "src/undo/key-rules/key-past.ts",
     from: "return overwrites ? this.first : this.#resumed;",
     to: "return this.first;",
-    "undo-model": { options: ["--seed=2", "--rounds=2"], failure: /is reported as "/ },
+    "undo-model": { options: ["--seed=2", "--rounds=1"], failure: /protected\/between is reported as/ },
     "undo-intent": {
       options: ["--seed=1", "--storage=memory", "--stories=edits around a job"],
       failure: /another change is discarded without --overwrite/,
@@ -53,7 +53,7 @@ export const undoBugs: readonly (Mutant & Partial<Record<Suite, Detection>>)[] =
     file: "src/undo/key-rules/planner.ts",
     from: "if (wanted === undefined) return false;",
     to: "if (wanted === undefined) return true;",
-    "undo-model": { options: ["--seed=2", "--rounds=2"], failure: /is reported as "/ },
+    "undo-model": { options: ["--seed=2", "--rounds=1"], failure: /protected\/held is reported as/ },
   },
   {
     rule: "a later change that has been undone is no conflict",
