@@ -67,7 +67,7 @@ export class UndoIncompleteError extends MetaStoreError {
     const left = result.steps.filter(({ isComplete }) => !isComplete);
     const message =
       left.length === 0
-        ? 'the writes of other authors with this ID, or of busy keys in the same transactions, were left; "metastore undo ID --dry-run" names them'
+        ? `related changes were left; "metastore undo ID --dry-run" names them. ${result.caveats.join(" ")}`
         : `${countText(left.length, "key")} could not be restored, starting with ${JSON.stringify(left[0]?.key)}; result.steps has the outcome of each key`;
     super({ grpc: grpcCode.failedPrecondition, message, endpoint: "", operation: "undo" });
     this.result = result;
