@@ -8,6 +8,7 @@ import { countText } from "../../lib/text/format.ts";
 import {
   apply,
   assertNeedsNoConsent,
+  type Caveat,
   caveatText,
   isComplete,
   isRestored,
@@ -115,12 +116,19 @@ async function makePlan(
   return toPlan(keys, scope, planned);
 }
 
+/** Returns a caveat as one text, with the keys that it gives as examples. */
+export function caveatLine(caveat: Caveat): string {
+  const { sentence, keys = [] } = caveatText(caveat);
+  const examples = keys.map((key) => JSON.stringify(toUtf8(key))).join(", ");
+  return keys.length === 0 ? sentence : `${sentence} They include ${examples}.`;
+}
+
 function toPlan(keys: StoreCalls, scope: Scope, planned: Planned): UndoPlan {
   const journal = new Journal(planned.plan);
   const steps = Array.from(planned.plan, toStep);
   const { caveats } = planned;
   const summary = {
-    caveats: caveats.map((caveat) => caveatText(caveat).sentence),
+    caveats: caveats.map(caveatLine),
     neighbourIds: ofKind(caveats, "neighbours").flatMap(({ sets }) => sets.map(({ id }) => id)),
     hasGaps: ofKind(caveats, "laterGap", "precedingGap").length > 0,
   };
