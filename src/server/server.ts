@@ -251,7 +251,7 @@ async function serve(
     reportExposure(config, () => node.authorizer.users.isEnabled, metrics, log);
     parts.versions = versions;
     versions.start();
-    await node.operationSupport.waitForAnswers();
+    await node.operationSupport.waitForPeers();
     if (config.corruptionChecks.isAtStart)
       await new CorruptionCheck(node, log.forModule("corruption")).assertMatchesPeers();
   };

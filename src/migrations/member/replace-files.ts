@@ -1,5 +1,5 @@
 /**
- * Replaces the snapshot, the log and the database of a member. The new files are built beside the old ones, and raising the
+ * Replaces the snapshot, the log and the database of a member. The new files are built next to the old ones, and raising the
  * directory's format commits them. Before that, the old release can still start. After it, every start finishes the replacement.
  */
 

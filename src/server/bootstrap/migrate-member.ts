@@ -60,16 +60,16 @@ async function assertOldMembersStopped(
   { clusterId }: MemberIdentity,
   fetchMembers: FetchMembers,
 ): Promise<void> {
-  const answers = await Promise.all(
+  const responses = await Promise.all(
     members.map(({ peerUrls }) => fetchMembers(peerUrls).catch(() => undefined)),
   );
   const running = members.filter(
-    (_, at) => answers[at]?.clusterId === clusterId && !isTimelineId(answers[at].clusterFingerprint),
+    (_, at) => responses[at]?.clusterId === clusterId && !isTimelineId(responses[at].clusterFingerprint),
   );
   if (running.length === 0) return;
   const names = running.map(({ name, id }) => name || id.toString(16)).join(", ");
   throw new UsageError(
-    `this data directory is from a release that cannot run beside this one, and these members are still running: ${names}`,
+    `this data directory is from a release that cannot run together with this one, and these members are still running: ${names}`,
     "Stop all members, and then start each with this release. The directory was not changed, so the old release can still start on it.",
   );
 }

@@ -162,7 +162,7 @@ export const admissionRules = [
     // Two releases report the baseline but lack some of its commands. The next rule rejects those before them.
     rejects: ({ peer }) => peer.lacksTimelineHeader === true && peer.versionKnown === clusterVersionBaseline,
     message: ({ peer }) =>
-      `incompatible version: member ${hexId(peer.from)} runs a release that cannot run beside this one; stop all members, and then start each with this release`,
+      `incompatible version: member ${hexId(peer.from)} runs a release that cannot run together with this one; stop all members, and then start each with this release`,
   },
   {
     name: "cluster-version",
