@@ -2,6 +2,7 @@
 
 import type { JsonStamp } from "../lib/api/stamp.ts";
 import type { ByteString } from "../lib/text/byte-string.ts";
+import { overwriteCountOf } from "./streak.ts";
 
 /** The `lease` of a version that has none. */
 export const NO_LEASE = "0";
@@ -53,6 +54,18 @@ export function hasLease(version: Version | undefined): boolean {
 export function isSameState(left: Version | undefined, right: Version | undefined): boolean {
   if (left?.isThinned || right?.isThinned) return left?.modRevision === right?.modRevision;
   return left?.value === right?.value && left?.lease === right?.lease;
+}
+
+/** Returns whether a put is known to have left the value and the lease as they were. */
+export function isUnchanged({ before, after }: Change): boolean {
+  return after !== undefined && after.value !== "" && isSameState(before, after);
+}
+
+/** Returns a text that is equal for the puts of one run, or "" for a deletion. */
+export function runIdOf({ key, after, streak }: Change): string {
+  return after === undefined
+    ? ""
+    : `${after.createRevision} ${after.version - overwriteCountOf(streak)} ${key}`;
 }
 
 /** Stands for the author of a change that has none recorded, as on etcd. */

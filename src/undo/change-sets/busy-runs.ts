@@ -9,6 +9,7 @@ import {
   isRoutine,
   overwriteCountOf,
   RUN_PAUSE_MS_MAX,
+  runIdOf,
 } from "../../history/index.ts";
 import type { Span } from "../../lib/api/change-query.ts";
 import type { JsonStamp } from "../../lib/api/stamp.ts";
@@ -25,13 +26,6 @@ export interface BusyRun extends Span {
   readonly endTime: string | undefined;
   /** True if the run began before `from`. */
   readonly isPartial: boolean;
-}
-
-/** Returns a text that is equal for the puts of one run, or "" for a deletion. */
-export function runIdOf({ key, after, streak }: Change): string {
-  return after === undefined
-    ? ""
-    : `${after.createRevision} ${after.version - overwriteCountOf(streak)} ${key}`;
 }
 
 export class BusyRuns {

@@ -8,10 +8,11 @@ import {
   namesIn,
   overwriteCountOf,
   readChanges,
+  runIdOf,
   UndoError,
 } from "../../history/index.ts";
 import { compare } from "../../lib/text/byte-string.ts";
-import { type BusyRun, runIdOf } from "./busy-runs.ts";
+import type { BusyRun } from "./busy-runs.ts";
 import { originOf } from "./change-set.ts";
 import { resolveEntry, wrongIdError } from "./entry.ts";
 import type { ChangeId, Scope } from "./id.ts";

@@ -12,12 +12,12 @@ import {
   ROUTINE_OVERWRITES,
   RUN_PAUSE_MS_MAX,
   readChanges,
+  runIdOf,
   UndoError,
 } from "../../history/index.ts";
 import { NO_OPERATION } from "../../lib/api/change-query.ts";
 import type { JsonStamp } from "../../lib/api/stamp.ts";
 import { locate } from "../kube-objects/key.ts";
-import { runIdOf } from "./busy-runs.ts";
 import { checkOf, checkText, joinsSet, originOf } from "./change-set.ts";
 import type { ChangeId } from "./id.ts";
 import { readableKeys } from "./selection.ts";
