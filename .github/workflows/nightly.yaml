@@ -1,5 +1,5 @@
 # Runs each step of the nightly or the weekly tier as a job, `npm test` and the release check on other platforms, and an audit
-# of the dependencies. The artifact "report" has docs/reports/nightly.md with the results of the steps.
+# of the dependencies. Each step's report and logs are an artifact.
 name: Nightly
 
 on:
@@ -97,56 +97,16 @@ jobs:
         run: |
           echo $$ | sudo tee /sys/fs/cgroup/cgroup.procs
           sudo --preserve-env env "PATH=$PATH" npm test -- "$TIER" --only "^$STEP\$"
-      - name: Extract the step's row from the report
+      - name: Make the logs readable, and show the report
         if: ${{ !cancelled() }}
-        run: git diff docs/reports/nightly.md | sed -n 's/^+|/|/p' > "$RUNNER_TEMP/row.md"
-      - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
-        if: ${{ !cancelled() }}
-        with:
-          name: row-${{ strategy.job-index }}
-          path: ${{ runner.temp }}/row.md
-          overwrite: true
-      - name: Make the logs readable
-        if: failure()
-        run: sudo chmod -R a+rX /tmp/metastore-test-logs-*
-      - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
-        if: failure()
-        with:
-          name: logs-${{ strategy.job-index }}
-          path: /tmp/metastore-test-logs-*
-
-  report:
-    needs: step
-    if: ${{ !cancelled() && needs.step.result != 'skipped' }}
-    runs-on: ubuntu-24.04
-    timeout-minutes: 10
-    steps:
-      - uses: actions/checkout@d23441a48e516b6c34aea4fa41551a30e30af803 # v6.1.0
-        with:
-          persist-credentials: false
-      - uses: actions/setup-node@249970729cb0ef3589644e2896645e5dc5ba9c38 # v6.5.0
-        with:
-          node-version: 26
-          cache: npm
-      - run: npm ci --ignore-scripts
-      - uses: actions/download-artifact@634f93cb2916e3fdff6788551b99b062d0335ce0 # v5.0.0
-        with:
-          pattern: row-*
-          path: rows
-      # A later row replaces an earlier row of the same step.
-      - name: Merge the rows into the report
-        shell: bash
         run: |
-          cat docs/reports/nightly.md rows/*/row.md | node --input-type module --eval '
-            import { text } from "node:stream/consumers";
-            import { pageOf, rowsOf } from "./test/support/runner/long-suites-page.ts";
-            process.stdout.write(pageOf(rowsOf(await text(process.stdin))));
-          ' | tee nightly.md >> "$GITHUB_STEP_SUMMARY"
+          sudo chmod -R a+rX /tmp/metastore-test-logs-*
+          cat /tmp/metastore-test-logs-*/report.md >> "$GITHUB_STEP_SUMMARY"
       - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
+        if: ${{ !cancelled() }}
         with:
-          name: report
-          path: nightly.md
-          overwrite: true
+          name: logs-${{ strategy.job-index }}-${{ github.run_attempt }}
+          path: /tmp/metastore-test-logs-*
 
   platforms:
     runs-on: ${{ matrix.os }}

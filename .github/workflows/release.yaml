@@ -47,13 +47,13 @@ jobs:
           echo $$ | sudo tee /sys/fs/cgroup/cgroup.procs
           sudo git config --system --add safe.directory "$GITHUB_WORKSPACE"
           sudo --preserve-env env "PATH=$PATH" npm test -- release
-      - name: Show the gate's report
-        run: cat docs/reports/release.md >> "$GITHUB_STEP_SUMMARY"
-      - name: Make the logs readable
-        if: failure()
-        run: sudo chmod -R a+rX /tmp/metastore-test-logs-*
+      - name: Make the logs readable, and show the report
+        if: ${{ !cancelled() }}
+        run: |
+          sudo chmod -R a+rX /tmp/metastore-test-logs-*
+          cat /tmp/metastore-test-logs-*/report.md >> "$GITHUB_STEP_SUMMARY"
       - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
-        if: failure()
+        if: ${{ !cancelled() }}
         with:
           name: gate-logs-${{ github.run_attempt }}
           path: /tmp/metastore-test-logs-*

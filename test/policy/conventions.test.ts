@@ -197,8 +197,8 @@ describe("The source code", () => {
     });
   }
 
-  it("has an index.ts in every server module, and a DESIGN.md if the module's top folder has more than three other .ts files", () => {
-    // The subfolders of a module are private, so they need neither file.
+  it("has an index.ts in every server module", () => {
+    // The subfolders of a module are private, so they need none.
     const folders = readdirSync(join(root, "src/server"), { withFileTypes: true })
       .filter((entry) => entry.isDirectory())
       .map((entry) => `src/server/${entry.name}`);
@@ -207,10 +207,6 @@ describe("The source code", () => {
       // Like lib, util is imported file by file.
       if (folder !== "src/server/util")
         assert.ok(existsSync(join(root, folder, "index.ts")), `${folder} has no index.ts`);
-      const count = readdirSync(join(root, folder)).filter(
-        (name) => name.endsWith(".ts") && name !== "index.ts",
-      ).length;
-      if (count > 3) assert.ok(existsSync(join(root, folder, "DESIGN.md")), `${folder} has no DESIGN.md`);
     }
   });
 

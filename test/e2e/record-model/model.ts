@@ -136,6 +136,7 @@ export class Model {
   /** A version that is marked as thinned gets the checksum of its true value. */
   #checksumOf({ key, modRevision, version, value, isThinned }: ChangeRecord): number | undefined {
     if (!isThinned) return crc32(Buffer.from(value));
+    // Any rewritten key may be thinned, because the ordinary writers' keys are busy too.
     assert.ok(version > 1, `${key} is thinned at revision ${modRevision}`);
     this.thinnedRevisions.add(modRevision);
     return this.#checksums.get(`${modRevision} ${key}`);

@@ -1,5 +1,5 @@
 /**
- * The soak test: npm test -- soak [--minutes 120] [--seed N] [--write]
+ * The soak test: npm test -- soak [--minutes 120] [--seed N]
  *
  * Ends with "N passed, N failed, N skipped". README.md describes the method.
  */
@@ -30,7 +30,6 @@ const { values: flags } = parseArgs({
   options: {
     minutes: { type: "string", default: "120" },
     seed: { type: "string", default: process.env["METASTORE_SEED"] ?? "1" },
-    write: { type: "boolean", default: false },
   },
 });
 const [minutes, seed] = [Number(flags.minutes), Number(flags.seed)];
@@ -165,9 +164,12 @@ async function soak(folder: string): Promise<Run> {
   }
 }
 
-function writeReport(run: Run, folder: string): void {
+function writeReport(run: Run): void {
+  // The Nightly workflow keeps every folder with this prefix as an artifact.
+  const folder = mkdtempSync(join(tmpdir(), "metastore-test-logs-soak-"));
   writeFileSync(join(folder, "soak.md"), markdownOf(run));
   writeFileSync(join(folder, "soak.svg"), svgOf(run));
+  console.log(`the report is in ${folder}`);
 }
 
 async function main(): Promise<number> {
@@ -180,8 +182,7 @@ async function main(): Promise<number> {
   const folder = mkdtempSync(join(tmpdir(), "metastore-soak-"));
   console.log(`seed ${seed}; the logs and samples are in ${folder}, which is kept if the test fails`);
   const run = await soak(folder);
-  writeReport(run, folder);
-  if (flags.write) writeReport(run, join(repositoryRoot, "docs/reports"));
+  writeReport(run);
   const results = [
     ...run.checks,
     ...run.series.map(({ measure, subject, levels, limit, verdict }) => ({

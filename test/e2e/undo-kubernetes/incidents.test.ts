@@ -27,7 +27,7 @@ import { attempt, commandOf, start, suggestions, undo } from "./runbook.ts";
 /** Time for which restored objects must stay, and within which the controllers must recover from a killed undo. */
 const TWO_MINUTES_MS = 120_000;
 const ROTATION_AGE_MS = 60_000;
-/** Time to wait for the start of a period, which is a whole second so that it excludes the setup. */
+/** Time to wait for the start of a period, which is a whole second because commit times have steps of a second. It excludes the setup. */
 const PERIOD_MARGIN_MS = 2_000;
 const LARGE_OBJECT_COUNT = 2_000;
 const CASCADE_TRIALS = 10;

@@ -76,6 +76,7 @@ export function judgeRevert(result: Result<RevertReport>, evidence: Evidence): v
     const { keptAuthors } = report.changes.find((each) => each.key === key)!;
     assert.equal(keptAuthors !== undefined, partial.includes(key), `whether ${key} is only partly restored`);
   }
+  // Commit times have steps of a second, so the command may doubt a change in the second of --since, and then exits with 6.
   const edge = report.periodEdges?.find(({ flag }) => flag === "since");
   const isNamed = ({ revision }: Change) =>
     edge !== undefined && revision >= edge.from && revision <= edge.to;
@@ -184,6 +185,7 @@ function judgeKey(key: string, action: string, evidence: Evidence): Run {
       `revert: ${made} after ${model.originOf(last) === expiryOrigin ? "an expiry" : "a repeated mistake"}`,
     );
   if (hasLease(write.before) || hasLease(write.after)) evidence.count(`revert: ${made} with a lease`);
+  // If two readings of a key's history give the same write, the plan may name the authors of either.
   const alike = runs.filter(({ wanted }) => isSame(wanted, run.wanted));
   return { ...run, possibleAuthors: alike.map(({ authors }) => authors) };
 }

@@ -169,6 +169,7 @@ function isTrue(action: keyof typeof countFields | undefined, key: string, evide
   const goal = goalOf(key);
   const [write] = history.byCommand(key);
   if (goal === undefined || goal.isMoot) return action === undefined;
+  // An interrupted command may stop waiting while the test still holds its transaction. How long it waited is not checked.
   if (action === "unknown") return uncertainKeys.has(key) && (evidence.isInterrupted || evidence.isCompacted);
   const { wanted } = goal;
   const isImport = evidence.command === "import";

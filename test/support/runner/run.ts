@@ -15,9 +15,9 @@ import { isBuildCurrent } from "../../../scripts/build-stamp.cjs";
 import { buildEtcd } from "../../compatibility/etcd-suites/programs.ts";
 import { missingCgroupSupport } from "../../e2e/memory/cgroup.ts";
 import { findProgram, repositoryRoot } from "../harness/programs.ts";
-import { checkoutOf, cleanCommitOf, GATE_PAGE, SetupError, writeGatePage } from "./gate.ts";
-import { recordResults } from "./long-suites-page.ts";
+import { assertStillAt, checkoutOf, cleanCommitOf, SetupError } from "./gate.ts";
 import type { Counts } from "./output.ts";
+import { writeReport } from "./report.ts";
 import { hasFailed, type Result, runStages } from "./step.ts";
 import { type Suite, suites } from "./suites.ts";
 import { minutesOf, type Step, stagesOf, type Tier, tiers } from "./tiers.ts";
@@ -92,8 +92,7 @@ async function runTier(tier: Tier, args: string[]): Promise<number> {
     throw new SetupError("dist/ was not built from the current sources\nRun npm run build.");
   const startMs = performance.now();
   const commit = tier === "release" ? cleanCommitOf(repositoryRoot) : undefined;
-  const isLong = tier === "nightly" || tier === "weekly";
-  const isStrict = tier === "release" || isLong;
+  const isStrict = tier === "release" || tier === "nightly" || tier === "weekly";
   const results = tier === "default" ? [] : addReferenceEtcd();
   if (isStrict) {
     if (results.length > 0) throw new SetupError(results[0]!.failure);
@@ -102,7 +101,7 @@ async function runTier(tier: Tier, args: string[]): Promise<number> {
     process.env["METASTORE_SEED"] = String(seed);
     console.log(`To repeat this run, set METASTORE_SEED=${seed}`);
   }
-  const checkout = isLong ? checkoutOf(repositoryRoot) : undefined;
+  const checkout = isStrict ? checkoutOf(repositoryRoot) : undefined;
 
   const interruption = new AbortController();
   const { signal } = interruption;
@@ -122,18 +121,18 @@ async function runTier(tier: Tier, args: string[]): Promise<number> {
   if (results.some(hasFailed))
     notes.push(`The logs are in ${logFolder}. To repeat a step, pass its name after "npm test --".`);
   else if (!isStrict) rmSync(logFolder, { recursive: true });
-  if (commit !== undefined) {
-    const run = {
-      commit,
+  if (commit !== undefined) assertStillAt(repositoryRoot, commit);
+  if (checkout !== undefined && steps.length > 0) {
+    const { headline, path } = writeReport(logFolder, {
+      tier,
+      checkout,
       seed,
       stepCount: steps.length,
       minutes: (performance.now() - startMs) / 60_000,
       results,
-    };
-    notes.push(`${writeGatePage(repositoryRoot, run)} See ${GATE_PAGE}.`);
+    });
+    notes.push(`${headline} See ${path}.`);
   }
-  if (checkout !== undefined && !signal.aborted)
-    notes.push(recordResults(repositoryRoot, { checkout, seed, results }));
   printSummary(results, notes);
   return hasPassed ? 0 : 1;
 }

@@ -132,7 +132,7 @@ const table = {
     [6, "prometheus"],
     [14, "etcd-alerts"],
     [4, "hostile-frames"],
-    [120, "soak --seed SEED --write"],
+    [120, "soak --seed SEED"],
   ],
 } satisfies Record<string, readonly Row[]>;
 
@@ -152,8 +152,6 @@ export const tiers = Object.keys(table) as Tier[];
 export interface Step extends Suite {
   /** The arguments of `npm test --` that repeat the step. */
   readonly name: string;
-  /** The name with its placeholders for the seed, which identifies the step across runs. */
-  readonly line: string;
   readonly minutes: number;
   readonly isBackground: boolean;
 }
@@ -177,7 +175,6 @@ function stepOf([minutes, line, priority]: Row, seed: number): Step {
     ...suite,
     command: [...suite.command, ...args],
     name,
-    line,
     minutes,
     isBackground: priority !== undefined,
   };
