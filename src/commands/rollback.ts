@@ -18,19 +18,29 @@ import { commandText } from "../tools/cli/output/command-text.ts";
 import { ProgressLine } from "../tools/cli/terminal/progress.ts";
 import { assertCanSplitAt, PastStore, rangeOfKey, reportLateTimes } from "../tools/past/index.ts";
 import { controllerFlags, PlanCommand, planFlags, planHelp } from "../tools/plan-runner/index.ts";
-import { kubernetesHelp, leaseHelp, oldEncryptionKeyFlag } from "../tools/undo-cli/flags.ts";
 import {
-  assertNoRedoByAge,
+  kubernetesHelp,
+  leaseHelp,
+  oldEncryptionKeyFlag,
+  relativeTimeHelp,
+} from "../tools/undo-cli/flags.ts";
+import {
+  assertNoRepetition,
   caveatFields,
   planRollback,
   printedCaveats,
   recordUndoOnEtcd,
+  relativeFlagOf,
+  sameCommandText,
+  unattendedError,
 } from "../tools/undo-cli/index.ts";
 
 export default class Rollback extends PlanCommand {
   static override summary = "Restore a key or a prefix to an earlier state.";
   static override description =
     `Restores the old values and deletes the keys that did not exist then. This undoes all later changes; to undo only some, use undo. It reaches back as far as the change log, by default 30 days. The command shows its plan with the authors of the values that it replaces, and asks first. It writes new revisions, so it can be undone too.
+
+${relativeTimeHelp}
 
 ${kubernetesHelp}
 
@@ -82,10 +92,16 @@ ${leaseHelp} ${planHelp}`;
       isExplicit: args.key !== undefined,
       acceptsOldEncryptionKey: flags["old-encryption-key"],
     };
+    const targetWords = [...(args.key ? [] : ["--prefix"]), { key: fromBytes(target) }];
+    const commandAt = (revision: number) => ["metastore", "rollback", ...targetWords, "--rev", `${revision}`];
+    if (flags.at !== undefined && relativeFlagOf(parsed.raw) !== undefined) {
+      const revision = await store.revisionAt(flags.at.getTime());
+      this.repeatCommand = revision ? sameCommandText(commandAt(revision), parsed.raw) : undefined;
+    }
     const makePlan = () =>
       planRollback(store, range, flags, this.spillFile, options).finally(() => progress.clear());
     const { plan, authors, operation, note, to, span, caveats } = await makePlan();
-    assertNoRedoByAge(caveats, parsed.raw);
+    assertNoRepetition(caveats, parsed.raw);
     if (plan.length + plan.counts.unchanged === 0) {
       const subject = `${args.key ? "key" : "a key with the prefix"} ${quotedKey(target)}`;
       const message = `${subject} exists neither now nor at revision ${to}`;
@@ -93,8 +109,8 @@ ${leaseHelp} ${planHelp}`;
         ? await keyNotFound(connected, { name: "rollback", key: args.key, parsed }, message)
         : new CommandError("NOT_FOUND", exitCode.notFound, message, "check the prefix and the revision");
     }
-    const targetWords = [...(args.key ? [] : ["--prefix"]), { key: fromBytes(target) }];
-    await this.carryOut(plan, flags, {
+    const rejection = unattendedError(parsed.raw, commandAt(to));
+    await this.carryOut(plan, rejection ? { ...flags, "dry-run": true } : flags, {
       connected,
       out,
       command: "rollback",
@@ -103,9 +119,10 @@ ${leaseHelp} ${planHelp}`;
       fields: { toRevision: to, ...caveatFields(caveats) },
       caveats: printedCaveats(caveats, (command) => this.withCommands(command)),
       authors,
-      overwriteCommand: commandText(["metastore", "rollback", ...targetWords, "--rev", `${to}`]),
-      beforeWrite: (final) => recordUndoOnEtcd(store, out, final, span, parsed.raw),
+      overwriteCommand: commandText(commandAt(to)),
+      beforeWrite: (final) => recordUndoOnEtcd(store, out, final, span),
       replan: async () => ({ plan: (await makePlan()).plan }),
     });
+    if (rejection !== undefined) throw rejection;
   }
 }

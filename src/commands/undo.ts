@@ -17,10 +17,16 @@ import {
   reportRecorder,
 } from "../tools/past/index.ts";
 import { controllerFlags, PlanCommand, planFlags, planHelp } from "../tools/plan-runner/index.ts";
-import { kubernetesHelp, leaseHelp, oldEncryptionKeyFlag, selectionFlags } from "../tools/undo-cli/flags.ts";
+import {
+  kubernetesHelp,
+  leaseHelp,
+  oldEncryptionKeyFlag,
+  relativeTimeHelp,
+  selectionFlags,
+} from "../tools/undo-cli/flags.ts";
 import {
   announceCaveats,
-  assertNoRedoByAge,
+  assertNoRepetition,
   caveatFields,
   caveatLines,
   findPeriodEdges,
@@ -30,8 +36,11 @@ import {
   pickNote,
   printedCaveats,
   recordUndoOnEtcd,
+  relativeFlagOf,
   repeatCommandOf,
+  sameCommandText,
   type Tokens,
+  unattendedError,
 } from "../tools/undo-cli/index.ts";
 import {
   assertNeedsNoConsent,
@@ -42,6 +51,7 @@ import {
   gapsIn,
   ofKind,
   planUndo,
+  selectChoice,
   type UndoPlan,
 } from "../undo/index.ts";
 
@@ -74,11 +84,13 @@ export default class Undo extends PlanCommand {
 
 In a script, pass --yes and the ID that a command or "metastore log" has printed. An ID selects only the changes that it was printed for, and prefixes and flags can only narrow it. With --all, the command takes back everything that the flags match. --note then selects the note that equals its text, or else the only one that contains it.
 
+${relativeTimeHelp}
+
 A key that was changed again later is a conflict, and keeps its value unless you add --overwrite. The result names such keys and who changed them, and the exit code is 6. It is 8 if a chosen change can no longer be read. ${leaseHelp}
 
 The deletion of a Kubernetes object is one entry, with what it took along. To undo a prune or "helm uninstall", select its period with --all --deleted. ${kubernetesHelp}
 
---auth implies --all. A removed user gets its password and roles back, and a removed role its permissions and users. That is not atomic. If it is interrupted, run it again with the same absolute times.
+--auth implies --all. A removed user gets its password and roles back, and a removed role its permissions and users. That is not atomic. If it is interrupted, run the command that it prints.
 
 ${planHelp}`;
   static override examples = [
@@ -145,7 +157,7 @@ ${planHelp}`;
       const { startAuthUndo, undoAuth } = await import("../tools/undo-cli/auth.ts");
       const { client } = this.reconnectWithOperation(connected, await startAuthUndo(connected.client));
       return withOneNote(given, flags, ({ filter }) =>
-        undoAuth(client, filter, out, { ...flags, raw }, AUTH_NOTE),
+        undoAuth(client, filter, out, { ...flags, raw }, AUTH_NOTE, (command) => this.withCommands(command)),
       );
     }
     const progress = new ProgressLine(out, "reading");
@@ -184,6 +196,12 @@ ${planHelp}`;
       prefersEarlierEncrypted: flags["earlier-encrypted"],
       acceptsOldEncryptionKey: flags["old-encryption-key"],
     };
+    if (relativeFlagOf(flags.raw) !== undefined) {
+      // Without --until, a repetition must also select the rest of a deletion that is still in progress.
+      const { from, to } = (await selectChoice(store, { filter: choice.filter })).query;
+      const repeated = repeatCommandOf(choice, { from, to: choice.filter.until && to });
+      this.repeatCommand = repeated && sameCommandText(repeated, flags.raw);
+    }
     const makePlan = () => planUndo(store, choice, options).finally(() => progress.clear());
     const planned = await makePlan().catch((error) => {
       if (error instanceof UndoError && error.problem.kind === "nothingSelected")
@@ -193,10 +211,11 @@ ${planHelp}`;
     const { plan, span, authors, operation, selectedSpan } = planned;
     const caveats = [...(await findUnrecordedRedo(planned, session)), ...planned.caveats, ...edges];
     await announceCaveats(caveats, flags, session);
-    assertNoRedoByAge(caveats, flags.raw);
-    const repeatCommand = repeatCommandOf(choice, planned);
+    assertNoRepetition(caveats, flags.raw);
+    const repeatCommand = repeatCommandOf(choice, selectedSpan);
+    const rejection = unattendedError(flags.raw, repeatCommand);
     const repeatedFlags = REPEATED_FLAGS.filter((name) => flags[name]).map((name) => `--${name}`);
-    await this.carryOut(plan, flags, {
+    await this.carryOut(plan, rejection ? { ...flags, "dry-run": true } : flags, {
       connected,
       out,
       command: "undo",
@@ -211,13 +230,14 @@ ${planHelp}`;
       authors,
       caveats: printedCaveats(caveats, suggest),
       overwriteCommand: repeatCommand && commandText([...repeatCommand, ...repeatedFlags, "--overwrite"]),
-      beforeWrite: (final) => recordUndoOnEtcd(store, out, final, selectedSpan, flags.raw),
+      beforeWrite: (final) => recordUndoOnEtcd(store, out, final, selectedSpan),
       async replan() {
         const fresh = await makePlan();
         if (gapsIn(caveats).length === 0) assertNeedsNoConsent(fresh.caveats);
         return { plan: fresh.plan, caveats: printedCaveats(fresh.caveats, suggest) };
       },
     });
+    if (rejection !== undefined) throw rejection;
   }
 }
 

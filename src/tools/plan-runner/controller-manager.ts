@@ -9,7 +9,6 @@ import {
   ControllerPause,
   checkControllerManager,
 } from "../../undo/index.ts";
-import { SAME_PERIOD_ADVICE } from "../cli/input/times.ts";
 import type { Output } from "../cli/output/output.ts";
 import { batchFlags } from "../cli/running-batch.ts";
 import { canPrompt, confirm } from "../cli/terminal/confirm.ts";
@@ -36,13 +35,16 @@ export class ControllerManager {
   clearance: Clearance | undefined;
   readonly #store: ClientStore;
   readonly #out: Output;
+  readonly #again: string;
   readonly #closed = new AbortController();
   #pause: ControllerPause | undefined;
   #released: Promise<void> | undefined;
 
-  constructor(client: MetaStoreClient, out: Output) {
+  /** @param again - The words that follow "run" in the advice to repeat the command. */
+  constructor(client: MetaStoreClient, out: Output, again: string) {
     this.#store = new ClientStore(client, client.leases);
     this.#out = out;
+    this.#again = again;
   }
 
   /** The end of the command line that resumes the plan. */
@@ -103,7 +105,7 @@ export class ControllerManager {
     await this.#pause.begin((delayMs, expiryMs) => {
       this.#say(`Pausing kube-controller-manager, and waiting ${seconds(delayMs)} for its leader to exit.`);
       this.#say(
-        `If this command is killed, the pause ends after about ${seconds(expiryMs)}. Then run the command again ${SAME_PERIOD_ADVICE}.`,
+        `If this command is killed, the pause ends after about ${seconds(expiryMs)}. Then run ${this.#again}.`,
       );
     });
     return this.#pause;

@@ -2,7 +2,7 @@
 
 import { Flags } from "@oclif/core";
 import { failureOf, type MetaStoreError } from "../../client/index.ts";
-import { newOperationId } from "../../history/index.ts";
+import { newOperationId, UndoError } from "../../history/index.ts";
 import { countText } from "../../lib/text/format.ts";
 import type { Plan } from "../../undo/index.ts";
 import { Journal, limitToConfirmed, unknownOutcomeText, writesOf } from "../../undo/index.ts";
@@ -11,8 +11,8 @@ import type { Connected } from "../cli/connected.ts";
 import { toErrorReport } from "../cli/errors/error-report.ts";
 import { CommandError, type ExitCode, ExitWith, exitCode } from "../cli/errors/exit-codes.ts";
 import { ExplainedError } from "../cli/errors/explained-error.ts";
+import { againText, toCommandError } from "../cli/errors/undo-problems.ts";
 import { noteFlag } from "../cli/flags.ts";
-import { SAME_PERIOD_ADVICE } from "../cli/input/times.ts";
 import { ifRecorded } from "../cli/operation.ts";
 import { shellWord } from "../cli/output/escape.ts";
 import type { JsonRecord } from "../cli/output/json-records.ts";
@@ -89,6 +89,8 @@ const FULL_QUOTA_REMEDY =
 export abstract class PlanCommand extends ConnectedCommand {
   /** The temporary storage for the input and the plan. */
   protected readonly spillFile = new SpillFile();
+  /** The command line with revisions that hints suggest instead of a repetition, if the command has a relative time. */
+  protected repeatCommand: string | undefined;
   /** What the command has written, while it prints the report. */
   #summary: string | undefined;
   #manager: ControllerManager | undefined;
@@ -153,7 +155,8 @@ export abstract class PlanCommand extends ConnectedCommand {
     run: PlanRun,
   ): Promise<void> {
     if (plan.controllerManager === undefined) return;
-    this.#manager = new ControllerManager(run.connected.client, run.out);
+    const again = this.withCommands(againText(this.repeatCommand));
+    this.#manager = new ControllerManager(run.connected.client, run.out, again);
     await this.#manager.clear(plan.controllerManager, isAtomic, flags);
   }
 
@@ -172,6 +175,7 @@ export abstract class PlanCommand extends ConnectedCommand {
       stop: signals.stop,
       cancel: signals.cancel,
       controllerManager: this.#manager?.clearance,
+      repeatCommand: this.repeatCommand,
     });
     await this.#manager?.close();
     signals.close();
@@ -187,7 +191,8 @@ export abstract class PlanCommand extends ConnectedCommand {
     else file?.remove();
     const kept = isUnfinished ? file : undefined;
     const resume = kept && resumeText(kept) + (this.#manager?.resumeFlag ?? "");
-    const error = failure && explainFailure(failure, journal, run, resume, signals.stop.reason);
+    const again = againText(this.repeatCommand, `the same ${run.command}`);
+    const error = failure && explainFailure(failure, journal, run, { resume, again }, signals.stop.reason);
     await this.#report(journal, run, kept, error);
   }
 
@@ -233,6 +238,12 @@ export abstract class PlanCommand extends ConnectedCommand {
   /** Adapts the commands that a text suggests to the program's name and the connection flags. */
   protected withCommands(text: string): string {
     return withProgramName(this.hintFor(text));
+  }
+
+  protected override explain(error: unknown): Promise<never> {
+    return super.explain(
+      error instanceof UndoError ? toCommandError(error, undefined, this.repeatCommand) : error,
+    );
   }
 
   /** Adds the totals to the error for a signal that arrives while the report is printed. */
@@ -310,7 +321,7 @@ function writeWithProgress(
   { connected, out, command, note, operation }: PlanRun,
   mode: Pick<
     WriteOptions,
-    "isStale" | "repeatsUnknown" | "history" | "stop" | "cancel" | "controllerManager"
+    "isStale" | "repeatsUnknown" | "history" | "stop" | "cancel" | "controllerManager" | "repeatCommand"
   >,
 ): Promise<Error | undefined> {
   return withProgress(out, "writing", (progress) => {
@@ -349,13 +360,12 @@ function explainFailure(
   failure: Error,
   journal: Journal,
   { command }: PlanRun,
-  resume: string | undefined,
+  { resume, again }: { readonly resume: string | undefined; readonly again: string },
   signalled: ExitWith | undefined,
 ): Error {
   const { pending, unknown } = journal.counts();
-  const caveat = undoCommands.includes(command) ? ` ${SAME_PERIOD_ADVICE}` : "";
-  const again = pending + unknown > 0 ? `run the same ${command} again${caveat}` : undefined;
-  const nextStep = resume === undefined ? again : `write the remaining keys with: ${resume}`;
+  const repeat = pending + unknown > 0 ? `run ${again}` : undefined;
+  const nextStep = resume === undefined ? repeat : `write the remaining keys with: ${resume}`;
   const hasDeleted = undoCommands.includes(command) && failureOf(failure).kind === "quota" && unknown === 0;
   return stoppedError(failure, journal, nextStep, signalled, hasDeleted ? FULL_QUOTA_REMEDY : undefined);
 }
@@ -364,7 +374,7 @@ function overwriteHintOf(command: string, overwriteCommand: string | undefined):
   const purpose =
     command === "rollback" ? "To discard all changes since that revision" : "To discard those changes too";
   if (overwriteCommand !== undefined) return `${purpose}: ${overwriteCommand}`;
-  return `${purpose}, run the undo again with --overwrite ${SAME_PERIOD_ADVICE}.`;
+  return `${purpose}, run the undo again with --overwrite.`;
 }
 
 function assertOutcomesKnown(journal: Journal, kept: PlanFile | undefined): void {

@@ -15,6 +15,8 @@ export interface WriteOptions extends Omit<ApplyOptions, "unaccepted"> {
   /** The source of past changes, if that is not the cluster alone. */
   readonly history?: Pick<ClientStore, "changePages"> | undefined;
   readonly onSend?: ClientStore["onSend"];
+  /** The command line that a hint suggests instead of a repetition. */
+  readonly repeatCommand?: string | undefined;
 }
 
 /** Writes a plan whose caveats the user has accepted. Throws like {@link apply}. */
@@ -31,7 +33,11 @@ export async function writePlan(
     if (error instanceof OversizedStepError) throw explainSize(error);
     // The command advises resuming the plan, which checks the controller manager again.
     if (error instanceof UndoError)
-      throw toCommandError(error, error.problem.kind === "controllerManager" ? "" : undefined);
+      throw toCommandError(
+        error,
+        error.problem.kind === "controllerManager" ? "" : undefined,
+        options.repeatCommand,
+      );
     // With no transaction in flight, the request was the writer's test of a size, which cannot be applied.
     const wasTest =
       error instanceof MetaStoreError && error.outcome === "unknown" && journal.sent === undefined;

@@ -13,9 +13,8 @@ import { keySetOf } from "../../history/index.ts";
 import { fromBytes, fromUtf8 } from "../../lib/bytes.ts";
 import { UsageError } from "../../lib/errors.ts";
 import { countText } from "../../lib/text/format.ts";
-import { chooseNote, type Filter, testOf } from "../../undo/index.ts";
+import { type Command, chooseNote, commandFor, type Filter, testOf } from "../../undo/index.ts";
 import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
-import { SAME_PERIOD_ADVICE } from "../cli/input/times.ts";
 import { startOperation } from "../cli/operation.ts";
 import { toLine } from "../cli/output/escape.ts";
 import { ListPrinter } from "../cli/output/list-printer.ts";
@@ -24,7 +23,8 @@ import { authorText, noteText } from "../cli/output/stamp-text.ts";
 import { confirm } from "../cli/terminal/confirm.ts";
 import { type AuthChange, type Difference, type Entry, lacking, readAuthChanges } from "./auth-changes.ts";
 import { type AuthPlan, planAuthUndo } from "./auth-plan.ts";
-import { ageFlagOf, type Tokens } from "./moved-period.ts";
+import { relativeFlagOf, sameCommandText, type Tokens, unattendedError } from "./relative-time.ts";
+import { originWordsOf } from "./selection-arguments.ts";
 
 const NAMES_HINT = 'names have the form user/NAME or role/NAME; "metastore log --auth" lists the changes';
 
@@ -62,6 +62,7 @@ export async function startAuthUndo(client: MetaStoreClient): Promise<string | u
  * Undoes the selected changes.
  * @param client - A client with the operation from {@link startAuthUndo}.
  * @param defaultNote - The note of the client's writes without `--message`. The note identifies those of an interrupted run.
+ * @param suggest - Adapts a command to the program's name and the connection flags.
  * @throws CommandError (exit code 6) after the writes if an entry has a conflict.
  */
 export async function undoAuth(
@@ -75,6 +76,7 @@ export async function undoAuth(
     readonly raw: Tokens;
   },
   defaultNote: string,
+  suggest: (command: string) => string,
 ): Promise<void> {
   const note = flags.message ?? defaultNote;
   const { changes, startMs, current, status } = await readAuthChanges(client);
@@ -101,27 +103,40 @@ export async function undoAuth(
       `select fewer changes with --since, --by, --deleted or a name; ${NAMES_HINT}`,
     );
   }
-  const ageFlag = ageFlagOf(flags.raw);
+  const relativeFlag = relativeFlagOf(flags.raw);
   const includesUndo = plan.undoneStamps.some(({ undoes }) => undoes !== undefined);
-  if (ageFlag !== undefined && includesUndo) {
+  if (relativeFlag !== undefined && includesUndo) {
     throw new UsageError(
-      `${ageFlag} selects the changes of an earlier undo, so it could bring back what that undo took back; nothing was written`,
-      'find the mistake with "metastore log --auth", and select it with a time such as 14:00',
+      `${relativeFlag} selects the changes of an earlier undo, so it could bring back what that undo took back; nothing was written`,
+      'find the mistake with "metastore log --auth", and select it with the time that it prints',
     );
   }
-  const isDryRun = flags["dry-run"] === true;
+  const fixed = commandWithTimes(filter, [...selected]);
+  const again = sameCommandText(fixed, flags.raw);
+  const rejection = unattendedError(flags.raw, fixed);
+  const isDryRun = flags["dry-run"] || rejection !== undefined;
   if (plan.steps.length > 0 && !isDryRun) {
     await confirmPlan(plan, flags.yes);
-    await assertUnchanged(client.auth, status.revision);
-    await writeSteps(client.auth, plan.steps, out);
+    await assertUnchanged(client.auth, status.revision, again);
+    await writeSteps(client.auth, plan.steps, (name) =>
+      out.notice(`Stopped at ${name}. To finish the undo, run: ${suggest(again)}`),
+    );
   }
   await (out.isJson ? out.json(planRecord(plan, isDryRun)) : printResult(out, plan, filter, isDryRun));
+  if (rejection !== undefined) throw rejection;
   if (plan.conflicts.size > 0 && !isDryRun) {
     throw conflictError(
       `skipped ${conflictTexts(plan).join("; ")}`,
       'the later changes were kept; see them with "metastore log --auth"',
     );
   }
+}
+
+/** Returns a command that selects the same changes at any later time. It has times, because these changes have no revisions. */
+function commandWithTimes(filter: Filter, selected: readonly AuthChange[]): Command {
+  const [since, until] = [selected[0]?.stamp.time, selected.at(-1)?.stamp.time];
+  const period = since && until ? ["--since", since, "--until", until] : [];
+  return commandFor(filter, "undo", "--auth", ...period, ...originWordsOf(filter));
 }
 
 /** Returns the changes that the selection includes, oldest first. */
@@ -160,22 +175,24 @@ async function confirmPlan(plan: AuthPlan, yes: boolean): Promise<void> {
 }
 
 /** Checks that the plan is still valid. The auth API has no conditional writes, so this is the only check. */
-async function assertUnchanged(auth: AuthClient, plannedRevision: number): Promise<void> {
+async function assertUnchanged(auth: AuthClient, plannedRevision: number, again: string): Promise<void> {
   if ((await auth.status()).revision === plannedRevision) return;
   throw conflictError(
     "another client has changed users or roles meanwhile; nothing was written",
-    "run the command again",
+    `to plan again, run: ${again}`,
   );
 }
 
-async function writeSteps(auth: AuthClient, steps: readonly Difference[], out: Output): Promise<void> {
+async function writeSteps(
+  auth: AuthClient,
+  steps: readonly Difference[],
+  onStop: (name: string) => void,
+): Promise<void> {
   for (const step of steps) {
     try {
       await (step.name.startsWith("role/") ? writeRole(auth, step) : writeUser(auth, step));
     } catch (error) {
-      out.notice(
-        `Stopped at ${step.name}. To finish the undo, run the same command again ${SAME_PERIOD_ADVICE}.`,
-      );
+      onStop(step.name);
       throw error;
     }
   }

@@ -53,6 +53,10 @@ export const oldEncryptionKeyFlag = Flags.boolean({
     "Also restore Kubernetes objects whose encryption key later writes do not use. kube-apiserver must still have that key.",
 });
 
+/** The sentences of the help that describe how `undo` and `rollback` treat a relative time. */
+export const relativeTimeHelp =
+  "A time without a date, such as 10m, 14:00 or yesterday, names another period on each run, so it writes only after a question on a terminal. With --yes, the command prints the plan and the same command with revisions, and exits with 2.";
+
 /** The sentences of the help that describe how `undo` and `rollback` treat Kubernetes' objects. */
 export const kubernetesHelp =
   "A Kubernetes object is never deleted, and never replaced by one with another UID. Pods, events and leases are never written. The result names each object that was kept as it is, and the exit code is 6 unless a controller makes up for it.";

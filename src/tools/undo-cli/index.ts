@@ -3,14 +3,16 @@
 export { announceCaveats, caveatFields, caveatLines, printedCaveats } from "./caveat-output.ts";
 export { printChangeSets } from "./change-set-list.ts";
 export { pickChanges, pickNote } from "./change-set-picker.ts";
+export { findRedoneOnEtcd, recordUndoOnEtcd } from "./etcd-undos.ts";
 export { LogPrinter } from "./log-printer.ts";
 export { LogReader } from "./log-reader.ts";
-export {
-  assertNoRedoByAge,
-  findRedoneOnEtcd,
-  recordUndoOnEtcd,
-  type Tokens,
-} from "./moved-period.ts";
 export { findPeriodEdges } from "./period-edges.ts";
+export {
+  assertNoRepetition,
+  relativeFlagOf,
+  sameCommandText,
+  type Tokens,
+  unattendedError,
+} from "./relative-time.ts";
 export { planRollback } from "./rollback.ts";
 export { parseChoice, repeatCommandOf } from "./selection-arguments.ts";

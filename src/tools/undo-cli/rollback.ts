@@ -26,7 +26,7 @@ import { commandText } from "../cli/output/command-text.ts";
 import { type PastStore, type Point, readKeys, withLastChanges } from "../past/index.ts";
 import type { SpillFile } from "../plan-runner/index.ts";
 import { readBase } from "../plan-runner/index.ts";
-import { findRedoneOnEtcd } from "./moved-period.ts";
+import { findRedoneOnEtcd } from "./etcd-undos.ts";
 
 /**
  * Returns the plan, the revision of the point, and the revisions that it takes back. The authors are those of the last change of each key.

@@ -9,7 +9,6 @@ import {
   commandFor,
   type Filter,
   parseIds,
-  type UndoPlan,
 } from "../../undo/index.ts";
 import { parseRevisionRange } from "../cli/input/points.ts";
 
@@ -76,13 +75,14 @@ export function originWordsOf({ authors = [], note }: Filter): string[] {
 /**
  * Returns a command that undoes the same changes at any later time, or undefined if arguments cannot express the choice. It has
  * revisions instead of times, because a period such as `--since 10m` can later contain the undo and not the mistake.
+ * @param span - The revisions that replace the period. Without an end, the command also selects later changes.
  */
 export function repeatCommandOf(
   { ids = [], runs, namespace, filter }: Choice,
-  { selectedSpan }: UndoPlan,
+  span: Filter["revisions"],
 ): Command | undefined {
-  if (selectedSpan === undefined || (runs ?? namespace) !== undefined) return undefined;
-  const { from, to } = selectedSpan;
+  if (span === undefined || (runs ?? namespace) !== undefined) return undefined;
+  const { from, to = "" } = span;
   const hasPeriod = (filter.since ?? filter.until ?? filter.revisions) !== undefined;
   const isOpen = ids.some((id) => id.kind === "revisions" && id.to === undefined);
   const commandWith = (...words: string[]) => commandFor(filter, "undo", ...words, ...originWordsOf(filter));

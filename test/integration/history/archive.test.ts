@@ -117,7 +117,7 @@ describe("export with an archive", function () {
   });
 
   it("is named by the other commands, which do not read the archive", async () => {
-    for (const command of ["undo --all c/ --since 1d --yes", "get c/a --rev 2"])
+    for (const command of ["undo --all c/ --since 2000-01-01 --yes", "get c/a --rev 2"])
       assert.match((await run([command], 8)).stderr, /"metastore export" with --archive/);
   });
 

@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { connect, type MetaStoreClient, prefix } from "../../../src/client/index.ts";
+import { until } from "../../support/harness/polling.ts";
 import { skipIf } from "../../support/harness/skip.ts";
 import { PseudoTerminal } from "../../unit/tools/tui/pty.ts";
 import { buildCli } from "../support/cli-build.ts";
@@ -88,7 +89,7 @@ describe("log --auth and undo --auth", function () {
     const interrupted = clientOf("root", "pw", "undo").auth;
     await interrupted.roleAdd("app");
     await interrupted.roleGrantPermission("app", "read", "flag");
-    const { lines, stderr } = await run("undo --auth --since 1h --by bob role/app --yes");
+    const { lines, stderr } = await run("undo --auth --since 2000-01-01 --by bob role/app --yes");
     assert.deepEqual(lines, [
       "changed role/app (+readWrite app/ to app0)",
       "changed user/alice (+role/app)",
@@ -136,7 +137,7 @@ describe("log --auth and undo --auth", function () {
     await run("undo --auth --by dave --yes");
     assert.deepEqual(await root.roleGet("app"), permissions);
     assert.deepEqual(await clientOf("alice", "new").auth.userGet("alice"), ["app"]);
-    assert.match((await run("undo --auth --since 1h --yes", 2)).stderr, /setup of the user root/);
+    assert.match((await run("undo --auth --since 2000-01-01 --yes", 2)).stderr, /setup of the user root/);
   });
 
   it("keeps a revocation and a removal that followed an undo, and selects no longer names", async () => {
@@ -155,7 +156,7 @@ describe("log --auth and undo --auth", function () {
   it("does not remove a restored user again if a relative period selects only the undo", async () => {
     await bob.userAdd("frank", "pw");
     await bob.userDelete("frank");
-    await run("undo --auth --since 1h --deleted user/frank --yes");
+    await run("undo --auth --since 2000-01-01 --deleted user/frank --yes");
     assert.match(
       (await run("undo --auth --since 1h --by root user/frank --yes -m retry", 2)).stderr,
       /could bring back/,
@@ -163,15 +164,33 @@ describe("log --auth and undo --auth", function () {
     assert.deepEqual(await root.userGet("frank"), []);
   });
 
+  it("writes nothing for a relative time with --yes, and prints a command that leaves out later changes", async () => {
+    await bob.roleAdd("early");
+    const { lines, stderr } = await run(
+      "undo --auth --since 1h --by bob --match role/ear* --yes -m OPS-2",
+      2,
+    );
+    const plannedMs = Date.now();
+    assert.deepEqual(lines, ["deleted role/early"]);
+    assert.ok((await root.roleList()).includes("early"));
+    // Commit times advance about once a second.
+    await until(() => Date.now() - plannedMs > 2_000, "two seconds have passed");
+    await bob.roleAdd("earnest");
+    const command = /to write this plan, run: metastore (.*)/.exec(stderr)![1]!.replaceAll("'", "");
+    assert.deepEqual((await run(command)).lines, ["deleted role/early"]);
+    assert.deepEqual(await log("--by root role/early"), ["root OPS-2 deleted role/early"]);
+    await root.roleDelete("earnest");
+  });
+
   it("suggests --deleted when there is nothing to undo, unless it was given", async () => {
     await bob.roleAdd("brief");
     await bob.roleDelete("brief");
     assert.match(
-      (await run("undo --auth --since 1h role/brief --yes")).stderr,
+      (await run("undo --auth --since 2000-01-01 role/brief --yes")).stderr,
       /Nothing to undo.*add --deleted/,
     );
-    await run("undo --auth --since 1h role/brief --deleted --yes");
-    const { stderr } = await run("undo --auth --since 1h role/brief --deleted --yes");
+    await run("undo --auth --since 2000-01-01 role/brief --deleted --yes");
+    const { stderr } = await run("undo --auth --since 2000-01-01 role/brief --deleted --yes");
     assert.match(stderr, /Nothing to undo/);
     assert.doesNotMatch(stderr, /--deleted/);
     await bob.roleDelete("brief");
@@ -180,7 +199,7 @@ describe("log --auth and undo --auth", function () {
   it("recognises an earlier undo whatever its note, and does not take a mistake with the same note for one", async () => {
     await bob.userAdd("grace", "pw");
     await clientOf("bob", "pw", "job-1").auth.userDelete("grace");
-    await run("undo --auth --since 1h --deleted user/grace --yes -m job-1");
+    await run("undo --auth --since 2000-01-01 --deleted user/grace --yes -m job-1");
     const { stderr } = await run("undo --auth --since 1h --by root user/grace --yes -m job-2", 2);
     assert.match(stderr, /could bring back/);
     assert.deepEqual(await root.userGet("grace"), []);
@@ -192,7 +211,7 @@ describe("log --auth and undo --auth", function () {
     const permissions = await root.roleGet("ops");
     await clientOf("bob", "pw", "cleanup").auth.roleRevokePermission("ops", "a");
     await clientOf("root", "pw", "cleanup").auth.roleRevokePermission("ops", "b");
-    await run("undo --auth --since 1h --note cleanup role/ops --yes");
+    await run("undo --auth --since 2000-01-01 --note cleanup role/ops --yes");
     // The author stands for a period that has moved past the first revocation.
     assert.match(
       (await run("undo --auth --since 1h --by root role/ops --yes", 2)).stderr,

@@ -114,7 +114,7 @@ forEachServer("log and blame", (server) => {
     const { lines } = await run([
       "log P/ --since 2d --deleted",
       `blame P/ --rev ${revision - 1}`,
-      "undo --all P/ --since 2d --deleted --yes",
+      "undo --all P/ --since 2000-01-01 --deleted --yes",
       "get P/ --prefix",
     ]);
     assert.deepEqual(lines, [

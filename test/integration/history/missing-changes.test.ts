@@ -34,7 +34,7 @@ describe("The commands, if the change log lacks changes", function () {
     await run(["put a/busy/k 1", "put a/k 1", "del a/ --prefix --yes", "compact now --physical"]);
     assert.match((await run(["log a/"])).stderr, /under "a\/busy\/" are left out/);
     assert.match((await run(["rollback a/ --prefix --rev 3 --yes"], 8)).stderr, /--change-log-exclude/);
-    const undo = "undo --all a/ --since 1d --deleted --yes";
+    const undo = "undo --all a/ --since 2000-01-01 --deleted --yes";
     assert.match((await run([undo], 8)).stderr, /add --exclude 'a\/busy\/\*'/);
     assert.match((await run([`${undo} --exclude 'a/busy/*'`])).stdout, /^CREATE\ta\/k\n1 created/);
   });
@@ -61,7 +61,7 @@ describe("The commands, if the change log lacks changes", function () {
 
   it("undo --all writes nothing if its period reaches into a gap, until the user adds --skip-gaps", async () => {
     await run(["put d/k good", "compact now --forget", "put d/k bad"]);
-    const undo = "undo --all d/ --since 1d --yes";
+    const undo = "undo --all d/ --since 2000-01-01 --yes";
     assert.match((await run([undo], 8)).stderr, /before revision \d+ \(\d{4}-.*add --skip-gaps/s);
     const { stdout, stderr } = await run(["get d/k", `${undo} --skip-gaps -o json`], 8);
     assert.match(stdout, /^bad.*"overwritten":1/s);

@@ -148,17 +148,59 @@ describe("metastore undo", function () {
     assert.deepEqual(await contents(), { a: "BAD", b: "good", c: "good" });
   });
 
-  it("suggests an --overwrite that selects the same changes later, although the period was relative", async () => {
+  for (const [index, period] of ["--since 10m", "--since yesterday", "--until 0s"].entries())
+    it(`writes nothing for ${period} with --yes, and prints the plan and the same command with revisions`, async () => {
+      const note = `unattended-${index}`;
+      const { revision } = await root.put("config/a", "BAD", { note });
+      await root.put("config/a", "other");
+      const { stdout, stderr } = await run(
+        `undo --all config/ ${period} --note ${note} --overwrite -y -m OPS-1`,
+        { code: 2 },
+      );
+      assert.match(stdout, /config\/a.*other.*good/s);
+      assert.equal((await contents())["a"], "other");
+      const command = suggested(stderr, "to write this plan, run");
+      assert.equal(
+        command,
+        `undo --rev ${revision}..${revision} --note ${note} config/ --overwrite --yes --message OPS-1`,
+      );
+      await root.put("config/c", "intended", { note });
+      await run(command);
+      assert.deepEqual(await contents(), { a: "good", b: "good", c: "intended" });
+    });
+
+  it("exits with 2 for a relative time with --yes even if the plan is empty, and with 0 for a dry run", async () => {
+    await root.put("config/a", "BAD", { note: "repaired" });
+    await root.put("config/a", "good");
+    await run("undo --all config/ --since 10m --note repaired --yes", { code: 2 });
+    await run("undo --all config/ --since 10m --note repaired --yes --dry-run");
+  });
+
+  it("does not roll back to an age without a terminal, and prints the command with the revision", async () => {
+    const { revision } = await root.put("config/a", "wanted");
+    const { stderr } = await run("rollback config/a --at 0s", { code: 2 });
+    const command = suggested(stderr, "to write this plan, run");
+    assert.equal(command, `rollback config/a --rev ${revision} --yes`);
+    await root.put("config/a", "BAD");
+    await run(command);
+    assert.equal((await contents())["a"], "wanted");
+  });
+
+  it("asks on a terminal for a relative time, and suggests an --overwrite that selects the same changes later", async function () {
+    skipIf(this, !PseudoTerminal.isPossible && "requires python3 to create a pseudo-terminal");
     await run("batch -m relative", { stdin: "put config/a BAD\nput config/b BAD" });
     await root.put("config/b", "other");
-    const { stderr } = await run(
-      "undo --all config/ --since 10m --by deploy --note relative --skip-gaps --yes",
-      {
-        code: 6,
-      },
-    );
+    const words = "undo --all config/ --since 10m --by deploy --note relative --skip-gaps".split(" ");
+    const terminal = PseudoTerminal.run([process.execPath, join(await buildCli(), "bin/run.js"), ...words], {
+      env: environment(),
+      columns: 200,
+    });
+    await terminal.shows("Continue?");
+    terminal.type("y");
+    const { output } = await terminal.end();
+    assert.deepEqual(await contents(), { a: "good", b: "other", c: "good" });
     await run("put config/c intended -m relative");
-    const command = suggested(stderr, "To discard those changes too");
+    const command = suggested(output, "To discard those changes too");
     assert.doesNotMatch(command, /10m/);
     assert.match(command, / --skip-gaps /);
     await run(`${command} --yes`);

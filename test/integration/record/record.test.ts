@@ -140,10 +140,12 @@ describe("metastore record against etcd", function () {
     assert.match(stderr, /--since 10m could bring back changes/);
     assert.match((await run(`rollback b --rev ${bad} --dry-run`)).stderr, /can bring back changes/);
     assert.match((await run(`rollback a --rev ${bad} --dry-run`)).stderr, /can bring back changes/);
-    await run(`undo ${good}.. a --since 10m --yes`);
+    await run(`undo ${good}.. a --yes`);
     const next = await put("a", "BAD again");
     await recorder.caughtUp();
-    await run(`undo ${next}.. a --since 10m --yes`);
+    const printed = await run(`undo ${next}.. a --since 10m --yes`, 2);
+    assert.equal((await client.get("a"))?.string(), "BAD again");
+    await run(/to write this plan, run: metastore (.*)/.exec(printed.stderr)![1]!, 0, []);
     assert.equal((await client.get("a"))?.string(), "good");
   });
 
@@ -152,14 +154,13 @@ describe("metastore record against etcd", function () {
     await put("a", "good");
     const bad = await put("a", "BAD");
     await recorder.caughtUp();
-    const undoFrom = (revision: number) =>
-      metastore(
-        `undo ${revision}.. --since 10m --yes --endpoints ${etcd.endpoint} --changes ${path}`.split(" "),
-        { env: { XDG_STATE_HOME: temporaryFolder() } },
-      );
+    const undoFrom = (revision: number, time = "") =>
+      metastore(`undo ${revision}..${time} --yes --endpoints ${etcd.endpoint} --changes ${path}`.split(" "), {
+        env: { XDG_STATE_HOME: temporaryFolder() },
+      });
     assert.equal((await undoFrom(bad)).exitCode, 0);
     await recorder.caughtUp();
-    assert.match((await undoFrom(bad + 1)).stderr, /--since 10m could bring back changes/);
+    assert.match((await undoFrom(bad + 1, " --since 10m")).stderr, /--since 10m could bring back changes/);
     assert.equal((await client.get("a"))?.string(), "good");
   });
 
@@ -202,7 +203,7 @@ describe("metastore record against etcd", function () {
       const deletion = (await client.kv.delete("a")).header.revision;
       await recorder.caughtUp();
       const isResumed = writer.startsWith("resume");
-      const env = await killAtFirstWrite(`undo ${deletion}.. --since 10m --yes`, { isApplied: !isResumed });
+      const env = await killAtFirstWrite(`undo ${deletion}.. --yes`, { isApplied: !isResumed });
       if (writer.endsWith("gap")) {
         await recorder.program.kill();
         for (const value of "123") await put("b", value);
@@ -218,7 +219,7 @@ describe("metastore record against etcd", function () {
       const moved = isResumed ? unrelated : deletion + 1;
       assert.match((await run(`undo ${moved}.. a --since 10m --yes`, 2)).stderr, /could bring back changes/);
       assert.equal((await client.get("a"))?.string(), "good");
-      await run(`undo ${await put("a", "another mistake")}.. a --since 10m --yes`);
+      await run(`undo ${await put("a", "another mistake")}.. a --yes`);
       assert.equal((await client.get("a"))?.string(), "good");
     });
   }
@@ -229,7 +230,7 @@ describe("metastore record against etcd", function () {
     const bad = await put("a", "BAD");
     await run(`undo ${bad} --yes`);
     await put("a", "BAD again");
-    await killAtFirstWrite(`undo ${bad}.. --since 10m --yes`, { isApplied: false });
+    await killAtFirstWrite(`undo ${bad}.. --yes`, { isApplied: false });
     await put("b", "1");
     assert.match((await run(`undo ${bad + 1}.. --since 10m --yes`, 2)).stderr, /could bring back changes/);
   });
@@ -240,8 +241,9 @@ describe("metastore record against etcd", function () {
     for (const key of keys) await put(key, "BAD");
     const moved = await put("z", "1");
     await recorder.caughtUp();
-    await Promise.all(keys.map((key) => run(`undo 2.. ${key} --since 10m --yes`)));
-    await Promise.all(keys.map((key) => run(`undo ${moved}.. ${key} --since 10m --yes`, 2)));
+    await Promise.all(keys.map((key) => run(`undo 2.. ${key} --yes`)));
+    const repeated = await Promise.all(keys.map((key) => run(`undo ${moved}.. ${key} --since 10m --yes`, 2)));
+    for (const { stderr } of repeated) assert.match(stderr, /could bring back changes/);
   });
 
   it("notices a repeated rollback of keys that the recorder excludes", async () => {
@@ -278,17 +280,12 @@ describe("metastore record against etcd", function () {
     );
   });
 
-  it("rejects a relative time, and warns with a revision, if it cannot remember an undo", async () => {
+  it("warns if it cannot remember an undo", async () => {
     await startRecorder();
     const bad = await put("a", "BAD");
     // Permissions would not stop root.
     const undo = (words: string) =>
       shell(`ulimit -f 0; metastore undo ${words} --yes --endpoints ${etcd.endpoint} --changes ${path}`);
-    assert.match(
-      (await undo(`${bad}.. --since 10m`)).stderr,
-      /cannot remember this undo.*nothing was written/,
-    );
-    assert.equal((await client.get("a"))?.string(), "BAD");
     assert.match((await undo(`${bad}`)).stderr, /Failed to remember this undo/);
     assert.equal(await client.get("a"), undefined);
   });
@@ -301,7 +298,7 @@ describe("metastore record against etcd", function () {
     const bad = await put("b", "BAD");
     await run(`undo ${bad} --yes`);
     assert.equal(files(".undo").length, 1_000);
-    await run(`undo ${bad + 1}.. --since 10m --yes`, 2);
+    assert.match((await run(`undo ${bad + 1}.. --since 10m --yes`, 2)).stderr, /could bring back changes/);
   });
 
   it("names a change that was made before --until and received after it", async () => {
@@ -312,7 +309,7 @@ describe("metastore record against etcd", function () {
     await recordAndCompact();
     const [{ time }] = JSON.parse((await run("history b --json")).stdout).changes;
     const { stderr } = await run(
-      `undo --all --since 1h --until ${new Date(Date.parse(time) - 1).toISOString()} --yes`,
+      `undo --all --since 2000-01-01 --until ${new Date(Date.parse(time) - 1).toISOString()} --yes`,
     );
     assert.match(stderr, /Not included: .* before --until.*created b/s);
     await run(`${/To undo those too: metastore (.*)/.exec(stderr)![1]} --yes`, 0, []);

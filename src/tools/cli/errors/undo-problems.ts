@@ -10,8 +10,16 @@ import { CommandError, exitCode } from "./exit-codes.ts";
 
 export const OLDER_HINT = 'for an older state, use "metastore export" with --archive or --snapshot';
 
-/** @param remedy - What the command offers instead of the usual advice about missing history or the controller manager. */
-export function toCommandError({ problem, message }: UndoError, remedy?: string): CommandError {
+/**
+ * @param remedy - What the command offers instead of the usual advice about missing history or the controller manager.
+ * @param repeatCommand - The command line to run instead of repeating one that has a relative time.
+ */
+export function toCommandError(
+  { problem, message }: UndoError,
+  remedy?: string,
+  repeatCommand?: string,
+): CommandError {
+  const again = againText(repeatCommand);
   const missing = (hint: string) => new CommandError("OUT_OF_RANGE", exitCode.compacted, message, hint);
   const notFound = (hint: string) => new CommandError("NOT_FOUND", exitCode.notFound, message, hint);
   const usage = (hint: string) => new CommandError("USAGE", exitCode.usage, message, hint);
@@ -46,14 +54,14 @@ export function toCommandError({ problem, message }: UndoError, remedy?: string)
       );
     case "controllerManager":
       return remedy === undefined
-        ? conflict(managerAdvice(problem, "the command again"), `${message}; nothing was written`)
+        ? conflict(managerAdvice(problem, again), `${message}; nothing was written`)
         : conflict(remedy);
     case "discontinuity":
-      return conflict("check the keys, and run the original command again to make a new plan");
-    case "stillDeleting":
       return conflict(
-        "run the command again once the deletion has ended; a period must still start before the mistake",
+        `check the keys, and run ${againText(repeatCommand, "the original command")} to make a new plan`,
       );
+    case "stillDeleting":
+      return conflict(`once the deletion has ended, run ${again}`);
     case "carriedOut":
       return conflict(
         `${quotedKey(toBytes(problem.key))} is one of them; if that command has finished the work, delete the plan's file; otherwise add --force to the next command`,
@@ -70,6 +78,11 @@ export function toCommandError({ problem, message }: UndoError, remedy?: string)
       return new CommandError("FAILED_PRECONDITION", exitCode.runtime, message, hint);
     }
   }
+}
+
+/** Returns the words that follow "run" in the advice to repeat a command. */
+export function againText(repeatCommand: string | undefined, name = "the command"): string {
+  return repeatCommand === undefined ? `${name} again` : `"${repeatCommand}"`;
 }
 
 export function thinnedHint(key: ByteString): string {

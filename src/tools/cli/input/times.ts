@@ -7,9 +7,6 @@
 import { UsageError } from "../../../lib/errors.ts";
 import { parseDuration } from "../../../lib/settings.ts";
 
-/** Follows the advice to repeat an undo. A period that has moved can contain the first undo instead of the mistake. */
-export const SAME_PERIOD_ADVICE = "(replace an age such as 10m by the time that it first meant)";
-
 /** The age from which a time such as `10m` starts at a whole second, for which commit times are exact. */
 const WHOLE_SECOND_AGE_MS_MIN = 60_000;
 const DAY_MS = 86_400_000;
@@ -46,11 +43,7 @@ function parseUnit(given: string, flag: string, nowMs: number): TimeUnit {
     const fractionMs = ageMs < WHOLE_SECOND_AGE_MS_MIN ? 0 : timeMs % 1_000;
     return { firstMs: Math.max(timeMs - fractionMs, 1), lastMs: timeMs };
   }
-  const text = given
-    .toLowerCase()
-    .replace(/^no later than /, "")
-    .replace(compactPattern, "$1-$2-$3 $4:$5:");
-  const [, dayText, clockText] = dayPattern.exec(text) ?? [text, undefined, text];
+  const [dayText, clockText] = partsOf(given);
   const day = dayOf(dayText ?? "today", nowMs);
   const subject = `${flag} ${JSON.stringify(given)}`;
   const unit = day && (clockText === undefined ? wholeDay(day) : timeOfDay(day, clockText, subject));
@@ -65,8 +58,23 @@ function parseUnit(given: string, flag: string, nowMs: number): TimeUnit {
   return unit;
 }
 
-/** Returns undefined for a text that is not relative to the present, as "10m" is. */
-export function ageMsOf(text: string): number | undefined {
+/** Returns whether the meaning of a valid time depends on the present, as that of "10m", "yesterday" or "14:00" does. */
+export function isRelativeTime(text: string): boolean {
+  const [dayText = "today"] = partsOf(text);
+  return dayText === "today" || dayText === "yesterday";
+}
+
+function partsOf(given: string): [dayText: string | undefined, clockText: string | undefined] {
+  const text = given
+    .toLowerCase()
+    .replace(/^no later than /, "")
+    .replace(compactPattern, "$1-$2-$3 $4:$5:");
+  const [, dayText, clockText] = dayPattern.exec(text) ?? [text, undefined, text];
+  return [dayText, clockText];
+}
+
+/** Returns undefined for a text that is not an age such as "10m". */
+function ageMsOf(text: string): number | undefined {
   const age = agePattern.exec(text)?.[1]?.replaceAll(" ", "").replace("min", "m");
   if (age === undefined) return undefined;
   return parseDuration(age.replace(/([\d.]+)w/, (_, weeks) => `${7 * Number(weeks)}d`));

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { formatLocalTime } from "../../../../../src/lib/text/format.ts";
 import { formatTimestamp } from "../../../../../src/server/logging/timestamp.ts";
-import { parseEndTime, parseTime } from "../../../../../src/tools/cli/input/times.ts";
+import { isRelativeTime, parseEndTime, parseTime } from "../../../../../src/tools/cli/input/times.ts";
 import { timeText } from "../../../../../src/tools/cli/output/stamp-text.ts";
 import { formatAge, formatClock } from "../../../../../src/tools/monitor/model/format.ts";
 
@@ -24,6 +24,17 @@ describe("Times as arguments", () => {
     for (const text of ["90m", "1h30m ago", "1.5h", `${formatAge(5_400_000)} ago`])
       assert.deepEqual([start(text), end(text)], Array(2).fill("2026-01-31T22:00:00.000Z"), text);
     assert.equal(start("1w"), "2026-01-24T23:30:00.000Z");
+  });
+
+  it("treats a time as relative unless it has a date", () => {
+    const relative = ["10m", "1h 5m ago", "14:00", "14:00:05Z", "Today", "yesterday 16:32"];
+    const dated = [
+      "2026-01-31",
+      "2026-01-31 09:00",
+      "20260131T090000Z",
+      "no later than 2026-01-31T09:00:00Z",
+    ];
+    assert.deepEqual([...relative, ...dated].filter(isRelativeTime), relative);
   });
 
   it("starts an age of a minute or more at a whole second", () => {

@@ -1,6 +1,5 @@
 /**
- * Protects against repeating a command with a time such as `10m`. By then its period has moved: it contains the first run, and no
- * longer the whole mistake, so it would restore the mistake's values.
+ * Remembers the undos on etcd, which does not record them, so that a later plan can be recognised as one that brings a mistake back.
  */
 
 import {
@@ -18,10 +17,8 @@ import { ClientStore, type Namespace } from "../../client/index.ts";
 import { type Change, coverOf, hashOf, limitedTo, Missing, readChanges } from "../../history/index.ts";
 import type { Span } from "../../lib/api/change-query.ts";
 import { type ByteString, fromUtf8 } from "../../lib/bytes.ts";
-import { UsageError } from "../../lib/errors.ts";
 import { secretBytes } from "../../lib/secure-random.ts";
-import { type Caveat, isWrite, ofKind, type Plan } from "../../undo/index.ts";
-import { ageMsOf } from "../cli/input/times.ts";
+import { type Caveat, isWrite, type Plan } from "../../undo/index.ts";
 import type { Output } from "../cli/output/output.ts";
 import { createPrivateDirectory, stateDirectory } from "../cli/state-directory.ts";
 import type { PastStore } from "../past/index.ts";
@@ -31,30 +28,8 @@ const RECORD_SUFFIX = ".undo";
 const RECORDS_MAX = 1_000;
 const KEY_HASHES_MAX = 1_000;
 
-/** The words of a command line, as oclif has parsed them. */
-export type Tokens = readonly { readonly flag?: string; readonly input: string }[];
-
-/** Returns the flag with an age, such as `--since 10m`, of a command that writes. */
-export function ageFlagOf(tokens: Tokens): string | undefined {
-  const age = tokens.find(
-    ({ flag, input }) => (flag === "since" || flag === "at") && ageMsOf(input) !== undefined,
-  );
-  return age && !tokens.some(({ flag }) => flag === "dry-run") ? `--${age.flag} ${age.input}` : undefined;
-}
-
-/** @throws UsageError if a command that writes has selected by an age a plan that can bring undone changes back. */
-export function assertNoRedoByAge(caveats: readonly Caveat[], tokens: Tokens): void {
-  const redone = ofKind(caveats, "redone")[0]?.span;
-  const ageFlag = ageFlagOf(tokens);
-  if (redone === undefined || ageFlag === undefined) return;
-  throw new UsageError(
-    `${ageFlag} could bring back changes of the revisions ${redone.from}..${redone.to}, which an earlier undo selected; nothing was written`,
-    'find the mistake with "metastore log", and select it with --rev or a time such as 14:00; if that undo was interrupted, "metastore resume" lists its plan',
-  );
-}
-
 /**
- * An undo on etcd, which does not record it. The latest ones are kept in the recorder's folder: on etcd a time needs that folder, so
+ * An undo on etcd. The latest ones are kept in the recorder's folder: on etcd a time needs that folder, so
  * a repeated command finds them, even if another user runs it. A command without that folder uses the user's state directory.
  * A record is saved before the first write, because the command that a user is most likely to repeat is one that did not finish.
  * Each record is a file, so that concurrent commands need no lock.
@@ -125,13 +100,12 @@ async function* readFirstChanges(
   yield* readFirstChanges(others, keys.filter(isExcluded), span);
 }
 
-/** @throws UsageError if the record cannot be saved and the command has an age, because nothing would stop its repetition. */
+/** Saves the record of a plan. A failure is only reported, because the record serves only a warning and the check for a repetition. */
 export async function recordUndoOnEtcd(
   { recorded, client }: PastStore,
   out: Output,
   plan: Plan,
   undone: Span | undefined,
-  tokens: Tokens,
 ): Promise<void> {
   const folder = recorded?.path ?? userFolderOf(plan);
   if (folder === undefined || undone === undefined) return;
@@ -149,14 +123,7 @@ export async function recordUndoOnEtcd(
     createSharedFile(join(folder, name), JSON.stringify(record));
     for (const path of recordPathsIn(folder).slice(0, -RECORDS_MAX)) rmSync(path, { force: true });
   } catch (error) {
-    const task = `remember this undo in ${folder} (${(error as Error).message})`;
-    const ageFlag = ageFlagOf(tokens);
-    if (ageFlag !== undefined)
-      throw new UsageError(
-        `cannot ${task}, so repeating ${ageFlag} could bring the mistake back; nothing was written`,
-        "use --rev or a time such as 14:00 instead",
-      );
-    out.notice(`Failed to ${task}. Repeating it with a time such as 10m can bring the mistake back.`);
+    out.notice(`Failed to remember this undo in ${folder} (${(error as Error).message}).`);
   }
 }
 
