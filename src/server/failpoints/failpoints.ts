@@ -7,7 +7,21 @@ import type { Clock } from "../../lib/clock.ts";
 import type { Prng } from "../../lib/prng.ts";
 import { parseDurationMs } from "../config/index.ts";
 
-/** The supported failpoints. Each has the name of the equivalent failpoint in etcd. */
+/**
+ * The supported failpoints. Each has the name of the equivalent failpoint in etcd, and is reached:
+ *
+ * - `applyBeforeOpenSnapshot`, `applyAfterOpenSnapshot`: before and after a received snapshot is opened for installation.
+ * - `beforeApplyOne*`: once before each batch of committed entries is applied.
+ * - `beforeCheckpointInLeaseRenew`: before a lease is renewed.
+ * - `beforeWritebackBuf` (synchronous): after a revision is written, and before any reader or watcher can see it.
+ * - `compactAfterAcquiredBatchTxLock` (synchronous): at the start of a compaction batch.
+ * - `compactBeforeSetFinishedCompact` (synchronous): after a compaction has removed its records, and before it is recorded as finished.
+ * - `defrag*`: before a defragmentation.
+ * - `raftBeforeSave`: before each iteration of the Raft loop, with or without entries. A sleep also delays heartbeats and reads.
+ * - `raftAfterSave`: after entries are durable, and before the node is notified. A sleep simulates a stalled disk.
+ * - `raftBeforeSaveSnap`, `raftAfterSaveSnap`: before and after the member saves its own snapshot.
+ * - `snapDB*`: after a received snapshot is written, and before it is installed.
+ */
 export const failpointNames = [
   "applyAfterOpenSnapshot",
   "applyBeforeOpenSnapshot",

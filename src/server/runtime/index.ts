@@ -1,4 +1,4 @@
-/** Starts the listeners and background tasks of a running member. See DESIGN.md. */
+/** Starts the listeners and background tasks of a running member. See ../DESIGN.md. */
 
 export { type BackgroundTasks, startBackgroundTasks } from "./background-tasks.ts";
 export { reportExposure } from "./exposure.ts";

@@ -1,4 +1,4 @@
-/** The logic of `metastore doctor`, which examines a cluster and reports its problems with their fixes. See DESIGN.md. */
+/** The logic of `metastore doctor`, which examines a cluster and reports its problems with their fixes. See ../DESIGN.md. */
 
 export { type CommandLines, commandLines } from "./command-lines.ts";
 export { diagnose } from "./diagnose.ts";

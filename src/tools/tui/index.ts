@@ -1,6 +1,6 @@
 /**
  * The terminal dashboard of `cluster status`, `browse` and `playground --tui`, and the one-off status report. See
- * DESIGN.md.
+ * ../DESIGN.md.
  */
 
 export type { ClusterModel } from "../monitor/index.ts";

@@ -1,5 +1,5 @@
 /**
- * The page layout of a bbolt file (see DESIGN.md). All numbers are little-endian.
+ * The page layout of a bbolt file (see backup/DESIGN.md). All numbers are little-endian.
  *
  * - Page header: page id u64, kind u16, element count u16, number of overflow pages u32.
  * - Meta page: magic u32, version u32, page size u32, flags u32, root page u64, sequence u64, free list page

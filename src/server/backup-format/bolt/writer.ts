@@ -1,4 +1,4 @@
-/** Writes a bbolt file in a single sequential pass, so that a backup can be streamed. See DESIGN.md. */
+/** Writes a bbolt file in a single sequential pass, so that a backup can be streamed. See backup/DESIGN.md. */
 
 import { assert } from "../../../lib/assert.ts";
 import type { MaybeAsyncIterable } from "../../util/maybe-promise.ts";

@@ -1,4 +1,4 @@
-/** Object stores (a directory or S3), and the compression and encryption of their objects. See DESIGN.md. */
+/** Object stores (a directory or S3), and the compression and encryption of their objects. See ../DESIGN.md. */
 
 export { filesBeside, filesIn, openBackup, StoredBackups, splitLocation } from "./backups.ts";
 export { collect } from "./byte-streams.ts";
