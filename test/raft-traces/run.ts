@@ -1,8 +1,19 @@
-// Runs data-driven traces against the Raft core (see README.md in this folder).
-//
-// Usage: npm test -- raft-traces [--update] DIR...
-//
-// Exits with 1 if a trace fails, and with 64 on a usage error.
+/**
+ * Runs data-driven traces against the Raft core: `npm test -- raft-traces [--update] DIR...`. `--update` rewrites the files whose
+ * output differs. Exits with 1 if a trace fails, and with 64 on a usage error.
+ *
+ * A trace is a text file that drives the core step by step, and records what each step must print. Each directive is a command,
+ * optional input lines, a `----` separator, and the expected output up to the next blank line. The format is that of etcd-io/raft,
+ * so its traces run here unchanged, in the version that `../compatibility/etcd-suites/go.mod` pins. Their log lines are not
+ * compared, because MetaStore has its own.
+ *
+ * MetaStore's own traces are in `testdata/`, and can use further directives:
+ *
+ * - `read-index I CONTEXT` requests a read index on node I.
+ * - `report-snapshot I J [failed]` reports to node I the outcome of its snapshot transfer to node J.
+ * - `add-nodes ... inflight-bytes=N max-size-per-msg=N max-uncommitted-size=N` sets size limits, in bytes. For `max-size-per-msg`
+ *   and `max-committed-size-per-ready`, an entry counts as its data plus 16 bytes. The other limits count only the data.
+ */
 import { runTraces } from "./run-traces.ts";
 
 const args = process.argv.slice(2);

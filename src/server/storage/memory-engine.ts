@@ -90,7 +90,10 @@ export class MemoryEngine implements Engine {
    */
   #compactedUpTo: VersionedRecord | undefined = undefined;
   #isCompacted = true;
-  /** Revision of the last finished compaction. Each key has at most one record older than this. */
+  /**
+   * Revision of the last finished compaction. Each key has at most one record older than this, so the next compaction starts here.
+   * With full scans, a busy store's history would grow faster than it is removed.
+   */
   #compactedRevision = -1;
   /** The statistics of the records that `release` has freed. Undefined while the engine has its records. */
   #releasedStats: EngineStats | undefined = undefined;

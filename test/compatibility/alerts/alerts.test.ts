@@ -1,6 +1,9 @@
 /**
  * Checks that etcd's standard alert rules fire for MetaStore when they fire for etcd, and that metrics with etcd's
  * names have etcd's types, labels and buckets. It uses the build in dist/, promtool, and the etcd on the PATH.
+ *
+ * Exactly the alerts that a condition lists must fire, apart from its side effects. The healthy conditions also forbid the alerts
+ * for latency, so run the suite on an otherwise idle host.
  */
 
 import assert from "node:assert/strict";

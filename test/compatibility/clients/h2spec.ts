@@ -1,11 +1,24 @@
 /**
- * Runs h2spec, an HTTP/2 conformance tester, against the client port with and without TLS. Prints h2spec's
- * report of the failed cases, followed by "N passed, N failed, N skipped".
+ * Runs h2spec, an HTTP/2 conformance tester, against the client port with and without TLS: `npm test -- h2spec`. Uses the h2spec
+ * on the PATH if there is one. Otherwise it builds and caches the version pinned in h2spec/go.mod.
  *
- * Usage: `npm test -- h2spec`. README.md in this folder lists the options.
+ * - `--only SECTION,...`: runs only these sections or cases, such as `http2/5.1,hpack`.
+ * - `--endpoint HOST:PORT [--tls]`: tests a server that is already running.
+ * - `--path PATH`: the request path. h2spec sends GET, and HEAD or POST in a few cases.
+ * - `--timeout SECONDS`: the time without a response after which a case fails.
+ * - `--strict`: also runs h2spec's strict cases.
  *
- * Uses the h2spec on the PATH if there is one. Otherwise it builds and caches the version pinned in
- * h2spec/go.mod.
+ * These properties of h2spec help to explain a failure:
+ *
+ * - It checks RFC 7540, and does not know the changes in RFC 9113.
+ * - It accepts a closed connection only if the close is clean, and not after a TCP reset or a TLS close without `close_notify`.
+ *   The server should send GOAWAY and keep reading for a while.
+ * - Six cases wait for a DATA frame in the response to a GET of `--path`, so that response needs a body.
+ * - http2/3.5/2 sends an invalid preface and expects a silent close. It reads the plain-text 400 of HTTP/1.1 as a malformed frame.
+ * - http2/5.1/8, 9, 11 and 12 expect an error for frames on a closed stream, although the RFC lets a server ignore them for a
+ *   while.
+ * - http2/5.1.2/1 exceeds the limit on streams with complete requests, so a fast server finishes some before the limit is reached.
+ * - http2/6.9.1/2 requires GOAWAY, and http2/6.9.1/3 requires RST_STREAM. Closing the connection is not enough.
  */
 import { spawn, spawnSync } from "node:child_process";
 import { createHash } from "node:crypto";

@@ -1,9 +1,19 @@
 /**
- * Runs the conformance tests, which use real etcd clients against MetaStore. If etcd is installed, the Go
- * tests and the etcdctl commands also run against it, as a reference.
+ * Runs the conformance tests, which use real etcd clients against MetaStore: `npm test -- conformance`. If etcd is installed, the
+ * Go tests and the etcdctl commands also run against it, as a reference. A part that needs a missing tool is reported as skipped.
  *
- * Usage: `npm test -- conformance`. README.md in this folder lists the options. The output ends with "N
- * passed, N failed, N skipped". A part that needs a missing tool is reported as skipped.
+ * - `--only PART,...`: runs only these of `go`, `go-cluster`, `go-auth`, `go-etcd`, `etcdctl` and `etcd3`.
+ * - `--run PATTERN`: runs only the Go tests whose names match.
+ * - `--storage memory|rocksdb|mixed`: the engine for the Go tests. With `mixed`, the single member uses RocksDB.
+ *
+ * `ETCD_PROGRAM` selects an etcd binary other than the one on the PATH, and `npm run -s build:etcd 3.6` builds etcd 3.6. If the
+ * two versions disagree, MetaStore does what real clients need, and docs/reference/etcd-compatibility.md records the choice.
+ *
+ * A new test must pass against the reference etcd first:
+ *
+ * - In `go/`, run `METASTORE_ENDPOINT=HOST:PORT go test ./...` against an etcd that is already running.
+ * - For `etcd3/`, set `METASTORE_TEST_SERVER=etcd`.
+ * - For `etcdctl/`, set `METASTORE_TEST_SELF=1`.
  */
 import { spawn } from "node:child_process";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";

@@ -1,4 +1,10 @@
-/** Known differences from etcd, as seen by etcd's own test suites. */
+/**
+ * Known differences from etcd, as seen by etcd's own test suites.
+ *
+ * The intermittent entries are not reported if they pass, because their tests block only one direction of a member's connections.
+ * Two of them apply only if the output shows that the member kept up. The two health checks print no such evidence, so they prove
+ * nothing. Neither does a pass of TestGrpcproxyAndCommonName or TestGrpcproxyAndListenCipherSuite, which can pass without a proxy.
+ */
 
 import { type Exception, hasCutOffMemberKeptUp } from "./outcome.ts";
 

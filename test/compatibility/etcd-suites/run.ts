@@ -1,8 +1,21 @@
 /**
- * Runs etcd's own black-box tests against MetaStore. Prints one line for each test, followed by "N passed, N
- * failed, N skipped". The tests in exceptions.ts are allowed to fail, and are reported if they pass.
+ * Runs the unmodified `common` and `e2e` packages of etcd's test module against MetaStore: `npm test -- etcd-suites`. They start
+ * bin/run.js in place of etcd, and use etcd's own etcdctl and etcdutl. The tests in exceptions.ts are allowed to fail, and are
+ * reported if they pass. A test whose subtests all fail as expected is not counted in the last line of the output.
  *
- * Usage: `npm test -- etcd-suites`. README.md in this folder lists the options.
+ * - `--only REGEX`: runs only the tests whose names match.
+ * - `--minutes N`, `--seed N`: runs a sample in the seed's order. Expected failures are left out, and a failed test is retried
+ *   once.
+ * - `--server PATH`: tests another server. The reference etcd shows whether a failing test works on this host at all.
+ * - `--output DIR`: saves each test's output.
+ * - `--timeout DURATION`: the timeout of each test.
+ *
+ * etcd's framework also reads `EXPECT_DEBUG=1`, for verbose output, and `E2E_TEST_MINIMAL=true`, for fewer configurations. The
+ * tests use fixed ports, so concurrent runs each need a network namespace:
+ * `unshare --net sh -c 'ip link set lo up; npm test -- etcd-suites'`.
+ *
+ * To update etcd, run `go get -t go.etcd.io/etcd/tests/v3/{common,e2e}@VERSION go.etcd.io/etcd/{etcdctl,etcdutl}/v3@VERSION` here.
+ * Do not run `go mod tidy`. This folder has no Go source files, so that would remove every requirement from go.mod.
  */
 import { spawn, spawnSync } from "node:child_process";
 import { createHash } from "node:crypto";

@@ -1,4 +1,24 @@
-/** Runs etcd's robustness suite against MetaStore: npm test -- robustness. README.md describes the options and the output. */
+/**
+ * Runs etcd's robustness suite against MetaStore: `npm test -- robustness`. The traffic, the Go client, the model and the
+ * validators are etcd's, so they share no assumptions with MetaStore's checkers.
+ *
+ * - `--runs N`, `--jobs N`: the number of runs, and of concurrent ones. 60 runs cover every fault on both engines.
+ * - `--seed N`: the seed of the first run.
+ * - `--engine`, `--traffic`, `--fault`: uses this value for all runs. `plan.ts` lists the names.
+ * - `--sample`: makes the three fixed runs of CI.
+ * - `--controls`: injects the bugs of `controls.ts`, one for each validator, which must be detected.
+ * - `--keep`: also keeps the reports of runs that pass.
+ *
+ * A run injects one fault. The traffic lasts at least one second and 50 revisions before and after it. That replaces etcd's
+ * minimum request rate, so a slow host makes a run longer instead of failing it. The members' hashes and logs must then agree, and
+ * the validators `linearizable`, `watch` and `serializable` must all report `ok`. The last two need the executed requests, which
+ * the driver takes from `metastore wal dump` and writes as a WAL in etcd's format. etcd's snapshot faults are replaced by our own,
+ * because its proxy cuts only incoming connections.
+ *
+ * A failed run prints its folder. `driver.log` there has the reason, and `report/history.html` shows where a history is not
+ * linearizable. `linearizable=TIMED-OUT` means that the search was undecided after two minutes. Its cost grows exponentially with
+ * the writes whose outcome is unknown.
+ */
 import { randomInt } from "node:crypto";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";

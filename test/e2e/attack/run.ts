@@ -1,7 +1,14 @@
 /**
  * Entry point of `npm test -- attack [--minutes 10 --seed 1 --only <part of a name>]`. Anonymous clients and a
  * user without roles attack every port of three members. No member may exit or catch an exception, the term may not
- * change, and every write of a legitimate client must succeed without a retry. README.md has the details.
+ * change, and every write of a legitimate client must succeed without a retry.
+ *
+ * Both attackers hold a certificate that the cluster's CA has issued for another host, so that their traffic gets past the TLS
+ * handshake of every port. No member may admit it as a peer. They run at the lowest priority, because a member that gets no CPU
+ * time proves nothing.
+ *
+ * Each attacker runs every attack once, in an order that depends on the seed, and a run that is too short takes a sample. The
+ * attacks' own expectations are ignored, because they were written for a server without authentication.
  */
 
 import { fork } from "node:child_process";

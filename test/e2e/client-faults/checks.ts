@@ -1,4 +1,4 @@
-/** Compares what the clients have reported and observed with the history of the store. README.md lists the checks. */
+/** Compares what the clients have reported and observed with the history of the store. */
 
 export const accounts = ["a", "b", "c", "d"].map((name) => `data/accounts/${name}`);
 export const TOTAL_BALANCE = 400;

@@ -1,9 +1,26 @@
 /**
  * Entry point of `npm test -- client-faults`. Runs clients with each kind of address against three members of
- * MetaStore and three of etcd, under faults. README.md describes the faults and the checks.
+ * MetaStore and three of etcd, under faults.
  *
  * Options: `[--minutes 10] [--seed 1] [--server metastore|etcd|both] [--address list,balancer,dns]
  * [--only paused,isolated] [--control]`.
+ *
+ * Each group of clients is behind its own TCP proxies, and has one kind of address:
+ *
+ * - `list` is one address for each member.
+ * - `balancer` passes new connections to the members in turn. It skips dead members, but not paused or isolated ones.
+ * - `dns` is one name with a record for each member, always in the same order.
+ *
+ * A separate client records every change of the store, and `checks.ts` compares the clients' reports with that history. Reads must
+ * not be stale, every error must be one that a fault explains, locks must pass the checks of `../locks/checks.ts`, and `close`
+ * must leave no key or connection. `--control` gives the clients the bugs of `control.ts`, each of which must be reported.
+ *
+ * No operation may be unavailable for more than 10 s while its client can reach a quorum, including the time of an election. The
+ * faults that leave a quorum mostly last 12 to 14 s, so a client that only waits for their end fails. The test's event loop also
+ * carries the traffic between the members, so the outages mean nothing if the report shows that it was busy most of the time.
+ *
+ * A `balancer` client can exceed the limit by chance. It needs about 4 s to detect a paused member, and then connects after 0, 1,
+ * 2, 4 and 8 s. If the balancer passes the first four connections to the paused member, the outage lasts about 12 s.
  */
 
 import { fork } from "node:child_process";

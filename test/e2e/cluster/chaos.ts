@@ -4,6 +4,8 @@
  *
  * Options: `[--minutes 5] [--seed 1] [--server etcd] [--storage mixed] [--rounds 1] [--seconds 50] [--size 3]
  * [--clients 12] [--only kill,partition] [--canary] [--quiet]`. With `--rounds`, there is no default time limit.
+ *
+ * `--rounds 1 --seed N` repeats a round. `--canary` injects stale reads, and succeeds only if the checks detect them.
  */
 import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";

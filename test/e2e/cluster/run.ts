@@ -4,6 +4,10 @@
  *
  * Options: `[--only kill-leader,catch-up] [--short] [--seed 1] [--server etcd] [--storage
  * memory|rocksdb|mixed] [--keep]`. `CATCH_UP_ENTRIES` sets the number of entries in the catch-up scenario.
+ *
+ * Each member advertises a TCP proxy as its peer URL, so a test can stall, drop, reset or slow down any directed link. The clients
+ * never retry, so each recorded outcome belongs to exactly one attempt. After the faults, the members must have equal hashes and
+ * histories, and the recorded history must pass the checkers in test/support/checkers.
  */
 import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";

@@ -3,6 +3,9 @@
  *
  * Repeatedly kills a real server with SIGKILL under concurrent writes. After each restart, compares the
  * server's keys and history with a ledger of the writes that it acknowledged.
+ *
+ * The server must also be ready within `--ready-limit-ms`. CI passes `none`, because its hosts may be half as fast as the one for
+ * which the default was chosen. `--storage` selects the engine, and `--server etcd` tests the etcd on the PATH.
  */
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";

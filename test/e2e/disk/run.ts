@@ -1,4 +1,27 @@
-/** `npm test -- disk`: runs members on a file system that fails. README.md describes the options. */
+/**
+ * `npm test -- disk` runs members on a file system that fails. It needs Linux, root, /dev/fuse and Go.
+ *
+ * - `--only REGEX`: selects groups, which are named `PART SETUP [SCENARIO]`, as in `--only '^power rocksdb'`.
+ * - `--case REGEX`: selects cases by their title. `--list` prints the titles instead of running the cases.
+ * - `--sample`: runs what CI runs. `--shard I/N` runs part I of N, and every part runs the controls.
+ * - `--seed N`: chooses the power failures, the damage, and which operation at a site fails.
+ * - `--power-failures N`, `--flips N`, `--jobs N`: the number of power failures, of bit flips in each kind of file, and of
+ *   concurrent cases.
+ *
+ * `faultfs/` is a FUSE file system in memory, which traces every operation and knows what a sync has made durable. Each scenario
+ * first runs on a healthy disk. All cases derive from these recordings, so a new file or operation is tested as soon as a scenario
+ * reaches it. These are the parts:
+ *
+ * - `sites`: A site is an operation and a path without its numbers. Each gets one EIO, a hang, and ENOSPC if it can need space.
+ *   The process must continue, or exit with code 74 and name the cause, and must restart with every acknowledged write. After a
+ *   failed sync it must also survive a power failure, because Linux keeps that data readable without ever writing it. In a
+ *   cluster, no write through a healthy member may take more than five election timeouts, which needs a host with idle cores.
+ * - `power`: A member starts on what a power failure could leave at a random point of a recording. A follower starts alone, so
+ *   that its peers cannot replace what it has lost.
+ * - `damage`: One file has a bit flipped, is truncated or is removed. The member must serve the right data, report the corruption,
+ *   or fail to start without changing any file.
+ * - `control`: The disk ignores syncs, and the check of a power failure must report lost writes.
+ */
 
 import { parseArgs } from "node:util";
 import { checkBuild } from "../../support/harness/build.ts";

@@ -1,6 +1,10 @@
 /**
  * `npm test -- cron`: runs the scheduled job of the coordination guide in three processes, and restarts them in turn
- * with SIGTERM. README.md describes the checks and the control.
+ * with SIGTERM. Options: `[--restarts N] [--server etcd]`.
+ *
+ * The suite serves the address that the job calls, so it decides when each job ends. Two jobs must never overlap, and each process
+ * must finish its job and exit with 0. A control runs first. It resigns at SIGTERM without waiting for its job, and the suite
+ * fails unless it finds that overlap.
  */
 
 import assert from "node:assert/strict";

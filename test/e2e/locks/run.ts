@@ -1,8 +1,21 @@
 /**
  * Entry point of `npm test -- locks`. Five processes compete for a lock and an election on a cluster of three
- * members under faults. README.md describes the checks and the control.
+ * members under faults.
  *
  * Options: `[--minutes 5] [--seed 1] [--control]`.
+ *
+ * Three contenders use MetaStore's client, two of them with clocks that run 8 % slow, and two use Go's `concurrency` package.
+ * Contenders are paused for longer than their TTL. Periods with and without faults of the members alternate, because a new leader
+ * extends leases and would hide a signal that is aborted too late.
+ *
+ * - No holder may see an unaborted signal after a contender with a higher token has acquired. Go's holders have no such signal, so
+ *   only their acquisitions count.
+ * - Each applied fenced write must carry the token of the key that was first in the queue at that revision.
+ * - At least one write of a former holder must reach the server and be rejected.
+ * - After the faults, every contender must acquire both the lock and the leadership again.
+ *
+ * With `--control`, the Node contenders pass `marginMs: 0`. The first check must then find an overlap, and all others must pass,
+ * because fencing does not depend on clocks. The control ends soon after the first overlap, so `--minutes` is only its limit.
  */
 
 import { type ChildProcess, execFileSync, spawn } from "node:child_process";

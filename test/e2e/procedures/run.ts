@@ -1,4 +1,27 @@
-/** Runs random operating procedures on real clusters, and compares the result of each with a model. README.md describes the options. */
+/**
+ * `npm test -- procedures` runs random operating procedures on three real members with TLS, authentication and an archiver. It
+ * judges exit codes, JSON and data, so it also runs against another build.
+ *
+ * - `--seed N`: the first seed. `--seeds N` or `--minutes N` ends the run.
+ * - `--steps N`: the steps of each seed. Fewer steps give the beginning of the same sequence.
+ * - `--storage memory|rocksdb|mixed`: the members' engines.
+ * - `--program PATH`: the bin/run.js of the build to test. The client library comes from that build too.
+ *
+ * Backups, data directories, spools, tokens, plans and exports are kept, and later steps bring them back. These rules must hold
+ * after each step:
+ *
+ * - Each member has every acknowledged write, and nothing else. After a recovery, that refers to the chosen backup, point or
+ *   survivor.
+ * - Revisions and fencing tokens only grow, except in a wipe. Each recovery has a new timeline ID.
+ * - Watches and mirrors have the cluster's keys, and elections, sessions and locks know their state.
+ * - No token works after a change of its user's password, whichever timeline issued it.
+ * - The archiver catches up under the same URL, except after a wipe. The archiver of a restored copy is rejected.
+ * - A backup has every acknowledged write. Neither `mirror` nor `snapshot save --keep` deletes the only copy of a lost write.
+ * - `doctor` and `cluster health` report a stopped member and mixed clusters, and `doctor` names the survivor with the newest
+ *   data.
+ *
+ * A failed seed keeps its folder. `operator.log` there has each step, and each command with its output.
+ */
 
 import assert from "node:assert/strict";
 import { randomInt } from "node:crypto";

@@ -51,7 +51,7 @@ export function markdownOf({ minutes, conditions, series, checks }: Run): string
 
 A cluster ran for ${minutes} minutes under a steady load with periodic faults.
 ${headline}
-test/e2e/soak/README.md explains the method.
+test/e2e/soak/run.ts explains the method.
 
 ## Reservations
 

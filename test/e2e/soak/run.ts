@@ -1,7 +1,14 @@
 /**
- * The soak test: npm test -- soak [--minutes 120] [--seed N]
+ * The soak test: `npm test -- soak [--minutes 120] [--seed N]`. It checks that a cluster under a steady load loses no acknowledged
+ * write, and that its resource use and latency end within limits (`growth.ts`). It needs Linux, and a host that does nothing else.
+ * A much shorter run can fail because the members are still warming up.
  *
- * Ends with "N passed, N failed, N skipped". README.md describes the method.
+ * A restart would hide a leak, so only the third member is ever killed. One member of each engine and the archiver live for the
+ * whole run. Samples alternate with faults, so the latencies exclude the faults. A garbage collection is forced before each sample
+ * of the heap, which keeps resident memory lower than it is in production.
+ *
+ * The test writes a report with plots to a temporary folder, and prints its path. A failed run also keeps the logs and the
+ * samples.
  */
 import assert from "node:assert/strict";
 import { appendFileSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";

@@ -8,6 +8,9 @@
  * - `--calls N`: the number of calls (default 2000).
  * - `--seed S`: the random seed (default 1). A failure prints its seed and call number.
  * - `--injected-bugs`: wraps the transport with each injected bug in turn, and checks that every bug is detected.
+ *
+ * A call depends only on the seed and its number, so `--seed S --calls N+1` reproduces call N. Each intended difference has an
+ * entry in `known-differences.ts`.
  */
 import { parseArgs } from "node:util";
 import { printSummary, printVerdict } from "../../support/harness/summary.ts";

@@ -44,7 +44,7 @@ const TIMEOUT_MS_MAX = 2_147_483_647;
 const identity = (message: Buffer): Buffer => message;
 const noop = (): void => {};
 
-/** The reference `Transport`, built on `@grpc/grpc-js`. See ../README.md. */
+/** The reference `Transport`, built on `@grpc/grpc-js`. Each call is handled by an interceptor. */
 export class GrpcTransport implements Transport {
   readonly #methods: MethodTable;
   readonly #services: ReadonlySet<string>;

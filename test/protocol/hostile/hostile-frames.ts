@@ -13,6 +13,10 @@
  *   once).
  * - `--passes N`: runs all attacks this many times (default 1) and reports median latencies. Measurements
  *   with too much CPU steal are discarded, and those attacks are retried in up to N extra passes.
+ *
+ * The server's timers run ten times as fast. GOAWAY must carry the code of RFC 9113, except with grpc-js, where Node often sends
+ * INTERNAL_ERROR. The processes get scheduling priorities through chrt(1), which needs root. Without them, the baseline client can
+ * wait for a CPU for up to one scheduler tick.
  */
 import { type ChildProcess, execFileSync, fork } from "node:child_process";
 import { once } from "node:events";

@@ -23,7 +23,7 @@ export interface Regression {
 
 /**
  * Bugs that were first found by review or by scripted tests, when the simulator's faults were too mild to
- * expose them. See docs/internals/testing.md.
+ * expose them. See test/README.md.
  */
 export const regressions: readonly Regression[] = [
   {

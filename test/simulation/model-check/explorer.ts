@@ -1,4 +1,4 @@
-/** The state-space search of the model checker. See README.md in this directory. */
+/** The state-space search of the model checker. See ../README.md. */
 
 import { ClusterModel, type Event, type ModelSettings } from "./cluster-model.ts";
 

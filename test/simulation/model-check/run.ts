@@ -1,5 +1,5 @@
 /**
- * The model checker's command line (see test/simulation/model-check/README.md).
+ * The model checker's command line (see ../README.md).
  *
  * Usage: `npm test -- model-check [--states N] [--scene TEXT] [--injected-bugs]`
  *

@@ -1,5 +1,5 @@
 /**
- * Regression tests for vulnerabilities and bugs published for etcd, Node or a library (see docs/internals/testing.md) that
+ * Regression tests for vulnerabilities and bugs published for etcd, Node or a library (see test/README.md) that
  * need a complete server.
  */
 

@@ -4,6 +4,9 @@
  *
  * Usage: `npm test -- kubernetes [--objects N]`. The first run builds kube-apiserver with Go, which takes
  * half an hour on two cores.
+ *
+ * A paginated list must return exactly the acknowledged objects, and three watches must each see every change once and in order.
+ * kube-apiserver's compaction must take effect, and a restored backup must serve the same objects to a second kube-apiserver.
  */
 import { spawnSync } from "node:child_process";
 import { existsSync, mkdtempSync, rmSync } from "node:fs";

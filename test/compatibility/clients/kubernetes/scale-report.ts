@@ -25,7 +25,7 @@ export interface ScaleResult {
   readonly pods: number;
   /** The host and the Kubernetes version. */
   readonly setting: string;
-  /** The date and the store's version. */
+  /** The version of etcd, or of Node for MetaStore. */
   readonly origin: string;
   readonly phases: readonly Phase[];
   readonly kubernetesCpuMs: number;
@@ -92,7 +92,7 @@ export function writeReport(results: readonly ScaleResult[]): void {
     "",
     `A Kubernetes control plane ran ${pods.toLocaleString("en-US")} pods on ${nodes.toLocaleString("en-US")} simulated nodes, with one member of each store in its default`,
     "configuration. No request to a store failed, and every list contained the expected pods.",
-    "[The suite's description](../../test/compatibility/clients/README.md#kubernetes-at-scale) explains the phases.",
+    "[The suite's description](../../test/compatibility/clients/kubernetes/scale.ts) explains the phases.",
     "",
     `Each store ran once, with ${setting}:`,
     "",

@@ -2,6 +2,17 @@
  * Measures a store under a Kubernetes control plane that creates, lists and deletes pods on simulated nodes.
  *
  * Usage: `npm test -- kubernetes-scale [--nodes N] [--pods N] [--server metastore,rocksdb,etcd] [--limit-minutes N] [--write]`
+ *
+ * A run creates the nodes, and Deployments of 100 pods each. Once all pods are running, it lists them from the watch cache, and
+ * through a second API server that has no cache. It then kills and restarts the first API server, and deletes the Deployments. The
+ * API server compacts the store every five seconds. A run fails if a request to the store fails, if a list or the store has other
+ * pods than expected, if the store was never compacted, or if the controllers make no progress for three minutes.
+ *
+ * To leave CPU time for the store, Kubernetes runs at `nice 5` with `GOGC=200`, and without scheduler scoring, leader election, or
+ * priority and fairness. Each node writes its status only once, and holds 110 pods.
+ *
+ * It needs Linux, and kwok and Kubernetes' server binaries on the PATH, which .ci/install-tools installs. `--write` replaces
+ * docs/reports/kubernetes.md if every store passes.
  */
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
@@ -14,7 +25,6 @@ import {
   findProgram,
   prefixEnd,
   RawClient,
-  repositoryRoot,
   ServerProcess,
   versionOf,
 } from "../../../support/harness/index.ts";
@@ -132,13 +142,13 @@ class Trial {
     const version =
       server === "etcd"
         ? versionOf("etcd", "--version").replace("etcd Version:", "version")
-        : `commit ${versionOf("git", "-C", repositoryRoot, "rev-parse", "--short", "HEAD")}, Node ${process.version}`;
+        : `Node ${process.version}`;
     return {
       server,
       nodes,
       pods,
       setting: `${versionOf("kube-apiserver", "--version")} on ${availableParallelism()} cores and ${Math.round(totalmem() / 2 ** 30)} GiB`,
-      origin: `${new Date().toISOString().slice(0, 10)}, ${version}`,
+      origin: version,
       phases: this.#phases,
       kubernetesCpuMs: cpuBeforeRestartMs + plane.cpuMs(),
       residentBytesMax: usageOf(this.#store.pid).residentBytesMax,

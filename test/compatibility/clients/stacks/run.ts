@@ -1,8 +1,11 @@
 /**
- * Tests MetaStore's gRPC server with clients built on five gRPC libraries, with and without TLS.
+ * Tests MetaStore's gRPC server with clients built on five gRPC libraries, with and without TLS: `npm test -- grpc-clients`. A
+ * library whose toolchain is missing is reported as skipped. README.md describes the cases.
  *
- * Usage: `npm test -- grpc-clients`. README.md in this folder lists the options. The output ends with "N
- * passed, N failed, N skipped". A library whose toolchain is missing is reported as skipped.
+ * - `--only NAME,...`: runs only these of `go`, `java`, `js`, `python` and `rust`.
+ * - `--verbose`: also prints the cases that pass, and the build output.
+ * - `--plain HOST:PORT`, `--tls HOST:PORT`: tests a server that is already running.
+ * - `--authority FILE`: the CA certificate that verifies the server of `--tls`.
  */
 import { spawn } from "node:child_process";
 import { mkdirSync, mkdtempSync, rmSync } from "node:fs";

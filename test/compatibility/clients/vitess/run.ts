@@ -2,7 +2,8 @@
  * Runs the unmodified tests of Vitess's topology server for etcd, `etcd2topo`, once for each storage engine. The
  * tests start the `etcd` on the PATH, so that name is linked to MetaStore.
  *
- * Usage: `npm test -- vitess`. README.md in the parent folder lists the options.
+ * Usage: `npm test -- vitess [--server PATH] [--verbose]`. The first build takes about ten minutes. The tests use fixed ports
+ * from 6700 up, and allow a member ten seconds to start. Do not run `go mod tidy` here, because it drops the tests' dependencies.
  */
 import { spawnSync } from "node:child_process";
 import { existsSync, mkdtempSync, rmSync, symlinkSync } from "node:fs";
