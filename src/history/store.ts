@@ -69,6 +69,8 @@ export interface HistoryStore {
 }
 
 export interface UndoStore extends HistoryStore {
+  /** Returns the keys that start with a prefix now. It makes one request, so use it only for small ranges. */
+  listKeys(prefix: ByteString): Promise<ByteString[]>;
   isAlive(lease: string): Promise<boolean>;
   /** Returns the stamp of a version that still exists, or undefined if none is recorded. */
   stampOf(key: ByteString, revision: number): Promise<JsonStamp | undefined>;

@@ -3,6 +3,7 @@
 import { gapError, type UndoStore } from "../history/index.ts";
 import type { Caveat, Effect } from "./caveats.ts";
 import { controllerGuard, type GuardOptions } from "./kube-policy/controller-guard.ts";
+import { Replanner } from "./kube-policy/replanner.ts";
 import { isRestored, type Journal, type Outcome } from "./plan/journal.ts";
 import type { Step } from "./plan/plan.ts";
 import { type WriterOptions, writeSteps } from "./plan/writer.ts";
@@ -18,7 +19,8 @@ export interface ApplyOptions extends WriterOptions, GuardOptions {
  */
 export async function apply(store: UndoStore, journal: Journal, options: ApplyOptions): Promise<Journal> {
   assertNeedsNoConsent(options.unaccepted);
-  await writeSteps(store, journal, options, controllerGuard(store, journal, options));
+  const policy = journal.plan.restoresObjects ? new Replanner(store, journal) : undefined;
+  await writeSteps(store, journal, options, controllerGuard(store, journal, options), policy);
   return journal;
 }
 

@@ -3,7 +3,7 @@
  * own draft, and joins here.
  */
 
-import type { HistoryStore } from "../history/index.ts";
+import type { UndoStore } from "../history/index.ts";
 import { type Caveat, gapsIn } from "./caveats.ts";
 import type { Draft } from "./decide.ts";
 import { KubernetesPolicy, type PolicyOptions } from "./kube-policy/policy.ts";
@@ -15,17 +15,14 @@ export interface ReviewedPlan extends BuiltPlan, Pick<Draft, "span" | "caveats">
 }
 
 /** Uses up the draft, because copying its steps would double the size of the lists. */
-export async function review(
-  store: HistoryStore,
-  draft: Draft,
-  options: PolicyOptions,
-): Promise<ReviewedPlan> {
+export async function review(store: UndoStore, draft: Draft, options: PolicyOptions): Promise<ReviewedPlan> {
   const { point, span, steps } = draft;
   const policy = new KubernetesPolicy(store, draft.objectSteps, options);
   const objects = await policy.decide({ from: span?.from ?? 1, to: point.revision }, steps.hasSteps);
   for (const { step, rank } of objects.steps) steps.add(step, rank);
   const built = steps.finish(draft.undone);
   built.plan.controllerManager = objects.controllerManager;
+  built.plan.isUndo = true;
   // Otherwise a key's current value shows every later change that matters.
   const mayDiscard = built.plan.counts.create > 0 || options.overwrites === true;
   const gaps = gapsIn(draft.caveats);

@@ -21,6 +21,7 @@ import { type ByteString, toBytes } from "../../lib/bytes.ts";
 import { hexId } from "../../lib/text/format.ts";
 import { type CompactedError, MetaStoreError } from "../errors.ts";
 import type { Stamp } from "../history-api/stamps.ts";
+import { prefix } from "../kv/key.ts";
 import type { Header } from "../kv/key-value.ts";
 import type { KvClient } from "../kv/kv.ts";
 import type { TxnResult } from "../kv/results.ts";
@@ -92,6 +93,11 @@ export class ClientStore implements UndoStore {
   async get(keys: readonly ByteString[], revision = 0): Promise<(Version | undefined)[]> {
     const reads = keys.map((key) => op.get(toBytes(key), { revision }));
     return foundIn(await this.#keys.txn({ then: reads }, this.#options));
+  }
+
+  async listKeys(start: ByteString): Promise<ByteString[]> {
+    const { kvs } = await this.#keys.kv.range(prefix(toBytes(start)), { ...this.#options, keysOnly: true });
+    return kvs.map(({ message }) => message.key);
   }
 
   async isAlive(lease: string): Promise<boolean> {

@@ -145,7 +145,7 @@ function toPlan(keys: StoreCalls, scope: Scope, planned: Planned): UndoPlan {
       isComplete: isComplete(journal.results(), caveats),
       undoId: undoIdOf(writesOf(journal, planned.operation)),
       steps: Array.from(journal.results(), ([step, outcome]) => ({
-        ...(steps[step.index] as UndoStep),
+        ...toStep(step),
         outcome: outcome as UndoAction,
         isComplete: isRestored(step, outcome),
       })),

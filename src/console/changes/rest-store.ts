@@ -105,6 +105,12 @@ export class RestStore implements UndoStore {
     return results.map(({ get }) => toVersion(get?.kvs[0]));
   }
 
+  async listKeys(prefix: ByteString): Promise<ByteString[]> {
+    const get = { keyB64: btoa(prefix), rangeEndB64: btoa(prefixEnd(prefix)), keysOnly: true };
+    const { results } = await this.#transact({ then: [{ get }] });
+    return results[0]?.get?.kvs.map((kv) => keyOf(kv) as ByteString) ?? [];
+  }
+
   async isAlive(lease: string): Promise<boolean> {
     try {
       await this.#request(`/v1/leases/${lease}?keys=false`);

@@ -4,6 +4,7 @@ import { toBytes } from "../../lib/bytes.ts";
 import { countText } from "../../lib/text/format.ts";
 import type { Step } from "../../undo/index.ts";
 import {
+  isDerivedValue,
   isKubernetesObject,
   type KubernetesObject,
   objectNameOf,
@@ -27,6 +28,12 @@ export function kubernetesObjectOf({ key, before, after }: Step): KubernetesObje
 export function subjectOf(step: Step): string {
   const name = kubernetesObjectOf(step) && objectNameOf(step.key, step.after ?? step.before);
   return keyText(toBytes(name ?? step.key));
+}
+
+/** Returns whether a step needs no attention, because a controller maintains its object. */
+export async function isRoutineObject({ action, key, after, remark, isLoss }: Step): Promise<boolean> {
+  const isQuiet = action === "kept" ? !isLoss : action === "create" && remark === undefined;
+  return isQuiet && after !== undefined && (await isDerivedValue(key, after));
 }
 
 /** Returns the start of the diff of a step's object, and whether that is all of it. */

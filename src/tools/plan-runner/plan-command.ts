@@ -24,7 +24,7 @@ import { confirm, yesFlag } from "../cli/terminal/confirm.ts";
 import { withProgress } from "../cli/terminal/progress.ts";
 import { type ControllerFlags, ControllerManager, MANAGER_NOTICE } from "./controller-manager.ts";
 import { HeldSignals } from "./held-signals.ts";
-import { PlanFile, type PrintedCaveat } from "./plan-file.ts";
+import { PlanFile, type PrintedCaveat, undoCommands } from "./plan-file.ts";
 import { countsText, keysWith, printPlan, printReport, questionFor, stoppedError } from "./report.ts";
 import { SpillFile } from "./spill-file.ts";
 import { printUndoReport } from "./undo-report.ts";
@@ -79,9 +79,6 @@ const concurrentConflicts = {
   cause: "another client has changed",
   hint: 'see who changed them with "metastore history KEY"',
 };
-
-/** The commands whose plans restore an earlier state. */
-const undoCommands = ["undo", "rollback"];
 
 const FULL_QUOTA_REMEDY =
   'have an administrator free the space of the deleted keys with "metastore compact now", and wait a few seconds';

@@ -34,6 +34,9 @@ const fileName = /^metastore-\w+-[0-9a-f]+\.plan$/;
 /** The steps are written in chunks of about this many characters. */
 const CHUNK_LENGTH = 65_536;
 
+/** The commands whose plans restore an earlier state. */
+export const undoCommands: readonly string[] = ["undo", "rollback"];
+
 /** A caveat as the user has read it. The file has only that, so a new kind of caveat needs no new format. */
 export interface PrintedCaveat {
   readonly effect: Effect;
@@ -114,6 +117,7 @@ export class PlanFile {
     const { clusterId, timelineId, revision } = header;
     const plan = new Plan(spillFile, { clusterId, timelineId, revision });
     plan.counts.unchanged = header.unchanged;
+    plan.isUndo = undoCommands.includes(header.command);
     plan.controllerManager = header.controllerManager;
     while (plan.length < header.length) {
       const step = parse((await lines.next()).value);

@@ -4,8 +4,8 @@ import { isUtf8 } from "node:buffer";
 import type { MetaStoreError } from "../../client/index.ts";
 import { UNKNOWN_AUTHOR } from "../../history/index.ts";
 import { type ByteString, toBytes } from "../../lib/bytes.ts";
-import { countText } from "../../lib/text/format.ts";
-import type { Journal, KubernetesObject, Outcome } from "../../undo/index.ts";
+import { countText, wrap } from "../../lib/text/format.ts";
+import type { Journal, Outcome } from "../../undo/index.ts";
 import { filter, isHarmful, isWrite, type Plan, type Step, viewObject } from "../../undo/index.ts";
 import { toErrorReport } from "../cli/errors/error-report.ts";
 import { CommandError, type ExitCode, type ExitWith } from "../cli/errors/exit-codes.ts";
@@ -17,7 +17,7 @@ import type { Output } from "../cli/output/output.ts";
 import { authorsText } from "../cli/output/stamp-text.ts";
 import type { Confirmation } from "../cli/terminal/confirm.ts";
 import { changedFields, unifiedDiff } from "../cli/terminal/unified-diff.ts";
-import { kubernetesObjectOf, shortDiffOf, subjectOf } from "./kubernetes-object.ts";
+import { isRoutineObject, kubernetesObjectOf, shortDiffOf, subjectOf } from "./kubernetes-object.ts";
 
 /** Maximum number of keys with each action that are listed above a question. */
 const LISTED_KEYS_MAX = 8;
@@ -97,12 +97,11 @@ function stepRecord(step: Step): JsonRecord {
   };
 }
 
-function remarkFields({ laterAuthors, keptAuthors, remark, isLoss = false, command }: Step): JsonRecord {
+function remarkFields({ laterAuthors, keptAuthors, remark, isLoss = false }: Step): JsonRecord {
   return {
     ...(laterAuthors && { laterAuthors }),
     ...(keptAuthors && { keptAuthors }),
     ...(remark && { remark, loss: isLoss }),
-    ...(command && { command }),
   };
 }
 
@@ -120,17 +119,19 @@ async function printDiff(out: Output, step: Step): Promise<void> {
   return out.bytes(unifiedDiff({ key, before, after, view }, out));
 }
 
-/** Steps that a question lists together, and of which it names only the first. */
+/** Steps that a question lists together. */
 interface Group {
   readonly first: Step;
   readonly lines: string[];
+  /** How the group shows its steps: the first keys, every object, or only the number of objects. */
+  readonly form: "keys" | "objects" | "count";
   count: number;
 }
 
 /**
  * Returns the question for some steps, with their harm first. It lists keys of every action and of every author whose change is
- * discarded, so that many harmless steps hide no harmful one. For the same reason, it has a line for each resource and namespace of
- * Kubernetes. The first overwritten objects have a diff each. `isWhole` says whether it has every key and every such diff.
+ * discarded, so that many harmless steps hide no harmful one. It names every object of Kubernetes, except those that a controller
+ * derives from others. The first overwritten objects have a diff each. `isWhole` says whether it has every key and every such diff.
  */
 export async function questionFor(
   steps: Iterable<Step>,
@@ -142,26 +143,41 @@ export async function questionFor(
   let hasWholeDiffs = true;
   for (const step of steps) {
     counts[step.action] = (counts[step.action] ?? 0) + 1;
-    const object = writtenObjectOf(step);
+    const object = kubernetesObjectOf(step);
     const isEdit = object !== undefined && step.action === "overwrite";
     const diff = isEdit && diffCount++ < LISTED_KEYS_MAX ? await shortDiffOf(step) : undefined;
     if (isEdit && !diff?.isWhole) hasWholeDiffs = false;
+    const form = object === undefined ? "keys" : (await isRoutineObject(step)) ? "count" : "objects";
     const name = [
       step.action,
-      object?.resource,
-      object?.namespace,
-      diff && object?.name,
-      ...remarksOf(step),
+      form,
+      ...(form === "count" ? [] : [diff && step.key, ...reasonsOf(step)]),
     ].join();
-    const group = groups.get(name) ?? { first: step, lines: diff?.lines ?? [], count: 0 };
-    if (group.count++ < LISTED_KEYS_MAX && !object) group.lines.push(...stepLines(step));
+    const group = groups.get(name) ?? { first: step, lines: [], form, count: 0 };
+    group.count++;
+    if (form !== "keys") group.lines.push(label(step.action) + subjectOf(step), ...(diff?.lines ?? []));
+    else if (group.count <= LISTED_KEYS_MAX) group.lines.push(...stepLines(step));
     groups.set(name, group);
   }
+  // The user may have chosen a derived object itself.
+  const hasNamedWrite = groups.values().some(({ first, form }) => form !== "count" && isWrite(first.action));
+  const shown = new Map(
+    groups
+      .entries()
+      .map(([name, group]): [string, Group] => [
+        name,
+        group.form === "count" && !hasNamedWrite && isWrite(group.first.action)
+          ? { ...group, form: "objects" }
+          : group,
+      ]),
+  );
   const order: readonly string[] = [...writeActions, "conflict", "leased", "kept"];
   const rankOf = ({ first }: Group) => order.indexOf(first.action) + (isHarmful(first) ? 0 : order.length);
-  const sorted = [...groups].sort(
+  const sorted = [...shown].sort(
     ([leftName, left], [rightName, right]) =>
-      rankOf(left) - rankOf(right) || leftName.localeCompare(rightName),
+      rankOf(left) - rankOf(right) ||
+      Number(left.form === "count") - Number(right.form === "count") ||
+      leftName.localeCompare(rightName),
   );
   const parts = writeActions
     .filter((action) => counts[action])
@@ -173,25 +189,31 @@ export async function questionFor(
     details: sorted.flatMap(([, group]) => groupLines(group)),
     isWhole:
       hasWholeDiffs &&
-      sorted.every(([, { count, lines }]) => count <= (lines.length > 0 ? LISTED_KEYS_MAX : 1)),
+      sorted.every(
+        ([, { form, count }]) => form === "objects" || (form === "keys" && count <= LISTED_KEYS_MAX),
+      ),
   };
 }
 
-function writtenObjectOf(step: Step): KubernetesObject | undefined {
-  return isWrite(step.action) ? kubernetesObjectOf(step) : undefined;
+function groupLines({ first, lines, form, count }: Group): string[] {
+  const start = label(first.action);
+  if (form === "count") return [`${start}${countText(count, "object")} that Kubernetes maintains`];
+  if (form === "keys")
+    return count > LISTED_KEYS_MAX
+      ? [...lines, `${start}... and ${count - LISTED_KEYS_MAX} more`, ...remarksOf(first).map(indented)]
+      : lines;
+  const reasons = reasonsOf(first).flatMap((reason) =>
+    wrap(count > 1 ? `each of these ${count}: ${reason}` : reason, indented(""), LINE_COLUMNS).split("\n"),
+  );
+  // The further lines of a single object are its diff.
+  return count === 1
+    ? [...lines.slice(0, 1), ...reasons, ...lines.slice(1)]
+    : [...lines.toSorted(), ...reasons];
 }
 
-function groupLines({ first, lines, count }: Group): string[] {
-  const object = writtenObjectOf(first);
-  const withRemarks = (line: string) => [line, ...remarksOf(first).map(indented)];
-  if (object)
-    return [
-      ...withRemarks(`${label(first.action)}${subjectOf(first)}${count > 1 ? ` and ${count - 1} more` : ""}`),
-      ...lines,
-    ];
-  return count > LISTED_KEYS_MAX
-    ? [...lines, ...withRemarks(`${label(first.action)}... and ${count - LISTED_KEYS_MAX} more`)]
-    : lines;
+/** Returns why a step is skipped, and its remarks. */
+function reasonsOf(step: Step): string[] {
+  return [...(step.action === "conflict" ? detailsOf(step).parts : []), ...remarksOf(step)];
 }
 
 /** Returns what a write does besides changing a value. */

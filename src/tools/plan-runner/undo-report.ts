@@ -181,10 +181,7 @@ function objectLines(journal: Journal): string[] {
     );
     return [
       ...wrap(sentence, "", LINE_COLUMNS).split("\n"),
-      ...named.flatMap((step) => [
-        `  ${subjectOf(step)}`,
-        ...(step.command ? [`    To delete it: ${step.command}`] : []),
-      ]),
+      ...named.map((step) => `  ${subjectOf(step)}`),
       ...(steps.length > named.length ? [`  and ${steps.length - named.length} more`] : []),
     ];
   });

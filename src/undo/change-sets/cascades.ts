@@ -22,10 +22,12 @@ import {
   type Location,
   locate,
   prefixesOfCluster,
+  releaseRecordOf,
   routineNameOf,
 } from "../kube-objects/key.ts";
 import { loadDecoder } from "../kube-objects/object.ts";
 import {
+  accountOf,
   decodeChange,
   isLive,
   isObjectChange,
@@ -75,7 +77,9 @@ function scopedUid(prefix: string, namespace: string | undefined, uid: string): 
 function causesOf(location: Location, state: State | undefined): string[] {
   const { prefix } = location;
   const claim = (field: string) => textAt(state, `spec.claimRef.${field}`);
+  const account = accountOf(location, state);
   return [
+    ...(account ? [scopedUid(prefix, location.namespace, account.uid)] : []),
     ...(location.resource === "persistentvolumes"
       ? [scopedUid(prefix, claim("namespace"), claim("uid"))]
       : []),
@@ -120,7 +124,7 @@ export function msBetween(earlier: Pick<Change, "stamp">, later: Pick<Change, "s
 export class Cascades {
   /** The cascade of each object that is marked and not yet removed. */
   readonly terminating = new Map<ByteString, Cascade>();
-  /** The cascade of each deleted object, by its UID and by its key. */
+  /** The cascade of each deleted object, by its UID, by its key, and by its Helm release. */
   readonly #deleted = new Map<string, Cascade>();
   /** For each namespace, the last deletion that an encrypted object can follow. */
   readonly #likelyOwners = new Map<string, { readonly event: CascadeEvent; readonly cascade: Cascade }>();
@@ -134,16 +138,18 @@ export class Cascades {
     const { prefix, namespace, resource = "" } = locate(key) ?? {};
     const place = `${prefix}${namespace}`;
     const cascade = this.#cascadeOf(event, place, mayBeRoot);
+    const names = [key, uid || key, releaseRecordOf(key)?.release ?? key];
     this.terminating.delete(key);
     if (cascade === undefined) {
-      for (const name of [key, uid || key]) this.#deleted.delete(name);
+      for (const name of names) this.#deleted.delete(name);
       return undefined;
     }
-    for (const name of [key, uid || key]) this.#deleted.set(name, cascade);
+    for (const name of names) this.#deleted.set(name, cascade);
     if (result === "marked") this.terminating.set(key, cascade);
-    // Secrets are usually owned by an operator's resource, or by the StatefulSet that it owns.
+    // Secrets are usually owned by an operator's resource, or by the StatefulSet that it owns. A token belongs to its account.
     const continuesOwner = (event.isEncrypted || resource === "statefulsets") && cascade.first !== event;
-    if (isCustomResource(resource) || continuesOwner) this.#likelyOwners.set(place, { event, cascade });
+    if (isCustomResource(resource) || resource === "serviceaccounts" || continuesOwner)
+      this.#likelyOwners.set(place, { event, cascade });
     if (!isTransient(resource)) cascade.keys.add(key);
     cascade.last = event;
     return cascade;
@@ -159,7 +165,11 @@ export class Cascades {
     ]);
     const caused = [...owners, ...event.causes].map((cause) => this.#deleted.get(cause)).find(Boolean);
     if (caused !== undefined || event.result === "unknown") return caused;
-    const owner = event.isEncrypted ? this.#likelyOwners.get(place) : undefined;
+    // The records of a release are one object, which has no owner.
+    const { release } = releaseRecordOf(event.key) ?? {};
+    const uninstall = release && this.#deleted.get(release);
+    if (uninstall && !(msBetween(uninstall.last, event) > QUIET_MS)) return uninstall;
+    const owner = event.isEncrypted && release === undefined ? this.#likelyOwners.get(place) : undefined;
     if (owner && !(msBetween(owner.event, event) > HIDDEN_OWNER_MS)) return owner.cascade;
     return mayBeRoot ? { first: event, last: event, keys: new Set() } : undefined;
   }

@@ -5,9 +5,11 @@ import {
   type HistoryStore,
   type KeySetQuery,
   type MissingHandlers,
+  NO_LEASE,
   readChanges,
   type Version,
 } from "../../history/index.ts";
+import type { ByteString } from "../../lib/text/byte-string.ts";
 import { holdsObject, isCustomResource, type Location, locate } from "../kube-objects/key.ts";
 import { isJsonObject, type Json } from "../kube-objects/message.ts";
 import { type ApiObject, type Decoder, loadDecoder, withoutStatus } from "../kube-objects/object.ts";
@@ -96,8 +98,16 @@ export function ownersOf(state: State | undefined) {
   return state?.object?.metadata.ownerReferences ?? [];
 }
 
-export function jobOf(state: State | undefined) {
-  return ownersOf(state).find(({ kind }) => kind === "Job");
+/** Returns the ServiceAccount of a token Secret. Kubernetes deletes the token with it, although there is no owner reference. */
+export function accountOf(
+  { resource }: Location,
+  state: State | undefined,
+): { readonly name: string; readonly uid: string } | undefined {
+  if (resource !== "secrets" || textAt(state, "type") !== "kubernetes.io/service-account-token")
+    return undefined;
+  const annotations = state?.object?.metadata.annotations ?? {};
+  const [name, uid] = ["name", "uid"].map((field) => annotations[`kubernetes.io/service-account.${field}`]);
+  return name && uid ? { name, uid } : undefined;
 }
 
 export function isOwnedByPod(state: State | undefined): boolean {
@@ -158,6 +168,13 @@ export function isDerived({ resource, name: objectName }: Location, state: State
   return Object.keys({ ...labels, ...annotations }).some((name) =>
     name.startsWith("endpoints.kubernetes.io/"),
   );
+}
+
+/** Applies {@link isDerived} to a stored value. */
+export async function isDerivedValue(key: ByteString, value: ByteString): Promise<boolean> {
+  const location = locate(key);
+  const version = { value, lease: NO_LEASE, createRevision: 0, modRevision: 0, version: 0 };
+  return location !== undefined && isDerived(location, stateOf(await loadDecoder(), version));
 }
 
 /** Returns whether an object without an owner is due for removal: a finished Job with a time to live, or an old record of Helm. */

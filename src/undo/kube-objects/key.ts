@@ -13,6 +13,7 @@ const KEY_BYTES_MAX = 2_048;
 /** The key that kube-apiserver writes before each compaction. */
 export const COMPACTION_KEY = "compact_rev_key";
 export const DEFINITIONS = "customresourcedefinitions.apiextensions.k8s.io";
+const HELM_RECORD = /^(.+\/sh\.helm\.release\.v1\.[^/]+\.v)(\d+)$/;
 
 /** The kinds that kube-apiserver stores. */
 const BUILT_IN_KINDS = `APIService CertificateSigningRequest ClusterRole ClusterRoleBinding ClusterTrustBundle ConfigMap
@@ -130,22 +131,26 @@ export function containerKeysOf({ prefix, resource, namespace }: Location): Byte
   ];
 }
 
-/** Returns the keys that the owner of an object can have. A reference has neither the owner's resource nor its scope. */
-export function ownerKeysOf(
+/** Returns the keys that the owner of an object can have if no CustomResourceDefinition defines its kind. A reference has no scope. */
+export function builtInOwnerKeysOf(
   dependent: Location,
-  { apiVersion, kind, name }: Readonly<Record<"apiVersion" | "kind" | "name", string>>,
+  { group, kind, name }: Readonly<Record<"group" | "kind" | "name", string>>,
 ): ByteString[] {
-  const [group = ""] = `${apiVersion}`.split("/");
-  const word = `${kind}`.toLowerCase();
-  const plurals = [`${word.replace(/([^aeiou])y$/, "$1ie").replace(/(?:s|x|ch|sh)$/, "$&e")}s`, word];
-  const names = plurals.flatMap((plural) =>
-    group.includes(".") ? [`${plural}.${group}`, plural] : [plural],
-  );
+  const plural = pluralOf(kind);
+  const names = group.includes(".") ? [`${plural}.${group}`, plural] : [plural];
   return prefixesOfCluster(dependent.prefix).flatMap((prefix) =>
     names.flatMap((resource) =>
       [dependent.namespace, undefined].map((namespace) => keyOf({ prefix, resource, namespace, name })),
     ),
   );
+}
+
+/** Returns the start of the keys of all records of a Helm release and the number of this record, or undefined for any other key. */
+export function releaseRecordOf(
+  key: string,
+): { readonly release: ByteString; readonly number: number } | undefined {
+  const [, release, number] = HELM_RECORD.exec(key) ?? [];
+  return release === undefined ? undefined : { release: release as ByteString, number: Number(number) };
 }
 
 /** Returns whether undo never writes the objects of a resource. */

@@ -7,15 +7,13 @@ import { NO_LEASE, UndoError, type UndoStore } from "../../history/index.ts";
 import type { ByteString } from "../../lib/text/byte-string.ts";
 import { countText } from "../../lib/text/format.ts";
 import { type CascadeEvent, Cascades, cascadeEventOf } from "../change-sets/cascades.ts";
-import { isLive, isMarked, isSameContent, type State, stateOf, uidOf } from "../change-sets/state.ts";
+import { isLive, isMarked, isSameContent, type State, stateOf } from "../change-sets/state.ts";
 import { DEFINITIONS, locate } from "../kube-objects/key.ts";
 import { loadDecoder } from "../kube-objects/object.ts";
-import { inBatches } from "../plan/batches.ts";
 import type { Journal } from "../plan/journal.ts";
 import { filter } from "../plan/lists.ts";
-import { isWrite, type Plan, type Step, sizeBytesOf } from "../plan/plan.ts";
+import { isWrite, type Plan, type Step } from "../plan/plan.ts";
 import { readVersions } from "../plan/reads.ts";
-import { erasesOnRelease } from "./object-rules.ts";
 import { folderOf } from "./surroundings.ts";
 
 /**
@@ -72,21 +70,6 @@ function isCovered(step: Step, old: Step, read: Read): boolean {
   return wasDeleted ? !isLive(now) : isSameContent(seen, now);
 }
 
-/** Lets the open steps of a saved plan apply to objects that only the controllers have changed since. */
-export async function followControllers(store: UndoStore, journal: Journal): Promise<void> {
-  const read = await loadReader();
-  const steps = filter(journal.openSteps(), ({ modRevision }) => modRevision > 0);
-  await inBatches(store.failureOf, steps, sizeBytesOf, async (batch) => {
-    const versions = await readVersions(store, batch);
-    const conditions = batch.flatMap((step, position) => {
-      const { value, modRevision = 0 } = versions[position] ?? {};
-      const isFollowed = modRevision !== step.modRevision && isControllersWork(step, value, read);
-      return isFollowed ? [[step.index, modRevision] as const] : [];
-    });
-    if (conditions.length > 0) journal.record({ conditions, ...(journal.sent && { sent: journal.sent }) });
-  });
-}
-
 /**
  * Checks a written plan that has restored a terminating definition. kube-apiserver repeats the deletion of its resources about once
  * a minute. Such a pass writes nothing for those that are marked, so it becomes visible only when it reaches a restored one.
@@ -118,13 +101,6 @@ export async function assertResourcesStay(
       { kind: "stillDeleting" },
       `kube-apiserver has deleted ${countText(deleted.length, "restored resource")} of ${locate(deleted[0].key)?.resource} again, because an undo cannot stop a deletion that it has begun`,
     );
-}
-
-function isControllersWork({ before }: Step, current: ByteString | undefined, read: Read): boolean {
-  const [seen, now] = [read(before), read(current)];
-  if (!isMarked(seen)) return isSameContent(seen, now);
-  // Such a volume is removed only after its data has been erased.
-  return now === undefined ? !erasesOnRelease(seen) : isMarked(now) && uidOf(now) === uidOf(seen);
 }
 
 /** Returns the keys of the candidates that Kubernetes has deleted because of the roots, directly or not. */

@@ -3,7 +3,7 @@
 import type { UndoStore } from "../../history/index.ts";
 import type { Journal } from "../plan/journal.ts";
 import type { WriteGuard } from "../plan/writer.ts";
-import { assertResourcesStay, followControllers } from "./confirmed-plan.ts";
+import { assertResourcesStay } from "./confirmed-plan.ts";
 import {
   type Clearance,
   checkControllerManager,
@@ -28,7 +28,6 @@ export function controllerGuard(store: UndoStore, journal: Journal, options: Gua
       if (need === undefined || journal.openSteps().next().done) return;
       const isAtomic = journal.plan.fitsOneTransaction && journal.transactions === 0;
       clearance ??= await checkControllerManager(store, need, { isAtomic, stop });
-      await followControllers(store, journal);
     },
     commit(send) {
       // A server with lower limits than the default has made the writer divide the plan.

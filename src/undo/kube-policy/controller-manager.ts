@@ -72,12 +72,15 @@ export async function checkControllerManager(
   need: ControllerManagerNeed,
   options: CheckOptions,
 ): Promise<Clearance> {
-  const { isAtomic, prefersPause, time = systemTime } = options;
-  const isRestartEnough = isAtomic && need.deletionEndRevision !== undefined;
-  const isCleared = async (lease: ManagerLease) => isRestartEnough && hasRestarted(store, need, lease, time);
-  const lease = await readLease(store, leaseKeyOf(need.prefix));
-  if (lease === undefined) throw managerError("unreadable", isRestartEnough);
-  if (await isCleared(lease)) return "restarted";
+  const { isAtomic, prefersPause } = options;
+  const key = leaseKeyOf(need.prefix);
+  const mayRestart = isAtomic && need.deletionEndRevision !== undefined;
+  const lease = await readLease(store, key);
+  if (lease === undefined) throw managerError("unreadable", mayRestart);
+  // After a compaction, nothing shows who led at the end of the deletion.
+  const earlier = mayRestart ? await readLease(store, key, need.deletionEndRevision) : undefined;
+  const isRestartEnough = earlier !== undefined;
+  if (hasRestarted(earlier, lease)) return "restarted";
   const state = (await isK3s(store, need.prefix, lease)) ? "embedded" : "running";
   if (lease.holder === "pause") {
     const next = await nextVersion(store, lease, 2 * RENEWAL_MS, options);
@@ -87,7 +90,7 @@ export async function checkControllerManager(
     throw managerError(state, isRestartEnough);
   const next = await nextVersion(store, lease, exitDelayMs(lease), options);
   if (next === lease) return guardOn(lease);
-  if (next !== undefined && (await isCleared(next))) return "restarted";
+  if (next !== undefined && hasRestarted(earlier, next)) return "restarted";
   throw managerError(state, isRestartEnough);
 }
 
@@ -151,26 +154,11 @@ async function nextVersion(
   }
 }
 
-/** Returns whether the leader took the Lease after the end of the deletion. A standby starts its controllers only then. */
-async function hasRestarted(
-  store: UndoStore,
-  { deletionEndRevision, deletionEndTime = "" }: ControllerManagerNeed,
-  { key, modRevision, holder, spec }: ManagerLease,
-  time: Time,
-): Promise<boolean> {
-  if (holder !== "manager") return false;
-  const earlier = await readLease(store, key, deletionEndRevision);
+/** Returns whether the Lease has another leader than it had earlier. A standby starts its controllers only when it takes the Lease. */
+function hasRestarted(earlier: ManagerLease | undefined, { holder, spec }: ManagerLease): boolean {
+  if (earlier === undefined || holder !== "manager") return false;
   // A leader keeps its `acquireTime` across a pause that was cancelled.
-  if (earlier !== undefined)
-    return (
-      earlier.spec.holderIdentity !== spec.holderIdentity && earlier.spec.acquireTime !== spec.acquireTime
-    );
-  // Only times remain after a compaction. The manager's clock may be ahead, so a second clock has to agree.
-  const acquiredMs = Date.parse(spec.acquireTime ?? "");
-  const heldMs = Date.parse(spec.renewTime ?? "") - acquiredMs;
-  const renewed = (await store.stampOf(key, modRevision))?.time;
-  const renewedMs = renewed === undefined ? time.wallMs() : Date.parse(renewed);
-  return Math.min(acquiredMs, renewedMs - heldMs) > Date.parse(deletionEndTime);
+  return earlier.spec.holderIdentity !== spec.holderIdentity && earlier.spec.acquireTime !== spec.acquireTime;
 }
 
 /** In k3s, a manager that loses its Lease ends the process that also runs etcd. */

@@ -15,7 +15,7 @@ import {
   type State,
 } from "../change-sets/state.ts";
 import type { UndoStep } from "../key-rules/planner.ts";
-import { isSameNamespace } from "../kube-objects/key.ts";
+import { isSameNamespace, releaseRecordOf } from "../kube-objects/key.ts";
 
 /** The time within which an object is removed after its mark, unless a finalizer delays that. */
 const MARK_MS_MAX = 30_000;
@@ -29,7 +29,6 @@ const CBC_BLOCK_BYTES = 16;
 const FOREGROUND_BYTES = { min: 32, max: 34 };
 /** Helm writes a record when an installation begins and when it ends. */
 const INSTALL_WRITES = 2;
-const HELM_RECORD = /^(.+\/sh\.helm\.release\.v1\.[^/]+\.v)(\d+)$/;
 
 export interface Evidence {
   /** The updates that preceded the removal, newest first. */
@@ -46,8 +45,8 @@ export interface Evidence {
 
 /** Returns the key of the next revision of a Helm release, or undefined if a key is not that of a release's record. */
 export function nextReleaseKeyOf(key: ByteString): ByteString | undefined {
-  const [, start, number] = HELM_RECORD.exec(key) ?? [];
-  return start === undefined ? undefined : (`${start}${Number(number) + 1}` as ByteString);
+  const record = releaseRecordOf(key);
+  return record && (`${record.release}${record.number + 1}` as ByteString);
 }
 
 export function unmarkedVersionOf(

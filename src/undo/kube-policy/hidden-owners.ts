@@ -2,6 +2,7 @@
 
 import { type HistoryStore, Missing } from "../../history/index.ts";
 import type { Span } from "../../lib/api/change-query.ts";
+import type { ByteString } from "../../lib/text/byte-string.ts";
 import { msBetween, readableKeysAround } from "../change-sets/cascades.ts";
 import {
   hasFinalizer,
@@ -20,12 +21,15 @@ import { type Candidate, joinRemarks, kept, type Verdict } from "./object-rules.
 /** The time within which the garbage collector usually deletes the dependents of an owner. */
 const COLLECTION_MS = 30_000;
 
-/** Returns the removals of the possible owners of each encrypted object. Helm's records have no owners. */
+/** The removals of the possible owners of each encrypted object, by its key. */
+export type HiddenOwners = ReadonlyMap<ByteString, readonly ObjectChange[]>;
+
+/** Reads the possible owners of the objects to write. Helm's records have no owners. */
 export async function readHiddenOwners(
   store: HistoryStore,
   writes: readonly Candidate[],
   since: Span,
-): Promise<Map<Candidate, ObjectChange[]>> {
+): Promise<HiddenOwners> {
   const encrypted = writes.filter(({ step, wanted }) => wanted?.encryptionKey && !nextReleaseKeyOf(step.key));
   if (encrypted.length === 0) return new Map();
   const [time] = encrypted.flatMap(({ removal }) => removal?.stamp.time ?? []).sort();
@@ -52,7 +56,7 @@ export async function readHiddenOwners(
       owner.revision >= Math.max(written, isDeletion ? 0 : since.from)
     );
   };
-  return new Map(encrypted.map((each) => [each, removals.filter((owner) => mayOwn(owner, each))]));
+  return new Map(encrypted.map((each) => [each.step.key, removals.filter((owner) => mayOwn(owner, each))]));
 }
 
 /** Revises the verdict of a write, given the possible owners that stay deleted. */

@@ -3,7 +3,7 @@
 import { coverOf, type HistoryStore, limitedTo, Missing } from "../../history/index.ts";
 import type { Span } from "../../lib/api/change-query.ts";
 import { compare } from "../../lib/text/byte-string.ts";
-import { beginsDeletion, isLive, jobOf, objectChanges, type State, uidOf } from "../change-sets/state.ts";
+import { beginsDeletion, isLive, objectChanges, uidOf } from "../change-sets/state.ts";
 import { isTransient } from "../kube-objects/key.ts";
 import type { Candidate } from "./object-rules.ts";
 
@@ -15,10 +15,8 @@ export async function readLastVersions(
 ): Promise<void> {
   const open = new Map(
     candidates
-      .filter((candidate) => {
-        const state = identityOf(candidate);
-        return (uidOf(state) || state?.encryptionKey) && !isLive(candidate.current);
-      })
+      .filter(({ location }) => !isTransient(location.resource))
+      .filter(({ wanted, current }) => (uidOf(wanted) || wanted?.encryptionKey) && !isLive(current))
       .map((candidate) => [candidate.step.key, candidate]),
   );
   if (open.size === 0) return;
@@ -27,7 +25,7 @@ export async function readLastVersions(
   // The plan reports the later revisions that cannot be read.
   for await (const change of objectChanges(store, { keys, ...since }, new Missing())) {
     const candidate = open.get(change.key);
-    if (candidate === undefined || uidOf(change.before) !== uidOf(identityOf(candidate))) continue;
+    if (candidate === undefined || uidOf(change.before) !== uidOf(candidate.wanted)) continue;
     const isEncrypted = candidate.wanted?.encryptionKey !== undefined;
     candidate.lastStored ??= change.after ?? change.before;
     if (!beginsDeletion(change)) continue;
@@ -36,10 +34,4 @@ export async function readLastVersions(
     open.delete(change.key);
     if (open.size === 0) return;
   }
-}
-
-/** Of the transient objects, only the pods of Jobs matter, even those that the chosen changes have created. */
-function identityOf({ location: { resource }, wanted, last }: Candidate): State | undefined {
-  if (!isTransient(resource)) return wanted;
-  return jobOf(last) && last;
 }

@@ -10,7 +10,6 @@ import {
   isReplaceable,
   isSameContent,
   isSameObject,
-  jobOf,
   type ObjectChange,
   ownersOf,
   type State,
@@ -27,18 +26,6 @@ import {
   type Location,
 } from "../kube-objects/key.ts";
 import type { KeyAction, StepRemarks } from "../plan/plan.ts";
-
-/** The resources that own no volume and run no pod. The deletion of no other object is ever suggested. */
-const harmlessResources = new Set([
-  "configmaps",
-  "secrets",
-  "ingresses",
-  "networkpolicies",
-  "roles",
-  "rolebindings",
-]);
-
-const JOB_FINALIZER = "batch.kubernetes.io/job-tracking";
 
 /** What the chosen changes ask for. */
 export interface Intent extends Pick<StepRemarks, "remark" | "isLoss" | "keptAuthors"> {
@@ -60,8 +47,6 @@ export interface Candidate extends Intent {
   /** The step that another program's key would get. */
   readonly step: UndoStep;
   readonly location: Location;
-  /** True if the prefix is not known to be that of a cluster. kubectl would then act on another object. */
-  readonly mayBeCopy: boolean;
   readonly current: State | undefined;
   /** The last version of a deleted object, whether or not its change is chosen. */
   lastStored?: State | undefined;
@@ -70,8 +55,14 @@ export interface Candidate extends Intent {
 }
 
 /** An `ignored` object is maintained by Kubernetes, and is named only if the plan has nothing else. */
-export interface Verdict extends Pick<StepRemarks, "remark" | "isLoss" | "command"> {
+export interface Verdict extends Pick<StepRemarks, "remark" | "isLoss"> {
   readonly action: Exclude<KeyAction, "delete" | "leased"> | "ignored";
+}
+
+export interface Decision extends Candidate {
+  verdict: Verdict;
+  /** The position in the order of the writes, lowest first. It is set once the relations have been examined. */
+  rank?: number | undefined;
 }
 
 export function kept({ location, wanted, current }: Candidate, remark: string): Verdict {
@@ -86,10 +77,7 @@ export function verdictFor(candidate: Candidate, overwrites: boolean, isExplicit
   if (isDerived(location, wanted ?? current) && !(isDeletion && isLive(wanted)) && !isExplicit)
     return { action: "ignored" };
   if (wanted === undefined)
-    return {
-      ...kept(candidate, "undo never deletes an object, because that would bypass its finalizers"),
-      command: candidate.mayBeCopy ? undefined : deleteCommandFor(candidate),
-    };
+    return kept(candidate, "undo never deletes an object, because that would bypass its finalizers");
   if (isMarked(wanted)) return kept(candidate, "its earlier version is marked for deletion");
   if (!holdsObject(candidate.step.key, wanted.value))
     return kept(candidate, "its earlier value is not an object");
@@ -176,45 +164,10 @@ function hasEnded(job: State | undefined): boolean {
   return /Complete|Failed/.test(textAt(job, "status.conditions.type"));
 }
 
-/** Returns whether an unfinished Job has used up its `activeDeadlineSeconds`. A suspended one gets a new start time. */
-export function isPastDeadline(job: State | undefined, wallMs: number): boolean {
-  const durationMs = 1_000 * Number(textAt(job, "spec.activeDeadlineSeconds"));
-  const isActive = !hasEnded(job) && textAt(job, "spec.suspend") !== "true";
-  return isActive && durationMs > 0 && Date.parse(textAt(job, "status.startTime")) + durationMs <= wallMs;
-}
-
 function podCountOf(job: State | undefined, result: "succeeded" | "failed"): number {
   return (
     Number(textAt(job, `status.${result}`)) + valuesAt(job, `status.uncountedTerminatedPods.${result}`).length
   );
-}
-
-/** Returns whether a Job has failed, or will once its controller has counted its pods. */
-export function hasFailed(job: State | undefined): boolean {
-  return (
-    /Fail/.test(textAt(job, "status.conditions.type")) ||
-    podCountOf(job, "failed") > Number(textAt(job, "spec.backoffLimit"))
-  );
-}
-
-/** Returns the owner of a pod that was deleted before it had finished, if that is a Job. */
-export function jobOfLostPod({ location, lastDeletion }: Candidate) {
-  const pod = lastDeletion?.before;
-  const isLost = location.resource === "pods" && !/Succeeded|Failed/.test(textAt(pod, "status.phase"));
-  return isLost ? jobOf(pod) : undefined;
-}
-
-/** Returns whether a Job exceeds its `backoffLimit` only because of some deleted pods. A Job that ends by itself deletes its pods too. */
-export function failsWithout(job: State | undefined, pods: readonly Candidate[]): boolean {
-  const conditions = ["type", "reason"].map((field) => textAt(job, `status.conditions.${field}`)).join();
-  if (/Complete|Success|DeadlineExceeded/.test(conditions)) return false;
-  // The controller lists a failed pod, removes its finalizer, and then moves it from the list to the count.
-  const known = new Set(valuesAt(job, "status.uncountedTerminatedPods.failed"));
-  const pending = pods.filter(
-    ({ current }) => hasFinalizer(current, JOB_FINALIZER) && !known.has(uidOf(current) ?? ""),
-  );
-  const excess = podCountOf(job, "failed") + pending.length - Number(textAt(job, "spec.backoffLimit"));
-  return excess > 0 && excess <= pods.length;
 }
 
 /** Returns what to check after a write. */
@@ -242,8 +195,12 @@ function remarkFor({
     isLive(current) &&
     generation !== textAt(current, "metadata.generation") &&
     observed.includes(Number(generation));
+  const isUnfinishedJob =
+    resource === "jobs" && !textAt(wanted, "status.conditions.type").includes("Complete");
   return joinRemarks(
     remark,
+    isUnfinishedJob &&
+      "it had not completed, and keeps its old start time and failures; if it does not run, create a new Job",
     isRollingOut &&
       "if a pod of the undone version is not ready, delete that pod, because a StatefulSet does not replace it",
     seemsReconciled &&
@@ -272,8 +229,13 @@ export function withSafeVersion(candidate: Candidate): Candidate {
   return { ...candidate, wanted: latest, remark, isLoss: !isSameContent(candidate.wanted, latest) };
 }
 
+/** Joins remarks, each of which can be a result of this function, without repetitions. */
 export function joinRemarks(...remarks: (string | false | undefined)[]): string | undefined {
-  return remarks.filter(Boolean).join("; also, ") || undefined;
+  const separator = "; also, ";
+  return (
+    [...new Set(remarks.flatMap((remark) => (remark ? remark.split(separator) : [])))].join(separator) ||
+    undefined
+  );
 }
 
 export function erasesOnRelease(volume: State | undefined): boolean {
@@ -285,13 +247,4 @@ function isErased({ current, wanted, lastStored }: Candidate): boolean {
   // Kubernetes marks an object that has finalizers. Without a mark, the key was deleted directly, which leaves the data.
   const isDirect = isLive(lastStored) && valuesAt(lastStored, "metadata.finalizers").length > 0;
   return current === undefined && erasesOnRelease(lastStored ?? wanted) && !isDirect;
-}
-
-/** Any object can be the owner of a claim, so the command leaves the dependents. */
-function deleteCommandFor({ location, current }: Candidate): string | undefined {
-  const { resource, namespace, name } = location;
-  const isPlain = [namespace, name].every((word) => /^\w[\w.:-]*$/.test(word ?? ""));
-  return harmlessResources.has(resource) && isPlain && !isReplaceable(location, current)
-    ? `kubectl delete ${resource} ${name} --namespace ${namespace} --cascade=orphan`
-    : undefined;
 }

@@ -1,6 +1,6 @@
 /** Applies the policy for Kubernetes' objects to the steps of an undo or a rollback. DESIGN.md lists its rules. */
 
-import { type HistoryStore, keySetOf, Missing, UNKNOWN_AUTHOR, UndoError } from "../../history/index.ts";
+import { keySetOf, Missing, UNKNOWN_AUTHOR, UndoError, type UndoStore } from "../../history/index.ts";
 import type { Span } from "../../lib/api/change-query.ts";
 import {
   beginsDeletion,
@@ -15,16 +15,16 @@ import {
   uidOf,
 } from "../change-sets/state.ts";
 import type { UndoStep } from "../key-rules/planner.ts";
-import { DEFINITIONS, keyOfNamespace, type Location, locate, USUAL_PREFIXES } from "../kube-objects/key.ts";
+import { DEFINITIONS, type Location, locate } from "../kube-objects/key.ts";
 import { type Decoder, loadDecoder } from "../kube-objects/object.ts";
 import type { ControllerManagerNeed } from "../plan/plan.ts";
 import { isWrite } from "../plan/plan.ts";
-import { readVersions } from "../plan/reads.ts";
-import { systemTime } from "./controller-manager.ts";
+import { readHiddenOwners } from "./hidden-owners.ts";
 import { readLastVersions } from "./last-versions.ts";
-import { type Candidate, jobOfLostPod, verdictFor, withLaterEdit, withSafeVersion } from "./object-rules.ts";
+import { readManifestTest } from "./manifests.ts";
+import { type Candidate, type Decision, verdictFor, withLaterEdit, withSafeVersion } from "./object-rules.ts";
 import type { ObjectSteps } from "./object-steps.ts";
-import { type Decision, type RelationOptions, Relations } from "./relations.ts";
+import { type RelationOptions, Relations } from "./relations.ts";
 import { folderOf, readSurroundings } from "./surroundings.ts";
 
 /** The resources besides the usual owners whose deletion makes kube-controller-manager delete other objects. */
@@ -39,12 +39,12 @@ export interface PolicyResult {
 }
 
 export class KubernetesPolicy {
-  readonly #store: HistoryStore;
+  readonly #store: UndoStore;
   readonly #objects: ObjectSteps;
   readonly #options: RelationOptions;
   #ignored: UndoStep | undefined;
 
-  constructor(store: HistoryStore, objects: ObjectSteps, options: PolicyOptions) {
+  constructor(store: UndoStore, objects: ObjectSteps, options: PolicyOptions) {
     this.#store = store;
     this.#objects = objects;
     this.#options = { ...options, isExplicit: objects.intents.isExplicit };
@@ -75,10 +75,10 @@ export class KubernetesPolicy {
 
   async #decideTaken(decoder: Decoder, since: Span): Promise<PolicyResult> {
     const { overwrites = false, isExplicit = false } = this.#options;
-    const foreign = await this.#foreignPrefixes();
+    const keys = this.#objects.taken.map(({ step }) => step.key);
+    const areManifests = await readManifestTest(this.#store, keys);
     const isManifest = ({ key, wanted, current }: UndoStep) =>
-      foreign.has((locate(key) as Location).prefix) &&
-      [wanted, current].every((version) => version === undefined || version.value.startsWith("{"));
+      areManifests(key, wanted?.value, current?.value);
     const manifests = this.#objects.taken.filter(({ step }) => isManifest(step));
     const candidates = this.#objects.taken
       .filter(({ step }) => !isManifest(step))
@@ -92,7 +92,6 @@ export class KubernetesPolicy {
           current,
           wanted,
           last: wanted,
-          mayBeCopy: foreign.has(location.prefix),
           isDeletion: !isLive(current),
           ...intent,
         };
@@ -105,10 +104,10 @@ export class KubernetesPolicy {
         (candidate): Decision => ({ ...candidate, verdict: verdictFor(candidate, overwrites, isExplicit) }),
       );
     const writes = decisions.filter(({ verdict }) => isWrite(verdict.action));
-    const examined = [...writes, ...decisions.filter(jobOfLostPod)];
-    const surroundings = await readSurroundings(this.#store, decoder, examined, since);
+    const hiddenOwners = await readHiddenOwners(this.#store, writes, since);
+    const surroundings = await readSurroundings(this.#store, decoder, decisions, hiddenOwners, since);
     const relations = new Relations(decisions, surroundings, this.#options);
-    relations.apply(systemTime.wallMs());
+    relations.apply();
     await this.#assertDefinitionsAreQuiet(writes, since);
     this.#ignored = decisions.find(({ verdict }) => verdict.action === "ignored")?.step ?? this.#ignored;
     return {
@@ -131,17 +130,6 @@ export class KubernetesPolicy {
           { kind: "stillDeleting" },
           `kube-apiserver is still deleting the resources of ${change.location.resource}, and an undo cannot stop that; nothing was written`,
         );
-  }
-
-  /** Returns the unusual prefixes that lack the namespace `default`, which every cluster has. */
-  async #foreignPrefixes(): Promise<Set<string>> {
-    const prefixes = new Set(this.#objects.taken.flatMap(({ step }) => locate(step.key)?.prefix ?? []));
-    const taken = new Set(this.#objects.taken.map(({ step }) => step.key));
-    const items = [...prefixes]
-      .map((prefix) => ({ prefix, key: keyOfNamespace(prefix, "default") }))
-      .filter(({ prefix, key }) => !USUAL_PREFIXES.includes(prefix) && !taken.has(key));
-    const versions = await readVersions(this.#store, items);
-    return new Set(items.filter((_, index) => versions[index] === undefined).map(({ prefix }) => prefix));
   }
 }
 
@@ -189,5 +177,5 @@ function managerNeedOf(
   const end = restored
     .flatMap(({ removal }) => removal ?? [])
     .reduce((left, right) => (left.revision > right.revision ? left : right));
-  return { prefix, deletionEndRevision: end.revision, deletionEndTime: end.stamp.time };
+  return { prefix, deletionEndRevision: end.revision };
 }

@@ -10,28 +10,16 @@ import {
   textAt,
   uidOf,
 } from "../change-sets/state.ts";
-import { containerKeysOf, keyOf, keyOfNamespace, locate, ownerKeysOf } from "../kube-objects/key.ts";
+import { containerKeysOf, keyOfNamespace, locate, releaseRecordOf } from "../kube-objects/key.ts";
 import { isWrite } from "../plan/plan.ts";
+import { recordsByRelease, releaseVerdictFor } from "./helm-releases.ts";
 import { verdictWithout } from "./hidden-owners.ts";
-import {
-  type Candidate,
-  erasesOnRelease,
-  failsWithout,
-  hasFailed,
-  isPastDeadline,
-  jobOfLostPod,
-  kept,
-  type Verdict,
-} from "./object-rules.ts";
-import { allocationsOf, boundKeyOf, folderOf, replicaClaimsOf, type Surroundings } from "./surroundings.ts";
+import { accountLinkOf, boundKeyOf, replicaClaimsOf, scaledSetOf } from "./links.ts";
+import { type Decision, erasesOnRelease, joinRemarks, kept, type Verdict } from "./object-rules.ts";
+import { allocationsOf, folderOf, type Surroundings } from "./surroundings.ts";
+import { type Outlook, volumeRemarkFor } from "./volume-remarks.ts";
 
 const NAMED_CLAIMS_MAX = 10;
-
-export interface Decision extends Candidate {
-  verdict: Verdict;
-  /** The position in the order of the writes, lowest first. It is set once the relations have been examined. */
-  rank?: number;
-}
 
 export interface RelationOptions {
   readonly overwrites?: boolean | undefined;
@@ -44,29 +32,43 @@ export interface RelationOptions {
 export class Relations {
   readonly #byKey: ReadonlyMap<ByteString, Decision>;
   readonly #byUid: ReadonlyMap<string | undefined, Decision>;
+  readonly #releases: ReadonlyMap<ByteString, readonly Decision[]>;
   readonly #surroundings: Surroundings;
   readonly #options: RelationOptions;
 
   constructor(decisions: readonly Decision[], surroundings: Surroundings, options: RelationOptions) {
     this.#byKey = new Map(decisions.map((decision) => [decision.step.key, decision]));
     this.#byUid = new Map(decisions.map((decision) => [uidOf(decision.wanted), decision]));
+    this.#releases = recordsByRelease(decisions);
     this.#surroundings = surroundings;
     this.#options = options;
   }
 
   /** Revises the verdicts of the writes, and ranks each after those that it depends on. */
-  apply(wallMs: number): void {
-    for (const decision of this.#byKey.values()) this.#examine(decision);
-    for (const decision of this.#byKey.values()) {
-      if (!isWrite(decision.verdict.action)) continue;
-      const remark =
-        this.#volumeProblem(decision) ?? this.#jobProblem(decision) ?? deadlineProblem(decision, wallMs);
-      if (remark !== undefined) decision.verdict = { ...decision.verdict, remark, isLoss: true };
-      // Until a namespace exists, kube-apiserver rejects writes to it. No controller can then replace an object that is yet to come.
+  apply(): void {
+    const decisions = [...this.#byKey.values()];
+    let writes = decisions.filter(({ verdict }) => isWrite(verdict.action));
+    // Within a cycle, a write is approved before those that it depends on. Each write that is kept therefore causes another round.
+    for (let count = -1; count !== writes.length;) {
+      count = writes.length;
+      for (const decision of writes) decision.rank = undefined;
+      for (const decision of writes) this.#examine(decision);
+      writes = writes.filter(({ verdict }) => isWrite(verdict.action));
+    }
+    // Until a namespace exists, kube-apiserver rejects writes to it. No controller can then replace an object that is yet to come.
+    for (const decision of writes)
       if (decision.location.resource === "namespaces" && decision.current === undefined)
         decision.rank = Number.MAX_SAFE_INTEGER;
+    const outlook: Outlook = {
+      stateOf: (key) => this.#stateAfter(key),
+      isSkipped: (key) => ["kept", "conflict"].includes(this.#byKey.get(key)?.verdict.action ?? ""),
+    };
+    for (const decision of decisions) {
+      const { verdict } = decision;
+      const remark = volumeRemarkFor(decision, outlook);
+      if (remark !== undefined)
+        decision.verdict = { ...verdict, remark: joinRemarks(verdict.remark, remark), isLoss: true };
     }
-    this.#reportLostPods();
   }
 
   /** Returns whether the deletion of one of an object's owners is chosen too. */
@@ -81,15 +83,28 @@ export class Relations {
     const obstacle =
       this.#missingContainer(decision) ??
       this.#missingOwner(decision) ??
+      this.#missingAccount(decision) ??
       this.#missingClaim(decision) ??
       this.#missingReplicaClaim(decision) ??
+      this.#missingReplica(decision) ??
       this.#oldEncryptionKey(decision) ??
       this.#takenAllocation(decision);
-    decision.verdict = obstacle === undefined ? this.#checkHiddenOwners(decision) : kept(decision, obstacle);
+    decision.verdict =
+      obstacle === undefined
+        ? (this.#checkRelease(decision) ?? this.#checkHiddenOwners(decision))
+        : kept(decision, obstacle);
+  }
+
+  #checkRelease({ step }: Decision): Verdict | undefined {
+    const { release } = releaseRecordOf(step.key) ?? {};
+    return (
+      release &&
+      releaseVerdictFor(this.#releases.get(release) ?? [], this.#surroundings.newRecords.get(release))
+    );
   }
 
   #checkHiddenOwners(decision: Decision): Verdict {
-    const missing = (this.#surroundings.hiddenOwners.get(decision) ?? []).filter(
+    const missing = (this.#surroundings.hiddenOwners.get(decision.step.key) ?? []).filter(
       ({ key, before }) => !this.#willExist(key, uidOf(before) ?? "", decision),
     );
     return verdictWithout(missing, decision, decision.verdict, this.#options.overwrites === true);
@@ -128,7 +143,7 @@ export class Relations {
     if (owners.length === 0) return undefined;
     const living = owners.filter((owner) => {
       const chosen = this.#byUid.get(owner.uid);
-      const keys = chosen ? [chosen.step.key] : ownerKeysOf(location, owner);
+      const keys = chosen ? [chosen.step.key] : this.#surroundings.ownerKeysOf(location, owner);
       const isStillOwned = isLive(current) && ownersOf(current).some(({ uid }) => uid === owner.uid);
       return isStillOwned || keys.some((key) => this.#willExist(key, owner.uid, decision));
     });
@@ -143,6 +158,13 @@ export class Relations {
     const isCleanup =
       isDerived(location, wanted) && !this.hasDeletedOwner(decision) && !this.#options.isExplicit;
     return isCleanup ? "its owner was not deleted, so this counts as routine cleanup" : undefined;
+  }
+
+  #missingAccount(decision: Decision): string | undefined {
+    const account = accountLinkOf(decision);
+    return account === undefined || this.#willExist(account.key, account.uid, decision)
+      ? undefined
+      : `its ServiceAccount ${account.name} is deleted or has another UID, so Kubernetes would delete this token`;
   }
 
   #missingClaim(decision: Decision): string | undefined {
@@ -183,6 +205,18 @@ export class Relations {
     return `${problem}; ${advice}, or apply its manifest if you do not need the data`;
   }
 
+  /** A StatefulSet that stays scaled down would give the claim to its pod again. */
+  #missingReplica({ location, wanted, current }: Decision): string | undefined {
+    const link = isOwnedByPod(wanted) ? undefined : scaledSetOf(location, current);
+    if (link === undefined) return undefined;
+    const set = this.#stateAfter(link.key);
+    const end = Number(textAt(set, "spec.ordinals.start")) + Number(textAt(set, "spec.replicas"));
+    const deletesClaims = textAt(set, "spec.persistentVolumeClaimRetentionPolicy.whenScaled") === "Delete";
+    return isLive(set) && deletesClaims && link.ordinal >= end
+      ? `its StatefulSet ${link.name} stays scaled down, so Kubernetes deletes this claim when its pod ends`
+      : undefined;
+  }
+
   #oldEncryptionKey({ location, wanted }: Decision): string | undefined {
     const used = wanted?.encryptionKey;
     const latest = this.#surroundings.encryptionKeys.get(folderOf(location)) ?? used;
@@ -203,55 +237,6 @@ export class Relations {
     for (const allocation of allocations) holders.set(location.prefix + allocation, key);
     return undefined;
   }
-
-  /** The deletion of a namespace, and `kubectl delete all`, remove the pods first, which their Job counts as failures. */
-  #jobProblem({ location: { prefix, resource, namespace = "" }, wanted }: Decision): string | undefined {
-    if (resource !== "jobs" || !hasFailed(wanted)) return undefined;
-    const deletion = this.#byKey.get(keyOfNamespace(prefix, namespace))?.lastDeletion;
-    const revision = wanted?.modRevision ?? 0;
-    const isLostPod = (pod: Decision) =>
-      jobOfLostPod(pod)?.uid === uidOf(wanted) && (pod.lastDeletion?.revision ?? 0) < revision;
-    return (deletion && deletion.revision < revision) || [...this.#byKey.values()].some(isLostPod)
-      ? "it failed after its pods were deleted, and does not start again; to run it, create a new Job"
-      : undefined;
-  }
-
-  /** A Job need not be in the plan, because a namespace's deletion removes it only after its pods have ended. */
-  #reportLostPods(): void {
-    const podsByJob = new Map<string, Decision[]>();
-    for (const pod of this.#byKey.values()) {
-      const uid = jobOfLostPod(pod)?.uid;
-      if (uid === undefined) continue;
-      if (!podsByJob.has(uid)) podsByJob.set(uid, []);
-      podsByJob.get(uid)?.push(pod);
-    }
-    for (const [uid, pods] of podsByJob) {
-      if (this.#byUid.get(uid)?.verdict.isLoss) continue;
-      const [pod] = pods as [Decision];
-      const name = jobOfLostPod(pod)?.name ?? "";
-      const job = this.#stateAfter(keyOf({ ...pod.location, resource: "jobs", name }));
-      if (!isLive(job) || uidOf(job) !== uid || !failsWithout(job, pods)) continue;
-      const remark = `its Job ${name} counts this deletion as a failure, and has no retry left; to run it, create a new Job`;
-      pod.verdict = { action: "kept", remark, isLoss: true };
-    }
-  }
-
-  #volumeProblem(decision: Decision): string | undefined {
-    const key = decision.location.resource === "persistentvolumeclaims" ? boundKeyOf(decision) : undefined;
-    if (key === undefined || isLive(decision.current)) return undefined;
-    const volume = this.#stateAfter(key);
-    const isBeingErased = erasesOnRelease(volume) && textAt(volume, "status.phase") === "Released";
-    const isTaken = !["", uidOf(decision.wanted)].includes(textAt(volume, "spec.claimRef.uid"));
-    if (volume === undefined || isBeingErased || isTaken)
-      return "its volume is gone or belongs to another claim, so it has no data; restore the data from a backup";
-    return isLive(volume) ? undefined : "its volume is still terminating; undo that deletion too";
-  }
-}
-
-function deadlineProblem({ location, wanted }: Decision, wallMs: number): string | undefined {
-  return location.resource === "jobs" && isPastDeadline(wanted, wallMs)
-    ? "its activeDeadlineSeconds have passed since its old start time, so it fails immediately; to run it, create a new Job"
-    : undefined;
 }
 
 /** The name comes from a key, so it is checked before it becomes a part of a command. */

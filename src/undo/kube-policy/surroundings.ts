@@ -7,24 +7,20 @@ import {
   limitedTo,
   Missing,
   readChanges,
+  type UndoStore,
 } from "../../history/index.ts";
 import type { Span } from "../../lib/api/change-query.ts";
 import { type ByteString, compare } from "../../lib/text/byte-string.ts";
-import {
-  isLive,
-  type ObjectChange,
-  objectChanges,
-  ownersOf,
-  type State,
-  stateOf,
-  textAt,
-  valuesAt,
-} from "../change-sets/state.ts";
-import { containerKeysOf, keyOf, keyOfNamespace, type Location, ownerKeysOf } from "../kube-objects/key.ts";
+import { objectChanges, ownersOf, type State, stateOf, valuesAt } from "../change-sets/state.ts";
+import { containerKeysOf, keyOf, keyOfNamespace, type Location } from "../kube-objects/key.ts";
 import type { Decoder } from "../kube-objects/object.ts";
+import { isWrite } from "../plan/plan.ts";
 import { readVersions } from "../plan/reads.ts";
-import { readHiddenOwners } from "./hidden-owners.ts";
-import type { Candidate } from "./object-rules.ts";
+import { readNewRecords } from "./helm-releases.ts";
+import type { HiddenOwners } from "./hidden-owners.ts";
+import { accountLinkOf, boundKeyOf, replicaClaimsOf, scaledSetOf, volumeKeyOf } from "./links.ts";
+import type { Candidate, Decision } from "./object-rules.ts";
+import { type OwnerKeys, readOwnerKeys } from "./owner-keys.ts";
 
 /** The fields whose values only one object of a resource can have, with their names in messages. */
 const allocatedFields = new Map<string, Record<string, string>>([
@@ -40,13 +36,12 @@ const allocatedFields = new Map<string, Record<string, string>>([
   ["nodes", { "spec.podCIDRs": "pod range" }],
 ]);
 
-/** Number of a StatefulSet's claims that are checked. */
-const CHECKED_CLAIMS_MAX = 1_000;
-
 export interface Surroundings {
-  /** The removals of the possible owners of each encrypted object. */
-  readonly hiddenOwners: ReadonlyMap<Candidate, readonly ObjectChange[]>;
-  /** The current states of the containers, owners, claims and volumes of the objects to write. */
+  readonly hiddenOwners: HiddenOwners;
+  readonly ownerKeysOf: OwnerKeys;
+  /** The lowest number of the records that each Helm release has got since its chosen changes. */
+  readonly newRecords: ReadonlyMap<ByteString, number>;
+  /** The current states of the containers, owners, accounts, claims and volumes of the objects. */
   readonly states: ReadonlyMap<ByteString, State | undefined>;
   /** The keys of the claims that StatefulSets have not created yet. */
   readonly unusedClaims: ReadonlySet<ByteString>;
@@ -67,43 +62,6 @@ export function allocationsOf({ resource }: Location, state: State | undefined):
 
 export function folderOf({ prefix, resource }: Location): ByteString {
   return keyOf({ prefix, resource, name: "" });
-}
-
-/** Returns the key of a claim's volume, or of a volume's claim. */
-export function boundKeyOf({ location: { prefix, resource }, wanted }: Candidate): ByteString | undefined {
-  const [volume, namespace, name] = ["volumeName", "claimRef.namespace", "claimRef.name"].map((path) =>
-    textAt(wanted, `spec.${path}`),
-  );
-  if (resource === "persistentvolumeclaims" && volume)
-    return keyOf({ prefix, resource: "persistentvolumes", name: volume });
-  if (resource !== "persistentvolumes" || !name) return undefined;
-  return keyOf({ prefix, resource: "persistentvolumeclaims", namespace, name });
-}
-
-/**
- * Returns the claims of the replicas that a write of a StatefulSet would start. `isCertain` is true if that replica once ran. The status
- * does not count the replicas whose pods were deleted first, so the others may have had claims too.
- */
-export function replicaClaimsOf({ location, wanted, current }: Candidate) {
-  if (location.resource !== "statefulsets") return [];
-  const numberAt = (path: string) => Number(textAt(wanted, path));
-  const runningCount = isLive(current) ? Number(textAt(current, "spec.replicas")) : 0;
-  const templates = valuesAt(wanted, "spec.volumeClaimTemplates.metadata.name");
-  const length = Math.min(
-    numberAt("spec.replicas") - runningCount,
-    Math.floor(CHECKED_CLAIMS_MAX / templates.length),
-  );
-  const firstOrdinal = numberAt("spec.ordinals.start") + runningCount;
-  return templates.flatMap((template) =>
-    Array.from({ length }, (_, index) => ({
-      key: keyOf({
-        ...location,
-        resource: "persistentvolumeclaims",
-        name: `${template}-${location.name}-${firstOrdinal + index}`,
-      }),
-      isCertain: runningCount + index < (numberAt("status.replicas") || 1),
-    })),
-  );
 }
 
 /** Returns the absent claims that were not removed since their StatefulSets were created. A removal can precede the chosen changes. */
@@ -137,25 +95,37 @@ async function readUnusedClaims(
  *   and so was every object whose encryption key was rotated.
  */
 export async function readSurroundings(
-  store: HistoryStore,
+  store: UndoStore,
   decoder: Decoder,
-  writes: readonly Candidate[],
+  decisions: readonly Decision[],
+  hiddenOwners: HiddenOwners,
   since: Span,
 ): Promise<Surroundings> {
-  const hiddenOwners = await readHiddenOwners(store, writes, since);
-  const related = writes.flatMap((candidate) => [
-    keyOfNamespace(candidate.location.prefix, "default"),
-    ...containerKeysOf(candidate.location),
-    ...ownersOf(candidate.wanted ?? candidate.last).flatMap((owner) =>
-      ownerKeysOf(candidate.location, owner),
-    ),
-    ...(hiddenOwners.get(candidate) ?? []).map(({ key }) => key),
-    ...[boundKeyOf(candidate) ?? []].flat(),
-    ...replicaClaimsOf(candidate).map(({ key }) => key),
+  const writes = decisions.filter(({ verdict }) => isWrite(verdict.action));
+  const ownerKeysOf = await readOwnerKeys(store, decoder, writes);
+  const states = new Map<ByteString, State | undefined>();
+  const read = async (keys: readonly (ByteString | undefined)[]): Promise<void> => {
+    const items = [...new Set(keys)].flatMap((key) => (key === undefined || states.has(key) ? [] : { key }));
+    const versions = await readVersions(store, items);
+    for (const [index, { key }] of items.entries()) states.set(key, stateOf(decoder, versions[index]));
+  };
+  // The result also describes the volumes of the objects that are not written.
+  const open = decisions.filter(({ verdict }) => !["unchanged", "ignored"].includes(verdict.action));
+  const claims = open.flatMap(replicaClaimsOf).map(({ key }) => key);
+  await read([
+    ...writes.flatMap((candidate) => [
+      keyOfNamespace(candidate.location.prefix, "default"),
+      ...containerKeysOf(candidate.location),
+      ...ownersOf(candidate.wanted).flatMap((owner) => ownerKeysOf(candidate.location, owner)),
+      ...(hiddenOwners.get(candidate.step.key) ?? []).map(({ key }) => key),
+      accountLinkOf(candidate)?.key,
+      scaledSetOf(candidate.location, candidate.current)?.key,
+    ]),
+    ...open.map(boundKeyOf),
+    ...claims,
   ]);
-  const items = [...new Set(related)].map((key) => ({ key }));
-  const versions = await readVersions(store, items);
-  const states = new Map(items.map(({ key }, index) => [key, stateOf(decoder, versions[index])]));
+  await read(claims.map((key) => volumeKeyOf(key, states.get(key))));
+  const newRecords = await readNewRecords(store, decisions, since);
   const unusedClaims = await readUnusedClaims(store, writes, states, since.to);
 
   const holders = new Map<string, ByteString>();
@@ -166,7 +136,15 @@ export async function readSurroundings(
         wanted?.encryptionKey !== undefined || allocationsOf(location, wanted).length > 0,
     )
     .map(({ location }) => folderOf(location));
-  const surroundings = { states, hiddenOwners, unusedClaims, holders, encryptionKeys };
+  const surroundings = {
+    states,
+    hiddenOwners,
+    ownerKeysOf,
+    newRecords,
+    unusedClaims,
+    holders,
+    encryptionKeys,
+  };
   if (prefixes.length === 0) return surroundings;
   const seen = new Set<ByteString>();
   // The plan reports the later revisions that cannot be read.

@@ -19,6 +19,8 @@ interface BatchLimits {
  * Calls `send` with consecutive batches of `items`, one at a time. A server does not publish its limits, so
  * batches start within the default limits, and are halved if the server rejects one as too large. The rejection
  * of a single item is thrown.
+ *
+ * @param areJoined - Returns whether two adjacent items belong in one batch. They are separated only if their run exceeds a batch.
  */
 export async function inBatches<T>(
   failureOf: HistoryStore["failureOf"],
@@ -26,6 +28,7 @@ export async function inBatches<T>(
   sizeBytesOf: (item: T) => number,
   send: (batch: readonly T[]) => Promise<void>,
   countMax: number = limits.txnOpsMax,
+  areJoined: (left: T, right: T) => boolean = () => false,
 ): Promise<void> {
   let batchLimits: BatchLimits = { countMax, bytesMax: BATCH_BYTES };
   const iterator = items[Symbol.iterator]();
@@ -34,7 +37,8 @@ export async function inBatches<T>(
   for (;;) {
     fillQueue(queue, iterator, sizeBytesOf, batchLimits);
     if (queue.length === 0) return;
-    const { count, bytes } = measureBatch(queue, sizeBytesOf, batchLimits);
+    const fitting = measureBatch(queue, sizeBytesOf, batchLimits);
+    const count = countBeforeRun(queue, fitting.count, areJoined);
     try {
       await send(queue.slice(0, count));
       queue.splice(0, count);
@@ -43,13 +47,13 @@ export async function inBatches<T>(
       if (count === 1 || (kind !== "tooMany" && kind !== "tooLarge")) throw error;
       batchLimits = {
         ...batchLimits,
-        ...(kind === "tooMany" ? { countMax: count >> 1 } : { bytesMax: bytes >> 1 }),
+        ...(kind === "tooMany" ? { countMax: fitting.count >> 1 } : { bytesMax: fitting.bytes >> 1 }),
       };
     }
   }
 }
 
-/** Reads items until the queue has enough for a batch. It reads no further, because all items may not fit in memory. */
+/** Reads items until the queue has enough for a batch, and the next item. It reads no further, because all items may not fit in memory. */
 function fillQueue<T>(
   queue: T[],
   iterator: Iterator<T>,
@@ -57,12 +61,23 @@ function fillQueue<T>(
   { countMax, bytesMax }: BatchLimits,
 ): void {
   let queuedBytes = queue.reduce((sum, item) => sum + sizeBytesOf(item), 0);
-  while (queue.length < countMax && queuedBytes <= bytesMax) {
+  while (queue.length <= countMax && queuedBytes <= bytesMax) {
     const next = iterator.next();
     if (next.done) return;
     queue.push(next.value);
     queuedBytes += sizeBytesOf(next.value);
   }
+}
+
+/** Shortens a batch that would end within a run of joined items, unless it starts with that run. */
+function countBeforeRun<T>(
+  queue: readonly T[],
+  count: number,
+  areJoined: (left: T, right: T) => boolean,
+): number {
+  let end = count;
+  while (end > 0 && end < queue.length && areJoined(queue[end - 1] as T, queue[end] as T)) end--;
+  return end || count;
 }
 
 /** Returns the number and the size of the items in the next batch. The first item is included even if it is too large. */

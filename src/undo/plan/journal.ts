@@ -4,7 +4,14 @@ import type { ClusterPoint } from "../../history/index.ts";
 import type { Span } from "../../lib/api/change-query.ts";
 import { splitOperation } from "../../lib/api/stamp.ts";
 import { countText } from "../../lib/text/format.ts";
-import { isWrite, type KeyAction, type NumberedStep, type Plan, type Step } from "./plan.ts";
+import {
+  isWrite,
+  type KeyAction,
+  type NumberedStep,
+  type Plan,
+  type Step,
+  type StepRemarks,
+} from "./plan.ts";
 import { type Writes, withRevision } from "./writes.ts";
 
 /**
@@ -25,6 +32,7 @@ const outcomes: readonly Outcome[] = [
   "leased",
   "conflict",
   "unknown",
+  "kept",
 ];
 
 /** Returns the outcome with a code. An invalid code is "unknown", because that makes no claim about the key. */
@@ -50,6 +58,12 @@ export interface JournalEntry {
   readonly conditions?: readonly (readonly [index: number, modRevision: number])[];
 }
 
+/** What replaces a part of a step after the plan was made again. */
+export interface Amendment extends StepRemarks {
+  /** Set if the step is no longer written. */
+  readonly action?: "unchanged" | "conflict" | "kept";
+}
+
 export class Journal {
   readonly plan: Plan;
   /** The transaction that may have been applied, or may still be applied. */
@@ -65,6 +79,7 @@ export class Journal {
   /** The outcome of each step that the plan would write, as a position in `outcomes`. */
   readonly #codes: Uint8Array;
   readonly #conditions = new Map<number, number>();
+  readonly #amendments = new Map<number, Amendment>();
 
   constructor(plan: Plan) {
     this.plan = plan;
@@ -91,6 +106,19 @@ export class Journal {
     this.onEntry(entry);
   }
 
+  /** Changes an open step. That is not passed to `onEntry`, because a resumed plan is made again for the state of that time. */
+  amend(index: number, amendment: Amendment): void {
+    this.#amendments.set(index, amendment);
+    if (amendment.action !== undefined) this.#codes[index] = outcomes.indexOf(amendment.action);
+  }
+
+  /** Returns a step with its present condition and remarks. */
+  latest(step: NumberedStep): NumberedStep {
+    const [modRevision, amendment] = [this.#conditions.get(step.index), this.#amendments.get(step.index)];
+    if (modRevision === undefined && amendment === undefined) return step;
+    return { ...step, ...amendment, modRevision: modRevision ?? step.modRevision };
+  }
+
   /** Makes the steps with an unknown outcome open again. */
   reopenUnknown(): void {
     const reopened: [number, Outcome][] = [];
@@ -105,10 +133,7 @@ export class Journal {
   }
 
   *openSteps(): Generator<NumberedStep> {
-    for (const step of this.plan) {
-      const modRevision = this.#conditions.get(step.index);
-      if (this.isOpen(step)) yield modRevision === undefined ? step : { ...step, modRevision };
-    }
+    for (const step of this.plan) if (this.isOpen(step)) yield this.latest(step);
   }
 
   /** Yields each step of the plan with what has happened to it. */
@@ -116,7 +141,7 @@ export class Journal {
     const inFlight = new Set(this.sent?.indexes);
     for (const step of this.plan) {
       const outcome = isWrite(step.action) ? outcomeOf(this.#codes[step.index]) : step.action;
-      yield [step, inFlight.has(step.index) ? "unknown" : outcome];
+      yield [this.latest(step), inFlight.has(step.index) ? "unknown" : outcome];
     }
   }
 

@@ -39,8 +39,6 @@ export interface StepRemarks {
   readonly remark?: string | undefined;
   /** True if no controller will make up for what the remark describes. */
   readonly isLoss?: boolean | undefined;
-  /** The kubectl command that does what the step has left out. */
-  readonly command?: string | undefined;
 }
 
 /** A key of a plan, which is either written or skipped. */
@@ -62,8 +60,6 @@ export interface ControllerManagerNeed {
   /** The start of the cluster's keys, such as `/registry/`. */
   readonly prefix: ByteString;
   readonly deletionEndRevision?: number | undefined;
-  /** In RFC 3339 format. */
-  readonly deletionEndTime?: string | undefined;
 }
 
 export class Plan implements Iterable<NumberedStep> {
@@ -83,10 +79,13 @@ export class Plan implements Iterable<NumberedStep> {
   length = 0;
   /** Set if a running kube-controller-manager could delete the restored objects again. */
   controllerManager: ControllerManagerNeed | undefined;
+  /** True for an undo and a rollback, to which the policy for Kubernetes applies. */
+  isUndo = false;
   readonly #puts: List<Step>;
   readonly #deletions: List<Step>;
   #writeBytes = 0;
   #createsObject = false;
+  #writesObject = false;
 
   constructor(lists: Lists, base: ClusterPoint) {
     this.lists = lists;
@@ -104,6 +103,11 @@ export class Plan implements Iterable<NumberedStep> {
     return !this.#createsObject && this.controllerManager === undefined;
   }
 
+  /** True if the policy for Kubernetes has approved writes of the plan, which can then depend on each other. */
+  get restoresObjects(): boolean {
+    return this.isUndo && this.#writesObject;
+  }
+
   /** The default limit of writes in a transaction. The guard on the controller manager's Lease uses one of the conditions. */
   get batchCountMax(): number {
     return limits.txnOpsMax - (this.controllerManager ? 1 : 0);
@@ -119,6 +123,7 @@ export class Plan implements Iterable<NumberedStep> {
     const plan = new Plan(lists, this.base);
     plan.counts.unchanged = this.counts.unchanged;
     plan.controllerManager = this.controllerManager;
+    plan.isUndo = this.isUndo;
     for (const step of steps) plan.addStep(step);
     return plan;
   }
@@ -128,7 +133,9 @@ export class Plan implements Iterable<NumberedStep> {
     (step.after === undefined ? this.#deletions : this.#puts).push(step);
     this.counts[step.action]++;
     this.length++;
-    this.#createsObject ||= step.action === "create" && holdsObject(step.key, step.after);
+    const isObject = isWrite(step.action) && holdsObject(step.key, step.after);
+    this.#writesObject ||= isObject;
+    this.#createsObject ||= isObject && step.action === "create";
     if (isWrite(step.action)) this.#writeBytes += sizeBytesOf(step);
   }
 

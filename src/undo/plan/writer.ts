@@ -1,7 +1,8 @@
 /**
  * Writes a plan, one transaction at a time. Each write requires that its key is still in the state that the plan
  * has for it. If a condition fails, the changed keys are skipped and the others are sent again. Because of these
- * conditions, a transaction with an unknown outcome can be sent again too.
+ * conditions, a transaction with an unknown outcome can be sent again too. Steps that depend on each other are left to
+ * a {@link StepPolicy}.
  */
 
 import {
@@ -40,12 +41,24 @@ export class OversizedStepError extends Error {
 
 /** Keeps another program from reversing the writes of a plan. The writer repeats each call after a temporary failure. */
 export interface WriteGuard {
-  /** Called before the first new transaction. It can update the conditions in the journal. */
+  /** Called before the first new transaction. */
   before(): Promise<void>;
   /** Sends a transaction, and can add a condition to it. */
   commit(send: (condition?: KeyCondition) => Promise<Committed>): Promise<Committed>;
   /** Called after the last transaction. */
   after(): Promise<void>;
+}
+
+/** Decides about the steps that are only safe together with others. */
+export interface StepPolicy {
+  /** Returns the group of each step that belongs in one transaction with others, by the step's index. A group has ascending indexes. */
+  groups(): Promise<ReadonlyMap<number, readonly NumberedStep[]>>;
+  /**
+   * Plans the open steps again for the present state, and records the result in the journal.
+   * @param failed - The steps whose conditions have failed.
+   * @returns Those of them that the policy does not cover.
+   */
+  replan(failed: readonly NumberedStep[]): Promise<readonly NumberedStep[]>;
 }
 
 export interface WriterOptions extends WriteLabel {
@@ -72,12 +85,13 @@ export async function writeSteps(
   journal: Journal,
   options: WriterOptions,
   guard?: WriteGuard,
+  policy?: StepPolicy,
 ): Promise<void> {
   assert(
     guard !== undefined || journal.plan.controllerManager === undefined,
     "a plan that a controller manager can reverse has no guard",
   );
-  await new Writer(store, journal, options, guard).run();
+  await new Writer(store, journal, options, guard, policy).run();
 }
 
 class Writer {
@@ -85,15 +99,23 @@ class Writer {
   readonly #journal: Journal;
   readonly #options: WriterOptions;
   readonly #guard: WriteGuard | undefined;
+  readonly #policy: StepPolicy | undefined;
   /** The highest revision that the cluster is known to have reached. */
   #revision: number;
 
-  constructor(store: UndoStore, journal: Journal, options: WriterOptions, guard: WriteGuard | undefined) {
+  constructor(
+    store: UndoStore,
+    journal: Journal,
+    options: WriterOptions,
+    guard: WriteGuard | undefined,
+    policy: StepPolicy | undefined,
+  ) {
     this.#store = store;
     this.#journal = journal;
     this.#options = options;
     this.#revision = journal.reached.revision;
     this.#guard = guard;
+    this.#policy = policy;
   }
 
   async run(): Promise<void> {
@@ -104,14 +126,19 @@ class Writer {
     await this.#retrying(async () => this.#guard?.before());
     if (this.#options.isStale) await this.#retrying(() => this.#skipStale());
     if (journal.sent) await inBatches(this.#store.failureOf, this.#sentSteps(), sizeBytesOf, write);
+    // What a step depends on can change without a failed condition, and a part of the plan may have been left out.
+    if (this.#options.isStale || journal.plan.controllerManager)
+      await this.#retrying(async () => this.#policy?.replan([]));
+    const groups = await this.#retrying(async () => (await this.#policy?.groups()) ?? new Map());
     try {
       await this.#retrying(() => this.#assertLargestFits());
       await inBatches(
         this.#store.failureOf,
-        journal.openSteps(),
+        inGroups(journal.openSteps(), groups),
         sizeBytesOf,
         write,
         journal.plan.batchCountMax,
+        (left, right) => groups.has(left.index) && groups.get(left.index) === groups.get(right.index),
       );
     } catch (error) {
       // A transaction with an unknown outcome must be settled before another is sent, which `resume` does.
@@ -141,12 +168,12 @@ class Writer {
     return [...filter(this.#journal.openSteps(), ({ index }) => indexes.has(index))];
   }
 
-  async #retrying(work: () => Promise<unknown>): Promise<void> {
+  async #retrying<T>(work: () => Promise<T>): Promise<T> {
     const { stop, retryMs } = this.#options;
     let deadlineMs: number | undefined;
     for (;;) {
       try {
-        return void (await work());
+        return await work();
       } catch (error) {
         deadlineMs ??= performance.now() + retryMs;
         if (
@@ -162,11 +189,11 @@ class Writer {
     }
   }
 
-  /** Writes the open steps of a batch. Each round that does not end the loop skips at least one key. */
+  /** Writes the open steps of a batch. Each round that does not end the loop skips a key, or uses up one of its new plans. */
   async #write(batch: readonly NumberedStep[]): Promise<void> {
     const journal = this.#journal;
     for (;;) {
-      const steps = batch.filter((step) => journal.isOpen(step));
+      const steps = batch.filter((step) => journal.isOpen(step)).map((step) => journal.latest(step));
       const isRepeated = journal.sent !== undefined;
       if (steps.length === 0 || (isRepeated && (await this.#settle(steps)))) return;
       this.#options.stop.throwIfAborted();
@@ -180,7 +207,8 @@ class Writer {
       const mayBeOwn = isRepeated || (Boolean(this.#options.operation) && changed?.length === steps.length);
       if (mayBeOwn && (await this.#settle(steps, isRepeated))) return;
       journal.record({});
-      await (changed ? this.#skip(changed) : this.#skipEndedLeases(steps));
+      if (changed) await this.#skip((await this.#policy?.replan(changed)) ?? changed);
+      else await this.#skipEndedLeases(steps);
     }
   }
 
@@ -302,6 +330,17 @@ class Writer {
     } catch (error) {
       throw this.#store.failureOf(error).kind === "tooLarge" ? new OversizedStepError(largest, error) : error;
     }
+  }
+}
+
+/** Yields each group at the position of its last step, because whatever its steps depend on precedes that. */
+function* inGroups(
+  steps: Iterable<NumberedStep>,
+  groups: ReadonlyMap<number, readonly NumberedStep[]>,
+): Generator<NumberedStep> {
+  for (const step of steps) {
+    const group = groups.get(step.index) ?? [step];
+    if (group.at(-1)?.index === step.index) yield* group;
   }
 }
 

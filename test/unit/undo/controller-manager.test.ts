@@ -107,11 +107,7 @@ describe("undo under Kubernetes' controller manager", () => {
   let need: ControllerManagerNeed;
 
   const endDeletion = () => {
-    need = {
-      prefix,
-      deletionEndRevision: cluster.revision,
-      deletionEndTime: timeAt(cluster.second).toISOString(),
-    };
+    need = { prefix, deletionEndRevision: cluster.revision };
   };
   async function start(settings: Partial<Cluster> = {}): Promise<void> {
     cluster = Object.assign(new Cluster(), settings);
@@ -138,6 +134,7 @@ describe("undo under Kubernetes' controller manager", () => {
   function planOf(steps: readonly Step[]): Plan {
     const plan = new Plan(listsInMemory(2 ** 24), { clusterId: "1", timelineId: "t1", revision: 1 });
     plan.controllerManager = need;
+    plan.isUndo = true;
     return plan.withSteps(steps);
   }
   const write = (steps: readonly Step[], controllerManager?: Clearance) =>
@@ -167,12 +164,12 @@ describe("undo under Kubernetes' controller manager", () => {
       });
     }
 
-    it("recognizes only a real restart if the Lease's history is gone and the manager's clock is ahead", async () => {
-      await start({ managerSkewSeconds: HOUR });
+    it("neither accepts nor advises a restart if the Lease's history is gone", async () => {
       need = { ...need, deletionEndRevision: 0 };
-      await assert.rejects(check(), inState("running"));
       await restart();
-      assert.equal(await check(), "restarted");
+      await assert.rejects(check(), {
+        problem: { kind: "controllerManager", state: "running", isRestartEnough: false },
+      });
     });
 
     it("accepts no restart for several transactions, or during the deletion", async () => {

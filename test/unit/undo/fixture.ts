@@ -175,6 +175,10 @@ export class MemoryStore implements UndoStore {
     return keys.map((key) => this.#lastOf(key, revision)?.after);
   }
 
+  async listKeys(prefix: ByteString) {
+    return bytes(...Object.keys(this.state()).filter((key) => key.startsWith(prefix)));
+  }
+
   async isAlive(lease: string) {
     return lease !== "dead";
   }

@@ -10,7 +10,7 @@ const custom = (kind: string, name: string, spec = {}) =>
   JSON.stringify({ apiVersion: "example.com/v1", kind, metadata: { name, uid: "1" }, spec });
 
 describe("questionFor", () => {
-  it("names every resource and namespace of Kubernetes, however many objects precede it", async () => {
+  it("names every object of Kubernetes, however many precede it", async () => {
     const { action, details } = await questionFor([
       ...Array.from({ length: 300 }, (_, index) => creation(`/registry/configmaps/shop/item-${index}`)),
       creation("/registry/configmaps/other/kube-root-ca.crt"),
@@ -23,12 +23,37 @@ describe("questionFor", () => {
     assert.equal(action, "create 306 keys");
     assert.deepEqual(details, [
       "create     ConfigMap other/kube-root-ca.crt",
-      "create     ConfigMap shop/item-0 and 299 more",
+      ...Array.from({ length: 300 }, (_, index) => `create     ConfigMap shop/item-${index}`).sort(),
       "create     Namespace shop",
       "create     Region north",
       "create     Secret shop/password",
       "create     Service shop/web",
       "create     Widget shop/blue",
+    ]);
+  });
+
+  it("counts the derived objects, unless the plan writes no other", async () => {
+    const metadata = { uid: "2", ownerReferences: [{ kind: "Deployment", uid: "1" }] };
+    const value = JSON.stringify({ apiVersion: "apps/v1", kind: "ReplicaSet", metadata });
+    const derived = ["a", "b"].map((name) => creation(`/registry/replicasets/shop/${name}`, value));
+    assert.deepEqual((await questionFor([...derived, creation("/registry/deployments/shop/web")])).details, [
+      "create     Deployment shop/web",
+      "create     2 objects that Kubernetes maintains",
+    ]);
+    assert.deepEqual((await questionFor(derived)).details, [
+      "create     ReplicaSet shop/a",
+      "create     ReplicaSet shop/b",
+    ]);
+  });
+
+  it("names every kept object, and gives their common reason once", async () => {
+    const names = [..."abcdefghij"];
+    const kept = names.map(
+      (name) => ({ ...creation(`/registry/secrets/shop/${name}`), action: "kept", remark: "why" }) as Step,
+    );
+    assert.deepEqual((await questionFor(kept)).details, [
+      ...names.map((name) => `kept       Secret shop/${name}`),
+      "             each of these 10: why",
     ]);
   });
 

@@ -139,7 +139,7 @@ export const POD = "pods/shop/db-0";
 /** Returns a cluster in which a custom resource owns a StatefulSet, which owns a Secret. */
 export function clusterWithOperator(prefix?: string): Cluster {
   return new Cluster(prefix)
-    .create(DEFINITION)
+    .create(DEFINITION, { spec: { names: { kind: "Proxy" } } })
     .create(PROXY, { apiVersion: "example.com/v1", kind: "Proxy" })
     .createOwned(SET, PROXY)
     .update(SET, { apiVersion: "apps/v1", kind: "StatefulSet" })

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { toErrorReport } from "../../../../src/tools/cli/errors/error-report.ts";
 import type { Step } from "../../../../src/undo/index.ts";
+import { bytes } from "../fixture.ts";
 import {
   Cluster,
   clusterWithOperator,
@@ -244,7 +245,7 @@ describe("the policy for Kubernetes", () => {
         const cluster = make();
         const state = cluster.state();
         const { steps, isComplete } = await cluster.undo(`${cluster.from}`, { overwrites: true });
-        assert.deepEqual([cluster.state(), isComplete, steps[0]?.command], [state, false, undefined]);
+        assert.deepEqual([cluster.state(), isComplete], [state, false]);
         assert.match(steps[0]?.remark ?? "", reason);
       });
   });
@@ -274,11 +275,6 @@ describe("the policy for Kubernetes", () => {
     const cluster = new Cluster().create(SETTINGS).beginMistake().put(SETTINGS, "oops");
     await cluster.undoPeriod();
     assert.deepEqual(cluster.state(), cluster.good);
-  });
-
-  it("suggests deleting a created ConfigMap without its dependents", async () => {
-    const { steps } = await new Cluster().beginMistake().create(SETTINGS).undoPeriod();
-    assert.equal(steps[0]?.command, "kubectl delete configmaps settings --namespace shop --cascade=orphan");
   });
 
   it("names an erased volume and its claim", async () => {
@@ -687,17 +683,6 @@ describe("the policy for Kubernetes", () => {
     );
   });
 
-  it("is incomplete if the deletion of its namespace has made a Job fail, but not if it had failed before", async () => {
-    const failed = { status: { uncountedTerminatedPods: { failed: ["pod"] } } };
-    const running = (backoffLimit: number) => new Cluster().create(JOB, { spec: { backoffLimit } });
-    const results = [
-      running(0).beginMistake().mark(NAMESPACE).update(JOB, failed),
-      running(6).beginMistake().mark(NAMESPACE).update(JOB, failed),
-      running(0).update(JOB, failed).beginMistake().mark(NAMESPACE),
-    ].map(async (cluster) => (await cluster.remove(JOB, NAMESPACE).undoDeletions()).isComplete);
-    assert.deepEqual(await Promise.all(results), [false, true, true]);
-  });
-
   it("says what to do if a controller may not act on an undone edit", async () => {
     const observed = (generation: number) => ({
       metadata: { generation },
@@ -774,78 +759,135 @@ describe("the policy for Kubernetes", () => {
     assert.deepEqual([isComplete, cluster.state()], [true, cluster.good]);
   });
 
-  it("is incomplete if a Job has failed because its running pod was deleted before it", async () => {
+  it("restores a Job that had not completed with a remark, and a completed one without", async () => {
+    const remarks = [[], [{ type: "Failed" }], [{ type: "Complete" }]].map(async (conditions) => {
+      const cluster = new Cluster().create(JOB, { status: { conditions } }).beginMistake().remove(JOB);
+      const result = await cluster.undoDeletions();
+      assert.deepEqual([cluster.state(), result.isComplete], [cluster.good, true]);
+      return /create a new Job/.test(remarkOf(result, JOB));
+    });
+    assert.deepEqual(await Promise.all(remarks), [true, true, false]);
+  });
+
+  it("finds an owner outside the plan by the names in its definition", async () => {
+    const owner = "example.com/octopodes/shop/paul";
     const cluster = new Cluster()
-      .create(JOB, { kind: "Job", spec: { backoffLimit: 0 } })
-      .createOwned(POD, JOB);
-    cluster
-      .beginMistake()
-      .mark(POD)
-      .update(JOB, { status: { failed: 1 } })
-      .remove(POD, JOB);
-    const result = await cluster.undoDeletions();
-    assert.equal(result.isComplete, false);
-    assert.match(remarkOf(result, JOB), /does not start again/);
+      .create("apiextensions.k8s.io/customresourcedefinitions/octopodes.example.com", {
+        spec: { names: { kind: "Octopus" } },
+      })
+      .create(owner, { apiVersion: "example.com/v1", kind: "Octopus" })
+      .createOwned(SETTINGS, owner);
+    const { isComplete } = await cluster.beginMistake().remove(SETTINGS).undoDeletions();
+    assert.deepEqual([isComplete, cluster.state()], [true, cluster.good]);
   });
 
-  it("is incomplete if the deadline of an unfinished Job has passed", async () => {
-    const startTime = "2020-01-01T00:00:00Z";
-    const results = [
-      { spec: { activeDeadlineSeconds: 600 }, status: { startTime } },
-      { spec: { activeDeadlineSeconds: 1e10 }, status: { startTime } },
-      { spec: { activeDeadlineSeconds: 600, suspend: true }, status: { startTime } },
-      { spec: { activeDeadlineSeconds: 600 }, status: { startTime, conditions: [{ type: "Complete" }] } },
-      { status: { startTime } },
-    ].map(
-      async (job) =>
-        (await new Cluster().create(JOB, job).beginMistake().remove(JOB).undoDeletions()).isComplete,
-    );
-    assert.deepEqual(await Promise.all(results), [false, true, true, true, true]);
+  describe("with a claim that was created again", () => {
+    const rows: Record<string, [RegExp, (cluster: Cluster) => Cluster]> = {
+      retained: [
+        /old volume disk is Released with the reclaim policy Retain/,
+        (cluster) => cluster.update(VOLUME, { status: { phase: "Released" } }),
+      ],
+      erased: [
+        /old volume disk is gone/,
+        (cluster) =>
+          cluster
+            .update(VOLUME, { spec: { persistentVolumeReclaimPolicy: "Delete" } })
+            .mark(VOLUME)
+            .remove(VOLUME),
+      ],
+      taken: [
+        /old volume disk belongs to the claim other/,
+        (cluster) => cluster.update(VOLUME, { spec: { claimRef: { name: "other", uid: "other" } } }),
+      ],
+    };
+    for (const [state, [remark, change]] of Object.entries(rows))
+      it(`names its old volume if that is ${state}`, async () => {
+        const cluster = change(withVolume("Retain").beginMistake().remove(CLAIM)).create(CLAIM);
+        assert.match(remarkOf(await cluster.undo(`${cluster.from}`), CLAIM), remark);
+      });
   });
 
-  describe("with a Job whose pod was deleted, but that was not deleted itself", () => {
-    const withoutPod = (backoffLimit: number) =>
-      new Cluster()
-        .create(JOB, { apiVersion: "batch/v1", kind: "Job", spec: { backoffLimit } })
-        .createOwned(POD, JOB)
-        .update(POD, { metadata: { finalizers: ["batch.kubernetes.io/job-tracking"] } })
-        .beginMistake()
-        .mark(NAMESPACE, POD);
-    const counting = { status: { uncountedTerminatedPods: { failed: ["uid-3"] } } };
-    const counted = (cluster: Cluster, conditions: object[] = []) =>
-      cluster
-        .update(POD, { metadata: { finalizers: [] } })
-        .update(JOB, { status: { failed: 1, conditions } });
-    const states = (backoffLimit: number) => [
-      withoutPod(backoffLimit),
-      withoutPod(backoffLimit).update(JOB, counting),
-      counted(withoutPod(backoffLimit)),
-      counted(withoutPod(backoffLimit)).remove(POD),
-    ];
+  describe("with a ServiceAccount and its token", () => {
+    const ACCOUNT = "serviceaccounts/shop/ci";
+    function withToken(): Cluster {
+      const cluster = new Cluster().create(ACCOUNT);
+      const annotations = {
+        "kubernetes.io/service-account.name": "ci",
+        "kubernetes.io/service-account.uid": cluster.objectAt(ACCOUNT).metadata.uid,
+      };
+      return cluster.create(SECRET, {
+        type: "kubernetes.io/service-account-token",
+        metadata: { annotations },
+      });
+    }
 
-    it("is incomplete if the Job has no retry left, whether or not it has counted the pod", async () => {
-      for (const cluster of states(0)) {
-        const result = await cluster.undoDeletions();
-        assert.equal(result.isComplete, false);
-        assert.match(remarkOf(result, POD), /Job migrate.*create a new Job/);
+    for (const isEncrypted of [false, true])
+      it(`restores both from one entry if the token is ${isEncrypted ? "encrypted" : "readable"}`, async () => {
+        const cluster = isEncrypted ? new Cluster().create(ACCOUNT).put(SECRET, encrypted("a")) : withToken();
+        const { ids } = await cluster.beginMistake().remove(ACCOUNT, SECRET).entries();
+        const { isComplete } = await cluster.undo(ids[0]);
+        assert.deepEqual([ids.length, isComplete, cluster.state()], [1, true, cluster.good]);
+      });
+
+    it("restores no token for an account that was created again", async () => {
+      const result = await withToken().beginMistake().remove(ACCOUNT, SECRET).create(ACCOUNT).undoDeletions();
+      assert.equal(result.plan.writeCount, 0);
+      assert.match(remarkOf(result, SECRET), /would delete this token/);
+    });
+  });
+
+  for (const isEncrypted of [false, true])
+    describe(`with the ${isEncrypted ? "encrypted" : "readable"} records of a Helm release`, () => {
+      const record = (number: number, name = "shop") => `secrets/shop/sh.helm.release.v1.${name}.v${number}`;
+      function add(cluster: Cluster, ...paths: string[]): Cluster {
+        for (const path of paths)
+          if (isEncrypted) cluster.put(path, encrypted(`${cluster.revision}`));
+          else cluster.create(path);
+        return cluster;
       }
-    });
+      const old = [record(8), record(9)];
+      const uninstalled = () =>
+        add(new Cluster(), ...old)
+          .beginMistake()
+          .remove(...old);
 
-    it("names the Job in a rollback, and in the undo of a period that includes the pod's creation", async () => {
-      for (const cluster of states(0)) {
-        assert.match(remarkOf({ steps: await cluster.rollbackSteps() }, POD), /Job migrate/);
-        cluster.from -= 2;
-        assert.match(remarkOf(await cluster.undoPeriod(), POD), /Job migrate/);
-      }
-    });
+      it("lists their deletion as one entry, which restores them all", async () => {
+        const cluster = uninstalled();
+        const { ids } = await cluster.entries();
+        await cluster.undo(ids[0]);
+        assert.deepEqual([ids.length, cluster.state()], [1, cluster.good]);
+      });
 
-    it("is complete if the Job has a retry left, or has deleted the pod because it had failed", async () => {
-      const expired = counted(withoutPod(0), [{ type: "Failed", reason: "DeadlineExceeded" }]);
-      const failedByItself = counted(withoutPod(0)).update(JOB, { status: { failed: 2 } });
-      for (const cluster of [...states(1), expired, failedByItself])
-        assert.equal((await cluster.undoDeletions()).isComplete, true);
+      for (const number of [1, 8])
+        it(`restores none if a new installation has the revision ${number}`, async () => {
+          const { plan, isComplete } = await add(uninstalled(), record(number)).undoDeletions({
+            overwrites: true,
+          });
+          assert.deepEqual([plan.writeCount, isComplete], [0, false]);
+        });
+
+      it("restores them although a release with a longer name was installed", async () => {
+        const { plan, isComplete } = await add(uninstalled(), record(1, "shop.v2")).undoDeletions();
+        assert.deepEqual([plan.writeCount, isComplete], [2, true]);
+      });
+
+      it("restores the rest after an earlier undo has restored a part", async () => {
+        const cluster = uninstalled();
+        await cluster.undoPeriod({}, { prefixes: bytes(cluster.prefix + record(8)) });
+        assert.equal(cluster.valueAt(record(9)), undefined);
+        await cluster.undo(`${cluster.from + 1}`);
+        assert.deepEqual(cluster.state(), cluster.good);
+      });
+
+      it("is complete without a record that an upgrade has pruned", async () => {
+        const cluster = add(new Cluster(), ...old)
+          .create(SETTINGS)
+          .beginMistake()
+          .remove(record(8), SETTINGS);
+        const { plan, isComplete } = await add(cluster, record(10)).undoDeletions();
+        assert.deepEqual([plan.writeCount, isComplete], [1, true]);
+      });
     });
-  });
 
   it("writes the claims that a StatefulSet owns only after it, and not without it", async () => {
     const claims = [0, 1].map((ordinal) => `persistentvolumeclaims/shop/data-db-${ordinal}`);
@@ -872,6 +914,6 @@ describe("the policy for Kubernetes", () => {
     const cluster = new Cluster("/backup/").remove("namespaces/default").beginMistake().create(SETTINGS);
     assert.deepEqual([(await cluster.undoPeriod()).isComplete, cluster.state()], [true, cluster.good]);
     const { steps } = await cluster.beginMistake().put(SECRET, encrypted("a")).undoPeriod();
-    assert.deepEqual([steps[0]?.action, steps[0]?.command], ["kept", undefined]);
+    assert.equal(steps[0]?.action, "kept");
   });
 });
