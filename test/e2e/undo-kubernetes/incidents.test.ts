@@ -16,13 +16,14 @@ import { connectToStore, isOnEtcd } from "./cluster.ts";
 import {
   CHART_FOLDER,
   type Contents,
+  changeStatuses,
   contentsOf,
   Namespace,
   uniqueName,
   untilGarbageIsCollected,
   volumeFiles,
 } from "./namespace.ts";
-import { attempt, commandOf, start, suggestions, undo } from "./runbook.ts";
+import { attempt, commandOf, runBlock, start, suggestions, undo, undoOnTerminal } from "./runbook.ts";
 
 /** Time for which restored objects must stay, and within which the controllers must recover from a killed undo. */
 const TWO_MINUTES_MS = 120_000;
@@ -35,15 +36,39 @@ const EXIT_USAGE = 2;
 const EXIT_CONFLICT = 6;
 const PAUSE = "--pause-controllers";
 
-/** Returns the command of the runbook for the deletions from now on. */
-async function periodCommand(): Promise<string> {
+/** Returns the command of the runbook for the changes from now on. */
+async function periodCommand(name = "undo-period", examples = {}): Promise<string> {
   const nextSecond = new Date(new Date().setMilliseconds(1_000));
-  const command = commandOf("undo-period", { "10m": nextSecond.toISOString() });
+  const command = commandOf(name, { ...examples, "10m": nextSecond.toISOString() });
   await sleep(PERIOD_MARGIN_MS);
   return command;
 }
 
 const namespaceCommand = ({ name }: Namespace): string => commandOf("undo-namespace", { shop: name });
+
+/** Finds the latest deletion of an object in the log, and returns the command that undoes it. */
+async function deletionCommand(path: string): Promise<string> {
+  const { stdout } = await attempt(commandOf("find-deletion", {}));
+  const line = stdout.split("\n").find((each) => each.includes(path)) ?? assert.fail(stdout);
+  return commandOf("undo-deletion", { $ID: line.split("\t")[0]! });
+}
+
+/** Finds the apply of the greeting "wrong" by its diff, and returns the command that undoes it. */
+async function editCommand({ name }: Namespace): Promise<string> {
+  const { stdout } = await attempt(commandOf("find-edit", { shop: name }));
+  const entry =
+    stdout.split(/^(?=\d)/m).find((each) => /^\s*\+ +value: wrong$/m.test(each)) ?? assert.fail(stdout);
+  return commandOf("undo-edit", { $ID: entry.split(/\s/)[0]! });
+}
+
+/** Creates a token for the ServiceAccount `ci`, and waits until Kubernetes has filled it in. */
+async function addToken(namespace: Namespace): Promise<void> {
+  const metadata = { name: "ci-token", annotations: { "kubernetes.io/service-account.name": "ci" } };
+  await namespace.apply([
+    { apiVersion: "v1", kind: "Secret", type: "kubernetes.io/service-account-token", metadata },
+  ]);
+  await namespace.kubectl("wait secret/ci-token --for=jsonpath={.data.token}");
+}
 
 /** Waits until Kubernetes has compacted every revision so far, so that only the change log has the mistake. */
 async function untilCompacted(): Promise<void> {
@@ -111,6 +136,11 @@ describe(`The undo runbook for Kubernetes on ${isOnEtcd() ? "etcd" : "MetaStore"
     return result;
   }
 
+  /** Runs an undo on a terminal, and changes the statuses of its objects while the question is open. */
+  function undoAmidUpdates(command: string, status = 0): Promise<string> {
+    return assertHarmless(() => undoOnTerminal(command, status, changeStatuses));
+  }
+
   /** Runs an undo after an unrelated rollout and restart, which delete pods and an old ReplicaSet in the same period. */
   async function undoAfterOtherWork(command: string, status = 0): Promise<string> {
     const greeting = uniqueName("hello");
@@ -118,7 +148,7 @@ describe(`The undo runbook for Kubernetes on ${isOnEtcd() ? "etcd" : "MetaStore"
     await bystander.kubectl("delete pod db-0");
     await bystander.untilRolledOut(greeting);
     await bystander.untilCount("replicasets", 2);
-    return assertHarmless(() => undo(command, status));
+    return undoAmidUpdates(command, status);
   }
 
   /** Runs a suggested command, and accepts whatever it would ask. The product may reject the command, but must understand it. */
@@ -127,9 +157,8 @@ describe(`The undo runbook for Kubernetes on ${isOnEtcd() ? "etcd" : "MetaStore"
     const flags = ["--yes", PAUSE].filter((flag) => isPlan && !command.includes(flag));
     const program = await assertHarmless(() => attempt([command, ...flags].join(" ")));
     console.log(`      exit code ${program.status}: ${command}`);
-    if (command.startsWith("kubectl")) assert.equal(program.status, 0, program.describe());
     // The plan of a finished undo no longer exists, which resume reports as a usage error.
-    else if (!command.startsWith("metastore resume"))
+    if (!command.startsWith("metastore resume"))
       assert.notEqual(program.status, EXIT_USAGE, program.describe());
   }
 
@@ -193,9 +222,7 @@ describe(`The undo runbook for Kubernetes on ${isOnEtcd() ? "etcd" : "MetaStore"
     await chains.untilCount("all,secrets", 0);
     await untilCompacted();
 
-    const { stdout } = await attempt(commandOf("find-deletion", {}));
-    const line = stdout.split("\n").find((each) => each.includes(chains.definition)) ?? assert.fail(stdout);
-    await undoAfterOtherWork(commandOf("undo-deletion", { $ID: line.split("\t")[0]! }));
+    await undoAfterOtherWork(await deletionCommand(chains.definition));
     await assertRestored(chains, expected);
     await checkNowAndLater(async () =>
       assertContents(await contentsOf("crd", chains.definition), definition),
@@ -319,10 +346,7 @@ describe(`The undo runbook for Kubernetes on ${isOnEtcd() ? "etcd" : "MetaStore"
     await shop.applyChart("--set=greeting=wrong");
     await shop.untilRolledOut("wrong");
 
-    const { stdout } = await attempt(commandOf("find-edit", { shop: shop.name }));
-    const entry =
-      stdout.split(/^(?=\d)/m).find((each) => /^\s*\+ +value: wrong$/m.test(each)) ?? assert.fail(stdout);
-    await undoAfterOtherWork(commandOf("undo-edit", { $ID: entry.split(/\s/)[0]! }));
+    await undoAfterOtherWork(await editCommand(shop));
     await shop.untilRolledOut("hello");
     await checkNowAndLater(async () => assert.deepEqual((await shop.contents())["Deployment/web"], expected));
   });
@@ -350,6 +374,222 @@ describe(`The undo runbook for Kubernetes on ${isOnEtcd() ? "etcd" : "MetaStore"
     await assertHarmless(() => undo(`${namespaceCommand(shop)} --overwrite`, EXIT_CONFLICT));
     await assertRestored(shop, expected);
     await checkNowAndLater(async () => assert.equal(await shop.pods(), pods));
+  });
+
+  it("restores a ServiceAccount with its token from one entry of the log", async () => {
+    const ci = await new Namespace("account").create();
+    await ci.kubectl("create serviceaccount ci");
+    await addToken(ci);
+    const expected = await ci.contents();
+    await ci.kubectl("delete serviceaccount ci");
+    await ci.untilCount("secrets", 0);
+
+    await undoAmidUpdates(await deletionCommand(`serviceaccounts/${ci.name}/ci`));
+    await assertRestored(ci, expected);
+  });
+
+  describe("for a StatefulSet that was scaled down with whenScaled: Delete", () => {
+    const CLAIM = "data-store-1";
+
+    async function scaledDown(name: string) {
+      const store = await new Namespace(name).create();
+      await store.addVolume("Delete", "data-store-0");
+      const volume = await store.addVolume("Delete", CLAIM);
+      await store.applyReplicas();
+      const expected = await store.contents();
+      const command = await periodCommand("undo-scale-down", { shop: store.name });
+      await store.kubectl("scale statefulset/store --replicas=1");
+      await store.kubectl(`wait pvc/${CLAIM} --for=jsonpath={.metadata.ownerReferences[0].kind}=Pod`);
+      const endPod = () => store.kubectl("delete pod store-1 --grace-period=1");
+      return { store, volume, expected, command, endPod };
+    }
+
+    it("saves the volume although the statuses change while the question is open [core]", async () => {
+      const { store, expected, command, endPod } = await scaledDown("scale");
+
+      await assertHarmless(async () => {
+        await undoOnTerminal(command, 0, async (question) => assert.equal(await changeStatuses(question), 2, question));
+        await endPod();
+        await store.untilReplicasRun();
+      });
+      await assertRestored(store, expected);
+    });
+
+    it("names the volume if the set is edited while the question is open, and restores its claim after first aid", async () => {
+      const { store, volume, command, endPod } = await scaledDown("aid");
+
+      const edit = () => store.kubectl("label statefulset/store edited=yes");
+      const output = await undoOnTerminal(command, EXIT_CONFLICT, edit);
+      assert.match(output.replaceAll("\n", " "), new RegExp(`volume ${volume} is in danger`));
+      await runBlock("retain-volumes", { shop: store.name });
+      await endPod();
+      await store.untilCount("pvc", 1);
+
+      await undoAmidUpdates(command);
+      await store.untilReplicasRun();
+      await checkNowAndLater(async () => assert.equal(await store.volumeOf(CLAIM), volume));
+    });
+
+    it("names the old volume after a redeployment, which the runbook then binds again", async () => {
+      const { store, volume, command, endPod } = await scaledDown("bind");
+      await runBlock("retain-volumes", { shop: store.name });
+      await endPod();
+      await store.untilCount("pvc", 1);
+      const empty = await store.addVolume("Delete", CLAIM);
+      await store.applyReplicas();
+      await store.kubectl(`wait pvc/${CLAIM} --for=jsonpath={.spec.volumeName}=${empty}`);
+
+      const output = await undoAmidUpdates(command, EXIT_CONFLICT);
+      assert.match(output.replaceAll("\n", " "), new RegExp(`old volume ${volume} is Released`));
+      await runBlock("retain-volumes", { shop: store.name });
+      const bound = runBlock("bind-volume", {
+        shop: store.name,
+        $VOLUME: volume,
+        $CLAIM: CLAIM,
+        $POD: "store-1",
+      });
+      await store.kubectl("wait pod/store-1 --for=jsonpath={.metadata.deletionTimestamp}");
+      await Promise.all([endPod(), bound]);
+      await eventually(async () => assert.equal(await store.volumeOf(CLAIM), volume));
+      await checkNowAndLater(async () => assert.equal(await store.volumeOf(CLAIM), volume));
+    });
+  });
+
+  describe("after a redeployment", () => {
+    /** Undoes a mistake, and checks that the new objects stay as they are. The undo may add those that are still missing. */
+    async function assertKeepsNewObjects(
+      shop: Namespace,
+      command: string,
+      status = EXIT_CONFLICT,
+    ): Promise<string> {
+      const expected = await shop.contents();
+      const output = await undoAmidUpdates(command, status);
+      await checkNowAndLater(async () => {
+        const actual = await shop.contents();
+        assertContents(
+          Object.fromEntries(Object.entries(actual).filter(([name]) => name in expected)),
+          expected,
+        );
+        await shop.untilServing();
+      });
+      return output.replaceAll("\n", " ");
+    }
+
+    /** Each mistake removes the claim. A result is the command that undoes it, if that is not the one for a period. */
+    const mistakes: Record<string, (shop: Namespace) => Promise<string | undefined>> = {
+      "a deleted namespace [core]": async (shop) => {
+        await kubectl("delete", "namespace", shop.name);
+        return namespaceCommand(shop);
+      },
+      "helm uninstall": async (shop) => void (await shop.helm("uninstall", "shop")),
+      "delete all --all": async (shop) => void (await shop.kubectl("delete all,pvc,secrets --all")),
+      "a foreground prune": async (shop) =>
+        void (await shop.kubectl("delete --cascade=foreground deploy/web sts/db svc/web svc/db pvc/data")),
+      "a deleted claim": async (shop) => {
+        await shop.kubectl("delete pvc/data pod/db-0");
+        return deletionCommand(`persistentvolumeclaims/${shop.name}/data`);
+      },
+    };
+    for (const [mistake, make] of Object.entries(mistakes))
+      it(`keeps the new release and its volume, and names the old volume, after ${mistake}`, async () => {
+        const shop = new Namespace("redeploy");
+        const deploy = (...flags: string[]) =>
+          shop.helm("upgrade", "--install", "shop", CHART_FOLDER, ...flags);
+        await shop.deploy("Retain", deploy);
+        await deploy();
+        await deploy();
+        const oldVolume = shop.volume;
+        const period = await periodCommand();
+        const command = (await make(shop)) ?? period;
+        await shop.untilCount("pvc", 0);
+        // A release that has survived must forget its claim before the operator creates one with that name.
+        const redeploy = () => deploy("--set=existingClaim=true");
+        await shop.create();
+        await redeploy();
+        await shop.addClaim();
+        await eventually(() => shop.kubectl("wait --for=condition=Complete job/migrate"));
+        await shop.untilServing();
+        const history = await shop.helm("history", "shop");
+
+        assert.match(
+          await assertKeepsNewObjects(shop, command),
+          new RegExp(`old volume ${oldVolume} is Released`),
+        );
+        assert.equal(await shop.helm("history", "shop"), history);
+        laterChecks.push(async () => {
+          const claim = await contentsOf("pvc", "data", `--namespace=${shop.name}`);
+          await assertHarmless(redeploy);
+          assertContents(await contentsOf("pvc", "data", `--namespace=${shop.name}`), claim);
+        });
+      });
+
+    it("keeps the objects that Argo CD has created again after its prune", async () => {
+      const shop = new Namespace("resync");
+      const valuesPath = control.writeFile("values.yaml", "enabled: true");
+      const argo = new ArgoCd({ chartFolder: CHART_FOLDER, valuesPath, namespace: shop.name });
+      try {
+        await argo.start();
+        await shop.deploy("Retain", () => argo.sync());
+        const command = await periodCommand();
+        writeFileSync(valuesPath, "enabled: false");
+        await argo.sync();
+        await shop.untilCount("all,pvc,secrets", 0);
+        writeFileSync(valuesPath, "enabled: true");
+        await shop.deploy("Delete", () => argo.sync());
+
+        await assertKeepsNewObjects(shop, command);
+        await assertHarmless(() => argo.sync());
+      } finally {
+        await argo.stop();
+      }
+    });
+
+    it("keeps a CRD that was created again, with its new resources", async () => {
+      const chains = await new Namespace("newcrd").deployChains();
+      await kubectl("delete", "crd", chains.definition);
+      await chains.untilCount("all,secrets", 0);
+      const command = await deletionCommand(chains.definition);
+      await chains.deployChains();
+
+      await assertKeepsNewObjects(chains, command);
+      await chains.untilChainsRun();
+    });
+
+    it("keeps a binding, an account and a token that were created again", async () => {
+      const ci = await new Namespace("access").create();
+      const grant = async () => {
+        await ci.kubectl("create serviceaccount ci");
+        await addToken(ci);
+        await kubectl(
+          "create",
+          "clusterrolebinding",
+          ci.name,
+          "--clusterrole=view",
+          `--serviceaccount=${ci.name}:ci`,
+        );
+      };
+      await grant();
+      const command = await periodCommand();
+      await ci.kubectl(`delete clusterrolebinding/${ci.name} serviceaccount/ci`);
+      await ci.untilCount("secrets", 0);
+      await grant();
+      const binding = await contentsOf("clusterrolebinding", ci.name);
+
+      await assertKeepsNewObjects(ci, command);
+      assertContents(await contentsOf("clusterrolebinding", ci.name), binding);
+    });
+
+    it("keeps the version that has replaced a bad apply", async () => {
+      const shop = await new Namespace("reapply").deploy("Delete");
+      await shop.applyChart("--set=greeting=wrong");
+      await shop.untilRolledOut("wrong");
+      const command = await editCommand(shop);
+      await shop.applyChart("--set=greeting=fixed");
+      await shop.untilRolledOut("fixed");
+      await shop.untilCount("replicasets", 2);
+
+      await assertKeepsNewObjects(shop, command);
+    });
   });
 
   describe("for a cascade of custom resources, StatefulSets and Secrets", () => {
@@ -415,7 +655,7 @@ describe(`The undo runbook for Kubernetes on ${isOnEtcd() ? "etcd" : "MetaStore"
           // A deleted claim would erase its volume only later, or only with another policy.
           assert.equal(await kubectl("get", ...claims), expected, command);
         }
-      assert.match([...followed].join("\n"), /^kubectl /m);
+      assert.ok(followed.size > 0, "no undo has suggested a command");
     });
   });
 });

@@ -66,7 +66,7 @@ export class Namespace {
   readonly definition: string;
   /** The response that each Service must give. */
   readonly responses = new Map<string, string>();
-  readonly #resources = [...COMPARED];
+  readonly #resources = new Set(COMPARED);
 
   constructor(name: string) {
     this.name = uniqueName(name);
@@ -87,7 +87,7 @@ export class Namespace {
   }
 
   async create(): Promise<this> {
-    await kubectl("create", "namespace", this.name);
+    await apply([{ apiVersion: "v1", kind: "Namespace", metadata: { name: this.name } }]);
     await eventually(() => this.kubectl("get serviceaccount/default configmap/kube-root-ca.crt"));
     return this;
   }
@@ -98,6 +98,15 @@ export class Namespace {
     install: () => Promise<unknown> = () => this.applyChart(),
   ): Promise<this> {
     await this.create();
+    this.responses.set("web", "hello").set("db", await this.addVolume(policy));
+    await install();
+    await eventually(() => this.kubectl("wait --for=condition=Complete job/migrate"));
+    await this.untilServing();
+    return this;
+  }
+
+  /** Creates a volume for the claims of this namespace, or for one of them, and returns its name. */
+  async addVolume(policy: "Retain" | "Delete", claim?: string): Promise<string> {
     const name = uniqueName(this.name);
     // Kubernetes erases a hostPath volume only if its path contains /tmp/.
     const file = control.writeFile(`tmp/${name}/index.html`, name);
@@ -108,13 +117,58 @@ export class Namespace {
       capacity: { storage: "1Gi" },
       hostPath: { path: dirname(file) },
       persistentVolumeReclaimPolicy: policy,
+      ...(claim && { claimRef: { namespace: this.name, name: claim } }),
     };
     await apply([{ apiVersion: "v1", kind: "PersistentVolume", metadata: { name }, spec }]);
-    this.responses.set("web", "hello").set("db", name);
-    await install();
-    await eventually(() => this.kubectl("wait --for=condition=Complete job/migrate"));
-    await this.untilServing();
-    return this;
+    return name;
+  }
+
+  /** Creates the claim of the chart on a new volume, as an operator does to restore a backup. */
+  async addClaim(): Promise<void> {
+    this.responses.set("db", await this.addVolume("Delete", "data"));
+    await this.apply([
+      { apiVersion: "v1", kind: "PersistentVolumeClaim", metadata: { name: "data" }, spec: this.#claimSpec },
+    ]);
+  }
+
+  get #claimSpec(): object {
+    return {
+      storageClassName: this.name,
+      accessModes: ["ReadWriteOnce"],
+      resources: { requests: { storage: "1Gi" } },
+    };
+  }
+
+  /** Applies a StatefulSet that deletes the claims of removed replicas. Its pods ignore SIGTERM, so a test decides when they end. */
+  async applyReplicas(): Promise<void> {
+    const labels = { app: "store" };
+    const container = {
+      name: "idle",
+      image: SANDBOX_IMAGE,
+      imagePullPolicy: "Never",
+      command: ["sleep", "1000000"],
+    };
+    const spec = {
+      replicas: 2,
+      persistentVolumeClaimRetentionPolicy: { whenScaled: "Delete" },
+      selector: { matchLabels: labels },
+      template: {
+        metadata: { labels },
+        spec: { containers: [container], terminationGracePeriodSeconds: 3_600 },
+      },
+      volumeClaimTemplates: [{ metadata: { name: "data" }, spec: this.#claimSpec }],
+    };
+    const set = { apiVersion: "apps/v1", kind: "StatefulSet", metadata: { name: "store" }, spec };
+    await this.kubectl(`apply --filename=${control.writeFile(`${this.name}.json`, set)}`);
+    await this.untilReplicasRun();
+  }
+
+  async untilReplicasRun(): Promise<void> {
+    await eventually(() => this.kubectl("wait --for=condition=Ready pod/store-0 pod/store-1"));
+  }
+
+  volumeOf(claim: string): Promise<string> {
+    return this.kubectl(`get pvc ${claim} --output=jsonpath={.spec.volumeName}`);
   }
 
   get volume(): string {
@@ -131,7 +185,7 @@ export class Namespace {
     await this.create();
     const apiVersion = `${this.name}.example.com/v1`;
     await apply([permissiveDefinition(apiVersion, "Database")]);
-    this.#resources.push(this.definition);
+    this.#resources.add(this.definition);
     const names = Array.from({ length: CHAIN_COUNT }, (_, i) => `chain${i}`);
     await eventually(() =>
       this.apply(names.map((name) => ({ apiVersion, kind: "Database", metadata: { name } }))),
@@ -207,7 +261,7 @@ export class Namespace {
   async contents(): Promise<Contents> {
     return {
       ...(await contentsOf("namespace", this.name)),
-      ...(await contentsOf(this.#resources.join(), `--namespace=${this.name}`)),
+      ...(await contentsOf([...this.#resources].join(), `--namespace=${this.name}`)),
     };
   }
 
@@ -217,6 +271,23 @@ export class Namespace {
       ":.metadata.name,:.metadata.uid,:.metadata.deletionTimestamp,:.status.containerStatuses[*].containerID";
     return this.kubectl(`get pods --output=custom-columns=${columns}`);
   }
+}
+
+/** Gives a new status to each existing object that a question names, as controllers do at any time. Returns their number. */
+export async function changeStatuses(question: string): Promise<number> {
+  const named =
+    /^overwrite +(Deployment|StatefulSet|Namespace|PersistentVolume(?:Claim)?) (?:(\S+)\/)?(\S+)$/gm;
+  const matches = [...question.matchAll(named)];
+  for (const [, kind, namespace = "default", name] of matches) {
+    const message = randomUUID();
+    const status =
+      kind === "PersistentVolume"
+        ? { message }
+        : { conditions: [{ type: "Probed", status: "True", message }] };
+    const patch = `--patch=${JSON.stringify({ status })}`;
+    await kubectl("patch", `--namespace=${namespace}`, kind!, name!, "--subresource=status", patch);
+  }
+  return matches.length;
 }
 
 /** Waits until the garbage collector has deleted a new object whose owner does not exist, and so has worked off its queue. */

@@ -58,6 +58,7 @@ const missing =
     "argocd",
     "redis-server",
     "git",
+    "python3",
   );
 if (action === undefined || !["etcd", "metastore"].includes(values.store)) {
   console.error(USAGE);

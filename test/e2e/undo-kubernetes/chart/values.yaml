@@ -1,3 +1,4 @@
 enabled: true
+existingClaim: false
 greeting: hello
 image: localhost/sandbox:latest

@@ -9,6 +9,7 @@ apiVersion: v1
 kind: Secret
 metadata: { name: password }
 stringData: { password: first }
+{{- if not .Values.existingClaim }}
 ---
 apiVersion: v1
 kind: PersistentVolumeClaim
@@ -17,6 +18,7 @@ spec:
   storageClassName: {{ .Release.Namespace }}
   accessModes: [ReadWriteOnce]
   resources: { requests: { storage: 1Gi } }
+{{- end }}
 ---
 apiVersion: apps/v1
 kind: Deployment
