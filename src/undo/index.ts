@@ -26,7 +26,7 @@ export { firstChangeOf } from "./change-sets/entry.ts";
 export { type ChangeId, idOf, parseIds } from "./change-sets/id.ts";
 export { isFoldedWrite } from "./change-sets/object-entries.ts";
 export { type Filter, lacksStamp, type Selection, selectAll, testOf } from "./change-sets/selection.ts";
-export { isDerivedValue } from "./change-sets/state.ts";
+export { classifyValue } from "./change-sets/state.ts";
 export { hullOf, undoneBefore } from "./change-sets/undone.ts";
 export { type Command, commandFor, type Word } from "./command.ts";
 export { restoreActionFor } from "./key-rules/planner.ts";

@@ -4,7 +4,7 @@ import { toBytes } from "../../lib/bytes.ts";
 import { countText } from "../../lib/text/format.ts";
 import type { Step } from "../../undo/index.ts";
 import {
-  isDerivedValue,
+  classifyValue,
   isKubernetesObject,
   type KubernetesObject,
   objectNameOf,
@@ -32,8 +32,9 @@ export function subjectOf(step: Step): string {
 
 /** Returns whether a step needs no attention, because a controller maintains its object. */
 export async function isRoutineObject({ action, key, after, remark, isLoss }: Step): Promise<boolean> {
-  const isQuiet = action === "kept" ? !isLoss : action === "create" && remark === undefined;
-  return isQuiet && after !== undefined && (await isDerivedValue(key, after));
+  if (after === undefined || isLoss) return false;
+  const { isDerived, isReplaceable } = await classifyValue(key, after);
+  return action === "kept" ? isReplaceable : isDerived && action === "create" && remark === undefined;
 }
 
 /** Returns the start of the diff of a step's object, and whether that is all of it. */

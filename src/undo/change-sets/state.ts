@@ -170,11 +170,16 @@ export function isDerived({ resource, name: objectName }: Location, state: State
   );
 }
 
-/** Applies {@link isDerived} to a stored value. */
-export async function isDerivedValue(key: ByteString, value: ByteString): Promise<boolean> {
+/** Applies {@link isDerived} and {@link isReplaceable} to a stored value. */
+export async function classifyValue(
+  key: ByteString,
+  value: ByteString,
+): Promise<Readonly<Record<"isDerived" | "isReplaceable", boolean>>> {
   const location = locate(key);
+  if (location === undefined) return { isDerived: false, isReplaceable: false };
   const version = { value, lease: NO_LEASE, createRevision: 0, modRevision: 0, version: 0 };
-  return location !== undefined && isDerived(location, stateOf(await loadDecoder(), version));
+  const state = stateOf(await loadDecoder(), version);
+  return { isDerived: isDerived(location, state), isReplaceable: isReplaceable(location, state) };
 }
 
 /** Returns whether an object without an owner is due for removal: a finished Job with a time to live, or an old record of Helm. */

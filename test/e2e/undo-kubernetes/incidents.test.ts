@@ -400,7 +400,7 @@ describe(`The undo runbook for Kubernetes on ${isOnEtcd() ? "etcd" : "MetaStore"
       const command = await periodCommand("undo-scale-down", { shop: store.name });
       await store.kubectl("scale statefulset/store --replicas=1");
       await store.kubectl(`wait pvc/${CLAIM} --for=jsonpath={.metadata.ownerReferences[0].kind}=Pod`);
-      const endPod = () => store.kubectl("delete pod store-1 --grace-period=1");
+      const endPod = () => store.kubectl("delete pod store-1 --force");
       return { store, volume, expected, command, endPod };
     }
 

@@ -46,6 +46,15 @@ describe("questionFor", () => {
     ]);
   });
 
+  it("counts the kept objects that Kubernetes has created again", async () => {
+    const step = {
+      ...creation("/registry/serviceaccounts/shop/default"),
+      action: "kept",
+      remark: "why",
+    } as Step;
+    assert.deepEqual((await questionFor([step])).details, ["kept       1 object that Kubernetes maintains"]);
+  });
+
   it("names every kept object, and gives their common reason once", async () => {
     const names = [..."abcdefghij"];
     const kept = names.map(
