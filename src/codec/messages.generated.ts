@@ -1191,8 +1191,8 @@ export interface ChangesRequest {
   /** The ID of an operation, "none" for the writes that belong to no operation, or "undo" for those of every undo. */
   readonly operation?: string;
   /**
-   * Permits leaving out the routine writes of busy keys, which src/history/streak.ts defines. The result still has the first
-   * routine write of each run, and the newest one within the requested revisions.
+   * Permits leaving out unchanged puts and the routine writes of busy keys, which src/history/streak.ts defines. The result still
+   * has the first routine write of each run, and the newest one within the requested revisions.
    */
   readonly skipsRoutine?: boolean;
 }
@@ -1480,6 +1480,7 @@ export function readRecordChange(reader: Reader): RecordChange {
       stamp: undefined,
       streak: undefined,
       isThinned: false,
+      lastChange: undefined,
     },
     previous,
   };
@@ -2568,6 +2569,8 @@ export interface StateMeta {
   readonly pendingVoters: readonly bigint[];
   /** An encoded AuthRecords. Empty if there have never been users or roles. */
   readonly auth: ByteString;
+  /** The revision at which the cluster version rose to 8. The streaks up to it count unchanged puts as real changes. */
+  readonly uncomparedRevision: number | undefined;
   /** Not set before a bootstrapped cluster has begun its timeline. */
   readonly timeline?: TimelineState | undefined;
   /**
@@ -2586,6 +2589,7 @@ export interface StateMeta {
 }
 
 export function writeStateMeta(writer: Writer, message: StateMeta): void {
+  if (message.uncomparedRevision !== undefined) writer.presentInt64(144, message.uncomparedRevision);
   writer.int64(136, message.forgottenRevision ?? 0);
   writer.int64(128, message.intactRevision ?? 0);
   writer.bigUint64(120, message.writtenBytes ?? 0n);
@@ -2617,6 +2621,7 @@ export function readStateMeta(reader: Reader): StateMeta {
   const appliedSequences: AppliedSequences[] = [];
   const pendingVoters: bigint[] = [];
   let auth = EMPTY;
+  let uncomparedRevision: number | undefined;
   let timeline: TimelineState | undefined;
   let commitTimes = EMPTY;
   let quotas: QuotaRules | undefined;
@@ -2638,6 +2643,7 @@ export function readStateMeta(reader: Reader): StateMeta {
     else if (tag === 90) reader.packed(pendingVoters, (reader) => reader.bigUint64());
     else if (tag === 88) pendingVoters.push(reader.bigUint64());
     else if (tag === 98) auth = reader.bytes();
+    else if (tag === 144) uncomparedRevision = reader.int64();
     else if (tag === 82) timeline = reader.message(readTimelineState);
     else if (tag === 106) commitTimes = reader.bytes();
     else if (tag === 114) quotas = reader.message(readQuotaRules);
@@ -2664,6 +2670,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   appliedSequences,
                   pendingVoters,
                   auth,
+                  uncomparedRevision,
                 }
               : {
                   currentRevision,
@@ -2677,6 +2684,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   appliedSequences,
                   pendingVoters,
                   auth,
+                  uncomparedRevision,
                   forgottenRevision,
                 }
             : forgottenRevision === 0
@@ -2692,6 +2700,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   appliedSequences,
                   pendingVoters,
                   auth,
+                  uncomparedRevision,
                   intactRevision,
                 }
               : {
@@ -2706,6 +2715,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   appliedSequences,
                   pendingVoters,
                   auth,
+                  uncomparedRevision,
                   intactRevision,
                   forgottenRevision,
                 }
@@ -2723,6 +2733,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   appliedSequences,
                   pendingVoters,
                   auth,
+                  uncomparedRevision,
                   writtenBytes,
                 }
               : {
@@ -2737,6 +2748,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   appliedSequences,
                   pendingVoters,
                   auth,
+                  uncomparedRevision,
                   writtenBytes,
                   forgottenRevision,
                 }
@@ -2753,6 +2765,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   appliedSequences,
                   pendingVoters,
                   auth,
+                  uncomparedRevision,
                   writtenBytes,
                   intactRevision,
                 }
@@ -2768,6 +2781,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   appliedSequences,
                   pendingVoters,
                   auth,
+                  uncomparedRevision,
                   writtenBytes,
                   intactRevision,
                   forgottenRevision,
@@ -2787,6 +2801,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   appliedSequences,
                   pendingVoters,
                   auth,
+                  uncomparedRevision,
                   quotas,
                 }
               : {
@@ -2801,6 +2816,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   appliedSequences,
                   pendingVoters,
                   auth,
+                  uncomparedRevision,
                   quotas,
                   forgottenRevision,
                 }
@@ -2817,6 +2833,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   appliedSequences,
                   pendingVoters,
                   auth,
+                  uncomparedRevision,
                   quotas,
                   intactRevision,
                 }
@@ -2832,6 +2849,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   appliedSequences,
                   pendingVoters,
                   auth,
+                  uncomparedRevision,
                   quotas,
                   intactRevision,
                   forgottenRevision,
@@ -2850,6 +2868,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   appliedSequences,
                   pendingVoters,
                   auth,
+                  uncomparedRevision,
                   quotas,
                   writtenBytes,
                 }
@@ -2865,6 +2884,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   appliedSequences,
                   pendingVoters,
                   auth,
+                  uncomparedRevision,
                   quotas,
                   writtenBytes,
                   forgottenRevision,
@@ -2882,6 +2902,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   appliedSequences,
                   pendingVoters,
                   auth,
+                  uncomparedRevision,
                   quotas,
                   writtenBytes,
                   intactRevision,
@@ -2898,6 +2919,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   appliedSequences,
                   pendingVoters,
                   auth,
+                  uncomparedRevision,
                   quotas,
                   writtenBytes,
                   intactRevision,
@@ -2919,6 +2941,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   appliedSequences,
                   pendingVoters,
                   auth,
+                  uncomparedRevision,
                   commitTimes,
                 }
               : {
@@ -2933,6 +2956,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   appliedSequences,
                   pendingVoters,
                   auth,
+                  uncomparedRevision,
                   commitTimes,
                   forgottenRevision,
                 }
@@ -2949,6 +2973,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   appliedSequences,
                   pendingVoters,
                   auth,
+                  uncomparedRevision,
                   commitTimes,
                   intactRevision,
                 }
@@ -2964,6 +2989,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   appliedSequences,
                   pendingVoters,
                   auth,
+                  uncomparedRevision,
                   commitTimes,
                   intactRevision,
                   forgottenRevision,
@@ -2982,6 +3008,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   appliedSequences,
                   pendingVoters,
                   auth,
+                  uncomparedRevision,
                   commitTimes,
                   writtenBytes,
                 }
@@ -2997,6 +3024,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   appliedSequences,
                   pendingVoters,
                   auth,
+                  uncomparedRevision,
                   commitTimes,
                   writtenBytes,
                   forgottenRevision,
@@ -3014,6 +3042,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   appliedSequences,
                   pendingVoters,
                   auth,
+                  uncomparedRevision,
                   commitTimes,
                   writtenBytes,
                   intactRevision,
@@ -3030,6 +3059,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   appliedSequences,
                   pendingVoters,
                   auth,
+                  uncomparedRevision,
                   commitTimes,
                   writtenBytes,
                   intactRevision,
@@ -3050,6 +3080,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   appliedSequences,
                   pendingVoters,
                   auth,
+                  uncomparedRevision,
                   commitTimes,
                   quotas,
                 }
@@ -3065,6 +3096,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   appliedSequences,
                   pendingVoters,
                   auth,
+                  uncomparedRevision,
                   commitTimes,
                   quotas,
                   forgottenRevision,
@@ -3082,6 +3114,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   appliedSequences,
                   pendingVoters,
                   auth,
+                  uncomparedRevision,
                   commitTimes,
                   quotas,
                   intactRevision,
@@ -3098,6 +3131,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   appliedSequences,
                   pendingVoters,
                   auth,
+                  uncomparedRevision,
                   commitTimes,
                   quotas,
                   intactRevision,
@@ -3117,6 +3151,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   appliedSequences,
                   pendingVoters,
                   auth,
+                  uncomparedRevision,
                   commitTimes,
                   quotas,
                   writtenBytes,
@@ -3133,6 +3168,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   appliedSequences,
                   pendingVoters,
                   auth,
+                  uncomparedRevision,
                   commitTimes,
                   quotas,
                   writtenBytes,
@@ -3151,6 +3187,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   appliedSequences,
                   pendingVoters,
                   auth,
+                  uncomparedRevision,
                   commitTimes,
                   quotas,
                   writtenBytes,
@@ -3168,6 +3205,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   appliedSequences,
                   pendingVoters,
                   auth,
+                  uncomparedRevision,
                   commitTimes,
                   quotas,
                   writtenBytes,
@@ -3191,6 +3229,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   appliedSequences,
                   pendingVoters,
                   auth,
+                  uncomparedRevision,
                   timeline,
                 }
               : {
@@ -3205,6 +3244,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   appliedSequences,
                   pendingVoters,
                   auth,
+                  uncomparedRevision,
                   timeline,
                   forgottenRevision,
                 }
@@ -3221,6 +3261,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   appliedSequences,
                   pendingVoters,
                   auth,
+                  uncomparedRevision,
                   timeline,
                   intactRevision,
                 }
@@ -3236,6 +3277,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   appliedSequences,
                   pendingVoters,
                   auth,
+                  uncomparedRevision,
                   timeline,
                   intactRevision,
                   forgottenRevision,
@@ -3254,6 +3296,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   appliedSequences,
                   pendingVoters,
                   auth,
+                  uncomparedRevision,
                   timeline,
                   writtenBytes,
                 }
@@ -3269,6 +3312,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   appliedSequences,
                   pendingVoters,
                   auth,
+                  uncomparedRevision,
                   timeline,
                   writtenBytes,
                   forgottenRevision,
@@ -3286,6 +3330,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   appliedSequences,
                   pendingVoters,
                   auth,
+                  uncomparedRevision,
                   timeline,
                   writtenBytes,
                   intactRevision,
@@ -3302,6 +3347,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   appliedSequences,
                   pendingVoters,
                   auth,
+                  uncomparedRevision,
                   timeline,
                   writtenBytes,
                   intactRevision,
@@ -3322,6 +3368,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   appliedSequences,
                   pendingVoters,
                   auth,
+                  uncomparedRevision,
                   timeline,
                   quotas,
                 }
@@ -3337,6 +3384,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   appliedSequences,
                   pendingVoters,
                   auth,
+                  uncomparedRevision,
                   timeline,
                   quotas,
                   forgottenRevision,
@@ -3354,6 +3402,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   appliedSequences,
                   pendingVoters,
                   auth,
+                  uncomparedRevision,
                   timeline,
                   quotas,
                   intactRevision,
@@ -3370,6 +3419,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   appliedSequences,
                   pendingVoters,
                   auth,
+                  uncomparedRevision,
                   timeline,
                   quotas,
                   intactRevision,
@@ -3389,6 +3439,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   appliedSequences,
                   pendingVoters,
                   auth,
+                  uncomparedRevision,
                   timeline,
                   quotas,
                   writtenBytes,
@@ -3405,6 +3456,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   appliedSequences,
                   pendingVoters,
                   auth,
+                  uncomparedRevision,
                   timeline,
                   quotas,
                   writtenBytes,
@@ -3423,6 +3475,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   appliedSequences,
                   pendingVoters,
                   auth,
+                  uncomparedRevision,
                   timeline,
                   quotas,
                   writtenBytes,
@@ -3440,6 +3493,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   appliedSequences,
                   pendingVoters,
                   auth,
+                  uncomparedRevision,
                   timeline,
                   quotas,
                   writtenBytes,
@@ -3462,6 +3516,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   appliedSequences,
                   pendingVoters,
                   auth,
+                  uncomparedRevision,
                   timeline,
                   commitTimes,
                 }
@@ -3477,6 +3532,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   appliedSequences,
                   pendingVoters,
                   auth,
+                  uncomparedRevision,
                   timeline,
                   commitTimes,
                   forgottenRevision,
@@ -3494,6 +3550,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   appliedSequences,
                   pendingVoters,
                   auth,
+                  uncomparedRevision,
                   timeline,
                   commitTimes,
                   intactRevision,
@@ -3510,6 +3567,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   appliedSequences,
                   pendingVoters,
                   auth,
+                  uncomparedRevision,
                   timeline,
                   commitTimes,
                   intactRevision,
@@ -3529,6 +3587,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   appliedSequences,
                   pendingVoters,
                   auth,
+                  uncomparedRevision,
                   timeline,
                   commitTimes,
                   writtenBytes,
@@ -3545,6 +3604,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   appliedSequences,
                   pendingVoters,
                   auth,
+                  uncomparedRevision,
                   timeline,
                   commitTimes,
                   writtenBytes,
@@ -3563,6 +3623,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   appliedSequences,
                   pendingVoters,
                   auth,
+                  uncomparedRevision,
                   timeline,
                   commitTimes,
                   writtenBytes,
@@ -3580,6 +3641,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   appliedSequences,
                   pendingVoters,
                   auth,
+                  uncomparedRevision,
                   timeline,
                   commitTimes,
                   writtenBytes,
@@ -3601,6 +3663,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   appliedSequences,
                   pendingVoters,
                   auth,
+                  uncomparedRevision,
                   timeline,
                   commitTimes,
                   quotas,
@@ -3617,6 +3680,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   appliedSequences,
                   pendingVoters,
                   auth,
+                  uncomparedRevision,
                   timeline,
                   commitTimes,
                   quotas,
@@ -3635,6 +3699,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   appliedSequences,
                   pendingVoters,
                   auth,
+                  uncomparedRevision,
                   timeline,
                   commitTimes,
                   quotas,
@@ -3652,6 +3717,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   appliedSequences,
                   pendingVoters,
                   auth,
+                  uncomparedRevision,
                   timeline,
                   commitTimes,
                   quotas,
@@ -3672,6 +3738,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   appliedSequences,
                   pendingVoters,
                   auth,
+                  uncomparedRevision,
                   timeline,
                   commitTimes,
                   quotas,
@@ -3689,6 +3756,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   appliedSequences,
                   pendingVoters,
                   auth,
+                  uncomparedRevision,
                   timeline,
                   commitTimes,
                   quotas,
@@ -3708,6 +3776,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   appliedSequences,
                   pendingVoters,
                   auth,
+                  uncomparedRevision,
                   timeline,
                   commitTimes,
                   quotas,
@@ -3726,6 +3795,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   appliedSequences,
                   pendingVoters,
                   auth,
+                  uncomparedRevision,
                   timeline,
                   commitTimes,
                   quotas,
@@ -3919,9 +3989,12 @@ export interface KeyRecord {
   readonly streak?: number | undefined;
   /** Set in a response from the change log if thinning has dropped the value. */
   readonly isThinned?: boolean;
+  /** Set on an unchanged put while the run of the key's last real change can continue. */
+  readonly lastChange?: LastChange | undefined;
 }
 
 export function writeKeyRecord(writer: Writer, message: KeyRecord): void {
+  writer.message(98, message.lastChange, writeLastChange);
   writer.bool(88, message.isThinned ?? false);
   if (message.streak !== undefined) writer.presentInt64(80, message.streak);
   writer.message(74, message.stamp, writeStoredStamp);
@@ -3947,6 +4020,7 @@ export function readKeyRecord(reader: Reader): KeyRecord {
   let stamp: StoredStamp | undefined;
   let streak: number | undefined;
   let isThinned = false;
+  let lastChange: LastChange | undefined;
   while (reader.hasMore) {
     const tag = reader.tag();
     if (tag === 10) key = reader.bytes();
@@ -3960,39 +4034,139 @@ export function readKeyRecord(reader: Reader): KeyRecord {
     else if (tag === 74) stamp = reader.message(readStoredStamp);
     else if (tag === 80) streak = reader.uint64();
     else if (tag === 88) isThinned = reader.bool();
+    else if (tag === 98) lastChange = reader.message(readLastChange);
     else reader.skip(tag);
   }
   return stamp === undefined
     ? streak === undefined
       ? isThinned === false
-        ? { key, modRevision, sub, createRevision, version, value, lease, tombstone }
-        : { key, modRevision, sub, createRevision, version, value, lease, tombstone, isThinned }
+        ? lastChange === undefined
+          ? { key, modRevision, sub, createRevision, version, value, lease, tombstone }
+          : { key, modRevision, sub, createRevision, version, value, lease, tombstone, lastChange }
+        : lastChange === undefined
+          ? { key, modRevision, sub, createRevision, version, value, lease, tombstone, isThinned }
+          : { key, modRevision, sub, createRevision, version, value, lease, tombstone, isThinned, lastChange }
       : isThinned === false
-        ? { key, modRevision, sub, createRevision, version, value, lease, tombstone, streak }
-        : { key, modRevision, sub, createRevision, version, value, lease, tombstone, streak, isThinned }
+        ? lastChange === undefined
+          ? { key, modRevision, sub, createRevision, version, value, lease, tombstone, streak }
+          : { key, modRevision, sub, createRevision, version, value, lease, tombstone, streak, lastChange }
+        : lastChange === undefined
+          ? { key, modRevision, sub, createRevision, version, value, lease, tombstone, streak, isThinned }
+          : {
+              key,
+              modRevision,
+              sub,
+              createRevision,
+              version,
+              value,
+              lease,
+              tombstone,
+              streak,
+              isThinned,
+              lastChange,
+            }
     : streak === undefined
       ? isThinned === false
-        ? { key, modRevision, sub, createRevision, version, value, lease, tombstone, stamp }
-        : { key, modRevision, sub, createRevision, version, value, lease, tombstone, stamp, isThinned }
+        ? lastChange === undefined
+          ? { key, modRevision, sub, createRevision, version, value, lease, tombstone, stamp }
+          : { key, modRevision, sub, createRevision, version, value, lease, tombstone, stamp, lastChange }
+        : lastChange === undefined
+          ? { key, modRevision, sub, createRevision, version, value, lease, tombstone, stamp, isThinned }
+          : {
+              key,
+              modRevision,
+              sub,
+              createRevision,
+              version,
+              value,
+              lease,
+              tombstone,
+              stamp,
+              isThinned,
+              lastChange,
+            }
       : isThinned === false
-        ? { key, modRevision, sub, createRevision, version, value, lease, tombstone, stamp, streak }
-        : {
-            key,
-            modRevision,
-            sub,
-            createRevision,
-            version,
-            value,
-            lease,
-            tombstone,
-            stamp,
-            streak,
-            isThinned,
-          };
+        ? lastChange === undefined
+          ? { key, modRevision, sub, createRevision, version, value, lease, tombstone, stamp, streak }
+          : {
+              key,
+              modRevision,
+              sub,
+              createRevision,
+              version,
+              value,
+              lease,
+              tombstone,
+              stamp,
+              streak,
+              lastChange,
+            }
+        : lastChange === undefined
+          ? {
+              key,
+              modRevision,
+              sub,
+              createRevision,
+              version,
+              value,
+              lease,
+              tombstone,
+              stamp,
+              streak,
+              isThinned,
+            }
+          : {
+              key,
+              modRevision,
+              sub,
+              createRevision,
+              version,
+              value,
+              lease,
+              tombstone,
+              stamp,
+              streak,
+              isThinned,
+              lastChange,
+            };
 }
 
 export const encodeKeyRecord = /* @__PURE__ */ encoder(writeKeyRecord);
 export const decodeKeyRecord = /* @__PURE__ */ decoder(readKeyRecord);
+
+/** See src/history/streak.ts. */
+export interface LastChange {
+  readonly streak: number;
+  readonly timeMs: number;
+  readonly originHash: number;
+  readonly authorHash: number;
+}
+
+export function writeLastChange(writer: Writer, message: LastChange): void {
+  writer.int64(32, message.authorHash);
+  writer.int64(24, message.originHash);
+  writer.int64(16, message.timeMs);
+  writer.int64(8, message.streak);
+}
+
+export function readLastChange(reader: Reader): LastChange {
+  let streak = 0;
+  let timeMs = 0;
+  let originHash = 0;
+  let authorHash = 0;
+  while (reader.hasMore) {
+    const tag = reader.tag();
+    if (tag === 8) streak = reader.uint64();
+    else if (tag === 16) timeMs = reader.int64();
+    else if (tag === 24) originHash = reader.uint64();
+    else if (tag === 32) authorHash = reader.uint64();
+    else reader.skip(tag);
+  }
+  return { streak, timeMs, originHash, authorHash };
+}
+
+export const encodeLastChange = /* @__PURE__ */ encoder(writeLastChange);
+export const decodeLastChange = /* @__PURE__ */ decoder(readLastChange);
 
 /** A Stamp whose texts stay in UTF-8, as the store keeps them. */
 export interface StoredStamp {

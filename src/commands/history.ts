@@ -30,9 +30,11 @@ export default class History extends ConnectedCommand {
   static override description =
     `Includes deletions and the values from before a deletion, also if the key does not exist now. In a pipe, prints one REVISION<TAB>TIME<TAB>PUT|DELETE<TAB>VALUE<TAB>AUTHOR<TAB>NOTE line per change. A missing time, author or note is "-", as it always is with etcd. For the keys under a prefix, use log.
 
+A put that left the value and the lease as they were is marked "unchanged", in a pipe with a further field, and in JSON with isUnchanged. log and undo ignore such puts.
+
 For a Kubernetes object, VALUE is its name, and a YAML diff follows the line of each PUT. The diff leaves out the status and masks Secrets. JSON output has the stored bytes.
 
-Compacted changes are read from the change log. THINNED stands for a put of a busy key whose value the log has dropped at its size limit. If still older changes may be missing, a message on stderr says from which revision on the history is complete. With -o json, that revision is in the field compactRevision. Exits with code 3 if no change is found, and with code 8 if the change log has a gap.`;
+Compacted changes are read from the change log. THINNED stands for a put of a busy key, or an unchanged put, whose value the log has dropped at its size limit. If still older changes may be missing, a message on stderr says from which revision on the history is complete. With -o json, that revision is in the field compactRevision. Exits with code 3 if no change is found, and with code 8 if the change log has a gap.`;
   static override examples = [
     "<%= config.bin %> <%= command.id %> config/color",
     "<%= config.bin %> <%= command.id %> config/color --limit 5 -o jsonl",
@@ -79,7 +81,7 @@ Compacted changes are read from the change log. THINNED stands for a put of a bu
       if (count === 0 && out.format === "table")
         await out.line(toRow(["REV", "TIME", "AUTHOR", "CHANGE", "VALUE", "NOTE"], authorWidth));
       await printer.add(
-        { ...changeRecord(args.key, item), ...item.stamp },
+        { ...changeRecord(args.key, item), ...(item.isUnchanged && { isUnchanged: true }), ...item.stamp },
         changeLine(out, item, authorWidth),
       );
       count += 1;
@@ -110,14 +112,17 @@ function changeRecord(key: Buffer, entry: HistoryEntry) {
 }
 
 function changeLine(out: Output, entry: HistoryEntry, authorWidth: number): string {
-  const { type, revision, stamp } = entry;
-  const change = [type.toUpperCase(), type === "thinned" ? "" : valueText(entry.kv)];
-  if (out.format === "table")
+  const { type, revision, stamp, isUnchanged } = entry;
+  const [change, value] = [type.toUpperCase(), type === "thinned" ? "" : valueText(entry.kv)];
+  if (out.format === "table") {
+    const marked = isUnchanged ? `${value} (unchanged)`.trimStart() : value;
     return toRow(
-      [String(revision), timeText(stamp), authorText(stamp), ...change, noteText(stamp)],
+      [String(revision), timeText(stamp), authorText(stamp), change, marked, noteText(stamp)],
       authorWidth,
     );
-  return [revision, timeField(stamp), ...change, authorText(stamp), noteText(stamp) || "-"].join("\t");
+  }
+  const fields = [revision, timeField(stamp), change, value, authorText(stamp), noteText(stamp) || "-"];
+  return [...fields, ...(isUnchanged ? ["unchanged"] : [])].join("\t");
 }
 
 const AUTHOR_WIDTH_MIN = 12;

@@ -2,7 +2,7 @@
 
 import type { JsonStamp } from "../lib/api/stamp.ts";
 import type { ByteString } from "../lib/text/byte-string.ts";
-import { overwriteCountOf } from "./streak.ts";
+import { earlierPutCountOf, isUnchanged } from "./streak.ts";
 
 /** The `lease` of a version that has none. */
 export const NO_LEASE = "0";
@@ -56,16 +56,11 @@ export function isSameState(left: Version | undefined, right: Version | undefine
   return left?.value === right?.value && left?.lease === right?.lease;
 }
 
-/** Returns whether a put is known to have left the value and the lease as they were. */
-export function isUnchanged({ before, after }: Change): boolean {
-  return after !== undefined && after.value !== "" && isSameState(before, after);
-}
-
-/** Returns a text that is equal for the puts of one run, or "" for a deletion. */
-export function runIdOf({ key, after, streak }: Change): string {
-  return after === undefined
-    ? ""
-    : `${after.createRevision} ${after.version - overwriteCountOf(streak)} ${key}`;
+/** Returns a text that is equal for the real changes of one run, or "" for a deletion and for an unchanged put. */
+export function runIdOf(change: Change): string {
+  const { key, after, streak } = change;
+  if (after === undefined || isUnchanged(change)) return "";
+  return `${after.createRevision} ${after.version - earlierPutCountOf(streak)} ${key}`;
 }
 
 /** Stands for the author of a change that has none recorded, as on etcd. */

@@ -1,4 +1,4 @@
-/** The hash behind the check values of IDs. It detects accidents, and is no protection against an attacker. */
+/** The hash behind the check values of IDs and in stored streaks, so it must never change. It detects accidents, and is no protection against an attacker. */
 
 /** Returns 32 bits. This is FNV-1a with a final mix, because check values are sums of hashes of similar texts. */
 export function hashOf(text: string): number {

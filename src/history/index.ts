@@ -7,7 +7,6 @@ export {
   changeTypes,
   hasLease,
   isSameState,
-  isUnchanged,
   NO_LEASE,
   runIdOf,
   typeOf,
@@ -56,10 +55,19 @@ export type {
   WriteLabel,
 } from "./store.ts";
 export {
+  earlierPutCountOf,
+  isKubernetesObject,
   isRoutine,
+  isUnchanged,
+  type LastChange,
+  lastChangeOf,
   overwriteCountOf,
+  overwriteStreakAfter,
   ROUTINE_OVERWRITES,
   RUN_PAUSE_MS_MAX,
   type StreakSource,
   streakAfter,
+  streakOf,
+  UNCHANGED_STREAK,
+  unchangedStreakAfter,
 } from "./streak.ts";

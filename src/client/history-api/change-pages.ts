@@ -22,6 +22,7 @@ export async function* readChangePages(
   operation: string,
   query: ChangeQuery,
   options: CallOptions,
+  { needsStreaks = true } = {},
 ): AsyncGenerator<ChangePage<Change>, void> {
   const pinned = scope.inOneTimeline();
   try {
@@ -29,7 +30,7 @@ export async function* readChangePages(
   } catch (error) {
     if (!isUnimplemented(error)) throw error;
     try {
-      yield* watchPages(pinned, query, options);
+      yield* watchPages(pinned, query, options, needsStreaks);
     } catch (failure) {
       throw inContext(failure, operation, () => scope.fullKey(toTarget(query.ranges[0]!)));
     }

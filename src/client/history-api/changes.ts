@@ -66,7 +66,8 @@ async function* readEvents(
   const query = { ranges: [toInterval(target)], from, to, hasPrevious: previous, only, isOldestFirst: true };
   const compacted = (revision: number) =>
     new CompactedError(revision, "", { operation: "changes", key: scope.fullKey(target) });
-  for await (const { changes, gap, excluded } of readChangePages(scope, "changes", query, options)) {
+  const pages = readChangePages(scope, "changes", query, options, { needsStreaks: false });
+  for await (const { changes, gap, excluded } of pages) {
     if (excluded.length > 0) throw compacted((await oldest(scope, options)).revision + 1);
     for (const change of changes) {
       assertNotAborted(scope, options);

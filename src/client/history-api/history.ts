@@ -1,6 +1,7 @@
 /** Implements `history()`, which reads the changes of one key, newest first. */
 
 import type { ChangeRecord } from "../../history/change-files/index.ts";
+import { isUnchanged } from "../../history/index.ts";
 import { toUtf8 } from "../../lib/bytes.ts";
 import { isUnimplemented } from "../errors.ts";
 import { oldest } from "../keys/commit-times.ts";
@@ -40,6 +41,8 @@ export interface HistoryChange {
   readonly time: Date | undefined;
   /** Who made the change, when and why. It is undefined with etcd, and if the cluster did not record it. */
   readonly stamp: Stamp | undefined;
+  /** True if the put is known to have left the value and the lease as they were. Undo does not count it as a change. */
+  readonly isUnchanged?: boolean;
 }
 
 /**
@@ -73,7 +76,7 @@ export interface HistoryGap {
 }
 
 /**
- * A put of a busy key whose value the change log has dropped at its size limit.
+ * A put of a busy key, or an unchanged put, whose value the change log has dropped at its size limit.
  *
  * @experimental
  */
@@ -114,8 +117,13 @@ async function* readHistory(
   } catch (error) {
     if (!isUnimplemented(error)) throw error;
     const history = new EtcdHistory(scope, key, options);
-    for await (const change of history.changes(revision))
-      yield { ...change, time: undefined, stamp: undefined };
+    // Only the next older change shows whether a put is unchanged.
+    let newer: HistoryChange | undefined;
+    for await (const change of history.changes(revision)) {
+      if (newer !== undefined) yield repeats(newer.kv, change.kv) ? { ...newer, isUnchanged: true } : newer;
+      newer = { ...change, time: undefined, stamp: undefined };
+    }
+    if (newer !== undefined) yield newer;
     if (history.oldestRevision > 1) yield { type: "compacted", revision: history.oldestRevision };
   }
 }
@@ -164,6 +172,11 @@ async function* queryHistory(
 function toChange(record: ChangeRecord): HistoryChange | HistoryThinned {
   const { tombstone, modRevision: revision, stamp: stored } = record;
   const stamp = stored && toStamp({ ...stored, author: toUtf8(stored.author), note: toUtf8(stored.note) });
-  if (record.isThinned) return { type: "thinned", revision, time: stamp?.time, stamp };
-  return { type: tombstone ? "delete" : "put", revision, kv: new KeyValue(record), time: stamp?.time, stamp };
+  const facts = { time: stamp?.time, stamp, ...(isUnchanged(record) && { isUnchanged: true }) };
+  if (record.isThinned) return { type: "thinned", revision, ...facts };
+  return { type: tombstone ? "delete" : "put", revision, kv: new KeyValue(record), ...facts };
+}
+
+function repeats({ message: later }: KeyValue, { message: earlier }: KeyValue): boolean {
+  return later.version > 1 && later.value === earlier.value && later.lease === earlier.lease;
 }

@@ -1,6 +1,7 @@
 /** Runs a query for past changes against etcd, whose watches can read only forwards and only one range each. */
 
 import type { Change, ChangeRecord, Span } from "../../history/change-files/index.ts";
+import { isUnchanged } from "../../history/index.ts";
 import type { ChangePage, ChangeQuery } from "../../lib/api/change-query.ts";
 import { EMPTY } from "../../lib/bytes.ts";
 import { CompactedError } from "../errors.ts";
@@ -10,6 +11,7 @@ import type { CallOptions } from "../options.ts";
 import type { Scope } from "../scope.ts";
 import { abortWith } from "../transport/abort.ts";
 import type { WatchEvent } from "../watch/watch-event.ts";
+import { EtcdStreaks } from "./etcd-streaks.ts";
 import { replay } from "./replay.ts";
 
 /** The first window is small, so that the newest changes appear quickly. The later ones grow, which keeps a long search linear. */
@@ -22,13 +24,24 @@ const CHANGE_BYTES = 400;
 /** Revision 1 is the empty store. */
 const FIRST_CHANGE = 2;
 
-/** Yields one page for each revision that has selected changes, and one for the compacted revisions. */
+/**
+ * Yields one page for each revision that has selected changes, and one for the compacted revisions.
+ * @param hasStreaks - Whether the puts get streaks, which takes their previous versions and some further reads.
+ */
 export function watchPages(
   scope: Scope,
   query: ChangeQuery,
   options: CallOptions,
+  hasStreaks: boolean,
 ): AsyncGenerator<ChangePage<Change>, void> {
-  const read = (span: Span) => readRevisions(scope, { ...query, ...span }, options);
+  async function* read(span: Span): AsyncGenerator<readonly Change[]> {
+    const needsStreaks = hasStreaks && query.only !== "delete";
+    const revisions = readRevisions(scope, { ...query, ...span }, options, needsStreaks);
+    for await (const changes of needsStreaks ? new EtcdStreaks(scope, options).addTo(revisions) : revisions) {
+      const selected = query.skipsRoutine ? changes.filter(({ record }) => !isUnchanged(record)) : changes;
+      if (selected.length > 0) yield selected.map((change) => reduced(change, query));
+    }
+  }
   return query.isOldestFirst ? oldestFirst(read, query) : newestFirst(read, query);
 }
 
@@ -88,8 +101,10 @@ async function* readRevisions(
   scope: Scope,
   query: ChangeQuery,
   options: CallOptions,
+  needsPrevious: boolean,
 ): AsyncGenerator<Change[]> {
-  const { from, to, only, hasPrevious: previous = false } = query;
+  const { from, to, only } = query;
+  const previous = needsPrevious || query.hasPrevious === true;
   const stop = new AbortController();
   abortWith(stop, options.signal);
   const watchOptions = { ...options, from, to, previous, ...(only && { only }), signal: stop.signal };
@@ -116,11 +131,16 @@ function toChange({ type, kv, previous, revision }: WatchEvent, query: ChangeQue
     throw new CompactedError(revision + 1, "");
   const toRecord = ({ message }: KeyValue, tombstone: boolean): ChangeRecord => ({
     ...message,
-    value: query.keysOnly ? EMPTY : message.value,
     sub: 0,
     tombstone,
   });
   return { record: toRecord(kv, type === "delete"), previous: previous && toRecord(previous, false) };
+}
+
+/** Removes what only the streaks needed. */
+function reduced({ record, previous }: Change, { keysOnly, hasPrevious }: ChangeQuery): Change {
+  const shown = (full: ChangeRecord) => (keysOnly ? { ...full, value: EMPTY } : full);
+  return { record: shown(record), previous: hasPrevious && previous ? shown(previous) : undefined };
 }
 
 /** Returns the oldest readable revision that an error names, and rethrows any other error. */

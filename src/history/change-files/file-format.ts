@@ -16,7 +16,7 @@ import type { Thinnable } from "./thinning-rule.ts";
 import type { Span } from "./types.ts";
 
 /** The version of the format that this release writes. It follows `MAGIC` as the last byte of a file. */
-export const FILE_FORMAT = 2;
+export const FILE_FORMAT = 3;
 const MAGIC = "MSCHANG";
 export const TRAILER_BYTES = 8 + MAGIC.length + 1;
 export const FILE_SUFFIX = ".changes";
@@ -38,6 +38,8 @@ export interface BlockEntry extends Part {
   readonly values?: readonly Part[];
   /** True if every change is a routine write that is neither the first of its run nor the last one in this file. */
   readonly isInterior?: true;
+  /** True if every change is an unchanged put. No other block has one. */
+  readonly isUnchanged?: true;
   /** The IDs of the operations that have changes in the block. Absent if there are too many to list. */
   readonly operations?: readonly string[] | undefined;
   readonly keyMin: ByteString;

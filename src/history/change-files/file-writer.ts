@@ -2,6 +2,7 @@
 
 import { type ByteString, EMPTY, writeInto } from "../../lib/bytes.ts";
 import { crc32 } from "../../lib/hash/crc32.ts";
+import { isUnchanged } from "../index.ts";
 import { BlockEncoder, isSameVersion } from "./block.ts";
 import type { TemporaryFile } from "./directory.ts";
 import {
@@ -38,8 +39,8 @@ const RAW_BLOCKS = 15;
 const PROBE_BYTES_MIN = 1_024;
 /** Size of the sample that shows whether a large value is worth compressing. */
 const SAMPLE_BYTES = 8 * 1024;
-/** Number of large values that are remembered, which is more than the two open blocks can have. */
-const LARGE_VALUES_MAX = 12;
+/** Number of large values that are remembered, which is more than the three open blocks can have. */
+const LARGE_VALUES_MAX = 18;
 
 /** The checksums of large values that do not compress. A later file stores such a value again as a previous version. */
 const rawChecksums = new WeakMap<ChangeRecord, number>();
@@ -52,10 +53,12 @@ export class ChangeFileWriter {
   readonly #target: TemporaryFile;
   readonly #main = new OpenBlock();
   readonly #interior = new OpenBlock();
+  readonly #unchanged = new OpenBlock();
+  readonly #open = [this.#main, this.#interior, this.#unchanged];
   readonly #index: BlockEntry[] = [];
   readonly #keys = new KeyOutline();
   readonly #operations = new OperationOutline();
-  /** A routine write whose block depends on whether the next change continues its run. */
+  /** A routine write whose block depends on whether the next real change continues its run. */
   #held: Change | undefined;
   /** The last stored large values. A block begins with the version that another one ends with. */
   #large: { readonly record: ChangeRecord; readonly part: Part }[] = [];
@@ -79,6 +82,18 @@ export class ChangeFileWriter {
    */
   add(change: Change): boolean {
     const { record } = change;
+    if (isUnchanged(record)) this.#unchanged.add(change);
+    else this.#addRealChange(change);
+    this.#keys.add(record.key);
+    this.#operations.add(record.stamp?.operation);
+    this.#changeCount++;
+    if (record.isThinned) this.#thinnedCount++;
+    this.#thinnable.add(change);
+    return this.#main.isFull || this.#interior.isFull || this.#unchanged.isFull;
+  }
+
+  #addRealChange(change: Change): void {
+    const { record } = change;
     const held = this.#held;
     if (held !== undefined) {
       const isInterior = held.record.key === record.key && isInRunUpTo(held.record, record);
@@ -86,25 +101,18 @@ export class ChangeFileWriter {
     }
     this.#held = isRepeatedRoutine(record) ? change : undefined;
     if (this.#held === undefined) this.#main.add(change);
-    this.#keys.add(record.key);
-    this.#operations.add(record.stamp?.operation);
-    this.#changeCount++;
-    if (record.isThinned) this.#thinnedCount++;
-    this.#thinnable.add(change);
-    return this.#main.isFull || this.#interior.isFull;
   }
 
   /** Writes the blocks that are full. */
   async endBlock(): Promise<void> {
-    for (const open of [this.#main, this.#interior]) if (open.isFull) await this.#write(open);
+    for (const open of this.#open) if (open.isFull) await this.#write(open);
   }
 
   /** Writes all changes so far. Call this before the order of the keys starts again, so that the blocks have narrow bounds. */
   async endSequence(): Promise<void> {
     if (this.#held !== undefined) this.#main.add(this.#held);
     this.#held = undefined;
-    await this.#write(this.#main);
-    await this.#write(this.#interior);
+    for (const open of this.#open) await this.#write(open);
   }
 
   async #write(open: OpenBlock): Promise<void> {
@@ -119,6 +127,7 @@ export class ChangeFileWriter {
       ...part,
       ...(values.length > 0 && { values }),
       ...(isInterior && { isInterior }),
+      ...(open === this.#unchanged && { isUnchanged: true }),
     });
     // The memory of a raw part is used again for the next block.
     if ([part, ...values].some(({ isRaw }) => isRaw) || this.#unwrittenBytes >= WRITE_BYTES)

@@ -164,12 +164,11 @@ function precedes({ record }: Change, { record: other }: Change): boolean {
   return record.key === other.key ? record.modRevision < other.modRevision : record.key < other.key;
 }
 
-/** Returns cursors for the changes from revision `from` on. The interior blocks are sorted separately from the others. */
+/** Returns cursors for the changes from revision `from` on. Each kind of block is sorted separately. */
 async function cursorsOf(reader: ChangeFileReader, from: number): Promise<Cursor[]> {
   const entries = (await reader.index()).filter(({ revisionMax }) => revisionMax >= from);
-  return [entries.filter(({ isInterior }) => !isInterior), entries.filter(({ isInterior }) => isInterior)]
-    .filter(({ length }) => length > 0)
-    .map((blocks) => new Cursor(changesOf(reader, blocks, from)));
+  const kinds = Map.groupBy(entries, ({ isInterior, isUnchanged }) => `${isInterior} ${isUnchanged}`);
+  return [...kinds.values()].map((blocks) => new Cursor(changesOf(reader, blocks, from)));
 }
 
 async function* changesOf(

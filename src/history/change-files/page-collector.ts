@@ -8,6 +8,7 @@
 import { ANY_UNDO, type ChangeQuery, NO_OPERATION, originTestOf } from "../../lib/api/change-query.ts";
 import { authorKinds, splitOperation, toJsonStamp } from "../../lib/api/stamp.ts";
 import { type ByteString, EMPTY, toUtf8 } from "../../lib/bytes.ts";
+import { isUnchanged } from "../index.ts";
 import { isSameOrigin } from "./block.ts";
 import type { ChangeDirectory } from "./directory.ts";
 import type { BlockEntry, ChangeFile } from "./file-format.ts";
@@ -77,7 +78,7 @@ export class PageCollector {
   selects(record: ChangeRecord): boolean {
     if (this.#operation !== undefined && !record.stamp?.operation?.startsWith(this.#operation)) return false;
     if (this.#hasKey(record.key)) return this.#passesFilters(record);
-    if (this.needsOtherKeys) this.hasOtherKeys = this.#hasOperation(record.stamp);
+    if (this.needsOtherKeys && !isUnchanged(record)) this.hasOtherKeys = this.#hasOperation(record.stamp);
     return false;
   }
 
@@ -128,9 +129,10 @@ export class PageCollector {
     // If the query ends within the file, an interior write can be the newest one that it selects.
     const endsLater = to >= file.to && !(untilMs && untilMs < file.timeMsMax);
     const skipsInterior = only === "delete" || (skipsRoutine && endsLater);
+    const skipsUnchanged = only === "delete" || skipsRoutine;
     const selection = { hasKey: (key: ByteString) => this.needsOtherKeys || this.#hasKey(key), keysOnly };
     for (const entry of await reader.index()) {
-      if (entry.isInterior && skipsInterior) continue;
+      if ((entry.isInterior && skipsInterior) || (entry.isUnchanged && skipsUnchanged)) continue;
       if (entry.revisionMax < span.from || entry.revisionMin > span.to || !this.#mayNeed(entry)) continue;
       this.#addBlock(await reader.block(entry, selection), span);
       if (this.#changes.length > 4 * limit) this.settle();
@@ -235,8 +237,10 @@ export class PageCollector {
     return byRevision || sub - other.sub;
   }
 
-  #passesFilters({ tombstone, stamp }: ChangeRecord): boolean {
-    const { only } = this.#query;
+  #passesFilters(record: ChangeRecord): boolean {
+    const { tombstone, stamp } = record;
+    const { only, skipsRoutine } = this.#query;
+    if (skipsRoutine && isUnchanged(record)) return false;
     if (only !== undefined && tombstone !== (only === "delete")) return false;
     const timeMs = stamp?.timeMs ?? 0;
     return mayBeInPeriod(this.#query, timeMs, timeMs) && this.#hasOrigin(stamp);

@@ -1,7 +1,7 @@
 /** Decides which writes of a busy key a query with `skipsRoutine` can leave out. src/history/streak.ts defines the terms. */
 
 import type { ByteString } from "../../lib/bytes.ts";
-import { isRoutine, overwriteCountOf, ROUTINE_OVERWRITES } from "../index.ts";
+import { earlierPutCountOf, isRoutine, isUnchanged, overwriteCountOf, ROUTINE_OVERWRITES } from "../index.ts";
 import { RecentKeys } from "./recent-keys.ts";
 import type { ChangeRecord } from "./types.ts";
 
@@ -12,11 +12,16 @@ export function isRepeatedRoutine(record: ChangeRecord): boolean {
   return overwriteCountOf(record.streak) > ROUTINE_OVERWRITES && isRoutine(record);
 }
 
-/** Returns whether a put is `later` itself, or precedes it in its run. Both must have the same key. */
+/**
+ * Returns whether a put is `later` itself, or precedes it in its run. If `later` is unchanged, the unchanged puts directly before it
+ * take the place of the run. Both must have the same key.
+ */
 export function isInRunUpTo(put: RunMember, later: RunMember): boolean {
   const distance = later.version - put.version;
   return (
-    put.createRevision === later.createRevision && distance >= 0 && distance <= overwriteCountOf(later.streak)
+    put.createRevision === later.createRevision &&
+    distance >= 0 &&
+    distance <= earlierPutCountOf(later.streak)
   );
 }
 
@@ -36,6 +41,7 @@ export class RunEnds {
 
   /** Returns whether a write can be left out, and remembers it otherwise. Pass the writes of a key newest first. */
   skips(record: ChangeRecord): boolean {
+    if (isUnchanged(record)) return true;
     if (!isRepeatedRoutine(record)) return false;
     if (record.version < (this.endVersionOf(record) ?? 0)) return true;
     this.set(record.key, record);

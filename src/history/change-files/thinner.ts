@@ -4,7 +4,7 @@
  */
 
 import type { Logger } from "../../lib/logger.ts";
-import { overwriteCountOf, RUN_PAUSE_MS_MAX } from "../index.ts";
+import { RUN_PAUSE_MS_MAX } from "../index.ts";
 import { isSameVersion } from "./block.ts";
 import { fileCovering } from "./coverage.ts";
 import type { ChangeDirectory } from "./directory.ts";
@@ -13,6 +13,7 @@ import { mergeFiles } from "./merge.ts";
 import {
   bytesUpTo,
   followsInnerVersion,
+  mayBeInner,
   newThinnable,
   type Successor,
   type Thinnable,
@@ -199,11 +200,9 @@ class Successors {
   }
 
   /** Searches only as many files as it needs. Returns undefined for a version that is kept in any case. */
-  async find(
-    { modRevision, key, value, streak }: ChangeRecord,
-    pause: Pause,
-  ): Promise<Successor | undefined> {
-    if (value === "" || overwriteCountOf(streak) === 0) return undefined;
+  async find(version: ChangeRecord, pause: Pause): Promise<Successor | undefined> {
+    const { modRevision, key, value } = version;
+    if (value === "" || !mayBeInner(version)) return undefined;
     for (;;) {
       const found = this.#found.get(`${modRevision} ${key}`);
       if (found !== undefined) return found;

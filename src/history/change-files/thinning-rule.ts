@@ -1,14 +1,15 @@
 /**
  * Decides which values thinning may drop, and in which order.
  *
- * Only a version that is neither the first nor the last of its run can lose its value. Its **rank** grows with the time for which
- * it stands, and falls with its size. The lowest ranks go first, so the runs that take the most space become samples at ever longer
+ * Only an **inner** version can lose its value. That is a real change that the next change of its run has replaced, unless it began
+ * the run, or an unchanged put that another one has replaced. Its **rank** grows with the time for which it stands, and falls with
+ * its size. The lowest ranks go first, so the runs that take the most space become samples at ever longer
  * intervals while the others are still complete. The samples of all keys are taken at the same times, so those times can be read
  * and restored as a whole.
  */
 
 import { EMPTY } from "../../lib/bytes.ts";
-import { overwriteCountOf, ROUTINE_OVERWRITES } from "../index.ts";
+import { earlierPutCountOf, isUnchanged, overwriteCountOf, ROUTINE_OVERWRITES } from "../index.ts";
 import { isSameVersion } from "./block.ts";
 import type { Change, ChangeRecord } from "./types.ts";
 
@@ -38,9 +39,30 @@ export interface Thinnable {
   readonly early: number[];
 }
 
-/** Returns whether the version before a put is neither the first nor the last of a run. */
-export function followsInnerVersion({ streak }: Successor): boolean {
-  return overwriteCountOf(streak) >= 2;
+/** Returns whether the version before a put can be an inner one. */
+export function followsInnerVersion(successor: Successor): boolean {
+  return overwritesBefore(successor) >= 1;
+}
+
+/** Returns whether a version can be an inner one, as far as that is known without its successor. */
+export function mayBeInner(version: ChangeRecord): boolean {
+  return overwritesOf(version) >= 1;
+}
+
+/** Unchanged puts are ranked as if they were a run. */
+function overwritesOf(put: Successor): number {
+  return isUnchanged(put) ? earlierPutCountOf(put.streak) + 1 : overwriteCountOf(put.streak);
+}
+
+function overwritesBefore(successor: Successor): number {
+  return overwritesOf(successor) - 1;
+}
+
+/** Returns whether a version is an unchanged put that a real change has replaced. A recorder has no streak for a previous version. */
+function endsUnchangedPuts(version: ChangeRecord, successor: Successor): boolean {
+  if (isUnchanged(successor)) return false;
+  if (version.stamp !== undefined) return isUnchanged(version);
+  return earlierPutCountOf(successor.streak) > overwriteCountOf(successor.streak);
 }
 
 /** Applies a threshold to the versions of one file. */
@@ -59,8 +81,9 @@ export class ThinningPass {
     successor: Successor | undefined,
     timeMs = version.stamp?.timeMs ?? 0,
   ): ChangeRecord {
-    const overwrites = overwriteCountOf(successor?.streak) - 1;
-    const rank = rankOf(version.value.length, overwrites, timeMs, successor?.stamp?.timeMs ?? 0);
+    if (successor === undefined || endsUnchangedPuts(version, successor)) return version;
+    const overwrites = overwritesBefore(successor);
+    const rank = rankOf(version.value.length, overwrites, timeMs, successor.stamp?.timeMs ?? 0);
     if (rank === undefined) return version;
     if (rank <= this.#threshold.rank && (overwrites >= ROUTINE_OVERWRITES || this.#threshold.hasEarly))
       return { ...version, value: EMPTY, isThinned: true };
@@ -111,9 +134,10 @@ export class ThinnableCounter {
     this.#last = record;
     if (previous === undefined || !followsInnerVersion(record)) return;
     const version = isAdjacent && last ? last : previous;
+    if (endsUnchangedPuts(version, record)) return;
     const timeMs = record.stamp?.timeMs ?? 0;
     const sizeBytes = Math.max(version.value.length, previous.value.length);
-    this.#count(sizeBytes, overwriteCountOf(record.streak) - 1, version.stamp?.timeMs ?? timeMs, timeMs);
+    this.#count(sizeBytes, overwritesBefore(record), version.stamp?.timeMs ?? timeMs, timeMs);
   }
 
   finish(): Thinnable {
@@ -122,7 +146,7 @@ export class ThinnableCounter {
   }
 
   #endKey(): void {
-    if (this.#last) this.#count(this.#last.value.length, overwriteCountOf(this.#last.streak), 0, 0);
+    if (this.#last) this.#count(this.#last.value.length, overwritesOf(this.#last), 0, 0);
   }
 
   #count(sizeBytes: number, overwrites: number, fromMs: number, toMs: number): void {

@@ -62,8 +62,8 @@ export interface ChangeQuery extends Span, OriginFilter {
   /** Also reads etcd's compaction revision, whose previous versions are gone. Otherwise that revision is part of the gap. */
   readonly isPreviousOptional?: boolean | undefined;
   /**
-   * Permits leaving out the routine writes of busy keys. The result still has the first routine write of each run, and the newest
-   * one within the query's revisions.
+   * Permits leaving out unchanged puts, and the routine writes of busy keys. The result still has the first routine write of each
+   * run, and the newest one within the query's revisions.
    */
   readonly skipsRoutine?: boolean | undefined;
   /** The number of changes that the caller probably needs. By default, it needs all. */

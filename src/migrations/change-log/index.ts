@@ -3,7 +3,10 @@
 import { ChangeFileReader, type OpenFile } from "../../history/change-files/index.ts";
 import { FirstLayoutReader, hasFirstLayout } from "./first-layout.ts";
 
-/** Returns a reader for a file of format 1. That number stood for two layouts, of which the second is that of format 2. */
+/**
+ * Returns a reader for a file of format 1 or 2. Format 1 stood for two layouts, of which the second is that of format 2. A file of
+ * format 2 reads like one of today in which no put is known to be unchanged.
+ */
 export function earlierReaderOf(opened: OpenFile): ChangeFileReader {
   return hasFirstLayout(opened.file) ? new FirstLayoutReader(opened) : new ChangeFileReader(opened);
 }

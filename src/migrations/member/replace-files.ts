@@ -18,6 +18,9 @@ import {
 } from "../../server/storage/index.ts";
 import type { EarlierMember } from "./earlier-member.ts";
 
+/** The first format whose staged files are committed. The release that staged them may be an earlier one. */
+const FORMAT_WITH_STAGING = 8;
+
 /** The new log is the last to go, so its folder shows that the replacement is not finished. */
 const stagingOf = ({ wal, snapshots }: MemberPaths): Pick<MemberPaths, "wal" | "snapshots"> => ({
   wal: `${wal}.migrated`,
@@ -61,7 +64,7 @@ export async function replaceFiles(
  */
 export async function finishMigration(fs: Fs, member: StoredMember, walPath: string): Promise<void> {
   const { paths } = member;
-  if (member.format < dataDirFormats.first) return await discardStaged(fs, paths);
+  if (member.format < FORMAT_WITH_STAGING) return await discardStaged(fs, paths);
   const staging = stagingOf(paths);
   const finished = `${staging.wal}.tmp`;
   if (await isMidway(fs, member)) {
@@ -97,5 +100,5 @@ async function discardStaged(fs: Fs, paths: MemberPaths): Promise<void> {
 }
 
 async function isMidway(fs: Fs, { format, paths }: StoredMember): Promise<boolean> {
-  return format >= dataDirFormats.first && (await fs.stat(stagingOf(paths).wal)) !== undefined;
+  return format >= FORMAT_WITH_STAGING && (await fs.stat(stagingOf(paths).wal)) !== undefined;
 }

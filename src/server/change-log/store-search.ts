@@ -14,8 +14,10 @@ import {
   type PageQuery,
   type Span,
 } from "../../history/change-files/index.ts";
+import { earlierPutCountOf, isUnchanged, overwriteCountOf, ROUTINE_OVERWRITES } from "../../history/index.ts";
 import type { ByteString } from "../../lib/bytes.ts";
 import type { ChangeReader } from "../mvcc/index.ts";
+import type { VersionedRecord } from "../storage/index.ts";
 
 const WINDOW_GROWTH = 4;
 const WINDOW_REVISIONS_MAX = 4_096;
@@ -89,27 +91,35 @@ export class StoreSearch {
     return count;
   }
 
-  /** Returns the first change of a key in the order of the query, apart from the routine writes that the query skips. */
+  /** Returns the first change of a key in the order of the query, apart from the writes that the query skips. */
   async #nextChangeOf(reader: ChangeReader, key: ByteString, rest: Span): Promise<ChangeRecord | undefined> {
-    const { isOldestFirst, skipsRoutine } = this.#query;
+    const { isOldestFirst = false, skipsRoutine } = this.#query;
     const { last, next } = await reader.bisect(key, rest, () => !isOldestFirst);
-    const record = last ?? next;
-    if (record === undefined || !skipsRoutine || !isRepeatedRoutine(record)) return record;
+    if (!skipsRoutine) return last ?? next;
+    const record = await skipUnchanged(reader, last ?? next, rest, isOldestFirst);
+    if (record === undefined || !isRepeatedRoutine(record)) return record;
     const end = await this.#findRunEnd(reader, record);
     if (isOldestFirst || end.version === record.version) return end;
-    return (
-      await reader.bisect(key, rest, (other) => !(isRepeatedRoutine(other) && isInRunUpTo(other, record)))
-    ).last;
+    const isEarlier = (other: VersionedRecord) => {
+      const change = realChangeAt(other);
+      return !(overwriteCountOf(change.streak) > ROUTINE_OVERWRITES && isInRunUpTo(change, record));
+    };
+    const earlier = await reader.bisect(key, { from: rest.from, to: record.modRevision }, isEarlier);
+    return await skipUnchanged(reader, earlier.last, rest, false);
   }
 
   /** Returns the newest write of a put's run within the query. It does not depend on the page, so no page repeats a run. */
   async #findRunEnd(reader: ChangeReader, put: ChangeRecord): Promise<ChangeRecord> {
     const { to, untilMs } = this.#query;
-    const isInRun = (other: ChangeRecord) =>
-      isInRunUpTo(put, other) && !(untilMs && (other.stamp?.timeMs ?? 0) > untilMs);
-    const { last = put } = await reader.bisect(put.key, { from: put.modRevision, to }, isInRun);
-    this.#page.runEnds.set(put.key, last);
-    return last;
+    const span = { from: put.modRevision, to };
+    const isInRun = (other: VersionedRecord) =>
+      isInRunUpTo(put, realChangeAt(other)) && !(untilMs && (other.stamp?.timeMs ?? 0) > untilMs);
+    const { last } = await reader.bisect(put.key, span, isInRun);
+    const end = await skipUnchanged(reader, last, span, false);
+    // The put is after the query's period, so the run's end within that period is an earlier one.
+    if (end === undefined) return put;
+    this.#page.runEnds.set(put.key, end);
+    return end;
   }
 
   async #searchWindow(reader: ChangeReader, window: Span): Promise<void> {
@@ -149,4 +159,33 @@ export class StoreSearch {
       if (!isKnownInterior(record)) chosen.add({ record, previous: undefined });
     }
   }
+}
+
+/** Returns `put` if it is a real change, and otherwise the key's next or last real change within `span`. */
+async function skipUnchanged(
+  reader: ChangeReader,
+  put: VersionedRecord | undefined,
+  { from, to }: Span,
+  isForwards: boolean,
+): Promise<VersionedRecord | undefined> {
+  if (put === undefined || !isUnchanged(put)) return put;
+  const { key, modRevision } = put;
+  const found = isForwards
+    ? (
+        await reader.bisect(
+          key,
+          { from: modRevision, to },
+          (other) => isUnchanged(other) && isInRunUpTo(put, other),
+        )
+      ).next
+    : (await reader.bisect(key, { from, to: modRevision }, (other) => !isInRunUpTo(other, put))).last;
+  // A streak counts only a limited number of unchanged puts.
+  return await skipUnchanged(reader, found, { from, to }, isForwards);
+}
+
+/** Returns the real change whose run an unchanged put lies in, so that a binary search can probe any version. */
+function realChangeAt(record: VersionedRecord): Pick<ChangeRecord, "createRevision" | "version" | "streak"> {
+  const { createRevision, version, streak, lastChange } = record;
+  if (lastChange === undefined) return isUnchanged(record) ? { createRevision, version, streak: 0 } : record;
+  return { createRevision, version: version - earlierPutCountOf(streak) - 1, streak: lastChange.streak };
 }

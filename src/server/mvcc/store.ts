@@ -121,6 +121,8 @@ export class Store implements KvReader, KvWriter {
   readonly written = new WriteTotals();
   /** The stamp of the next write. The state machine sets it before each command. */
   stamp: RecordStamp | undefined = undefined;
+  /** The last revision whose streaks ignore values, or undefined while the cluster version still demands that. */
+  uncomparedRevision: number | undefined = undefined;
   /** Saves the changes that compactions remove. A store without one discards them. */
   changeSaver: ChangeSaver | undefined = undefined;
   readonly #engine: Engine;
@@ -640,6 +642,7 @@ export class Store implements KvReader, KvWriter {
       deletesPerSliceMax,
       this.stamp,
       this.usage,
+      this.uncomparedRevision,
     );
   }
 

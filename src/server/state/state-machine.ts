@@ -16,6 +16,7 @@ import {
   assertClusterVersionKnown,
   clusterVersionBaseline,
   clusterVersionText,
+  clusterVersionUnchangedPuts,
 } from "../storage/cluster-version.ts";
 import {
   contentBytesOf,
@@ -426,7 +427,15 @@ export class StateMachine {
   /** Applies a `clusterVersion` command. Throws UsageError if this build does not support the version. */
   raiseClusterVersion(version: number): void {
     assertClusterVersionKnown(version);
+    if (version >= clusterVersionUnchangedPuts) this.store.uncomparedRevision ??= this.store.currentRevision;
     this.#clusterVersion = Math.max(this.#clusterVersion, version);
+  }
+
+  /** A restored backup has no streaks, so it names no uncompared revision. */
+  #restoreClusterVersion({ clusterVersion, uncomparedRevision = 0 }: StateMeta): void {
+    this.#clusterVersion = clusterVersion;
+    this.store.uncomparedRevision =
+      clusterVersion >= clusterVersionUnchangedPuts ? uncomparedRevision : undefined;
   }
 
   applyConfChange(change: ConfChange): void {
@@ -454,6 +463,7 @@ export class StateMachine {
       ...(written.bytes > 0n && { writtenBytes: written.bytes }),
       ...(hasUnsavedChanges && { intactRevision }),
       ...(this.#forgottenRevision > 0 && { forgottenRevision: this.#forgottenRevision }),
+      uncomparedRevision: this.store.uncomparedRevision || undefined,
     };
   }
 
@@ -472,7 +482,7 @@ export class StateMachine {
     for (const { lease, key } of attachments) this.lessor.attach(lease, key);
     this.alarms.restore(meta.alarms);
     this.membership.restore(meta);
-    this.#clusterVersion = meta.clusterVersion;
+    this.#restoreClusterVersion(meta);
     this.#forgottenRevision = meta.forgottenRevision ?? 0;
     this.#dedup.restore(meta.appliedSequences);
     this.timelines.restore(meta.timeline);
@@ -571,7 +581,7 @@ export class StateMachine {
         this.lessor.restore({ leaseTimeMs: meta.leaseTimeMs, leases });
         this.alarms.restore(meta.alarms);
         this.membership.restore(meta);
-        this.#clusterVersion = meta.clusterVersion;
+        this.#restoreClusterVersion(meta);
         this.#forgottenRevision = meta.forgottenRevision ?? 0;
         this.#dedup.restore(meta.appliedSequences);
         this.timelines.restore(meta.timeline);

@@ -4,6 +4,7 @@
  * and must prefetch what a command reads, because commands run synchronously.
  */
 
+import type { LastChange } from "../../history/index.ts";
 import { type ByteString, OPEN_END } from "../../lib/bytes.ts";
 import type { Steps } from "../util/time-slicing.ts";
 
@@ -25,6 +26,8 @@ export interface VersionedRecord {
   readonly stamp?: RecordStamp | undefined;
   /** How a put continues the puts before it, from `streakAfter` in src/history/streak.ts. It is kept and omitted with the stamp. */
   readonly streak?: number | undefined;
+  /** Set on an unchanged put while the run before it can continue. It is kept and omitted with the stamp too. */
+  readonly lastChange?: LastChange | undefined;
 }
 
 /** Who made a change, when and why. Many records can share one stamp. It is not part of any hash or etcd response. */
@@ -50,12 +53,14 @@ export function recordOf(
   tombstone: boolean,
   stamp: RecordStamp | undefined,
 ): VersionedRecord {
-  const { key, modRevision, sub, createRevision, version, value, streak = 0 } = fields;
+  const { key, modRevision, sub, createRevision, version, value, streak = 0, lastChange } = fields;
   // Most keys have no lease. Share one bigint zero instead of keeping one per record.
   const lease = fields.lease === 0n ? 0n : fields.lease;
-  return stamp === undefined
-    ? { key, modRevision, sub, createRevision, version, value, lease, tombstone }
-    : { key, modRevision, sub, createRevision, version, value, lease, tombstone, stamp, streak };
+  if (stamp === undefined) return { key, modRevision, sub, createRevision, version, value, lease, tombstone };
+  // Once a field has held a number above 31 bits, V8 boxes it in all objects of that shape. Such records get the larger shape.
+  return lastChange === undefined && streak === (streak | 0)
+    ? { key, modRevision, sub, createRevision, version, value, lease, tombstone, stamp, streak }
+    : { key, modRevision, sub, createRevision, version, value, lease, tombstone, stamp, streak, lastChange };
 }
 
 /**

@@ -12,6 +12,7 @@ import {
 } from "../../client/index.ts";
 import type { ChangeRecord, Gap } from "../../history/change-files/index.ts";
 import { stampOf } from "../../history/change-files/to-change.ts";
+import { isUnchanged } from "../../history/index.ts";
 import { type JsonStamp, toJsonStamp } from "../../lib/api/stamp.ts";
 import { fromBytes, keyAfter, toBytes } from "../../lib/bytes.ts";
 import { excludedError, WITHOUT_FILES_HINT } from "./omissions.ts";
@@ -20,7 +21,8 @@ import type { RecordedPast } from "./recorded-past.ts";
 export type HistoryEntry = (
   | Pick<HistoryChange, "type" | "revision" | "kv">
   | Pick<HistoryThinned, "type" | "revision">
-) & { readonly stamp: JsonStamp };
+) &
+  Pick<HistoryChange, "isUnchanged"> & { readonly stamp: JsonStamp };
 
 /** Returns the range that contains only `key`. */
 export function rangeOfKey(key: Buffer): KeyRange {
@@ -60,8 +62,9 @@ export async function* recordedHistory(
 
 function toEntry(record: ChangeRecord): HistoryEntry {
   const { tombstone, modRevision: revision, stamp } = record;
-  if (record.isThinned) return { type: "thinned", revision, stamp: stampOf(stamp) };
-  return { type: tombstone ? "delete" : "put", revision, kv: new KeyValue(record), stamp: stampOf(stamp) };
+  const facts = { stamp: stampOf(stamp), isUnchanged: isUnchanged(record) };
+  if (record.isThinned) return { type: "thinned", revision, ...facts };
+  return { type: tombstone ? "delete" : "put", revision, kv: new KeyValue(record), ...facts };
 }
 
 function toGap(item: HistoryCompacted | HistoryGap): Gap {

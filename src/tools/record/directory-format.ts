@@ -6,7 +6,7 @@ import { readWhole, writeAtomically } from "../../lib/fs/file-operations.ts";
 import type { Fs } from "../../lib/fs/fs.ts";
 import { LaterFormatError } from "../../lib/later-format.ts";
 
-export const RECORDING_FORMAT = 2;
+export const RECORDING_FORMAT = 3;
 const FILE_NAME = "format";
 
 /** Returns the directory's format. @throws LaterFormatError if this release does not know it. */

@@ -8,6 +8,7 @@ import type {
   ChangeRecord,
   ChangeStamp,
 } from "../../history/change-files/index.ts";
+import { UNCHANGED_STREAK } from "../../history/index.ts";
 import { compare, EMPTY } from "../../lib/bytes.ts";
 
 /** Approximate memory for the changes that are sorted together. */
@@ -54,12 +55,14 @@ function sizeOf({ kv, prevKv }: Event): number {
   return CHANGE_BYTES + 2 * kv.key.length + kv.value.length + (prevKv?.value.length ?? 0);
 }
 
+/** The streak of the result says only whether the put is unchanged. `Streaks` derives the rest. */
 export function toChange({ type, kv, prevKv }: Event, sub: number, stamp: ChangeStamp): Change {
   const toRecord = (
     { key, modRevision, createRevision, version, value, lease }: Event["kv"],
     sub: number,
     tombstone: boolean,
     stamp?: ChangeStamp,
+    streak = 0,
   ): ChangeRecord => ({
     key,
     modRevision,
@@ -70,10 +73,12 @@ export function toChange({ type, kv, prevKv }: Event, sub: number, stamp: Change
     lease,
     tombstone,
     stamp,
-    streak: 0,
+    streak,
   });
+  const isDeletion = type === eventType.delete;
+  const isUnchanged = !isDeletion && prevKv?.value === kv.value && prevKv.lease === kv.lease;
   return {
-    record: toRecord(kv, sub, type === eventType.delete, stamp),
+    record: toRecord(kv, sub, isDeletion, stamp, isUnchanged ? UNCHANGED_STREAK : 0),
     previous: prevKv && toRecord(prevKv, 0, false),
   };
 }

@@ -126,14 +126,14 @@ describe("the change files of an earlier release", () => {
     const path = join(folder, "recorder");
     const disk = new ChangeDisk(new NodeFs(), new SystemClock());
     const [timeline] = await Timeline.list(path, disk, silentLogger);
-    writeFileSync(join(timeline!.directory.path, fileNameOf({ from: 900, to: 901 })), "12345678MSCHANG3");
+    writeFileSync(join(timeline!.directory.path, fileNameOf({ from: 900, to: 901 })), `12345678MSCHANG9`);
     const before = filesIn(path, (bytes) => bytes);
-    await assert.rejects(timeline!.load(), /has change log format 3, which needs a later release/);
+    await assert.rejects(timeline!.load(), /has change log format 9, which needs a later release/);
     assert.deepEqual(
       filesIn(path, (bytes) => bytes),
       before,
     );
-    writeFileSync(join(path, "format"), "3\n");
-    await assert.rejects(Timeline.list(path, disk), new RegExp(`${basename(path)} has recording format 3`));
+    writeFileSync(join(path, "format"), "9\n");
+    await assert.rejects(Timeline.list(path, disk), new RegExp(`${basename(path)} has recording format 9`));
   });
 });

@@ -72,7 +72,8 @@ const record: Complete<VersionedRecord> = {
   lease: -7n,
   tombstone: false,
   stamp: { ...origin, timeMs: TIME_MS },
-  streak: 3,
+  streak: 31,
+  lastChange: { streak: 2 ** 32 + 35, timeMs: TIME_MS - 1, originHash: 2 ** 31 + 1, authorHash: 2 },
 };
 const segmentHeader = encodeSegmentHeader({
   ...identity,
@@ -148,11 +149,11 @@ async function fill(state: StateMachine, afterEach = async () => {}): Promise<St
 /** Returns a change file's summary with the decompressed parts in place of their extents, because Brotli's output may change. */
 async function changeFile(): Promise<unknown> {
   const stamp = { ...record.stamp, isTimeUpperBound: true };
-  const first: Complete<ChangeRecord> = { ...record, stamp, isThinned: false };
+  const first: Complete<ChangeRecord> = { ...record, stamp, streak: 3, isThinned: false };
   const records: ChangeRecord[] = [
     first,
     { ...first, modRevision: 10, version: 3, value: fromUtf8("x".repeat(200_000)), stamp: undefined },
-    { ...first, modRevision: 11, version: 4, value: EMPTY, isThinned: true },
+    { ...first, modRevision: 11, version: 4, value: EMPTY, streak: 31, isThinned: true },
     { ...first, modRevision: 12, version: 0, value: EMPTY, lease: 0n, tombstone: true },
     ...[13, 14, 15].map((modRevision) => ({
       ...record,
@@ -160,7 +161,7 @@ async function changeFile(): Promise<unknown> {
       modRevision,
       version: modRevision,
       stamp: { authorKind: 2, author: origin.author, note: EMPTY, timeMs: TIME_MS },
-      streak: 1_000 + modRevision,
+      streak: 2 ** 32 + 32 * modRevision,
     })),
   ];
   let bytes = Buffer.alloc(0);
@@ -214,6 +215,15 @@ export const memberFormats: Record<string, StoredFormat> = {
       "state-fields": () => fieldsOf("StateChunk", "AuthRecords"),
       state: async () =>
         Array.fromAsync((await fill(createState())).openSnapshot().chunks, (it) => Buffer.from(it)),
+      async "unchanged-puts"() {
+        const state = createState();
+        state.apply({ kind: "commitTime", timeMs: TIME_MS });
+        state.apply({ kind: "put", request: put("key", "old") }, true, true, undefined, origin);
+        state.apply({ kind: "clusterVersion", version: clusterVersionKnown });
+        for (const value of ["old", "1", "1", "1", "2"])
+          state.apply({ kind: "put", request: put("key", value) }, true, true, undefined, origin);
+        return Array.fromAsync(state.openSnapshot().chunks, (it) => Buffer.from(it));
+      },
     },
   },
   "data-directory": {
@@ -275,7 +285,11 @@ export const memberFormats: Record<string, StoredFormat> = {
   rocksdb: {
     number: `${dataDirFormats.last}.${rootFormat.whole}`,
     samples: {
-      record: () => [encodeNewest(record), encodeRecord(record)],
+      record: () =>
+        [record, { ...record, streak: 2 ** 32 + 35, lastChange: undefined }].flatMap((each) => [
+          encodeNewest(each),
+          encodeRecord(each),
+        ]),
       async entries() {
         const database = new PlainDiskDatabase();
         const onFailure = (error: Error) => {

@@ -3,9 +3,11 @@
 import {
   type Change,
   type ConditionalWrite,
+  isUnchanged,
   type KeyCondition,
   keySetOf,
   keysIn,
+  lastChangeOf,
   NO_LEASE,
   newOperationId,
   type StreakSource,
@@ -220,8 +222,10 @@ export class MemoryStore implements UndoStore {
         lease: BigInt(`0x${lease}`),
         stamp: { author: "", note: "", ...stamp, timeMs, authorKind: /^\d/.test(author) ? 3 : 1 },
       };
-      const streak = streakAfter(before && after && this.#sources.get(key), put, put.stamp);
-      this.#sources.set(key, { ...put, streak });
+      const source = before && after && this.#sources.get(key);
+      const streak = streakAfter(source, put, put.stamp);
+      const lastChange = isUnchanged({ streak }) ? lastChangeOf(source!, put.stamp) : undefined;
+      this.#sources.set(key, { ...put, streak, lastChange });
       this.changes.push({ key, revision, before, after, stamp, beforeStamp: before && beforeStamp, streak });
     }
   }

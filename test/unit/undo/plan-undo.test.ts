@@ -291,7 +291,7 @@ describe("planUndo", () => {
   it("names the keys that a regular job overwrote in the round whose deletion is chosen", async () => {
     const round = (second: number, value: string) => [..."ab"].map((key) => `${second} job ${key}=${value}`);
     const store = storeWith("0 ann old", ...repeated(12, 0, 1, "job earlier"));
-    for (let index = 1; index <= 12; index++) store.write(...round(300 * index, "good"));
+    for (let index = 1; index <= 12; index++) store.write(...round(300 * index, `good${index}`));
     store.write(...repeated(12, 3_900, 0, "bob beat"), ...round(3_900, "BAD"), "3930 job -old");
     const { keys, nearbyBusyKeys } = await store.undo((await store.list()).ids[0]);
     assert.deepEqual([keys, nearbyBusyKeys], [["old"], ["a", "b"]]);

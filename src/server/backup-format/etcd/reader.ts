@@ -154,6 +154,7 @@ async function readMetadata(bolt: BoltReader, upgrade: OriginUpgrade | undefined
       removed: (await pairsIn(bolt, bucketName.membersRemoved)).map(([key]) => idOf(textOf(key))),
       pendingVoters: [],
       clusterVersion: await clusterVersionIn(bolt),
+      uncomparedRevision: undefined,
       appliedSequences: [],
       ...(origin && { timeline: { records: [...origin.timelines], pending: undefined, fingerprint: "" } }),
       ...(quotas && { quotas }),

@@ -11,7 +11,13 @@ import type {
   RangeRequest,
   RangeResponse,
 } from "../../../codec/index.ts";
-import { streakAfter } from "../../../history/index.ts";
+import {
+  isUnchanged,
+  type LastChange,
+  lastChangeOf,
+  overwriteStreakAfter,
+  streakAfter,
+} from "../../../history/index.ts";
 import { assert } from "../../../lib/assert.ts";
 import { type ByteString, keyAfter } from "../../../lib/bytes.ts";
 import { RequestError } from "../../../lib/errors.ts";
@@ -67,6 +73,7 @@ export class WriteTransaction {
   readonly #deletesPerSliceMax: number;
   readonly #stamp: RecordStamp | undefined;
   readonly #usage: UsageCounter | undefined;
+  readonly #uncomparedRevision: number | undefined;
   /**
    * The key versions that this transaction has written so far. Undefined once a long write to the disk engine
    * has stopped collecting them in memory.
@@ -81,6 +88,7 @@ export class WriteTransaction {
    * @param deletesPerSliceMax - Number of keys after which a range delete pauses. With 0 it never pauses, and
    *   all keys in the range must already be in memory.
    * @param stamp - The stamp of every record that the transaction writes.
+   * @param uncomparedRevision - See `Store.uncomparedRevision`.
    */
   constructor(
     engine: Engine,
@@ -89,7 +97,9 @@ export class WriteTransaction {
     deletesPerSliceMax: number,
     stamp?: RecordStamp,
     usage?: UsageCounter,
+    uncomparedRevision?: number,
   ) {
+    this.#uncomparedRevision = uncomparedRevision;
     this.#usage = usage;
     this.#stamp = stamp;
     this.#engine = engine;
@@ -151,9 +161,22 @@ export class WriteTransaction {
       value: previous !== undefined && request.ignoreValue ? previous.value : request.value,
       lease,
       streak: 0,
+      lastChange: undefined as LastChange | undefined,
     };
-    fields.streak = streakAfter(previous, fields, this.#stamp);
-    const record = putRecord(fields, this.#stamp);
+    const stamp = this.#stamp;
+    if (this.#uncomparedRevision === undefined) fields.streak = overwriteStreakAfter(previous, fields, stamp);
+    else if (previous !== undefined && stamp !== undefined) {
+      // An uncompared run may consist of unchanged puts. If it continued, it would hide the key's next real change.
+      const isCompared = previous.modRevision > this.#uncomparedRevision;
+      const source = isCompared ? previous : { value: previous.value, lease: previous.lease };
+      fields.streak = streakAfter(source, fields, stamp);
+      if (isUnchanged(fields)) {
+        // The versions share one copy of the value.
+        fields.value = previous.value;
+        fields.lastChange = lastChangeOf(source, stamp);
+      }
+    }
+    const record = putRecord(fields, stamp);
     this.#append(record, previous);
     const previousLease = previous?.lease ?? 0n;
     if (previousLease !== lease) {

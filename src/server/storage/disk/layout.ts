@@ -247,34 +247,51 @@ const NEWEST_HEADER_BYTES = 36;
 const REFERENCE_AT = 12;
 const RECORD_HEADER_BYTES = 29;
 const STAMP_HEADER_BYTES = 10;
-const STREAK_BYTES = 4;
 /** The parts of the first byte of the version field. */
-const stampBits = { authorKind: 0x3f, hasStreak: 0x40, hasOperation: 0x80 } as const;
+const stampBits = {
+  authorKind: 0x0f,
+  hasLastChange: 0x10,
+  hasLongStreak: 0x20,
+  hasStreak: 0x40,
+  hasOperation: 0x80,
+} as const;
 
-export function stampBytesOf(stamp: RecordStamp | undefined, streak = 0): number {
+export function stampBytesOf(stamp: RecordStamp | undefined): number {
   if (stamp === undefined) return 0;
   const { author, note, operation } = stamp;
-  const optionalBytes = (operation ? 1 + operation.length : 0) + (streak === 0 ? 0 : STREAK_BYTES);
-  return STAMP_HEADER_BYTES + author.length + note.length + optionalBytes;
+  return STAMP_HEADER_BYTES + author.length + note.length + (operation ? 1 + operation.length : 0);
+}
+
+function streakBitsOf({ stamp, streak = 0, lastChange }: VersionedRecord): number {
+  if (stamp === undefined || streak === 0) return 0;
+  if (streak >= TWO_32) return stampBits.hasLongStreak;
+  return stampBits.hasStreak | (lastChange === undefined ? 0 : stampBits.hasLastChange);
+}
+
+function streakBytesOf(bits: number): number {
+  if (bits & stampBits.hasLongStreak) return 8;
+  return (bits & stampBits.hasStreak ? 4 : 0) + (bits & stampBits.hasLastChange ? 24 : 0);
 }
 
 /**
  * Writes a record's version and its stamp, if it has one. The first byte of the version field, which no version
  * reaches, holds `stampBits`, or 0 without a stamp. The stamp's fields, with sizes in bytes, are the time (8),
  * the author's length (1), the note's length (1), then the author and the note. If the record has an operation, its length (1)
- * and its text follow. The streak (4) comes last, unless it is 0.
+ * and its text follow. The streak (4, or 8 if it is long) comes next, unless it is 0. An unchanged put can end with the streak (8),
+ * the time (8) and the two hashes (4 each) of the last real change.
  */
 export function writeVersionAndStamp(
   bytes: Buffer,
   versionAt: number,
   stampAt: number,
-  { version, stamp, streak = 0 }: VersionedRecord,
+  record: VersionedRecord,
 ): void {
+  const { version, stamp, streak = 0, lastChange } = record;
   writeNumber(bytes, versionAt, version);
   if (stamp === undefined) return;
   const { author, note, operation } = stamp;
-  bytes[versionAt] =
-    stamp.authorKind | (operation ? stampBits.hasOperation : 0) | (streak === 0 ? 0 : stampBits.hasStreak);
+  const bits = streakBitsOf(record);
+  bytes[versionAt] = stamp.authorKind | (operation ? stampBits.hasOperation : 0) | bits;
   writeNumber(bytes, stampAt, stamp.timeMs);
   bytes[stampAt + 8] = author.length;
   bytes[stampAt + 9] = note.length;
@@ -285,7 +302,15 @@ export function writeVersionAndStamp(
     bytes[lengthAt] = operation.length;
     writeInto(bytes, operation, lengthAt + 1);
   }
-  if (streak !== 0) writeUint32(bytes, stampAt + stampBytesOf(stamp), streak);
+  if (bits === 0) return;
+  const streakAt = stampAt + stampBytesOf(stamp);
+  if (bits & stampBits.hasLongStreak) writeNumber(bytes, streakAt, streak);
+  else writeUint32(bytes, streakAt, streak);
+  if (lastChange === undefined || !(bits & stampBits.hasLastChange)) return;
+  writeNumber(bytes, streakAt + 4, lastChange.streak);
+  writeNumber(bytes, streakAt + 12, lastChange.timeMs);
+  writeUint32(bytes, streakAt + 20, lastChange.originHash);
+  writeUint32(bytes, streakAt + 24, lastChange.authorHash);
 }
 
 /** Reads a number whose first byte is used for something else. */
@@ -303,7 +328,7 @@ export function readStamp(bytes: Buffer, versionAt: number, stampAt: number): Re
   const noteAt = authorAt + (bytes[stampAt + 8] ?? 0);
   const noteEnd = noteAt + (bytes[stampAt + 9] ?? 0);
   const end = bits & stampBits.hasOperation ? noteEnd + 1 + (bytes[noteEnd] ?? 0) : noteEnd;
-  if (end + (bits & stampBits.hasStreak ? STREAK_BYTES : 0) > bytes.length)
+  if (end + streakBytesOf(bits) > bytes.length)
     throw corruptDatabase("the author or the note of a key version is truncated");
   const author = sliceOf(bytes, authorAt, noteAt);
   const timeMs = readNumber(bytes, stampAt);
@@ -313,8 +338,19 @@ export function readStamp(bytes: Buffer, versionAt: number, stampAt: number): Re
     : { authorKind, author, timeMs, note, operation: sliceOf(bytes, noteEnd + 1, end) };
 }
 
-function readStreak(bytes: Buffer, versionAt: number, streakAt: number): number {
-  return bytes[versionAt]! & stampBits.hasStreak ? readUint32(bytes, streakAt) : 0;
+function readStreak(bytes: Buffer, bits: number, streakAt: number): number {
+  if (bits & stampBits.hasLongStreak) return readNumber(bytes, streakAt);
+  return bits & stampBits.hasStreak ? readUint32(bytes, streakAt) : 0;
+}
+
+function readLastChange(bytes: Buffer, bits: number, streakAt: number): VersionedRecord["lastChange"] {
+  if (!(bits & stampBits.hasLastChange)) return undefined;
+  return {
+    streak: readNumber(bytes, streakAt + 4),
+    timeMs: readNumber(bytes, streakAt + 12),
+    originHash: readUint32(bytes, streakAt + 20),
+    authorHash: readUint32(bytes, streakAt + 24),
+  };
 }
 
 /**
@@ -325,7 +361,7 @@ function readStreak(bytes: Buffer, versionAt: number, streakAt: number): number 
 export function encodeNewest(record: VersionedRecord): Buffer {
   const { value } = record;
   const isReference = value.length >= LARGE_VALUE_BYTES;
-  const valueAt = NEWEST_HEADER_BYTES + stampBytesOf(record.stamp, record.streak);
+  const valueAt = NEWEST_HEADER_BYTES + stampBytesOf(record.stamp) + streakBytesOf(streakBitsOf(record));
   const bytes = Buffer.allocUnsafe(valueAt + (isReference ? 4 : value.length));
   writePosition(bytes, 0, record.modRevision, record.sub);
   writeNumber(bytes, 12, record.createRevision);
@@ -370,7 +406,8 @@ function decodeNewestFields(key: ByteString, bytes: Buffer, hasValue: boolean): 
   if (bytes.length < NEWEST_HEADER_BYTES)
     throw corruptDatabase("the stored current version of a key is truncated");
   const stamp = readStamp(bytes, 20, NEWEST_HEADER_BYTES);
-  const streak = readStreak(bytes, 20, NEWEST_HEADER_BYTES + stampBytesOf(stamp));
+  const bits = stamp === undefined ? 0 : bytes[20]!;
+  const streakAt = NEWEST_HEADER_BYTES + stampBytesOf(stamp);
   return recordOf(
     {
       key,
@@ -378,11 +415,10 @@ function decodeNewestFields(key: ByteString, bytes: Buffer, hasValue: boolean): 
       sub: readUint32(bytes, 8),
       createRevision: readFlaggedNumber(bytes, 12),
       version: readFlaggedNumber(bytes, 20),
-      value: hasValue
-        ? sliceOf(bytes, NEWEST_HEADER_BYTES + stampBytesOf(stamp, streak), bytes.length)
-        : EMPTY,
+      value: hasValue ? sliceOf(bytes, streakAt + streakBytesOf(bits), bytes.length) : EMPTY,
       lease: readLease(bytes, 28),
-      streak,
+      streak: readStreak(bytes, bits, streakAt),
+      lastChange: readLastChange(bytes, bits, streakAt),
     },
     false,
     stamp,
@@ -405,7 +441,7 @@ export function decodeNewestPosition(bytes: Buffer): RecordPosition {
  */
 export function encodeRecord(record: VersionedRecord): Buffer {
   const { key, value } = record;
-  const keyAt = RECORD_HEADER_BYTES + stampBytesOf(record.stamp, record.streak);
+  const keyAt = RECORD_HEADER_BYTES + stampBytesOf(record.stamp) + streakBytesOf(streakBitsOf(record));
   const bytes = Buffer.allocUnsafe(keyAt + key.length + value.length);
   bytes[0] = record.tombstone ? entryKind.tombstone : entryKind.put;
   writeNumber(bytes, 1, record.createRevision);
@@ -425,8 +461,9 @@ export function decodeRecord({ modRevision, sub }: RecordPosition, bytes: Buffer
   assert(bytes[0] !== entryKind.block, "a block of deletions must be decoded with decodeBlock()");
   const hasHeader = bytes.length >= RECORD_HEADER_BYTES;
   const stamp = hasHeader ? readStamp(bytes, 9, RECORD_HEADER_BYTES) : undefined;
-  const streak = readStreak(bytes, 9, RECORD_HEADER_BYTES + stampBytesOf(stamp));
-  const keyAt = RECORD_HEADER_BYTES + stampBytesOf(stamp, streak);
+  const bits = stamp === undefined ? 0 : bytes[9]!;
+  const streakAt = RECORD_HEADER_BYTES + stampBytesOf(stamp);
+  const keyAt = streakAt + streakBytesOf(bits);
   const valueAt = hasHeader ? keyAt + readUint32(bytes, 25) : keyAt;
   if (valueAt > bytes.length)
     throw corruptDatabase(`the key version at revision ${modRevision} (sub-revision ${sub}) is truncated`);
@@ -439,7 +476,8 @@ export function decodeRecord({ modRevision, sub }: RecordPosition, bytes: Buffer
       version: readFlaggedNumber(bytes, 9),
       value: valueAt === bytes.length ? EMPTY : sliceOf(bytes, valueAt, bytes.length),
       lease: readLease(bytes, 17),
-      streak,
+      streak: readStreak(bytes, bits, streakAt),
+      lastChange: readLastChange(bytes, bits, streakAt),
     },
     bytes[0] === entryKind.tombstone,
     stamp,

@@ -12,6 +12,8 @@ import { isBefore } from "./scan.ts";
 const OVERHEAD_BYTES = 256;
 /** Memory of a stamp apart from its texts, in bytes. A record that was read from the database has its own copy. */
 const STAMP_BYTES = 88;
+/** Memory of what an unchanged put keeps of the last real change, in bytes. */
+const LAST_CHANGE_BYTES = 112;
 /** Number of keys that a range read takes from the cache before it yields to the event loop. */
 export const CACHED_KEYS_MAX = 2_048;
 /** Additional memory for the records that only the history keeps, as a fraction of the cache's size. */
@@ -319,7 +321,7 @@ export function firstAfter(records: readonly VersionedRecord[], position: Record
   return low;
 }
 
-function costOf({ key, value, stamp }: VersionedRecord): number {
+function costOf({ key, value, stamp, lastChange }: VersionedRecord): number {
   const stampBytes = stamp === undefined ? 0 : STAMP_BYTES + stamp.author.length + labelBytesOf(stamp);
-  return key.length + value.length + stampBytes + OVERHEAD_BYTES;
+  return key.length + value.length + stampBytes + (lastChange ? LAST_CHANGE_BYTES : 0) + OVERHEAD_BYTES;
 }

@@ -10,7 +10,7 @@ import {
   redundantFiles,
   Thinner,
 } from "../../../../src/history/change-files/index.ts";
-import { streakAfter } from "../../../../src/history/index.ts";
+import { isUnchanged, type LastChange, lastChangeOf, streakAfter } from "../../../../src/history/index.ts";
 import { compare, EMPTY, fromBytes, fromUtf8 } from "../../../../src/lib/bytes.ts";
 import { silentLogger } from "../../../../src/lib/logger.ts";
 import { earlierReaderOf } from "../../../../src/migrations/change-log/index.ts";
@@ -35,12 +35,15 @@ class LogFixture {
   /** If true, previous versions have no stamps. */
   isRecorder = false;
   readonly #latest = new Map<string, ChangeRecord>();
+  readonly #lastChanges = new Map<string, LastChange | undefined>();
 
-  put(key: string, sizeBytes: number, author = "job"): number {
+  put(key: string, sizeBytes: number, author = "job", text?: string): number {
     const modRevision = this.changes.length + 1;
     const last = this.#latest.get(key);
     const value = fromBytes(
-      createHash("shake128", { outputLength: sizeBytes }).update(`${modRevision}`).digest(),
+      createHash("shake128", { outputLength: sizeBytes })
+        .update(text ?? `${modRevision}`)
+        .digest(),
     );
     const stamp = { authorKind: 1, author: fromUtf8(author), note: EMPTY, timeMs: this.timeMs };
     const { createRevision = modRevision, version = 0 } = last ?? {};
@@ -53,7 +56,9 @@ class LogFixture {
       createRevision,
       version: version + 1,
     };
-    const record = { ...put, tombstone: false, stamp, streak: streakAfter(last, put, stamp) };
+    const source = last && { ...last, lastChange: this.#lastChanges.get(key) };
+    const record = { ...put, tombstone: false, stamp, streak: streakAfter(source, put, stamp) };
+    this.#lastChanges.set(key, isUnchanged(record) ? lastChangeOf(source!, stamp) : undefined);
     this.changes.push({ record, previous: last && this.isRecorder ? { ...last, stamp: undefined } : last });
     this.#latest.set(key, record);
     return modRevision;
@@ -126,6 +131,14 @@ describe("Thinner", () => {
     await log.save(7, 0);
     assert.deepEqual(await log.kept("k"), [1, 2, 21, 22, 23, 42]);
   });
+
+  for (const isRecorder of [false, true])
+    it(`thins unchanged puts, and keeps each real change and the version before it (${isRecorder ? "recorder" : "member"})`, async () => {
+      log.isRecorder = isRecorder;
+      for (const text of ["a", "b", "c", "d"]) log.loop(21, 0, () => log.put("k", 200_000, "job", text));
+      await log.save(7, 0);
+      assert.deepEqual(await log.kept("k"), [1, 21, 22, 42, 43, 63, 64, 84]);
+    });
 
   it("thins the largest run, oldest first and only as far as needed", async () => {
     log.loop(200, 10, () => [log.put("large", 10_000), log.put("small", 20)]);

@@ -11,6 +11,7 @@ import type {
   PageQuery,
   Position,
 } from "../../../../src/history/change-files/index.ts";
+import { isUnchanged } from "../../../../src/history/index.ts";
 import {
   type ByteString,
   EMPTY,
@@ -125,6 +126,15 @@ export class ChangeLogFixture {
       const writes = keys.map((key): Write => ({ kind: "put", key: fromUtf8(key), value, lease: 0n }));
       await this.write(writes, { author: "ann", note: "", operation });
     }
+  }
+
+  /** Puts the keys' current values `count` times, as random authors. */
+  async repeat(keys: readonly string[], count: number): Promise<void> {
+    const current = keys.flatMap((key) =>
+      this.model.rangeAt({ key: fromUtf8(key), rangeEnd: EMPTY }, this.revision),
+    );
+    const writes = current.map(({ key, value, lease }): Write => ({ kind: "put", key, value, lease }));
+    for (let i = 0; i < count; i++) await this.write(writes);
   }
 
   put(key: string, value: string): Promise<void> {
@@ -261,7 +271,9 @@ export class ChangeLogFixture {
       gaps.length === 0
     ) {
       const countIn = (ranges: readonly Interval[]) =>
-        this.model.select({ ...query, ranges, only: undefined, authors: undefined, note: undefined }).length;
+        this.model
+          .select({ ...query, ranges, only: undefined, authors: undefined, note: undefined })
+          .filter(({ record }) => !isUnchanged(record)).length;
       assert.equal(hasOtherKeys, countIn([allKeys]) > countIn(query.ranges));
     }
     return gaps;

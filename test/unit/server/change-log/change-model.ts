@@ -6,7 +6,7 @@ import type {
   Interval,
   PageQuery,
 } from "../../../../src/history/change-files/index.ts";
-import { isRoutine, streakAfter } from "../../../../src/history/index.ts";
+import { isRoutine, isUnchanged, lastChangeOf, streakAfter } from "../../../../src/history/index.ts";
 import { type ByteString, EMPTY, OPEN_END } from "../../../../src/lib/bytes.ts";
 
 export type Write =
@@ -26,6 +26,7 @@ export class ChangeModel {
       for (const key of keys) {
         const previous = this.#current.get(key);
         const tombstone = write.kind === "delete";
+        const streak = tombstone ? 0 : streakAfter(previous, write, stamp);
         const record = {
           key,
           modRevision,
@@ -36,7 +37,8 @@ export class ChangeModel {
           lease: tombstone ? 0n : write.lease,
           tombstone,
           stamp,
-          streak: tombstone ? 0 : streakAfter(previous, write, stamp),
+          streak,
+          ...(isUnchanged({ streak }) && { lastChange: lastChangeOf(previous!, stamp!) }),
         };
         this.changes.push({ record, previous });
         if (tombstone) this.#current.delete(key);
@@ -70,13 +72,15 @@ export class ChangeModel {
       }));
   }
 
-  /** Returns whether a change lies between two routine writes of its key, the later of which is within a query. */
+  /** Returns whether a put is unchanged, or lies between two routine writes of its key, the later of which is within a query. */
   isInterior(
-    { record: { key, modRevision } }: Change,
+    { record: { key, modRevision, streak } }: Change,
     { to, untilMs = Number.POSITIVE_INFINITY }: PageQuery,
   ): boolean {
+    if (isUnchanged({ streak })) return true;
     const records = this.changes
       .map(({ record }) => record)
+      .filter((record) => !isUnchanged(record))
       .filter((record) => record.key === key && record.modRevision <= to && record.stamp!.timeMs <= untilMs);
     const at = records.findIndex((record) => record.modRevision === modRevision);
     return [at - 1, at, at + 1].every((index) => isRoutine(records[index] ?? {}));

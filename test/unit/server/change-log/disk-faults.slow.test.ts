@@ -249,7 +249,7 @@ describe(`The change log on a faulty disk (METASTORE_SEED=${SEED})`, () => {
       const list = await fixture.cluster.settle(gapFiller.handleCall("change-files", request));
       return JSON.parse(Buffer.from(list).toString()).files.length;
     };
-    assert.deepEqual([await offeredTo(0), await offeredTo(2)], [0, 1]);
+    assert.deepEqual([await offeredTo(0), await offeredTo(2), await offeredTo(3)], [0, 0, 1]);
   });
 
   it("saves the next compaction after its directory was deleted", async () => {

@@ -3,7 +3,7 @@ import { ChangeFileReader } from "../../../../src/history/change-files/file-read
 import { mergeFiles, type PageQuery } from "../../../../src/history/change-files/index.ts";
 import { EMPTY, fromUtf8 } from "../../../../src/lib/bytes.ts";
 import { ChangeReader } from "../../../../src/server/mvcc/change-reader.ts";
-import { ChangeLogFixture, engines, OPERATIONS, under } from "./change-log-fixture.ts";
+import { ChangeLogFixture, engines, frequentSnapshots, OPERATIONS, under } from "./change-log-fixture.ts";
 
 const single = (key: string) => ({ key: fromUtf8(key), rangeEnd: EMPTY });
 
@@ -58,6 +58,42 @@ describe("A query for changes", () => {
         assert.equal((await query({ ranges, isOldestFirst })).changes.length, 2);
         assert.equal(readCount, 2);
       }
+    });
+
+    it(`skips unchanged puts in the store and in files, also in operations (${engine})`, async () => {
+      fixture = await ChangeLogFixture.start({ engine });
+      for (let round = 0; round < 2; round++) {
+        await fixture.rewrite(["a/1"], 1);
+        await fixture.repeat(["a/1"], 200);
+      }
+      for (const isSaved of [false, true]) {
+        if (isSaved) await save().then(merge);
+        for (const isOldestFirst of [false, true]) {
+          const versions = await versionsOf("a/1", { ranges: [single("a/1")], isOldestFirst });
+          assert.deepEqual(isOldestFirst ? versions : versions.reverse(), [1, 202]);
+          assert.ok(readCount <= 2, `read ${readCount}`);
+        }
+      }
+      await fixture.assertComplete(fixture.cluster.leader);
+    });
+
+    it(`agrees with the model about runs with unchanged puts, across restarts and compactions (${engine})`, async () => {
+      fixture = await ChangeLogFixture.start({ engine, settings: frequentSnapshots });
+      const { random } = fixture;
+      const keys = ["a/1", "b/2", "c/3"];
+      for (let round = 1; round <= 90; round++) {
+        await fixture.rewrite(keys, 1);
+        await fixture.repeat(keys.slice(random.between(0, 2)), random.pick([0, 1, 2, 6]));
+        if (round % 25 === 0) await fixture.writeRandomly(4);
+        if (round % 20 === 0) await fixture.restart(1n, "clean");
+        if (round % 35 === 0) await save();
+        for (let i = 0; round % 30 === 0 && i < 60; i++)
+          assert.deepEqual(await fixture.checkedGaps(fixture.cluster.leader, fixture.randomQuery()), []);
+        if (round !== 24) continue;
+        for (const isOldestFirst of [false, true])
+          assert.equal((await versionsOf("c/3", { ranges: [single("c/3")], isOldestFirst })).length, 12);
+      }
+      await fixture.assertComplete(fixture.cluster.leader);
     });
 
     it(`agrees with the model about busy keys, in the store and in files (${engine})`, async () => {

@@ -109,7 +109,9 @@ const versionSchema = keyValueSchema.omit({ key: true, keyB64: true }).extend({ 
 const streakSchema = z
   .int()
   .optional()
-  .describe("An opaque number from which undo recognizes a key that is rewritten all the time.");
+  .describe(
+    "An opaque number from which undo recognizes a put that changed nothing, and a key that changes all the time.",
+  );
 
 const gapSchema = z.object({
   from: z.int().describe("The first missing revision."),
@@ -302,7 +304,7 @@ const listKeyChanges = defineRoute({
     filter: z.enum(["all", "puts", "deletions"]).default("all").describe("The type of the changes."),
     newestFirst: flagOption("Start with the last revision."),
     skipsRoutine: flagOption(
-      "Permit leaving out the routine writes of busy keys, except the first and the newest of each run.",
+      "Permit leaving out puts that changed nothing, and the routine writes of busy keys except the first and the newest of each run.",
     ),
     limit: z
       .int()
