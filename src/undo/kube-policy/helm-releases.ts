@@ -66,25 +66,37 @@ export async function readNewRecords(
 }
 
 /**
- * Returns the verdict for all records to write, if the release cannot be written as a whole.
+ * Returns the verdict of a record to write, if that would not give a whole release.
  * @param newRecord - The release's entry in the result of {@link readNewRecords}.
  */
 export function releaseVerdictFor(
+  record: Decision,
   records: readonly Decision[],
   newRecord: number | undefined,
 ): Verdict | undefined {
   const old = records.filter(({ wanted }) => wanted !== undefined);
-  if (newRecord !== undefined)
-    return {
-      action: "kept",
-      remark:
-        "its Helm release has been installed or upgraded since, and old records could make the next upgrade delete objects",
-      // A release that has only continued needs no old record.
-      isLoss: old.some(({ step }) => numberOf(step.key) >= newRecord),
-    };
-  return old.some(({ verdict }) => verdict.action === "kept" || verdict.action === "conflict")
+  if (newRecord !== undefined) return outdated(old, newRecord);
+  // The chosen changes can include the deletions of two installations.
+  const successorsOf = ({ removal }: Decision) =>
+    old.filter(({ wanted }) => removal && (wanted?.createRevision ?? 0) > removal.revision);
+  const successors = successorsOf(record);
+  if (successors.length > 0)
+    return outdated([record], Math.min(...successors.map(({ step }) => numberOf(step.key))));
+  const isMissing = (each: Decision) =>
+    ["kept", "conflict"].includes(each.verdict.action) && successorsOf(each).length === 0;
+  return old.some(isMissing)
     ? { action: "kept", remark: "another record of its Helm release is not restored", isLoss: true }
     : undefined;
+}
+
+function outdated(old: readonly Decision[], newRecord: number): Verdict {
+  return {
+    action: "kept",
+    remark:
+      "its Helm release has been installed or upgraded since, and old records could make the next upgrade delete objects",
+    // A release that has only continued needs no old record.
+    isLoss: old.some(({ step }) => numberOf(step.key) >= newRecord),
+  };
 }
 
 function numberOf(key: ByteString): number {

@@ -95,11 +95,15 @@ export class Relations {
         : kept(decision, obstacle);
   }
 
-  #checkRelease({ step }: Decision): Verdict | undefined {
-    const { release } = releaseRecordOf(step.key) ?? {};
+  #checkRelease(decision: Decision): Verdict | undefined {
+    const { release } = releaseRecordOf(decision.step.key) ?? {};
     return (
       release &&
-      releaseVerdictFor(this.#releases.get(release) ?? [], this.#surroundings.newRecords.get(release))
+      releaseVerdictFor(
+        decision,
+        this.#releases.get(release) ?? [],
+        this.#surroundings.newRecords.get(release),
+      )
     );
   }
 

@@ -7,7 +7,7 @@
 import { NO_LEASE, UNKNOWN_AUTHOR, type UndoStore, type Version } from "../../history/index.ts";
 import type { ByteString } from "../../lib/text/byte-string.ts";
 import { isLive, isSameContent, type State, stateOf } from "../change-sets/state.ts";
-import { holdsObject, type Location, locate } from "../kube-objects/key.ts";
+import { holdsObject, type Location, locate, releaseRecordOf } from "../kube-objects/key.ts";
 import { type Decoder, loadDecoder } from "../kube-objects/object.ts";
 import type { Journal, Outcome } from "../plan/journal.ts";
 import { filter } from "../plan/lists.ts";
@@ -59,7 +59,10 @@ export class Replanner implements StepPolicy {
   }
 
   async replan(failed: readonly NumberedStep[]): Promise<readonly NumberedStep[]> {
-    const results = [...filter(this.#journal.results(), ([step]) => isObjectStep(step))];
+    // The records of a Helm release that remain beside a kept one have been approved without it.
+    const matters = ([step, outcome]: readonly [NumberedStep, Outcome]) =>
+      isObjectStep(step) && !(outcome === "kept" && releaseRecordOf(step.key));
+    const results = [...filter(this.#journal.results(), matters)];
     const areManifests = await readManifestTest(
       this.#store,
       results.map(([{ key }]) => key),

@@ -866,6 +866,15 @@ describe("the policy for Kubernetes", () => {
           assert.deepEqual([plan.writeCount, isComplete], [0, false]);
         });
 
+      it("restores only the later of two installations that were both deleted", async () => {
+        const cluster = add(uninstalled(), record(1)).remove(record(1));
+        await cluster.undoDeletions();
+        assert.deepEqual(
+          [...old, record(1)].filter((path) => cluster.valueAt(path)),
+          [record(1)],
+        );
+      });
+
       it("restores them although a release with a longer name was installed", async () => {
         const { plan, isComplete } = await add(uninstalled(), record(1, "shop.v2")).undoDeletions();
         assert.deepEqual([plan.writeCount, isComplete], [2, true]);
