@@ -141,6 +141,29 @@ export class Authorizer {
     yield* this.#assertReadLists(this.#keysOfEach(ids), caller);
   }
 
+  /**
+   * Returns the leases whose keys the caller may all read. A lease without keys may be anyone's, and whoever knows its id can
+   * revoke it. It is therefore included only if the caller may read every other lease, as `assertReadLeases` demands.
+   */
+  *readableLeases(ids: readonly bigint[], caller: Caller | undefined): Steps<readonly bigint[]> {
+    if (!this.users.isEnabled || this.users.isRoot(caller)) return ids;
+    const readable: bigint[] = [];
+    let isAnyHidden = false;
+    let count = 0;
+    for (const id of ids) {
+      if (++count % KEYS_PER_SLICE === 0) yield;
+      let isReadable = false;
+      for (const key of this.#lessor.keysOf(id) ?? []) {
+        if (++count % KEYS_PER_SLICE === 0) yield;
+        isReadable = this.mayRead({ key, rangeEnd: EMPTY }, caller);
+        isAnyHidden ||= !isReadable;
+        if (!isReadable) break;
+      }
+      if (isReadable) readable.push(id);
+    }
+    return isAnyHidden ? readable : ids;
+  }
+
   *#keysOfEach(ids: Iterable<bigint>): Generator<Iterable<ByteString>> {
     for (const id of ids) yield this.#lessor.keysOf(id) ?? [];
   }

@@ -126,7 +126,7 @@ const hints: Partial<Record<RequestError["code"], string>> = {
   userEmpty: "authentication is enabled; send credentials, for example with curl --user NAME:PASSWORD",
   authFailed: "check the user name and password; with curl, pass them as --user NAME:PASSWORD",
   permissionDenied:
-    'grant the permission to a role with "metastore role grant", then give the user that role with "metastore user grant"; adding or removing a member requires the root role',
+    'grant the permission to a role with "metastore role grant", then give the user that role with "metastore user grant"',
   corrupt: "a member's data is corrupt; see GET /readyz?verbose and the server log",
 };
 

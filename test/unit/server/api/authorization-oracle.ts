@@ -363,10 +363,8 @@ export const restCasesOf: Readonly<Record<string, (cluster: ClusterState) => Res
       { reads: [under("a")], writes: [under("a")], returnsData: true },
     ),
   ],
-  "GET /v1/leases": () => [
-    restCase("leases?limit=1", { reads: [1, 2, 3].flatMap(keysOf) }),
-    restCase("leases?limit=1&keys", { reads: [1, 2, 3].flatMap(keysOf), returnsData: true }),
-  ],
+  // The list leaves out what the caller may not read.
+  "GET /v1/leases": () => [restCase("leases?limit=1"), restCase("leases?keys")],
   "POST /v1/leases": () => [restCase("leases", { request: { ttlSeconds: 600 } })],
   "GET /v1/leases/{id}": () => [
     restCase("leases/2?keys=false"),

@@ -293,6 +293,36 @@ describe("Authorization of every RPC (CVE-2026-33413, GHSA-q8m4-xhhv-38mg)", () 
       }
     });
 
+  it("lists over REST the leases whose keys a user may read, and one without keys only if none is hidden", async () => {
+    const expected = {
+      unprivileged: "",
+      partly: "1",
+      inside: "12",
+      outside: "3",
+      reader: "1234",
+      root: "1234",
+    };
+    for (const [caller, ids] of Object.entries(expected)) {
+      const response = await fetch(`http://${fixture.address}/v1/leases?keys`, {
+        headers: { authorization: `Bearer ${headersOf.get(caller)?.["authorization"]}` },
+      });
+      const { leases, count } = (await response.json()) as Json;
+      assert.deepEqual([leases.map(({ id }: Json) => id).join(""), count], [ids, ids.length], caller);
+    }
+  });
+
+  it("names the root role in the hint of a REST error only if the request requires that role", async () => {
+    const hintOf = async (target: string) => {
+      const response = await fetch(`http://${fixture.address}/v1/${target}`, {
+        method: "DELETE",
+        headers: { authorization: `Bearer ${headersOf.get("unprivileged")?.["authorization"]}` },
+      });
+      return ((await response.json()) as Json)["hint"];
+    };
+    assert.match(await hintOf("members/5"), /root role/);
+    assert.doesNotMatch(await hintOf("keys/a/key"), /root|member/);
+  });
+
   it("gives the same result whether the token is in a token header or an authorization header (etcd PR 21935)", async () => {
     const carriers = [
       ["gRPC", "token", ""],

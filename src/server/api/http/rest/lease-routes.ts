@@ -1,4 +1,4 @@
-/** The routes under `/v1/leases`. Each requires the same permissions as its method of the gRPC Lease service. */
+/** The routes under `/v1/leases`. Except for the list, each requires the same permissions as its method of the gRPC Lease service. */
 
 import { z } from "zod";
 import type { LeaseTimeToLiveResponse } from "../../../../codec/index.ts";
@@ -51,7 +51,7 @@ const listLeases = defineRoute({
   tag: "Leases",
   summary: "List the leases",
   description:
-    "Returns the leases with their remaining times, ordered by id. The user must be allowed to read every key that is attached to any lease.",
+    "Returns the leases with their remaining times, ordered by id. It leaves out each lease with a key that the user may not read. If there is such a lease, it also leaves out the leases without keys.",
   rpc: "/etcdserverpb.Lease/LeaseLeases",
   query: z.object({
     limit: pageLimit.default(100).describe("Maximum number of leases."),

@@ -71,7 +71,14 @@ export async function runCall(
   } catch (error) {
     call.finish(grpcCodeOf(error));
     call.audit?.finish({ status: toHttpError(error, silentLogger).status });
-    throw error;
+    const isDenied = error instanceof RequestError && error.code === "permissionDenied";
+    if (!isDenied || policy.access !== "root") throw error;
+    throw new ProblemError(
+      403,
+      "permission-denied",
+      error.message,
+      "send the request as a user that has the root role",
+    );
   } finally {
     finished.resolve();
   }
@@ -124,6 +131,19 @@ export async function logIn(
     return await operations.credentials.authenticate(name, password, call);
   } catch (error) {
     call.audit?.setRequest({ name });
+    if (
+      error instanceof RequestError &&
+      error.kind === "unavailable" &&
+      error.code !== "stopped" &&
+      operations.node.leaderId === 0n
+    ) {
+      throw new ProblemError(
+        503,
+        "no-leader",
+        "cannot verify the password: this member sees no quorum",
+        'retry in a moment; if this continues, start the stopped members, or run "metastore doctor"',
+      );
+    }
     const hasNoPassword = operations.node.authorizer.users.user(name)?.hasNoPassword === true;
     throw error instanceof StatusError && hasNoPassword ? new RequestError("authFailed") : error;
   }

@@ -1,6 +1,6 @@
 /**
  * Reads the leases, and the keys of one lease, in sorted pages for the REST API. The permission checks are those of
- * the LeaseLeases and LeaseTimeToLive RPCs.
+ * the LeaseTimeToLive RPC. Unlike the LeaseLeases RPC, the list leaves out the leases that the caller may not read.
  */
 
 import type { LeaseTimeToLiveResponse } from "../../../../codec/index.ts";
@@ -27,7 +27,7 @@ export interface PageRequest<T> {
 
 export interface LeasePage {
   readonly leases: readonly LeaseTimeToLiveResponse[];
-  /** Number of leases in the cluster. */
+  /** Number of leases that the caller may read. */
   readonly count: number;
   /** The `after` option that requests the next page, or undefined if this page is the last. */
   readonly next: bigint | undefined;
@@ -46,7 +46,11 @@ export async function readLeases(
   const { node } = operations;
   // LeaseLeases lists the local state, which may lack a lease that the client has just been granted.
   await node.reads.waitForReadIndex();
-  const all = await operations.leases(call);
+  const existing = await node.leases.list();
+  const caller = await operations.credentials.identifyCaller(call);
+  const all = await runSliced(node.authorizer.readableLeases(existing, caller), () =>
+    clock.timeSlices.next(),
+  );
   const request = { after: after === undefined ? undefined : BigInt.asUintN(64, after), limit };
   const page = await runSliced(selectPage(unsigned(all), request), () => clock.timeSlices.next());
   const ids = page.items.map((id) => BigInt.asIntN(64, id));
