@@ -2,8 +2,9 @@
 
 import { useEffect, useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 import type { Identity } from "../lib/api/rest-types.ts";
-import { ApiError, credentials, isConnected, requestJson } from "./api.ts";
+import { ApiError, credentials, hasCode, isConnected, requestJson } from "./api.ts";
 import { ChangesView } from "./changes/changes-view.tsx";
+import { Undos } from "./changes/undos.tsx";
 import { ClusterView } from "./cluster/cluster-view.tsx";
 import {
   Button,
@@ -13,6 +14,7 @@ import {
   Field,
   LoadingState,
   Notice,
+  QuorumAdvice,
 } from "./components/index.ts";
 import { KeysView } from "./keys/keys-view.tsx";
 import { Layout, type Tab } from "./layout.tsx";
@@ -67,6 +69,7 @@ function Views({ identity }: { readonly identity: Identity }) {
   return (
     <SessionContext.Provider value={session}>
       <Layout tabs={views} session={session}>
+        <Undos />
         {view && <view.View />}
         {!view && !isStart && (
           <EmptyState title="Page not found" icon="search">
@@ -105,6 +108,7 @@ function SignIn({ isExpired }: { readonly isExpired: boolean }) {
     }
   };
   const isRejected = error instanceof ApiError && error.problem.status === 401;
+  const hasNoQuorum = hasCode(error, "no-leader");
   return (
     <form ref={form} class="card sign-in" method="post" onSubmit={submit}>
       <div>
@@ -113,7 +117,8 @@ function SignIn({ isExpired }: { readonly isExpired: boolean }) {
       </div>
       {isExpired && error === undefined && <Notice>Your session has expired. Sign in again.</Notice>}
       {isRejected && <Notice tone="bad">The user name or password is incorrect.</Notice>}
-      {!isRejected && error !== undefined && <ErrorNotice error={error} />}
+      {hasNoQuorum && <QuorumAdvice />}
+      {!isRejected && !hasNoQuorum && error !== undefined && <ErrorNotice error={error} />}
       <Field label="User name">
         <input class="input" name="name" autocomplete="username" autocapitalize="none" required />
       </Field>

@@ -1,6 +1,5 @@
 /** The changes view: the change sets among the keys that the user may read, newest first. */
 
-import { useState } from "preact/hooks";
 import { countText } from "../../lib/text/format.ts";
 import type { ChangeSetReader } from "../../undo/index.ts";
 import { Button, EmptyState, ErrorState, LoadingState, PageHeader } from "../components/index.ts";
@@ -11,15 +10,14 @@ import { BusyKeys } from "./busy-keys.tsx";
 import { ChangeSetEntry } from "./change-set.tsx";
 import { FilterBar, useFilters } from "./filter-bar.tsx";
 import type { Filters } from "./filters.ts";
-import { type Subject, subjectOfRuns, subjectOfSet } from "./subject.tsx";
-import { UndoDialog } from "./undo-dialog.tsx";
+import { subjectOfRuns, subjectOfSet } from "./subject.tsx";
+import { showPlan } from "./undo-runs.ts";
 import { useListing } from "./use-listing.ts";
 
 const refresh = () => changes.set({});
 
 export function ChangesView() {
   const filters = useFilters();
-  const [subject, setSubject] = useState<Subject>();
   return (
     <>
       <PageHeader
@@ -32,26 +30,13 @@ export function ChangesView() {
       />
       <div class="card changes">
         <FilterBar filters={filters} />
-        <ChangeSets filters={filters} onUndo={setSubject} />
+        <ChangeSets filters={filters} />
       </div>
-      {subject && (
-        <UndoDialog
-          key={subject.id}
-          subject={subject}
-          onUndo={setSubject}
-          onClose={() => setSubject(undefined)}
-        />
-      )}
     </>
   );
 }
 
-interface ChangeSetsProps {
-  readonly filters: Filters;
-  readonly onUndo: (subject: Subject) => void;
-}
-
-function ChangeSets({ filters, onUndo }: ChangeSetsProps) {
+function ChangeSets({ filters }: { readonly filters: Filters }) {
   const { reader, sets, hasFoundMore, error, isLoading, loadMore } = useListing(filters);
   const failure = error !== undefined && (
     <ErrorState
@@ -68,9 +53,9 @@ function ChangeSets({ filters, onUndo }: ChangeSetsProps) {
       <div class="changes-omissions">
         <OmissionNotices omissions={toOmissions(missing.gaps, missing.excluded)} />
       </div>
-      <BusyKeys runs={runs} onUndo={(groups) => onUndo(subjectOfRuns(groups, filters))} />
+      <BusyKeys runs={runs} onUndo={(groups) => showPlan(subjectOfRuns(groups, filters))} />
       {sets.map((set) => (
-        <ChangeSetEntry key={set.id} set={set} onUndo={() => onUndo(subjectOfSet(set, filters))} />
+        <ChangeSetEntry key={set.id} set={set} onUndo={() => showPlan(subjectOfSet(set, filters))} />
       ))}
       {sets.length + runs.length === 0 && isDone && <EmptyState title="No matching changes" icon="search" />}
       <div class="changes-end">

@@ -29,10 +29,19 @@ export function changesUrl(filters: Filters): string {
   return withOptions("/ui/changes", filters);
 }
 
+/** Returns the names that an author's description stands for. It reverses `Author` in keys/stamp.tsx. */
+function authorsMeantBy(text: string): string[] {
+  const [, address, unverifiedName] = /^address (\S*[.:]\S+)$|^(.+) \(unverified, \S+\)$/.exec(text) ?? [];
+  const name = address ?? unverifiedName;
+  if (name !== undefined) return [name];
+  // These words can also be a part of a user's name.
+  return [...new Set([text, text.replace(/^certificate |^the (?=server$)|^the server /, "")])];
+}
+
 export function toFilter({ prefix, author, note, since, until, filter }: Filters): Filter {
   return {
     prefixes: prefix ? [prefix as ByteString] : [],
-    authors: author ? [author] : undefined,
+    authors: author ? authorsMeantBy(author) : undefined,
     note: note || undefined,
     since: since ? new Date(since) : undefined,
     until: until ? new Date(until) : undefined,

@@ -7,16 +7,23 @@ import { Button, Dialog, ErrorNotice, Notice } from "../components/index.ts";
 import { capitalized } from "./change-set.tsx";
 import { Caveats } from "./plan-notices.tsx";
 import { failureOf } from "./rest-store.ts";
-import type { Preview, Result } from "./run-undo.ts";
+import type { Result } from "./run-undo.ts";
 import { keysText, type Row, StepList } from "./step-list.tsx";
-import { subjectOfSet, subjectOfUndo, type UndoProps } from "./subject.tsx";
+import { type Subject, subjectOfSet, subjectOfUndo } from "./subject.tsx";
+import { dismiss, showPlan, type UndoRun } from "./undo-runs.ts";
 
 interface ResultProps {
-  readonly preview: Preview;
+  readonly run: UndoRun;
   readonly result: Result;
 }
 
-export function ResultDialog({ subject, preview, result, onUndo, onClose }: UndoProps & ResultProps) {
+export function ResultDialog({ run, result }: ResultProps) {
+  const { subject, preview } = run;
+  const onClose = () => dismiss(run);
+  const onUndo = (next: Subject) => {
+    dismiss(run);
+    showPlan(next);
+  };
   const { journal, leftOut } = result;
   const rows = useMemo(
     () => [...journal.results(), ...leftOut.map((step): Row => [step, "left out"])],
@@ -36,19 +43,15 @@ export function ResultDialog({ subject, preview, result, onUndo, onClose }: Undo
   );
   return (
     <Dialog title="Result of the undo" actions={actions} isWide onClose={onClose}>
-      <Summary subject={subject} preview={preview} result={result} />
-      {subject.heading}
+      <Summary run={run} result={result} />
+      {subject.heading(preview)}
       <Caveats caveats={preview.caveats} onUndo={(set) => onUndo(subjectOfSet(set))} />
       <StepList rows={rows} />
     </Dialog>
   );
 }
 
-function Summary({
-  subject,
-  preview,
-  result: { journal, leftOut, error },
-}: ResultProps & Pick<UndoProps, "subject">) {
+export function Summary({ run: { subject, preview }, result: { journal, leftOut, error } }: ResultProps) {
   const { create, overwrite, delete: deleted, unchanged, pending, unknown } = journal.counts();
   const restoredCount = create + overwrite + deleted;
   const isAll =

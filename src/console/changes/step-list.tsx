@@ -12,12 +12,14 @@ import {
   type Step,
 } from "../../undo/index.ts";
 import { Badge, Icon } from "../components/index.ts";
-import { DiffLines, KeyText, PlainText } from "../keys/display.tsx";
+import { DiffLines, KeyText, PlainText, ValueText } from "../keys/display.tsx";
 import { decodeUtf8 } from "../keys/model/bytes.ts";
 import { ShortList, toggled } from "./short-list.tsx";
 
 /** Longer values are shown only as a diff, because an excerpt would hide further differences. */
 const SHOWN_VALUE_BYTES = 24;
+/** The same limit for the values of a conflict, which have lines of their own. */
+const CONFLICT_VALUE_BYTES = 200;
 
 type Label = Outcome | "left out";
 export type Row = readonly [step: Step, label: Label];
@@ -185,6 +187,7 @@ function StepLine({ step, isWritten, leftOut }: StepLineProps) {
           <Icon name={isOpen ? "chevronDown" : "chevronRight"} />
         </button>
       </div>
+      {step.action === "conflict" && !name && <ConflictValues step={step} />}
       {isOpen && (
         <DiffLines
           path={key}
@@ -197,6 +200,23 @@ function StepLine({ step, isWritten, leftOut }: StepLineProps) {
   );
 }
 
+function ConflictValues({ step: { key, before, after } }: { readonly step: Step }) {
+  const show = (value: string | undefined) => {
+    if (value === undefined) return <span class="muted">(no key)</span>;
+    // The current value can be a Kubernetes Secret even if the wanted one is not.
+    const isShown = value !== "" && value.length <= CONFLICT_VALUE_BYTES && !hasObjectView(key, value);
+    return isShown ? <ValueText bytes={value} /> : <span class="muted">({value.length} bytes)</span>;
+  };
+  return (
+    <dl class="conflict-values">
+      <dt>Current</dt>
+      <dd>{show(before)}</dd>
+      <dt>Wanted</dt>
+      <dd>{show(after)}</dd>
+    </dl>
+  );
+}
+
 function Values({ step: { before, after } }: { readonly step: Step }) {
   if (before === after) return <>only its lease changes</>;
   const show = (value: string | undefined) =>
@@ -204,7 +224,7 @@ function Values({ step: { before, after } }: { readonly step: Step }) {
     (value === "" || value.length > SHOWN_VALUE_BYTES ? (
       `(${value.length} bytes)`
     ) : (
-      <KeyText bytes={value} />
+      <ValueText bytes={value} />
     ));
   return (
     <>

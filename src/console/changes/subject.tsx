@@ -1,11 +1,13 @@
 /** What the undo dialog is opened for: an entry of the list, runs of busy keys, or the undo that has just been made. */
 
 import type { ComponentChildren } from "preact";
-import { type ChangeSet, type Choice, changeCountOf } from "../../undo/index.ts";
+import { type ChangeSet, type Choice, changeCountOf, type UndoPlan } from "../../undo/index.ts";
 import { KeyText } from "../keys/display.tsx";
+import { Author, Note } from "../keys/stamp.tsx";
 import { type RunGroup, RunsHeading } from "./busy-keys.tsx";
 import { ChangeSetHeading } from "./change-set.tsx";
 import { choiceOf, type Filters, toFilter } from "./filters.ts";
+import { keysText } from "./step-list.tsx";
 
 export interface Subject {
   readonly choice: Choice;
@@ -13,21 +15,15 @@ export interface Subject {
   readonly id?: string;
   /** The plan has to hold at least this many changes. */
   readonly changeCount: number;
-  readonly heading: ComponentChildren;
-}
-
-export interface UndoProps {
-  readonly subject: Subject;
-  /** Opens the dialog for another subject instead. */
-  readonly onUndo: (subject: Subject) => void;
-  readonly onClose: () => void;
+  /** Describes the changes. It gets their plan as soon as that has been read. */
+  readonly heading: (planned?: UndoPlan) => ComponentChildren;
 }
 
 /** @param filters - The filters of the list. They are only described, because the ID carries what they have done to the set. */
 export function subjectOfSet(set: ChangeSet, filters?: Filters): Subject {
-  const heading = (
+  const heading = (planned?: UndoPlan) => (
     <>
-      <ChangeSetHeading set={set} />
+      {set.isPartial ? <PlannedHeading set={set} planned={planned} /> : <ChangeSetHeading set={set} />}
       {filters && set.deletedObject === undefined && <Scope filters={filters} />}
     </>
   );
@@ -36,7 +32,7 @@ export function subjectOfSet(set: ChangeSet, filters?: Filters): Subject {
 
 export function subjectOfRuns(groups: readonly RunGroup[], filters: Filters): Subject {
   const runs = groups.flat();
-  const heading = (
+  const heading = () => (
     <>
       {groups.map((group) => (
         <RunsHeading key={group[0]?.id} runs={group} />
@@ -53,12 +49,33 @@ export function subjectOfRuns(groups: readonly RunGroup[], filters: Filters): Su
 }
 
 export function subjectOfUndo(id: string, changeCount: number): Subject {
-  const heading = (
+  const heading = () => (
     <p>
       <strong>Your undo</strong> <span class="change-set-id small muted">ID {id}</span>
     </p>
   );
   return { choice: choiceOf(id), id, changeCount, heading };
+}
+
+/** Describes a set that the list has not read to its start. The list's counts, prefix and times cover only a part of it. */
+function PlannedHeading({
+  set,
+  planned,
+}: {
+  readonly set: ChangeSet;
+  readonly planned: UndoPlan | undefined;
+}) {
+  const keyCount = planned && Object.values(planned.plan.counts).reduce((sum, count) => sum + count);
+  return (
+    <div class="change-set-heading">
+      <p>
+        <strong>Changes{keyCount !== undefined && ` to ${keysText(keyCount)}`}</strong>{" "}
+        <Author stamp={set.stamp} />
+      </p>
+      <p class="change-set-id small muted">ID {set.id}</p>
+      <Note stamp={set.stamp} />
+    </div>
+  );
 }
 
 function Scope({ filters: { prefix, since, until, filter } }: { readonly filters: Filters }) {

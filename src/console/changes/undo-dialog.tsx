@@ -1,13 +1,12 @@
 /** The dialog that undoes what the user has chosen. It shows the plan in read-only mode too, but writes only in edit mode. */
 
 import type { ComponentChildren } from "preact";
-import { useEffect, useMemo, useRef, useState } from "preact/hooks";
+import { useMemo, useRef, useState } from "preact/hooks";
 import { UndoError } from "../../history/index.ts";
 import { noteProblemOf } from "../../lib/api/stamp.ts";
-import { type Caveat, isHarmful, isWrite, type Step } from "../../undo/index.ts";
-import { Button, Dialog, ErrorNotice, ErrorState, LoadingState, Meter, Notice } from "../components/index.ts";
+import { isHarmful, isWrite, type Step } from "../../undo/index.ts";
+import { Button, Dialog, ErrorNotice, ErrorState, LoadingState, Notice } from "../components/index.ts";
 import { KeyText } from "../keys/display.tsx";
-import { changes } from "../keys/live.ts";
 import { isAllowed } from "../keys/model/access.ts";
 import { NoteField } from "../keys/stamp.tsx";
 import { EditSwitch } from "../layout.tsx";
@@ -15,24 +14,13 @@ import { useSession } from "../session.ts";
 import { useResource } from "../use-resource.ts";
 import { capitalized } from "./change-set.tsx";
 import { Caveats, Harm } from "./plan-notices.tsx";
-import { ResultDialog } from "./result-dialog.tsx";
-import { type Preview, previewUndo, type Result, writeUndo } from "./run-undo.ts";
+import { type Preview, previewUndo } from "./run-undo.ts";
 import { keysText, type Row, StepList } from "./step-list.tsx";
-import type { UndoProps } from "./subject.tsx";
+import type { Subject } from "./subject.tsx";
+import { closeUndoDialog, startUndo } from "./undo-runs.ts";
 
-/** What the user has confirmed. */
-interface Confirmed {
-  readonly preview: Preview;
-  readonly unaccepted: readonly Caveat[];
-  readonly leftOutKeys: ReadonlySet<string>;
-  readonly writeCount: number;
-  readonly note: string;
-}
-
-export function UndoDialog(props: UndoProps) {
-  const { subject, onClose } = props;
+export function UndoDialog({ subject }: { readonly subject: Subject }) {
   const [overwrites, setOverwrites] = useState(false);
-  const [confirmed, setConfirmed] = useState<Confirmed>();
   const { data, error, reload } = useResource(
     (signal) => previewUndo(subject, overwrites, signal),
     [overwrites],
@@ -41,13 +29,12 @@ export function UndoDialog(props: UndoProps) {
   const shown = useRef(data);
   const preview = data ?? (error ? undefined : shown.current);
   shown.current = preview;
-  if (confirmed !== undefined) return <WritingDialog {...props} {...confirmed} />;
   if (preview !== undefined) {
     const keepsChanges = preview.steps.some(
       ({ action, keptAuthors }) => action === "conflict" || keptAuthors,
     );
     return (
-      <PlanDialog {...props} preview={preview} isOutdated={data === undefined} onConfirm={setConfirmed}>
+      <PlanDialog subject={subject} preview={preview} isOutdated={data === undefined}>
         {(keepsChanges || overwrites || data === undefined) && (
           <Option isChecked={overwrites} onChange={setOverwrites}>
             Overwrite the later changes too
@@ -57,8 +44,13 @@ export function UndoDialog(props: UndoProps) {
     );
   }
   return (
-    <Dialog title="Undo changes" actions={<Button onClick={onClose}>Close</Button>} isWide onClose={onClose}>
-      {subject.heading}
+    <Dialog
+      title="Undo changes"
+      actions={<Button onClick={closeUndoDialog}>Close</Button>}
+      isWide
+      onClose={closeUndoDialog}
+    >
+      {subject.heading()}
       {error ? (
         <Obstacle error={error} id={subject.id} onRetry={reload} />
       ) : (
@@ -88,14 +80,14 @@ function Obstacle({ error, id, onRetry }: ObstacleProps) {
   );
 }
 
-interface PlanProps extends UndoProps {
+interface PlanProps {
+  readonly subject: Subject;
   readonly preview: Preview;
   readonly isOutdated: boolean;
-  readonly onConfirm: (confirmed: Confirmed) => void;
   readonly children: ComponentChildren;
 }
 
-function PlanDialog({ subject, preview, isOutdated, onConfirm, onClose, children }: PlanProps) {
+function PlanDialog({ subject, preview, isOutdated, children }: PlanProps) {
   const { steps, plan, caveats } = preview;
   const session = useSession();
   const [note, setNote] = useState(preview.note);
@@ -114,22 +106,31 @@ function PlanDialog({ subject, preview, isOutdated, onConfirm, onClose, children
   const gaps = caveats.filter(({ effect }) => effect === "needsConsent");
   const unaccepted = acceptsGaps ? [] : gaps;
   const canWrite = session.isEditing && isValid && unaccepted.length === 0;
-  const confirm = () => onConfirm({ preview, unaccepted, leftOutKeys, writeCount: writes.length, note });
+  const confirm = () =>
+    startUndo({
+      user: session.identity.user,
+      subject,
+      preview,
+      unaccepted,
+      leftOutKeys,
+      writeCount: writes.length,
+      note,
+    });
   const actions = (
     <>
       <div class="undo-mode">
         <EditSwitch session={session} />
         {!session.isEditing && <span class="small muted">Switch it on to undo.</span>}
       </div>
-      <Button onClick={onClose}>Cancel</Button>
+      <Button onClick={closeUndoDialog}>Cancel</Button>
       <Button variant="primary" disabled={!canWrite} isBusy={isOutdated} onClick={confirm}>
         {actionsText(writes)}
       </Button>
     </>
   );
   return (
-    <Dialog title="Undo these changes?" actions={actions} isWide onClose={onClose}>
-      {subject.heading}
+    <Dialog title="Undo these changes?" actions={actions} isWide onClose={closeUndoDialog}>
+      {subject.heading(preview)}
       {steps.some(isHarmful) && <Harm writes={writes} />}
       {forbidden && (
         <Notice tone="bad">
@@ -175,42 +176,5 @@ function Option({ isChecked, onChange, children }: OptionProps) {
       <input type="checkbox" checked={isChecked} onChange={() => onChange(!isChecked)} />
       {children}
     </label>
-  );
-}
-
-function WritingDialog({
-  preview,
-  unaccepted,
-  leftOutKeys,
-  writeCount,
-  note,
-  ...props
-}: UndoProps & Confirmed) {
-  const [writtenCount, setWrittenCount] = useState(0);
-  const [result, setResult] = useState<Result>();
-  const controller = useMemo(() => new AbortController(), []);
-  useEffect(() => {
-    const onProgress = (count: number) => setWrittenCount((sum) => sum + count);
-    void writeUndo(preview, leftOutKeys, { unaccepted, note, stop: controller.signal, onProgress }).then(
-      (ended) => {
-        setResult(ended);
-        changes.set({});
-      },
-    );
-    // The undo stops if the dialog disappears, as it does when the user navigates back.
-    return () => controller.abort();
-  }, []);
-  if (result !== undefined) return <ResultDialog {...props} preview={preview} result={result} />;
-  const stop = <Button onClick={() => controller.abort()}>Stop</Button>;
-  return (
-    <Dialog title="Undoing the changes" actions={stop} isWide onClose={() => undefined}>
-      {props.subject.heading}
-      <div class="field">
-        <p role="status">
-          Wrote {writtenCount} of {keysText(writeCount)}…
-        </p>
-        <Meter share={writtenCount / writeCount} />
-      </div>
-    </Dialog>
   );
 }

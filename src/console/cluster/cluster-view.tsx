@@ -27,6 +27,7 @@ import {
   Meter,
   Notice,
   PageHeader,
+  QuorumAdvice,
   type Tone,
 } from "../components/index.ts";
 import { type Resource, useResource } from "../use-resource.ts";
@@ -75,7 +76,9 @@ export function ClusterView() {
         </span>
       </PageHeader>
       {error instanceof ApiError && <ErrorNotice error={error} />}
-      {!error && (model.health === "noLeader" || model.health === "noQuorum") && <LostQuorum model={model} />}
+      {!error && (model.health === "noLeader" || model.health === "noQuorum") && (
+        <QuorumAdvice voters={model.voters} />
+      )}
       {model.alarms.length > 0 && <Alarms alarms={model.alarms} />}
       <div class={error ? "cluster is-stale" : "cluster"}>
         <Totals model={model} />
@@ -95,30 +98,6 @@ export function ClusterView() {
         </div>
       </div>
     </>
-  );
-}
-
-function LostQuorum({ model: { voters } }: { readonly model: ClusterModel }) {
-  return (
-    <Notice tone="bad">
-      <strong>This member sees no quorum, and cannot accept writes.</strong> The cluster needs{" "}
-      {Math.floor(voters / 2) + 1} of its {countText(voters, "voter")} to elect and keep a leader. If this
-      lasts for more than a few seconds:
-      <ol class="steps">
-        <li>
-          Run <code>metastore doctor</code>. It checks every member and prints the next steps.
-        </li>
-        <li>
-          Start the stopped members with their data directories, or repair the network between them. The
-          cluster then recovers by itself, with all acknowledged writes.
-        </li>
-        <li>
-          Only if most members have lost their data for good, follow every step of “A majority is permanently
-          lost” in the troubleshooting guide, whose path <code>metastore doctor</code> prints. That procedure
-          can lose writes. Until then, delete no data directory.
-        </li>
-      </ol>
-    </Notice>
   );
 }
 

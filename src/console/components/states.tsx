@@ -40,7 +40,7 @@ export function EmptyState({ title, icon = "info", action, children }: EmptyStat
   );
 }
 
-const DOCTOR_HINT = 'If this continues, see the cluster view or run "metastore doctor".';
+const DOCTOR_HINT = 'If this continues, run "metastore doctor".';
 
 function describe(error: unknown): string {
   // The server's hint for a timeout is about the outcome of a write, even if the request was a read.

@@ -5,12 +5,13 @@
 import type { ComponentChildren } from "preact";
 import { useMemo, useState } from "preact/hooks";
 import { hasObjectView, type ObjectView, viewObject } from "../../undo/index.ts";
-import { Button, ErrorState, LoadingState } from "../components/index.ts";
+import { ErrorState, LoadingState } from "../components/index.ts";
 import { SharedState, useSharedState } from "../shared-state.ts";
 import { useResource } from "../use-resource.ts";
 import type { Bytes } from "./model/bytes.ts";
 import { keySegments, type Segment, valueSegments } from "./model/escapes.ts";
 import { detectFormat, diffValues, type Format, type Pages, valuePages } from "./model/lines.ts";
+import { Pager } from "./pager.tsx";
 
 const narrowScreen = matchMedia("(max-width: 860px)");
 /**
@@ -27,19 +28,41 @@ function marked(segments: readonly Segment[]): ComponentChildren {
   return segments.map(({ text, isEscape }) => (isEscape ? <span class="escape">{text}</span> : text));
 }
 
+/** A letter in the blocks that Unicode reserves for right-to-left scripts, with its marks. */
+const RTL_LETTER = String.raw`[\p{L}&&[\u0590-\u08ff\ufb1d-\ufdff\ufe70-\ufeff\u{10800}-\u{10fff}\u{1e800}-\u{1efff}]]\p{M}*`;
+/** Captures right-to-left words and what is between them, within one folder of a key. */
+const RTL_PHRASE = new RegExp(String.raw`(${RTL_LETTER}(?:[^\p{L}\p{M}\/]*${RTL_LETTER})*)`, "v");
+
+/**
+ * Draws each right-to-left phrase of a key as it is read, and all else in the order of the bytes. The browser's own ordering
+ * would swap folders and move digits, so that different keys would look the same.
+ */
+function markedKey(key: Bytes): ComponentChildren {
+  return keySegments(key).map((segment) =>
+    segment.isEscape
+      ? marked([segment])
+      : segment.text.split(RTL_PHRASE).map((text, at) => (at % 2 === 0 ? text : <bdi dir="rtl">{text}</bdi>)),
+  );
+}
+
 /** Shows a key. The middle of a key of more than `bytesMax` bytes is replaced by the number of bytes left out. */
 export function KeyText({ bytes, bytesMax = 400 }: { readonly bytes: Bytes; readonly bytesMax?: number }) {
-  if (bytes.length <= bytesMax) return <span class="key-text">{marked(keySegments(bytes))}</span>;
+  if (bytes.length <= bytesMax) return <span class="key-text">{markedKey(bytes)}</span>;
   // Neither cut may separate a UTF-8 character from its continuation bytes.
   const cut = (at: number): number => at + /^[\x80-\xbf]{0,3}/.exec(bytes.slice(at, at + 3))![0].length;
   const [from, to] = [cut(bytesMax / 8), cut(bytes.length - bytesMax / 8)];
   return (
     <span class="key-text">
-      {marked(keySegments(bytes.slice(0, from)))}
+      {markedKey(bytes.slice(0, from))}
       <span class="escape">…{(to - from).toLocaleString("en")} bytes…</span>
-      {marked(keySegments(bytes.slice(to)))}
+      {markedKey(bytes.slice(to))}
     </span>
   );
+}
+
+/** Shows a short value on one line. Its first letter decides its direction. */
+export function ValueText({ bytes }: { readonly bytes: Bytes }) {
+  return <bdi class="value-text">{marked(keySegments(bytes))}</bdi>;
 }
 
 /** Shows an author or a note. The element keeps right-to-left text from reordering its neighbours. */
@@ -70,8 +93,6 @@ interface LinesProps {
 
 function Lines({ label, pages, format, isDiff }: LinesProps) {
   const [wanted, setWanted] = useState(0);
-  // The unconfirmed text of the part field is state, because a render would otherwise overwrite it.
-  const [typed, setTyped] = useState<string>();
   const index = Math.min(wanted, pages.count - 1);
   const lines = useMemo(
     () =>
@@ -98,39 +119,7 @@ function Lines({ label, pages, format, isDiff }: LinesProps) {
       >
         {lines}
       </section>
-      {pages.count > 1 && (
-        <div class="pager">
-          <Button
-            icon="chevronLeft"
-            label="Previous part"
-            disabled={index === 0}
-            onClick={() => setWanted(index - 1)}
-          />
-          <label>
-            Part{" "}
-            <input
-              class="input"
-              type="number"
-              min={1}
-              max={pages.count}
-              value={typed ?? index + 1}
-              onInput={({ currentTarget }) => setTyped(currentTarget.value)}
-              onChange={({ currentTarget }) => {
-                setWanted(Math.max(0, Math.trunc(Number(currentTarget.value)) - 1));
-                setTyped(undefined);
-              }}
-              onBlur={() => setTyped(undefined)}
-            />{" "}
-            of {pages.count}
-          </label>
-          <Button
-            icon="chevronRight"
-            label="Next part"
-            disabled={index === pages.count - 1}
-            onClick={() => setWanted(index + 1)}
-          />
-        </div>
-      )}
+      <Pager index={index} count={pages.count} onMove={setWanted} />
     </>
   );
 }

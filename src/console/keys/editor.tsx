@@ -5,15 +5,16 @@ import { formatSize } from "../../lib/text/format.ts";
 import { Field } from "../components/index.ts";
 import { Choice } from "./display.tsx";
 import type { Bytes } from "./model/bytes.ts";
-import { type Draft, type Notation, toDraft } from "./model/draft.ts";
+import { type Draft, fromDraft, type Notation, toDraft } from "./model/draft.ts";
 import { parseEscaped } from "./model/escapes.ts";
+import { ValueField } from "./value-field.tsx";
 
 interface EditorProps {
   /** The text in the input field for the name of a new key, or undefined to hide that field. */
   readonly keyText: string | undefined;
   readonly onKeyInput: (text: string) => void;
   readonly draft: Draft;
-  /** The editor's text converted to bytes, or undefined if the text is invalid. */
+  /** The editor's text converted to bytes, or undefined if the text is invalid. It can lack the last keystrokes. */
   readonly value: Bytes | undefined;
   readonly onChange: (draft: Draft) => void;
 }
@@ -39,7 +40,8 @@ export function Editor({ keyText, onKeyInput, draft, value, onChange }: EditorPr
     [notation, value],
   );
   const convert = (next: Notation) => {
-    if (value !== undefined) onChange(toDraft(value, next) ?? draft);
+    const current = fromDraft(draft);
+    if (current !== undefined) onChange(toDraft(current, next) ?? draft);
     // Invalid JSON has no bytes to convert, but it can become plain text as it is.
     else if (notation === "json" && next === "text") onChange({ notation: next, text });
   };
@@ -70,17 +72,11 @@ export function Editor({ keyText, onKeyInput, draft, value, onChange }: EditorPr
           {problems.escaped}
         </p>
       )}
-      <Field label="Value">
-        <textarea
-          class="input mono editor-text"
-          aria-invalid={value === undefined}
-          autocomplete="off"
-          autocapitalize="off"
-          spellcheck={false}
-          value={text}
-          onInput={({ currentTarget }) => onChange({ ...draft, text: currentTarget.value })}
-        />
-      </Field>
+      <ValueField
+        text={text}
+        isInvalid={value === undefined}
+        onChange={(next) => onChange({ ...draft, text: next })}
+      />
       <div class="editor-footer">
         <Choice
           label="Notation"

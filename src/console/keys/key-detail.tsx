@@ -1,13 +1,16 @@
 /** Shows the selected key: its metadata, and a tab with its current value or its history. */
 
 import { useEffect, useMemo, useRef, useState } from "preact/hooks";
+import type { Lease } from "../../lib/api/rest-types.ts";
 import { formatSize } from "../../lib/text/format.ts";
 import { hasObjectView } from "../../undo/index.ts";
-import { DisconnectedError } from "../api.ts";
+import { DisconnectedError, requestJson } from "../api.ts";
 import { changesUrl } from "../changes/filters.ts";
 import { Button, EmptyState, ErrorState, Icon, LoadingState } from "../components/index.ts";
+import { Countdown, formatDuration, LEASE_POLL_INTERVAL_MS } from "../leases/countdown.tsx";
 import { Link, navigate } from "../router.tsx";
 import { useSession } from "../session.ts";
+import { useResource } from "../use-resource.ts";
 import { Choice, defaultFormatOf, isNarrow, KeyText, ValueLines } from "./display.tsx";
 import { KeyHistory } from "./key-history.tsx";
 import { useLiveResource } from "./live.ts";
@@ -121,6 +124,14 @@ function Metadata({
 }: {
   readonly stored: Stored;
 }) {
+  const { data: leaseState, error } = useResource(
+    async (signal) =>
+      lease === undefined
+        ? undefined
+        : await requestJson<Lease>(`/v1/leases/${lease}?keys=false`, { signal }),
+    [lease],
+    lease === undefined ? undefined : LEASE_POLL_INTERVAL_MS,
+  );
   const items = {
     Size: formatSize(value.length),
     Version: version,
@@ -134,6 +145,11 @@ function Metadata({
           {lease}
         </Link>
       ),
+    ...(leaseState &&
+      error === undefined && {
+        "Time to live": formatDuration(leaseState.ttlSeconds),
+        Remaining: <Countdown lease={leaseState} />,
+      }),
   };
   return (
     <dl class="detail-metadata">

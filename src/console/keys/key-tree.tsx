@@ -134,9 +134,11 @@ export function KeyTree({ root, selected, onSelect }: KeyTreeProps) {
   }
 
   function activate(index: number): void {
-    const { entry, isExpanded } = rows[index]!;
+    const row = rows[index]!;
+    const { entry, isExpanded } = row;
     moveTo(index);
-    if (entry?.isFolder) tree.setExpanded(entry.path, !isExpanded);
+    if (row.index < 0) tree.rewind(row);
+    else if (entry?.isFolder) tree.setExpanded(entry.path, !isExpanded);
     else if (entry) onSelect(entry.path);
   }
 
@@ -209,8 +211,12 @@ export function KeyTree({ root, selected, onSelect }: KeyTreeProps) {
               style={{ height: `${rowHeight}px`, "--depth": Math.min(row.depth, INDENT_LEVELS_MAX) }}
               role="treeitem"
               aria-level={row.depth + 1}
-              aria-posinset={row.index + 1}
-              aria-setsize={row.folder.hasMore ? -1 : Math.max(1, row.folder.entries.length)}
+              aria-posinset={row.folder.after === undefined ? row.index + 1 : undefined}
+              aria-setsize={
+                row.folder.hasMore || row.folder.after !== undefined
+                  ? -1
+                  : Math.max(1, row.folder.entries.length)
+              }
               aria-expanded={row.entry?.isFolder ? row.isExpanded : undefined}
               aria-selected={row.entry?.isFolder === false && row.entry.path === selected}
               onClick={() => activate(first + at)}
@@ -232,7 +238,8 @@ export function KeyTree({ root, selected, onSelect }: KeyTreeProps) {
   );
 }
 
-function RowContent({ row: { entry, folder, isExpanded } }: { readonly row: Row }) {
+function RowContent({ row: { entry, folder, index, isExpanded } }: { readonly row: Row }) {
+  if (index < 0) return <span class="tree-note tree-skipped truncate">Show earlier keys</span>;
   if (entry === undefined) {
     const { error, hasMore } = folder;
     const failure = isDenied(error) ? "Permission denied" : error instanceof Error && sentence(error.message);

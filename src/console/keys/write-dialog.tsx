@@ -3,7 +3,7 @@
  * only if the key is still the version in that diff.
  */
 
-import { useEffect, useMemo, useState } from "preact/hooks";
+import { useEffect, useState } from "preact/hooks";
 import type { Identity } from "../../lib/api/rest-types.ts";
 import { noteProblemOf } from "../../lib/api/stamp.ts";
 import { ApiError } from "../api.ts";
@@ -14,11 +14,12 @@ import { DiffLines, KeyText } from "./display.tsx";
 import { Editor } from "./editor.tsx";
 import { changes } from "./live.ts";
 import type { Bytes } from "./model/bytes.ts";
-import { type Draft, fromDraft, initialDraft } from "./model/draft.ts";
+import { type Draft, initialDraft } from "./model/draft.ts";
 import { escapeKey, parseEscaped } from "./model/escapes.ts";
 import { detectFormat, isJson } from "./model/lines.ts";
 import { compareAndSwap, readKey, type Stored } from "./requests.ts";
 import { NoteField } from "./stamp.tsx";
+import { useDraftValue } from "./use-draft-value.ts";
 
 /** A write that the user has started. */
 interface Intent {
@@ -150,8 +151,9 @@ function WriteDialog({
   const { action, key, keyText, expected, draft, note, step, isBusy = false } = write;
   const [isDiscarding, setDiscarding] = useState(false);
   const update = (fields: Partial<Write>) => pending.set(pending.value && { ...pending.value, ...fields });
-  const value = useMemo(() => (draft === undefined ? write.value : fromDraft(draft)), [draft]);
-  const hasUnsavedText = value !== write.value && step.name !== "matches";
+  const { value: typedValue, isCurrent } = useDraftValue(draft);
+  const value = draft === undefined ? write.value : typedValue;
+  const hasUnsavedText = (value !== write.value || !isCurrent) && step.name !== "matches";
   useEffect(() => {
     if (!hasUnsavedText) return;
     const warn = (event: Event) => event.preventDefault();
@@ -212,7 +214,7 @@ function WriteDialog({
         <Button
           key="review"
           variant="primary"
-          disabled={!typedKey || value === undefined || value === expected?.value}
+          disabled={!typedKey || !isCurrent || value === undefined || value === expected?.value}
           onClick={() => update({ key: typedKey!, step: { name: "confirming" } })}
         >
           Review

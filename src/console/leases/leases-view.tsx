@@ -17,9 +17,11 @@ import {
   Table,
 } from "../components/index.ts";
 import { KeyText } from "../keys/display.tsx";
+import { isAllowed } from "../keys/model/access.ts";
 import { keyOf } from "../keys/model/bytes.ts";
 import { urlOf as urlOfKey } from "../keys/place.ts";
 import { Link, navigate, useRoute } from "../router.tsx";
+import { useSession } from "../session.ts";
 import { type Resource, useResource } from "../use-resource.ts";
 import { Countdown, formatDuration, LEASE_POLL_INTERVAL_MS } from "./countdown.tsx";
 
@@ -39,6 +41,7 @@ function queryOf(options: Record<string, string | undefined>): string {
 const urlOf = (selection: Selection) => `/ui/leases${queryOf({ ...selection })}`;
 
 export function LeasesView() {
+  const { identity } = useSession();
   const query = new URLSearchParams(useRoute().query);
   const id = query.get("id") || undefined;
   const after = query.get("after") || undefined;
@@ -63,6 +66,9 @@ export function LeasesView() {
       <PageHeader title="Leases" actions={search}>
         {list.data && <Badge>{formatCount(list.data.count)}</Badge>}
       </PageHeader>
+      {!isAllowed(identity, "read", { path: "", isFolder: true }) && (
+        <p class="small muted">This list covers the leases whose keys your roles allow you to read.</p>
+      )}
       <div class={id === undefined ? "leases" : "leases has-detail"}>
         <div class="card lease-list">
           <LeaseTable list={list} selection={{ id, after }} />
@@ -79,11 +85,7 @@ interface LeaseTableProps {
 }
 
 function LeaseTable({ list: { data, error, reload }, selection: { id, after } }: LeaseTableProps) {
-  if (error && (data === undefined || hasCode(error, "permission-denied"))) {
-    const forbidden =
-      "Some leases have keys that your roles do not allow you to read, so the list is unavailable. You can still find a lease by its ID.";
-    return <ErrorState error={error} forbidden={forbidden} onRetry={reload} />;
-  }
+  if (error && data === undefined) return <ErrorState error={error} onRetry={reload} />;
   if (data === undefined) return <LoadingState />;
   const firstPage = after !== undefined && (
     <Link class="button" href={urlOf({ id })}>

@@ -9,7 +9,7 @@ import { toBytes } from "../../../src/lib/bytes.ts";
 import type { TestCluster } from "../../../src/testing/index.ts";
 import { storedData } from "../../support/kubernetes-protobuf.ts";
 import { op, prefix, startCluster } from "./built-package.ts";
-import { assertAccessibleInBothThemes, useChromium } from "./chromium.ts";
+import { assertAccessibleInBothThemes, drawnText, rightToLeft, useChromium } from "./chromium.ts";
 
 describe("The web console's changes view", function () {
   this.timeout(180_000);
@@ -41,6 +41,9 @@ describe("The web console's changes view", function () {
     page = await chromium.open(`http://${cluster.endpoints[0]}/ui/${path}`, {
       viewport: { width, height: 900 },
     });
+    await signIn(user);
+  }
+  async function signIn(user: string): Promise<void> {
     await page.getByLabel("User name").fill(user);
     await page.getByLabel("Password").fill(`${user}-secret`);
     await page.keyboard.press("Enter");
@@ -244,6 +247,88 @@ describe("The web console's changes view", function () {
     await says("1 key: only the owner of a lease");
     await root.leases.revoke(kept.id);
     assert.deepEqual(await stored("shop/leased/"), ["c=old"]);
+  });
+
+  /** Holds back the first transaction that writes, until the returned function is called. */
+  async function holdWrite(): Promise<() => void> {
+    const { promise, resolve } = Promise.withResolvers<void>();
+    await onWrite((route) => promise.then(() => route.continue()));
+    return resolve;
+  }
+  const banner = () => page.getByRole("region", { name: "Undo" });
+
+  it("continues an undo when the user goes back, and shows its progress and result in every view", async () => {
+    await write(root, "shop/back/", names(1_000), "old");
+    await alice.kv.delete(prefix("shop/back/"));
+    await open("keys?prefix=shop/back/");
+    await page.getByRole("link", { name: "Recent changes" }).click();
+    await startUndo("by alice");
+    const release = await holdWrite();
+    await confirm("Create 1000 keys", "Wrote 0 of 1000 keys");
+    await page.goBack();
+    await page.getByRole("heading", { name: "Keys" }).waitFor();
+    await banner().getByText("Wrote 0 of 1000 keys").waitFor();
+    await assertAccessibleInBothThemes(page);
+    await page.getByRole("link", { name: "Leases" }).click();
+    release();
+    await banner().getByText("Undone. Restored the earlier state of 1000 keys.").waitFor();
+    assert.equal((await stored("shop/back/")).length, 1_000);
+
+    await button("Show the result").click();
+    await button("Undo this undo…").click();
+    await confirm("Delete 1000 keys");
+    await button("Close").click();
+    assert.equal(await banner().count(), 0);
+  });
+
+  it("asks before the page of a running undo is left, and stops a hidden undo on request", async () => {
+    await lose("shop/hidden/", names(1_000));
+    const release = await holdWrite();
+    await confirm("Create 1000 keys", "Wrote 0 of 1000 keys");
+    await button("Continue in the background").click();
+    const question = page.waitForEvent("dialog");
+    await page.close({ runBeforeUnload: true });
+    await (await question).dismiss();
+    await banner().getByRole("button", { name: "Stop" }).click();
+    release();
+    await banner()
+      .getByText(/Not written yet: \d+ keys/)
+      .waitFor();
+    assert.ok((await stored("shop/hidden/")).length < 1_000);
+  });
+
+  it("does not show the result of an undo to the next user of the tab", async () => {
+    await lose("shop/private/", ["a"]);
+    const release = await holdWrite();
+    await confirm("Create 1 key", "Wrote 0 of 1 key");
+    await page.keyboard.press("Escape");
+    release();
+    await banner().getByText("Undone.").waitFor();
+    await button("Sign out").click();
+    await signIn("dave");
+    await button("Sign out").waitFor();
+    assert.equal(await banner().count(), 0);
+  });
+
+  it("shows the current and the wanted value of a conflict, and right-to-left values as they are read", async () => {
+    const [hebrew, arabic] = ["שלום", "مفتاح"];
+    await write(root, "shop/values/", ["changed", "deleted", "plain"], hebrew);
+    await write(alice, "shop/values/", ["changed", "created", "deleted", "plain"], arabic);
+    await write(bob, "shop/values/", ["changed", "created"], "a hotfix that is longer than a few words");
+    await bob.kv.delete("shop/values/deleted");
+    await open("changes?prefix=shop/values/", "carol", 700);
+    await startUndo("by alice");
+    const step = (name: string) => page.locator(".step", { hasText: `shop/values/${name}` });
+    assert.equal(
+      await drawnText(step("plain").locator(".step-values")),
+      `${rightToLeft(arabic)} → ${rightToLeft(hebrew)}`,
+    );
+    const values = (name: string) => step(name).locator("dt, dd").allTextContents();
+    const hotfix = "a hotfix that is longer than a few words";
+    assert.deepEqual(await values("changed"), ["Current", hotfix, "Wanted", hebrew]);
+    assert.deepEqual(await values("created"), ["Current", hotfix, "Wanted", "(no key)"]);
+    assert.deepEqual(await values("deleted"), ["Current", "(no key)", "Wanted", hebrew]);
+    await assertAccessibleInBothThemes(page);
   });
 
   it("finds out that a transaction was applied if its response is lost", async () => {

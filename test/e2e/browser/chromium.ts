@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import axe from "axe-core";
-import { type Browser, type BrowserContextOptions, chromium, type Page } from "playwright-core";
+import { type Browser, type BrowserContextOptions, chromium, type Locator, type Page } from "playwright-core";
 import { findProgram } from "../../support/harness/programs.ts";
 import { skipIf } from "../../support/harness/skip.ts";
 
@@ -82,4 +82,27 @@ export async function assertAccessibleInBothThemes(page: Page): Promise<void> {
     await page.locator(`html[data-theme=${colorScheme}]`).waitFor();
     await assertAccessible(page);
   }
+}
+
+/** Returns the characters of an element that has one line, in the order in which they are drawn from left to right. */
+export function drawnText(locator: Locator): Promise<string> {
+  return locator.evaluate((element) => {
+    const walker = document.createTreeWalker(element, NodeFilter.SHOW_TEXT);
+    const drawn: { character: string; left: number }[] = [];
+    for (let node = walker.nextNode(); node !== null; node = walker.nextNode()) {
+      for (const { 0: character, index } of node.textContent!.matchAll(/./gu)) {
+        const range = new Range();
+        range.setStart(node, index);
+        range.setEnd(node, index + character.length);
+        drawn.push({ character, left: range.getBoundingClientRect().left });
+      }
+    }
+    drawn.sort((first, second) => first.left - second.left);
+    return drawn.map(({ character }) => character).join("");
+  });
+}
+
+/** Returns a word of a right-to-left script as {@link drawnText} should find it. */
+export function rightToLeft(word: string): string {
+  return [...word].reverse().join("");
 }

@@ -1,6 +1,7 @@
 /** Tests the web console's frame, sign-in, cluster view and lease view in Chromium, against real members. */
 
 import assert from "node:assert/strict";
+import type { Page } from "playwright-core";
 import type { MetaStoreClient } from "../../../src/index.ts";
 import type { TestCluster } from "../../../src/testing/index.ts";
 import { prefix, startCluster } from "./built-package.ts";
@@ -18,6 +19,16 @@ describe("The web console", function () {
   async function start(members = 1): Promise<void> {
     cluster = await startCluster({ members });
     client = cluster.connect();
+  }
+  async function enableAuthentication(): Promise<void> {
+    await client.auth.userAdd("root", "root-secret");
+    await client.auth.userGrantRole("root", "root");
+    await client.auth.enable();
+  }
+  async function signInAsRoot(page: Page): Promise<void> {
+    await page.getByLabel("User name").fill("root");
+    await page.getByLabel("Password").fill("root-secret");
+    await page.keyboard.press("Enter");
   }
   const urlOf = (path: string) => `http://${cluster.endpoints[0]}${path}`;
 
@@ -144,7 +155,8 @@ describe("The web console", function () {
 
     await signIn("shop-secret");
     await page.getByRole("link", { name: "shop/session" }).waitFor();
-    await page.locator(".lease-list").getByText("Permission denied").waitFor();
+    await page.locator(".lease-list").getByText("shop/session").last().waitFor();
+    assert.deepEqual(await page.locator(".lease-list th a").allTextContents(), [own.id.toString(16)]);
     assert.equal(page.url(), url);
     await page.goto(urlOf(`/ui/leases?id=${other.id.toString(16)}`));
     await page.locator(".lease-detail").getByText("Permission denied").waitFor();
@@ -169,6 +181,58 @@ describe("The web console", function () {
     await page.getByRole("button", { name: "Sign out" }).click();
     await page.getByRole("heading", { name: "Sign in" }).waitFor();
     assert.deepEqual(await storedTokens(), []);
+  });
+
+  it("says in the sign-in form that there is no quorum, and what to do", async () => {
+    await start(3);
+    await enableAuthentication();
+    const page = await chromium.open(urlOf("/ui"));
+    await page.getByLabel("User name").waitFor();
+    for (const member of cluster.members.slice(1)) await member.kill();
+    await signInAsRoot(page);
+    const advice = page.getByRole("alert").filter({ hasText: "This member sees no quorum" });
+    assert.match(await advice.innerText(), /metastore doctor.*Start the stopped members/s);
+    assert.doesNotMatch(await page.innerText("main"), /cluster view/i);
+    await assertAccessibleInBothThemes(page);
+
+    await cluster.members[1]!.restart();
+    await signInAsRoot(page);
+    await page.getByRole("button", { name: "Sign out" }).waitFor();
+  });
+
+  for (const [outage, stopped] of [
+    ["the member", [0]],
+    ["the quorum", [1, 2]],
+  ] as const) {
+    it(`lists the changes without a click once ${outage} is back`, async () => {
+      await start(3);
+      await client.put("greeting", "hello");
+      const page = await chromium.open(urlOf("/ui/cluster"));
+      await page.getByText("3 of 3").waitFor();
+      for (const index of stopped) await cluster.members[index]!.kill();
+      await page.getByRole("link", { name: "Changes" }).click();
+      await page.getByRole("button", { name: "Retry" }).waitFor();
+      for (const index of stopped) await cluster.members[index]!.restart();
+      await page.getByRole("article").getByText("Created 1 key").waitFor();
+      assert.equal(await page.getByRole("button", { name: "Retry" }).count(), 0);
+    });
+  }
+
+  it("finds an author by the words with which the list shows that author", async () => {
+    await start();
+    await client.put("anonymous", "v");
+    await fetch(urlOf("/v1/keys/named"), { method: "PUT", headers: { "Metastore-Author": "ann" } });
+    const page = await chromium.open(urlOf("/ui/changes"));
+    const authors = page.locator("article .author");
+    await authors.nth(1).waitFor();
+    const shown = await authors.allInnerTexts();
+    assert.deepEqual(shown, ["by ann (unverified, 127.0.0.1)", "by address 127.0.0.1"]);
+    for (const author of shown) {
+      await page.getByLabel("Author").fill("nobody");
+      await page.getByText("No matching changes").waitFor();
+      await page.getByLabel("Author").fill(author.replace("by ", ""));
+      await authors.filter({ hasText: author }).waitFor();
+    }
   });
 
   it("remembers the theme but not edit mode, and can be operated with the keyboard", async () => {

@@ -4,8 +4,8 @@ import assert from "node:assert/strict";
 import type { Page, Route } from "playwright-core";
 import type { MetaStoreClient } from "../../../src/index.ts";
 import type { TestCluster } from "../../../src/testing/index.ts";
-import { prefix, startCluster } from "./built-package.ts";
-import { assertAccessibleInBothThemes, useChromium } from "./chromium.ts";
+import { op, prefix, startCluster } from "./built-package.ts";
+import { assertAccessibleInBothThemes, drawnText, rightToLeft, useChromium } from "./chromium.ts";
 
 describe("The web console's keys view", function () {
   this.timeout(60_000);
@@ -303,6 +303,108 @@ describe("The web console's keys view", function () {
     await row("large").waitFor();
   });
 
+  it("draws right-to-left words as they are read, and the folders and digits of a key in the order of its bytes", async () => {
+    const [hebrew, arabic] = ["שלום", "مفتاح"];
+    const names = [
+      [`rtl/${hebrew}`, `rtl/${rightToLeft(hebrew)}`],
+      [`rtl/${hebrew}/${arabic}/12`, `rtl/${rightToLeft(hebrew)}/${rightToLeft(arabic)}/12`],
+      [`rtl/${hebrew} ${arabic}`, `rtl/${rightToLeft(`${hebrew} ${arabic}`)}`],
+      [`rtl/a1${hebrew}`, `rtl/a1${rightToLeft(hebrew)}`],
+      [`rtl/a${hebrew}1`, `rtl/a${rightToLeft(hebrew)}1`],
+      [`rtl/${hebrew}\u202eab`, `rtl/${rightToLeft(hebrew)}\\u{202e}ab`],
+    ] as const;
+    for (const [key, drawn] of names) {
+      await open(`key=${encodeURIComponent(key)}`);
+      assert.equal(await drawnText(page.locator("h2 .key-text")), drawn);
+      await page.close();
+    }
+  });
+
+  it("shows and edits emoji sequences as typed, and marks the same characters elsewhere", async () => {
+    const emoji = "👩\u200d👩\u200d👧❤\ufe0f";
+    await put(`emoji/${emoji}`, `family ${emoji}`);
+    await put("emoji/a\u200db\ufe0f", "");
+    await open("prefix=emoji/");
+    await row(String.raw`a\u{200d}b\u{fe0f}`).waitFor();
+    await row(emoji).click();
+    await shownValue(`family ${emoji}`);
+    assert.equal(await page.locator(".detail-pane .escape").count(), 0);
+    await page.getByRole("switch").click();
+    await button("Edit").click();
+    assert.equal(await editor().inputValue(), `family ${emoji}`);
+  });
+
+  it("scrolls the tree to the key in the URL without listing the keys before it", async () => {
+    const numbers = Array.from({ length: 2_000 }, (_, at) => String(at).padStart(4, "0"));
+    const keys = numbers.flatMap((number) => [`far/${number}/k`, `far/1500/item-${number}`]);
+    for (let at = 0; at < keys.length; at += 125)
+      await client.txn({ then: keys.slice(at, at + 125).map((key) => op.put(key, "")) });
+    await open("prefix=far/&key=far/1500/item-1800");
+    const selected = page.getByRole("treeitem", { selected: true });
+    assert.equal(await selected.innerText(), "item-1800");
+    const box = (await selected.boundingBox())!;
+    assert.ok(box.y > 0 && box.y + box.height < 900, "the row is on the screen");
+    await page.getByText("4,000 keys").waitFor();
+    await assertAccessibleInBothThemes(page);
+
+    await row("Show earlier keys").last().click();
+    await row("item-0000").waitFor();
+    await row("Show earlier keys").click();
+    await row(/^0000\//).waitFor();
+  });
+
+  it("shows the time to live of a key's lease, and the time that remains", async () => {
+    const { id: lease } = await client.leases.grant(7_200);
+    await client.kv.put("leased", "v", { lease });
+    await open("key=leased");
+    const metadata = page.locator(".detail-metadata");
+    await metadata.getByText("Time to live2 h").waitFor();
+    await metadata
+      .getByRole("timer")
+      .filter({ hasText: /^1 h 59 min$/ })
+      .waitFor();
+  });
+
+  const mixedScripts = "word שלום 日本語 مفتاح слово ".repeat(23_000);
+  const binary = Buffer.from(Array.from({ length: 1_000_000 }, (_, at) => (at * 7) % 256));
+  for (const [kind, value, typed, added] of [
+    ["one line of mixed scripts", Buffer.from(mixedScripts), "ab", "ab"],
+    ["binary data", binary, "61 62 ", "ab"],
+  ] as const) {
+    it(`edits 1 MB of ${kind} in parts, which are small enough for the browser to lay out`, async () => {
+      await client.kv.put("megabyte", value);
+      await open("key=megabyte");
+      await page.getByRole("switch").click();
+      await button("Edit").click();
+      assert.ok((await editor().inputValue()).length < value.length / 10);
+      await editor().press("Control+Home");
+      await page.keyboard.type(typed);
+      const part = page.getByRole("dialog").getByRole("spinbutton");
+      await part.fill((await part.getAttribute("max"))!);
+      await part.press("Enter");
+      await editor().press("Control+End");
+      await page.keyboard.type(typed);
+      await button("Review").click();
+      await confirm("Save");
+      const expected = Buffer.concat([Buffer.from(added), value, Buffer.from(added)]);
+      assert.ok((await stored("megabyte"))?.value.equals(expected));
+    });
+  }
+
+  it("replaces all parts of a large value with a large text that the user inserts", async () => {
+    await put("replaced", "x".repeat(500_000));
+    await open("key=replaced");
+    await page.getByRole("switch").click();
+    await button("Edit").click();
+    await button("Clear all parts").click();
+    await editor().focus();
+    await page.keyboard.insertText(mixedScripts);
+    assert.ok((await editor().inputValue()).length < mixedScripts.length / 10);
+    await button("Review").click();
+    await confirm("Save");
+    assert.ok((await storedText("replaced")) === mixedScripts);
+  });
+
   it("keeps a part number that the user is typing when the value changes", async () => {
     await put("parts", "x".repeat(100_000));
     await open("key=parts");
@@ -358,5 +460,13 @@ describe("The web console's keys view", function () {
     await shownValue("changed");
     await page.getByRole("searchbox").fill("sec");
     await page.getByText("Your roles do not allow you to list these keys.").waitFor();
+
+    await button("New key").click();
+    await page.getByRole("textbox", { name: "Key" }).fill("elsewhere");
+    await button("Review").click();
+    await button("Create").click();
+    const refusal = await page.getByRole("dialog").getByRole("alert").innerText();
+    assert.match(refusal, /^Permission denied\. Grant the permission to a role/);
+    assert.doesNotMatch(refusal, /member|root/);
   });
 });

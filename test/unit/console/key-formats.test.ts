@@ -12,6 +12,11 @@ import {
   type Pages,
   valuePages,
 } from "../../../src/console/keys/model/lines.ts";
+import {
+  PART_LENGTH_MAX,
+  PART_LINE_LENGTH_MAX,
+  splitIntoParts,
+} from "../../../src/console/keys/model/parts.ts";
 
 const piece = fc.oneof(
   fc.integer({ min: 0, max: 255 }).map((byte) => String.fromCharCode(byte)),
@@ -57,6 +62,29 @@ describe("The web console's notation for keys", () => {
     ]);
   });
 
+  it("keeps the hidden characters of an emoji sequence or a Persian word, and escapes those without an effect", () => {
+    for (const key of [
+      "👩\u200d👩\u200d👧",
+      "❤\ufe0f",
+      "1\ufe0f\u20e3",
+      "🧑🏽\u200d💻",
+      "🏳\ufe0f\u200d🌈",
+      "می\u200cخواهم",
+    ])
+      assert.equal(escapeKey(encodeUtf8(key)), key);
+    const disguised = [
+      "😀\u200d😀",
+      "😀\ufe0f",
+      "1\ufe0f",
+      "❤\ufe0f\ufe0f",
+      "👩\u200d💻\u200d",
+      "a\u200cb",
+      "د\u200cب",
+      "😀\u{e0061}",
+    ];
+    for (const key of disguised) assert.match(escapeKey(encodeUtf8(key)), /\\u\{/, key);
+  });
+
   it("rejects invalid escape sequences and lone surrogates", () => {
     for (const text of ["\\", "\\q", "\\x4", "\\u{110000}", "\\u{d800}", "\ud800"])
       assert.equal(parseEscaped(text), undefined, text);
@@ -91,6 +119,23 @@ describe("The web console's editor", () => {
     );
     assert.equal(initialDraft('{"a":1}').text, '{\n  "a": 1\n}');
     assert.equal(initialDraft('{"a": 1}').notation, "text");
+  });
+
+  it("divides a large text into bounded parts without losing or splitting a character", () => {
+    const texts = [
+      "line\n".repeat(40_000),
+      `a${"😀".repeat(60_000)}\nend`,
+      `${"line\n".repeat(13_000)}${"x".repeat(30_000)}\n`.repeat(3),
+    ];
+    for (const text of texts) {
+      const parts = splitIntoParts(text);
+      assert.equal(parts.join(""), text);
+      for (const part of parts) {
+        assert.ok(part !== "" && part.length <= PART_LENGTH_MAX && !/\p{Cs}/u.test(part));
+        assert.ok(part.split("\n").every(({ length }) => length <= PART_LINE_LENGTH_MAX));
+      }
+    }
+    for (const text of ["", "\n", "line\n".repeat(10_000)]) assert.deepEqual(splitIntoParts(text), [text]);
   });
 
   it("does not offer plain text for mixed line endings", () => {

@@ -43,6 +43,25 @@ describe("The web console's key tree", () => {
     assert.equal(shown(), "acdefgijkl");
   });
 
+  it("skips to a key beyond the first page, still counts all keys, and returns to the start on request", async () => {
+    tree.reveal("h");
+    await show(0, 4);
+    assert.deepEqual([shown(), tree.root.count], ["…hij…", 12]);
+    keys = [..."abhhijkl"].with(3, "hh");
+    tree.invalidate();
+    await show(0, 4);
+    assert.deepEqual([shown(), tree.root.count], ["…hhhij…", 8]);
+    tree.rewind(tree.rows[0]!);
+    await show(0, 3);
+    assert.equal(shown(), "abh…");
+  });
+
+  it("shows the start of a folder if it has no key at or after the selected one", async () => {
+    tree.reveal("z");
+    await show(0, 3);
+    assert.equal(shown(), "abc…");
+  });
+
   it("reads again if a change arrives during a listing", async () => {
     keys = ["a"];
     const listing = tree.sync(0, 5);

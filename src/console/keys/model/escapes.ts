@@ -27,13 +27,19 @@ const NON_ASCII =
  * matches combining marks (such as accents) after the third in a row.
  */
 const HIDDEN = String.raw`(?![ \t\n])[\p{C}\p{Z}\p{Default_Ignorable_Code_Point}\u2800]|(?<=\p{M}{3})\p{M}`;
+/** Matches an emoji sequence that Unicode recommends (UTS #51). The lookahead keeps other text from the slow comparison. */
+const EMOJI = String.raw`(?=\p{Emoji}[\u200d\ufe0f\p{Emoji_Modifier}\u{e0061}-\u{e007a}])\p{RGI_Emoji}`;
+/** Matches a zero-width non-joiner that visibly separates two Arabic or Persian letters (compare RFC 5892, appendix A.1). */
+const NON_JOINER = String.raw`(?<=[\u0626\u0628\u062a-\u062e\u0633-\u063a\u0641-\u0647\u064a\u067e\u0686\u06a9\u06af\u06cc])\u200c(?=[\u0622-\u063a\u0641-\u064a\u067e\u0686\u0698\u06a9\u06af\u06cc])`;
+/** Returns a pattern for runs of the characters to escape. It first consumes the sequences whose hidden characters have a visible effect. */
+const runsOf = (escaped: string) => new RegExp(`${EMOJI}|${NON_JOINER}|(?<run>(?:${escaped})+)`, "gv");
 const IN_KEY = String.raw`${HIDDEN}|[\\\t\n]|^ | $|(?<= ) `;
 const patterns = {
-  value: new RegExp(`(?:${HIDDEN})+`, "gu"),
-  editable: new RegExp(String.raw`(?:${HIDDEN}|\\)+`, "gu"),
-  key: new RegExp(`(?:${IN_KEY})+`, "gu"),
+  value: runsOf(HIDDEN),
+  editable: runsOf(String.raw`${HIDDEN}|\\`),
+  key: runsOf(IN_KEY),
   // A letter with a combining accent looks the same as the precomposed letter, but is a different key.
-  decomposedKey: new RegExp(String.raw`(?:${IN_KEY}|\p{M})+`, "gu"),
+  decomposedKey: runsOf(String.raw`${IN_KEY}|\p{M}`),
 };
 const NAMED: Readonly<Record<string, string>> = { "\n": "\\n", "\r": "\\r", "\t": "\\t", "\\": "\\\\" };
 
@@ -61,7 +67,8 @@ function escapeCharacter(character: string): string {
 function split(text: string, pattern: RegExp): Segment[] {
   const segments: Segment[] = [];
   let end = 0;
-  for (const { 0: run, index } of text.matchAll(pattern)) {
+  for (const { 0: run, index, groups } of text.matchAll(pattern)) {
+    if (groups!.run === undefined) continue;
     if (index > end) segments.push({ text: text.slice(end, index), isEscape: false });
     segments.push({ text: Array.from(run, escapeCharacter).join(""), isEscape: true });
     end = index + run.length;

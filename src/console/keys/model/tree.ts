@@ -42,16 +42,21 @@ interface Folder {
    */
   listed: number;
   hasMore: boolean;
+  /** If set, the entries up to this path are not loaded, because the tree has skipped to a key after them. */
+  after?: Bytes | undefined;
+  /** A path to load next, wherever it is in the folder. The folder's prefix stands for its start. */
+  sought?: Bytes | undefined;
+  /** Number of keys in the folder. It is kept only for the top level. */
   count?: number;
   error?: unknown;
 }
 
-/** A line of the tree. A row without an `entry` stands for the part of its folder that is not loaded. */
+/** A line of the tree. A row without an `entry` stands for a part of its folder that is not loaded. */
 export interface Row {
   readonly id: string;
   readonly entry?: Entry;
   readonly folder: Readonly<Folder>;
-  /** The row's index among the entries of its folder. */
+  /** The row's index among the loaded entries of its folder, or -1 for the row that stands for the skipped ones. */
   readonly index: number;
   readonly depth: number;
   readonly isExpanded: boolean;
@@ -68,6 +73,22 @@ function foldersOf(key: Bytes): Bytes[] {
     folders.push(key.slice(0, at + 1));
   }
   return folders;
+}
+
+/** Returns a path that sorts before `path`, and after all but contrived keys that also do. */
+function justBefore(path: Bytes): Bytes {
+  const last = path.charCodeAt(path.length - 1);
+  return path.slice(0, -1) + (last === 0 ? "" : `${String.fromCharCode(last - 1)}\xff`);
+}
+
+/** Returns whether a path is within the loaded part of a folder. */
+function isLoaded({ after, entries, hasMore }: Folder, path: Bytes): boolean {
+  const last = entries.at(-1)?.path;
+  return (after === undefined || path > after) && (!hasMore || (last !== undefined && path <= last));
+}
+
+function hasFailed({ error, listed, generation }: Folder): boolean {
+  return error !== undefined && listed === generation;
 }
 
 function newFolder(prefix: Bytes): Folder {
@@ -102,6 +123,8 @@ export class Tree {
   }
 
   #flatten(folder: Folder, depth: number, rows: Row[]): Row[] {
+    if (folder.after !== undefined)
+      rows.push({ id: `s${folder.prefix}`, folder, index: -1, depth, isExpanded: false });
     folder.entries.forEach((entry, index) => {
       const child = entry.isFolder ? this.#expanded.get(entry.path) : undefined;
       rows.push({ id: rowId(entry), entry, folder, index, depth, isExpanded: child !== undefined });
@@ -119,12 +142,23 @@ export class Tree {
     this.#rows = undefined;
   }
 
-  /** Expands the folders that contain a key. */
+  /** Expands the folders that contain a key, and makes the next `sync` load its row. */
   reveal(key: Bytes): void {
     const fixed = this.#isRootFixed ? this.#root.entries : [];
     const scopes = fixed.filter(({ isFolder, path }) => isFolder && key.startsWith(path));
     for (const prefix of [...scopes.map(({ path }) => path), ...foldersOf(key)])
       this.setExpanded(prefix, true);
+    let folder = this.#isRootFixed ? scopes[0] && this.#expanded.get(scopes[0].path) : this.#root;
+    while (folder !== undefined && key.startsWith(folder.prefix)) {
+      const end = key.indexOf(DELIMITER, folder.prefix.length);
+      folder.sought = end < 0 ? key : key.slice(0, end + 1);
+      folder = end < 0 ? undefined : this.#expanded.get(folder.sought);
+    }
+  }
+
+  /** Makes the next `sync` load the folder of a row from its start. */
+  rewind({ folder }: Row): void {
+    (folder as Folder).sought = folder.prefix;
   }
 
   /** Returns the row id of the outermost collapsed folder that contains a key, if there is one. */
@@ -150,37 +184,62 @@ export class Tree {
    */
   async sync(first: number, end: number): Promise<boolean> {
     const starts = new Map<Folder, number>();
+    for (const folder of [this.#root, ...this.#expanded.values()]) {
+      if (folder.sought !== undefined && isLoaded(folder, folder.sought)) folder.sought = undefined;
+      if (folder.sought !== undefined && !hasFailed(folder)) starts.set(folder, 0);
+    }
     for (const { folder, index } of this.rows.slice(first, end)) {
+      if (index < 0) continue;
       const isCurrent = folder.listed === folder.generation;
       const entry = folder.entries[index];
       const isStale =
         entry === undefined ? folder.hasMore || !isCurrent : entry.generation < folder.generation;
-      const hasFailed = folder.error !== undefined && isCurrent;
-      if (isStale && !hasFailed && !starts.has(folder)) starts.set(folder, index);
+      if (isStale && !hasFailed(folder) && !starts.has(folder)) starts.set(folder, index);
     }
     const pending = starts.entries();
     const work = async (): Promise<void> => {
-      for (const [folder, index] of pending) await this.#read(folder, index);
+      for (const [folder, index] of pending)
+        await (folder.sought === undefined
+          ? this.#read(folder, index, folder.after)
+          : this.#seek(folder, folder.sought));
     };
     await Promise.all(Array.from({ length: LISTINGS_MAX }, work));
     return starts.size > 0;
   }
 
+  /** Loads the first page of a folder if that has `path`, and otherwise the page that starts at `path`. */
+  async #seek(folder: Folder, path: Bytes): Promise<void> {
+    folder.sought = undefined;
+    await this.#read(folder, 0, undefined);
+    if (folder.error === undefined && !isLoaded(folder, path)) await this.#read(folder, 0, justBefore(path));
+    if (folder.error !== undefined) folder.sought ??= path;
+  }
+
   /**
    * Reads one page of a folder's entries, starting at position `index`, and replaces the loaded entries in that
    * range.
+   *
+   * @param after - The path after which the folder's loaded entries start. If it changes, they are all replaced.
    */
-  async #read(folder: Folder, index: number): Promise<void> {
+  async #read(folder: Folder, index: number, after: Bytes | undefined): Promise<void> {
     const { generation } = folder;
     try {
-      const page = await this.#list(folder.prefix, folder.entries[index - 1]?.path);
+      const page = await this.#list(folder.prefix, folder.entries[index - 1]?.path ?? after);
+      if (after !== undefined && index === 0 && page.entries.length === 0)
+        return await this.#read(folder, 0, undefined);
+      // A page counts only the keys from its start.
+      const whole =
+        after !== undefined && folder === this.#root ? await this.#list(folder.prefix, undefined) : undefined;
+      if (after !== folder.after) Object.assign(folder, { after, entries: [] });
       const last = page.entries.at(-1)?.path;
       const following =
         page.hasMore && last !== undefined ? folder.entries.filter(({ path }) => path > last) : [];
       const fresh = page.entries.map((entry) => ({ ...entry, generation }));
       folder.entries = [...folder.entries.slice(0, index), ...fresh, ...following];
       if (following.length === 0) folder.hasMore = page.hasMore;
-      folder.count = folder.entries.slice(0, index).reduce((sum, { count = 1 }) => sum + count, page.count);
+      folder.count =
+        whole?.count ??
+        folder.entries.slice(0, index).reduce((sum, { count = 1 }) => sum + count, page.count);
       folder.error = undefined;
       // If all keys start with "/registry/", for example, the user need not expand two folders to see anything.
       const only = folder.listed < 0 && fresh.length === 1 && !page.hasMore ? fresh[0] : undefined;
