@@ -55,6 +55,7 @@ export type {
   WriteLabel,
 } from "./store.ts";
 export {
+  deletionCauses,
   earlierPutCountOf,
   isKubernetesObject,
   isRoutine,

@@ -17,6 +17,8 @@
  * | 0 to 4 | The changes of address | All set |
  * | 5 to 29 | The overwrites in the run | The unchanged puts directly before it |
  * | 32 to 52 | The unchanged puts in the run | 0 |
+ *
+ * A deletion is in no run. If its key had a lease, a member stores its **cause** in place of a streak.
  */
 
 import { authorKinds, splitAuthor } from "../lib/api/stamp.ts";
@@ -36,6 +38,9 @@ const UNCHANGED_UNIT = 2 ** 32;
 export const UNCHANGED_STREAK = TURN_MASK;
 /** The start of a Kubernetes object in protobuf, encrypted, in CBOR or in JSON. */
 const OBJECT_START = /^(?:k8s|\xd9\xd9\xf7|\{"(?:apiVersion|kind)")/;
+
+/** Why a key with a lease was deleted. Any other deletion has 0, as have those of a recorder and before cluster version 8. */
+export const deletionCauses = { range: 1, leaseEnd: 2 } as const;
 
 interface StreakStamp {
   readonly authorKind: number;

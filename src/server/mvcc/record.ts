@@ -19,14 +19,16 @@ export function blankRecord(record: VersionedRecord): VersionedRecord {
   return { key, modRevision, sub, createRevision, version, value: EMPTY, lease, tombstone: false };
 }
 
+/** @param cause - One of `deletionCauses`, or 0. */
 export function tombstoneRecord(
   key: ByteString,
   modRevision: number,
   sub: number,
   stamp?: RecordStamp,
+  cause = 0,
 ): VersionedRecord {
   return recordOf(
-    { key, modRevision, sub, createRevision: 0, version: 0, value: EMPTY, lease: 0n },
+    { key, modRevision, sub, createRevision: 0, version: 0, value: EMPTY, lease: 0n, streak: cause },
     true,
     stamp,
   );

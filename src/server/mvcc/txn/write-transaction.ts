@@ -12,6 +12,7 @@ import type {
   RangeResponse,
 } from "../../../codec/index.ts";
 import {
+  deletionCauses,
   isUnchanged,
   type LastChange,
   lastChangeOf,
@@ -19,7 +20,7 @@ import {
   streakAfter,
 } from "../../../history/index.ts";
 import { assert } from "../../../lib/assert.ts";
-import { type ByteString, keyAfter } from "../../../lib/bytes.ts";
+import { type ByteString, EMPTY, keyAfter } from "../../../lib/bytes.ts";
 import { RequestError } from "../../../lib/errors.ts";
 import {
   costOf,
@@ -208,7 +209,7 @@ export class WriteTransaction {
     const prevKvs: VersionedRecord[] = [];
     let deleted = 0;
     yield* this.#visit({ start: request.key, end: request.rangeEnd }, (record) => {
-      this.#delete(record);
+      this.#delete(record, request.rangeEnd === EMPTY ? 0 : deletionCauses.range);
       deleted++;
       if (request.prevKv && isKept(record)) prevKvs.push(record);
     });
@@ -231,7 +232,7 @@ export class WriteTransaction {
   }
 
   /**
-   * Deletes the given keys in batches of `perSliceMax`, pausing before each batch. Keys that do not exist are
+   * Deletes the keys of an ended lease in batches of `perSliceMax`, pausing before each batch. Keys that do not exist are
    * skipped. The keys must be in ascending order, without duplicates.
    */
   *deleteKeys(keys: Iterable<ByteString>, perSliceMax: number): WriteSteps<void> {
@@ -250,10 +251,10 @@ export class WriteTransaction {
     for (const key of keys) this.deleteKey(key);
   }
 
-  /** Deletes `key` if it exists. */
+  /** Deletes a key of an ended lease, if it exists. */
   deleteKey(key: ByteString): void {
     const record = this.#engine.latest(key);
-    if (record !== undefined) this.#delete(record);
+    if (record !== undefined) this.#delete(record, deletionCauses.leaseEnd);
   }
 
   /**
@@ -285,8 +286,12 @@ export class WriteTransaction {
     return readSet;
   }
 
-  #delete(record: VersionedRecord): void {
-    this.#append(tombstoneRecord(record.key, this.#beginRevision + 1, this.#count, this.#stamp), record);
+  #delete(record: VersionedRecord, cause: number): void {
+    const recorded = record.lease === 0n || this.#uncomparedRevision === undefined ? 0 : cause;
+    this.#append(
+      tombstoneRecord(record.key, this.#beginRevision + 1, this.#count, this.#stamp, recorded),
+      record,
+    );
     if (record.lease !== 0n) this.#leases.detach(record.lease, record.key);
   }
 

@@ -166,13 +166,14 @@ export class DiskLayer {
 
   /** Returns whether the records from the index `from` can be stored as a block of deletions. */
   #isBlockAt(from: number): boolean {
-    const { modRevision, sub, stamp } = this.#records[from] as VersionedRecord;
+    const { modRevision, sub, stamp, streak } = this.#records[from] as VersionedRecord;
     if (sub % BLOCK_DELETIONS !== 0) return false;
     for (let i = 0; i < BLOCK_DELETIONS; i++) {
       const record = this.#records[from + i];
       if (record?.tombstone !== true || record.modRevision !== modRevision || record.sub !== sub + i)
         return false;
-      if (record.stamp !== stamp || record.key.length > BLOCK_KEY_BYTES_MAX) return false;
+      if (record.stamp !== stamp || record.streak !== streak || record.key.length > BLOCK_KEY_BYTES_MAX)
+        return false;
       if (this.#superseded[from + i] === undefined || this.#supersededTombstones.has(record)) return false;
     }
     return true;

@@ -262,13 +262,13 @@ export function stampBytesOf(stamp: RecordStamp | undefined): number {
   return STAMP_HEADER_BYTES + author.length + note.length + (operation ? 1 + operation.length : 0);
 }
 
-function streakBitsOf({ stamp, streak = 0, lastChange }: VersionedRecord): number {
+export function streakBitsOf({ stamp, streak = 0, lastChange }: VersionedRecord): number {
   if (stamp === undefined || streak === 0) return 0;
   if (streak >= TWO_32) return stampBits.hasLongStreak;
   return stampBits.hasStreak | (lastChange === undefined ? 0 : stampBits.hasLastChange);
 }
 
-function streakBytesOf(bits: number): number {
+export function streakBytesOf(bits: number): number {
   if (bits & stampBits.hasLongStreak) return 8;
   return (bits & stampBits.hasStreak ? 4 : 0) + (bits & stampBits.hasLastChange ? 24 : 0);
 }
@@ -338,7 +338,7 @@ export function readStamp(bytes: Buffer, versionAt: number, stampAt: number): Re
     : { authorKind, author, timeMs, note, operation: sliceOf(bytes, noteEnd + 1, end) };
 }
 
-function readStreak(bytes: Buffer, bits: number, streakAt: number): number {
+export function readStreak(bytes: Buffer, bits: number, streakAt: number): number {
   if (bits & stampBits.hasLongStreak) return readNumber(bytes, streakAt);
   return bits & stampBits.hasStreak ? readUint32(bytes, streakAt) : 0;
 }

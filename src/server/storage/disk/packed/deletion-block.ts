@@ -21,7 +21,10 @@ import {
   type RecordPosition,
   readPosition,
   readStamp,
+  readStreak,
   stampBytesOf,
+  streakBitsOf,
+  streakBytesOf,
   writePosition,
   writeVersionAndStamp,
 } from "../layout.ts";
@@ -63,7 +66,7 @@ export function blockGarbageKeys(layout: DiskLayout, { modRevision, sub }: Recor
 
 /**
  * Appends the writes that store a block to `into`. The block's fields, with sizes in bytes, are its kind (1), a
- * version field (8) and the stamp, as in a record. Each deletion follows with the position of the deleted version
+ * version field (8), the stamp and the streak, as in a record. Each deletion follows with the position of the deleted version
  * (12), the size of that version's value and note (4), the key's length (2) and the key.
  *
  * @param last - The last tombstone of the block.
@@ -75,7 +78,7 @@ export function encodeBlock(
   deleted: readonly VersionedRecord[],
   into: DiskOperation[],
 ): void {
-  let at = STAMP_AT + stampBytesOf(last.stamp);
+  let at = STAMP_AT + stampBytesOf(last.stamp) + streakBytesOf(streakBitsOf(last));
   const block = Buffer.allocUnsafe(
     deleted.reduce((sum, { key }) => sum + DELETION_HEADER_BYTES + key.length, at),
   );
@@ -106,7 +109,10 @@ export function decodeBlock({ modRevision, sub: lastSub }: RecordPosition, bytes
   if (!isBlock(bytes) || bytes.length < STAMP_AT) throw corrupt();
   const stamp = readStamp(bytes, 1, STAMP_AT);
   const deletions: Deletion[] = [];
-  let at = STAMP_AT + stampBytesOf(stamp);
+  const bits = stamp === undefined ? 0 : (bytes[1] ?? 0);
+  const streakAt = STAMP_AT + stampBytesOf(stamp);
+  const streak = readStreak(bytes, bits, streakAt);
+  let at = streakAt + streakBytesOf(bits);
   for (let sub = lastSub - BLOCK_DELETIONS + 1; sub <= lastSub; sub++) {
     const keyAt = at + DELETION_HEADER_BYTES;
     if (keyAt > bytes.length) throw corrupt();
@@ -115,7 +121,7 @@ export function decodeBlock({ modRevision, sub: lastSub }: RecordPosition, bytes
     const key = sliceOf(bytes, keyAt, end);
     const deleted = readPosition(bytes, at);
     const valueBytes = bytes.readUInt32BE(at + POSITION_BYTES);
-    const fields = { key, modRevision, sub, createRevision: 0, version: 0, value: EMPTY, lease: 0n };
+    const fields = { key, modRevision, sub, createRevision: 0, version: 0, value: EMPTY, lease: 0n, streak };
     deletions.push({
       record: recordOf(fields, true, stamp),
       before: { modRevision: deleted.modRevision, sub: deleted.sub, valueBytes, key },
