@@ -127,7 +127,7 @@ With --if-rev or --if-value, one key is deleted only if the condition holds. Oth
     if (isConditional) result = await removeIf(connected, keys[0]!, flags);
     else if (flags["dry-run"]) result = await preview(connected, targets);
     else {
-      const isOperation = isRange || keys.length > limits.txnOpsMax;
+      const isOperation = isRange || keys.length > 1;
       const operation =
         connected.options.operation ?? (isOperation ? await startOperation(connected.client) : undefined);
       result = await remove(connected, targets, { previous: flags.prev, operation }, (writes) =>

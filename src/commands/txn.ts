@@ -25,6 +25,7 @@ import {
   withProgramName,
 } from "../tools/cli/index.ts";
 import { parseCompare, parseOperation, parseTxnText, type RevisionAt } from "../tools/cli/input/txn-text.ts";
+import { startOperation } from "../tools/cli/operation.ts";
 import { reportWrites, writesAt } from "../tools/cli/output/undo-hint.ts";
 import { canPrompt, optionalYesFlag } from "../tools/cli/terminal/confirm.ts";
 import { confirmRangeDeletion } from "../tools/cli/terminal/confirm-deletion.ts";
@@ -107,15 +108,15 @@ Exits with code 6 if the conditions fail and there are no else operations. If th
     if (times.size > 0)
       request = await parseTxn(source, format, isConfirmed, { revisionAt: (text) => revisions.get(text)! });
     await confirmRangeDeletion(connected, deletedRanges(connected, request), flags.yes);
-    const result = await client.kv.commit(request);
+    // The list then shows the ID that this command prints.
+    const operation =
+      connected.options.operation ??
+      (keysWrittenAtMost(request) > 1 ? await startOperation(client) : undefined);
+    const result = await client.kv.commit(request, { operation });
     if (out.isJson) await out.json(toRecord(result));
     else await print(out, result);
     out.remark(`rev ${result.header.revision}`);
-    reportWrites(
-      this,
-      out,
-      writesAt(connected.options.operation, result.header.revision, writtenCountOf(result)),
-    );
+    reportWrites(this, out, writesAt(operation, result.header.revision, writtenCountOf(result)));
     if (!result.succeeded && request.failure.length === 0) throw new ExitWith(exitCode.conditionFailed);
   }
 }
@@ -127,6 +128,18 @@ function deletedRanges(connected: Connected, { success, failure }: TxnRequest): 
     if (operation?.case !== "deleteRange" || operation.request.rangeEnd === "") return [];
     return [new connected.library.KeyRange(operation.request.key, operation.request.rangeEnd)];
   });
+}
+
+function keysWrittenAtMost({ success, failure }: TxnRequest): number {
+  const countOf = (operation: TxnRequest["success"][number]): number => {
+    if (operation?.case === "txn") return keysWrittenAtMost(operation.request);
+    if (operation?.case === "deleteRange" && operation.request.rangeEnd !== "")
+      return Number.POSITIVE_INFINITY;
+    return operation?.case === "put" || operation?.case === "deleteRange" ? 1 : 0;
+  };
+  return Math.max(
+    ...[success, failure].map((branch) => branch.reduce((sum, each) => sum + countOf(each), 0)),
+  );
 }
 
 function writtenCountOf({ responses }: Pick<TxnResult, "responses">): number {

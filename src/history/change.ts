@@ -28,8 +28,10 @@ export interface Change {
   /** Undefined if the change deleted the key. */
   readonly after: Version | undefined;
   readonly stamp: JsonStamp;
-  /** The stamp of `before`, if it is known and the query has asked for values. */
+  /** The stamp of `before`, if it is known. A query without values has it only for the deletion of a leased key. */
   readonly beforeStamp?: JsonStamp | undefined;
+  /** The streak of `before`. */
+  readonly beforeStreak?: number | undefined;
   /** See streak.ts. */
   readonly streak?: number | undefined;
 }

@@ -65,13 +65,13 @@ export interface HistoryStore {
   changePages(query: ChangeQuery): AsyncIterable<ChangePage<Change>>;
   /** Reads keys with one request, now or at a revision. */
   get(keys: readonly ByteString[], revision?: number): Promise<(Version | undefined)[]>;
+  isAlive(lease: string): Promise<boolean>;
   readonly failureOf: (error: unknown) => Failure;
 }
 
 export interface UndoStore extends HistoryStore {
   /** Returns the keys that start with a prefix now. It makes one request, so use it only for small ranges. */
   listKeys(prefix: ByteString): Promise<ByteString[]>;
-  isAlive(lease: string): Promise<boolean>;
   /** Returns the stamp of a version that still exists, or undefined if none is recorded. */
   stampOf(key: ByteString, revision: number): Promise<JsonStamp | undefined>;
   /** Sends one transaction. `guard` is a further condition, on a key that is not written. */

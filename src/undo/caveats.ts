@@ -3,13 +3,14 @@
  * escape and lay out a {@link CaveatText}, so a new kind needs an entry here and the stage that finds it.
  */
 
-import { gapText, THINNED_TEXT } from "../history/index.ts";
+import { commonFolderOf, gapText, THINNED_TEXT } from "../history/index.ts";
 import type { Gap, Span } from "../lib/api/change-query.ts";
 import type { ByteString } from "../lib/text/byte-string.ts";
 import { countText } from "../lib/text/format.ts";
 import type { BusyRun } from "./change-sets/busy-runs.ts";
 import type { ChangeSet } from "./change-sets/change-set.ts";
 import { EARLIER_MINUTES, type EarlierDeletions } from "./change-sets/select-deletion.ts";
+import { hullOf } from "./change-sets/undone.ts";
 import { type Command, commandFor } from "./command.ts";
 
 /** Maximum number of sets, keys or other notes that a caveat names. */
@@ -40,6 +41,15 @@ export interface PeriodEdge extends Span {
   readonly command: Command;
 }
 
+interface Keys {
+  readonly keys: readonly ByteString[];
+}
+
+/** Keys, each with the revision of the change that the plan leaves out. */
+interface KeyRevisions {
+  readonly revisions: ReadonlyMap<ByteString, number>;
+}
+
 type Kind<Name extends string, E extends Effect, Data = unknown> = {
   readonly kind: Name;
   readonly effect: E;
@@ -59,10 +69,18 @@ export type Caveat =
   | Kind<"note", "note", { note: string; otherNotes: readonly string[] }>
   | Kind<"neighbours", "note" | "incomplete", { sets: readonly ChangeSet[] }>
   | Kind<"busyKeys", "incomplete", { writes: readonly BusyWrites[] }>
-  | Kind<"nearbyBusyKeys", "note", { keys: readonly ByteString[] }>
+  /** What the author of a chosen set has also written at its time, and no list shows. */
+  | Kind<"nearbyBusyKeys", "note", Keys>
+  | Kind<"leasedKeys", "note", Keys>
+  | Kind<"kubernetesKeys", "note", Keys>
+  | Kind<"releasedKeys", "note", KeyRevisions>
+  /** The keys that chosen runs have created, and that stay. */
+  | Kind<"runCreations", "note", KeyRevisions>
+  /** The heartbeats and registrations that have been written again since the mistake. */
+  | Kind<"rewritten", "note", Keys>
   | Kind<"earlierDeletions", "note", EarlierDeletions>
   | Kind<"periodEdge", "note" | "incomplete", PeriodEdge>
-  | Kind<"emptyOperation", "note">;
+  | Kind<"noChange", "note">;
 
 export interface CaveatText {
   readonly sentence: string;
@@ -72,8 +90,8 @@ export interface CaveatText {
   readonly sets?: readonly ChangeSet[];
   readonly runs?: readonly BusyRun[];
   readonly keys?: readonly ByteString[];
-  /** True if the sentence has said who made the sets. */
-  readonly hasAuthor?: boolean;
+  /** True if the sets are usually harmless, so that their number is enough unless the user asks for more. */
+  readonly foldsSets?: boolean;
   /** What the user can do: a sentence, or the words before a command. */
   readonly advice?: readonly { readonly text: string; readonly command?: Command }[];
   /** Replaces `advice` in the web console, if that has a way of its own. */
@@ -105,7 +123,7 @@ export function caveatText(caveat: Caveat): CaveatText {
       return { sentence: `Selected the note "${caveat.note}"${rest}.`, quotesNote: true };
     }
     case "neighbours":
-      return neighboursText(caveat.sets);
+      return neighboursText(caveat.sets, caveat.effect);
     case "busyKeys":
       return {
         sentence: `Not included: ${countText(caveat.writes.length, "busy key")} that the same transactions wrote.`,
@@ -118,18 +136,49 @@ export function caveatText(caveat: Caveat): CaveatText {
     case "nearbyBusyKeys":
       return {
         sentence: "Not included: busy keys that the same author rewrote at that time.",
-        keys: caveat.keys,
+        keys: caveat.keys.slice(0, NAMED_MAX),
         advice: [{ text: "If their values are wrong too, undo that period with --all, --by and --since." }],
         consoleAdvice: [
           'If their values are wrong too, limit the list to that period and choose them under "Busy keys".',
         ],
       };
+    case "leasedKeys":
+      return keysText(
+        caveat.keys,
+        (keys) => `Not included: ${keys} with a lease that the same author held at that time.`,
+      );
+    case "kubernetesKeys":
+      return keysText(
+        caveat.keys,
+        (keys) => `Not included: ${keys} that Kubernetes wrote as the same author at that time.`,
+      );
+    case "releasedKeys":
+      return {
+        ...keysText(
+          [...caveat.revisions.keys()],
+          (keys) => `Not included: ${keys} with a lease that the same author wrote and then deleted.`,
+        ),
+        advice: [{ text: "To restore those too", command: commandForChanges(caveat.revisions, true) }],
+      };
+    case "runCreations":
+      return {
+        ...keysText(
+          [...caveat.revisions.keys()],
+          (keys) => `Not deleted: ${keys} that these writes created. Each gets its first value.`,
+        ),
+        advice: [{ text: "To delete those afterwards", command: commandForChanges(caveat.revisions, false) }],
+      };
+    case "rewritten":
+      return keysText(
+        caveat.keys,
+        (keys) => `Nothing to do for ${keys} that running programs have written again.`,
+      );
     case "earlierDeletions":
       return earlierDeletionsText(caveat);
     case "periodEdge":
       return periodEdgeText(caveat);
-    case "emptyOperation":
-      return { sentence: "The operation has written nothing." };
+    case "noChange":
+      return { sentence: "The selected writes have changed no key." };
   }
 }
 
@@ -159,18 +208,30 @@ function unreadText(gap: Gap, isChosen: boolean): CaveatText {
   };
 }
 
-/** Only the user knows whether a guessed neighbour belongs to the mistake, so no command undoes them all. */
-function neighboursText(sets: readonly ChangeSet[]): CaveatText {
-  const { operation, note } = sets[0]?.stamp ?? {};
-  const guess =
-    note === undefined ? "by the same author at about that time" : "with the same author and note";
+/** Only the user knows whether a neighbour belongs to the mistake, so no command undoes them all. */
+function neighboursText(sets: readonly ChangeSet[], effect: Effect): CaveatText {
+  const start = `Not included: ${countText(sets.length, "other change set")}`;
+  if (effect === "note")
+    return { sentence: `${start} by the same author at about that time.`, sets, foldsSets: true };
   return {
-    sentence: `Not included: ${countText(sets.length, "other change set")} ${operation ? "with the ID of this operation" : guess}.`,
+    sentence: `${start} with the ID of this operation.`,
     sets,
-    hasAuthor: !operation,
-    advice: operation ? [{ text: "To undo a set too", command: commandFor({}, "undo", "ID") }] : [],
+    advice: [{ text: "To undo a set too", command: commandFor({}, "undo", "ID") }],
     consoleAdvice: [],
   };
+}
+
+function keysText(keys: readonly ByteString[], sentenceFor: (count: string) => string): CaveatText {
+  return { sentence: sentenceFor(countText(keys.length, "key")), keys: keys.slice(0, NAMED_MAX) };
+}
+
+/** Returns the undo of one change of each key. With many keys, it selects their folder and span, so its plan can have more. */
+function commandForChanges(revisions: ReadonlyMap<ByteString, number>, isDeletionsOnly: boolean): Command {
+  const keys = [...revisions.keys()];
+  const ordered = [...new Set(revisions.values())].sort((left, right) => left - right);
+  if (keys.length <= NAMED_MAX) return commandFor({ match: keys }, "undo", ordered.join());
+  const span = hullOf(ordered.map((revision) => ({ from: revision, to: revision })));
+  return commandFor({ prefixes: [keys.reduce(commonFolderOf)], isDeletionsOnly }, "undo", rangeText(span));
 }
 
 function earlierDeletionsText(deletions: EarlierDeletions): CaveatText {

@@ -1,13 +1,14 @@
 /** Stage 3 of an undo applies the rules for keys to the evidence. It has no store, so equal evidence gives an equal draft. */
 
-import type { ClusterPoint, Version } from "../history/index.ts";
+import { type ClusterPoint, namesIn, type Version } from "../history/index.ts";
 import type { Gap, Span } from "../lib/api/change-query.ts";
+import type { ByteString } from "../lib/text/byte-string.ts";
 import type { Caveat } from "./caveats.ts";
 import { SAMPLE_KEYS_MAX } from "./change-sets/change-set.ts";
 import { hullOf, type Undone } from "./change-sets/undone.ts";
 import type { Evidence, GatherOptions } from "./gather.ts";
 import type { KeyEvent, KeyPast } from "./key-rules/key-past.ts";
-import { type UndoStep, undoStepFor } from "./key-rules/planner.ts";
+import { isLeftToOwner, type UndoStep, undoStepFor } from "./key-rules/planner.ts";
 import { isUnwantedRoutine } from "./kube-objects/key.ts";
 import { ObjectSteps } from "./kube-policy/object-steps.ts";
 import { PlanBuilder } from "./plan-builder.ts";
@@ -34,11 +35,19 @@ export function decide(evidence: Evidence, { lists, overwrites = false }: Gather
   let unchangedCount = 0;
   let isPartial = false;
   let leavesOutKey = false;
+  const ownersKeys: ByteString[] = [];
+  // A user who chooses a busy key itself wants its earlier value, whatever its owner has done.
+  const isSingledOut = (key: ByteString) =>
+    parts.some((part) => part.kind === "runs" || namesIn(part.scope).includes(key));
   for (const { past, current } of evidence.keys()) {
-    const step = stepFor(past, current, evidence, overwrites);
+    let step = stepFor(past, current, evidence, overwrites);
     if (step.action !== "unchanged" && parts[0].idText === undefined)
       redone ??= past.redoneFrom(parts[0].query.from);
     if (objectSteps.takes(step) || (step.wanted?.isThinned && isUnwantedRoutine(step.key))) continue;
+    if (isLeftToOwner(past, step, evidence.leases) && !isSingledOut(step.key)) {
+      if (current !== undefined) ownersKeys.push(step.key);
+      step = { key: step.key, action: "unchanged", wanted: current, current, authors: [] };
+    }
     if (step.action === "unchanged") unchangedCount += past.chosenCount;
     leavesOutKey ||= step.action === "conflict" || step.wanted?.isThinned === true;
     isPartial ||= step.keptAuthors !== undefined;
@@ -48,6 +57,7 @@ export function decide(evidence: Evidence, { lists, overwrites = false }: Gather
   const spans = [...evidence.spans].map(([originTag, span]) => ({ ...span, originTag }));
   const caveats = [...evidence.caveats];
   if (redone) caveats.unshift({ kind: "redone", effect: "note", span: redone });
+  if (ownersKeys.length > 0) caveats.push({ kind: "rewritten", effect: "note", keys: ownersKeys });
   if (thinned) caveats.push({ kind: "gap", effect: "needsConsent", gap: thinned });
   return {
     point,

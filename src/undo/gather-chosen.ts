@@ -5,11 +5,14 @@ import {
   excludedError,
   gapError,
   type HistoryStore,
+  isUnchanged,
   Missing,
   namesIn,
   overwriteCountOf,
   startRevisionOf,
+  typeOf,
   UndoError,
+  type Version,
 } from "../history/index.ts";
 import type { Gap, Span } from "../lib/api/change-query.ts";
 import type { ByteString } from "../lib/text/byte-string.ts";
@@ -28,7 +31,12 @@ export interface PartEnds {
   readonly part: Part;
   readonly first: Change;
   readonly last: Change;
+  /** True if every revision from the first to the last has a chosen change. */
+  readonly fillsSpan: boolean;
 }
+
+/** A busy key that the chosen transactions have written, with the last version that they gave it. */
+export type BusyKey = BusyWrites & { readonly result: Version | undefined };
 
 export interface ChosenChanges {
   readonly events: KeyEvents;
@@ -38,7 +46,7 @@ export interface ChosenChanges {
   /** The span of the chosen changes of each origin, by its tag. */
   readonly spans: ReadonlyMap<string, Span>;
   /** The keys that the chosen transactions have written too, and that are in no set. */
-  readonly busyKeys: ReadonlyMap<ByteString, BusyWrites>;
+  readonly busyKeys: ReadonlyMap<ByteString, BusyKey>;
   readonly caveats: readonly Caveat[];
 }
 
@@ -54,8 +62,11 @@ class ChosenReader {
   readonly #objects: ChosenObjects;
   readonly #missing = new Missing();
   readonly #spans = new Map<string, Span>();
-  readonly #busyKeys = new Map<ByteString, BusyWrites & { readonly previous: number | undefined }>();
+  readonly #busyKeys = new Map<ByteString, BusyKey & { readonly previous: number | undefined }>();
+  /** The revision in which a chosen run has created its key. */
+  readonly #creations = new Map<ByteString, number>();
   #unstampedCount = 0;
+  #hasUnchangedPut = false;
   /** The revision after which the oldest chosen operation began. */
   #operationStart = Number.POSITIVE_INFINITY;
 
@@ -70,8 +81,9 @@ class ChosenReader {
     const ends: PartEnds[] = [];
     let unusedId: string | undefined;
     for (const part of this.#selected.parts) {
-      const { first, last, isUsed } = await this.#readPart(part);
-      if (first && last) ends.push({ part, first, last });
+      const { first, last, isUsed, revisionCount } = await this.#readPart(part);
+      if (first && last)
+        ends.push({ part, first, last, fillsSpan: revisionCount > last.revision - first.revision });
       if (!isUsed) unusedId ??= part.idText;
     }
     for await (const change of this.#objects.earlierMarks(this.#missing)) this.#add(change);
@@ -89,7 +101,9 @@ class ChosenReader {
   /** A part is unused if it selects nothing, although no prefix or pattern narrows it. */
   async #readPart(
     part: Part,
-  ): Promise<Partial<Record<"first" | "last", Change | undefined>> & { isUsed: boolean }> {
+  ): Promise<
+    Partial<Record<"first" | "last", Change | undefined>> & { isUsed: boolean; revisionCount: number }
+  > {
     const { onGap } = this.#missing;
     const onExcluded = (prefix: ByteString): void => {
       // Kubernetes' leases and events are usually excluded. They would otherwise block every undo that has no prefix.
@@ -100,14 +114,22 @@ class ChosenReader {
     let isUsed = isEmptyOperation(part) || namesIn(part.filter).length > 0;
     let first: Change | undefined;
     let last: Change | undefined;
+    let revisionCount = 0;
     const isChosen = (change: Change) => partOf(this.#selected, change) === part;
     for await (const changes of readChosen(this.#store, part.query, isChosen, { onGap, onExcluded })) {
       if (part.kind === "entry") this.#addBusyKeys(part, changes);
       for (const change of changes) {
         if (lacksStamp(part.query, change.stamp)) this.#unstampedCount++;
         isUsed ||= part.includes(change);
+        if (part.kind === "runs" && typeOf(change) === "created" && part.isInRun(change))
+          this.#creations.set(change.key, change.revision);
         if (!isChosen(change)) continue;
+        if (isUnchanged(change)) {
+          this.#hasUnchangedPut = true;
+          continue;
+        }
         this.#add(change, part);
+        if (change.revision !== first?.revision) revisionCount++;
         first = change;
         last ??= change;
       }
@@ -117,21 +139,27 @@ class ChosenReader {
       this.#add(change);
       isUsed = true;
     }
-    return { first, last, isUsed };
+    return { first, last, isUsed, revisionCount };
   }
 
   #addBusyKeys(part: Part, changes: readonly Change[]): void {
     const revisions = new Set(changes.filter(part.includes).map(({ revision }) => revision));
     for (const change of changes) {
-      const { key, revision, before } = change;
-      if (!revisions.has(revision) || this.#selected.parts.some((each) => each.includes(change))) continue;
+      const { key, revision, before, after } = change;
+      if (
+        !revisions.has(revision) ||
+        isUnchanged(change) ||
+        this.#selected.parts.some((each) => each.includes(change))
+      )
+        continue;
       // The changes arrive newest first.
-      const { spans = [], previous } = this.#busyKeys.get(key) ?? {};
+      const { spans = [], previous, result = after } = this.#busyKeys.get(key) ?? {};
       const joined = previous === revision ? spans[0] : undefined;
       const span = { from: revision, to: joined?.to ?? revision };
       this.#busyKeys.set(key, {
         key,
         spans: [span, ...spans.slice(joined ? 1 : 0)],
+        result,
         previous: before?.modRevision,
       });
     }
@@ -162,7 +190,8 @@ class ChosenReader {
 
   #assertSelectsChanges(unusedId: string | undefined): void {
     const { gaps } = this.#missing;
-    if (this.#spans.size === 0 && !this.#selected.parts.every(isEmptyOperation)) {
+    const isKnownEmpty = this.#selected.parts.every(isEmptyOperation) || this.#hasUnchangedPut;
+    if (this.#spans.size === 0 && !isKnownEmpty) {
       if (gaps.length > 0) throw gapError(gaps);
       const revision = this.#objects.possiblyMarked[0]?.current?.modRevision;
       const suspect = `, but revision ${revision} may have begun the deletion of an encrypted Secret`;
@@ -181,9 +210,9 @@ class ChosenReader {
     );
     if (this.#unstampedCount > 0)
       caveats.push({ kind: "unstamped", effect: "note", count: this.#unstampedCount });
-    if (this.#busyKeys.size > 0)
-      caveats.push({ kind: "busyKeys", effect: "incomplete", writes: [...this.#busyKeys.values()] });
-    if (this.#spans.size === 0) caveats.push({ kind: "emptyOperation", effect: "note" });
+    if (this.#creations.size > 0)
+      caveats.push({ kind: "runCreations", effect: "note", revisions: this.#creations });
+    if (this.#spans.size === 0) caveats.push({ kind: "noChange", effect: "note" });
     return caveats;
   }
 

@@ -1,8 +1,10 @@
 /** Stage 2 of an undo reads everything that the rules for keys depend on. */
 
 import {
+  type Change,
   coverOf,
   isSameState,
+  isUnchanged,
   limitedTo,
   Missing,
   readChanges,
@@ -13,10 +15,10 @@ import type { Gap, Span } from "../lib/api/change-query.ts";
 import type { JsonStamp } from "../lib/api/stamp.ts";
 import type { ByteString } from "../lib/text/byte-string.ts";
 import type { Caveat } from "./caveats.ts";
-import { type ChangeSet, originOf, SAMPLE_KEYS_MAX } from "./change-sets/change-set.ts";
-import { findNearbyBusyKeys, findNeighbours, findSetInProgress } from "./change-sets/neighbours.ts";
+import { findSetInProgress } from "./change-sets/neighbours.ts";
 import { findEarlierDeletions } from "./change-sets/select-deletion.ts";
 import { hullOf } from "./change-sets/undone.ts";
+import { isAuthorsSet, readAround, readLeftKeys } from "./gather-around.ts";
 import { type ChosenChanges, gatherChosen, type PartEnds } from "./gather-chosen.ts";
 import type { KeyPast } from "./key-rules/key-past.ts";
 import type { Leases } from "./key-rules/planner.ts";
@@ -55,6 +57,8 @@ interface Present {
   readonly leases: Leases;
   /** The first revision in which others may have done so. */
   readonly othersFrom: number;
+  /** True if a put that has changed nothing could be taken for a conflict. */
+  readonly mayHaveRepeats: boolean;
 }
 
 /** @throws UndoError if no chosen change can be read, an ID selects none, or the lists are full. */
@@ -85,7 +89,7 @@ export async function gather(
       ...chosen.caveats,
       ...others.gaps.map((gap): Caveat => ({ kind: "laterGap", effect: "note", gap })),
       ...around.caveats,
-      ...(await readNearbyBusyKeys(store, chosen, present)),
+      ...(await readLeftKeys(store, chosen, around.left, present.states)),
       ...(await readEarlierDeletions(store, selected)),
     ],
   };
@@ -95,36 +99,9 @@ function spanOf({ first, last }: PartEnds): Span {
   return { from: first.revision, to: last.revision };
 }
 
-/** Returns the entry of a list, if it is the whole choice and its author is known. */
+/** Returns the set that a list shows, if it is the whole choice and its author is known. */
 function onlyEntryOf({ parts }: Selected, { ends: [ends] }: ChosenChanges): PartEnds | undefined {
-  return parts.length === 1 && ends?.part.kind === "entry" && ends.first.stamp.authorKind ? ends : undefined;
-}
-
-/** Looks for the sets that were not chosen, and that may belong to the same work. */
-async function readAround(
-  store: UndoStore,
-  { parts }: Selected,
-  ends: readonly PartEnds[],
-): Promise<{ readonly precedingGap: Gap | undefined; readonly caveats: readonly Caveat[] }> {
-  const found: ChangeSet[] = [];
-  let precedingGap: Gap | undefined;
-  for (const { part, first, last } of ends) {
-    const { sets, gap } = await findNeighbours(store, part, first, last);
-    found.push(...sets.filter(({ to }) => !found.some((known) => known.to === to)));
-    precedingGap ??= gap;
-  }
-  const isChosen = ({ from, to, stamp }: ChangeSet) =>
-    ends.some(
-      ({ first, last }) =>
-        first.revision <= from && to <= last.revision && originOf(first.stamp) === originOf(stamp),
-    );
-  const sets = found.filter((set) => !isChosen(set));
-  const hasOtherAuthors = parts.some((part) => part.kind === "operation" && part.hasOtherAuthors);
-  const caveats: Caveat[] = [];
-  if (precedingGap) caveats.push({ kind: "precedingGap", effect: "note", gap: precedingGap });
-  if (sets.length > 0)
-    caveats.push({ kind: "neighbours", effect: hasOtherAuthors ? "incomplete" : "note", sets });
-  return { precedingGap, caveats };
+  return parts.length === 1 && ends !== undefined && isAuthorsSet(ends) ? ends : undefined;
 }
 
 /** @param isEntry - If true, it also matters who has given a key its wanted state. */
@@ -137,6 +114,7 @@ async function readPresent(
   const states: Present["states"] = lists.list();
   const leases = new LeaseReader(store);
   let othersFrom = Number.POSITIVE_INFINITY;
+  let mayHaveRepeats = false;
   const sizeBytesOf = ({ key, first, result }: KeyPast) =>
     key.length + Math.max(first.before?.value.length ?? 0, result?.value.length ?? 0);
   await inBatches(store.failureOf, pasts, sizeBytesOf, async (batch) => {
@@ -148,12 +126,14 @@ async function readPresent(
       const isSettled = isSameState(current, first.before) && (!isEntry || isSameState(current, result));
       const mayHaveOthers = past.mayBeInterleaved || !(isUntouched || isSettled);
       if (mayHaveOthers) othersFrom = Math.min(othersFrom, first.revision + 1);
+      mayHaveRepeats ||=
+        past.mayBeInterleaved || (mayHaveOthers && current !== undefined && isSameState(current, result));
       states.push({ key, current, mayHaveOthers }, current?.value.length);
       await leases.read(first.before);
       await leases.read(past.startOf(false).before);
     }
   });
-  return { states, leases, othersFrom };
+  return { states, leases, othersFrom, mayHaveRepeats };
 }
 
 /**
@@ -164,7 +144,7 @@ async function readOthers(
   store: UndoStore,
   selected: Selected,
   { events, objects }: ChosenChanges,
-  { states, othersFrom }: Present,
+  { states, othersFrom, mayHaveRepeats }: Present,
   isEntry: boolean,
 ): Promise<{ readonly stamps: ReadonlyMap<string, JsonStamp>; readonly gaps: readonly Gap[] }> {
   const stamps = new Map<string, JsonStamp>();
@@ -177,10 +157,17 @@ async function readOthers(
     parts.length === 1 ? parts[0].query.keys.ranges : await store.readableRanges(),
   );
   const { revision: to } = await store.now(range.key);
-  const query = { keys, from: othersFrom, to, keysOnly: true, skipsRoutine: true };
+  // Earlier releases did not record which puts were unchanged, so only the values show that.
+  const detail = mayHaveRepeats
+    ? { hasPrevious: true, isPreviousOptional: true, acceptsThinned: true }
+    : { keysOnly: true };
+  const query = { keys, from: othersFrom, to, skipsRoutine: true, ...detail };
+  const isRepeat = (change: Change) =>
+    isUnchanged(change) ||
+    (mayHaveRepeats && change.after !== undefined && isSameState(change.before, change.after));
   const missing = new Missing();
   for await (const { changes } of readChanges(store, query, missing)) {
-    for (const change of changes.filter((each) => partOf(selected, each) === undefined)) {
+    for (const change of changes.filter((each) => partOf(selected, each) === undefined && !isRepeat(each))) {
       const { originTag } = events.addOther(change);
       if (isEntry) stamps.set(originTag, change.stamp);
       objects.addRemoval(change);
@@ -209,21 +196,6 @@ async function readOlderSets(
       sets.set(originTag, await findSetInProgress(store, entry.part, entry.first, stamp));
   }
   return sets;
-}
-
-async function readNearbyBusyKeys(
-  store: UndoStore,
-  { ends, busyKeys }: ChosenChanges,
-  { states }: Present,
-): Promise<Caveat[]> {
-  const found = new Set<ByteString>();
-  for (const { part, first, last } of ends)
-    for (const key of await findNearbyBusyKeys(store, part, first, last))
-      if (!busyKeys.has(key)) found.add(key);
-  if (found.size > 0) for (const { key } of states) found.delete(key);
-  return found.size === 0
-    ? []
-    : [{ kind: "nearbyBusyKeys", effect: "note", keys: [...found].slice(0, SAMPLE_KEYS_MAX) }];
 }
 
 async function readEarlierDeletions(store: UndoStore, { parts }: Selected): Promise<Caveat[]> {

@@ -1,6 +1,6 @@
 /** Collects the changes that a plan depends on in any order, and yields them as the past of each key. */
 
-import { authorOf, type Change, typeOf } from "../history/index.ts";
+import { authorOf, type Change, isRoutine } from "../history/index.ts";
 import type { JsonStamp } from "../lib/api/stamp.ts";
 import type { ByteString } from "../lib/text/byte-string.ts";
 import { originOf, PAUSE_MS_MAX } from "./change-sets/change-set.ts";
@@ -20,8 +20,12 @@ export class KeyEvents {
   }
 
   addChosen(change: Change, marks: Pick<KeyEvent, "isContinuation" | "isBeforeSelected">): KeyEvent {
-    const { before, after, stamp, beforeStamp } = change;
-    const event = { ...eventOf(change, "chosen"), before, after, ...marks };
+    const { before, after, stamp, beforeStamp, beforeStreak } = change;
+    const owner = beforeStamp && {
+      author: authorOf(beforeStamp),
+      isRoutine: isRoutine({ stamp: beforeStamp, streak: beforeStreak }),
+    };
+    const event = { ...eventOf(change, "chosen"), before, after, owner, ...marks };
     const followsOwnWrite = beforeStamp !== undefined && isSameWork(beforeStamp, stamp);
     this.#events.push(
       { key: sortKeyOf(change), event, followsOwnWrite },
@@ -52,16 +56,16 @@ export class KeyEvents {
   }
 }
 
-function eventOf({ key, revision, after, stamp }: Change, kind: KeyEvent["kind"]): KeyEvent {
+function eventOf(change: Change, kind: KeyEvent["kind"]): KeyEvent {
+  const { key, revision, stamp } = change;
   return {
     key,
     revision,
     kind,
-    type: typeOf({ after }),
     author: authorOf(stamp),
     originTag: originTagOf(stamp),
     undoes: stamp.undoes,
-    timeMs: stamp.authorKind && stamp.time && !stamp.operation ? Date.parse(stamp.time) : undefined,
+    ...(isRoutine(change) && { isRoutine: true }),
   };
 }
 

@@ -23,8 +23,7 @@ export async function review(store: UndoStore, draft: Draft, options: PolicyOpti
   const built = steps.finish(draft.undone);
   built.plan.controllerManager = objects.controllerManager;
   built.plan.isUndo = true;
-  // Otherwise a key's current value shows every later change that matters.
-  const mayDiscard = built.plan.counts.create > 0 || options.overwrites === true;
+  const mayDiscard = built.plan.writeCount > 0;
   const gaps = gapsIn(draft.caveats);
   const applies = (caveat: Caveat) =>
     caveat.kind !== "laterGap" || (mayDiscard && !gaps.some(({ to }) => to === caveat.gap.to));

@@ -75,7 +75,7 @@ export interface UndoStep {
 export interface UndoSummary {
   /**
    * True if every selected change is taken back. It is false if another author has written with the ID of the operation, or if the
-   * transactions of a listed set also wrote busy keys, because those writes are left.
+   * transactions of a listed set also gave busy keys their current values, because those are left.
    */
   readonly isComplete: boolean;
   /** What else a person should know about the plan, in the sentences of `metastore undo`. Their wording can change in any release. */

@@ -246,6 +246,7 @@ function toChange(json: KeyChange): Change {
     before: toVersion(before),
     after: toVersion(after),
     beforeStamp: before?.stamp,
+    beforeStreak: before?.streak,
   };
 }
 

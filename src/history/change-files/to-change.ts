@@ -18,7 +18,11 @@ export function toChanges(
     before: toVersion(previous),
     after: record.tombstone ? undefined : toVersion(record),
     stamp: ownStampOf(record.stamp),
-    beforeStamp: keysOnly ? undefined : previous?.stamp && previousStampOf(previous.stamp),
+    beforeStamp:
+      previous?.stamp && (!keysOnly || (record.tombstone && previous.lease !== 0n))
+        ? previousStampOf(previous.stamp)
+        : undefined,
+    beforeStreak: previous?.streak,
     streak: record.streak,
   }));
 }

@@ -56,6 +56,8 @@ export interface PlanRun {
   readonly authors?: ReadonlyMap<string, number>;
   /** True if the question on the terminal has listed every key of the plan. */
   readonly isPlanShown?: boolean;
+  /** True if the user has read the caveats above a question. */
+  readonly wasAsked?: boolean;
   /** What the user should read before confirming. It also follows the result. */
   readonly caveats?: readonly PrintedCaveat[];
   /** The command line that also restores the keys with later changes, if it is known. */
@@ -127,7 +129,12 @@ export abstract class PlanCommand extends ConnectedCommand {
           `This ${command} is not atomic. If it is interrupted, finish it with: ${resumeText(file)}${this.#manager?.resumeFlag ?? ""}`,
         ),
       );
-    await this.write(journal, file, { ...run, caveats, isPlanShown }, { isStale: !flags.yes });
+    await this.write(
+      journal,
+      file,
+      { ...run, caveats, isPlanShown, wasAsked: !flags.yes },
+      { isStale: !flags.yes },
+    );
   }
 
   /** Returns a confirmed plan in the form that it has once Kubernetes' controllers can no longer interfere. */
@@ -222,7 +229,9 @@ export abstract class PlanCommand extends ConnectedCommand {
         overwriteHint: this.withCommands(overwriteHintOf(command, overwriteCommand)),
       });
     else await printReport(out, journal, { listsWrites: false, isPlanShown, fields });
-    if (!out.isJson) for (const line of caveatLines(run)) out.notice(line);
+    // After a question, only what explains the exit code is worth repeating.
+    const unread = run.caveats?.filter(({ effect }) => !run.wasAsked || effect === "incomplete") ?? [];
+    if (!out.isJson) for (const line of caveatLines({ caveats: unread })) out.notice(line);
     if (failure !== undefined) throw failure;
     if (journal.plan.isReversible) (isUndo ? printUndoHint : reportWrites)(this, out, writes);
     this.#summary = undefined;
@@ -295,7 +304,7 @@ async function replanned(confirmed: Planned, { replan, out }: PlanRun): Promise<
   return { plan, caveats: [...(confirmed.caveats ?? []), ...added] };
 }
 
-function caveatLines({ caveats = [] }: PlanRun): string[] {
+function caveatLines({ caveats = [] }: Pick<PlanRun, "caveats">): string[] {
   return caveats.flatMap(({ lines }) => lines);
 }
 

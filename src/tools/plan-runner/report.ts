@@ -244,11 +244,9 @@ function detailLines(detail: string): string[] {
   return (indented(detail).length <= LINE_COLUMNS ? [detail] : detail.split(/ (?=-> )/)).map(indented);
 }
 
-function detailsOf({ action, before, after, laterAuthors = [UNKNOWN_AUTHOR] }: Step): {
-  parts: string[];
-  separator?: string;
-} {
-  if (action === "conflict") return { parts: [`keeps a later change by ${authorsText(laterAuthors)}`] };
+function detailsOf(step: Step): { parts: string[]; separator?: string } {
+  const { action, before, after } = step;
+  if (action === "conflict") return { parts: conflictDetailsOf(step), separator: ", " };
   if (action === "kept") return { parts: ["is not written"] };
   if (action === "leased") return { parts: ["only the owner of a lease can write it"] };
   const fields = before && after ? changedFields(toBytes(before), toBytes(after)) : undefined;
@@ -265,6 +263,17 @@ function detailsOf({ action, before, after, laterAuthors = [UNKNOWN_AUTHOR] }: S
     parts: values.map((value, index) => `${index > 0 ? "-> " : ""}${excerptOf(value, offset)}`),
     separator: " ",
   };
+}
+
+/** The values show whether the later change was a repair. An object's bytes are unreadable, and may be a Secret. */
+function conflictDetailsOf(step: Step): string[] {
+  const { before, after, laterAuthors = [UNKNOWN_AUTHOR] } = step;
+  const reason = `keeps a later change by ${authorsText(laterAuthors)}`;
+  if (kubernetesObjectOf(step)) return [reason];
+  const offset = excerptOffsetOf(before, after);
+  const textOf = (value: ByteString | undefined) =>
+    value === undefined ? "no key" : excerptOf(value, offset);
+  return [reason, `current ${textOf(before)}`, `wanted ${textOf(after)}`];
 }
 
 export function indented(line: string): string {

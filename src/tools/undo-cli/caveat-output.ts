@@ -1,7 +1,7 @@
 /** Lays out the caveats of a plan for a terminal and as JSON, and asks for the consent that they need. */
 
 import { UndoError } from "../../history/index.ts";
-import { toBytes } from "../../lib/bytes.ts";
+import { type ByteString, toBytes } from "../../lib/bytes.ts";
 import { wrap } from "../../lib/text/format.ts";
 import {
   assertNeedsNoConsent,
@@ -23,7 +23,7 @@ import { noteText } from "../cli/output/stamp-text.ts";
 import { canPrompt, confirm } from "../cli/terminal/confirm.ts";
 import { omissionFields } from "../past/index.ts";
 import { LINE_COLUMNS, type PrintedCaveat } from "../plan-runner/index.ts";
-import { actionText, busyText, changeSetRecord, headlineOf, periodText } from "./change-set-text.ts";
+import { busyText, changeSetRecord, headlineOf, periodText } from "./change-set-text.ts";
 
 /** Adapts a command to the program's name and the connection flags. */
 type Suggest = (command: string) => string;
@@ -47,13 +47,11 @@ export function caveatLines(caveat: Caveat, suggest: Suggest): string[] {
   ];
 }
 
-function setLines({ sets = [], hasAuthor }: CaveatText, suggest: Suggest): string[] {
+function setLines({ sets = [], foldsSets }: CaveatText, suggest: Suggest): string[] {
+  if (foldsSets) return [];
   const lines = sets
     .slice(0, NAMED_MAX)
-    .flatMap((set) => [
-      `  ${set.id}  ${periodText(set)}`,
-      `    ${hasAuthor ? actionText(set) : headlineOf(set)}`,
-    ]);
+    .flatMap((set) => [`  ${set.id}  ${periodText(set)}`, `    ${headlineOf(set)}`]);
   const more = sets.slice(NAMED_MAX);
   if (more.length === 0) return lines;
   const command = commandText(["metastore", "log", `${more.at(-1)?.from}..${more[0]?.to}`]);
@@ -105,14 +103,24 @@ function rejectUnaccepted(caveats: readonly Caveat[]): void {
 export function caveatFields(caveats: readonly Caveat[]): JsonRecord {
   const gaps = gapsIn(caveats);
   const [redone] = ofKind(caveats, "redone");
+  const keyField = (key: ByteString) => toJsonField("key", toBytes(key));
+  const keysOf = (kind: "nearbyBusyKeys" | "leasedKeys" | "kubernetesKeys" | "rewritten") =>
+    ofKind(caveats, kind).flatMap(({ keys }) => keys.map(keyField));
+  const revisionsOf = (kind: "releasedKeys" | "runCreations") =>
+    ofKind(caveats, kind).flatMap(({ revisions }) =>
+      Array.from(revisions, ([key, revision]) => ({ ...keyField(key), revision })),
+    );
   const lists = {
     laterGaps: ofKind(caveats, "laterGap").map(({ gap: { from, to } }) => ({ from, to })),
     busyKeys: ofKind(caveats, "busyKeys")
       .flatMap(({ writes }) => writes)
-      .map(({ key, spans }) => ({ ...toJsonField("key", toBytes(key)), spans })),
-    nearbyBusyKeys: ofKind(caveats, "nearbyBusyKeys").flatMap(({ keys }) =>
-      keys.map((key) => toJsonField("key", toBytes(key))),
-    ),
+      .map(({ key, spans }) => ({ ...keyField(key), spans })),
+    nearbyBusyKeys: keysOf("nearbyBusyKeys"),
+    leasedKeys: keysOf("leasedKeys"),
+    kubernetesKeys: keysOf("kubernetesKeys"),
+    rewrittenKeys: keysOf("rewritten"),
+    releasedKeys: revisionsOf("releasedKeys"),
+    createdKeys: revisionsOf("runCreations"),
     periodEdges: ofKind(caveats, "periodEdge").map(({ flag, isIncluded, from, to }) => ({
       flag,
       included: isIncluded,

@@ -125,7 +125,7 @@ async function pickAmong(
   }
   const ids = picked === "several" ? await pickSeveral("Undo which changes?", entries) : [picked];
   // An ID carries what the filter has done to its set.
-  return { filter: {}, ids: ids.map((id) => idOf({ id })) };
+  return { filter: {}, ids: ids.map((id) => idOf({ id })), isListed: true };
 }
 
 async function pickSeveral<T>(

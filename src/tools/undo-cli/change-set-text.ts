@@ -28,7 +28,7 @@ export function headlineOf(set: ChangeSet): string {
 }
 
 /** Returns the headline without the author. */
-export function actionText(set: ChangeSet): string {
+function actionText(set: ChangeSet): string {
   const [only] = set.sample;
   return (
     (cascadeText(set) ??

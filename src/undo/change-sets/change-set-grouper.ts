@@ -2,86 +2,50 @@
  * Groups changes into change sets while they are read, newest first.
  *
  * An operation is complete once the search has passed the revision in its ID, and a guessed set once the search has passed its
- * first change by more than the longest pause. Sets come out in the order of their first changes.
+ * first change by more than the longest pause, or has found that it deletes what its author has just written. Sets come out in the order of their first changes.
  *
  * A revision is a set of its own if it has no author, or if kube-apiserver made it for one of its many users. Pauses do not
  * separate the actions of different people there, so such revisions would otherwise form one endless set.
  */
 
-import {
-  type Change,
-  type ChangeType,
-  changeTypes,
-  commonFolderOf,
-  endedOperationId,
-  isRoutine,
-  namesIn,
-  startRevisionOf,
-  typeOf,
-} from "../../history/index.ts";
+import { type Change, isRoutine, isUnchanged, namesIn, startRevisionOf } from "../../history/index.ts";
 import type { JsonStamp } from "../../lib/api/stamp.ts";
-import { type ByteString, OPEN_END, prefixEnd } from "../../lib/text/byte-string.ts";
 import { isUnwantedRoutine, routineNameOf } from "../kube-objects/key.ts";
 import { type BusyRun, BusyRuns } from "./busy-runs.ts";
 import {
   type ChangeSet,
   changeCountOf,
-  checkOf,
   checkText,
   isKubernetesWrite,
   isLeaseTraffic,
   joinsSet,
   originOf,
   PAUSE_MS_MAX,
-  SAMPLE_KEYS_MAX,
-  type SampleKey,
 } from "./change-set.ts";
-import { entryId, type Scope, scopeText } from "./id.ts";
+import { entryId } from "./id.ts";
+import { OpenSet } from "./open-set.ts";
 import type { Selection } from "./selection.ts";
+import { SetIds } from "./set-ids.ts";
+import { type KeyMemory, type NamedChange, Tally } from "./tally.ts";
 import { originTagOf, parseUndone, UndoneChanges } from "./undone.ts";
-
-/** Memory for the keys of all open sets, in bytes. A set that does not fit reports only its number of changes. */
-const KEY_BYTES_MAX = 4 * 1024 * 1024;
-const KEY_OVERHEAD_BYTES = 50;
-/** Size of the keys in a set's sample, from which no further key is added. */
-const SAMPLE_BYTES = 2_048;
-
-type NamedChange = Change & Pick<SampleKey, "objectName">;
-
-/** The changes of one revision, or of a set whose first change may still be unread. */
-interface Tally {
-  from: number;
-  readonly to: number;
-  stamp: JsonStamp;
-  readonly endTime: string | undefined;
-  readonly counts: Record<ChangeType, number>;
-  check: number;
-  commonPrefix: ByteString;
-  readonly sample: SampleKey[];
-  /** The last change of each key. Undefined once the keys no longer fit in memory. */
-  keys: Map<ByteString, ChangeType> | undefined;
-  keyBytes: number;
-  hasUndo: boolean;
-  undoneCount: number;
-  /** The number of changes for which an undo of the set had nothing to write. */
-  unchangedCount: number;
-}
 
 export class ChangeSetGrouper {
   readonly busy = new BusyRuns();
   /** The caller adds the writes of undos to this, before it adds the changes that they may have taken back. */
   readonly undone = new UndoneChanges();
+  /** The caller reads the owner of each operation into this, before it adds the operation's changes. */
+  readonly ids: SetIds;
   /** The number of changes that are in no set, because their revisions changed only keys with leases or routine keys of Kubernetes. */
   leasedCount = 0;
   /** Whether `leasedCount` includes routine changes of Kubernetes. */
   hasLeftOutKubernetes = false;
-  readonly #selection: Pick<Selection, "scope" | "query">;
+  readonly #selection: Selection;
   readonly #names: readonly string[];
   /** The sets that get no more changes. Each waits here until the sets that began later are complete. */
   #closed: ChangeSet[] = [];
   /** The open set of each origin. */
-  readonly #open = new Map<string, Tally>();
-  #keyBytes = 0;
+  readonly #open = new Map<string, OpenSet>();
+  readonly #memory: KeyMemory = { bytes: 0 };
   #revision = Number.POSITIVE_INFINITY;
   #time: string | undefined;
   #current: Tally | undefined;
@@ -94,7 +58,8 @@ export class ChangeSetGrouper {
   /** What becomes of the current revision, by its changes so far. */
   #role: "leftOut" | "single" | "joined" = "leftOut";
 
-  constructor(selection: Pick<Selection, "scope" | "query">) {
+  constructor(selection: Selection) {
+    this.ids = new SetIds(selection);
     this.#selection = selection;
     this.#names = namesIn(selection.scope);
   }
@@ -106,19 +71,23 @@ export class ChangeSetGrouper {
 
   /**
    * Adds the next older change. It needs its `before`, but not its values.
-   * @param isObjectWrite - Whether the values have shown that kube-apiserver made the change.
+   * @param standsAlone - Whether the caller has found that the revision is a set of its own, as a change by kube-apiserver is.
    */
-  add(change: NamedChange, isObjectWrite = false): void {
+  add(change: NamedChange, standsAlone = false): void {
     this.skip(change);
-    if (!isRoutine(change) && this.#role !== "joined") {
-      if (isObjectWrite) this.#role = "single";
-      else if (joinsSet(change)) this.#role = change.stamp.authorKind === undefined ? "single" : "joined";
-      else if (this.#isListedAlone(change)) this.#role = "single";
+    if (isUnchanged(change)) return;
+    const { key, stamp } = change;
+    const joins = !standsAlone && !isRoutine(change) && joinsSet(change);
+    if (joins) this.#role = stamp.authorKind === undefined ? "single" : "joined";
+    else if (this.#role === "leftOut" && !isRoutine(change) && (standsAlone || this.#isListedAlone(change)))
+      this.#role = "single";
+    if (!this.busy.absorb(change)) {
+      this.#hold(change);
+      if (joins && this.#role === "joined" && !stamp.operation) this.#openSetOf(stamp).note(change);
     }
-    if (!this.busy.absorb(change)) this.#hold(change);
     // A user who names a busy key is looking for one of its versions.
-    else if (this.#names.includes(change.key)) this.#close(this.#count(change), { match: [change.key] });
-    else if (change.stamp.authorKind === undefined && !isRoutine(change)) this.#folded.push(change);
+    else if (this.#names.includes(key)) this.#closeVersion(change);
+    else if (stamp.authorKind === undefined && !isRoutine(change)) this.#folded.push(change);
   }
 
   /** Advances the search to a change without adding it. */
@@ -149,15 +118,14 @@ export class ChangeSetGrouper {
     this.#current = undefined;
     this.#role = "leftOut";
     if (held === undefined) return;
-    const set = role === "joined" && current === undefined && this.#open.get(this.#originOf(held.stamp));
-    const tally = this.#count(held, set || current);
-    if (set) {
-      set.from = held.revision;
-      set.stamp = held.stamp;
-    } else if (role === "joined") this.#join(tally);
-    else if (role === "single") this.#close(tally);
+    if (role === "joined") {
+      this.#join(held, current);
+      return;
+    }
+    const tally = this.#count(held, current);
+    if (role === "single") this.#close([tally]);
     else {
-      this.#keyBytes -= tally.keyBytes;
+      tally.release();
       this.leasedCount += changeCountOf(tally);
       this.hasLeftOutKubernetes ||= tally.sample.some(({ key }) => routineNameOf(key) !== undefined);
     }
@@ -167,7 +135,8 @@ export class ChangeSetGrouper {
   takeComplete(): ChangeSet[] {
     this.#closeEnded();
     let newestOpen = this.#revision;
-    for (const { from } of this.#open.values()) newestOpen = Math.max(newestOpen, from);
+    for (const { tallies } of this.#open.values())
+      newestOpen = Math.max(newestOpen, tallies.at(-1)?.from ?? 0);
     const complete = this.#closed.filter(({ from }) => from > newestOpen);
     this.#closed = this.#closed.filter(({ from }) => from <= newestOpen);
     return newestFirst(complete);
@@ -180,7 +149,7 @@ export class ChangeSetGrouper {
   remaining(isPartial: boolean): ChangeSet[] {
     return newestFirst([
       ...this.#closed,
-      ...[...this.#open.values()].map((set) => this.#toChangeSet(set, isPartial)),
+      ...[...this.#open.values()].flatMap(({ tallies }) => this.#toChangeSet(tallies, isPartial) ?? []),
     ]);
   }
 
@@ -205,29 +174,36 @@ export class ChangeSetGrouper {
     return this.#last.origin;
   }
 
+  #openSetOf(stamp: JsonStamp): OpenSet {
+    const origin = this.#originOf(stamp);
+    const set = this.#open.get(origin) ?? new OpenSet();
+    this.#open.set(origin, set);
+    return set;
+  }
+
   #closeEnded(): void {
     const timeMs = Date.parse(this.#time ?? "");
-    for (const [origin, set] of this.#open) {
-      const { operation, time = "" } = set.stamp;
-      // An unknown time makes the pause NaN. Each revision is then a set of its own.
-      if (
-        operation
-          ? this.#revision > startRevisionOf(operation)
-          : Math.abs(Date.parse(time) - timeMs) <= PAUSE_MS_MAX
-      )
-        continue;
-      this.#open.delete(origin);
-      this.#close(set);
-    }
+    // An unknown time makes the pause NaN. Each revision is then a set of its own.
+    this.#closeWhere(({ operation, time = "" }) =>
+      operation
+        ? this.#revision <= startRevisionOf(operation)
+        : !(Math.abs(Date.parse(time) - timeMs) <= PAUSE_MS_MAX),
+    );
   }
 
   /** What an author writes after the undo of a mistake is a new action, even without a pause. */
   #closeAtUndo(undoes: string): void {
     const tags = parseUndone(undoes).parts.map(({ originTag }) => originTag);
-    for (const [origin, set] of this.#open) {
-      if (set.stamp.operation || !tags.includes(originTagOf(set.stamp))) continue;
+    this.#closeWhere((stamp) => !stamp.operation && tags.includes(originTagOf(stamp)));
+  }
+
+  /** @param hasEnded - Gets the stamp of an open set's oldest change. */
+  #closeWhere(hasEnded: (stamp: JsonStamp) => boolean): void {
+    for (const [origin, { tallies }] of this.#open) {
+      const oldest = tallies.at(-1);
+      if (oldest === undefined || !hasEnded(oldest.stamp)) continue;
       this.#open.delete(origin);
-      this.#close(set);
+      this.#close(tallies);
     }
   }
 
@@ -236,123 +212,43 @@ export class ChangeSetGrouper {
     return isLeaseOrEvent ? !isUnwantedRoutine(change.key, this.#names) : !isLeaseTraffic(change);
   }
 
-  #count(change: NamedChange, tally = newTally(change)): Tally {
-    const type = typeOf(change);
-    tally.counts[type]++;
-    tally.check = (tally.check + checkOf(change)) | 0;
-    if (!change.key.startsWith(tally.commonPrefix))
-      tally.commonPrefix = commonFolderOf(tally.commonPrefix, change.key);
-    this.#addKey(tally, change.key, type, change.objectName);
-    const undo = this.undone.undoOf(change);
-    if (undo !== undefined) {
-      tally.hasUndo = true;
-      if (!undo.isPartial) tally.undoneCount++;
-      tally.unchangedCount = Math.max(tally.unchangedCount, undo.unchangedCount);
-    }
+  #count(change: NamedChange, tally = new Tally(change, this.#memory)): Tally {
+    tally.add(change, this.undone.undoOf(change));
     return tally;
   }
 
-  #addKey(tally: Tally, key: ByteString, type: ChangeType, objectName?: ByteString): void {
-    if (tally.keys === undefined || tally.keys.has(key)) return;
-    if (tally.sample.length < SAMPLE_KEYS_MAX && tally.keyBytes < SAMPLE_BYTES)
-      tally.sample.push({ key, type, ...(objectName && { objectName }) });
-    tally.keys.set(key, type);
-    tally.keyBytes += key.length + KEY_OVERHEAD_BYTES;
-    this.#keyBytes += key.length + KEY_OVERHEAD_BYTES;
-    if (this.#keyBytes > KEY_BYTES_MAX) this.#dropKeys(tally);
-  }
-
-  #dropKeys(tally: Tally): void {
-    this.#keyBytes -= tally.keyBytes;
-    tally.keyBytes = 0;
-    tally.keys = undefined;
-  }
-
-  #join(revision: Tally): void {
-    const origin = this.#originOf(revision.stamp);
-    const set = this.#open.get(origin);
-    if (set === undefined) {
-      this.#open.set(origin, revision);
-      return;
+  /** Adds a revision to the open set of its origin. `others` has all of its changes but the last. */
+  #join(last: NamedChange, others: Tally | undefined): void {
+    const set = this.#openSetOf(last.stamp);
+    const { later, continued } = set.endRevision();
+    this.#close(later);
+    if (continued !== undefined && others !== undefined) {
+      others.release();
+      continued.addOlder(others);
     }
-    set.from = revision.from;
-    set.stamp = revision.stamp;
-    for (const type of changeTypes) set.counts[type] += revision.counts[type];
-    set.check = (set.check + revision.check) | 0;
-    set.commonPrefix = commonFolderOf(set.commonPrefix, revision.commonPrefix);
-    set.hasUndo ||= revision.hasUndo;
-    set.undoneCount += revision.undoneCount;
-    set.unchangedCount = Math.max(set.unchangedCount, revision.unchangedCount);
-    this.#keyBytes -= revision.keyBytes;
-    if (revision.keys === undefined) this.#dropKeys(set);
-    else for (const [key, type] of revision.keys) this.#addKey(set, key, type);
+    const tally = this.#count(last, continued ?? others);
+    if (continued === undefined) set.tallies.push(tally);
   }
 
-  #close(set: Tally, scope?: Scope): void {
-    this.#keyBytes -= set.keyBytes;
-    this.#closed.push(this.#toChangeSet(set, false, scope));
+  #close(tallies: readonly Tally[]): void {
+    const set = this.#toChangeSet(tallies, false);
+    if (set !== undefined) this.#closed.push(set);
+    for (const tally of tallies) tally.release();
   }
 
-  #toChangeSet(set: Tally, isPartial: boolean, scope = this.#scopeOf(set)): ChangeSet {
-    const { from, to, stamp, endTime, commonPrefix, undoneCount } = set;
-    const { operation } = stamp;
-    const { query } = this.#selection;
-    // The unread part of an operation is known to belong to it, so the ID includes that part unless a filter excludes it.
-    const isWhole =
-      isPartial &&
-      operation &&
-      startRevisionOf(operation) + 1 >= query.from &&
-      !query.sinceMs &&
-      !scope.isByNote;
-    return {
-      id: isWhole
-        ? `${endedOperationId(operation, to)}.${originTagOf(stamp)}${scopeText(scope)}`
-        : entryId(set, checkText(set.check, stamp), scope),
-      from,
-      to,
-      stamp,
-      endTime,
-      counts: { ...set.counts },
-      keyCount: set.keys?.size ?? (from === to ? changeCountOf(set) : undefined),
-      commonPrefix,
-      sample: set.sample.toSorted((left, right) => (left.key < right.key ? -1 : 1)),
-      isPartial,
-      ...(set.hasUndo && {
-        undone: undoneCount + set.unchangedCount >= changeCountOf(set) ? "all" : "part",
-      }),
-    };
+  #closeVersion(change: NamedChange): void {
+    const tally = this.#count(change);
+    const id = entryId(tally, checkText(tally.check, tally.stamp), { match: [change.key] });
+    this.#closed.push({ id, ...tally.describe(), isPartial: false });
+    tally.release();
   }
 
-  /** Names only the searched prefix that a set lies in. If that is a user's permission, the ID then means the same to other users. */
-  #scopeOf({ commonPrefix, stamp }: Tally): Scope {
-    const { scope, query } = this.#selection;
-    const range = query.keys.ranges.find(
-      ({ key, rangeEnd }) => key !== OPEN_END && commonPrefix.startsWith(key) && rangeEnd === prefixEnd(key),
-    );
-    return {
-      ...scope,
-      ...(range && { prefixes: [range.key] }),
-      isByNote: scope.isByNote && stamp.operation !== undefined,
-    };
+  #toChangeSet([newest, ...older]: readonly Tally[], isPartial: boolean): ChangeSet | undefined {
+    if (newest === undefined) return undefined;
+    const tally = Tally.sumOf([newest, ...older]);
+    const set = { ...tally.describe(), isPartial };
+    return { id: this.ids.idOf(set, tally.check), ...set };
   }
-}
-
-function newTally({ key, revision, stamp }: Change): Tally {
-  return {
-    from: revision,
-    to: revision,
-    stamp,
-    endTime: stamp.time,
-    counts: { created: 0, changed: 0, deleted: 0 },
-    check: 0,
-    commonPrefix: commonFolderOf(key, key),
-    sample: [],
-    keys: new Map(),
-    keyBytes: 0,
-    hasUndo: false,
-    undoneCount: 0,
-    unchangedCount: 0,
-  };
 }
 
 function newestFirst(sets: ChangeSet[]): ChangeSet[] {

@@ -3,14 +3,18 @@
 import {
   type Change,
   type HistoryStore,
+  hasLease,
   Missing,
   namesIn,
   readChanges,
   startRevisionOf,
+  UndoError,
 } from "../../history/index.ts";
 import { ANY_UNDO } from "../../lib/api/change-query.ts";
-import { type ChangeSet, PAUSE_MS_MAX } from "./change-set.ts";
+import { routineNameOf } from "../kube-objects/key.ts";
+import { type ChangeSet, isNamedAfterLease, PAUSE_MS_MAX } from "./change-set.ts";
 import { ChangeSetGrouper } from "./change-set-grouper.ts";
+import { listDetail } from "./entry.ts";
 import { mayBeObjectWrite, ObjectEntries } from "./object-entries.ts";
 import { findClusters } from "./select-deletion.ts";
 import { lacksStamp, type Selection } from "./selection.ts";
@@ -19,6 +23,8 @@ import { lacksStamp, type Selection } from "./selection.ts";
 const FIRST_PAGE_CHANGES = 100;
 /** A search for one screen ends after this time. Once it has covered all of yesterday, it also ends after this many changes. */
 const SEARCH = { ms: 3_000, changes: 10_000 };
+/** Number of look-ups of operations and leases that are in flight at a time. */
+const LOOK_UPS_MAX = 16;
 
 export class ChangeSetReader {
   /** What the reader has passed and could not read. A list has to report it. */
@@ -39,6 +45,8 @@ export class ChangeSetReader {
   readonly #objects: ObjectEntries;
   /** The newest revision that has not been searched for undos. Undefined if the selection includes every undo of its keys. */
   #undosTo: number | undefined;
+  /** Whether each lease that has been looked up is alive. */
+  readonly #leases = new Map<string, boolean>();
   #newestTime: string | undefined;
 
   constructor(store: HistoryStore, selection: Selection) {
@@ -64,11 +72,8 @@ export class ChangeSetReader {
     // The deletion of an object that is still terminating has only puts.
     const needsPuts = query.only && (await findClusters(this.#store, this.#selection)).length > 0;
     const detail = {
+      ...listDetail,
       only: needsPuts ? undefined : query.only,
-      keysOnly: true,
-      // Only the previous version shows whether a key had a lease.
-      hasPrevious: true,
-      isPreviousOptional: true,
       // Any other name may be that of a busy key, whose versions are then listed.
       skipsRoutine: namesIn(scope).every((name) => name.endsWith("/") || name.includes("*")),
     };
@@ -121,12 +126,33 @@ export class ChangeSetReader {
     this.#newestTime ??= changes[0]?.stamp.time;
     this.oldest = changes.at(-1) ?? this.oldest;
     await this.#readUndos();
+    await this.#lookUp(changes);
     for (const change of changes) {
       if (this.#undosTo === undefined) this.grouper.undone.add(change);
       if (lacksStamp(selection.query, change.stamp)) this.unstampedCount++;
       if (mayBeObjectWrite(change)) await this.#objects.absorb(change);
-      else if (selection.includes(change)) this.grouper.add(change);
+      else if (selection.includes(change))
+        this.grouper.add(change, this.#leases.get(doubtfulLeaseOf(change)));
     }
+  }
+
+  /** Reads what the changes do not show: the first writer of each operation, and whether a deleted key's lease is alive. */
+  async #lookUp(changes: readonly Change[]): Promise<void> {
+    const { ids } = this.grouper;
+    const pending: Promise<void>[] = [];
+    for (const change of changes) {
+      const lease = doubtfulLeaseOf(change);
+      if (ids.isUnknown(change) && this.#selection.includes(change))
+        pending.push(ids.readOwner(this.#store, change).catch(ignoreTimeLimit));
+      else if (lease !== "" && !this.#leases.has(lease)) pending.push(this.#readLease(lease));
+      if (pending.length === LOOK_UPS_MAX) await Promise.all(pending.splice(0));
+    }
+    await Promise.all(pending);
+  }
+
+  async #readLease(lease: string): Promise<void> {
+    this.#leases.set(lease, false);
+    this.#leases.set(lease, await this.#store.isAlive(lease));
   }
 
   async #readUndos(): Promise<void> {
@@ -155,4 +181,18 @@ export class ChangeSetReader {
     const startMs = Math.max(filter.since?.getTime() ?? 0, this.missing.gaps.at(-1)?.toTimeMs ?? 0);
     return authorKind !== undefined && Math.abs(Date.parse(time ?? "") - startMs) <= PAUSE_MS_MAX;
   }
+}
+
+/**
+ * Returns the lease of a deleted key if the deletion has no author, as on etcd, and otherwise "". If that lease is alive, a client
+ * has deleted the key. A lock does not count, because programs release them all the time and undo never writes one.
+ */
+function doubtfulLeaseOf({ key, before, after, stamp }: Change): string {
+  if (after !== undefined || stamp.authorKind !== undefined || !hasLease(before)) return "";
+  return isNamedAfterLease(key, before) || routineNameOf(key) !== undefined ? "" : (before?.lease ?? "");
+}
+
+/** A member limits the time of a request. An operation whose first writer is then unknown gets the ID of an entry. */
+function ignoreTimeLimit(error: unknown): void {
+  if (!(error instanceof UndoError)) throw error;
 }

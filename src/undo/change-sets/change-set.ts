@@ -8,9 +8,11 @@ import {
   type Change,
   type ChangeType,
   changeTypes,
+  deletionCauses,
   hashOf,
   hashText,
   hasLease,
+  type Version,
 } from "../../history/index.ts";
 import type { Span } from "../../lib/api/change-query.ts";
 import type { JsonStamp } from "../../lib/api/stamp.ts";
@@ -88,11 +90,30 @@ export function joinsSet(change: Change): boolean {
 }
 
 /**
- * Returns whether a change involves only states with a lease, as when a lock is taken or a registration expires. Programs make
- * these all the time. Attaching a lease to a permanent key does not count, because that can be a mistake.
+ * Returns whether a change is what programs do with leases all the time: a put of a leased key, the end of a lease, or the deletion
+ * of one key by the author that wrote it, as in releasing a lock. Attaching a lease to a permanent key can be a mistake, and so can
+ * any other deletion. A deletion without an author counts too, because only its lease can show whether a client made it.
  */
-export function isLeaseTraffic({ before, after }: Pick<Change, "before" | "after">): boolean {
-  return (before === undefined || hasLease(before)) && hasLease(after ?? before);
+export function isLeaseTraffic({ before, after, stamp, beforeStamp, streak: cause }: Change): boolean {
+  if (after !== undefined) return hasLease(after) && (before === undefined || hasLease(before));
+  if (!hasLease(before)) return false;
+  if (stamp.authorKind === undefined || stamp.authorKind === "server" || cause === deletionCauses.leaseEnd)
+    return true;
+  return cause !== deletionCauses.range && beforeStamp !== undefined && isSameAuthor(stamp, beforeStamp);
+}
+
+export function isSameAuthor(left: JsonStamp, right: JsonStamp): boolean {
+  return (
+    left.authorKind === right.authorKind &&
+    left.author === right.author &&
+    left.unverifiedName === right.unverifiedName
+  );
+}
+
+/** Recognizes the locks and elections of etcd and of our client, whose keys end with `/LEASE` or `/LEASE-NUMBER`. */
+export function isNamedAfterLease(key: string, version: Version | undefined): boolean {
+  const [name] = key.slice(key.lastIndexOf("/") + 1).split("-", 1);
+  return hasLease(version) && name === version?.lease;
 }
 
 /** Returns whether kube-apiserver has probably made a change. Without the values, only leases and events are recognized. */
@@ -121,16 +142,25 @@ export function changeCountOf({ counts }: Pick<ChangeSet, "counts">): number {
   return counts.created + counts.changed + counts.deleted;
 }
 
-/** Returns what a set did without saying where, such as "deleted 140 keys" or "made 300 changes to 2 keys". */
+/**
+ * Returns what a set did without saying where, such as "created 1 key and deleted 140". If it has changed a key more than once, the
+ * result is like "changed 2 keys 300 times" or "made 3 changes (1 created, 2 changed) to 2 keys".
+ */
 export function effectText(set: Pick<ChangeSet, "counts" | "keyCount">): string {
   const { counts, keyCount } = set;
-  const changes = `made ${countText(changeCountOf(set), "change")}`;
-  if (keyCount === undefined) return changes;
-  if (keyCount < changeCountOf(set)) return `${changes} to ${countText(keyCount, "key")}`;
-  const parts = changeTypes
-    .filter((type) => counts[type] > 0)
-    .map((type, index) => `${type} ${index === 0 ? countText(counts[type], "key") : counts[type]}`);
-  return [parts.slice(0, -1).join(", "), ...parts.slice(-1)].filter(Boolean).join(" and ");
+  const count = changeCountOf(set);
+  const types = changeTypes.filter((type) => counts[type] > 0);
+  // A key is hardly ever created or deleted twice without a change of the other type.
+  if (keyCount === undefined ? types.length === 1 && counts.changed === 0 : keyCount >= count) {
+    const parts = types.map(
+      (type, index) => `${type} ${index === 0 ? countText(counts[type], "key") : counts[type]}`,
+    );
+    return [parts.slice(0, -1).join(", "), ...parts.slice(-1)].filter(Boolean).join(" and ");
+  }
+  const keys = keyCount === undefined ? "keys" : countText(keyCount, "key");
+  if (types.length === 1) return `${types[0]} ${keys} ${countText(count, "time")}`;
+  const byType = types.map((type) => `${counts[type]} ${type}`).join(", ");
+  return `made ${countText(count, "change")} (${byType}) to ${keys}`;
 }
 
 /** Returns how long a set took, such as "11 s" or "3 h". Returns undefined for less than a second, and if the times are unknown. */

@@ -1,6 +1,7 @@
 /** Turns what a user has chosen into selections. A filter only ever narrows an ID. */
 
 import {
+  type Change,
   coverOf,
   type HistoryStore,
   isOperationOf,
@@ -9,6 +10,7 @@ import {
   overwriteCountOf,
   readChanges,
   runIdOf,
+  typeOf,
   UndoError,
 } from "../../history/index.ts";
 import { compare } from "../../lib/text/byte-string.ts";
@@ -16,9 +18,18 @@ import type { BusyRun } from "./busy-runs.ts";
 import { originOf } from "./change-set.ts";
 import { resolveEntry, wrongIdError } from "./entry.ts";
 import type { ChangeId, Scope } from "./id.ts";
+import { readToStart } from "./partial-entry.ts";
 import { type Deletion, selectListedDeletion, selectNamespace } from "./select-deletion.ts";
-import { assertExists, type Filter, narrowed, readableKeys, type Selection, selectAll } from "./selection.ts";
-import { hullOf, originTagOf } from "./undone.ts";
+import {
+  assertExists,
+  type Filter,
+  narrowed,
+  readableKeys,
+  type Selection,
+  selectAll,
+  testOf,
+} from "./selection.ts";
+import { hullOf } from "./undone.ts";
 
 /** Maximum number of notes that are offered to choose from. */
 const NOTES_MAX = 20;
@@ -30,6 +41,8 @@ export interface Choice {
   readonly runs?: readonly BusyRun[] | undefined;
   /** The Kubernetes namespace whose latest deletion is chosen, or whose objects in the filter's revisions. */
   readonly namespace?: string | undefined;
+  /** True if the user has chosen the IDs from a list, and so means only the keys that the list could show. */
+  readonly isListed?: boolean | undefined;
 }
 
 /** One part of a choice. Its kind is all that the later stages know about the form of an ID. */
@@ -44,8 +57,8 @@ export type Part = Selection & {
     | { readonly kind: "entry" }
     /** An empty operation is known to have written nothing. Other authors have sent its ID too. */
     | { readonly kind: "operation"; readonly isEmpty: boolean; readonly hasOtherAuthors: boolean }
-    /** The routine writes of whole runs need not be read. */
-    | { readonly kind: "runs"; readonly isWhole: boolean }
+    /** The routine writes of whole runs need not be read. A run's creation of its key is not included, so that the key stays. */
+    | { readonly kind: "runs"; readonly isWhole: boolean; isInRun(change: Change): boolean }
     | Deletion
   );
 
@@ -54,14 +67,14 @@ export type Parts = readonly [Part, ...Part[]];
 /** @throws UndoError if an ID does not select what it did when it was printed. */
 export async function resolveChoice(
   store: HistoryStore,
-  { filter, ids = [], runs = [], namespace }: Choice,
+  { filter, ids = [], runs = [], namespace, isListed = false }: Choice,
 ): Promise<Parts> {
   const [startKey] = ids.flatMap((id) => ("scope" in id && id.scope.prefixes) || []);
   const all = await selectAll(store, filter, startKey);
   assertExists(filter.revisions?.from ?? 1, all.point);
   if (namespace !== undefined) return [await selectNamespace(store, all, namespace)];
   const parts: Part[] = [];
-  for (const id of ids) parts.push({ ...(await resolveId(store, all, id)), idText: id.text });
+  for (const id of ids) parts.push({ ...(await resolveId(store, all, id, isListed)), idText: id.text });
   if (runs.length > 0) parts.push(await resolveRuns(store, all, runs));
   const [first, ...others] = parts;
   return [first ?? { ...all, kind: "period" }, ...others];
@@ -72,9 +85,9 @@ export async function selectChoice(store: HistoryStore, choice: Choice): Promise
   const parts = await resolveChoice(store, choice);
   if (parts.length === 1) return parts[0];
   const span = hullOf(parts.map(({ query }) => query));
-  return narrowed(await selectAll(store, choice.filter), span, (change) =>
-    parts.some((part) => part.includes(change)),
-  );
+  const includes = (change: Change) => parts.some((part) => part.includes(change));
+  const hasHoles = parts.some(({ kind }) => kind === "revisions");
+  return { ...narrowed(await selectAll(store, choice.filter), span, includes), hasHoles };
 }
 
 /**
@@ -101,7 +114,13 @@ export function chooseNote(
   );
 }
 
-async function resolveId(store: HistoryStore, all: Selection, id: ChangeId): Promise<Part> {
+async function resolveId(
+  store: HistoryStore,
+  all: Selection,
+  id: ChangeId,
+  isListed: boolean,
+): Promise<Part> {
+  if (id.kind === "partialEntry") return resolveId(store, all, await readToStart(store, id), isListed);
   if (id.kind === "revisions") {
     assertExists(id.from, all.point);
     const span = { from: id.from, to: id.to ?? all.point.revision };
@@ -113,33 +132,39 @@ async function resolveId(store: HistoryStore, all: Selection, id: ChangeId): Pro
     };
   }
   const scope = joinScopes(all.scope, id.scope);
-  if (id.kind === "operation") return { ...(await resolveOperation(store, all, id)), scope };
+  if (id.kind === "operation") return { ...(await resolveOperation(store, all, id, isListed)), scope };
   if (id.scope.object !== undefined) return selectListedDeletion(store, all, id, id.scope.object);
   const { query, includes } = await resolveEntry(store, id, all.point.revision);
   return { ...narrowed(all, query, includes), scope, kind: "entry" };
 }
 
-/** An operation belongs to its first writer, because others can see its ID only after that write. */
+/** An operation belongs to its first writer in the ID's scope, because others can see its ID only after that write. */
 async function resolveOperation(
   store: HistoryStore,
   all: Selection,
   id: Extract<ChangeId, { kind: "operation" }>,
+  isListed: boolean,
 ): Promise<Part> {
   const { operation, from, to = all.point.revision, scope } = id;
   if (to > all.point.revision || !all.point.timelineId) throw wrongIdError(id);
   const query = { keys: await readableKeys(store, {}), from, to, operation };
+  const part = {
+    ...query,
+    keys: await readableKeys(store, scope),
+    ...(scope.isDeletionsOnly && { only: "delete" as const }),
+  };
+  const isInScope = testOf(part);
   const missing = new Missing();
   const origins = new Set<string>();
   let owner: string | undefined;
   let hasOtherKeys = false;
   for await (const page of readChanges(store, { ...query, keysOnly: true, isOldestFirst: true }, missing)) {
-    for (const stamp of new Set(page.changes.map((change) => change.stamp))) {
-      origins.add(originOf(stamp));
-      if (id.originTag === undefined || id.originTag === originTagOf(stamp)) owner ??= originOf(stamp);
-    }
+    for (const stamp of new Set(page.changes.map((change) => change.stamp))) origins.add(originOf(stamp));
+    const first = owner === undefined ? page.changes.find(isInScope) : undefined;
+    if (first !== undefined) owner = originOf(first.stamp, scope.isByNote);
     hasOtherKeys ||= page.hasOtherKeys === true;
   }
-  if (hasOtherKeys && namesIn(all.filter).length + namesIn(scope).length === 0)
+  if (hasOtherKeys && !isListed && namesIn(all.filter).length + namesIn(scope).length === 0)
     throw new UndoError(
       { kind: "otherKeys" },
       `the operation ${operation} has changed keys that you may not read, or that are outside your namespace`,
@@ -148,13 +173,8 @@ async function resolveOperation(
   if (isEmpty && missing.error) throw missing.error;
   if (isEmpty && (id.to !== undefined || !isOperationOf(operation, all.point.timelineId)))
     throw wrongIdError(id);
-  const part = {
-    ...query,
-    keys: await readableKeys(store, scope),
-    ...(scope.isDeletionsOnly && { only: "delete" as const }),
-  };
   return {
-    ...narrowed(all, part, ({ stamp }) => originOf(stamp) === owner),
+    ...narrowed(all, part, ({ stamp }) => originOf(stamp, scope.isByNote) === owner),
     kind: "operation",
     isEmpty,
     hasOtherAuthors: origins.size > 1,
@@ -183,10 +203,13 @@ async function resolveRuns(store: HistoryStore, all: Selection, runs: readonly B
   }
   const isWhole = partial.size === 0 && all.filter.authors === undefined;
   const part = { keys, from: partial.size === 0 ? from : 1, to, skipsRoutine: isWhole };
+  const selection = narrowed(all, part, (change) => change.revision <= (ends.get(runIdOf(change)) ?? 0));
   return {
-    ...narrowed(all, part, (change) => change.revision <= (ends.get(runIdOf(change)) ?? 0)),
+    ...selection,
+    includes: (change) => selection.includes(change) && typeOf(change) !== "created",
     kind: "runs",
     isWhole,
+    isInRun: selection.includes,
   };
 }
 

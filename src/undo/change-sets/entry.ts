@@ -7,6 +7,7 @@ import {
   type Change,
   type HistoryStore,
   isRoutine,
+  isUnchanged,
   type KeySetQuery,
   Missing,
   ROUTINE_OVERWRITES,
@@ -25,7 +26,9 @@ import { readableKeys } from "./selection.ts";
 type EntryId = Extract<ChangeId, { kind: "entry" }>;
 type Test = (change: Change) => boolean;
 
-const detail = { keysOnly: true, hasPrevious: true, isPreviousOptional: true, isOldestFirst: true };
+/** What a list reads of each change. Only the previous version shows whether a key had a lease, and who wrote it. */
+export const listDetail = { keysOnly: true, hasPrevious: true, isPreviousOptional: true };
+const detail = { ...listDetail, isOldestFirst: true };
 
 /** @throws UndoError if the changes can no longer be read, or are not those of the list. */
 export async function resolveEntry(
@@ -49,8 +52,10 @@ export async function resolveEntry(
   const query = { ...span, ...originFilterOf(stamp) };
   const origin = originOf(stamp, scope.isByNote);
   const joined = new Set([from]);
-  const isCandidate: Test = (change) => originOf(change.stamp, scope.isByNote) === origin;
-  const isMember: Test = (change) => joined.has(change.revision) && !isRoutine(change);
+  const isCandidate: Test = (change) =>
+    originOf(change.stamp, scope.isByNote) === origin && !isUnchanged(change);
+  const isMember: Test = (change) =>
+    joined.has(change.revision) && !isRoutine(change) && !isUnchanged(change);
   const sums = new Map<number, number>();
   let routineSum = 0;
   let mayHaveObjects = false;
@@ -70,7 +75,7 @@ export async function resolveEntry(
   const matches = (difference: number) => checkText(sum + difference, stamp) === id.check;
   if (matches(0)) return { query, includes: isMember };
   // One version of a busy key is listed if the user names that key.
-  if (from === to && matches(routineSum)) return { query, includes: () => true };
+  if (from === to && matches(routineSum)) return { query, includes: isCandidate };
   // Only the values show which of the author's writes the list has left to Kubernetes.
   if (keysOnly && mayHaveObjects) return resolveEntry(store, id, latest, false);
   const folded = stamp.operation

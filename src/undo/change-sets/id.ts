@@ -5,8 +5,8 @@
  * |---|---|
  * | `4711`, `4711..4720`, `4711..` | All of these revisions |
  * | `4711-k3j9x2ab7q`, `4711-k3j9x2ab7q+139` | An operation, in the second form up to revision 4850 |
- * | `4711-k3j9x2ab7q+139.0x2a` | The same for the author with this origin tag, instead of the first author |
  * | `4711+139.k3j9x` | An entry of a list: the changes up to revision 4850 with the origin of revision 4711, and their check value |
+ * | `4850.k3j9x@from=1` | An entry whose start the list has not read: the set that ends at revision 4850, from revision 1 at the earliest |
  *
  * The last three can end with the scope of their list, such as `@config/@exclude=config/tmp%2a`.
  */
@@ -31,16 +31,20 @@ export type ChangeId = { readonly text: string } & (
   | {
       readonly kind: "operation";
       readonly operation: string;
-      readonly originTag?: string | undefined;
       readonly from: number;
       readonly to: number | undefined;
       readonly scope: Scope;
     }
   | ({ readonly kind: "entry"; readonly check: string; readonly scope: Scope } & Span)
+  /** Its span starts where the list's period does. */
+  | ({ readonly kind: "partialEntry"; readonly check: string; readonly scope: Scope } & Span)
 );
 
 const REVISIONS = /^([1-9]\d{0,15})(\.\.(\d{1,16})?)?$/;
-const OPERATION = /^(([1-9]\d{0,15})-[\da-z]{10})(?:\+(\d{1,16})(?:\.([\da-z]+))?)?(@.*)?$/;
+const OPERATION = /^(([1-9]\d{0,15})-[\da-z]{10})(?:\+(\d{1,16}))?(@.*)?$/;
+const PARTIAL_ENTRY = new RegExp(
+  `^([1-9]\\d{0,15})\\.([\\da-z]{${CHECK_LENGTH}})@from=([1-9]\\d{0,15})(@.*)?$`,
+);
 const ENTRY = new RegExp(`^([1-9]\\d{0,15})(?:\\+(\\d{1,16}))?\\.([\\da-z]{${CHECK_LENGTH}})(@.*)?$`);
 
 /** Returns the IDs in a word, or undefined if the word is not one. */
@@ -58,6 +62,10 @@ export function idOf(set: { readonly id: string }): ChangeId {
 
 export function entryId({ from, to }: Span, check: string, scope: Scope): string {
   return `${from}${to > from ? `+${to - from}` : ""}.${check}${scopeText(scope)}`;
+}
+
+export function partialEntryId(to: number, check: string, earliest: number, scope: Scope): string {
+  return `${to}.${check}@from=${earliest}${scopeText(scope)}`;
 }
 
 export function scopeText({
@@ -85,18 +93,22 @@ function parseId(text: string): ChangeId | undefined {
     const to = dots === undefined ? first : last;
     return { text, kind: "revisions", from: Number(first), to: to === undefined ? undefined : Number(to) };
   }
-  const [, operation, start, count, originTag, operationScope] = OPERATION.exec(text) ?? [];
+  const [, operation, start, count, operationScope] = OPERATION.exec(text) ?? [];
   if (operation !== undefined) {
     const to = count === undefined ? undefined : Number(start) + Number(count);
     return {
       text,
       kind: "operation",
       operation,
-      ...(originTag && { originTag }),
       from: Number(start) + 1,
       to,
       scope: parseScope(operationScope),
     };
+  }
+  const [, end, endCheck, earliest, partialScope] = PARTIAL_ENTRY.exec(text) ?? [];
+  if (endCheck !== undefined) {
+    const span = { from: Number(earliest), to: Number(end) };
+    return { text, kind: "partialEntry", ...span, check: endCheck, scope: parseScope(partialScope) };
   }
   const [, from, length = 0, check, scope] = ENTRY.exec(text) ?? [];
   if (check === undefined) return undefined;

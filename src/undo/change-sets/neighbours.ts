@@ -7,6 +7,7 @@ import {
   type Change,
   type HistoryStore,
   isRoutine,
+  isUnchanged,
   type KeySetQuery,
   Missing,
   readChanges,
@@ -47,6 +48,7 @@ export async function findNeighbours(
   const origin = originOf(stamp);
   if (chosen.kind === "operation" && chosen.hasOtherAuthors)
     return search(store, chosen, chosen.query, (change) => originOf(change.stamp) !== origin);
+  if (chosen.kind === "operation") return findLaterWrites(store, chosen, last);
   // A single revision is usually meant exactly, unless a note or an operation ties it to others.
   const isTied =
     chosen.kind === "revisions" && chosen.isSingle && (stamp.note ?? stamp.operation) !== undefined;
@@ -79,9 +81,23 @@ export async function findNeighbours(
   return { sets: [...later.sets, ...sets], gap: sets.length === 0 && mayBeginInGap ? gap : undefined };
 }
 
+/** An ID pins the end of an operation, but a script that was still running may have continued it. */
+async function findLaterWrites(store: HistoryStore, chosen: Part, last: Change): Promise<Neighbours> {
+  const { keys, only, to, operation } = chosen.query;
+  if (to >= chosen.point.revision || !last.stamp.time) return { sets: [] };
+  const period = await periodAround(store, last, last, chosen.point.revision, DISTANCE_MS.withoutNote);
+  const { sets } = await search(
+    store,
+    chosen,
+    { keys, only, ...period, from: to + 1, operation },
+    () => true,
+  );
+  return { sets };
+}
+
 /**
  * Returns some of the busy keys that the author of a guessed set rewrote at its time, in ascending order. They can be heartbeats,
- * or the rest of a regular job's bad round, whose set has only the creations and deletions.
+ * or the rest of a regular job's bad round, whose set lacks the keys that change in every round.
  */
 export async function findNearbyBusyKeys(
   store: HistoryStore,
@@ -146,7 +162,8 @@ export async function findSetInProgress(
   let lastMs = 0;
   for await (const { changes } of readChanges(store, { ...query, ...detail }, new Missing())) {
     for (const change of changes) {
-      if (originOf(change.stamp) !== origin || isRoutine(change) || !joinsSet(change)) continue;
+      if (originOf(change.stamp) !== origin || isRoutine(change) || isUnchanged(change) || !joinsSet(change))
+        continue;
       const timeMs = Date.parse(change.stamp.time ?? "");
       const continues = span !== undefined && (operation !== undefined || timeMs - lastMs <= PAUSE_MS_MAX);
       if (!continues && change.revision > first.revision) return span;

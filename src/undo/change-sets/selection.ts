@@ -38,6 +38,8 @@ export interface Selection {
   readonly scope: Scope;
   /** False if the selection reaches back to the start of the history, wherever that is. */
   readonly hasStart: boolean;
+  /** True if `includes` can leave out a revision between two that it accepts, whatever its author. */
+  readonly hasHoles?: boolean;
   includes(change: Change): boolean;
 }
 

@@ -3,14 +3,7 @@
  * behind, and the changes of others that are still in effect.
  */
 
-import {
-  type Change,
-  type ChangeType,
-  hasLease,
-  isSameState,
-  UNKNOWN_AUTHOR,
-  type Version,
-} from "../../history/index.ts";
+import { type Change, hasLease, isSameState, UNKNOWN_AUTHOR, type Version } from "../../history/index.ts";
 import type { Span } from "../../lib/api/change-query.ts";
 import type { ByteString } from "../../lib/text/byte-string.ts";
 import { covers, parseUndone, undoneBefore } from "../change-sets/undone.ts";
@@ -22,11 +15,12 @@ export interface KeyEvent
   /** An `expiry` is a deletion by the cluster at the end of a lease. */
   readonly kind: "chosen" | "other" | "expiry";
   readonly author: string | undefined;
-  readonly type: ChangeType;
   /** From `originTagOf`. */
   readonly originTag: string;
-  /** The time of a change by a known author outside an operation. Only such a change can be in a guessed set. */
-  readonly timeMs?: number | undefined;
+  /** True if the change is a routine write of a busy key. */
+  readonly isRoutine?: boolean | undefined;
+  /** Who wrote `before`, and whether that was a routine write. */
+  readonly owner?: { readonly author: string | undefined; readonly isRoutine: boolean } | undefined;
   /** What the change took back, if it is an undo. */
   readonly undoes?: string | undefined;
   /** True if all changes since the preceding event are chosen too, and were only not read. */
@@ -39,16 +33,9 @@ export interface KeyEvent
 interface Effect {
   readonly authors: readonly string[];
   readonly first?: KeyEvent | undefined;
-  /** The last creation. */
-  readonly creation?: KeyEvent | undefined;
-  /** True if a deletion cannot be in one set with the creation before it. */
-  readonly isDeletedOnPurpose: boolean;
 }
 
-/** A guessed set is unlikely to last longer. If one does, the result is a conflict. */
-const SET_MS_MAX = 600_000;
-
-const noEffect: Effect = { authors: [], isDeletedOnPurpose: false };
+const noEffect: Effect = { authors: [] };
 
 export class KeyPast {
   readonly key: ByteString;
@@ -91,12 +78,19 @@ export class KeyPast {
   }
 
   /**
-   * Returns whether a state is the one that the chosen changes left. If someone has deleted a key that had come back, its absence is
-   * that person's decision. A creation and a deletion with one origin may instead be one set, whose undo has nothing to write, or
-   * on etcd a creation and its undo. They must not block an earlier undo, so the plan only names them as discarded.
+   * Returns whether a state is the one that the chosen changes left, and not the result of someone's later decision. etcd records
+   * neither authors nor undos, so a later change there may have been undone, and only the state counts.
    */
   isUnchangedAt(state: Version | undefined): boolean {
-    return isSameState(state, this.result) && (state !== undefined || !this.#effect.isDeletedOnPurpose);
+    return isSameState(state, this.result) && this.#effect.first?.author === undefined;
+  }
+
+  /** Returns whether the key is a heartbeat or a registration, and the author that kept it up has written it again. */
+  isRewrittenByOwner(): boolean {
+    const { before, owner } = this.first;
+    const last = this.#others.at(-1)?.event;
+    if (before === undefined || last === undefined || last.author !== owner?.author) return false;
+    return hasLease(before) || owner?.isRoutine === true || last.isRoutine === true;
   }
 
   /** Returns the authors of the changes that have led from the last chosen change to a state, and that were not undone. */
@@ -153,20 +147,14 @@ export class KeyPast {
 
   /** An undo of later changes is no change of its own. It brings back what was in effect before them. */
   #effectAfter(other: KeyEvent): Effect {
-    const { undoes, author = UNKNOWN_AUTHOR, type, originTag, timeMs = 0 } = other;
+    const { undoes, author = UNKNOWN_AUTHOR } = other;
     const undone = undoes === undefined ? undefined : parseUndone(undoes);
     if (undone !== undefined && !covers(undone, this.#last)) {
       const index = this.#others.findIndex(({ event }) => covers(undone, event));
       if (index >= 0) return this.#others[index - 1]?.effect ?? noEffect;
     }
-    const { authors, first = other, creation, isDeletedOnPurpose } = this.#effect;
-    const mayBeOneSet = originTag === creation?.originTag && timeMs - (creation.timeMs ?? 0) <= SET_MS_MAX;
-    return {
-      authors: authors.includes(author) ? authors : [...authors, author],
-      first,
-      creation: type === "created" ? other : creation,
-      isDeletedOnPurpose: isDeletedOnPurpose || (type === "deleted" && !mayBeOneSet),
-    };
+    const { authors, first = other } = this.#effect;
+    return { authors: authors.includes(author) ? authors : [...authors, author], first };
   }
 }
 

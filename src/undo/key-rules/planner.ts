@@ -4,13 +4,14 @@
  *
  * Two rules keep an undo from doing harm of its own:
  *
- * - **Conflicts.** A key that no longer has the state that the mistake left has been changed by someone since. It is kept.
+ * - **Conflicts.** A key that someone has changed since the mistake is kept, unless that change has been undone.
  * - **Leases.** A key with a lease belongs to a running process. It is written only if that cannot release a lock, take one over,
  *   or bring back a registration whose owner is gone.
  */
 
 import { hasLease, isSameState, NO_LEASE, type Version } from "../../history/index.ts";
 import type { ByteString } from "../../lib/text/byte-string.ts";
+import { isNamedAfterLease } from "../change-sets/change-set.ts";
 import { isWrite, type KeyAction, type StepRemarks } from "../plan/plan.ts";
 import type { KeyPast } from "./key-past.ts";
 
@@ -85,6 +86,22 @@ function undoActionFor(
   return isClaimed ? "leased" : action;
 }
 
+/**
+ * Returns whether a skipped key leaves the user nothing to do. That holds for a heartbeat or a registration that its owner has
+ * written again, and for a lock whose holder's lease has ended anyway.
+ */
+export function isLeftToOwner(
+  past: KeyPast,
+  { key, action, wanted, current }: UndoStep,
+  leases: Leases,
+): boolean {
+  if (action !== "conflict" && action !== "leased") return false;
+  const hasLostHolder = wanted !== undefined && hasLease(wanted) && !leases.isAlive(wanted.lease);
+  if (hasLostHolder && isNamedAfterLease(key, wanted)) return true;
+  if (current === undefined || isSameState(current, past.result)) return false;
+  return past.isRewrittenByOwner() || (hasLostHolder && hasLease(current));
+}
+
 /** Returns the action that gives a key its wanted state, regardless of later changes. */
 export function restoreActionFor(restoration: Restoration, leases: Leases): KeyAction {
   const { wanted, current } = restoration;
@@ -107,12 +124,6 @@ function leasesPermitWrite(restoration: Restoration, leases: Leases): boolean {
   if (hasNewHolder(wanted, current)) return false;
   // A lease that has ended cannot be attached, and without it the key would stay for ever.
   return wanted.lease === NO_LEASE || leases.isAlive(wanted.lease);
-}
-
-/** Recognizes the locks and elections of etcd and of our client, whose keys end with `/LEASE` or `/LEASE-NUMBER`. */
-function isNamedAfterLease(key: string, version: Version | undefined): boolean {
-  const [name] = key.slice(key.lastIndexOf("/") + 1).split("-", 1);
-  return hasLease(version) && name === version?.lease;
 }
 
 /** Recognizes a lock that is one key with a fixed name. Each holder creates that key again, with its own lease. */

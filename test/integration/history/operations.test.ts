@@ -97,9 +97,16 @@ describe("Operations of the CLI", function () {
     assert.deepEqual([undoId, stamp?.note], [`${stamp?.operation}+1`, ""]);
   });
 
-  it("prints the revision of a single transaction", async () => {
-    assert.equal((await run("del k/a k/b")).stderr, `To undo this: metastore undo ${from}\n`);
-  });
+  for (const [line, stdin] of [
+    ["del k/a k/b", ""],
+    ["txn --format yaml", 'then: ["put k/a 1", "put k/b 1"]'],
+    ["import - --format json --yes", '{"k/a": "1", "k/b": "1"}'],
+  ])
+    it(`lists "${line}" with the ID that it has printed`, async () => {
+      const [, printed] = /metastore undo (\S+)\n/.exec((await run(line, { stdin })).stderr) ?? [];
+      const firstId = async (log) => (await run(log)).stdout.split("\t")[0];
+      assert.deepEqual([await firstId("log"), await firstId("log k/")], [printed, `${printed}@k/`]);
+    });
 
   it("makes the copy of a mirror an operation of the destination", async () => {
     const source = await startTestServer();

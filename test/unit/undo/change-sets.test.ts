@@ -25,7 +25,11 @@ describe("ChangeSetReader", () => {
       ["0 bob c/c c/d", "0 ann c/a c/b c/c", "1 ann -c/d"],
       ["2+1 ann created 2 keys, changed 1 and deleted 1 c/", "1 bob created 2 keys c/"],
     ],
-    ["counts a repeated key once", ["0 ann a", "1 ann a", "2 ann b"], ["1+2 ann made 3 changes to 2 keys"]],
+    [
+      "counts a repeated key once",
+      ["0 ann a", "1 ann a", "2 ann b"],
+      ["1+2 ann made 3 changes (2 created, 1 changed) to 2 keys"],
+    ],
     ["leaves out locks", ["0 ann l@a1", "1 ann c/a", "2 ann -l", "3 app r@a1"], ["2 ann created 1 key c/"]],
     [
       "keeps leased keys that were deleted together with others",
@@ -90,7 +94,7 @@ describe("ChangeSetReader", () => {
     [
       "never folds an operation",
       ["0 ann s", ...repeated(20, 0, 60, "ci#1-aaaaaaaaaa s")],
-      ["2+19 ci made 20 changes to 1 key", "1 ann created 1 key"],
+      ["1-aaaaaaaaaa+20 ci changed 1 key 20 times", "1 ann created 1 key"],
     ],
   ];
   for (const [behaviour, revisions, expected] of rows)
@@ -149,7 +153,7 @@ describe("ChangeSetReader", () => {
     assert.deepEqual((await reader.search(1)).map(lineOf), ["4 ann created 1 key"]);
     assert.deepEqual(
       reader.pendingSets().map((set) => [set.isPartial, lineOf(set)]),
-      [[true, "2+3 app created 3 keys"]],
+      [[true, "5 app created 3 keys"]],
     );
   });
 
@@ -218,9 +222,9 @@ describe("ChangeSetReader", () => {
     assert.equal((await store.list()).sets.length, 2);
   });
 
-  it("reports only the number of changes once the keys exceed its memory", async () => {
+  it("says what a set did although its keys exceed its memory", async () => {
     const revisions = Array.from({ length: 50 }, (_, index) => `0 ann ${index}${"k".repeat(100_000)}`);
-    assert.deepEqual((await storeWith(...revisions).list()).sets.map(lineOf), ["1+49 ann made 50 changes"]);
+    assert.deepEqual((await storeWith(...revisions).list()).sets.map(lineOf), ["1+49 ann created 50 keys"]);
   });
 });
 

@@ -210,7 +210,7 @@ export class MemoryStore implements UndoStore {
         : { authorKind: "user", author, ...(note && { note }), ...splitOperation(operation) };
     const stamp = { time: new Date(timeMs).toISOString(), ...(this.hasAuthors && origin) };
     for (const { key, after: value, lease = NO_LEASE } of writes) {
-      const { after: before, stamp: beforeStamp } = this.#lastOf(key) ?? {};
+      const { after: before, stamp: beforeStamp, streak: beforeStreak } = this.#lastOf(key) ?? {};
       const { createRevision = revision, version = 0 } = before ?? {};
       const after =
         value === undefined
@@ -226,7 +226,8 @@ export class MemoryStore implements UndoStore {
       const streak = streakAfter(source, put, put.stamp);
       const lastChange = isUnchanged({ streak }) ? lastChangeOf(source!, put.stamp) : undefined;
       this.#sources.set(key, { ...put, streak, lastChange });
-      this.changes.push({ key, revision, before, after, stamp, beforeStamp: before && beforeStamp, streak });
+      const previous = before && { beforeStamp, beforeStreak };
+      this.changes.push({ key, revision, before, after, stamp, streak, ...previous });
     }
   }
 }

@@ -83,7 +83,13 @@ describe("planUndo", () => {
       store.write(`0 ci#${own} a`, `0 ci#${other} b`, `1 eve#${own} c`, "2 ci d", `9999 ci:late#${own} e`);
       const { keys, neighbours, isComplete } = await store.undo(own);
       assert.equal(isComplete, false);
-      assert.deepEqual([keys, neighbours.map(({ stamp }) => stamp.author)], [["a", "e"], ["eve"]]);
+      assert.deepEqual(
+        [keys, neighbours.map(({ stamp }) => stamp.author)],
+        [
+          ["a", "e"],
+          ["eve", "ci", "ci"],
+        ],
+      );
     });
 
     it("succeeds if it wrote nothing, unless that is not known", async () => {

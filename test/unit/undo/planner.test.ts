@@ -60,12 +60,15 @@ describe("undoStepFor", () => {
         "conflict",
         "bob,eve",
       ],
+      ["keeps a later decision for the same value", "ann=on job=off bob=on eve=off", "conflict", "bob,eve"],
       [
-        "restores a key that has the bad value again",
-        "ann=good job=bad bob=new bob=bad",
-        "overwrite",
-        "good",
+        "keeps a key missing that one author has created and deleted",
+        "ann=good job- bob=new bob-",
+        "conflict",
+        "bob",
       ],
+      ["ignores a later put of the same value", "ann=good job=bad bob=bad", "overwrite", "good"],
+      ["ignores such a put between two changes", "ann=good job=bad bob=bad job=worse", "overwrite", "good"],
       [
         "keeps a key missing that was repaired and then deleted",
         "ann=good job- bob=good eve-",
@@ -120,9 +123,7 @@ describe("undoStepFor", () => {
   const discards: [history: string, overwrites: boolean, authors: string[]][] = [
     ["ann=good job=bad bob=new eve=newer", true, ["bob", "eve"]],
     ["ann=good job=bad bob=new job=bad", true, ["bob"]],
-    ["ann=good job- bob=new bob-", false, ["bob"]],
-    ["ann=good job=bad bob=bad", false, ["bob"]],
-    ["ann=good job=bad bob=bad job=worse", false, ["bob"]],
+    ["ann=good job- bob=new bob-", true, ["bob"]],
   ];
   for (const [history, overwrites, authors] of discards) {
     it(`names the authors of the changes that it discards (${history})`, async () => {

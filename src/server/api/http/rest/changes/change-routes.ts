@@ -96,7 +96,7 @@ const changeListSchema = z
     leasedCount: z
       .int()
       .describe(
-        "The number of searched changes that are in no set, because their revisions changed only keys with leases.",
+        "The number of searched changes that are in no set, because their revisions only put, released or expired keys with leases.",
       ),
     searchedTime: optionalTime("The time back to which the history has been searched."),
     startTime: optionalTime("The time at which the readable history starts, if the search has reached it."),
@@ -209,7 +209,7 @@ const listChanges = defineRoute({
   id: "listChanges",
   summary: "List the recent change sets",
   description:
-    "Returns the change sets among the keys that the user may read, newest first. One request searches for about a second, so a page can be short or empty. Use `next` to detect the last page. A set can be divided between pages. Its newer part then has `isPartial`. The options narrow the changes, so a set and its ID cover only the changes that pass them.",
+    "Returns the change sets among the keys that the user may read, newest first. One request searches for about a second, so a page can be short or empty. Use `next` to detect the last page. A set can be divided between pages. Its newer part then has `isPartial`, and an ID that selects the whole set. The options narrow the changes, so a set and its ID cover only the changes that pass them.",
   query: selectionSchema.extend({
     since: optionalTime("Leave out the changes before this time."),
     until: optionalTime("Leave out the changes after this time."),

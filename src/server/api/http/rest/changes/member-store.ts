@@ -64,6 +64,11 @@ export class MemberStore implements HistoryStore {
     return knownRevisionAt(this.#request, timeMs);
   }
 
+  isAlive(lease: string): Promise<boolean> {
+    const { lessor } = this.#request.operations.node.state;
+    return Promise.resolve(lessor.has(BigInt.asIntN(64, BigInt(`0x${lease}`))));
+  }
+
   changePages(query: ChangeQuery): AsyncIterable<ChangePage<Change>> {
     return this.listed === undefined ? this.#list(query) : this.#lookUp(query);
   }

@@ -1,0 +1,84 @@
+/**
+ * Accounts for the whole span of a chosen set. Whatever its author has changed there, within the set's scope, is either in the plan
+ * or is found here, with the reason for which it stays.
+ */
+
+import {
+  type Change,
+  deletionCauses,
+  type HistoryStore,
+  isRoutine,
+  isUnchanged,
+  Missing,
+  readChanges,
+} from "../../history/index.ts";
+import type { ByteString } from "../../lib/text/byte-string.ts";
+import { locate, routineNameOf } from "../kube-objects/key.ts";
+import {
+  type ChangeSet,
+  isLeaseTraffic,
+  isNamedAfterLease,
+  isSameAuthor,
+  isUnlabelled,
+  originOf,
+} from "./change-set.ts";
+import { ChangeSetGrouper } from "./change-set-grouper.ts";
+import { listDetail } from "./entry.ts";
+import type { Selection } from "./selection.ts";
+
+export class LeftInSpan {
+  /** The sets with another note or operation. */
+  readonly sets: ChangeSet[] = [];
+  readonly busyKeys = new Set<ByteString>();
+  /** The registrations that the author has written before the set and deleted during it, each with the revision of its last deletion. */
+  readonly releasedKeys = new Map<ByteString, number>();
+  /** The other leased keys that the author has put, released or revoked. */
+  readonly leasedKeys = new Set<ByteString>();
+  /** The keys that kube-apiserver has written under the author's name. */
+  readonly kubernetesKeys = new Set<ByteString>();
+
+  /** Reads the span from the oldest to the newest change of a set. */
+  async read(
+    store: HistoryStore,
+    set: Selection,
+    { first, last }: { readonly first: Change; readonly last: Change },
+    isChosen: (change: Change) => boolean,
+  ): Promise<void> {
+    const { keys, only } = set.query;
+    const { author = "server" } = first.stamp;
+    const query = { keys, only, from: first.revision, to: last.revision, authors: [author] };
+    const isGuessed = first.stamp.operation === undefined;
+    const others = new ChangeSetGrouper({ ...set, query });
+    // The plan has read the same revisions, and reports what is missing from them.
+    for await (const { changes } of readChanges(
+      store,
+      { ...query, ...listDetail, skipsRoutine: true },
+      new Missing(),
+    )) {
+      for (const change of changes) {
+        if (!isSameAuthor(change.stamp, first.stamp) || isUnchanged(change) || isChosen(change)) continue;
+        if (this.#addNoise(change, first.revision)) continue;
+        // The only other writes that a guessed set leaves out are the first ones of a key that has since become busy.
+        if (isGuessed && originOf(change.stamp) === originOf(first.stamp)) this.busyKeys.add(change.key);
+        else others.add(change);
+      }
+    }
+    others.endRevision();
+    this.sets.push(...others.remaining(false));
+  }
+
+  /** Returns false for a change that a list can show. */
+  #addNoise(change: Change, from: number): boolean {
+    const { key, revision, stamp, before, after, streak: cause } = change;
+    // Restoring a lock, or a key that was only held during the set, would do harm.
+    const isLock = isNamedAfterLease(key, before) || (before?.createRevision ?? 0) >= from;
+    if (stamp.operation !== undefined) return false;
+    if (isUnlabelled(stamp) && (locate(key) ?? routineNameOf(key)) !== undefined)
+      this.kubernetesKeys.add(key);
+    else if (isRoutine(change)) this.busyKeys.add(key);
+    else if (!isLeaseTraffic(change)) return false;
+    else if (after !== undefined || cause === deletionCauses.leaseEnd || isLock) this.leasedKeys.add(key);
+    else if (!this.releasedKeys.has(key)) this.releasedKeys.set(key, revision);
+    return true;
+  }
+}

@@ -1,0 +1,95 @@
+/** The reads of `gather` for what a plan leaves out, although it may belong to the same work. */
+
+import { isSameState, type UndoStore } from "../history/index.ts";
+import type { Gap } from "../lib/api/change-query.ts";
+import { type ByteString, compare } from "../lib/text/byte-string.ts";
+import type { Caveat } from "./caveats.ts";
+import { type ChangeSet, originOf } from "./change-sets/change-set.ts";
+import { LeftInSpan } from "./change-sets/left-in-span.ts";
+import { findNearbyBusyKeys, findNeighbours } from "./change-sets/neighbours.ts";
+import type { BusyKey, ChosenChanges, PartEnds } from "./gather-chosen.ts";
+import { inBatches } from "./plan/batches.ts";
+import { partOf, type Selected } from "./select.ts";
+
+interface Around {
+  readonly precedingGap: Gap | undefined;
+  readonly left: LeftInSpan;
+  readonly caveats: readonly Caveat[];
+}
+
+/** Returns whether a part is one change set with a known author, and not a period or revisions. */
+export function isAuthorsSet({ part, first }: PartEnds): boolean {
+  return (part.kind === "entry" || part.kind === "operation") && first.stamp.authorKind !== undefined;
+}
+
+/** Looks for what the authors of the chosen sets have done during them, and shortly before and after. */
+export async function readAround(
+  store: UndoStore,
+  selected: Selected,
+  ends: readonly PartEnds[],
+): Promise<Around> {
+  const left = new LeftInSpan();
+  const found: ChangeSet[] = [];
+  let precedingGap: Gap | undefined;
+  for (const each of ends) {
+    const { sets, gap } = await findNeighbours(store, each.part, each.first, each.last);
+    found.push(...sets);
+    precedingGap ??= gap;
+    if (isAuthorsSet(each) && !each.fillsSpan)
+      await left.read(store, each.part, each, (change) => partOf(selected, change) !== undefined);
+  }
+  const isChosen = ({ from, to, stamp }: ChangeSet) =>
+    ends.some(
+      ({ first, last }) =>
+        first.revision <= from && to <= last.revision && originOf(first.stamp) === originOf(stamp),
+    );
+  const related = [...found.filter((set) => !isChosen(set)), ...left.sets];
+  const sets = [...new Map(related.map((set) => [set.to, set])).values()];
+  const hasOtherAuthors = selected.parts.some((part) => part.kind === "operation" && part.hasOtherAuthors);
+  const sharing = hasOtherAuthors ? sets.filter((set) => found.includes(set)) : [];
+  const others = sets.filter((set) => !sharing.includes(set));
+  const caveats: Caveat[] = [];
+  if (precedingGap) caveats.push({ kind: "precedingGap", effect: "note", gap: precedingGap });
+  if (sharing.length > 0) caveats.push({ kind: "neighbours", effect: "incomplete", sets: sharing });
+  if (others.length > 0) caveats.push({ kind: "neighbours", effect: "note", sets: others });
+  return { precedingGap, left, caveats };
+}
+
+/** Returns the caveats about the keys that no list shows as a part of the chosen sets. */
+export async function readLeftKeys(
+  store: UndoStore,
+  { ends, busyKeys }: ChosenChanges,
+  left: LeftInSpan,
+  planned: Iterable<{ readonly key: ByteString }>,
+): Promise<Caveat[]> {
+  const nearby = new Set(left.busyKeys);
+  for (const { part, first, last } of ends)
+    for (const key of await findNearbyBusyKeys(store, part, first, last)) nearby.add(key);
+  const writes = await withCurrentResults(store, busyKeys.values());
+  for (const key of busyKeys.keys()) nearby.add(key);
+  for (const { key } of writes) nearby.delete(key);
+  if (nearby.size > 0) for (const { key } of planned) nearby.delete(key);
+  const leased = new Set([...left.leasedKeys].filter((key) => !left.releasedKeys.has(key)));
+  const caveats: Caveat[] = [];
+  if (writes.length > 0) caveats.push({ kind: "busyKeys", effect: "incomplete", writes });
+  if (left.releasedKeys.size > 0)
+    caveats.push({ kind: "releasedKeys", effect: "note", revisions: left.releasedKeys });
+  for (const [kind, keys] of [
+    ["nearbyBusyKeys", nearby],
+    ["leasedKeys", leased],
+    ["kubernetesKeys", left.kubernetesKeys],
+  ] as const)
+    if (keys.size > 0) caveats.push({ kind, effect: "note", keys: [...keys].sort(compare) });
+  return caveats;
+}
+
+/** Returns the busy keys that still have what the chosen transactions wrote. For the others, the user has nothing to do. */
+async function withCurrentResults(store: UndoStore, keys: Iterable<BusyKey>): Promise<BusyKey[]> {
+  const current: BusyKey[] = [];
+  const sizeBytesOf = ({ key, result }: BusyKey) => key.length + (result?.value.length ?? 0);
+  await inBatches(store.failureOf, keys, sizeBytesOf, async (batch) => {
+    const versions = await store.get(batch.map(({ key }) => key));
+    current.push(...batch.filter(({ result }, index) => isSameState(versions[index], result)));
+  });
+  return current;
+}
