@@ -67,7 +67,10 @@ export type Caveat =
   /** What an earlier undo took back, if the chosen period lacks some of that and so can bring it back. */
   | Kind<"redone", "note", { span: Span }>
   | Kind<"note", "note", { note: string; otherNotes: readonly string[] }>
-  | Kind<"neighbours", "note" | "incomplete", { sets: readonly ChangeSet[] }>
+  /** Other sets of the same author. */
+  | Kind<"neighbours", "note", { sets: readonly ChangeSet[]; haveSameNote: boolean }>
+  /** The sets of other authors that have sent the ID of a chosen operation. */
+  | Kind<"neighbours", "incomplete", { sets: readonly ChangeSet[] }>
   | Kind<"busyKeys", "incomplete", { writes: readonly BusyWrites[] }>
   /** What the author of a chosen set has also written at its time, and no list shows. */
   | Kind<"nearbyBusyKeys", "note", Keys>
@@ -123,7 +126,7 @@ export function caveatText(caveat: Caveat): CaveatText {
       return { sentence: `Selected the note "${caveat.note}"${rest}.`, quotesNote: true };
     }
     case "neighbours":
-      return neighboursText(caveat.sets, caveat.effect);
+      return neighboursText(caveat);
     case "busyKeys":
       return {
         sentence: `Not included: ${countText(caveat.writes.length, "busy key")} that the same transactions wrote.`,
@@ -209,10 +212,15 @@ function unreadText(gap: Gap, isChosen: boolean): CaveatText {
 }
 
 /** Only the user knows whether a neighbour belongs to the mistake, so no command undoes them all. */
-function neighboursText(sets: readonly ChangeSet[], effect: Effect): CaveatText {
+function neighboursText(caveat: Extract<Caveat, { kind: "neighbours" }>): CaveatText {
+  const { sets } = caveat;
   const start = `Not included: ${countText(sets.length, "other change set")}`;
-  if (effect === "note")
-    return { sentence: `${start} by the same author at about that time.`, sets, foldsSets: true };
+  if (caveat.effect === "note") {
+    const relation = caveat.haveSameNote
+      ? "with the same author and note"
+      : "by the same author at about that time";
+    return { sentence: `${start} ${relation}.`, sets, foldsSets: true };
+  }
   return {
     sentence: `${start} with the ID of this operation.`,
     sets,

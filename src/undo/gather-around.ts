@@ -48,10 +48,12 @@ export async function readAround(
   const hasOtherAuthors = selected.parts.some((part) => part.kind === "operation" && part.hasOtherAuthors);
   const sharing = hasOtherAuthors ? sets.filter((set) => found.includes(set)) : [];
   const others = sets.filter((set) => !sharing.includes(set));
+  const notes = new Set(ends.map(({ first }) => first.stamp.note));
+  const haveSameNote = others.every(({ stamp: { note } }) => note !== undefined && notes.has(note));
   const caveats: Caveat[] = [];
   if (precedingGap) caveats.push({ kind: "precedingGap", effect: "note", gap: precedingGap });
   if (sharing.length > 0) caveats.push({ kind: "neighbours", effect: "incomplete", sets: sharing });
-  if (others.length > 0) caveats.push({ kind: "neighbours", effect: "note", sets: others });
+  if (others.length > 0) caveats.push({ kind: "neighbours", effect: "note", sets: others, haveSameNote });
   return { precedingGap, left, caveats };
 }
 

@@ -102,14 +102,15 @@ describe("What metastore undo takes back", function () {
     assert.deepEqual(await contents(), { "prod/0": "v", "prod/1": "v" });
   });
 
-  it("names the later step of a rollout, with an ID that undoes it", async () => {
+  it("counts the later step of a rollout in one line, and has its ID in JSON", async () => {
     await put("ci", "a", "BAD", "OPS-7");
     const [first] = await listedIds("--by ci");
     await put("ci", "b", "BAD", "OPS-7");
+    const { neighbours } = JSON.parse((await run(`undo ${first} --dry-run --json`)).stdout);
     const { stderr } = await run(`undo ${first} --yes`);
     assert.deepEqual(await contents(), { b: "BAD" });
-    const [, rest] = /^Not included: .*\n +(\S+) .*\n +created b$/m.exec(stderr) ?? assert.fail(stderr);
-    await run(`undo ${rest} --yes`);
+    assert.match(stderr, /^Not included: 1 other change set with the same author and note\.\nTo undo this/m);
+    await run(`undo ${neighbours[0].id} --yes`);
     assert.deepEqual(await contents(), {});
   });
 

@@ -121,7 +121,7 @@ describe("metastore undo", function () {
     assert.deepEqual(await contents(), { a: "one", b: "fixed", c: "good", e: "three" });
   });
 
-  it("undoes nothing before --since, and names the beginning of the set that it cuts off", async function () {
+  it("undoes nothing before --since, and counts the beginning of the set that it cuts off", async function () {
     skipIf(this, !PseudoTerminal.isPossible && "requires python3 to create a pseudo-terminal");
     await root.put("config/a", "BAD", { note: "long" });
     const firstMs = Date.now();
@@ -142,9 +142,10 @@ describe("metastore undo", function () {
     await terminal.shows("or earlier");
     terminal.type("\r");
     await terminal.shows("Continue?");
-    assert.match(terminal.output, /Not included: 1 other change set.*changed config\/a/s);
+    assert.match(terminal.output, /Not included: 1 other change set/);
     terminal.type("y");
     await terminal.end();
+    assert.equal(terminal.output.match(/Not included/g)?.length, 1);
     assert.deepEqual(await contents(), { a: "BAD", b: "good", c: "good" });
   });
 
@@ -271,7 +272,7 @@ describe("metastore undo", function () {
     const { revision } = await root.put("config/b", "BAD", { note: "halves" });
     assert.match(
       (await run(`undo ${revision} --yes`)).stderr,
-      /Not included: 1 other change set with the same author and note.*changed config\/a/s,
+      /Not included: 1 other change set with the same author and note/,
     );
   });
 
