@@ -408,7 +408,9 @@ describe(`The undo runbook for Kubernetes on ${isOnEtcd() ? "etcd" : "MetaStore"
       const { store, expected, command, endPod } = await scaledDown("scale");
 
       await assertHarmless(async () => {
-        await undoOnTerminal(command, 0, async (question) => assert.equal(await changeStatuses(question), 2, question));
+        await undoOnTerminal(command, 0, async (question) =>
+          assert.equal(await changeStatuses(question), 2, question),
+        );
         await endPod();
         await store.untilReplicasRun();
       });
