@@ -97,7 +97,7 @@ function remarkOf(
 ): string {
   if (label === "conflict")
     return action === label
-      ? `keeps a later change by ${laterAuthors?.join(", ") || UNKNOWN_AUTHOR}`
+      ? `keeps a later change by ${laterAuthors?.join(", ") || UNKNOWN_AUTHOR}${remark ? `; ${remark}` : ""}`
       : "keeps a change that was made after the plan was read";
   if (label === "leased") return "only the owner of a lease can write it";
   if (label === "kept") return `${isLoss ? "not undone" : "left to Kubernetes"}; ${remark}`;
