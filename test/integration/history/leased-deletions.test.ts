@@ -41,7 +41,10 @@ describe("The deletions of keys with leases", function () {
         await run("compact now --yes");
         assert.deepEqual(await listed(), sets);
         await run(`undo ${sets.map(({ id }) => id).join()} --yes`);
-        assert.deepEqual([await app.count(prefix("range/")), await app.count(prefix("cleaned/"))], [70, 1]);
+        assert.deepEqual(
+          [(await app.kv.range(prefix("range/"))).count, (await app.get("cleaned/a"))?.string()],
+          [70, "up"],
+        );
       } finally {
         app.destroy();
         await stop();
