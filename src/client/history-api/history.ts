@@ -41,7 +41,7 @@ export interface HistoryChange {
   readonly time: Date | undefined;
   /** Who made the change, when and why. It is undefined with etcd, and if the cluster did not record it. */
   readonly stamp: Stamp | undefined;
-  /** True if the put is known to have left the value and the lease as they were. Undo does not count it as a change. */
+  /** True if the cluster recorded that the put left the value and the lease as they were. etcd does not record that. */
   readonly isUnchanged?: boolean;
 }
 
@@ -117,13 +117,8 @@ async function* readHistory(
   } catch (error) {
     if (!isUnimplemented(error)) throw error;
     const history = new EtcdHistory(scope, key, options);
-    // Only the next older change shows whether a put is unchanged.
-    let newer: HistoryChange | undefined;
-    for await (const change of history.changes(revision)) {
-      if (newer !== undefined) yield repeats(newer.kv, change.kv) ? { ...newer, isUnchanged: true } : newer;
-      newer = { ...change, time: undefined, stamp: undefined };
-    }
-    if (newer !== undefined) yield newer;
+    for await (const change of history.changes(revision))
+      yield { ...change, time: undefined, stamp: undefined };
     if (history.oldestRevision > 1) yield { type: "compacted", revision: history.oldestRevision };
   }
 }
@@ -175,8 +170,4 @@ function toChange(record: ChangeRecord): HistoryChange | HistoryThinned {
   const facts = { time: stamp?.time, stamp, ...(isUnchanged(record) && { isUnchanged: true }) };
   if (record.isThinned) return { type: "thinned", revision, ...facts };
   return { type: tombstone ? "delete" : "put", revision, kv: new KeyValue(record), ...facts };
-}
-
-function repeats({ message: later }: KeyValue, { message: earlier }: KeyValue): boolean {
-  return later.version > 1 && later.value === earlier.value && later.lease === earlier.lease;
 }

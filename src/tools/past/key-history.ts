@@ -30,10 +30,20 @@ export function rangeOfKey(key: Buffer): KeyRange {
 }
 
 export async function* serverHistory(store: Namespace, key: Buffer): AsyncGenerator<Gap | HistoryEntry> {
-  for await (const item of store.history(key))
-    yield item.type === "compacted" || item.type === "gap"
-      ? toGap(item)
-      : { ...item, stamp: toJsonStamp(item.stamp) };
+  /** A put without a stamp, as on etcd. Only the next older item shows whether it is unchanged. */
+  let held: (HistoryEntry & Pick<HistoryChange, "kv">) | undefined;
+  for await (const item of store.history(key)) {
+    if (held !== undefined) yield { ...held, isUnchanged: item.type === "put" && repeats(held.kv, item.kv) };
+    held = undefined;
+    if (item.type === "compacted" || item.type === "gap") yield toGap(item);
+    else if (item.type === "put" && item.stamp === undefined) held = { ...item, stamp: {} };
+    else yield { ...item, stamp: toJsonStamp(item.stamp) };
+  }
+  if (held !== undefined) yield held;
+}
+
+function repeats({ message: later }: KeyValue, { message: earlier }: KeyValue): boolean {
+  return later.value === earlier.value && later.lease === earlier.lease;
 }
 
 export async function* recordedHistory(
