@@ -156,7 +156,7 @@ class Upgrade {
     this.#start(member, before);
     await until(() => !member.process.isRunning, "the old build rejects a migrated directory");
     await member.kill();
-    assert.match(logOf(member).slice(logged), /newer (version of )?MetaStore/);
+    assert.match(logOf(member).slice(logged), /newer (version of )?MetaStore|reads only formats up to/);
     assert.deepEqual(
       filesIn(join(member.folder, "data"), sha256),
       files,

@@ -67,6 +67,7 @@ const chunks = record<StateChunk>({
       writtenBytes: uint64.filter((value) => value > 0n),
       intactRevision: fc.integer({ min: 1 }),
       forgottenRevision: fc.integer({ min: 1 }),
+      uncomparedRevision: number,
       auth: bytes,
       appliedSequences: fc.array(
         record({
@@ -99,6 +100,7 @@ const chunks = record<StateChunk>({
         value: bytes,
         lease: int64,
         tombstone: fc.boolean(),
+        lastChange: record({ streak: number, timeMs: number, originHash: number, authorHash: number }),
         stamp: record({
           authorKind: number,
           author: bytes,
@@ -179,6 +181,7 @@ function toWire({ meta, leases, records }: StateChunk): object {
             written_bytes: String(meta.writtenBytes),
             intact_revision: String(meta.intactRevision),
             forgotten_revision: String(meta.forgottenRevision),
+            uncompared_revision: String(meta.uncomparedRevision),
             pending_voters: meta.pendingVoters.map(String),
           },
     leases: leases.map((lease) => ({
@@ -191,6 +194,15 @@ function toWire({ meta, leases, records }: StateChunk): object {
       mod_revision: String(each.modRevision),
       sub: String(each.sub),
       is_thinned: false,
+      last_change:
+        each.lastChange === undefined
+          ? null
+          : {
+              streak: String(each.lastChange.streak),
+              time_ms: String(each.lastChange.timeMs),
+              origin_hash: String(each.lastChange.originHash),
+              author_hash: String(each.lastChange.authorHash),
+            },
       create_revision: String(each.createRevision),
       version: String(each.version),
       value: toBytes(each.value),

@@ -32,6 +32,7 @@ const chunks: fc.Arbitrary<StateChunk> = fc.record({
       removed: fc.array(fc.bigInt({ min: 0n, max: 2n ** 64n - 1n })),
       pendingVoters: fc.array(fc.bigInt({ min: 0n, max: 2n ** 64n - 1n })),
       clusterVersion: count,
+      uncomparedRevision: fc.option(count, { nil: undefined }),
       timeline: fc.record(
         {
           records: fc.array(
