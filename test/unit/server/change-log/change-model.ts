@@ -6,7 +6,7 @@ import type {
   Interval,
   PageQuery,
 } from "../../../../src/history/change-files/index.ts";
-import { isRoutine, isUnchanged, lastChangeOf, streakAfter } from "../../../../src/history/index.ts";
+import { deletionCauses, isRoutine, isUnchanged, lastChangeOf, streakAfter } from "../../../../src/history/index.ts";
 import { type ByteString, EMPTY, OPEN_END } from "../../../../src/lib/bytes.ts";
 
 export type Write =
@@ -26,7 +26,8 @@ export class ChangeModel {
       for (const key of keys) {
         const previous = this.#current.get(key);
         const tombstone = write.kind === "delete";
-        const streak = tombstone ? 0 : streakAfter(previous, write, stamp);
+        const cause = tombstone && write.rangeEnd !== EMPTY && previous?.lease ? deletionCauses.range : 0;
+        const streak = tombstone ? cause : streakAfter(previous, write, stamp);
         const record = {
           key,
           modRevision,
