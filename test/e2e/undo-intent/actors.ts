@@ -1,9 +1,9 @@
-/** The people and programs that write. Each tells the ledger which changes belong to its task, and never writes a value twice. */
+/** The people and programs that write. Each tells the ledger which changes belong to its task. Only a story repeats a value. */
 
 import assert from "node:assert/strict";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { type Namespace, op } from "../../../src/client/index.ts";
+import { type Namespace, op, prefix, type RequestOp } from "../../../src/client/index.ts";
 import type { Prng } from "../../../src/lib/prng.ts";
 import { until } from "../../support/harness/polling.ts";
 import type { Program } from "../../support/harness/program.ts";
@@ -25,8 +25,9 @@ export const editedRoutineKeys = { "status/monitor": "monitor", "status/counter"
 const routineKeys = { "status/heartbeat": "scheduler", ...editedRoutineKeys };
 /** The names of the keys in a folder. There are few, so that tasks often meet on a key. */
 const names = ["0", "1", "2", "3"];
+const LEASE_SECONDS = 86_400;
 
-type Edit = readonly [key: string, value: Value];
+export type Edit = readonly [key: string, value: Value, lease?: bigint];
 
 export class Actors {
   readonly #site: Site;
@@ -57,6 +58,40 @@ export class Actors {
       task,
       keys.map((key) => [key, this.#newValue()]),
     );
+  }
+
+  /** Makes the edits in one transaction, or one after another. A function returns the task of each key. */
+  async write(
+    task: Task | ((key: string) => Task),
+    edits: readonly Edit[],
+    { isAtomic = false } = {},
+  ): Promise<void> {
+    const taskOf = typeof task === "function" ? task : () => task;
+    const { author, note } = taskOf(edits[0]![0]);
+    for (const part of isAtomic ? [edits] : edits.map((edit) => [edit]))
+      await this.#site.clientOf(author).txn({ then: part.map(requestOf) }, { note });
+    await this.#site.ledger.claim(taskOf);
+  }
+
+  /** Deletes a folder with one request, as `etcdctl del --prefix` does. */
+  async deleteRange(task: Task, folder: string): Promise<void> {
+    await this.#site.clientOf(task.author).delete(prefix(folder));
+    await this.#site.ledger.claim(() => task);
+  }
+
+  /** Writes keys with a new lease that outlives the seed, and returns that lease. */
+  async register(author: string, ...keys: string[]): Promise<bigint> {
+    const { id } = await this.#site.clientOf(author).leases.grant(LEASE_SECONDS);
+    await this.write(
+      { kind: "lease", author },
+      keys.map((key) => [key, this.#newValue(), id]),
+    );
+    return id;
+  }
+
+  async revoke(author: string, lease: bigint): Promise<void> {
+    await this.#site.clientOf(author).leases.revoke(lease);
+    await this.#site.ledger.claim(() => ({ kind: "lease", author }));
   }
 
   /** Starts a job of a random kind for which the product prints or returns an ID. */
@@ -154,7 +189,7 @@ export class Actors {
   }
 
   async #commit(task: Task, edits: readonly Edit[], scope?: Namespace): Promise<void> {
-    const then = edits.map(([key, value]) => (value === undefined ? op.delete(key) : op.put(key, value)));
+    const then = edits.map(requestOf);
     await (scope?.txn({ then }) ?? this.#site.clientOf(task.author).txn({ then }, { note: task.note }));
     await this.#site.ledger.claim(() => task);
   }
@@ -170,6 +205,10 @@ export class Actors {
   #newValue(): string {
     return `v${this.#site.ledger.revision + 1}`;
   }
+}
+
+function requestOf([key, value, lease = 0n]: Edit): RequestOp {
+  return value === undefined ? op.delete(key) : op.put(key, value, { lease });
 }
 
 function wordsOf([key, value]: Edit): string[] {

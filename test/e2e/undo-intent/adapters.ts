@@ -13,8 +13,17 @@ export interface Filter {
   readonly until?: string;
 }
 
+/** An entry as a person reads it. */
+export interface ShownSet {
+  readonly id: string;
+  /** The phrase with its verbs and counts, such as "created 1 key and deleted 20". */
+  readonly effect: string;
+  /** All of its text, which also has the author and some keys. */
+  readonly text: string;
+}
+
 export interface Listing {
-  readonly sets: readonly { readonly id: string; readonly changeCount?: number }[];
+  readonly sets: readonly ShownSet[];
   readonly busyKeys: readonly string[];
 }
 
@@ -32,6 +41,7 @@ interface Step {
 }
 
 const KEPT_EXIT_CODE = 6;
+const skips = ["conflict", "leased"];
 
 export class Cli implements Adapter {
   readonly name: string;
@@ -45,15 +55,14 @@ export class Cli implements Adapter {
   }
 
   async list(filter: Filter): Promise<Listing> {
-    const { sets, busy = [] } = await this.#site.read<{
-      sets: { id: string; counts: Record<string, number> }[];
-      busy?: { key: string }[];
-    }>(["log", ...wordsOf(filter), "--limit=0"]);
+    const words = ["log", ...wordsOf(filter), "--limit=0"];
+    const { busy = [] } = await this.#site.read<{ busy?: { key: string }[] }>(words);
+    const rows = (await this.#site.operate(words)).stdout.split("\n").filter(Boolean);
     return {
-      sets: sets.map(({ id, counts }) => ({
-        id,
-        changeCount: Object.values(counts).reduce((sum, count) => sum + count),
-      })),
+      sets: rows.map((row) => {
+        const [id = "", ...fields] = row.split("\t");
+        return { id, effect: fields.at(-1)!, text: fields.join(" ") };
+      }),
       busyKeys: keysOf(busy),
     };
   }
@@ -65,7 +74,7 @@ export class Cli implements Adapter {
   async run(command: readonly string[], overwrites: boolean): Promise<Report> {
     const site = this.#site;
     const words = overwrites ? [...command, "--overwrite"] : command;
-    const plan = overwrites ? await site.operate([...words, "--dry-run"]) : undefined;
+    const plan = await site.operate([...words, "--dry-run"]);
     await site.ledger.claim(() => undefined);
     const { exitCode, stdout, stderr } = await site.operate([...words, "--yes", "--json"], {
       isProcess: this.#isProcess,
@@ -76,7 +85,7 @@ export class Cli implements Adapter {
       ...summaryOf(changes),
       isComplete: exitCode === 0,
       undoId: undoId ?? undefined,
-      ...(plan && { planText: plan.stdout + plan.stderr }),
+      planText: plan.stdout + plan.stderr,
     };
   }
 }
@@ -90,19 +99,33 @@ export function clientAdapter(site: Site): Adapter {
       await site.ledger.claim(() => undefined);
       const { isComplete, undoId, steps } = await plan.apply();
       const { kept } = summaryOf(steps.map((step) => ({ ...step, action: step.outcome })));
-      return { ...summaryOf(plan.steps), kept, isComplete, undoId };
+      const lines = plan.steps.map((step) =>
+        [step.action, step.key, step.before, step.after, ...step.laterAuthors].join(" "),
+      );
+      const planText = [...lines, ...plan.caveats].join("\n");
+      site.log.push(planText, `complete: ${isComplete}`);
+      return { ...summaryOf(plan.steps), kept, isComplete, undoId, planText };
     },
   };
 }
 
 function summaryOf(steps: readonly Step[]): Pick<Report, "kept" | "warnings"> {
   const discarding = steps.filter(
-    ({ action, laterAuthors }) => action !== "conflict" && laterAuthors?.length,
+    ({ action, laterAuthors }) => !skips.includes(action) && laterAuthors?.length,
   );
   return {
-    kept: keysOf(steps.filter(({ action, keptAuthors }) => action === "conflict" || keptAuthors?.length)),
+    kept: keysOf(steps.filter(({ action, keptAuthors }) => skips.includes(action) || keptAuthors?.length)),
     warnings: new Map(discarding.map(({ key, laterAuthors }) => [key, laterAuthors!])),
   };
+}
+
+export type Verb = "created" | "changed" | "deleted";
+
+/** Returns how many changes an entry shows with a verb, or with any verb. A verb without a number is followed by one key. */
+export function countIn({ effect }: ShownSet, verb?: Verb): number {
+  return [...effect.toLowerCase().matchAll(/\b(created|changed|deleted) (?:([\d,]+)\b(?!\/))?/g)]
+    .filter(([, found]) => found === (verb ?? found))
+    .reduce((sum, [, , count = "1"]) => sum + Number(count.replaceAll(",", "")), 0);
 }
 
 export function wordsOf({ prefix, ...flags }: Filter): string[] {

@@ -1,5 +1,6 @@
 /** Judges lists and undos by the guarantees in `docs/concepts/guarantees.md`. It knows only the ledger and what the user was shown. */
 
+import { countIn, type ShownSet, type Verb } from "./adapters.ts";
 import { type Change, keysOf, type Ledger, type Task, textOf } from "./ledger.ts";
 
 const guarantees = {
@@ -7,6 +8,8 @@ const guarantees = {
   seen: "2. Nothing is discarded unseen",
   complete: "3. Exit code 0 means all of it",
   composes: "4. It composes",
+  accounts: "An entry accounts for its whole span",
+  intent: "The mistake is gone, and the other work stays",
   willing: "A clear request is not rejected",
 };
 
@@ -18,7 +21,7 @@ export interface Report {
   /** For each key, the authors whose changes the plan said that it would discard. */
   readonly warnings: ReadonlyMap<string, readonly string[]>;
   /** The plan as a person reads it. */
-  readonly planText?: string;
+  readonly planText: string;
   readonly undoId?: string | undefined;
 }
 
@@ -27,13 +30,29 @@ export interface Undo {
   readonly overwrites: boolean;
   readonly report: Report;
   readonly task: Task;
+  readonly rest?: Rest | undefined;
+}
+
+/** What the author of an entry has changed in its span and in the scope of its list, besides the changes of the entry. */
+export interface Rest {
+  /** The changes that other entries have. */
+  readonly listed: readonly Change[];
+  readonly unlisted: readonly Change[];
 }
 
 /** An entry of a list, with the changes that it described when it was listed. */
 export interface Entry {
   readonly id: string;
   readonly changes: readonly Change[];
+  readonly rest?: Rest;
 }
+
+export type ListedEntry = Entry & ShownSet;
+
+/** Number of keys that a plan must name. With more, it may give examples. */
+const NAMED_KEYS_MIN = 3;
+/** Number of routine writes after which anybody would call a key a heartbeat. */
+export const HEARTBEAT_WRITES = 12;
 
 export interface Verdicts {
   count(what: string): void;
@@ -72,23 +91,28 @@ export class Judge {
 
   /** Judges an undo that has just ended. */
   checkUndo(undo: Undo): void {
-    const { chosen, overwrites, report, task } = undo;
+    const { chosen, overwrites, report, task, rest } = undo;
     const keys = keysOf(chosen);
-    const strays = [...keysOf(this.#ledger.changesOf(task)), ...report.kept].filter(
-      (key) => !keys.includes(key),
-    );
+    const unlisted = keysOf(rest?.unlisted ?? []);
+    const strays = [
+      ...keysOf(this.#ledger.changesOf(task)),
+      ...report.kept.filter((key) => !unlisted.includes(key)),
+    ].filter((key) => !keys.includes(key));
     this.forbid("exact", "the undo covers keys that were not chosen", strays, chosen);
-    const fates = keys.map((key) => fateOf(this.#ledger.historyOf(key), undo));
+    this.#checkStatus(undo);
+    if (rest !== undefined) this.#checkAccount(undo, rest);
+    // Keys with leases have their own rules. Their story checks them against its intent.
+    const fates = keys
+      .filter((key) => !this.#ledger.hasHadLease(key))
+      .map((key) => fateOf(this.#ledger.historyOf(key), undo, this.#hasAuthors));
     const forbid = (guarantee: keyof typeof guarantees, problem: string, isBreach: (fate: Fate) => boolean) =>
       this.forbid(guarantee, problem, keysOf(fates.filter(isBreach)), chosen);
     forbid("exact", "the restored value precedes no chosen change", (fate) => fate.isValueForeign);
     forbid(
       "complete",
       "a chosen change remains without notice",
-      ({ remains, isKept }) => remains && (report.isComplete || !isKept),
-    );
-    forbid("complete", "the status contradicts the kept keys", () =>
-      report.isComplete ? report.kept.length > 0 : report.kept.length === 0 && !chosen[0]?.task.isBorrowed,
+      ({ key, remains, isKept }) =>
+        remains && !this.#isRewritten(key, chosen) && (report.isComplete || !isKept),
     );
     // If older work has reversed a chosen change, the two interleave on that key, for which guarantee 4 requires a conflict.
     const wasAtWork = ({ author, note }: Task) =>
@@ -117,14 +141,116 @@ export class Judge {
       authorsOf(discarded).some((author) => !namedFor(key).includes(author)),
     );
     forbid("seen", "the plan's text omits the author of a discarded change", ({ discarded }) =>
-      authorsOf(discarded).some((author) => report.planText?.includes(author) === false),
+      authorsOf(discarded).some((author) => !report.planText.includes(author)),
     );
     forbid("seen", "the plan blames the wrong author", ({ key, others }) =>
       namedFor(key).some((author) => !authorsOf(others).includes(author)),
     );
   }
 
-  /** Judges a list. `wanted` has the changes that its filter asks for, apart from those that it has folded as busy. */
+  /** The status must say whether the user has something to do. */
+  #checkStatus({ chosen, report, rest }: Undo): void {
+    const left = [...report.kept, ...keysOf(rest?.unlisted ?? [])];
+    const open = report.kept.filter((key) => !this.#isRewritten(key, chosen));
+    this.forbid(
+      "complete",
+      "a key is kept, but the status is complete",
+      report.isComplete ? open : [],
+      chosen,
+    );
+    const isHealed = (key: string) =>
+      this.#isRewritten(key, [...chosen, ...(rest?.unlisted ?? [])]) &&
+      this.#ledger.historyOf(key).filter(({ task }) => task.kind === "routine" || task.kind === "lease")
+        .length >= HEARTBEAT_WRITES;
+    const isNeedless = !report.isComplete && left.every(isHealed) && !chosen[0]?.task.isBorrowed;
+    const keys = isNeedless ? [...left, ...keysOf(chosen)] : [];
+    this.forbid("willing", "the status is incomplete, although there is nothing to do", keys, chosen);
+  }
+
+  /** Returns whether the program that owns a key has written it since some changes. */
+  #isRewritten(key: string, changes: readonly Change[]): boolean {
+    const latest = this.#ledger.historyOf(key).at(-1)!;
+    return (
+      ["routine", "lease"].includes(latest.task.kind) &&
+      latest.after !== undefined &&
+      !changes.includes(latest)
+    );
+  }
+
+  #checkAccount({ chosen, report: { planText } }: Undo, { listed, unlisted }: Rest): void {
+    const keys = keysOf(unlisted);
+    const unnamed = keys.filter((key) => !planText.includes(key));
+    const isNamed = keys.length - unnamed.length >= Math.min(keys.length, NAMED_KEYS_MIN);
+    this.forbid(
+      "accounts",
+      "the plan does not say that an unlisted change stays",
+      isNamed ? [] : unnamed,
+      chosen,
+    );
+    const mentionCount = planText.match(/\d+ other change sets?\b/g)?.length ?? 0;
+    const unmentioned = mentionCount === 0 ? listed.filter(({ key }) => !planText.includes(key)) : [];
+    this.forbid(
+      "accounts",
+      "the plan does not say that another set in its span stays",
+      keysOf(unmentioned),
+      chosen,
+    );
+    this.forbid(
+      "willing",
+      "the plan counts other sets twice",
+      mentionCount > 1 ? keysOf(chosen) : [],
+      chosen,
+    );
+    if (keys.length > 0) this.#verdicts.count(`undos that leave an unlisted change: ${this.#adapter}`);
+  }
+
+  /** Judges what an entry shows, and what it joins. */
+  checkEntry(entry: ListedEntry): void {
+    const { id, effect, changes } = entry;
+    const keys = keysOf(changes);
+    const histories = keys.map((key) => changes.filter((change) => change.key === key));
+    const unsaid = histories.filter((history) => {
+      const verbs = new Set(history.map(verbOf));
+      return verbs.size === 1 && countIn(entry, verbOf(history[0]!)) === 0;
+    });
+    this.forbid("exact", `the entry ${id} lacks a verb in "${effect}"`, keysOf(unsaid.flat()), changes);
+    // A key that has several changes may count once, or not at all if they cancel out.
+    const count = countIn(entry);
+    const isWrong = count > changes.length || count < histories.filter(({ length }) => length === 1).length;
+    this.forbid(
+      "exact",
+      `the entry ${id} has ${changes.length} changes, but shows "${effect}"`,
+      isWrong ? keys : [],
+      changes,
+    );
+    const noise = changes.filter(
+      ({ task, after }) => task.kind === "lease" && (after !== undefined || this.#hasAuthors),
+    );
+    this.forbid("exact", `the entry ${id} has the upkeep of a lease`, keysOf(noise), changes);
+    const isPureDeletion = ({ revision }: Change) =>
+      this.#ledger.changes.every((change) => change.revision !== revision || change.after === undefined);
+    const undone = histories.filter((history) =>
+      history.slice(1).some((change) => change.task.kind === "plain" && isPureDeletion(change)),
+    );
+    this.forbid(
+      "exact",
+      `the entry ${id} joins a deletion to the writes before it`,
+      keysOf(undone.flat()),
+      changes,
+    );
+    const { task } = changes[0] ?? {};
+    // A script or a program gets its ID before it writes, so that ID has no end.
+    if (!this.#hasAuthors || task?.id === undefined || ["script", "program"].includes(task.kind)) return;
+    const hasOtherId = this.#ledger.changesOf(task).length === changes.length && id.split("@")[0] !== task.id;
+    this.forbid(
+      "willing",
+      `the entry ${id} has not the printed ID ${task.id}`,
+      hasOtherId ? keys : [],
+      changes,
+    );
+  }
+
+  /** Judges a list. `wanted` has the changes that its filter asks for, apart from busy writes and the upkeep of leases. */
   checkList(entries: readonly Entry[], wanted: readonly Change[]): void {
     const listed = new Set(entries.flatMap(({ changes }) => changes));
     this.forbid(
@@ -136,7 +262,7 @@ export class Judge {
     if (!this.#hasAuthors) return;
     for (const { id, changes } of entries) {
       // Only the actor knows where a plain task ends, so an entry may join or split such tasks.
-      const job = changes.find(({ task }) => task.kind !== "plain" && task.kind !== "routine")?.task;
+      const job = changes.find(({ task }) => !["plain", "routine", "lease"].includes(task.kind))?.task;
       if (job === undefined) continue;
       const others = changes.filter(({ task }) => task !== job);
       this.forbid("exact", `the entry ${id} joins a job to other work`, keysOf(others), changes);
@@ -155,10 +281,14 @@ export class Judge {
   }
 }
 
+function verbOf({ before, after }: Change): Verb {
+  return after === undefined ? "deleted" : before === undefined ? "created" : "changed";
+}
+
 type Fate = ReturnType<typeof fateOf>;
 
 /** Returns what an undo has done to one chosen key, given all changes of that key. */
-function fateOf(all: readonly Change[], { chosen, report, task }: Undo) {
+function fateOf(all: readonly Change[], { chosen, report, task }: Undo, hasAuthors: boolean) {
   const mine = all.filter((change) => chosen.includes(change));
   const [first, last] = [mine[0]!, mine.at(-1)!];
   const history = all.slice(all.indexOf(first));
@@ -172,12 +302,26 @@ function fateOf(all: readonly Change[], { chosen, report, task }: Undo) {
   const isDeletedTwice =
     others.some(({ after, task }) => after === undefined && task.kind !== "undo") &&
     mine.some(({ after }) => after === undefined);
+  // The later changes that no undo has taken back. etcd records no undos, so only the final state counts there.
+  const standing = others.filter(
+    (change) =>
+      hasAuthors &&
+      change.revision > last.revision &&
+      change.task.kind !== "undo" &&
+      !others.some(
+        ({ revision, task: { request } }) =>
+          revision > change.revision && (request?.overwrites || request?.chosen.includes(change)),
+      ),
+  );
+  const isWritten = history.length > earlier.length;
   return {
     key: first.key,
     others,
     isKept: report.kept.includes(first.key),
     isClear:
-      isUnbroken && (latest.after === first.before || (latest.after === last.after && !isDeletedTwice)),
+      isUnbroken &&
+      (latest.after === first.before ||
+        (latest.after === last.after && !isDeletedTwice && standing.length === 0)),
     reversers:
       latest.after === first.before && !hasNoEffect
         ? others.map(({ task }) => task).filter(({ kind }) => kind !== "undo")
@@ -186,7 +330,10 @@ function fateOf(all: readonly Change[], { chosen, report, task }: Undo) {
       .slice(earlier.length)
       .some(({ after }) => mine.every(({ before }) => before !== after)),
     remains: !hasNoEffect && lineage.some((change) => mine.includes(change)),
-    discarded: lineageOf(earlier).filter((change) => others.includes(change) && !lineage.includes(change)),
+    discarded: [
+      ...lineageOf(earlier).filter((change) => others.includes(change) && !lineage.includes(change)),
+      ...(isWritten ? standing.slice(-1) : []),
+    ],
   };
 }
 

@@ -3,8 +3,17 @@
 import assert from "node:assert/strict";
 import type { Prng } from "../../../src/lib/prng.ts";
 import { pick } from "../undo/scenario.ts";
-import { type Adapter, Cli, clientAdapter, type Filter, wordsOf } from "./adapters.ts";
-import { type Entry, isInterleaved, Judge, type Report, type Undo, type Verdicts } from "./judge.ts";
+import { type Adapter, Cli, clientAdapter, countIn, type Filter, type Verb, wordsOf } from "./adapters.ts";
+import {
+  type Entry,
+  isInterleaved,
+  Judge,
+  type ListedEntry,
+  type Report,
+  type Rest,
+  type Undo,
+  type Verdicts,
+} from "./judge.ts";
 import { type Change, keysOf, type Task } from "./ledger.ts";
 import { OPERATOR, type Site } from "./site.ts";
 import type { WebConsole } from "./web-console.ts";
@@ -14,9 +23,19 @@ interface Revisions {
 }
 
 interface List {
-  readonly entries: readonly Entry[];
+  readonly entries: readonly ListedEntry[];
   readonly busyKeys: readonly string[];
   readonly source: Adapter;
+}
+
+/** What a person knows about a mistake before reading the list. */
+export interface Suspicion {
+  readonly author: string;
+  readonly verb: Verb;
+  /** The keys that are wrong. */
+  readonly keys: readonly string[];
+  /** The number of later changes of these keys with that verb. A person needs it only if the list has no authors. */
+  readonly laterCount?: number;
 }
 
 /** Number of changes below which a key must not be listed as busy. */
@@ -59,12 +78,37 @@ export class Operator {
       : this.undoRevisions(last.revision, last.revision, overwrites);
   }
 
-  undoId({ id, changes }: Entry, overwrites = false, cli = this.#cli): Promise<Undo> {
+  /** Undoes the newest entries whose author, verb and keys fit a suspicion, until their counts add up to the wrong keys. */
+  async undoSuspected(prefix: string, suspicion: Suspicion, overwrites = false): Promise<Undo[]> {
+    const { author, verb, keys, laterCount = 0 } = suspicion;
+    const { isEtcd } = this.#site;
+    const list = await this.list({ prefix });
+    const fitting = list.entries.filter((entry) => {
+      const words = entry.text.split(/[\s,]+/);
+      return (
+        (isEtcd || words.includes(author)) &&
+        countIn(entry, verb) > 0 &&
+        keys.some((key) => words.includes(key))
+      );
+    });
+    const undos: Undo[] = [];
+    let count = 0;
+    for (const entry of fitting.slice(isEtcd ? laterCount : 0)) {
+      if (count >= keys.length) break;
+      count += countIn(entry, verb);
+      undos.push(await this.undoEntry(list, entry, overwrites));
+    }
+    const problem = `the list shows only ${count} of the ${keys.length} keys that ${author} ${verb}`;
+    this.judgeOf(list.source).forbid("intent", problem, count < keys.length ? keys : [], []);
+    return undos;
+  }
+
+  undoId({ id, changes, rest }: Entry, overwrites = false, cli = this.#cli): Promise<Undo> {
     const site = this.#site;
     // The client cannot read a recorder's directory.
     const isReadable = !site.isEtcd || changes.every(({ revision }) => revision > site.compactRevision);
     const adapter = this.#prng.below(2) === 0 && isReadable ? clientAdapter(site) : cli;
-    return this.#undo(adapter, changes, overwrites, () => adapter.undo(id, overwrites));
+    return this.#undo(adapter, changes, overwrites, () => adapter.undo(id, overwrites), rest);
   }
 
   undoRevisions(from: number, to: number, overwrites = false): Promise<Undo> {
@@ -75,7 +119,7 @@ export class Operator {
   /** Undoes an entry of the latest list, in the console that shows it or by its ID without the list's filter. */
   undoEntry({ source }: List, entry: Entry, overwrites = false): Promise<Undo> {
     if (this.#prng.below(5) === 0 || source !== this.#console) return this.undoId(entry, overwrites);
-    return this.#undo(source, entry.changes, overwrites, () => source.undo(entry.id, overwrites));
+    return this.#undo(source, entry.changes, overwrites, () => source.undo(entry.id, overwrites), entry.rest);
   }
 
   /** Undoes everything that matches a filter, or with `within`, the matching part of an entry. */
@@ -98,7 +142,7 @@ export class Operator {
     // Without a prefix, the list is too long to spend a dialog or a process on each entry.
     const list = await this.list(filter, filter.prefix === undefined ? this.#cli : undefined);
     const { entries, busyKeys, source } = list;
-    const excused = [...busyKeys];
+    const excused = [...busyKeys, ...keysOf(changes).filter((key) => this.#site.ledger.hasHadLease(key))];
     for (const entry of entries) {
       const { report } = await (source === this.#console
         ? this.undoEntry(list, entry)
@@ -142,14 +186,18 @@ export class Operator {
     const judge = this.judgeOf(source);
     const wanted = new Set(await this.#select(filter));
     const { sets, busyKeys } = await source.list(filter);
-    const entries: Entry[] = [];
-    for (const { id, changeCount } of sets) {
+    const found: ListedEntry[] = [];
+    for (const set of sets) {
+      const { id } = set;
       const { revisions } = await this.#site.read<Revisions>(["log", id, "--keys"]);
-      const all = revisions
+      const named = revisions
         .toReversed()
-        .flatMap(({ revision, changes }) =>
-          changes.map(({ key }) => ledger.historyOf(key).find((change) => change.revision === revision)!),
-        );
+        .flatMap(({ revision, changes }) => changes.map(({ key }) => ({ key, revision })));
+      const changeAt = ({ key, revision }: (typeof named)[number]) =>
+        ledger.historyOf(key).find((change) => change.revision === revision);
+      const unchanged = named.filter((each) => changeAt(each) === undefined);
+      judge.forbid("exact", `the entry ${id} has a put that changed nothing`, keysOf(unchanged), []);
+      const all = named.flatMap((each) => changeAt(each) ?? []);
       const changes = all.filter((change) => wanted.has(change));
       judge.forbid(
         "exact",
@@ -157,15 +205,11 @@ export class Operator {
         keysOf(all.filter((change) => !wanted.has(change))),
         changes,
       );
-      if (changeCount !== undefined && changeCount !== all.length)
-        judge.forbid(
-          "exact",
-          `the entry ${id} shows ${changeCount} of ${all.length} changes`,
-          keysOf(all),
-          all,
-        );
-      entries.push({ id, changes });
+      judge.checkEntry({ ...set, changes: all });
+      found.push({ ...set, changes });
     }
+    const listed = new Set(found.flatMap(({ changes }) => changes));
+    const entries = found.map((entry) => ({ ...entry, rest: this.#restOf(entry, [...wanted], listed) }));
     judge.forbid(
       "composes",
       "the list folds a quiet key",
@@ -175,11 +219,30 @@ export class Operator {
     // Without authors, nothing distinguishes a person's write to a busy key from a routine one.
     const mayBeFolded = ({ key, after, task }: Change) =>
       busyKeys.includes(key) && after !== undefined && (task.kind === "routine" || this.#site.isEtcd);
+    const isUpkeep = ({ task, lease }: Change) => task.kind === "lease" || lease !== 0n;
     judge.checkList(
       entries,
-      [...wanted].filter((change) => !mayBeFolded(change)),
+      [...wanted].filter((change) => !mayBeFolded(change) && !isUpkeep(change)),
     );
     return { entries, busyKeys, source };
+  }
+
+  /** On etcd, an entry is one revision, which has one author. */
+  #restOf({ changes }: Entry, scope: readonly Change[], listed: ReadonlySet<Change>): Rest {
+    const [first, last] = [changes[0], changes.at(-1)];
+    const rest = scope.filter(
+      (change) =>
+        change.task.author === first?.task.author &&
+        change.revision >= first.revision &&
+        change.revision <= last!.revision &&
+        !changes.includes(change) &&
+        // A put of a key with a lease is noise.
+        change.lease === 0n,
+    );
+    return {
+      listed: rest.filter((change) => listed.has(change)),
+      unlisted: rest.filter((change) => !listed.has(change)),
+    };
   }
 
   /** Returns the time that the product prints for each revision under a prefix. */
@@ -214,18 +277,20 @@ export class Operator {
     chosen: readonly Change[],
     overwrites: boolean,
     run: () => Promise<Report>,
+    rest?: Rest,
   ): Promise<Undo> {
     const site = this.#site;
     const judge = this.judgeOf(adapter);
     const previous = site.ledger.changes.at(-1)!.task;
     const isRegret =
       previous.kind === "undo" && chosen.length > 0 && chosen.every(({ task }) => task === previous);
-    const task: Task = { kind: "undo", author: OPERATOR };
+    const task: Task = { kind: "undo", author: OPERATOR, request: { chosen, overwrites } };
     const report = await run().finally(() => site.ledger.claim(() => task));
     task.id = report.undoId;
-    const undo = { chosen, overwrites, report, task };
+    const undo = { chosen, overwrites, report, task, rest };
     judge.checkUndo(undo);
-    if (isRegret) judge.checkRestored("undoing an undo does not restore the state before it", chosen);
+    const leased = keysOf(chosen).filter((key) => site.ledger.hasHadLease(key));
+    if (isRegret) judge.checkRestored("undoing an undo does not restore the state before it", chosen, leased);
     this.#verdicts.count(`undos: ${adapter.name}`);
     if (chosen.some(({ revision }) => revision <= site.compactRevision))
       this.#verdicts.count(`undos of compacted changes: ${adapter.name}`);

@@ -17,7 +17,9 @@ export type Store = (typeof stores)[number];
 export const OPERATOR = "root";
 export const PASSWORD = "secret";
 export const TIMEOUT_MS = 120_000;
-const users = [OPERATOR, "installer", "deploy", "alice", "bob", "mallory", "scheduler", "monitor"];
+/** The flag with which a command reads only what etcd itself has kept. */
+export const NO_RECORDER = "--changes=";
+const users = [OPERATOR, "installer", "deploy", "alice", "bob", "mallory", "scheduler", "monitor", "sync"];
 
 export class Site {
   readonly folder: string;
@@ -90,7 +92,10 @@ export class Site {
 
   /** Runs a command of the operator that reads the history, by default as a line of a batch. */
   async operate(words: readonly string[], { isProcess = false } = {}): Promise<CommandResult> {
-    const all = this.recorder === undefined ? words : [...words, "--changes", this.recorder.path];
+    const all =
+      this.recorder === undefined || words.includes(NO_RECORDER)
+        ? words
+        : [...words, "--changes", this.recorder.path];
     if (isProcess) return this.resultOf(this.spawn(OPERATOR, all));
     this.log.push(`batch> ${all.join(" ")}`);
     return this.#logged(await this.#batch.run(all.map((word) => `'${word}'`).join(" ")));

@@ -27,11 +27,11 @@ export type SlowStory = (scene: Scene) => Promise<() => Promise<void>>;
 const USAGE_EXIT_CODE = 2;
 const GAP_EXIT_CODE = 8;
 
-const isHeads = (prng: Prng) => prng.below(2) === 0;
+export const isHeads = (prng: Prng) => prng.below(2) === 0;
 const drawNote = (prng: Prng) => pick(prng, ["release", undefined]);
 
 /** Makes the routine writes, and sometimes compacts. */
-async function passTime({ site, prng, actors }: Scene): Promise<void> {
+export async function passTime({ site, prng, actors }: Scene): Promise<void> {
   await actors.beat();
   if (prng.below(3) === 0) await site.compact();
 }

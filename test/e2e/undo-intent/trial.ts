@@ -4,6 +4,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { crc32 } from "../../../src/lib/hash/crc32.ts";
 import { createPrng } from "../../../src/lib/prng.ts";
 import { Actors } from "./actors.ts";
+import { incidents, slowIncidents } from "./incidents.ts";
 import { Operator } from "./operator.ts";
 import type { Site } from "./site.ts";
 import {
@@ -43,10 +44,10 @@ export class Trial {
     const actors = new Actors(site, prng);
     await actors.warmUp();
     const endings = new Map<string, () => Promise<void>>();
-    for (const [name, story] of Object.entries(slowStories))
+    for (const [name, story] of Object.entries({ ...slowStories, ...slowIncidents }))
       await this.#begin(name, async (scene) => endings.set(name, await story(scene)));
     const pauseEndMs = performance.now() + PAUSE_MS;
-    const stories = Object.entries({ ...commonStories, ...(!site.isEtcd && metastoreStories) });
+    const stories = Object.entries({ ...commonStories, ...incidents, ...(!site.isEtcd && metastoreStories) });
     while (stories.length > 0) await this.#begin(...stories.splice(prng.below(stories.length), 1)[0]!);
     while (endings.size > 0 && performance.now() < pauseEndMs)
       await Promise.all([actors.beat(), sleep(1_000)]);

@@ -47,10 +47,12 @@ export class WebConsole implements Adapter {
     this.#site.log.push(`console: ${page.url()}`, await page.innerText(".changes"));
     const ids = await page.locator("article .change-set-id").allInnerTexts();
     const effects = await page.locator("article .change-set-heading strong").allInnerTexts();
+    const texts = await page.locator("article:has(.change-set-id)").allInnerTexts();
     return {
       sets: ids.map((text, index) => ({
         id: text.replace("ID ", ""),
-        changeCount: changeCountIn(effects[index]!),
+        effect: effects[index]!,
+        text: texts[index]!,
       })),
       busyKeys: await page.locator(".busy-keys summary .key-text").allInnerTexts(),
     };
@@ -88,14 +90,6 @@ export class WebConsole implements Adapter {
   close(): Promise<void> {
     return this.#page.close();
   }
-}
-
-/** Reads a text such as "Created 1 key and changed 3" or "Made 4 changes to 2 keys". */
-function changeCountIn(effect: string): number {
-  return effect
-    .split(" to ")[0]!
-    .match(/\d+/g)!
-    .reduce((sum, count) => sum + Number(count), 0);
 }
 
 /** Returns the keys under the headings that match `remark`, each with the authors that the pattern captures. */
