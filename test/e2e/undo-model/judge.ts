@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { countFields, type Report } from "../undo/judge.ts";
-import { type Change, commandOrigin, expiryOrigin, isSame, type Model, type State } from "./model.ts";
+import { type Change, commandOrigin, expiryOrigin, isReal, isSame, type Model, type State } from "./model.ts";
 import { needsThinnedValue, type Result } from "./site.ts";
 
 export interface RevertReport extends Report {
@@ -128,7 +128,7 @@ function judgeThinned(stderr: string, { model, selected, count }: Evidence): voi
 
 function judgeKey(key: string, action: string, evidence: Evidence): Run {
   const { model, selected, startRevision, leases } = evidence;
-  const all = model.changesOf(key);
+  const all = model.changesOf(key).filter(isReal);
   const check = (isTrue: boolean, problem: string): void => {
     if (isTrue) return;
     const lines = all.map((change) => {
@@ -202,19 +202,21 @@ function skipsFor(changes: readonly Change[], { model, selected, isEntry }: Evid
 }
 
 /**
- * Returns the last run in the changes of one key. If a missing key was created and then deleted by its creator or by an undo, the run
- * depends on what belongs together. Both runs are then returned, and `undo-intent` checks the choice between them.
+ * Returns the last run in the changes of one key. If the key has returned to the result after an undo, or between two selected changes,
+ * the run depends on what belongs together. Both runs are then returned, and `undo-intent` checks the choice between them.
  */
 function lastRuns(changes: readonly Change[], { model, selected }: Evidence): Run[] {
   const start = changes.findIndex((change) => selected.has(change));
   const initial = changes[start]!.before;
-  let creator: string | undefined;
+  let hasUndo = false;
+  const isContinued = ({ revision }: Change) =>
+    changes.some((each) => selected.has(each) && each.revision > revision);
   let runs: Run[] = [{ initial, wanted: initial, result: initial, isStanding: true, authors: [] }];
   let hasOtherWrite = false;
   for (const change of changes.slice(start)) {
     const { before, after } = change;
     const origin = model.originOf(change);
-    if (before === undefined) creator = origin.author;
+    if (selected.has(change)) hasUndo = false;
     runs = runs.flatMap((run) => {
       if (selected.has(change) || (origin === expiryOrigin && run.isStanding)) {
         const { wanted, authors } = run.isStanding ? run : { wanted: before, authors: [] };
@@ -230,12 +232,11 @@ function lastRuns(changes: readonly Change[], { model, selected }: Evidence): Ru
           ? [continued, { ...run, isStanding: false }]
           : continued;
       }
+      // A return to the result is a conflict too, unless the changes since then have been undone.
+      hasUndo ||= origin === commandOrigin;
       const isBack = isSame(after, run.result);
-      const isOpen = isBack && after === undefined && [commandOrigin.author, creator].includes(origin.author);
-      return (isOpen ? [true, false] : [isBack && after !== undefined]).map((isStanding) => ({
-        ...run,
-        isStanding,
-      }));
+      const isOpen = isBack && (hasUndo || isContinued(change));
+      return (isOpen ? [true, false] : [false]).map((isStanding) => ({ ...run, isStanding }));
     });
     hasOtherWrite = !selected.has(change) && (hasOtherWrite || origin !== expiryOrigin);
     runs = [...new Map(runs.map((run) => [JSON.stringify(run), run])).values()];

@@ -98,6 +98,11 @@ export class Trial {
     await chosen.put("protected/between", "mistake");
     await other.put("protected/between", "edit");
     await chosen.put("protected/between", "second mistake");
+    await chosen.put("protected/repeated", "mistake");
+    await other.put("protected/repeated", "edit");
+    await other.put("protected/repeated", "mistake");
+    await chosen.put("protected/unchanged", "mistake");
+    await other.put("protected/unchanged", "mistake");
     await chosen.hold("protected/held");
     await this.#checkRevert(this.#site.home, { prefixes: ["protected/"], by: [chosen.name] });
   }
