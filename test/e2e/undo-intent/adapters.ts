@@ -119,13 +119,16 @@ function summaryOf(steps: readonly Step[]): Pick<Report, "kept" | "warnings"> {
   };
 }
 
-export type Verb = "created" | "changed" | "deleted";
+export const verbs = ["created", "changed", "deleted"] as const;
+export type Verb = (typeof verbs)[number];
 
-/** Returns how many changes an entry shows with a verb, or with any verb. A verb without a number is followed by one key. */
-export function countIn({ effect }: ShownSet, verb?: Verb): number {
-  return [...effect.toLowerCase().matchAll(/\b(created|changed|deleted) (?:([\d,]+)\b(?!\/))?/g)]
-    .filter(([, found]) => found === (verb ?? found))
-    .reduce((sum, [, , count = "1"]) => sum + Number(count.replaceAll(",", "")), 0);
+/** Returns how many changes an entry shows with a verb, as in "deleted 2 keys", "(2 deleted)" or "deleted KEY". */
+export function countIn({ effect }: ShownSet, verb: Verb): number {
+  const pattern = new RegExp(`[( ](\\d+) ${verb}\\b|\\b${verb} (\\d+)?`, "gi");
+  return [...effect.matchAll(pattern)].reduce(
+    (sum, [, before, after]) => sum + Number(before ?? after ?? 1),
+    0,
+  );
 }
 
 export function wordsOf({ prefix, ...flags }: Filter): string[] {

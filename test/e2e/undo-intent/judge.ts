@@ -1,6 +1,6 @@
 /** Judges lists and undos by the guarantees in `docs/concepts/guarantees.md`. It knows only the ledger and what the user was shown. */
 
-import { countIn, type ShownSet, type Verb } from "./adapters.ts";
+import { countIn, type ShownSet, type Verb, verbs } from "./adapters.ts";
 import { type Change, keysOf, type Ledger, type Task, textOf } from "./ledger.ts";
 
 const guarantees = {
@@ -209,20 +209,11 @@ export class Judge {
     const { id, effect, changes } = entry;
     const keys = keysOf(changes);
     const histories = keys.map((key) => changes.filter((change) => change.key === key));
-    const unsaid = histories.filter((history) => {
-      const verbs = new Set(history.map(verbOf));
-      return verbs.size === 1 && countIn(entry, verbOf(history[0]!)) === 0;
-    });
-    this.forbid("exact", `the entry ${id} lacks a verb in "${effect}"`, keysOf(unsaid.flat()), changes);
-    // A key that has several changes may count once, or not at all if they cancel out.
-    const count = countIn(entry);
-    const isWrong = count > changes.length || count < histories.filter(({ length }) => length === 1).length;
-    this.forbid(
-      "exact",
-      `the entry ${id} has ${changes.length} changes, but shows "${effect}"`,
-      isWrong ? keys : [],
-      changes,
-    );
+    for (const verb of verbs) {
+      const { length } = changes.filter((change) => verbOf(change) === verb);
+      const problem = `the entry ${id} shows "${effect}" for ${length} ${verb}`;
+      this.forbid("exact", problem, countIn(entry, verb) === length ? [] : keys, changes);
+    }
     const noise = changes.filter(
       ({ task, after }) => task.kind === "lease" && (after !== undefined || this.#hasAuthors),
     );
