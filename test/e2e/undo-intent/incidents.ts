@@ -16,6 +16,8 @@ import { isHeads, passTime, type Scene, type SlowStory, type Story } from "./sto
 type State = Map<string, readonly [value: Value, lease: bigint]>;
 
 const [ON, OFF] = ["enabled", "disabled"];
+/** Number of rounds after which a job is recognisable even without times and authors. */
+const MANY_ROUNDS = 30;
 
 export const incidents: Record<string, Story> = {
   async "cleanup with leases"(scene) {
@@ -129,9 +131,9 @@ export const slowIncidents: Record<string, SlowStory> = {
     };
 
     const from = site.ledger.revision + 1;
-    const roundCount = pick(prng, [2, HEARTBEAT_WRITES + 2, HEARTBEAT_WRITES + 2]);
+    const roundCount = pick(prng, [2, HEARTBEAT_WRITES, MANY_ROUNDS]);
     for (let round = 0; round < roundCount; round++) await runRound();
-    if (site.isEtcd && roundCount > HEARTBEAT_WRITES) {
+    if (site.isEtcd && roundCount === MANY_ROUNDS) {
       const { busy } = await site.read<{ busy: { key: string }[] }>([
         "log",
         area,

@@ -105,7 +105,6 @@ export class Model {
       const origin = this.originOf(change);
       const isMatch = (pattern: string) => new RegExp(`^${pattern.replaceAll("*", ".*")}$`).test(key);
       return (
-        isReal(change) &&
         (prefixes.length === 0 || prefixes.some((prefix) => key.startsWith(prefix))) &&
         (match?.some(isMatch) ?? true) &&
         !exclude?.some(isMatch) &&
@@ -135,7 +134,7 @@ export function byKey(left: { readonly key: string }, right: { readonly key: str
   return Number(left.key > right.key) - Number(left.key < right.key);
 }
 
-/** Returns false for a put that has left the value and the lease as they were. Only `history` shows such a put. */
+/** Returns false for a put that has left the value and the lease as they were. Undo ignores such a put. */
 export function isReal({ before, after }: Change): boolean {
   return !isSame(before, after);
 }

@@ -14,6 +14,7 @@ import {
   byKey,
   type Change,
   commandOrigin,
+  isReal,
   isSame,
   JOB_PREFIX,
   lastChanges,
@@ -480,14 +481,14 @@ export class Trial {
     const readLeases = async () => new Set((await site.root.leases.list()).map((id) => id.toString(16)));
     const aliveBefore = await readLeases();
     const startRevision = await site.settle();
-    const selected = select();
+    const selected = select().filter(isReal);
     const line = `${command} --yes -m ${commandOrigin.note}`;
     const result = await this.#disturb(() => site.run<RevertReport>(member, line), writers);
     const leases = [aliveBefore, await readLeases()] as const;
     judgeRevert(result, {
       model,
       selected: new Set(selected),
-      doubtful: selection ? model.selectJustBefore(selection) : [],
+      doubtful: selection ? model.selectJustBefore(selection).filter(isReal) : [],
       startRevision,
       leases,
       isEntry,
