@@ -2,7 +2,16 @@
 
 import assert from "node:assert/strict";
 import { countFields, type Report } from "../undo/judge.ts";
-import { type Change, commandOrigin, expiryOrigin, isReal, isSame, type Model, type State } from "./model.ts";
+import {
+  type Change,
+  commandOrigin,
+  expiryOrigin,
+  isReal,
+  isSame,
+  JOB_PREFIX,
+  type Model,
+  type State,
+} from "./model.ts";
 import { needsThinnedValue, type Result } from "./site.ts";
 
 export interface RevertReport extends Report {
@@ -81,11 +90,12 @@ export function judgeRevert(result: Result<RevertReport>, evidence: Evidence): v
   const isNamed = ({ revision }: Change) =>
     edge !== undefined && revision >= edge.from && revision <= edge.to;
   assert.ok(edge === undefined || evidence.doubtful.some(isNamed), "no change is in the second of --since");
-  assert.equal(
-    exitCode,
-    edge || report.conflicts + report.leased + partial.length > 0 ? 6 : 0,
-    "the exit code",
-  );
+  const skipped = [...keys].filter((key) => ["conflict", "leased"].includes(actionOf(key)));
+  const hasWork =
+    edge || partial.length > 0 || skipped.some((key) => !mayNeedNothing(key, runs.get(key)!, evidence));
+  // The owner's write can race with the command. `undo-intent` requires exit code 0 if it precedes the command.
+  const exitCodes = hasWork ? [6] : skipped.length > 0 ? [0, 6] : [0];
+  assert.ok(exitCodes.includes(exitCode), `the exit code is ${exitCode}, with the skipped keys [${skipped}]`);
   assert.deepEqual(
     [report.fromRevision, report.toRevision, report.revision],
     [[...selected][0]!.revision, [...selected].at(-1)!.revision, writes.at(-1)?.revision ?? null],
@@ -115,12 +125,33 @@ export function judgeRevert(result: Result<RevertReport>, evidence: Evidence): v
   if (writes[0]?.revision !== writes.at(-1)?.revision) evidence.count("revert: several transactions");
 }
 
+/** Returns whether a skipped key is a lock whose holder is gone, or a heartbeat or registration that its owner has written again. */
+function mayNeedNothing(
+  key: string,
+  { initial, wanted }: Run,
+  { model, selected, leases }: Evidence,
+): boolean {
+  const hasLostHolder = hasLease(wanted) && !leases[1].has(wanted!.lease);
+  if (key.startsWith("locks/")) return hasLostHolder;
+  const changes = model.changesOf(key);
+  const version = changes.find(({ revision }) => revision === initial?.modRevision);
+  const owner =
+    version && (hasLease(initial) || key.startsWith(JOB_PREFIX)) && model.originOf(version).author;
+  return changes
+    .slice(changes.findLastIndex((change) => selected.has(change)) + 1)
+    .some(
+      (change) =>
+        change.after &&
+        (model.originOf(change).author === owner || (hasLostHolder && hasLease(change.after))),
+    );
+}
+
 /** The command may fail only by naming a key whose selected changes begin within a loop. */
 function judgeThinned(stderr: string, { model, selected, count }: Evidence): void {
   const revisions = new Set([...selected].map(({ revision }) => revision));
   const isCause = ({ key, before }: Change) =>
     stderr.includes(key) &&
-    model.isWithinLoop(key, before?.modRevision) &&
+    model.mayBeThinned(key, before?.modRevision) &&
     !revisions.has(before!.modRevision);
   assert.ok([...selected].some(isCause), `no value from within a loop is needed: ${stderr}`);
   count("revert: names a thinned key");

@@ -85,11 +85,16 @@ export class Model {
     return this.changes.filter((change) => change.key === key);
   }
 
-  /** Returns whether the job has written a version, the one before it and the one after it. Only such a value may be thinned. */
-  isWithinLoop(key: string, revision: number | undefined): boolean {
+  /**
+   * Returns whether a value may be thinned. The job must have written that version, the one before it and the one after it, or else
+   * that put and the next one must have changed nothing.
+   */
+  mayBeThinned(key: string, revision: number | undefined): boolean {
     const changes = this.changesOf(key);
     const at = changes.findIndex((change) => change.revision === revision);
     const isOfJob = (change: Change | undefined) => change && this.originOf(change).note === JOB_NOTE;
+    const isUnchanged = (change: Change | undefined) => change && !isReal(change);
+    if ([changes[at], changes[at + 1]].every(isUnchanged)) return true;
     return [changes[at - 1], changes[at], changes[at + 1]].every(isOfJob);
   }
 

@@ -156,7 +156,7 @@ export class Trial {
   }
 
   #thinnedState(key: string, revision: number): State {
-    assert.ok(this.#model.isWithinLoop(key, revision), `${key} is thinned at revision ${revision}`);
+    assert.ok(this.#model.mayBeThinned(key, revision), `${key} is thinned at revision ${revision}`);
     this.#hasThinned = true;
     return this.#model.changesOf(key).find((change) => change.revision === revision)!.after!;
   }
@@ -173,7 +173,7 @@ export class Trial {
     if (result.exitCode === 0) return result.json;
     const isNamed = revisions
       .flatMap((revision) => [...lastChanges(model.changes, under, revision).values()])
-      .some(({ key, revision }) => result.stderr.includes(key) && model.isWithinLoop(key, revision));
+      .some(({ key, revision }) => result.stderr.includes(key) && model.mayBeThinned(key, revision));
     assert.ok(needsThinnedValue(result) && isNamed, result.stderr);
     this.#count(`${line.split(" ")[0]}: names a thinned key`);
     return "thinned";
