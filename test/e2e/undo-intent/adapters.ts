@@ -122,9 +122,9 @@ function summaryOf(steps: readonly Step[]): Pick<Report, "kept" | "warnings"> {
 export const verbs = ["created", "changed", "deleted"] as const;
 export type Verb = (typeof verbs)[number];
 
-/** Returns how many changes an entry shows with a verb, as in "deleted 2 keys", "(2 deleted)" or "deleted KEY". */
+/** Returns how many changes an entry shows with a verb, as in "deleted 2 keys", "(2 deleted)", "changed 1 key 2 times" or "deleted KEY". */
 export function countIn({ effect }: ShownSet, verb: Verb): number {
-  const pattern = new RegExp(`[( ](\\d+) ${verb}\\b|\\b${verb} (\\d+)?`, "gi");
+  const pattern = new RegExp(`[( ](\\d+) ${verb}\\b|\\b${verb} (?:(?:\\d+ )?keys? (?=\\d+ time))?(\\d+)?`, "gi");
   return [...effect.matchAll(pattern)].reduce(
     (sum, [, before, after]) => sum + Number(before ?? after ?? 1),
     0,
