@@ -6,7 +6,13 @@ import type {
   Interval,
   PageQuery,
 } from "../../../../src/history/change-files/index.ts";
-import { deletionCauses, isRoutine, isUnchanged, lastChangeOf, streakAfter } from "../../../../src/history/index.ts";
+import {
+  deletionCauses,
+  isRoutine,
+  isUnchanged,
+  lastChangeOf,
+  streakAfter,
+} from "../../../../src/history/index.ts";
 import { type ByteString, EMPTY, OPEN_END } from "../../../../src/lib/bytes.ts";
 
 export type Write =
