@@ -20,7 +20,32 @@ interface Section {
   readonly [key: string]: string | Section;
 }
 
-/** The settings that etcd's config file nests in sections. All other keys are flag names. */
+/** Stands for a key that etcd knows, but that has no effect in MetaStore. */
+const NO_FLAG = "";
+
+const discoveryClient: Section = {
+  endpoints: flags.discoveryEndpoints.name,
+  "dial-timeout": flags.discoveryDialTimeoutMs.name,
+  "request-timeout": flags.discoveryRequestTimeoutMs.name,
+  "keepalive-time": "discovery-keepalive-time",
+  "keepalive-timeout": "discovery-keepalive-timeout",
+  "max-request-bytes": NO_FLAG,
+  "max-recv-bytes": NO_FLAG,
+  secure: {
+    cert: flags.discoveryCert.name,
+    key: flags.discoveryKey.name,
+    cacert: flags.discoveryCacert.name,
+    "server-name": NO_FLAG,
+    "insecure-transport": flags.discoveryInsecureTransport.name,
+    "insecure-skip-tls-verify": flags.discoveryInsecureSkipTlsVerify.name,
+  },
+  auth: { username: flags.discoveryUser.name, password: flags.discoveryPassword.name, token: NO_FLAG },
+};
+
+/**
+ * The keys of etcd 3.4 to 3.7 that are not flag names, according to the JSON tags in its `embed/config.go` and
+ * `etcdmain/config.go`.
+ */
 const sections: Section = {
   "client-transport-security": {
     "cert-file": flags.certFile.name,
@@ -31,6 +56,7 @@ const sections: Section = {
     "trusted-ca-file": flags.trustedCaFile.name,
     "auto-tls": flags.autoTls.name,
     "allowed-hostname": flags.clientCertAllowedHostname.name,
+    "skip-client-san-verification": NO_FLAG,
     "crl-file": flags.clientCrlFile.name,
   },
   "peer-transport-security": {
@@ -46,23 +72,22 @@ const sections: Section = {
     "skip-client-san-verification": flags.peerSkipClientSanVerification.name,
     "crl-file": flags.peerCrlFile.name,
   },
-  "discovery-config": {
-    endpoints: flags.discoveryEndpoints.name,
-    token: flags.discoveryToken.name,
-    "dial-timeout": flags.discoveryDialTimeoutMs.name,
-    "request-timeout": flags.discoveryRequestTimeoutMs.name,
-    "keepalive-time": "discovery-keepalive-time",
-    "keepalive-timeout": "discovery-keepalive-timeout",
-    secure: {
-      cert: flags.discoveryCert.name,
-      key: flags.discoveryKey.name,
-      cacert: flags.discoveryCacert.name,
-      "insecure-transport": flags.discoveryInsecureTransport.name,
-      "insecure-skip-tls-verify": flags.discoveryInsecureSkipTlsVerify.name,
-    },
-    auth: { username: flags.discoveryUser.name, password: flags.discoveryPassword.name },
-  },
+  "discovery-config": { token: flags.discoveryToken.name, client: discoveryClient, ...discoveryClient },
   "socket-options": { "reuse-port": "socket-reuse-port", "reuse-address": "socket-reuse-address" },
+  "experimental-snapshot-catch-up-entries": "experimental-snapshot-catchup-entries",
+  debug: NO_FLAG,
+  "discovery-proxy": NO_FLAG,
+  "experimental-backend-bbolt-freelist-type": NO_FLAG,
+  "experimental-enable-v2v3": NO_FLAG,
+  "grpc-additional-server-options": NO_FLAG,
+  "log-output": NO_FLAG,
+  "log-package-levels": NO_FLAG,
+  "next-cluster-version-compatible": NO_FLAG,
+  "proxy-dial-timeout": NO_FLAG,
+  "proxy-failure-wait": NO_FLAG,
+  "proxy-read-timeout": NO_FLAG,
+  "proxy-refresh-interval": NO_FLAG,
+  "proxy-write-timeout": NO_FLAG,
 };
 
 /**
@@ -77,12 +102,12 @@ const unsupportedKeys = new Set(["client-transport-security.allowed-cn", "client
  * - Keys are flag names, except inside nested sections such as `client-transport-security`. A key in a section
  *   overrides the top-level key for the same flag.
  * - A duration is a string or a number of nanoseconds. A list is a comma-separated string or a YAML sequence.
- * - Unknown keys only produce a warning.
+ * - A key that etcd knows but that has no effect here produces a warning.
  * - As in etcd, the file is YAML 1.1 (`yes` is true and 010 is 8), keys ignore case, the last of two equal keys wins,
  *   and only the first document is read.
  *
- * @throws UsageError if the YAML is invalid, a value has the wrong type, or a security setting would not have the
- *   effect that it has in etcd.
+ * @throws UsageError if the YAML is invalid, a key is unknown, a value has the wrong type, or a security setting would
+ *   not have the effect that it has in etcd.
  */
 export function parseConfigFile(path: string, text: string): ConfigFile {
   const options = { version: "1.1", customTags: withoutTimes, uniqueKeys: false, intAsBigInt: true } as const;
@@ -110,7 +135,8 @@ export function parseConfigFile(path: string, text: string): ConfigFile {
       const source = `${keys.join(".")} in ${path}`;
       if (flag === undefined) {
         if (unsupportedKeys.has(keys.join(".").toLowerCase())) assertEmpty(value, source);
-        warnings.push(`${path}: ignoring unknown key ${keys.join(".")}`);
+        else if (target !== NO_FLAG) throw unknownKeyError(source);
+        else if (value !== null) warnings.push(`${source} has no effect in MetaStore`);
         continue;
       }
       const scalar = scalarText(value, flag, source);
@@ -142,6 +168,13 @@ function assertSectionUnused(name: string, source: string, nested: ReadonlyMap<s
       `Move the setting into ${key}, or remove it.`,
     );
   }
+}
+
+function unknownKeyError(source: string): UsageError {
+  return new UsageError(
+    `unknown key ${source}`,
+    'Correct its spelling or its indentation, or remove it. "metastore serve --help" lists the settings.',
+  );
 }
 
 function flagsIn(section: Section | string): string[] {

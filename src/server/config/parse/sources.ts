@@ -3,10 +3,12 @@
  * file.
  */
 
+import { isDeepStrictEqual } from "node:util";
 import { UsageError } from "../../../lib/errors.ts";
 import {
   type CompatibilityFlag,
   environmentNames,
+  type Flag,
   type FlagSpec,
   isAllowList,
   isDefault,
@@ -50,13 +52,13 @@ const unrelatedVariable =
  * Resolves the value of each flag. The precedence is: command line, METASTORE_* variable, ETCD_* variable,
  * default.
  *
- * With --config-file, etcd's flags are read from the file only, as in etcd. MetaStore's own flags, such as
- * --port, can still be overridden by the command line and the environment.
+ * With --config-file, the file decides the values of etcd's flags, as in etcd. The command line and the environment may
+ * only repeat those values. MetaStore's own flags, such as --port, can still be overridden there.
  *
  * etcd exits if both a flag and its variable are set. Here the flag wins, with a warning if the values
  * differ.
  *
- * @throws UsageError for an unknown or unsupported flag, or an invalid config file.
+ * @throws UsageError for an unknown or unsupported flag, an invalid config file, or a flag that the file overrides.
  */
 export function resolveValues(input: ConfigInput): ResolvedValues {
   const warnings: string[] = [];
@@ -69,7 +71,13 @@ export function resolveValues(input: ConfigInput): ResolvedValues {
   warnAboutUnknownVariables(input, warnings);
 
   const file = fromUser.get(flags.configFile.name);
+  resolveCompatibilityFlags(fromUser, warnings);
   const values = file === undefined ? fromUser : withFile(file, fromUser, input, warnings);
+  return { values, warnings };
+}
+
+/** Applies the renamed flags among `values`, and warns about or rejects the flags that MetaStore does not implement. */
+function resolveCompatibilityFlags(values: Map<string, RawValue>, warnings: string[]): void {
   for (const flag of serveFlags) {
     const value = values.get(flag.name);
     if (value !== undefined && flag.support === "legacy") setReplacement(flag, value, values);
@@ -78,7 +86,6 @@ export function resolveValues(input: ConfigInput): ResolvedValues {
     const value = values.get(flag.name);
     if (value !== undefined) checkSupport(flag, value, warnings);
   }
-  return { values, warnings };
 }
 
 /** Passes the value of a renamed flag on to its replacement, unless the replacement has its own value. */
@@ -143,19 +150,29 @@ function withFile(
   const { values: fromFile, warnings: fileWarnings } = parseConfigFile(path, text);
   warnings.push(...fileWarnings);
   const values = new Map(fromFile).set(flags.configFile.name, file);
-  const ignored: string[] = [];
+  resolveCompatibilityFlags(values, warnings);
+  const overridden: string[] = [];
   for (const flag of serveFlags) {
     const value = fromUser.get(flag.name);
-    if (value === undefined || flag === flags.configFile) continue;
-    if (flag.family === "metastore") values.set(flag.name, value);
-    else ignored.push(value.source);
+    if (value === undefined || flag.support !== "supported" || flag === flags.configFile) continue;
+    if (flag.family === "metastore" || isSameValue(flag, value, values.get(flag.name)))
+      values.set(flag.name, value);
+    else overridden.push(value.source);
   }
-  if (ignored.length > 0) {
-    warnings.push(
-      `these settings are ignored because the config file ${path} is used: ${ignored.join(", ")}`,
-    );
-  }
-  return values;
+  if (overridden.length === 0) return values;
+  // The message has no values, because they may be passwords.
+  throw new UsageError(
+    `the config file ${path} overrides ${overridden.join(", ")} with another value or with the default`,
+    `Move these settings into ${path}, or remove them. With a config file, etcd's flags are read only from that file.`,
+  );
+}
+
+/** Returns whether `value` is another notation of the value in the config file, or of the default if the file has none. */
+function isSameValue(flag: Flag, value: RawValue, inFile: RawValue | undefined): boolean {
+  if (inFile === undefined && flag.default === "") return false;
+  const other = inFile ?? { ...value, text: flag.default };
+  const parse = (raw: RawValue): unknown => flag.parse({ ...raw, flag, isSet: true, warnings: [] });
+  return value.text === other.text || isDeepStrictEqual(parse(value), parse(other));
 }
 
 function checkSupport(flag: FlagSpec, value: RawValue, warnings: string[]): void {

@@ -68,13 +68,50 @@ peer-transport-security:
     );
   });
 
-  it("uses the default for empty values and warns about unknown keys", () => {
-    const config = loadFile("name: ''\ndata-dir:\nnonsense: 1\nclient-transport-security:\n  oops: 2\n");
-    assert.equal(config.name, "default");
-    assert.deepEqual(config.warnings, [
-      "c.yml: ignoring unknown key client-transport-security.oops",
-      "c.yml: ignoring unknown key nonsense",
-    ]);
+  it("uses the default for empty values", () => {
+    const config = loadFile("name: ''\ndata-dir:\n");
+    assert.deepEqual([config.name, config.dataDir, config.warnings], ["default", "default.metastore", []]);
+  });
+
+  it("rejects a key that no release of etcd knows, at any level and with any value", () => {
+    for (const [text, key] of [
+      ["nonsense: 1", "nonsense"],
+      ["nonsense:", "nonsense"],
+      ["client-transport-security: {trusted-ca-fil: ca.pem}", "client-transport-security.trusted-ca-fil"],
+      ["client-transport-securty: {trusted-ca-file: ca.pem}", "client-transport-securty"],
+      ["peer-transport-security: {name: a}", "peer-transport-security.name"],
+      ["discovery-config: {client: {auth: {user: a}}}", "discovery-config.client.auth.user"],
+    ] as const)
+      assert.throws(() => loadFile(text), { message: `unknown key ${key} in c.yml` });
+  });
+
+  it("warns about the keys of etcd 3.4 to 3.7 that have no effect", () => {
+    for (const text of [
+      "debug: true",
+      "log-output: [stdout]",
+      "log-package-levels: etcdmain=CRITICAL",
+      "discovery-proxy: http://proxy:3128",
+      "proxy-failure-wait: 5000",
+      "proxy-refresh-interval: 30000",
+      "proxy-dial-timeout: 1000",
+      "proxy-write-timeout: 5000",
+      "proxy-read-timeout: 0",
+      "experimental-enable-v2v3: /v2",
+      "experimental-backend-bbolt-freelist-type: map",
+      "next-cluster-version-compatible: true",
+      "grpc-additional-server-options: []",
+      "client-transport-security: {skip-client-san-verification: true}",
+      "discovery-config: {client: {max-recv-bytes: 1}}",
+      "enable-pprof: true",
+    ])
+      assert.match(loadFile(text).warnings.join(), /in c\.yml has no effect/, text);
+  });
+
+  it("applies experimental-snapshot-catch-up-entries, whose flag has another spelling", () => {
+    assert.equal(
+      loadFile("experimental-snapshot-catch-up-entries: 77").settings["snapshot-catchup-entries"],
+      77,
+    );
   });
 
   it("may be empty", () => {
@@ -108,9 +145,9 @@ peer-transport-security:
     for (const text of [
       "name: a\nName: b",
       "Name: b\nname: a",
-      "x: &x {name: a}\nname: b\n<<: *x",
-      "x: &x {name: b}\n<<: *x\nname: a",
-      "x: &x {name: b, <<: {name: a}}\n<<: [*x, {name: c}]",
+      "name: b\n<<: {name: a}",
+      "<<: {name: b}\nname: a",
+      "<<: [{name: b, <<: {name: a}}, {name: c}]",
     ])
       assert.equal(loadFile(text).name, "a", text);
   });
@@ -165,6 +202,11 @@ peer-transport-security:
       [discovery?.token, discovery?.endpoints, discovery?.dialTimeoutMs, discovery?.user],
       ["t", ["a:1", "b:1"], 3_000, { name: "u", password: "p" }],
     );
+  });
+
+  it("reads the client settings of discovery-config from the section in which etcd expects them", () => {
+    const { discovery } = loadFile("discovery-config: {token: t, client: {endpoints: [a:1]}}");
+    assert.deepEqual(discovery?.endpoints, ["a:1"]);
   });
 
   it("rejects exponential alias expansion", () => {

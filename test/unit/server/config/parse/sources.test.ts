@@ -77,18 +77,43 @@ describe("resolveValues (sources of server settings)", () => {
     assert.equal(load({ flags: { nonsense: undefined } }).name, "default");
   });
 
-  it("ignores etcd's flags on the command line and in the environment, with a warning, if a config file is given", () => {
-    const config = load({
-      flags: { "config-file": "c.yml", name: "ignored", port: "9121" },
-      env: { ETCD_DATA_DIR: "/ignored", METASTORE_STORAGE: "memory" },
-      files: { "c.yml": "name: from-file\nport: 1\n" },
+  describe("next to a config file", () => {
+    const loadWith = (file: string, flags: Record<string, string>, env: Record<string, string> = {}) =>
+      load({ flags: { "config-file": "c.yml", ...flags }, env, files: { "c.yml": file } });
+
+    it("names all of etcd's flags and variables that the file overrides with another value or with the default", () => {
+      const flags = { name: "other", "client-cert-auth": "true", "experimental-max-learners": "3" };
+      const env = { ETCD_DATA_DIR: "/data", METASTORE_DISCOVERY_PASSWORD: "hunter2" };
+      assert.throws(
+        () => loadWith("name: from-file", flags, env),
+        ({ message }: Error) => {
+          assert.match(message, /^the config file c\.yml overrides /);
+          for (const source of [...Object.keys(flags).map((name) => `--${name}`), ...Object.keys(env)])
+            assert.ok(message.includes(source), source);
+          return !message.includes("hunter2");
+        },
+      );
     });
-    assert.equal(config.name, "from-file");
-    assert.equal(config.dataDir, "from-file.metastore");
-    assert.equal(config.keyApiListener?.port, 9121);
-    assert.deepEqual(config.warnings, [
-      "these settings are ignored because the config file c.yml is used: --name, ETCD_DATA_DIR",
-    ]);
+
+    it("accepts the file's value in any notation, and the default of a flag that the file does not set", () => {
+      const config = loadWith(
+        "name: a\npre-vote: no\nwarning-apply-duration: 2000000000\nmax-txn-ops: 16\nlog-outputs: [stdout, stderr]",
+        { name: "a", "pre-vote": "0", "warning-apply-duration": "2s", "log-outputs": "stdout,stderr" },
+        { ETCD_MAX_TXN_OPS: "0x10", ETCD_INITIAL_CLUSTER_STATE: "new" },
+      );
+      assert.deepEqual([config.name, config.txnOpsMax, config.warnings], ["a", 16, []]);
+    });
+
+    it("applies MetaStore's own flags and variables", () => {
+      const config = loadWith("port: 1\nstorage: rocksdb", { port: "9121" }, { METASTORE_STORAGE: "memory" });
+      assert.deepEqual([config.keyApiListener?.port, config.engine], [9121, "memory"]);
+    });
+
+    it("warns about etcd's flags without an effect, and rejects the unsupported ones", () => {
+      const { warnings } = loadWith("max-wals: 5", { "enable-pprof": "true" }, { ETCD_MAX_WALS: "7" });
+      assert.match(warnings.join(), /ETCD_MAX_WALS has no effect.*--enable-pprof has no effect/);
+      assert.throws(() => loadWith("", { proxy: "on" }), usageError(/--proxy is not supported/));
+    });
   });
 
   it("takes the config file path from the environment, and fails if the file is missing", () => {
