@@ -71,6 +71,7 @@ peerTls:
 tls:
   enabled: true
   # Also accepts clients without TLS, on the same port. An upgrade that turns TLS on or off must pass through this state.
+  # Enable authentication before you turn this off, or the members will serve only the administrator.
   allowPlaintext: false
   # Names of two secrets, each with the keys tls.crt, tls.key and ca.crt. They default to NAME-server-tls and
   # NAME-client-tls. The chart's own pods use the client certificate.

@@ -13,6 +13,10 @@ done
 [ "$missing" ] && fail "these secrets are missing:$missing" "$SECRETS_HELP"
 # cert-manager issues the client certificate only after the change that enables TLS.
 [ -e "$METASTORE_CERT" ] || unset METASTORE_CACERT METASTORE_CERT METASTORE_KEY
+# While TLS is being added, some members accept only plain text. With authentication, such a connection would have no user.
+if [ "$CLIENT_TLS" = optional ] && [[ $(metastore auth status 2>/dev/null) != *enabled ]]; then
+  METASTORE_ENDPOINTS+=,http://$CLIENT_HOST:2379
+fi
 
 if [ -z "$CREATED" ] && ! { has_pods && metastore member list &>/dev/null; }; then
   # No cluster exists. Unless the values name a source of data, the pods will create an empty one.

@@ -176,10 +176,13 @@ volumeMounts:
   {{- end }}
 {{- end }}
 
-{{/* The environment with which the CLI connects. The argument is a list of the root context and optionally a host. */}}
+{{/*
+The environment with which the CLI connects. The argument is a list of the root context and optionally a host. With
+allowPlaintext it has only the https URL, because a connection without TLS has no user.
+*/}}
 {{- define "metastore.cliEnv" -}}
 {{- $host := rest . | first | default (include "metastore.clientHost" (first .)) -}}
-- { name: METASTORE_ENDPOINTS, value: "{{ include "metastore.clientUrls" (list (first .) $host) }}" }
+- { name: METASTORE_ENDPOINTS, value: "{{ include "metastore.clientUrls" (list (first .) $host) | splitList "," | first }}" }
 {{- if (first .).Values.tls.enabled }}
 - { name: METASTORE_CACERT, value: /etc/metastore/client/ca.crt }
 - { name: METASTORE_CERT, value: /etc/metastore/client/tls.crt }

@@ -289,6 +289,7 @@ export class Operations {
   ): ProposalResult<ApplyResults[K]> {
     const { authorizer } = this.node;
     if (!authorizer.users.isEnabled) {
+      if (!isAlarmListing(command)) this.credentials.assertNotLockedOut(call);
       assertPossible();
       const proposal = this.#submit<K>(command, undefined, call);
       return call.audit?.track(proposal) ?? proposal;

@@ -35,6 +35,8 @@ export interface CallPolicy {
   readonly servedBy: "voters" | "members" | "always";
   /** True for Authenticate, and for the RPCs that accept the token with which a member without a leader responds to it. */
   readonly acceptsLocalLogin?: boolean;
+  /** True if health checks need this RPC, so that its handler decides about a client that --initial-admin locks out. */
+  readonly isHealthProbe?: boolean;
 }
 
 export interface GuardOptions {
@@ -71,7 +73,11 @@ export class RequestGuard {
     const { access } = policy;
     if (policy.servedBy !== "always") this.#checkPreconditions(policy, call);
     if (access === "anyone") return limits.anonymousRequestBytesMax;
-    if (!this.#node.authorizer.users.isEnabled) return undefined;
+    if (!this.#node.authorizer.users.isEnabled) {
+      if (!this.#credentials.isLockedOut(call)) return undefined;
+      if (policy.isHealthProbe) return limits.anonymousRequestBytesMax;
+      throw new RequestError("permissionDenied");
+    }
     if (policy.acceptsLocalLogin) this.#credentials.acceptLocalToken(call);
     if (access === "eachRequest") return this.#streamMessageBytesMax(call);
     return this.#credentials.authorize(

@@ -16,7 +16,7 @@ const warnings: Record<Exposure, string> = {
 };
 
 const initialAdminWarning =
-  'authentication is off although --initial-admin is set, so every accepted client can read and change all keys; give the users root and the administrator the role root, run "metastore auth enable" and review "metastore user list", or remove --initial-admin';
+  'authentication is off, so this member serves only the administrator of --initial-admin; as that administrator, add the users root and the administrator with the role root, run "metastore auth enable" and review "metastore user list", or remove --initial-admin';
 
 const loopback = new BlockList();
 loopback.addSubnet("127.0.0.0", 8);
@@ -31,12 +31,10 @@ export function exposedListeners(config: Config, isAuthEnabled: boolean): Record
   const includesLoopback = peers.isRejoining && isAuthEnabled;
   return {
     "client-port-unencrypted": clients.filter((at) => !isEncrypted(at)),
-    // With --initial-admin, the operator relies on authentication even where untrusted clients cannot connect.
-    "client-port-unauthenticated": isAuthEnabled
-      ? []
-      : config.initialAdmin === undefined
-        ? clients.filter((at) => !requiresCertificate(at, tls))
-        : all,
+    "client-port-unauthenticated":
+      isAuthEnabled || config.initialAdmin !== undefined
+        ? []
+        : clients.filter((at) => !requiresCertificate(at, tls)),
     "peer-port-unauthenticated": peers.listeners.filter(
       (at) =>
         (isPublic(at) || (includesLoopback && at.path === undefined)) && !requiresCertificate(at, peers.tls),
@@ -54,9 +52,10 @@ export function reportExposure(
   const current = () => exposedListeners(config, isAuthEnabled());
   for (const risk of exposures) {
     const listen = current()[risk].map(({ url }) => url);
-    const isUnexpected = risk === "client-port-unauthenticated" && config.initialAdmin !== undefined;
-    if (listen.length > 0) log.warn(isUnexpected ? initialAdminWarning : warnings[risk], { listen });
+    if (listen.length > 0) log.warn(warnings[risk], { listen });
   }
+  if (config.initialAdmin !== undefined && !isAuthEnabled())
+    log.warn(initialAdminWarning, { admin: config.initialAdmin });
   metrics.gaugeFrom(
     "metastore_exposed",
     "1 if this member has the risk in the label, which is the id of a finding of doctor, otherwise 0.",

@@ -14,7 +14,7 @@ const texts: Record<Exposure, { readonly problem: string; readonly fix: string; 
   },
   "client-port-unauthenticated": {
     problem: "has authentication off, so every client that it accepts can read and change all keys",
-    fix: "Enable authentication. For a member without --initial-admin, it is enough to require client certificates with --trusted-ca-file.",
+    fix: "Enable authentication, or require client certificates with --trusted-ca-file.",
     page: docsPointer("guides/authentication.md"),
   },
   "peer-port-unauthenticated": {

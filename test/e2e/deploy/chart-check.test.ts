@@ -18,6 +18,8 @@ interface Situation {
   /** The exit code of each `metastore` command. */
   readonly exitCode?: number;
   readonly job?: string;
+  /** The body of the shell function that stands in for `metastore`. By default, it prints "ran" and its arguments. */
+  readonly cli?: string;
 }
 
 /** Returns the last `metastore` command that the check runs, or undefined. Rejects with its message if it fails. */
@@ -28,6 +30,7 @@ async function check(settings: readonly string[], situation: Situation = {}): Pr
     resolving = "*",
     exitCode = 0,
     job = "check",
+    cli = 'echo "ran $*"',
   } = situation;
   const [{ command, env }] = objectOf(await render(settings), "Job", `-${job}`).spec.template.spec.containers;
   const variables = {
@@ -37,7 +40,7 @@ async function check(settings: readonly string[], situation: Situation = {}): Pr
     PATH: process.env["PATH"],
   };
   const script = [
-    `metastore() { echo "ran $*"; return ${exitCode}; }`,
+    `metastore() { ${cli}; return ${exitCode}; }`,
     `getent() { [[ $2 == ${resolving} ]]; }`,
     command.at(-1),
   ].join("\n");
@@ -114,6 +117,17 @@ describe("The Helm chart's check before a change", function () {
     await assert.rejects(check([], { installed: off }), /from off to required/);
     await assert.rejects(check(off, { installed: [] }), /from required to off/);
     assert.equal(await check(optional, { installed: off }), USUAL_CHECK);
+  });
+
+  it("connects in plain text too with allowPlaintext, unless authentication is enabled", async () => {
+    const optional = ["tls.allowPlaintext=true"];
+    const endpointsIf = (status: string) =>
+      check(optional, {
+        installed: optional,
+        cli: `if [ "$1" = auth ]; then echo "authentication is ${status}"; else echo "ran $METASTORE_ENDPOINTS"; fi`,
+      });
+    assert.match((await endpointsIf("disabled"))!, /^https:([^,]+),http:\1$/);
+    assert.match((await endpointsIf("enabled"))!, /^https:[^,]+$/);
   });
 
   it("rejects a rollback to another volume size before it removes a member", async () => {

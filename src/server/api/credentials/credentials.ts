@@ -64,17 +64,33 @@ export class Credentials {
   }
 
   /**
+   * Returns whether this member must reject a client because of --initial-admin. While authentication is off, such a member
+   * serves only the client whose certificate has that name.
+   */
+  isLockedOut(call: Pick<CallContext, "commonName">): boolean {
+    const { node, config } = this.#options;
+    const { initialAdmin } = config;
+    return initialAdmin !== undefined && !node.authorizer.users.isEnabled && call.commonName !== initialAdmin;
+  }
+
+  /** Throws RequestError `permissionDenied` if the client {@link isLockedOut}. */
+  assertNotLockedOut(call: Pick<CallContext, "commonName">): void {
+    if (this.isLockedOut(call)) throw new RequestError("permissionDenied");
+  }
+
+  /**
    * Returns the user who sent a request, or undefined if the request has no credentials or authentication is
    * disabled.
    *
    * @throws RequestError if the auth token is invalid, or if this member cannot catch up with the leader to
-   * recheck the token.
+   * recheck the token, or if the client {@link isLockedOut}.
    */
   identifyCaller(
     call: Pick<CallContext, "metadata" | "commonName" | "audit" | "account">,
   ): MaybePromise<Caller | undefined> {
     const { audit, account } = call;
     return andThen(this.#identify(call), (caller) => {
+      this.assertNotLockedOut(call);
       // A user without a role can do next to nothing, and so gets no preference when memory is short.
       if (caller !== undefined && account?.isTrusted === false)
         account.isTrusted = Boolean(this.#options.node.authorizer.users.user(caller.user)?.roles.length);
@@ -130,15 +146,19 @@ export class Credentials {
     next: (caller: Caller | undefined) => MaybePromise<T>,
     known?: Caller,
   ): MaybePromise<T> {
-    // This member may not have applied a recently granted permission yet. If `check` throws a RequestError,
-    // the member catches up with the leader and checks once more.
-    if (!this.#options.node.authorizer.users.isEnabled) return next(undefined);
+    if (!this.#options.node.authorizer.users.isEnabled) {
+      this.assertNotLockedOut(call);
+      return next(undefined);
+    }
     if (known !== undefined && call.audit !== undefined) call.audit.user = known.user;
     return andThen(known ?? this.identifyCaller(call), (caller) => {
       try {
         check(caller);
       } catch (error) {
+        // This member may not have applied a recently granted permission yet. If `check` throws a RequestError,
+        // the member catches up with the leader and checks once more.
         return this.#reauthorizeAfterBarrier(error, () => {
+          this.assertNotLockedOut(call);
           check(caller);
           return next(caller);
         });

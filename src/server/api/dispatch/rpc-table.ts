@@ -72,7 +72,7 @@ const services = {
     MemberPromote: unary("root", codec.decodeMemberPromoteRequest),
   },
   "etcdserverpb.Maintenance": {
-    Alarm: unary("user", codec.decodeAlarmRequest),
+    Alarm: { ...unary("user", codec.decodeAlarmRequest), isHealthProbe: true },
     Status: withLocalLogin(unary("user", noFields, "members")),
     Defragment: unary("root", noFields),
     Hash: unary("root", noFields),

@@ -35,7 +35,7 @@ const jwtHint =
 export const securityFlags = {
   initialAdmin: setting("initial-admin", "metastore", "SECURITY", {
     parser: asOptionalText,
-    help: "Create a new cluster with authentication enabled, and give the root role to the client certificate with this common name. Has no effect on an existing or restored cluster. Needs --client-cert-auth and an https client URL. Use the same value on all members.",
+    help: "Create a new cluster with authentication enabled, and give the root role to the client certificate with this common name. While authentication is off, as in a restored cluster, the member serves only that certificate. Needs --client-cert-auth and an https client URL. Use the same value on all members.",
   }),
   jwt: setting("auth-token", "etcd", "SECURITY", {
     parser: { type: "string", parse: parseJwtOptions },

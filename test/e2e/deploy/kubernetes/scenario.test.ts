@@ -296,20 +296,23 @@ describe(`The Helm chart on Kubernetes, with the ${engine} engine`, function () 
     await storage?.stop();
   });
 
-  step("adds client TLS in two upgrades and then authentication, if the release had neither", async () => {
-    await resetNamespace();
-    await follow("certificates", { NAMESPACE });
-    await change({ "tls.enabled": false });
-    await startApplication();
-    await assertRejected(() => tryChange("tls.enabled=true"), /tls\.allowPlaintext/);
-    await change({ "tls.enabled": true, "tls.allowPlaintext": true });
-    await workload.reconnect();
-    await change({ "tls.allowPlaintext": false });
-    await follow("enable-authentication");
-    const plain = connect({ endpoints: `http://${SERVICE_HOST}:2379`, maxRetryRounds: 1 });
-    await assert.rejects(storedKeys(plain), { code: "UNAVAILABLE" }).finally(() => plain.destroy());
-    await assert.rejects(workload.client.auth.userList(), { etcdCode: "permissionDenied" });
-  });
+  step(
+    "adds client TLS in two upgrades, and authentication between them, if the release had neither",
+    async () => {
+      await resetNamespace();
+      await follow("certificates", { NAMESPACE });
+      await change({ "tls.enabled": false });
+      await startApplication();
+      await assertRejected(() => tryChange("tls.enabled=true"), /tls\.allowPlaintext/);
+      await change({ "tls.enabled": true, "tls.allowPlaintext": true });
+      await workload.reconnect();
+      await follow("enable-authentication");
+      await change({ "tls.allowPlaintext": false });
+      const plain = connect({ endpoints: `http://${SERVICE_HOST}:2379`, maxRetryRounds: 1 });
+      await assert.rejects(storedKeys(plain), { code: "UNAVAILABLE" }).finally(() => plain.destroy());
+      await assert.rejects(workload.client.auth.userList(), { etcdCode: "permissionDenied" });
+    },
+  );
 
   step("installs three members, and never lets another certificate of the CA add a user", async () => {
     await resetNamespace();

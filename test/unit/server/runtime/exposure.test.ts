@@ -40,7 +40,6 @@ const cases: readonly [title: string, flags: Flags, isAuthEnabled: boolean, expe
   ["a public plain port", { "grpc-addr": ":2379" }, false, [unencrypted, open]],
   ["a public --port with authentication", { port: "0.0.0.0:8080" }, true, [unencrypted]],
   ["--initial-admin with authentication", initialAdmin, true, []],
-  ["--initial-admin without authentication", initialAdmin, false, [open]],
   ["TLS without any credentials", clientTls, false, [open]],
   [
     "a TLS port that also accepts plaintext",
@@ -61,4 +60,18 @@ describe("reportExposure", () => {
       assert.deepEqual(parseMetrics(await metrics.render()).exposures, expected);
       assert.equal(warnings.length, expected.length);
     });
+
+  it("says whom a member with --initial-admin serves while authentication is off, and reports no exposure", async () => {
+    const metrics = new MetricsRegistry();
+    const warnings: string[] = [];
+    const log = { ...silentLogger, warn: (message: string) => void warnings.push(message) };
+    reportExposure(
+      loadConfig({ flags: initialAdmin, env: {}, readFile: () => "" }),
+      () => false,
+      metrics,
+      log,
+    );
+    assert.deepEqual(parseMetrics(await metrics.render()).exposures, []);
+    assert.match(warnings.join(), /^authentication is off, so this member serves only the administrator/);
+  });
 });

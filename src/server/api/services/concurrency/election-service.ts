@@ -141,12 +141,13 @@ class Observer {
   }
 
   async #send(kv: KeyValue, revision: number): Promise<void> {
-    const { node } = this.#context;
+    const { node, credentials } = this.#context;
     const { key, modRevision } = kv;
     // After a compaction the current leader is read again, and may already have been reported.
     if (key === this.#lastSent?.key && modRevision === this.#lastSent.modRevision) return;
     this.#lastSent = { key, modRevision };
     // The caller may have lost the permission since the stream began.
+    credentials.assertNotLockedOut(this.#stream.context);
     node.authorizer.assertRead({ key, rangeEnd: EMPTY }, this.#caller);
     if (!this.#stream.send(encodeLeaderResponse({ header: headerAt(revision, node), kv })))
       await this.#writable.untilWritable();

@@ -130,6 +130,7 @@ export function rootCheck(stream: ServerStream, { node, credentials }: ServiceCo
   let caller: Caller | undefined;
   return async () => {
     caller ??= await credentials.identifyCaller(stream.context);
+    credentials.assertNotLockedOut(stream.context);
     node.authorizer.assertRoot(caller);
   };
 }

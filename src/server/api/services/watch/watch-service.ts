@@ -127,12 +127,18 @@ export class WatchCall implements WatchSink, PermittedCall {
     }
   }
 
+  /** True if authentication was disabled after this stream opened, and --initial-admin names another client. */
+  get #isLockedOut(): boolean {
+    return this.#operations.credentials.isLockedOut(this.#stream.context);
+  }
+
   /**
    * Checks the events between an auth change and its review, which comes a moment later. A member that catches up
    * could deliver any number of later writes in that moment. No progress is reported, because the events are dropped.
    */
   #assertReadable({ events }: WatchDelivery): void {
     const { authorizer } = this.#operations.node;
+    if (this.#isLockedOut) throw new StatusError(grpcCode.unavailable, deniedStreamText);
     if (!authorizer.users.isEnabled) return;
     try {
       for (const { event } of events)
@@ -193,7 +199,7 @@ export class WatchCall implements WatchSink, PermittedCall {
     const { node, credentials } = this.#operations;
     this.#stream.context.audit?.restart();
     this.#stream.context.audit?.setRequest(request);
-    if (!node.authorizer.users.isEnabled) {
+    if (!node.authorizer.users.isEnabled && !this.#isLockedOut) {
       this.#wasOpenToAnyone = true;
       this.#reviewedRevision = undefined;
       watchers.create(request);
@@ -250,6 +256,7 @@ export class WatchCall implements WatchSink, PermittedCall {
 
   async review(): Promise<void> {
     const { node, credentials } = this.#operations;
+    if (this.#isLockedOut) return this.#endForReconnect(deniedStreamText);
     if (!node.authorizer.users.isEnabled) return;
     try {
       // The watchers may have been created before authentication was enabled, so the user may be unknown.
