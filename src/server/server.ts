@@ -35,6 +35,7 @@ import type { SocketPeerNetwork } from "./peer/index.ts";
 import {
   assertCanServe,
   assertNoOverlookedData,
+  assertNotRenamed,
   assertRootPasswordInEffect,
   type BackgroundTasks,
   type EarlyPorts,
@@ -113,6 +114,7 @@ export async function startServer(
   try {
     await assertNoOverlookedData(config, fs, log);
     const resolvedConfig = await withDiscoveredMembers(config, fs, log, findMembers, signal);
+    await assertNotRenamed(resolvedConfig, fs);
     const startOnce = async (): Promise<RunningServer> => {
       const startedMs = clock.nowMs();
       const context = await createStartContext(resolvedConfig, clock, fs, log, embedding);
@@ -199,9 +201,8 @@ async function start(
     else await confirmMembership();
     const recovered = await recoverLog(context, member.storage, fatal.promise, steps);
     tls.watch();
-    parts.network = await openNetwork(context, member.storage, () => node);
+    parts.network = await openNetwork(context, member, () => node);
     context.embedding?.onPeerPorts(identity.memberId, parts.network.ports);
-    await member.bootstrapCheck.waitForOldClusterToEnd(context, signal);
     node = createNode(context, member, recovered, parts.network, onFatal);
     parts.node = node;
     signal?.addEventListener("abort", onAbort);
@@ -243,6 +244,8 @@ async function serve(
   const { markVersion, paths } = storage;
   const versions = new ClusterVersionMonitor(node, markVersion);
   const beforeClients = async (): Promise<void> => {
+    if (begin?.kind === "bootstrap" && !config.peers.isRejoining)
+      await bootstrapCheck.waitForFounders(context, () => node.isEnded);
     const recheck = begin?.kind === "join" ? undefined : bootstrapCheck.repeatWhileWaiting(node, clock);
     await node.start().finally(() => recheck?.cancel());
     await onCaughtUp();

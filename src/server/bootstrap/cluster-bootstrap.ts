@@ -109,7 +109,7 @@ async function bootstrap(
 ): Promise<ClusterStart> {
   const start = bootstrapOf(initial);
   if (othersUrls.length > 0) {
-    // It is normal for no peer to respond while a new cluster is starting.
+    // It is normal for no peer to respond yet. `BootstrapCheck.waitForFounders` waits for them.
     const remote = await fetchMembers(othersUrls).catch(() => undefined);
     if (remote !== undefined) assertNotBootstrapped(remote, start.identity, initial);
   }

@@ -13,7 +13,6 @@ import { writeDataLossMarker } from "./data-loss-marker.ts";
 import type { OpenedMember } from "./first-start.ts";
 import type { RecoveredLog } from "./force-new-cluster.ts";
 import { memberIdGenerator } from "./ids.ts";
-import type { MemberStorage } from "./open-storage.ts";
 import { JoinHandler } from "./rejoin/join-handler.ts";
 import type { StartContext } from "./start-context.ts";
 
@@ -24,10 +23,23 @@ import type { StartContext } from "./start-context.ts";
  */
 export function openNetwork(
   { config, connectionClock: clock, fs, prng, log, metrics, tls }: StartContext,
-  { identity, state, paths }: MemberStorage,
+  { storage: { identity, state, paths }, begin }: OpenedMember,
   node: () => MemberNode | undefined,
 ): Promise<SocketPeerNetwork> {
-  const members = (): readonly Member[] => node()?.state.membership.list() ?? [];
+  // A founder has no log while it waits for the others. One of them may need the list to join.
+  const founders = (begin?.kind === "bootstrap" ? begin.members : []).map(
+    ({ id, peerUrls }): Member => ({
+      id,
+      peerUrls: [...peerUrls],
+      name: "",
+      clientUrls: [],
+      isLearner: false,
+    }),
+  );
+  const members = (): readonly Member[] => {
+    const applied = node()?.state.membership.list() ?? [];
+    return applied.length > 0 ? applied : founders;
+  };
   return createPeerNetwork({
     identity,
     clock,

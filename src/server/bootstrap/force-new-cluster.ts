@@ -46,8 +46,8 @@ export async function assertForceable(
  * The recovery begins a new timeline, because clients may have seen revisions that this member lacks. That is also true of a single
  * member, whose directory may be an old copy.
  *
- * The timeline and the removal are a single write to the WAL, so a crash leaves either the old cluster or the new one. As in
- * etcd, the removal happens on every start with the flag. Removed members are rejected if they come back.
+ * The timeline and the removal are a single write to the WAL, so a crash leaves either the old cluster or the new one.
+ * Removed members are rejected if they come back.
  * The caller must have checked that no other member is running.
  */
 export async function forceNewCluster(options: {
@@ -68,7 +68,7 @@ export async function forceNewCluster(options: {
   const { entries, hardState } = opened;
   await replayLog({ state, entries: entries.filter(({ index }) => index <= hardState.commit), clock, log });
   const { timelines, store } = state;
-  // A flag that was left in place must not compact the history at every start. A pending timeline begins as usual.
+  // Repeating the recovery of a member that is still alone must not compact its history. A pending timeline begins as usual.
   const isRecovered = timelines.isPending || timelines.records[0]?.reason === timelineReason.forced;
   let record: TimelineRecord | undefined;
   if (changes.length > 0 || !isRecovered) {

@@ -5,13 +5,19 @@
 
 import type { Member } from "../../codec/index.ts";
 import { UsageError } from "../../lib/errors.ts";
-import { removeDurably } from "../../lib/fs/file-operations.ts";
+import { removeDurably, writeAtomically } from "../../lib/fs/file-operations.ts";
 import type { Fs } from "../../lib/fs/fs.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { Config } from "../config/index.ts";
 import type { CompactionObserver } from "../mvcc/index.ts";
 import { membershipInLog, recoverMembership } from "../state/index.ts";
-import { DataDir, holdsRocksDatabase, type MemberIdentity, wasTakenOver } from "../storage/index.ts";
+import {
+  DataDir,
+  holdsRocksDatabase,
+  type MemberIdentity,
+  type MemberPaths,
+  wasTakenOver,
+} from "../storage/index.ts";
 import { BootstrapCheck } from "./bootstrap-check.ts";
 import type { ClusterStart } from "./cluster-bootstrap.ts";
 import { assertEngineAvailable, createEmptyState, createMemberState } from "./create-state.ts";
@@ -173,19 +179,30 @@ export async function recoverLog(
   await tls.saveGenerated();
   const removeOthers = () =>
     forceNewCluster({ storage, clock, prng: context.prng, log: log.forModule("storage"), failure });
-  if (!config.forceNewCluster) {
+  const { dataLossMarker, forcedMarker } = storage.paths;
+  if (!(await mustForce(config, fs, storage.paths))) {
+    if (config.forceNewCluster)
+      log.warn(
+        "ignoring --force-new-cluster, which has already taken effect; to use it again, first start once without it",
+      );
+    else if ((await fs.stat(forcedMarker)) !== undefined) await removeDurably(fs, forcedMarker);
     if (isRestoredForRejoin(config, storage)) await waitAfterRestore({ ...steps, context }, storage);
     return await recoverIfNamed({ ...steps, context }, storage, removeOthers);
   }
-  await removeDurably(fs, storage.paths.dataLossMarker);
+  await removeDurably(fs, dataLossMarker);
   const recovered = await removeOthers();
-  log
-    .forModule("storage")
-    .warn("--force-new-cluster removed all other members; remove the flag before adding new members", {
-      index: storage.state.appliedIndex,
-      revision: storage.state.store.currentRevision,
-    });
+  // After a crash before this write, the next start repeats the recovery. No member can have been added by then.
+  await writeAtomically(fs, forcedMarker, new Uint8Array(0));
+  log.forModule("storage").warn("--force-new-cluster removed all other members", {
+    index: storage.state.appliedIndex,
+    revision: storage.state.store.currentRevision,
+  });
   return recovered;
+}
+
+/** Returns whether --force-new-cluster is set, and has not acted since the last start without it. */
+async function mustForce(config: Config, fs: Fs, { forcedMarker }: MemberPaths): Promise<boolean> {
+  return config.forceNewCluster && (await fs.stat(forcedMarker)) === undefined;
 }
 
 /**
@@ -218,7 +235,8 @@ async function assertOwnMember(
       { path: config.dataDir, members: recorded.members.flatMap(({ peerUrls }) => peerUrls) },
     );
   }
-  if (config.forceNewCluster) await assertForceable(found, (urls) => queryMembers(urls, FETCH_TIMEOUT_MS));
+  if (await mustForce(config, fs, paths))
+    await assertForceable(found, (urls) => queryMembers(urls, FETCH_TIMEOUT_MS));
   else await assertNoDataLossMarker(fs, paths, { ...config.peers.self, id: identity.memberId });
 }
 

@@ -38,6 +38,8 @@ import { memberHostsOf, type Topology, topologyLogFields, topologyOf } from "./s
 export interface Config extends Settings, Topology, StorageLimits {
   readonly dataDir: string;
   readonly etcdLocations: EtcdLocations;
+  /** False if `dataDir` follows from the member's name. */
+  readonly isDataDirGiven: boolean;
   /** The password from ETCD_ROOT_PASSWORD or its variants. With it, the member serves clients only with authentication. */
   readonly rootPassword: RootPassword | undefined;
   /** Settings for discovery through another cluster. Undefined without --discovery-endpoints. */
@@ -130,6 +132,7 @@ export function loadConfig(input: ConfigInput): Config {
     ...settings,
     ...topology,
     dataDir,
+    isDataDirGiven: values.isSet(flags.dataDir),
     etcdLocations: etcdLocationsOf(values, topology.name, isImageDefault),
     rootPassword: rootPasswordOf(input, settings),
     discovery: discoveryOf(values),

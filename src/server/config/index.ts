@@ -31,6 +31,12 @@ export {
   initialMembersOf,
   withResolvedHosts,
 } from "./sections/members.ts";
-export { dataDirOf, hasRetention, type StorageLimits, storageLimitsOf } from "./sections/storage.ts";
+export {
+  DATA_DIR_SUFFIX,
+  dataDirOf,
+  hasRetention,
+  type StorageLimits,
+  storageLimitsOf,
+} from "./sections/storage.ts";
 export type { PairFiles, TlsConfig, TlsFiles } from "./sections/tls.ts";
 export { clientUrlsOf } from "./sections/topology.ts";

@@ -16,6 +16,7 @@ import type { Config, ListenAddress } from "../config/index.ts";
 import { clusterVersionText } from "../state/index.ts";
 import { descriptorsMax } from "../util/fd-limit.ts";
 import { freeSocketPath } from "../util/socket-path.ts";
+import { standingOf } from "./admission/fetch-members.ts";
 import { encodeMembers } from "./admission/members-json.ts";
 import {
   CHANNEL_HEADER,
@@ -24,6 +25,7 @@ import {
   FINGERPRINT_HEADER,
   FROM_HEADER,
   paths,
+  STANDING_HEADER,
   STREAM_PROTOCOL,
 } from "./http/headers.ts";
 import { type BufferedResponse, jsonResponse, send, sendRaw, textResponse } from "./http/responses.ts";
@@ -318,6 +320,7 @@ export class PeerServer {
         [CLUSTER_HEADER]: hexId(identity.clusterId),
         [FROM_HEADER]: hexId(identity.memberId),
         [FINGERPRINT_HEADER]: status.identityInfo.clusterFingerprint,
+        [STANDING_HEADER]: standingOf(status),
       });
     }
     return status.isHealthy

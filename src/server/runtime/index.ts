@@ -2,7 +2,7 @@
 
 export { type BackgroundTasks, startBackgroundTasks } from "./background-tasks.ts";
 export { reportExposure } from "./exposure.ts";
-export { assertNoOverlookedData, assertRootPasswordInEffect } from "./intent.ts";
+export { assertNoOverlookedData, assertNotRenamed, assertRootPasswordInEffect } from "./intent.ts";
 export {
   type EarlyPorts,
   type Listeners,

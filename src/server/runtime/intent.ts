@@ -1,11 +1,11 @@
 /** Stops a member that would be healthy, but open to everyone or empty although the operator expects otherwise. */
 
 import { join, resolve } from "node:path";
-import { UsageError } from "../../lib/errors.ts";
+import { StorageFailure, UsageError } from "../../lib/errors.ts";
 import { errorCode, type Fs } from "../../lib/fs/fs.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { ROOT } from "../auth/index.ts";
-import type { Config } from "../config/index.ts";
+import { type Config, DATA_DIR_SUFFIX } from "../config/index.ts";
 import type { MemberNode } from "../node/index.ts";
 import { DataDir } from "../storage/index.ts";
 
@@ -41,6 +41,35 @@ export async function assertNoOverlookedData(
       `a volume is mounted under ${path}, but this member would keep its data outside it, in ${resolve(dataDir)}`,
       "Mount the volume at /var/lib/metastore, or set ETCD_DATA_DIR to a directory in the volume.",
     );
+  }
+}
+
+/**
+ * Throws UsageError if a lone member would start empty in its default data directory, next to that of a stopped member
+ * with another name. A member with peers learns from them that it has served before.
+ */
+export async function assertNotRenamed(
+  { dataDir, isDataDirGiven, name, peers }: Config,
+  fs: Fs,
+): Promise<void> {
+  if (isDataDirGiven || peers.members.length > 1 || (await DataDir.holdsMember(fs, dataDir))) return;
+  for (const path of (await fs.readDirectory(".")).sort()) {
+    if (!path.endsWith(DATA_DIR_SUFFIX) || !(await holdsStoppedMember(fs, path))) continue;
+    throw new UsageError(
+      `${path} contains the data of a member, but under the name ${name} this member would start empty in ${dataDir}`,
+      `To use that data, add --data-dir ${path}. To start empty, add --data-dir ${dataDir}.`,
+    );
+  }
+}
+
+/** A directory that another process has locked, or that this user cannot read, belongs to another member. */
+async function holdsStoppedMember(fs: Fs, path: string): Promise<boolean> {
+  try {
+    await DataDir.assertUnlocked(fs, path);
+    return await DataDir.holdsMember(fs, path);
+  } catch (error) {
+    if (error instanceof UsageError || error instanceof StorageFailure) return false;
+    throw error;
   }
 }
 

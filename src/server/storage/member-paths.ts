@@ -35,6 +35,8 @@ export interface MemberPaths {
   readonly dataLossMarker: string;
   /** Marker file that exists from a recovery with --recover-from until the next start without that flag. */
   readonly recoveryMarker: string;
+  /** Marker file that exists from a recovery with --force-new-cluster until the next start without that flag. */
+  readonly forcedMarker: string;
   /** The file that holds the last --rejoin-instance with which this member was part of its cluster. */
   readonly instance: string;
 }
@@ -53,6 +55,7 @@ export function pathsIn(member: string): MemberPaths {
     quotaMarker: join(member, "quota-full"),
     dataLossMarker: join(member, "past-forgotten"),
     recoveryMarker: join(member, "recovered"),
+    forcedMarker: join(member, "forced"),
     instance: join(member, "instance"),
   };
 }

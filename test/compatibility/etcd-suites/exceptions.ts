@@ -47,6 +47,12 @@ export const exceptions: readonly Exception[] = [
     "TestEtcdPeerLocalAddr",
   ),
   ...because(
+    "expects two members to form a new cluster without the third, whose certificate they reject; MetaStore waits for every listed member",
+    "TestEtcdPeerCNAuth",
+    "TestEtcdPeerMultiCNAuth",
+    "TestEtcdPeerNameAuth",
+  ),
+  ...because(
     "expects at least 25% of requests to fail during a defragmentation; MetaStore continues to serve them",
     /^TestFailoverOnDefrag\/defrag_blocks_one-third_of_requests/,
   ),

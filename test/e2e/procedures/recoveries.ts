@@ -213,8 +213,8 @@ async function force(
   const flag = site.options.isRejoining ? { "recover-from": host.name } : { "force-new-cluster": "true" };
   await startAlone(scenario, turn, host, point, flag);
   model.log = log;
-  // `--recover-from` acts again only after a start without it.
-  if (site.options.isRejoining) await host.restart();
+  // Either flag acts again only after a start without it.
+  await host.restart();
 }
 
 /** Starts the only member that has data, and lets the others join it. */

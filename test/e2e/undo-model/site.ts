@@ -212,6 +212,11 @@ export class Site {
     );
     model.changes = model.changes.filter(({ revision }) => revision <= lastRevision);
     model.revision = this.compactRevision = firstRevision;
+    // The flag acts again only after a start without it.
+    this.#disconnect();
+    await survivor.kill();
+    survivor.spawn();
+    await survivor.ready(TIMEOUT_MS);
   }
 
   async close(): Promise<void> {

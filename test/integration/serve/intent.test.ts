@@ -93,4 +93,25 @@ describe("A member without --data-dir", function () {
       assert.equal(member.output.includes("n1.etcd"), flags.length === 0);
     }
   });
+
+  it("does not start empty under a new name next to the data of a stopped member, unless --data-dir says so", async () => {
+    const cwd = temporaryFolder();
+    const root = await buildCli();
+    const start = (...flags: string[]) =>
+      startProgram(metastoreCommand(["serve", ...anyPorts, ...flags], root), { cwd });
+    const first = start("--name=a");
+    await first.prints(READY);
+    const neighbour = start("--name=neighbour");
+    await neighbour.prints(READY);
+    await first.kill("SIGTERM");
+    const renamed = start("--name=b");
+    assert.equal(await renamed.exited, 2);
+    assert.match(renamed.output, /a\.metastore contains the data of a member.*--data-dir a\.metastore/s);
+    assert.deepEqual(readdirSync(cwd).sort(), ["a.metastore", "neighbour.metastore"]);
+    for (const flags of [["--data-dir=b.metastore"], []]) {
+      const member = start("--name=b", ...flags);
+      await member.prints(READY);
+      await member.kill("SIGTERM");
+    }
+  });
 });

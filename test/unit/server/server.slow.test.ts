@@ -178,6 +178,25 @@ describe("startServer", () => {
     assert.equal((await fixture.connect(again).cluster.memberList()).members.length, 2);
   });
 
+  it("applies --force-new-cluster once, and again only after a start without it", async () => {
+    /** Starts the member, and returns the number of members before it adds a learner. */
+    async function startAndGrow(isForced: boolean): Promise<number> {
+      const server = await fixture.start({ "force-new-cluster": isForced, "max-learners": 9 });
+      const { cluster } = fixture.connect(server);
+      const { members } = await cluster.memberList();
+      await cluster.memberAdd([`http://127.0.0.1:${await freePort()}`], { learner: true });
+      await server.close();
+      return members.length;
+    }
+    const counts: number[] = [];
+    for (const isForced of [false, true, true, true, false, true]) counts.push(await startAndGrow(isForced));
+    assert.deepEqual(counts, [1, 1, 2, 3, 4, 1]);
+    assert.equal(
+      fixture.logged().filter((line) => line.startsWith("ignoring --force-new-cluster")).length,
+      2,
+    );
+  });
+
   it("fails to start a wiped member when a peer reports that the member has run before", async () => {
     const [first, second] = (await freePorts(2)).map((port) => `http://127.0.0.1:${port}`) as [
       string,
@@ -228,7 +247,8 @@ describe("startServer", () => {
       "log-outputs": ownLog,
     };
     const waiting = startServer(fixture.config(mistyped), stopWaiting.signal);
-    const isWaiting = () => existsSync(ownLog) && /could win an election/.test(readFileSync(ownLog, "utf8"));
+    const isWaiting = () =>
+      existsSync(ownLog) && /"waitsFor":\["second"\]/.test(readFileSync(ownLog, "utf8"));
     await until(isWaiting, "the member is waiting for its peer");
     stopWaiting.abort();
     await assert.rejects(waiting);

@@ -118,7 +118,7 @@ export const memberFlags = {
     parser: asText,
     help:
       "Path of a YAML config file with flag names as keys. If set, etcd's flags are read only from this " +
-      "file, not from the command line or the environment.",
+      "file. An unknown key stops the start, and so does one of etcd's flags or variables with another value.",
   }),
   listenPeerUrls: ruleInput("listen-peer-urls", "etcd", "CLUSTER", {
     parser: asListenUrls,
@@ -148,7 +148,7 @@ export const memberFlags = {
   forceNewCluster: setting("force-new-cluster", "etcd", "CLUSTER", {
     parser: asBoolean,
     default: "false",
-    help: "Remove all other members from the cluster and continue with this member's data. Use this flag only after a majority of members is permanently lost. The revision jumps ahead, and earlier revisions are compacted. It takes effect on every start, so unset it after the recovery.",
+    help: "Remove all other members from the cluster and continue with this member's data. Use this flag only after a majority of members is permanently lost. The revision jumps ahead, and earlier revisions are compacted. It acts once. To use it again, first start once without it.",
   }),
   initialClusterToken: ruleInput("initial-cluster-token", "etcd", "CLUSTER", {
     parser: asText,

@@ -58,6 +58,9 @@ export interface CorruptionChecks {
   readonly compactionMs: number;
 }
 
+/** The end of the name of a default data directory. */
+export const DATA_DIR_SUFFIX = ".metastore";
+
 const hourMs = 3_600_000;
 /**
  * Maximum retention for periodic compaction when it is given as a plain number of hours (100 years). A larger number
@@ -75,7 +78,7 @@ export function dataDirOf(values: FlagValues, name: string): string {
       "Set --data-dir, or choose a --name that is a plain file name without slashes.",
     );
   }
-  return `${name}.metastore`;
+  return name + DATA_DIR_SUFFIX;
 }
 
 /** The places in which etcd would keep its data. Both are empty if --data-dir is set. */

@@ -8,9 +8,24 @@ import type { Clock } from "../../../lib/clock.ts";
 import { DecodeError, UsageError } from "../../../lib/errors.ts";
 import type { TlsSource } from "../../../tls/index.ts";
 import { Dialer, fetchText } from "../http/dialer.ts";
-import { decodeHandshake } from "../http/headers.ts";
-import type { PeerIdentity } from "../types.ts";
+import { decodeHandshake, STANDING_HEADER } from "../http/headers.ts";
+import type { PeerIdentity, PeerStatus } from "../types.ts";
 import { decodeMembers } from "./members-json.ts";
+
+const standings = ["empty", "hasLeader", "hasNoLeader"] as const;
+
+/** What a member reports about itself: that it has no data, or else whether it is in contact with a leader. */
+export type Standing = (typeof standings)[number];
+
+/**
+ * Returns this member's standing. A cluster begins its timeline before it serves a client, so a log without that entry
+ * holds no client's write.
+ */
+export function standingOf({ identityInfo: info, hasLeaderContact }: PeerStatus): Standing {
+  if (info.clusterFingerprint === "" && info.fingerprintOnDisk === undefined && !info.isRestored)
+    return "empty";
+  return hasLeaderContact ? "hasLeader" : "hasNoLeader";
+}
 
 export interface ClusterMembers {
   readonly clusterId: bigint;
@@ -18,6 +33,8 @@ export interface ClusterMembers {
   /** The id of the member that returned the member list. */
   readonly memberId: bigint;
   readonly clusterFingerprint: string;
+  /** Undefined if the member's release does not report it. */
+  readonly standing?: Standing | undefined;
 }
 
 /**
@@ -90,5 +107,12 @@ async function fetchFrom(
   const { clusterId, from, fingerprint } = decodeHandshake(headers);
   if (status !== 200) throw new DecodeError(`unexpected HTTP status ${status}`);
   if (clusterId === 0n) throw new DecodeError("the peer's response to GET /members has no cluster ID header");
-  return { clusterId, members: decodeMembers(body), memberId: from, clusterFingerprint: fingerprint };
+  const standing = standings.find((each) => each === headers[STANDING_HEADER]);
+  return {
+    clusterId,
+    members: decodeMembers(body),
+    memberId: from,
+    clusterFingerprint: fingerprint,
+    standing,
+  };
 }

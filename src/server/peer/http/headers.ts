@@ -17,6 +17,8 @@ export const CHANNEL_HEADER = "x-raft-stream";
 export const CLUSTER_HEADER = "X-Etcd-Cluster-ID";
 export const FROM_HEADER = "X-Server-From";
 export const FINGERPRINT_HEADER = "X-Metastore-Cluster-Mark";
+/** Header in the response to GET /members that gives the sender's `Standing`. */
+export const STANDING_HEADER = "x-metastore-standing";
 /** Header that gives an approximate lower bound of a snapshot's size, in bytes. */
 export const SNAPSHOT_BYTES_HEADER = "x-raft-snapshot-bytes";
 

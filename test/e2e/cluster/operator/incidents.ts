@@ -42,7 +42,10 @@ const allPeers = names.map((name, i) => `${name}=${peerUrl(i + 1)}`).join(",");
  * lose a write.
  */
 export const incidents: readonly Incident[] = [
-  { title: "a cluster is bootstrapped again while one old data directory remains", run: bootstrapAgain },
+  {
+    title: "a cluster is bootstrapped again, at first while one old data directory remains",
+    run: bootstrapAgain,
+  },
   {
     title: "a backup is restored next to empty members, then again next to a directory of the first restore",
     run: restore,
@@ -62,11 +65,16 @@ export const incidents: readonly Incident[] = [
 async function bootstrapAgain({ hosts, writers, log }: IncidentContext): Promise<void> {
   for (const name of names) await hosts.stop(name);
   await hosts.loseDisk("n1", "n2");
+  const alreadyLogged = hosts.readLog("n1").length;
+  const wiped = [first, second].map((line) => assertStartFails(hosts, line, /has already been bootstrapped/));
+  await waitForLogLine(hosts, "n1", "a new cluster forms only when every listed member", alreadyLogged);
+  const survivor = hosts.serve(third);
+  await Promise.all(wiped);
+  await hosts.loseDisk(...names);
+  await survivor;
   log(`${writers.rollBackTo(new Map())} writes discarded on purpose: the cluster starts empty`);
-  await hosts.runBlock(`${first}\n${second}`);
+  await hosts.runBlock(serveCommands.join("\n"));
   await writers.waitForProgress();
-  await assertStartFails(hosts, third, /data directory belongs to a different cluster/);
-  await hosts.runBlock(blockOf("The data directory belongs to another cluster"));
 }
 
 async function restore({ hosts, writers, log }: IncidentContext): Promise<void> {
@@ -77,11 +85,10 @@ async function restore({ hosts, writers, log }: IncidentContext): Promise<void> 
   await writers.waitForProgress();
   await hosts.loseDisk(...names);
 
-  await hosts.runBlock([second, third].join("\n"));
-  await writers.waitForProgress();
+  const empty = [second, third].map((line) => assertStartFails(hosts, line, /expects this member/));
   await hosts.runBlock(restored(1));
   const alone = hosts.serve(first);
-  for (const name of names) await waitForLogLine(hosts, name, "cluster ID mismatch");
+  await Promise.all(empty);
   await hosts.loseDisk("n2", "n3");
   log(`${writers.rollBackTo(kept)} writes discarded on purpose: they were made after the backup`);
   await hosts.runBlock([restored(2), restored(3), second, third].join("\n"));
@@ -100,7 +107,7 @@ async function restore({ hosts, writers, log }: IncidentContext): Promise<void> 
   await hosts.runBlock(`${first}\n${second}`);
   await writers.waitForProgress();
   await assertStartFails(hosts, third, /belongs to a different cluster.*restore the backup that they used/s);
-  await hosts.runBlock(["mv n3.metastore n3.first-time", restored(3), third].join("\n"));
+  await hosts.runBlock(blockOf("The data directory belongs to another cluster"));
 }
 
 async function loseDiskAndPower({ hosts, writers }: IncidentContext): Promise<void> {

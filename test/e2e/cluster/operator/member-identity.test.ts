@@ -162,6 +162,42 @@ describe("Member identity check at startup", function () {
     );
   }
 
+  /** Returns how often the member has logged that it waits for `name` alone. */
+  const countWaitsFor = (host: Host, name: string): number =>
+    logOf(host).split(`"waitsFor":["${name}"]`).length - 1;
+
+  for (const isJoining of [false, true]) {
+    it(`forms a new cluster when its last member starts with --initial-cluster-state=${isJoining ? "existing" : "new"}`, async () => {
+      const [first, second, last] = hosts as [Host, Host, Host];
+      spawn("memory", first, second);
+      await until(
+        () => countWaitsFor(first, "m3") > 0 && countWaitsFor(second, "m3") > 0,
+        "both wait for m3",
+        30_000,
+      );
+      spawn("memory", { ...last, isJoining });
+      await ready(...hosts);
+    });
+  }
+
+  it("keeps the writes of a cluster that has grown again, if --force-new-cluster was left on a member that starts first", async () => {
+    const [first, second] = hosts as [Host, Host];
+    hosts = [first];
+    spawn("memory", first);
+    await ready(first);
+    await first.process.stop();
+    spawn("memory", { ...first, isForced: true });
+    await ready(first);
+    await grow(first, second);
+    await put(second, "acked");
+    await Promise.all(hosts.map((host) => host.process.kill()));
+    spawn("memory", { ...first, isForced: true });
+    await until(() => logOf(first).includes("ignoring --force-new-cluster"), "the flag is ignored", 20_000);
+    spawn("memory", second);
+    await ready(first, second);
+    assert.deepEqual(await keysAt(second), ["acked"]);
+  });
+
   for (const storage of ["memory", "rocksdb"]) {
     it(`loses no acknowledged write if one disk is lost during a power failure (${storage})`, async () => {
       const [away, stays, loses] = hosts as [Host, Host, Host];
@@ -178,39 +214,42 @@ describe("Member identity check at startup", function () {
       assert.deepEqual(await keysAt(away), ["acked1", "acked2"]);
     });
 
-    it(`rejects a member that still has its old data after the other members were wiped and formed a new cluster (${storage})`, async () => {
-      const [first, second, old] = hosts as [Host, Host, Host];
+    it(`rejects a member that is started on its old data after the cluster was created again (${storage})`, async () => {
+      const [first, , old] = hosts as [Host, Host, Host];
       spawn(storage, ...hosts);
       await ready(...hosts);
       await put(first, "old1", "old2", "old3");
       await Promise.all(hosts.map((host) => host.process.stop()));
-      for (const { dataDir } of [first, second]) rmSync(dataDir, { recursive: true });
-      spawn(storage, first, second);
-      await ready(first, second);
+      for (const { dataDir } of hosts) renameSync(dataDir, `${dataDir}.old`);
+      spawn(storage, ...hosts);
+      await ready(...hosts);
       await put(first, "real1");
-      spawn(storage, old);
-      assert.match(
-        await exitMessage(old),
-        /belongs to a different cluster.*move this member's --data-dir aside/s,
-      );
-      renameSync(old.dataDir, `${old.dataDir}.old`);
+      await old.process.stop();
+      spawn(storage, { ...old, dataDir: `${old.dataDir}.old` });
+      assert.match(await exitMessage(old), /belongs to a different cluster.*To keep this member's data/s);
       spawn(storage, old);
       await ready(old);
       assert.deepEqual(await keysAt(old), ["real1"]);
     });
 
-    it(`lets --force-new-cluster recover the data of the only member that was not wiped (${storage})`, async () => {
+    it(`makes a wiped majority wait for the member with the data, which --force-new-cluster then recovers (${storage})`, async () => {
       const [first, second, old] = hosts as [Host, Host, Host];
       spawn(storage, ...hosts);
       await ready(...hosts);
-      await put(first, "acked1", "acked2");
+      await put(old, "acked1", "acked2");
       await Promise.all(hosts.map((host) => host.process.kill()));
       for (const { dataDir } of [first, second]) rmSync(dataDir, { recursive: true });
+      const countsBefore = [first, second].map((host) => countWaitsFor(host, "m3"));
       spawn(storage, first, second);
-      await ready(first, second);
+      await until(
+        () => [first, second].every((host, i) => countWaitsFor(host, "m3") > countsBefore[i]! + 1),
+        "both members repeat that they wait for m3",
+        30_000,
+      );
       spawn(storage, old);
-      assert.match(await exitMessage(old), /belongs to a different cluster.*To keep this member's data/s);
-      await Promise.all([first, second].map((host) => host.process.stop()));
+      for (const host of [first, second])
+        assert.match(await exitMessage(host), /has already been bootstrapped/);
+      await old.process.stop();
       spawn(storage, { ...old, isForced: true });
       await ready(old);
       assert.deepEqual(await keysAt(old), ["acked1", "acked2"]);

@@ -64,6 +64,7 @@ describe("DataDir", () => {
       changeLogLimits: join(path, "member/changes-limits"),
       erasure: join(path, "member/erased"),
       recoveryMarker: join(path, "member/recovered"),
+      forcedMarker: join(path, "member/forced"),
       instance: join(path, "member/instance"),
       member: join(path, "member"),
     });
