@@ -19,8 +19,10 @@ const intro = `# Server flags
   with \`--name=false\`. If a flag is repeated, the last value wins.
 - **In the environment**, with the variable in the tables below. Every \`ETCD_\` variable also has a \`METASTORE_\`
   form. The command line overrides \`METASTORE_\` variables, which override \`ETCD_\` variables.
-- **In a YAML config file** (\`--config-file\`), with the flag name as the key. As in etcd, the command line and the
-  environment are then ignored for etcd's flags. They still apply to the flags that only MetaStore has.
+- **In a YAML config file** (\`--config-file\`), with the flag name as the key. The file then decides the values of
+  etcd's flags, including those that it leaves at their defaults. A flag or variable with another value stops the start, and so
+  does a key that neither MetaStore nor etcd 3.4 to 3.7 knows. The command line and the environment still apply to the flags that
+  only MetaStore has.
 
 Durations need a unit, for example \`500ms\`, \`5s\` or \`1h30m\`.`;
 
