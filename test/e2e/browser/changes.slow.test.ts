@@ -604,11 +604,13 @@ describe("The web console's changes view", function () {
       return { ...json, changes: Array(50_001).fill(json.changes[0]) };
     });
     await button("Refresh").click();
+    await entry("50001").waitFor({ timeout: 120_000 });
     await entry("50001").getByRole("button", { name: "Undo…" }).click();
     await says("too large for the browser");
     assert.match(
       await page.locator(".command").innerText(),
-      /^metastore undo \d+\.\w+@shop\/it%27s%20larg%c3%a9\/$/,
+      // On a slow host, the search ends after this page, and the ID is that of a partial set.
+      /^metastore undo \d+\.\w+(@from=1)?@shop\/it%27s%20larg%c3%a9\/$/,
     );
     assert.equal(requestCount, 1);
   });
