@@ -73,6 +73,7 @@ export const authChangeKinds = [
   "roleDelete",
   "roleGrantPermission",
   "roleRevokePermission",
+  "tokenRevoke",
 ] as const;
 
 export type AuthChangeKind = (typeof authChangeKinds)[number];

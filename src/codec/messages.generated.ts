@@ -1698,6 +1698,7 @@ export function readAuthChangesResponse(reader: Reader): AuthChangesResponse {
       users: [],
       roles: [],
       history: undefined,
+      revoked: undefined,
     },
   };
 }
@@ -2205,9 +2206,12 @@ export interface AuthChange {
    * only if the cluster has no such key yet.
    */
   readonly tokenKey: ByteString;
+  /** The token that a change of the kind tokenRevoke invalidates. That kind needs cluster version 9. */
+  readonly revokedToken?: RevokedToken | undefined;
 }
 
 export function writeAuthChange(writer: Writer, message: AuthChange): void {
+  writer.message(66, message.revokedToken, writeRevokedToken);
   writer.bytes(58, message.tokenKey);
   writer.message(50, message.permission, writePermission);
   writer.bool(40, message.hasNoPassword);
@@ -2225,6 +2229,7 @@ export function readAuthChange(reader: Reader): AuthChange {
   let hasNoPassword = false;
   let permission: Permission | undefined;
   let tokenKey = EMPTY;
+  let revokedToken: RevokedToken | undefined;
   while (reader.hasMore) {
     const tag = reader.tag();
     if (tag === 8) kind = custom.readAuthChangeKind(reader);
@@ -2234,21 +2239,61 @@ export function readAuthChange(reader: Reader): AuthChange {
     else if (tag === 40) hasNoPassword = reader.bool();
     else if (tag === 50) permission = reader.message(readPermission);
     else if (tag === 58) tokenKey = reader.bytes();
+    else if (tag === 66) revokedToken = reader.message(readRevokedToken);
     else throw new UnknownFieldError("an auth change", tag >>> 3);
   }
-  return {
-    kind: custom.requireAuthChangeKind(kind),
-    name,
-    role,
-    passwordHash,
-    hasNoPassword,
-    permission,
-    tokenKey,
-  };
+  return revokedToken === undefined
+    ? {
+        kind: custom.requireAuthChangeKind(kind),
+        name,
+        role,
+        passwordHash,
+        hasNoPassword,
+        permission,
+        tokenKey,
+      }
+    : {
+        kind: custom.requireAuthChangeKind(kind),
+        name,
+        role,
+        passwordHash,
+        hasNoPassword,
+        permission,
+        tokenKey,
+        revokedToken,
+      };
 }
 
 export const encodeAuthChange = /* @__PURE__ */ encoder(writeAuthChange);
 export const decodeAuthChange = /* @__PURE__ */ decoder(readAuthChange);
+
+/** A token that is invalid although it has not expired. */
+export interface RevokedToken {
+  /** A hash of the token's signed part. */
+  readonly id: string;
+  /** The user and the auth revision that the token names. */
+  readonly caller: Caller | undefined;
+}
+
+export function writeRevokedToken(writer: Writer, message: RevokedToken): void {
+  writer.message(18, message.caller, writeCaller);
+  writer.text(10, message.id);
+}
+
+export function readRevokedToken(reader: Reader): RevokedToken {
+  let id = "";
+  let caller: Caller | undefined;
+  while (reader.hasMore) {
+    const tag = reader.tag();
+    if (tag === 10) id = reader.text();
+    else if (tag === 18) caller = reader.message(readCaller);
+    else throw new UnknownFieldError("a revoked token", tag >>> 3);
+  }
+  return { id, caller };
+}
+
+export const encodeRevokedToken = /* @__PURE__ */ encoder(writeRevokedToken);
+export const decodeRevokedToken = /* @__PURE__ */ decoder(readRevokedToken);
 
 /**
  * A new lease. Times in lease commands are not wall-clock times. They come from the replicated lease clock, a
@@ -4217,9 +4262,12 @@ export interface AuthRecords {
   readonly roles: readonly AuthRole[];
   /** Not set if users and roles have not changed since a backup was restored. */
   readonly history?: AuthHistory | undefined;
+  /** Not set if no token has been revoked. */
+  readonly revoked?: RevokedTokens | undefined;
 }
 
 export function writeAuthRecords(writer: Writer, message: AuthRecords): void {
+  writer.message(58, message.revoked, writeRevokedTokens);
   writer.message(50, message.history, writeAuthHistory);
   writer.messages(42, message.roles, writeAuthRole);
   writer.messages(34, message.users, writeAuthUser);
@@ -4235,6 +4283,7 @@ export function readAuthRecords(reader: Reader): AuthRecords {
   const users: AuthUser[] = [];
   const roles: AuthRole[] = [];
   let history: AuthHistory | undefined;
+  let revoked: RevokedTokens | undefined;
   while (reader.hasMore) {
     const tag = reader.tag();
     if (tag === 8) isEnabled = reader.bool();
@@ -4243,15 +4292,42 @@ export function readAuthRecords(reader: Reader): AuthRecords {
     else if (tag === 34) users.push(reader.message(readAuthUser));
     else if (tag === 42) roles.push(reader.message(readAuthRole));
     else if (tag === 50) history = reader.message(readAuthHistory);
+    else if (tag === 58) revoked = reader.message(readRevokedTokens);
     else reader.skip(tag);
   }
   return history === undefined
-    ? { isEnabled, revision, tokenKey, users, roles }
-    : { isEnabled, revision, tokenKey, users, roles, history };
+    ? revoked === undefined
+      ? { isEnabled, revision, tokenKey, users, roles }
+      : { isEnabled, revision, tokenKey, users, roles, revoked }
+    : revoked === undefined
+      ? { isEnabled, revision, tokenKey, users, roles, history }
+      : { isEnabled, revision, tokenKey, users, roles, history, revoked };
 }
 
 export const encodeAuthRecords = /* @__PURE__ */ encoder(writeAuthRecords);
 export const decodeAuthRecords = /* @__PURE__ */ decoder(readAuthRecords);
+
+export interface RevokedTokens {
+  /** Oldest first. */
+  readonly tokens: readonly RevokedToken[];
+}
+
+export function writeRevokedTokens(writer: Writer, message: RevokedTokens): void {
+  writer.messages(10, message.tokens, writeRevokedToken);
+}
+
+export function readRevokedTokens(reader: Reader): RevokedTokens {
+  const tokens: RevokedToken[] = [];
+  while (reader.hasMore) {
+    const tag = reader.tag();
+    if (tag === 10) tokens.push(reader.message(readRevokedToken));
+    else reader.skip(tag);
+  }
+  return { tokens };
+}
+
+export const encodeRevokedTokens = /* @__PURE__ */ encoder(writeRevokedTokens);
+export const decodeRevokedTokens = /* @__PURE__ */ decoder(readRevokedTokens);
 
 /** The most recent changes to users and roles. */
 export interface AuthHistory {

@@ -39,7 +39,7 @@ addEventListener("pageshow", () => {
 const RESPONSE_TIMEOUT_MS = 15_000;
 
 /**
- * Sends a request with the user's token, and returns the response if its status is 2xx. A 401 response
+ * Sends a request with the user's token, unless it has its own, and returns the response if its status is 2xx. A 401 response
  * discards the token, which makes the console show the sign-in form.
  *
  * @throws ApiError for any other status, DisconnectedError if there is no response, and the reason of
@@ -50,8 +50,8 @@ export async function request(
   init: RequestInit = {},
   timeoutMs = RESPONSE_TIMEOUT_MS,
 ): Promise<Response> {
-  const { token } = credentials.value;
   const headers = new Headers(init.headers);
+  const token = headers.has("Authorization") ? undefined : credentials.value.token;
   // Without this header, a 401 response makes the browser show its own password prompt.
   headers.set("X-Requested-With", "metastore-console");
   if (token !== undefined) headers.set("Authorization", `Bearer ${token}`);

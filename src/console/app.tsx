@@ -22,6 +22,7 @@ import { LeasesView } from "./leases/leases-view.tsx";
 import { Link, navigate, useRoute } from "./router.tsx";
 import { SessionContext } from "./session.ts";
 import { useSharedState } from "./shared-state.ts";
+import { RevocationNotice } from "./sign-out.tsx";
 import { useResource } from "./use-resource.ts";
 
 const views = [
@@ -115,6 +116,7 @@ function SignIn({ isExpired }: { readonly isExpired: boolean }) {
         <h1>Sign in</h1>
         <p class="muted">Authentication is enabled on this cluster.</p>
       </div>
+      <RevocationNotice />
       {isExpired && error === undefined && <Notice>Your session has expired. Sign in again.</Notice>}
       {isRejected && <Notice tone="bad">The user name or password is incorrect.</Notice>}
       {hasNoQuorum && <QuorumAdvice />}

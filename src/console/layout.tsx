@@ -6,6 +6,7 @@ import { Button, Icon, type IconName, Notice } from "./components/index.ts";
 import { Link, useRoute } from "./router.tsx";
 import type { Session } from "./session.ts";
 import { useSharedState } from "./shared-state.ts";
+import { signOut } from "./sign-out.tsx";
 import { theme, toggleTheme } from "./theme.ts";
 
 /** A link in the main navigation. */
@@ -93,7 +94,6 @@ export function EditSwitch({ session }: { readonly session: Session }) {
 function User({ name }: { readonly name: string }) {
   // A user that a client certificate identifies has no token, and cannot sign out.
   const hasToken = useSharedState(credentials).token !== undefined;
-  const signOut = () => credentials.set({ token: undefined, isExpired: false });
   return (
     <>
       <span class="user" title={`Signed in as ${name}`}>

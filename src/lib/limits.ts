@@ -110,6 +110,11 @@ export const limits = {
    * and after it. All members must use the same limit.
    */
   authHistoryBytesMax: 2_097_152,
+  /**
+   * Maximum number of revoked tokens that are listed one by one. For an older one, its user's tokens up to the same age are all
+   * invalid. All members must use the same limit.
+   */
+  revokedTokensMax: 1_000,
   /** Maximum size of one line of the audit log, in bytes. */
   auditLineBytesMax: 16_384,
   /**

@@ -10,6 +10,7 @@ import {
   encodeAuthRecords,
   type Permission,
   permissionType,
+  type RevokedToken,
 } from "../../codec/index.ts";
 import { unreachable } from "../../lib/assert.ts";
 import { type ByteString, compare, EMPTY, fromBytes, OPEN_END, toBytes } from "../../lib/bytes.ts";
@@ -43,6 +44,8 @@ export class AuthStore {
   readonly #users = new Map<string, User>();
   readonly #roles = new Map<string, Role>();
   readonly #history = new AuthHistoryList();
+  /** The revoked tokens by id, oldest first. */
+  readonly #revokedTokens = new Map<string, RevokedToken>();
   #isEnabled = false;
   #revision = FIRST_REVISION;
   #tokenKey = EMPTY;
@@ -71,6 +74,10 @@ export class AuthStore {
   /** The key for signing simple (non-JWT) tokens, or empty if there is none. */
   get tokenKey(): ByteString {
     return this.#tokenKey;
+  }
+
+  isTokenRevoked(id: string): boolean {
+    return this.#revokedTokens.has(id);
   }
 
   user(name: string): User | undefined {
@@ -260,6 +267,9 @@ export class AuthStore {
       case "roleRevokePermission":
         this.#revokePermission(role, change.permission);
         break;
+      case "tokenRevoke":
+        this.#revokeToken(change.revokedToken);
+        break;
       default:
         unreachable(kind);
     }
@@ -296,6 +306,22 @@ export class AuthStore {
     this.#isEnabled = true;
     this.#tokenKey = tokenKey;
     this.#changed();
+  }
+
+  /**
+   * Use extends the life of a token, so no time is safe for forgetting its revocation. The oldest entry is instead replaced by a
+   * wider rule, which needs no entry.
+   */
+  #revokeToken(token: RevokedToken | undefined): void {
+    if (token?.caller === undefined) throw new RequestError("authTokenInvalid");
+    this.#revokedTokens.set(token.id, token);
+    if (this.#revokedTokens.size <= limits.revokedTokensMax) return;
+    const { id, caller } = this.#revokedTokens.values().next().value!;
+    this.#revokedTokens.delete(id);
+    const user = this.#users.get(caller!.user);
+    // A JWT from another issuer can name a future revision, which must not keep its user from signing in.
+    const since = Math.min(caller!.checkedAt, this.#revision) + 1;
+    if (user !== undefined && user.since < since) this.#users.set(user.name, { ...user, since });
   }
 
   #userNamed(name: string): User {
@@ -425,6 +451,7 @@ export class AuthStore {
       users: this.userNames().map((name) => this.#userNamed(name)),
       roles: this.roleNames().map((name) => this.#roleNamed(name)),
       ...(history && { history }),
+      ...(this.#revokedTokens.size > 0 && { revoked: { tokens: [...this.#revokedTokens.values()] } }),
     };
   }
 
@@ -438,6 +465,8 @@ export class AuthStore {
     this.#roles.clear();
     for (const user of records?.users ?? []) this.#users.set(user.name, user);
     for (const role of records?.roles ?? []) this.#roles.set(role.name, role);
+    this.#revokedTokens.clear();
+    for (const token of records?.revoked?.tokens ?? []) this.#revokedTokens.set(token.id, token);
     this.#history.restore(records?.history);
     this.#isEnabled = records?.isEnabled ?? false;
     this.#revision = records?.revision ?? FIRST_REVISION;

@@ -19,13 +19,16 @@ export const clusterVersionBaseline = 6;
  * Maps the internal cluster version numbers, oldest first, to the etcd release that is reported to clients.
  * Several numbers may map to the same release. state/DESIGN.md explains how to add a version.
  */
-export const clusterVersions: readonly string[] = ["3.7.0", "3.7.0", "3.7.0"];
+export const clusterVersions: readonly string[] = ["3.7.0", "3.7.0", "3.7.0", "3.7.0"];
 
 /** The first cluster version in which every member reads the operation of a write. */
 export const clusterVersionOperations = 7;
 
 /** The first cluster version in which a streak tells unchanged puts from real changes, and a deletion has its cause. */
 export const clusterVersionUnchangedPuts = 8;
+
+/** The first cluster version whose log may revoke a token. */
+export const clusterVersionTokenRevocation = 9;
 
 /** The newest cluster version that this build supports. */
 export const clusterVersionKnown = clusterVersionBaseline + clusterVersions.length - 1;

@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import type { Page } from "playwright-core";
 import type { MetaStoreClient } from "../../../src/index.ts";
 import type { TestCluster } from "../../../src/testing/index.ts";
+import { until } from "../../support/harness/polling.ts";
 import { prefix, startCluster } from "./built-package.ts";
 import { assertAccessible, assertAccessibleInBothThemes, useChromium } from "./chromium.ts";
 
@@ -181,6 +182,44 @@ describe("The web console", function () {
     await page.getByRole("button", { name: "Sign out" }).click();
     await page.getByRole("heading", { name: "Sign in" }).waitFor();
     assert.deepEqual(await storedTokens(), []);
+  });
+
+  it("revokes the token on every member at sign-out, and says so if it cannot", async () => {
+    await start(3);
+    await enableAuthentication();
+    const page = await chromium.open(urlOf("/ui/leases"));
+    const other = await chromium.open(urlOf("/ui/leases"));
+    const tokenOf = async (tab: Page) => {
+      await signInAsRoot(tab);
+      await tab.getByText("No leases").waitFor();
+      return (await tab.evaluate<string[]>("Object.values(sessionStorage)"))[0]!;
+    };
+    const statusesOf = (token: string) =>
+      Promise.all(
+        cluster.endpoints.map(async (endpoint) => {
+          const headers = { Authorization: `Bearer ${token}` };
+          return (await fetch(`http://${endpoint}/v1/keys/?prefix`, { headers })).status;
+        }),
+      );
+    const [token, otherToken] = [await tokenOf(page), await tokenOf(other)];
+    assert.deepEqual(await statusesOf(token), [200, 200, 200]);
+
+    await page.route("**/v1/auth/token", (route) => route.abort(), { times: 1 });
+    await page.getByRole("button", { name: "Sign out" }).click();
+    await page.getByText("its token is not revoked").waitFor();
+    await assertAccessibleInBothThemes(page);
+    const revoked = page.waitForResponse((response) => response.status() === 204);
+    await page.getByRole("button", { name: "Retry" }).click();
+    await revoked;
+    assert.deepEqual(await statusesOf(token), [401, 401, 401]);
+    await page.locator(".sign-in .notice").waitFor({ state: "detached" });
+
+    await cluster.members[1]!.kill();
+    await cluster.members[1]!.restart();
+    await until(async () => (await statusesOf(otherToken)).every((status) => status === 200));
+    assert.deepEqual(await statusesOf(token), [401, 401, 401]);
+    await other.getByRole("button", { name: "Sign out" }).click();
+    await until(async () => (await statusesOf(otherToken)).every((status) => status === 401));
   });
 
   it("says in the sign-in form that there is no quorum, and what to do", async () => {

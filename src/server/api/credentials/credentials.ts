@@ -16,9 +16,10 @@ import { type JwtSettings, JwtTokens } from "./jwt-tokens.ts";
 import { LocalTokens } from "./local-tokens.ts";
 import { type PasswordCall, Passwords } from "./passwords.ts";
 import { SimpleTokens } from "./simple-tokens.ts";
-import type { Tokens } from "./tokens.ts";
+import { type Tokens, tokenIdOf } from "./tokens.ts";
 
 const TOKEN_KEY_BYTES = 32;
+const NONCE_BYTES = 9;
 const QUEUED_NAME_LENGTH_MAX = 256;
 
 interface CredentialsOptions {
@@ -34,6 +35,8 @@ export class Credentials {
   readonly #options: CredentialsOptions;
   /** The calls that may present a local token. For any other call, such a token is invalid. */
   readonly #localCalls = new WeakSet<object>();
+  /** The id of each cached token by its caller, so that a request need not hash its token. */
+  readonly #tokenIds = new WeakMap<Caller, string>();
 
   constructor(options: CredentialsOptions) {
     this.#options = options;
@@ -110,27 +113,45 @@ export class Credentials {
     }
     const known =
       tokens.findCached(token) ?? (this.#localCalls.has(call) ? localTokens.find(token) : undefined);
-    return known !== undefined && this.#isCurrent(known) ? known : this.#verifyToken(token);
+    return known !== undefined && this.#isCurrent(known, token) ? known : this.#verifyToken(token);
   }
 
   async #verifyToken(token: string): Promise<Caller | undefined> {
     const { node, tokens } = this.#options;
     const caller = await tokens.verify(token);
-    if (caller !== undefined && this.#isCurrent(caller)) return caller;
+    if (caller !== undefined && this.#isCurrent(caller, token)) return caller;
     await node.reads.waitForReadIndex();
     if (!node.authorizer.users.isEnabled) return undefined;
     const later = caller ?? (await tokens.verify(token));
-    if (later === undefined || !this.#isCurrent(later)) throw new RequestError("authTokenInvalid");
+    if (later === undefined || !this.#isCurrent(later, token)) throw new RequestError("authTokenInvalid");
     return later;
   }
 
   /**
    * Returns false if an auth token has been revoked. Deleting the user, changing the password or disabling
-   * authentication revokes it.
+   * authentication revokes it, and so does {@link revokeToken}.
    */
-  #isCurrent({ user, checkedAt }: Caller): boolean {
-    const since = this.#options.node.authorizer.users.user(user)?.since;
-    return since !== undefined && since <= checkedAt;
+  #isCurrent(caller: Caller, token: string): boolean {
+    const { users } = this.#options.node.authorizer;
+    const since = users.user(caller.user)?.since;
+    if (since === undefined || since > caller.checkedAt) return false;
+    if (!this.#tokenIds.has(caller)) this.#tokenIds.set(caller, tokenIdOf(token));
+    return !users.isTokenRevoked(this.#tokenIds.get(caller)!);
+  }
+
+  /**
+   * Invalidates the token of a call on all members. Call this only if the cluster version has that command.
+   *
+   * @returns False if no token has authenticated the call.
+   */
+  async revokeToken(call: CallContext): Promise<boolean> {
+    const token = tokenOf(call.metadata);
+    const caller = await this.identifyCaller(call);
+    if (token === undefined || caller === undefined) return false;
+    const change = authChange("tokenRevoke", { revokedToken: { id: tokenIdOf(token), caller } });
+    // Changes to the auth state need the root role, but the possession of a token is enough to revoke it.
+    await this.#options.node.proposer.propose<"auth">({ kind: "auth", change }, memberItself);
+    return true;
   }
 
   /**
@@ -180,18 +201,20 @@ export class Credentials {
   /**
    * Verifies a user's password and returns a new auth token. The member first catches up with the leader.
    *
+   * @param isUnique - If true, no other login gets the same token, so that revoking it affects no other client.
    * @throws RequestError if authentication is disabled, the name or password is wrong, or catching up fails.
    * @throws StatusError if the user has no password, the call is cancelled, or this member has no key to sign
    *   tokens.
    */
-  async authenticate(name: string, password: string, call: PasswordCall): Promise<string> {
+  async authenticate(name: string, password: string, call: PasswordCall, isUnique = false): Promise<string> {
     const { node, tokens } = this.#options;
     await node.reads.waitForReadIndex();
     const { users } = node.authorizer;
     // State that was restored from an etcd backup has authentication enabled but no token key.
     if (users.isEnabled && users.tokenKey === EMPTY)
       await node.proposer.propose<"auth">({ kind: "auth", change: enableAuthChange() }, memberItself);
-    return await this.#checkPassword(name, password, call, (caller) => tokens.issue(caller));
+    const nonce = isUnique ? secretBytes(NONCE_BYTES).toString("base64url") : undefined;
+    return await this.#checkPassword(name, password, call, (caller) => tokens.issue(caller, nonce));
   }
 
   /**

@@ -80,7 +80,7 @@ export class JwtTokens implements Tokens {
     }
   }
 
-  async issue({ user, checkedAt }: Caller): Promise<string> {
+  async issue({ user, checkedAt }: Caller, nonce?: string): Promise<string> {
     const { signing } = this.#keys;
     if (signing === undefined)
       throw new StatusError(grpcCode.unknown, "auth: token signing attempted with verify-only key");
@@ -91,6 +91,7 @@ export class JwtTokens implements Tokens {
       revision: checkedAt,
       timeline: this.#timeline.id,
       exp: expSeconds,
+      ...(nonce && { jti: nonce }),
     })
       .setProtectedHeader({ alg: this.#settings.signMethod, typ: "JWT" })
       .sign(signing);

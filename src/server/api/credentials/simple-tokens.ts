@@ -95,11 +95,11 @@ export class SimpleTokens implements Tokens {
   }
 
   /** Issues a new auth token for the user. Rejects with "authentication is not enabled" if there is no signing key. */
-  async issue({ user, checkedAt }: Caller): Promise<string> {
+  async issue({ user, checkedAt }: Caller, nonce?: string): Promise<string> {
     const key = this.#users.tokenKey;
     if (key === EMPTY) throw new RequestError("authNotEnabled");
     const issuedSeconds = Math.floor(this.#clock.wallMs() / 1_000);
-    const text = `${Buffer.from(user, "utf8").toString("base64url")}.${checkedAt}.${issuedSeconds}.${this.#memberId}`;
+    const text = `${Buffer.from(user, "utf8").toString("base64url")}.${checkedAt}.${issuedSeconds}.${this.#memberId}${nonce ? `.${nonce}` : ""}`;
     return `${text}.${signature(key, [this.#timeline.id, this.#passwordHashOf(user), text])}`;
   }
 }

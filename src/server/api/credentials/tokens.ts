@@ -1,5 +1,6 @@
 /** The interface and the cache that the two kinds of authentication token (simple and JWT) share. */
 
+import { hash } from "node:crypto";
 import type { Clock } from "../../../lib/clock.ts";
 import type { Caller } from "../../auth/index.ts";
 import type { BoundedCache } from "../../util/bounded-cache.ts";
@@ -28,8 +29,17 @@ export interface Tokens {
    * is invalid or has expired.
    */
   verify(token: string): Promise<Caller | undefined>;
-  /** Issues a new authentication token for a user. Rejects if this member has no key to sign tokens. */
-  issue(caller: Caller): Promise<string>;
+  /**
+   * Issues a new authentication token for a user. Rejects if this member has no key to sign tokens.
+   *
+   * @param nonce - Base64url text that distinguishes the token from others that the user gets in the same second.
+   */
+  issue(caller: Caller, nonce?: string): Promise<string>;
+}
+
+/** Returns the id under which a token is revoked. It ignores the signature, because one JWT can have several valid ones. */
+export function tokenIdOf(token: string): string {
+  return hash("sha256", token.slice(0, token.lastIndexOf(".")), "base64url");
 }
 
 /** Shortest time between two searches for expired tokens. A search visits the whole cache. */

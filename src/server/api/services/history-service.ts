@@ -154,7 +154,7 @@ async function respondToAuthChanges(
   return await operations.asRoot(call, () =>
     encodeAuthChangesResponse({
       header: headerAt(node.kv.currentRevision, node),
-      records: { ...node.authorizer.users.records(), tokenKey: EMPTY },
+      records: { ...node.authorizer.users.records(), tokenKey: EMPTY, revoked: undefined },
     }),
   );
 }

@@ -306,6 +306,7 @@ export const restCasesOf: Readonly<Record<string, (cluster: ClusterState) => Res
     restCase("auth/token", { request: { name: "unprivileged", password: "unprivileged" }, access: "anyone" }),
     restCase("auth/token", { request: { name: "root", password: "" }, access: "anyone", fails: /^401/ }),
   ],
+  "DELETE /v1/auth/token": () => [restCase("auth/token")],
   "GET /v1/auth/me": () => [restCase("auth/me", { access: "optional" })],
   // The request is repeated, because a collection that is cached for one caller must not be served to all.
   "GET /v1/cluster": () => [restCase("cluster"), restCase("cluster")],

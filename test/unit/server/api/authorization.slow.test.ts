@@ -289,6 +289,7 @@ describe("Authorization of every RPC (CVE-2026-33413, GHSA-q8m4-xhhv-38mg)", () 
         for (const caller of callers.filter((each) => !rejected.includes(each))) {
           await checkRest(method, testCase(), caller);
           if (method !== "GET") await (route.includes("/members") ? restoreMembers() : restoreKeys());
+          if (route === "DELETE /v1/auth/token") headersOf.set(caller, await fixture.authenticate(caller));
         }
       }
     });

@@ -209,6 +209,39 @@ describe("AuthStore", () => {
     assert.equal(store.user("root")?.passwordHash, "#");
   });
 
+  describe("with revoked tokens", () => {
+    const revoke = (id: string, user: string, checkedAt: number) =>
+      authChange("tokenRevoke", { revokedToken: { id, caller: { user, checkedAt } } });
+    const fillList = (store: AuthStore) => {
+      for (let at = 0; at < limits.revokedTokensMax; at++)
+        store.apply(revoke(`root ${at}`, "root", store.revision));
+    };
+
+    it("keeps them in a snapshot", () => {
+      const copy = new AuthStore();
+      copy.restore(storeAfter(...rootUser, enable, revoke("a", "root", 3)).encoded());
+      assert.deepEqual([copy.isTokenRevoked("a"), copy.isTokenRevoked("b")], [true, false]);
+    });
+
+    it("rejects the oldest one by its age once the list is full (revokedTokensMax)", () => {
+      const store = storeAfter(...rootUser, ...alice, enable);
+      const checkedAt = store.revision;
+      store.apply(revoke("oldest", "alice", checkedAt));
+      const later = { user: "alice", checkedAt: store.revision };
+      store.assertKnown({ user: "alice", checkedAt });
+      fillList(store);
+      assert.equal(store.records().revoked?.tokens.length, limits.revokedTokensMax);
+      assert.throws(() => store.assertKnown({ user: "alice", checkedAt }), { code: "authRevisionOld" });
+      store.assertKnown(later);
+    });
+
+    it("lets a user sign in after dropping a token that names a future revision", () => {
+      const store = storeAfter(...rootUser, ...alice, enable, revoke("foreign", "alice", 2 ** 40));
+      fillList(store);
+      store.assertKnown({ user: "alice", checkedAt: store.revision });
+    });
+  });
+
   it("rejects a new role once the number of users, roles and permissions has reached the limit (authRecordsMax)", () => {
     const grant = (at: number) => permission(at.toString(36).padStart(6, "0"));
     const many = new AuthStore();

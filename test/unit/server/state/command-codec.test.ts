@@ -131,6 +131,7 @@ const ownCommands: fc.Arbitrary<Sample>[] = [
           has_no_password: hasNoPassword,
           permission: permission === undefined ? null : toWire("authpb.Permission", permission, false),
           token_key: Buffer.from([0xff, 0]),
+          revoked_token: null,
         },
       },
     })),

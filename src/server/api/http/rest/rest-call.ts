@@ -126,9 +126,10 @@ export async function logIn(
   name: string,
   password: string,
   call: CallContext,
+  isUnique = false,
 ): Promise<string> {
   try {
-    return await operations.credentials.authenticate(name, password, call);
+    return await operations.credentials.authenticate(name, password, call, isUnique);
   } catch (error) {
     call.audit?.setRequest({ name });
     if (

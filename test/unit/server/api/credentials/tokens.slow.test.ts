@@ -5,7 +5,7 @@ import { type ByteString, EMPTY } from "../../../../../src/lib/bytes.ts";
 import { type Clock, SystemClock } from "../../../../../src/lib/clock.ts";
 import { type JwtSettings, JwtTokens } from "../../../../../src/server/api/credentials/jwt-tokens.ts";
 import { SimpleTokens } from "../../../../../src/server/api/credentials/simple-tokens.ts";
-import { TokenCache, type Tokens } from "../../../../../src/server/api/credentials/tokens.ts";
+import { TokenCache, type Tokens, tokenIdOf } from "../../../../../src/server/api/credentials/tokens.ts";
 import { createMemory } from "../../../../support/client-memory.ts";
 import { TestClock } from "../../../../support/harness/test-clock.ts";
 
@@ -57,6 +57,13 @@ const kinds: Readonly<Record<string, (clock: Clock) => Tokens>> = {
 
 for (const [kind, create] of Object.entries(kinds)) {
   describe(`${kind} tokens`, () => {
+    it("have different ids if they are issued in the same second with different nonces", async () => {
+      const tokens = create(new TestClock());
+      const [first, second] = [await tokens.issue(caller, "a"), await tokens.issue(caller, "b")];
+      assert.notEqual(tokenIdOf(first), tokenIdOf(second));
+      assert.deepEqual(await tokens.verify(first), caller);
+    });
+
     it("identify their user on a member that did not issue them", async () => {
       const token = await create(new SystemClock()).issue(caller);
       const elsewhere = create(new SystemClock());

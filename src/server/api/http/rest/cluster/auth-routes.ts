@@ -1,12 +1,14 @@
-/** The routes under `/v1/auth`, which issue tokens and describe the user of a request. */
+/** The routes under `/v1/auth`, which issue and revoke tokens and describe the user of a request. */
 
 import { z } from "zod";
 import { permissionType, type Permission as StoredPermission } from "../../../../../codec/index.ts";
 import type { Identity, Permission } from "../../../../../lib/api/rest-types.ts";
 import { EMPTY, OPEN_END, prefixEnd } from "../../../../../lib/bytes.ts";
+import { RequestError } from "../../../../../lib/errors.ts";
 import { limits } from "../../../../../lib/limits.ts";
 import { type Caller, ROOT } from "../../../../auth/index.ts";
-import type { Authorizer } from "../../../../state/index.ts";
+import { type Authorizer, clusterVersionTokenRevocation } from "../../../../state/index.ts";
+import { invalidRequest, ProblemError } from "../problem.ts";
 import { logIn } from "../rest-call.ts";
 import { defineRoute, type Route } from "../route.ts";
 import { jsonKey, keyFields } from "../schemas.ts";
@@ -31,7 +33,37 @@ const createToken = defineRoute({
   errors: { 409: "Authentication is disabled." },
   async handle(request) {
     const { call, body } = request;
-    return { status: 200, json: { token: await logIn(request, body.name, body.password, call) } };
+    return { status: 200, json: { token: await logIn(request, body.name, body.password, call, true) } };
+  },
+});
+
+const revokeToken = defineRoute({
+  method: "DELETE",
+  path: "/v1/auth/token",
+  id: "revokeToken",
+  tag: "Authentication",
+  summary: "Revoke a token",
+  description:
+    "Invalidates the token in the request's `Authorization` header on all members. The user's other tokens stay valid.",
+  policy: { access: "user", servedBy: "voters" },
+  responses: { 204: { description: "The token is revoked." } },
+  errors: { 409: "Authentication is disabled, or the cluster has members of an earlier release." },
+  async handle({ operations: { node, credentials }, call }) {
+    if (!node.authorizer.users.isEnabled) throw new RequestError("authNotEnabled");
+    if (node.clusterVersion < clusterVersionTokenRevocation) {
+      throw new ProblemError(
+        409,
+        "upgrade-pending",
+        "the cluster cannot revoke a token until all of its members are upgraded",
+        "finish the upgrade, or change the user's password to revoke all of that user's tokens",
+      );
+    }
+    if (!(await credentials.revokeToken(call)))
+      throw invalidRequest(
+        "the request has no token",
+        "send the token to revoke as Authorization: Bearer TOKEN",
+      );
+    return { status: 204 };
   },
 });
 
@@ -97,4 +129,4 @@ function permissionJson({ permType, key, rangeEnd }: StoredPermission): Permissi
   return { access, match: "range", ...jsonKey(key), ...end };
 }
 
-export const authRoutes: readonly Route[] = [createToken, getIdentity];
+export const authRoutes: readonly Route[] = [createToken, revokeToken, getIdentity];

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { limits } from "../../../../../../../src/lib/limits.ts";
 import { until } from "../../../../../../support/harness/polling.ts";
-import { AuthFixture } from "../../../auth-fixture.ts";
+import { AuthFixture, spanOf } from "../../../auth-fixture.ts";
 
 describe("The routes under /v1/auth", function () {
   this.timeout(30_000);
@@ -64,6 +64,27 @@ describe("The routes under /v1/auth", function () {
     assert.deepEqual(await call("me"), { status: 200, json: anonymous });
     const { status, json } = await identify("made.up");
     assert.deepEqual([status, json.code], [401, "unauthenticated"]);
+  });
+
+  it("revokes the token of a request, and no other token that the user got in the same second", async () => {
+    const logins = await Promise.all([logIn("ann", "ann"), logIn("ann", "ann")]);
+    const [revoked, other] = logins.map(({ json }) => json.token);
+    const revoke = async (authorization: string) =>
+      (
+        await fetch(`http://${fixture.address}/v1/auth/token`, {
+          method: "DELETE",
+          headers: { authorization },
+        })
+      ).status;
+    assert.equal(await revoke(`Bearer ${revoked}`), 204);
+    assert.deepEqual([(await identify(revoked)).status, (await identify(other)).status], [401, 200]);
+    assert.equal(await revoke(`Bearer ${revoked}`), 401);
+    await assert.rejects(
+      fixture.clients.gRPC.invoke("KV/Range", spanOf("one"), { token: revoked }),
+      /invalid auth token/,
+    );
+    const basic = `Basic ${btoa("ann:ann")}`;
+    assert.deepEqual([await revoke(basic), await revoke(basic)], [204, 204]);
   });
 
   it("gives the same error for a wrong password, an unknown user and a user without a password", async () => {
