@@ -90,12 +90,11 @@ export function judgeRevert(result: Result<RevertReport>, evidence: Evidence): v
   const isNamed = ({ revision }: Change) =>
     edge !== undefined && revision >= edge.from && revision <= edge.to;
   assert.ok(edge === undefined || evidence.doubtful.some(isNamed), "no change is in the second of --since");
-  const skipped = [...keys].filter((key) => ["conflict", "leased"].includes(actionOf(key)));
-  const hasWork =
-    edge || partial.length > 0 || skipped.some((key) => !mayNeedNothing(key, runs.get(key)!, evidence));
-  // The owner's write can race with the command. `undo-intent` requires exit code 0 if it precedes the command.
-  const exitCodes = hasWork ? [6] : skipped.length > 0 ? [0, 6] : [0];
-  assert.ok(exitCodes.includes(exitCode), `the exit code is ${exitCode}, with the skipped keys [${skipped}]`);
+  assert.equal(
+    exitCode,
+    edge || report.conflicts + report.leased + partial.length > 0 ? 6 : 0,
+    "the exit code",
+  );
   assert.deepEqual(
     [report.fromRevision, report.toRevision, report.revision],
     [[...selected][0]!.revision, [...selected].at(-1)!.revision, writes.at(-1)?.revision ?? null],
@@ -125,7 +124,7 @@ export function judgeRevert(result: Result<RevertReport>, evidence: Evidence): v
   if (writes[0]?.revision !== writes.at(-1)?.revision) evidence.count("revert: several transactions");
 }
 
-/** Returns whether a skipped key is a lock whose holder is gone, or a heartbeat or registration that its owner has written again. */
+/** Returns whether a key is a lock whose holder is gone, or a heartbeat or registration that its owner has written again. */
 function mayNeedNothing(
   key: string,
   { initial, wanted }: Run,
@@ -188,6 +187,7 @@ function judgeKey(key: string, action: string, evidence: Evidence): Run {
   // The wanted lease can end between the plan and its write.
   const hasEnded = ({ wanted }: Run) => wanted && leases[0].has(wanted.lease) && !leases[1].has(wanted.lease);
   if (allowed.includes("create") && runs.some(hasEnded)) allowed.push("leased");
+  if (runs.some((each) => mayNeedNothing(key, each, evidence))) allowed.push("unchanged");
   const last = changes.at(-1)!;
   evidence.count(`revert: ${action}${views.length > 1 ? ", with a concurrent write" : ""}`);
 
