@@ -124,7 +124,10 @@ export type Verb = (typeof verbs)[number];
 
 /** Returns how many changes an entry shows with a verb, as in "deleted 2 keys", "(2 deleted)", "changed 1 key 2 times" or "deleted KEY". */
 export function countIn({ effect }: ShownSet, verb: Verb): number {
-  const pattern = new RegExp(`[( ](\\d+) ${verb}\\b|\\b${verb} (?:(?:\\d+ )?keys? (?=\\d+ time))?(\\d+)?`, "gi");
+  const pattern = new RegExp(
+    `[( ](\\d+) ${verb}\\b|\\b${verb} (?:(?:\\d+ )?keys? (?=\\d+ time))?(\\d+)?`,
+    "gi",
+  );
   return [...effect.matchAll(pattern)].reduce(
     (sum, [, before, after]) => sum + Number(before ?? after ?? 1),
     0,
