@@ -43,7 +43,11 @@ export function decide(evidence: Evidence, { lists, overwrites = false }: Gather
     let step = stepFor(past, current, evidence, overwrites);
     if (step.action !== "unchanged" && parts[0].idText === undefined)
       redone ??= past.redoneFrom(parts[0].query.from);
-    if (objectSteps.takes(step) || (step.wanted?.isThinned && isUnwantedRoutine(step.key))) continue;
+    if (
+      objectSteps.takes(step, past.hasLaterObjectEdit) ||
+      (step.wanted?.isThinned && isUnwantedRoutine(step.key))
+    )
+      continue;
     if (isLeftToOwner(past, step, evidence.leases) && !isSingledOut(step.key)) {
       if (current !== undefined) ownersKeys.push(step.key);
       step = { key: step.key, action: "unchanged", wanted: current, current, authors: [] };

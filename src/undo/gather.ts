@@ -22,6 +22,7 @@ import { isAuthorsSet, readAround, readLeftKeys } from "./gather-around.ts";
 import { type ChosenChanges, gatherChosen, type PartEnds } from "./gather-chosen.ts";
 import type { KeyPast } from "./key-rules/key-past.ts";
 import type { Leases } from "./key-rules/planner.ts";
+import { holdsObject } from "./kube-objects/key.ts";
 import type { IntentOptions } from "./kube-policy/chosen-objects.ts";
 import type { ObjectIntents } from "./kube-policy/object-steps.ts";
 import { inBatches } from "./plan/batches.ts";
@@ -57,7 +58,7 @@ interface Present {
   readonly leases: Leases;
   /** The first revision in which others may have done so. */
   readonly othersFrom: number;
-  /** True if a put that has changed nothing could be taken for a conflict. */
+  /** True if a put that has changed nothing, or only the status of an object, could be taken for a conflict. */
   readonly mayHaveRepeats: boolean;
 }
 
@@ -127,7 +128,10 @@ async function readPresent(
       const mayHaveOthers = past.mayBeInterleaved || !(isUntouched || isSettled);
       if (mayHaveOthers) othersFrom = Math.min(othersFrom, first.revision + 1);
       mayHaveRepeats ||=
-        past.mayBeInterleaved || (mayHaveOthers && current !== undefined && isSameState(current, result));
+        past.mayBeInterleaved ||
+        (mayHaveOthers &&
+          result !== undefined &&
+          (isSameState(current, result) || holdsObject(key, result.value)));
       states.push({ key, current, mayHaveOthers }, current?.value.length);
       await leases.read(first.before);
       await leases.read(past.startOf(false).before);
@@ -168,7 +172,7 @@ async function readOthers(
   const missing = new Missing();
   for await (const { changes } of readChanges(store, query, missing)) {
     for (const change of changes.filter((each) => partOf(selected, each) === undefined && !isRepeat(each))) {
-      const { originTag } = events.addOther(change);
+      const { originTag } = events.addOther(change, objects.isEdit(change));
       if (isEntry) stamps.set(originTag, change.stamp);
       objects.addRemoval(change);
     }

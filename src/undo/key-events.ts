@@ -34,8 +34,9 @@ export class KeyEvents {
     return event;
   }
 
-  addOther(change: Change): KeyEvent {
-    const event = eventOf(change, change.stamp.authorKind === "server" ? "expiry" : "other");
+  addOther(change: Change, editsObject: boolean): KeyEvent {
+    const kind = change.stamp.authorKind === "server" ? "expiry" : "other";
+    const event = { ...eventOf(change, kind), ...(editsObject && { editsObject }) };
     this.#events.push({ key: sortKeyOf(change), event });
     return event;
   }

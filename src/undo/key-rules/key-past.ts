@@ -17,6 +17,8 @@ export interface KeyEvent
   readonly author: string | undefined;
   /** From `originTagOf`. */
   readonly originTag: string;
+  /** True if the change is known to be an edit of more than the status of a Kubernetes object. */
+  readonly editsObject?: boolean | undefined;
   /** True if the change is a routine write of a busy key. */
   readonly isRoutine?: boolean | undefined;
   /** Who wrote `before`, and whether that was a routine write. */
@@ -33,6 +35,7 @@ export interface KeyEvent
 interface Effect {
   readonly authors: readonly string[];
   readonly first?: KeyEvent | undefined;
+  readonly editsObject?: boolean | undefined;
 }
 
 const noEffect: Effect = { authors: [] };
@@ -83,6 +86,11 @@ export class KeyPast {
    */
   isUnchangedAt(state: Version | undefined): boolean {
     return isSameState(state, this.result) && this.#effect.first?.author === undefined;
+  }
+
+  /** True if a later edit of the key's object is still in effect, whatever content it has led to. */
+  get hasLaterObjectEdit(): boolean {
+    return this.#effect.editsObject === true;
   }
 
   /** Returns whether the key is a heartbeat or a registration, and the author that kept it up has written it again. */
@@ -154,7 +162,8 @@ export class KeyPast {
       if (index >= 0) return this.#others[index - 1]?.effect ?? noEffect;
     }
     const { authors, first = other } = this.#effect;
-    return { authors: authors.includes(author) ? authors : [...authors, author], first };
+    const editsObject = this.#effect.editsObject || other.editsObject;
+    return { authors: authors.includes(author) ? authors : [...authors, author], first, editsObject };
   }
 }
 

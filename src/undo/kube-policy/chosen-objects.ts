@@ -79,6 +79,18 @@ export class ChosenObjects {
       this.#removals.set(key, { revision, stamp });
   }
 
+  /**
+   * Returns whether a change with its values edits more than the status of a chosen object. Without an author it may be an undo
+   * that etcd has not recorded, and does not count.
+   */
+  isEdit(change: Change): boolean {
+    if (this.#decoder === undefined || !change.stamp.authorKind || !this.#changes.has(change.key))
+      return false;
+    const { before, after } = decodeChange(this.#decoder, change);
+    const areReadable = before?.object !== undefined && after?.object !== undefined;
+    return areReadable && isLive(before) && isLive(after) && !isSameContent(before, after);
+  }
+
   async decode(): Promise<void> {
     for (const added of this.#added.splice(0)) {
       this.#decoder ??= await loadDecoder();

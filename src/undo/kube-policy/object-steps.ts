@@ -24,8 +24,11 @@ export class ObjectSteps {
     this.intents = intents;
   }
 
-  /** Returns true if a key is Kubernetes'. The policy then decides its step. */
-  takes(step: UndoStep): boolean {
+  /**
+   * Returns true if a key is Kubernetes'. The policy then decides its step.
+   * @param hasLaterEdit - Whether an edit since the chosen changes is in effect, although the content may not show it.
+   */
+  takes(step: UndoStep, hasLaterEdit = false): boolean {
     const { key, wanted, current } = step;
     const { intentOf } = this.intents;
     const intent = intentOf?.(step);
@@ -33,6 +36,8 @@ export class ObjectSteps {
       intent !== undefined || holdsObject(key, wanted?.value) || holdsObject(key, current?.value);
     if (!isObject && key !== COMPACTION_KEY) return false;
     if (routineNameOf(key) !== undefined || (intentOf && !intent)) this.ignored = step;
+    else if (hasLaterEdit && intent?.isDeletion === false)
+      this.taken.push({ step, intent: { ...intent, hasLaterChange: true } });
     else this.taken.push({ step, intent });
     return true;
   }

@@ -322,6 +322,15 @@ describe("the policy for Kubernetes", () => {
     assert.deepEqual(cluster.state(), cluster.good);
   });
 
+  it("keeps a later edit that has led back to the mistake's content, until that is undone", async () => {
+    const cluster = new Cluster().create(WEB, { spec: "on" }).beginMistake().update(WEB, { spec: "off" });
+    cluster.update(WEB, { spec: "on" }).update(WEB, { spec: "off" });
+    const { ids } = await cluster.entries();
+    assert.equal((await cluster.undo(ids[2])).steps[0]?.action, "conflict");
+    for (const id of ids) assert.ok((await cluster.undo(id)).isComplete);
+    assert.deepEqual(cluster.state(), cluster.good);
+  });
+
   it("keeps an edit that preceded the deletion in the period", async () => {
     const cluster = new Cluster()
       .create(SECRET)
