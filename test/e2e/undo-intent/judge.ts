@@ -158,7 +158,10 @@ export class Judge {
       report.isComplete ? open : [],
       chosen,
     );
+    // The client reads no recorder, so on etcd a compaction can hide that a key is a heartbeat.
+    const knowsHeartbeats = this.#hasAuthors || this.#adapter !== "client";
     const isHealed = (key: string) =>
+      knowsHeartbeats &&
       this.#isRewritten(key, [...chosen, ...(rest?.unlisted ?? [])]) &&
       this.#ledger.historyOf(key).filter(({ task }) => task.kind === "routine" || task.kind === "lease")
         .length >= HEARTBEAT_WRITES;
