@@ -102,7 +102,14 @@ export type {
   RangeOptions,
   SortOptions,
 } from "./kv/requests.ts";
-export type { DeleteResult, OperationResult, PutResult, RangeResult, TxnResult } from "./kv/results.ts";
+export type {
+  CompactResult,
+  DeleteResult,
+  OperationResult,
+  PutResult,
+  RangeResult,
+  TxnResult,
+} from "./kv/results.ts";
 export { type Comparison, compare, op, type Txn } from "./kv/txn.ts";
 export type { LeaseKeepAlive, LeaseKeepAliveEvents } from "./lease/keep-alive.ts";
 export type {

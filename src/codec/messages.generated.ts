@@ -1727,6 +1727,32 @@ export function readForgetRequest(reader: Reader): ForgetRequest {
 export const encodeForgetRequest = /* @__PURE__ */ encoder(writeForgetRequest);
 export const decodeForgetRequest = /* @__PURE__ */ decoder(readForgetRequest);
 
+export interface ForgetResponse {
+  readonly header: ResponseHeader | undefined;
+  /** The members that erase the changes when they return. One that has no name is listed with its hexadecimal ID. */
+  readonly unreachableMembers: readonly string[];
+}
+
+export function writeForgetResponse(writer: Writer, message: ForgetResponse): void {
+  writer.texts(18, message.unreachableMembers);
+  writer.message(10, message.header, writeResponseHeader);
+}
+
+export function readForgetResponse(reader: Reader): ForgetResponse {
+  let header: ResponseHeader | undefined;
+  const unreachableMembers: string[] = [];
+  while (reader.hasMore) {
+    const tag = reader.tag();
+    if (tag === 10) header = reader.message(readResponseHeader);
+    else if (tag === 18) unreachableMembers.push(reader.text());
+    else reader.skip(tag);
+  }
+  return { header, unreachableMembers };
+}
+
+export const encodeForgetResponse = /* @__PURE__ */ encoder(writeForgetResponse);
+export const decodeForgetResponse = /* @__PURE__ */ decoder(readForgetResponse);
+
 export interface StampsRequest {
   /** At most 1,000 versions. */
   readonly versions: readonly KeyVersion[];
@@ -2616,6 +2642,8 @@ export interface StateMeta {
   readonly auth: ByteString;
   /** The revision at which the cluster version rose to 8. The streaks up to it count unchanged puts as real changes. */
   readonly uncomparedRevision: number | undefined;
+  /** Number of forget commands since the cluster version rose to 8. Each asks all members for an erasure. */
+  readonly erasureCount: number | undefined;
   /** Not set before a bootstrapped cluster has begun its timeline. */
   readonly timeline?: TimelineState | undefined;
   /**
@@ -2634,6 +2662,7 @@ export interface StateMeta {
 }
 
 export function writeStateMeta(writer: Writer, message: StateMeta): void {
+  if (message.erasureCount !== undefined) writer.presentInt64(152, message.erasureCount);
   if (message.uncomparedRevision !== undefined) writer.presentInt64(144, message.uncomparedRevision);
   writer.int64(136, message.forgottenRevision ?? 0);
   writer.int64(128, message.intactRevision ?? 0);
@@ -2667,6 +2696,7 @@ export function readStateMeta(reader: Reader): StateMeta {
   const pendingVoters: bigint[] = [];
   let auth = EMPTY;
   let uncomparedRevision: number | undefined;
+  let erasureCount: number | undefined;
   let timeline: TimelineState | undefined;
   let commitTimes = EMPTY;
   let quotas: QuotaRules | undefined;
@@ -2689,6 +2719,7 @@ export function readStateMeta(reader: Reader): StateMeta {
     else if (tag === 88) pendingVoters.push(reader.bigUint64());
     else if (tag === 98) auth = reader.bytes();
     else if (tag === 144) uncomparedRevision = reader.int64();
+    else if (tag === 152) erasureCount = reader.int64();
     else if (tag === 82) timeline = reader.message(readTimelineState);
     else if (tag === 106) commitTimes = reader.bytes();
     else if (tag === 114) quotas = reader.message(readQuotaRules);
@@ -2716,6 +2747,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   pendingVoters,
                   auth,
                   uncomparedRevision,
+                  erasureCount,
                 }
               : {
                   currentRevision,
@@ -2730,6 +2762,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   pendingVoters,
                   auth,
                   uncomparedRevision,
+                  erasureCount,
                   forgottenRevision,
                 }
             : forgottenRevision === 0
@@ -2746,6 +2779,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   pendingVoters,
                   auth,
                   uncomparedRevision,
+                  erasureCount,
                   intactRevision,
                 }
               : {
@@ -2761,6 +2795,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   pendingVoters,
                   auth,
                   uncomparedRevision,
+                  erasureCount,
                   intactRevision,
                   forgottenRevision,
                 }
@@ -2779,6 +2814,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   pendingVoters,
                   auth,
                   uncomparedRevision,
+                  erasureCount,
                   writtenBytes,
                 }
               : {
@@ -2794,6 +2830,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   pendingVoters,
                   auth,
                   uncomparedRevision,
+                  erasureCount,
                   writtenBytes,
                   forgottenRevision,
                 }
@@ -2811,6 +2848,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   pendingVoters,
                   auth,
                   uncomparedRevision,
+                  erasureCount,
                   writtenBytes,
                   intactRevision,
                 }
@@ -2827,6 +2865,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   pendingVoters,
                   auth,
                   uncomparedRevision,
+                  erasureCount,
                   writtenBytes,
                   intactRevision,
                   forgottenRevision,
@@ -2847,6 +2886,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   pendingVoters,
                   auth,
                   uncomparedRevision,
+                  erasureCount,
                   quotas,
                 }
               : {
@@ -2862,6 +2902,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   pendingVoters,
                   auth,
                   uncomparedRevision,
+                  erasureCount,
                   quotas,
                   forgottenRevision,
                 }
@@ -2879,6 +2920,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   pendingVoters,
                   auth,
                   uncomparedRevision,
+                  erasureCount,
                   quotas,
                   intactRevision,
                 }
@@ -2895,6 +2937,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   pendingVoters,
                   auth,
                   uncomparedRevision,
+                  erasureCount,
                   quotas,
                   intactRevision,
                   forgottenRevision,
@@ -2914,6 +2957,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   pendingVoters,
                   auth,
                   uncomparedRevision,
+                  erasureCount,
                   quotas,
                   writtenBytes,
                 }
@@ -2930,6 +2974,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   pendingVoters,
                   auth,
                   uncomparedRevision,
+                  erasureCount,
                   quotas,
                   writtenBytes,
                   forgottenRevision,
@@ -2948,6 +2993,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   pendingVoters,
                   auth,
                   uncomparedRevision,
+                  erasureCount,
                   quotas,
                   writtenBytes,
                   intactRevision,
@@ -2965,6 +3011,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   pendingVoters,
                   auth,
                   uncomparedRevision,
+                  erasureCount,
                   quotas,
                   writtenBytes,
                   intactRevision,
@@ -2987,6 +3034,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   pendingVoters,
                   auth,
                   uncomparedRevision,
+                  erasureCount,
                   commitTimes,
                 }
               : {
@@ -3002,6 +3050,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   pendingVoters,
                   auth,
                   uncomparedRevision,
+                  erasureCount,
                   commitTimes,
                   forgottenRevision,
                 }
@@ -3019,6 +3068,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   pendingVoters,
                   auth,
                   uncomparedRevision,
+                  erasureCount,
                   commitTimes,
                   intactRevision,
                 }
@@ -3035,6 +3085,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   pendingVoters,
                   auth,
                   uncomparedRevision,
+                  erasureCount,
                   commitTimes,
                   intactRevision,
                   forgottenRevision,
@@ -3054,6 +3105,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   pendingVoters,
                   auth,
                   uncomparedRevision,
+                  erasureCount,
                   commitTimes,
                   writtenBytes,
                 }
@@ -3070,6 +3122,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   pendingVoters,
                   auth,
                   uncomparedRevision,
+                  erasureCount,
                   commitTimes,
                   writtenBytes,
                   forgottenRevision,
@@ -3088,6 +3141,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   pendingVoters,
                   auth,
                   uncomparedRevision,
+                  erasureCount,
                   commitTimes,
                   writtenBytes,
                   intactRevision,
@@ -3105,6 +3159,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   pendingVoters,
                   auth,
                   uncomparedRevision,
+                  erasureCount,
                   commitTimes,
                   writtenBytes,
                   intactRevision,
@@ -3126,6 +3181,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   pendingVoters,
                   auth,
                   uncomparedRevision,
+                  erasureCount,
                   commitTimes,
                   quotas,
                 }
@@ -3142,6 +3198,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   pendingVoters,
                   auth,
                   uncomparedRevision,
+                  erasureCount,
                   commitTimes,
                   quotas,
                   forgottenRevision,
@@ -3160,6 +3217,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   pendingVoters,
                   auth,
                   uncomparedRevision,
+                  erasureCount,
                   commitTimes,
                   quotas,
                   intactRevision,
@@ -3177,6 +3235,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   pendingVoters,
                   auth,
                   uncomparedRevision,
+                  erasureCount,
                   commitTimes,
                   quotas,
                   intactRevision,
@@ -3197,6 +3256,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   pendingVoters,
                   auth,
                   uncomparedRevision,
+                  erasureCount,
                   commitTimes,
                   quotas,
                   writtenBytes,
@@ -3214,6 +3274,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   pendingVoters,
                   auth,
                   uncomparedRevision,
+                  erasureCount,
                   commitTimes,
                   quotas,
                   writtenBytes,
@@ -3233,6 +3294,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   pendingVoters,
                   auth,
                   uncomparedRevision,
+                  erasureCount,
                   commitTimes,
                   quotas,
                   writtenBytes,
@@ -3251,6 +3313,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   pendingVoters,
                   auth,
                   uncomparedRevision,
+                  erasureCount,
                   commitTimes,
                   quotas,
                   writtenBytes,
@@ -3275,6 +3338,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   pendingVoters,
                   auth,
                   uncomparedRevision,
+                  erasureCount,
                   timeline,
                 }
               : {
@@ -3290,6 +3354,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   pendingVoters,
                   auth,
                   uncomparedRevision,
+                  erasureCount,
                   timeline,
                   forgottenRevision,
                 }
@@ -3307,6 +3372,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   pendingVoters,
                   auth,
                   uncomparedRevision,
+                  erasureCount,
                   timeline,
                   intactRevision,
                 }
@@ -3323,6 +3389,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   pendingVoters,
                   auth,
                   uncomparedRevision,
+                  erasureCount,
                   timeline,
                   intactRevision,
                   forgottenRevision,
@@ -3342,6 +3409,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   pendingVoters,
                   auth,
                   uncomparedRevision,
+                  erasureCount,
                   timeline,
                   writtenBytes,
                 }
@@ -3358,6 +3426,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   pendingVoters,
                   auth,
                   uncomparedRevision,
+                  erasureCount,
                   timeline,
                   writtenBytes,
                   forgottenRevision,
@@ -3376,6 +3445,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   pendingVoters,
                   auth,
                   uncomparedRevision,
+                  erasureCount,
                   timeline,
                   writtenBytes,
                   intactRevision,
@@ -3393,6 +3463,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   pendingVoters,
                   auth,
                   uncomparedRevision,
+                  erasureCount,
                   timeline,
                   writtenBytes,
                   intactRevision,
@@ -3414,6 +3485,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   pendingVoters,
                   auth,
                   uncomparedRevision,
+                  erasureCount,
                   timeline,
                   quotas,
                 }
@@ -3430,6 +3502,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   pendingVoters,
                   auth,
                   uncomparedRevision,
+                  erasureCount,
                   timeline,
                   quotas,
                   forgottenRevision,
@@ -3448,6 +3521,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   pendingVoters,
                   auth,
                   uncomparedRevision,
+                  erasureCount,
                   timeline,
                   quotas,
                   intactRevision,
@@ -3465,6 +3539,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   pendingVoters,
                   auth,
                   uncomparedRevision,
+                  erasureCount,
                   timeline,
                   quotas,
                   intactRevision,
@@ -3485,6 +3560,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   pendingVoters,
                   auth,
                   uncomparedRevision,
+                  erasureCount,
                   timeline,
                   quotas,
                   writtenBytes,
@@ -3502,6 +3578,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   pendingVoters,
                   auth,
                   uncomparedRevision,
+                  erasureCount,
                   timeline,
                   quotas,
                   writtenBytes,
@@ -3521,6 +3598,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   pendingVoters,
                   auth,
                   uncomparedRevision,
+                  erasureCount,
                   timeline,
                   quotas,
                   writtenBytes,
@@ -3539,6 +3617,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   pendingVoters,
                   auth,
                   uncomparedRevision,
+                  erasureCount,
                   timeline,
                   quotas,
                   writtenBytes,
@@ -3562,6 +3641,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   pendingVoters,
                   auth,
                   uncomparedRevision,
+                  erasureCount,
                   timeline,
                   commitTimes,
                 }
@@ -3578,6 +3658,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   pendingVoters,
                   auth,
                   uncomparedRevision,
+                  erasureCount,
                   timeline,
                   commitTimes,
                   forgottenRevision,
@@ -3596,6 +3677,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   pendingVoters,
                   auth,
                   uncomparedRevision,
+                  erasureCount,
                   timeline,
                   commitTimes,
                   intactRevision,
@@ -3613,6 +3695,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   pendingVoters,
                   auth,
                   uncomparedRevision,
+                  erasureCount,
                   timeline,
                   commitTimes,
                   intactRevision,
@@ -3633,6 +3716,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   pendingVoters,
                   auth,
                   uncomparedRevision,
+                  erasureCount,
                   timeline,
                   commitTimes,
                   writtenBytes,
@@ -3650,6 +3734,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   pendingVoters,
                   auth,
                   uncomparedRevision,
+                  erasureCount,
                   timeline,
                   commitTimes,
                   writtenBytes,
@@ -3669,6 +3754,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   pendingVoters,
                   auth,
                   uncomparedRevision,
+                  erasureCount,
                   timeline,
                   commitTimes,
                   writtenBytes,
@@ -3687,6 +3773,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   pendingVoters,
                   auth,
                   uncomparedRevision,
+                  erasureCount,
                   timeline,
                   commitTimes,
                   writtenBytes,
@@ -3709,6 +3796,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   pendingVoters,
                   auth,
                   uncomparedRevision,
+                  erasureCount,
                   timeline,
                   commitTimes,
                   quotas,
@@ -3726,6 +3814,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   pendingVoters,
                   auth,
                   uncomparedRevision,
+                  erasureCount,
                   timeline,
                   commitTimes,
                   quotas,
@@ -3745,6 +3834,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   pendingVoters,
                   auth,
                   uncomparedRevision,
+                  erasureCount,
                   timeline,
                   commitTimes,
                   quotas,
@@ -3763,6 +3853,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   pendingVoters,
                   auth,
                   uncomparedRevision,
+                  erasureCount,
                   timeline,
                   commitTimes,
                   quotas,
@@ -3784,6 +3875,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   pendingVoters,
                   auth,
                   uncomparedRevision,
+                  erasureCount,
                   timeline,
                   commitTimes,
                   quotas,
@@ -3802,6 +3894,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   pendingVoters,
                   auth,
                   uncomparedRevision,
+                  erasureCount,
                   timeline,
                   commitTimes,
                   quotas,
@@ -3822,6 +3915,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   pendingVoters,
                   auth,
                   uncomparedRevision,
+                  erasureCount,
                   timeline,
                   commitTimes,
                   quotas,
@@ -3841,6 +3935,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   pendingVoters,
                   auth,
                   uncomparedRevision,
+                  erasureCount,
                   timeline,
                   commitTimes,
                   quotas,
@@ -6800,7 +6895,7 @@ export const unaryMethods = {
     path: "/metastorepb.History/Forget",
     isRead: false,
     encode: encodeForgetRequest,
-    decode: decodeHeaderOnlyResponse,
+    decode: decodeForgetResponse,
   },
   commitTimes: {
     path: "/metastorepb.History/CommitTimes",

@@ -2,8 +2,11 @@
 
 import { Args, Flags } from "@oclif/core";
 import type { MetaStoreError } from "../client/index.ts";
-import { CommandError, ConnectedCommand, exitCode, parseWholeNumber } from "../tools/cli/index.ts";
+import { CommandError, ConnectedCommand, exitCode, parseWholeNumber, toLine } from "../tools/cli/index.ts";
 import { confirm, optionalYesFlag, shouldAsk } from "../tools/cli/terminal/confirm.ts";
+
+/** Default timeout of --forget, for which every member writes its whole store again. */
+const FORGET_TIMEOUT_MS = 3_600_000;
 
 export default class Compact extends ConnectedCommand {
   static override summary = "Discard the key history before a revision.";
@@ -30,7 +33,7 @@ MetaStore moves the old versions to its change log, where log, history and undo 
     }),
     forget: Flags.boolean({
       description:
-        "Also erase the changes up to REVISION from the change log of every member, and delete the folder member.removed that a rejoin has left. The changes can then no longer be listed or undone, for any prefix.",
+        "Also erase the changes up to REVISION from the disk of every member, and delete the folder member.removed that a rejoin has left. The changes can then no longer be listed or undone, for any prefix. Waits for every running member, by default for up to an hour.",
       exclusive: ["physical"],
     }),
     yes: optionalYesFlag,
@@ -41,7 +44,7 @@ MetaStore moves the old versions to its change log, where log, history and undo 
     const out = this.outputFor(flags);
     const given = args.revision === "now" ? undefined : parseWholeNumber(args.revision, "REVISION");
     const connected = await this.connect(flags);
-    const { client } = connected;
+    const { client, isTimeoutSet } = connected;
     // The header of any read contains the current revision.
     const revision = given ?? (await client.kv.range("now", { countOnly: true })).header.revision;
     if (shouldAsk(connected, flags.yes)) {
@@ -57,7 +60,11 @@ MetaStore moves the old versions to its change log, where log, history and undo 
       await confirm({ action, details: [detail], yes: false });
     }
     const header = await client.kv
-      .compact(revision, { physical: flags.physical, forget: flags.forget })
+      .compact(revision, {
+        physical: flags.physical,
+        forget: flags.forget,
+        timeoutMs: flags.forget && !isTimeoutSet ? FORGET_TIMEOUT_MS : undefined,
+      })
       .catch((error: MetaStoreError) => {
         if (flags.forget && error.code === "UNIMPLEMENTED")
           throw new CommandError(
@@ -69,7 +76,15 @@ MetaStore moves the old versions to its change log, where log, history and undo 
         // The leader may have compacted by itself, as it does after a large deletion. That is what "now" asks for.
         if (given !== undefined || error.etcdCode !== "compacted") throw error;
       });
-    if (out.isJson) await out.json({ revision: header?.revision ?? revision, compacted: revision });
-    else await out.line(`${flags.forget ? "compacted and forgot up to" : "compacted"} revision ${revision}`);
+    const unreachableMembers = header?.unreachableMembers;
+    if (out.isJson) {
+      const result = { revision: header?.revision ?? revision, compacted: revision };
+      return await out.json({ ...result, ...(unreachableMembers && { unreachableMembers }) });
+    }
+    await out.line(`${flags.forget ? "compacted and forgot up to" : "compacted"} revision ${revision}`);
+    for (const name of unreachableMembers ?? [])
+      await out.line(
+        `member ${toLine(Buffer.from(name))} is down or unreachable; it keeps the old values until it returns, and then erases them`,
+      );
   }
 }

@@ -13,7 +13,7 @@ import type { Caller } from "../transport/unary-caller.ts";
 import { checkArgument, checkOptions, kinds } from "../validate.ts";
 import { type Bytes, KeyRange, type KeyTarget } from "./key.ts";
 import type { KeyPrefix } from "./key-prefix.ts";
-import { type Header, toHeader } from "./key-value.ts";
+import { toHeader } from "./key-value.ts";
 import {
   type CompactOptions,
   type DeleteOptions,
@@ -24,6 +24,7 @@ import {
   toRangeRequest,
 } from "./requests.ts";
 import {
+  type CompactResult,
   type DeleteResult,
   type PutResult,
   type RangeResult,
@@ -159,18 +160,20 @@ export class KvClient {
    *
    * @param revision - The oldest revision that stays readable.
    * @param options - Whether to wait until the history has been removed, timeout and cancellation.
-   * @returns The response header.
+   * @returns The response header. With `forget`, it also names the members that could not be reached.
    * @throws {@link MetaStoreError} if the call fails. `etcdCode` is `"compacted"` if the store is already
    *   compacted to this revision or a later one, and `"futureRevision"` if the revision does not exist yet.
    * @throws TypeError if an argument has the wrong type or an option is unknown.
    */
-  async compact(revision: number, options: CompactOptions = {}): Promise<Header> {
+  async compact(revision: number, options: CompactOptions = {}): Promise<CompactResult> {
     checkArgument("compact", "the revision", revision, kinds.whole);
     checkOptions("compact", options, { ...callOptionKinds, physical: kinds.flag, forget: kinds.flag });
     if (options.forget && options.physical)
       throw new TypeError("compact: the options forget and physical cannot be combined; remove physical");
-    if (options.forget)
-      return toHeader((await this.#caller.callWithRetries(methods.forget, { revision }, options)).header);
+    if (options.forget) {
+      const response = await this.#caller.callWithRetries(methods.forget, { revision }, options);
+      return { ...toHeader(response.header), unreachableMembers: response.unreachableMembers };
+    }
     const request = { revision, physical: options.physical ?? false };
     const response = await this.#caller.callWithRetries(methods.compact, request, options);
     return toHeader(response.header);

@@ -106,8 +106,9 @@ export interface CompactOptions extends CallOptions {
    */
   readonly physical?: boolean;
   /**
-   * Also erases the changes up to the revision from the change log of every member, so that they can no longer be read or
-   * undone. The revision may be compacted already. It requires the root role, and etcd does not support it.
+   * Also erases the changes up to the revision from the disk of every member, so that they can no longer be read or undone.
+   * The call waits for the erasure, so a large store needs a longer `timeoutMs`. The revision may be compacted already. It
+   * requires the root role, and etcd does not support it.
    *
    * @defaultValue `false`
    *

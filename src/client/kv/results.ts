@@ -31,6 +31,17 @@ export interface PutResult {
   readonly previous: KeyValue | undefined;
 }
 
+/** The result of a compaction, which is the response header. */
+export interface CompactResult extends Header {
+  /**
+   * With the option `forget`, the names of the members that were down or unreachable. Each keeps the old values until it
+   * returns, and then erases them.
+   *
+   * @experimental
+   */
+  readonly unreachableMembers?: readonly string[];
+}
+
 /** The result of deleting keys. */
 export interface DeleteResult {
   /** The response header. */

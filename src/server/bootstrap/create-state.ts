@@ -168,6 +168,7 @@ function timed(database: DiskDatabase, clock: Clock, writeSeconds: Histogram): D
     },
     clear: (start, end) => database.clear(start, end),
     compact: (start, end) => database.compact(start, end),
+    purge: () => database.purge(),
     sizeBytes: () => database.sizeBytes(),
     close: () => database.close(),
   };

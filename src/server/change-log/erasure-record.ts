@@ -1,5 +1,5 @@
 /**
- * Records up to which revision a member has erased the forgotten changes. The record moves with the member's folder when a rejoin
+ * Records how far a member has erased the forgotten changes. The record moves with the member's folder when a rejoin
  * sets that aside, so it shows whether the cluster has forgotten anything since.
  */
 
@@ -18,13 +18,22 @@ export interface Erasure {
 export async function completeErasure(changeLog: ChangeLog, erasure: Erasure): Promise<void> {
   const { fingerprint, revision } = erasure;
   const { member } = changeLog.options.paths;
-  const own = await readErasedRevision(changeLog, member, fingerprint);
+  const own = await readRecord(changeLog, pathsIn(member).erasure, fingerprint);
   // Data without a record of this Raft log stays until the member sees the forgotten revision rise.
-  const setAside = (await readErasedRevision(changeLog, setAsidePathOf(member), fingerprint)) ?? own;
+  const setAside = (await readRecord(changeLog, pathsIn(setAsidePathOf(member)).erasure, fingerprint)) ?? own;
   if (setAside !== undefined && setAside < revision) await deleteSetAsideData(changeLog);
-  if (own === revision) return;
-  const text = Buffer.from(`${fingerprint} ${revision}\n`);
-  await changeLog.directory.disk.run((fs) => writeAtomically(fs, pathsIn(member).erasure, text));
+  if (own !== revision) await writeRecord(changeLog, pathsIn(member).erasure, fingerprint, revision);
+}
+
+/** Returns how many erasures of the current Raft log this member has completed on its WAL, snapshots and database. */
+export async function readErasureCount(changeLog: ChangeLog): Promise<number> {
+  const path = pathsIn(changeLog.options.paths.member).erasureCount;
+  return (await readRecord(changeLog, path, changeLog.state.timelines.fingerprint)) ?? 0;
+}
+
+export function writeErasureCount(changeLog: ChangeLog, count: number): Promise<void> {
+  const path = pathsIn(changeLog.options.paths.member).erasureCount;
+  return writeRecord(changeLog, path, changeLog.state.timelines.fingerprint, count);
 }
 
 export async function deleteSetAsideData({ directory: { disk }, options }: ChangeLog): Promise<void> {
@@ -40,14 +49,23 @@ export async function deleteSetAsideData({ directory: { disk }, options }: Chang
   });
 }
 
-async function readErasedRevision(
+function writeRecord(
   { directory }: ChangeLog,
-  folder: string,
+  path: string,
+  fingerprint: string,
+  value: number,
+): Promise<void> {
+  return directory.disk.run((fs) => writeAtomically(fs, path, Buffer.from(`${fingerprint} ${value}\n`)));
+}
+
+async function readRecord(
+  { directory }: ChangeLog,
+  path: string,
   fingerprint: string,
 ): Promise<number | undefined> {
-  const bytes = await directory.disk.run((fs) => readWhole(fs, pathsIn(folder).erasure)).catch(ignoreMissing);
-  const [, recorded, revision] = /^(\S+) (\d+)\n$/.exec(bytes?.toString() ?? "") ?? [];
-  return recorded === fingerprint ? Number(revision) : undefined;
+  const bytes = await directory.disk.run((fs) => readWhole(fs, path)).catch(ignoreMissing);
+  const [, recorded, value] = /^(\S+) (\d+)\n$/.exec(bytes?.toString() ?? "") ?? [];
+  return recorded === fingerprint ? Number(value) : undefined;
 }
 
 function ignoreMissing(error: unknown): undefined {

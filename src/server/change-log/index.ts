@@ -2,6 +2,7 @@
 
 export { ChangeLog, type ChangeLogOptions } from "./change-log.ts";
 export { type ChangeResult, queryChanges } from "./change-query.ts";
+export { readErasureCount, writeErasureCount } from "./erasure-record.ts";
 export { changeLogMethods } from "./gap-filler.ts";
 export {
   MissingChangesError,

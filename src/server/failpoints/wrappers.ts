@@ -114,6 +114,8 @@ function failingLog(log: MemberWal, activity: DiskActivity, failpoints: Failpoin
     append: (batch, done) => log.append(batch, () => complete(done)),
     appendSnapshotRecord: (metadata) => log.appendSnapshotRecord(metadata),
     release: (index) => log.release(index),
+    waitUntilReleased: () => log.waitUntilReleased(),
+    startSegment: () => log.startSegment(),
   };
 }
 

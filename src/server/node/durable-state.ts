@@ -108,6 +108,11 @@ export class DurableState {
     return this.#engine.defragment();
   }
 
+  /** Erases removed records, and earlier states of the users, from the database's files. */
+  purge(): Promise<void> {
+    return this.#engine.purge();
+  }
+
   #describe(): EngineCheckpoint {
     assert(
       !this.#state.isTorn,

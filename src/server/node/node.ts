@@ -32,6 +32,7 @@ import { NoQuorumWarning } from "./leader/no-quorum-warning.ts";
 import { PeerRpc } from "./leader/peer-rpc.ts";
 import type { AutoCompactor } from "./maintenance/auto-compactor.ts";
 import { Defragmenter } from "./maintenance/defragmenter.ts";
+import { Eraser } from "./maintenance/eraser.ts";
 import type { QuotaMonitor } from "./maintenance/quota-monitor.ts";
 import { WriteThrottle } from "./maintenance/write-throttle.ts";
 import { ClusterVersionUpgrade } from "./membership/cluster-version-upgrade.ts";
@@ -123,6 +124,7 @@ export class MemberNode {
   readonly snapshotTransfer: SnapshotTransfer;
   readonly archiveFeed = new ArchiveFeed(this);
   readonly defragmenter: Defragmenter;
+  readonly eraser = new Eraser(this);
   readonly writeThrottle: WriteThrottle;
   readonly diskProgress: DiskProgress;
   readonly diskFailover: DiskFailover;
@@ -365,7 +367,9 @@ export class MemberNode {
       this.clock.every(PENDING_SCAN_MS, () => this.#scanPendingProposals()),
     ];
     await catchUp(this);
-    if (!this.isEnded) this.changeLogUpkeep.start();
+    if (this.isEnded) return;
+    this.changeLogUpkeep.start();
+    this.eraser.start();
   }
 
   /** Whether this member leads, or has heard from its leader within the election timeout. */
@@ -408,6 +412,7 @@ export class MemberNode {
     this.#isStopped = true;
     for (const timer of this.#timers) timer.cancel();
     this.changeLogUpkeep.stop();
+    this.eraser.stop();
     this.fastElection.stop();
     this.leases.stop();
     this.archiveFeed.stop();

@@ -87,6 +87,8 @@ export class RaftLoop {
    */
   #applying: Promise<void> | undefined;
   #appliesWaiting: Message[] = [];
+  /** The last index that this process has reported to Raft as applied. */
+  #appliedIndex = 0;
 
   constructor(node: MemberNode, { hardState, entries }: Pick<RecoveredState, "hardState" | "entries">) {
     this.#node = node;
@@ -304,7 +306,8 @@ export class RaftLoop {
 
   #finishApply(message: Message): void {
     for (const response of message.responses) this.#raft.step(response);
-    this.#compactLog(message.entries[message.entries.length - 1]!.index);
+    this.#appliedIndex = message.entries[message.entries.length - 1]!.index;
+    this.#compactLog(this.#appliedIndex);
   }
 
   /**
@@ -443,6 +446,18 @@ export class RaftLoop {
       else outgoing.push(response);
     }
     if (outgoing !== undefined) this.#node.network.send(outgoing);
+  }
+
+  /**
+   * Drops the applied entries up to `index` from the in-memory log, so that no member receives them later. The entries that a
+   * connected follower or archiver still needs stay.
+   */
+  dropEntries(index: number): void {
+    const { stableLog, peerRpc, network } = this.#node;
+    if (this.isInstalling || index < stableLog.firstIndex()) return;
+    const connected = peerRpc.ids().filter((id) => network.connectedSinceMs(id) !== undefined);
+    const matched = connected.map((id) => this.#raft.matchIndexOf(id) ?? index);
+    stableLog.compact(this.#retention.droppable(Math.min(index, this.#appliedIndex, ...matched)));
   }
 
   /**

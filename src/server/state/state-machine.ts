@@ -161,6 +161,8 @@ export class StateMachine {
   readonly #stamper = new Stamper();
   #clusterVersion = clusterVersionBaseline;
   #forgottenRevision = 0;
+  /** Number of erasures that `forget` commands have asked for. Two commands can have the same revision. */
+  erasureCount = 0;
   /** The index and term of the log entry being applied, or of the last applied entry if there is none. */
   #lastEntry = beforeLog;
   #previousEntry = beforeLog;
@@ -464,6 +466,7 @@ export class StateMachine {
       ...(hasUnsavedChanges && { intactRevision }),
       ...(this.#forgottenRevision > 0 && { forgottenRevision: this.#forgottenRevision }),
       uncomparedRevision: this.store.uncomparedRevision || undefined,
+      erasureCount: this.erasureCount || undefined,
     };
   }
 
@@ -484,6 +487,7 @@ export class StateMachine {
     this.membership.restore(meta);
     this.#restoreClusterVersion(meta);
     this.#forgottenRevision = meta.forgottenRevision ?? 0;
+    this.erasureCount = meta.erasureCount ?? 0;
     this.#dedup.restore(meta.appliedSequences);
     this.timelines.restore(meta.timeline);
     this.authorizer.users.restore(meta.auth);
@@ -583,6 +587,7 @@ export class StateMachine {
         this.membership.restore(meta);
         this.#restoreClusterVersion(meta);
         this.#forgottenRevision = meta.forgottenRevision ?? 0;
+        this.erasureCount = meta.erasureCount ?? 0;
         this.#dedup.restore(meta.appliedSequences);
         this.timelines.restore(meta.timeline);
         this.authorizer.users.restore(meta.auth);

@@ -30,6 +30,9 @@ export const clusterVersionUnchangedPuts = 8;
 /** The first cluster version whose log may revoke a token. */
 export const clusterVersionTokenRevocation = 9;
 
+/** The first cluster version in which every member also erases forgotten values from its WAL, snapshots and database. */
+export const clusterVersionErasure = 8;
+
 /** The newest cluster version that this build supports. */
 export const clusterVersionKnown = clusterVersionBaseline + clusterVersions.length - 1;
 

@@ -76,6 +76,7 @@ export class DiskActivity {
       clear: (start, end) => this.track("write", path, database.clear(start, end)),
       // A rewrite is not recorded, because it takes minutes on a healthy disk if the database is large.
       compact: (start, end) => database.compact(start, end),
+      purge: () => database.purge(),
       sizeBytes: () => database.sizeBytes(),
       close: () => database.close(),
     };

@@ -24,8 +24,10 @@ export interface MemberPaths {
   readonly changeLogStart: string;
   /** The retention and the size that were last given for the change log. */
   readonly changeLogLimits: string;
-  /** Path of the file that says up to which revision this member has carried out `compact --forget`. */
+  /** Path of the file that says up to which revision this member has carried out `compact --forget` on its change log. */
   readonly erasure: string;
+  /** Path of the file that says how many such commands this member has carried out on its WAL, snapshots and database. */
+  readonly erasureCount: string;
   /** Path of a marker file that exists while this member considers its storage quota exceeded. */
   readonly quotaMarker: string;
   /**
@@ -52,6 +54,7 @@ export function pathsIn(member: string): MemberPaths {
     changeLogStart: join(member, "changes-start"),
     changeLogLimits: join(member, "changes-limits"),
     erasure: join(member, "erased"),
+    erasureCount: join(member, "erasures"),
     quotaMarker: join(member, "quota-full"),
     dataLossMarker: join(member, "past-forgotten"),
     recoveryMarker: join(member, "recovered"),

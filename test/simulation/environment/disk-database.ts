@@ -171,6 +171,10 @@ export class SimDiskDatabase implements DiskDatabase {
     return this.#enqueue("compact", () => [], done);
   }
 
+  purge(): Promise<void> {
+    return this.compact(new Uint8Array(0), new Uint8Array(0));
+  }
+
   sizeBytes(): number {
     return this.#sizeBytes;
   }

@@ -188,6 +188,14 @@ class EarlyAckLog implements MemberWal {
   release(index: number): void {
     this.#inner.release(index);
   }
+
+  waitUntilReleased(): Promise<void> {
+    return this.#inner.waitUntilReleased();
+  }
+
+  startSegment(): Promise<number> {
+    return this.#inner.startSegment();
+  }
 }
 
 /** A file system that reports syncs as successful without performing them. */

@@ -59,6 +59,14 @@ export class ObservedLog implements MemberWal {
   release(index: number): void {
     this.#inner.release(index);
   }
+
+  waitUntilReleased(): Promise<void> {
+    return this.#inner.waitUntilReleased();
+  }
+
+  startSegment(): Promise<number> {
+    return this.#inner.startSegment();
+  }
 }
 
 /**

@@ -7,11 +7,9 @@ import {
   encodeChangeLogUsageResponse,
   encodeChangesResponse,
   encodeCommitTimesResponse,
-  encodeHeaderOnlyResponse,
   encodePastRangeResponse,
   encodeReadableRangesResponse,
   encodeStampsResponse,
-  type ForgetRequest,
   type KeyVersion,
   type PastRangeRequest,
   type Stamp,
@@ -26,8 +24,9 @@ import { MissingChangesError } from "../../change-log/index.ts";
 import { FIRST_REVISION } from "../../mvcc/index.ts";
 import type { VersionedRecord } from "../../storage/index.ts";
 import type { Handlers } from "../dispatch/rpc-table.ts";
-import { completeHeader, headerAt } from "../response-header.ts";
+import { headerAt } from "../response-header.ts";
 import type { CallContext } from "../transport/transport.ts";
+import { respondToForget } from "./forget.ts";
 import {
   type HistoryCall,
   readableRanges,
@@ -167,27 +166,6 @@ async function respondToChangeLogUsage(history: HistoryCall): Promise<Buffer> {
   await operations.asRoot(call, () => undefined);
   const largest = await withHistoryBudget(history, () => largestPrefixes(directory, kept));
   return encodeChangeLogUsageResponse({ header: headerAt(node.kv.currentRevision, node), largest });
-}
-
-async function respondToForget(
-  { node, operations }: ServiceContext,
-  request: ForgetRequest,
-  call: CallContext,
-): Promise<Buffer> {
-  if (request.revision < FIRST_REVISION)
-    throw new StatusError(
-      grpcCode.invalidArgument,
-      `the revision to forget must be at least ${FIRST_REVISION}`,
-    );
-  const response = await operations.propose<"forget">({ kind: "forget", request }, call);
-  await node.changeLogUpkeep.eraseForgotten().catch(({ message }: Error) => {
-    // With this code, a client neither takes the command as rejected nor repeats it on another member.
-    throw new StatusError(
-      grpcCode.internal,
-      `the cluster no longer returns the changes up to revision ${request.revision}, but member ${node.memberId.toString(16)} could not erase them from its disk (${message}); repair that disk, and repeat the request on the same member`,
-    );
-  });
-  return encodeHeaderOnlyResponse(completeHeader(response, node));
 }
 
 async function respondToCommitTimes(

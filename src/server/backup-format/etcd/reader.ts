@@ -155,6 +155,7 @@ async function readMetadata(bolt: BoltReader, upgrade: OriginUpgrade | undefined
       pendingVoters: [],
       clusterVersion: await clusterVersionIn(bolt),
       uncomparedRevision: undefined,
+      erasureCount: undefined,
       appliedSequences: [],
       ...(origin && { timeline: { records: [...origin.timelines], pending: undefined, fingerprint: "" } }),
       ...(quotas && { quotas }),

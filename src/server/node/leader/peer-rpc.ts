@@ -1,6 +1,7 @@
 /**
  * Request-response calls between members, outside the Raft protocol. Followers use them to forward
- * leader-only operations, the corruption check fetches hashes, the change log fetches files, and members read each other's clocks, disk
+ * leader-only operations, the corruption check fetches hashes, the change log fetches files, `compact --forget` waits
+ * for erasures, and members read each other's clocks, disk
  * speeds and status reports. This file has both the client and the server side; `PeerNetwork.callPeer` is the transport.
  */
 
@@ -22,7 +23,7 @@ import {
   type LeaseTimeToLiveResponse,
   type Member,
 } from "../../../codec/index.ts";
-import { DecodeError } from "../../../lib/errors.ts";
+import { DecodeError, RequestError } from "../../../lib/errors.ts";
 import { changeLogMethods } from "../../change-log/index.ts";
 import type { ContentHash } from "../../mvcc/index.ts";
 import { type ConfChange, decodeConfChange, encodeConfChange } from "../../raft/index.ts";
@@ -45,6 +46,7 @@ const methods = {
   hashKv: "hash-kv",
   wallClock: "wall-clock",
   statusReport: "status-report",
+  erase: "erase",
   successor: "disk-of-successor",
   voter: "disk-of-voter",
 } as const;
@@ -112,6 +114,15 @@ export class PeerRpc {
     return (await this.call(member, methods[role], request, timeoutMs))[0] === 1;
   }
 
+  /** Waits until a member, which may be this member, has completed `count` erasures. Resolves with the reason if it could not. */
+  async eraseOn(member: bigint, count: number, timeoutMs: number): Promise<string | undefined> {
+    const request = Buffer.from(String(count), "latin1");
+    const response = await (member === this.#node.memberId
+      ? this.handleCall(methods.erase, request)
+      : this.call(member, methods.erase, request, timeoutMs));
+    return response.length === 0 ? undefined : Buffer.from(response).toString();
+  }
+
   /** Returns the IDs of the other members. */
   ids(): bigint[] {
     const { state, memberId } = this.#node;
@@ -169,6 +180,17 @@ export class PeerRpc {
         return Buffer.from(String(node.clock.wallMs()), "latin1");
       case methods.statusReport:
         return await node.createStatusReport();
+      case methods.erase: {
+        const count = Number(Buffer.from(body).toString("latin1"));
+        if (!Number.isSafeInteger(count)) throw new DecodeError(`the peer call ${method} has no valid count`);
+        return await node.eraser.erase(count).then(
+          () => new Uint8Array(0),
+          (error: Error) =>
+            node.isEnded
+              ? Promise.reject(new RequestError("stopped"))
+              : Buffer.from(String(error.message || error)),
+        );
+      }
       case methods.successor:
       case methods.voter: {
         const role = method === methods.voter ? "voter" : "successor";

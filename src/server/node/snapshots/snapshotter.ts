@@ -44,6 +44,9 @@ export interface SnapshotStore {
 export interface SnapshotLog {
   appendSnapshotRecord(metadata: SnapshotMetadata): Promise<void>;
   release(index: number): void;
+  waitUntilReleased(): Promise<void>;
+  /** Starts a new segment. Resolves with the index that a snapshot must reach to make all earlier segments obsolete. */
+  startSegment(): Promise<number>;
 }
 
 /** Describes a snapshot file on disk, so that the next snapshot can copy unchanged chunks from it. */
@@ -90,7 +93,9 @@ const RETRY_DELAY_FACTOR = 20;
  */
 const STOP_WAIT_MS = 5_000;
 
-class SnapshotAbandoned extends Error {}
+class SnapshotAbandoned extends Error {
+  override readonly message = "the member is stopping";
+}
 
 /**
  * Saves snapshots of this member's state machine, so that the Raft log can be truncated (Raft paper, section
@@ -178,6 +183,35 @@ export class Snapshotter {
   }
 
   /**
+   * Takes a snapshot that reuses nothing of an earlier one, and removes every segment and snapshot file that it makes obsolete.
+   * Rejects if the disk is full or the member stops.
+   */
+  async replaceOlderFiles(): Promise<void> {
+    while (this.#isPaused) await this.#paused;
+    const { promise, resolve, reject } = Promise.withResolvers<void>();
+    this.#run(() =>
+      this.#replaceOlderFiles().then(resolve, (error: Error) => {
+        reject(error);
+        if (!(error instanceof SnapshotAbandoned || isResourceShortage(error))) throw error;
+      }),
+    );
+    await promise;
+  }
+
+  async #replaceOlderFiles(): Promise<void> {
+    const { wal, snapshots, durable } = this.#node;
+    if (this.#isStopped) throw new SnapshotAbandoned();
+    this.#last = undefined;
+    const metadata = await this.#save();
+    await wal.appendSnapshotRecord(metadata);
+    const { index } = metadata;
+    wal.release(index);
+    await wal.waitUntilReleased();
+    // With RocksDB, a file at this index came from the leader or a restore, and the database now has its state.
+    await snapshots.removeBefore(durable === undefined ? index : index + 1, this.#throttle);
+  }
+
+  /**
    * Runs a snapshot task (writing a snapshot or removing old files) in the background, after any earlier one
    * has finished.
    */
@@ -248,21 +282,15 @@ export class Snapshotter {
   async #takeSnapshot(): Promise<void> {
     if (this.#isStopped) return;
     const startMs = this.#node.clock.nowMs();
-    const since = { entries: this.#entriesSince, logBytes: this.#logBytesSince };
-    this.#entriesSince = 0;
-    this.#logBytesSince = 0;
     let metadata: SnapshotMetadata;
     try {
-      const { durable } = this.#node;
-      metadata = await (durable === undefined ? this.#write(this.#last) : this.#sync(durable));
+      metadata = await this.#save();
     } catch (error) {
       if (error instanceof SnapshotAbandoned) {
         this.#node.log.info("abandoned a snapshot in order to stop; the next start replays the log instead");
         return;
       }
       if (!isResourceShortage(error)) throw error;
-      this.#entriesSince += since.entries;
-      this.#logBytesSince += since.logBytes;
       this.#postpone(this.#node.clock.nowMs() - startMs, error);
       return;
     }
@@ -278,6 +306,21 @@ export class Snapshotter {
       sizeBytes: this.#lastSizeBytes,
       tookMs: Math.round(durationMs),
     });
+  }
+
+  /** Makes the applied state durable, and returns its position. */
+  async #save(): Promise<SnapshotMetadata> {
+    const since = { entries: this.#entriesSince, logBytes: this.#logBytesSince };
+    this.#entriesSince = 0;
+    this.#logBytesSince = 0;
+    try {
+      const { durable } = this.#node;
+      return await (durable === undefined ? this.#write(this.#last) : this.#sync(durable));
+    } catch (error) {
+      this.#entriesSince += since.entries;
+      this.#logBytesSince += since.logBytes;
+      throw error;
+    }
   }
 
   #postpone(tookMs: number, error: unknown): void {

@@ -23,6 +23,7 @@ import {
   readSetOfTxn,
   txnCost,
 } from "../../mvcc/index.ts";
+import { clusterVersionErasure } from "../../storage/cluster-version.ts";
 import { type CommandSpec, headerOnly } from "./command-spec.ts";
 
 export const put: CommandSpec<"put", PutResponse> = {
@@ -135,6 +136,7 @@ export const forget: CommandSpec<"forget", HeaderOnlyResponse> = {
   apply: ({ request: { revision } }, state) => {
     if (revision > state.store.compactRevision) state.compact(revision);
     state.forget(revision);
+    if (state.clusterVersion >= clusterVersionErasure) state.erasureCount++;
     return headerOnly(state);
   },
   describe: ({ request }) => ({ ...request }),

@@ -30,6 +30,11 @@ export interface DiskDatabase {
    * Rejects with code ENOSPC if the disk is too full for that; the database then stays usable.
    */
   compact(start: Uint8Array, end: Uint8Array): Promise<void>;
+  /**
+   * Resolves once no file has a value that was deleted or overwritten before the call. It rewrites all files, and waits for
+   * the iterators that keep such a value. Rejects like `compact`, or with the RequestError `stopped` after `close`.
+   */
+  purge(): Promise<void>;
   /** Returns an estimate of the database's size on disk, in bytes. */
   sizeBytes(): number;
   /** Waits for operations in flight, closes open iterators, then closes the database. */

@@ -316,6 +316,14 @@ export class DiskEngine implements Engine {
     if (isGrown || this.#removedSinceRewrite > 0) await this.#rewrite();
   }
 
+  /** Erases the records that compactions have removed from all of the database's files. Rejects like `DiskDatabase.purge`. */
+  async purge(): Promise<void> {
+    await this.#store.flush(false);
+    await this.#clearing;
+    await this.#rewriting;
+    await this.#options.database.purge();
+  }
+
   /**
    * Writes the pending records and closes the database. Pass `shouldFlush` false if a command was only partly
    * applied; the pending records are then dropped.

@@ -60,6 +60,15 @@ export class SegmentPreparer {
     });
   }
 
+  /** Resolves with whether the next file is preallocated. After a failure, the next call tries again. */
+  async prepare(): Promise<boolean> {
+    this.begin();
+    const next = this.#next;
+    if ((await next) !== undefined) return true;
+    if (this.#next === next) this.#next = undefined;
+    return false;
+  }
+
   /**
    * Returns a file of `sizeBytes` for the next write-ahead log segment. Uses the preallocated file if it has
    * that size, and otherwise creates a new one.

@@ -60,6 +60,8 @@ export class Wal {
    */
   #unwritten: (() => void)[] = [];
   readonly #snapshotWaiters = new Set<PromiseWithResolvers<void>>();
+  /** Exists from a call of `startSegment` until the new segment is durable. */
+  #requestedCut: PromiseWithResolvers<number> | undefined;
   #drainWaiters: (() => void)[] = [];
   #idleTimer: Timer | undefined;
   #lastWriteMs = 0;
@@ -196,6 +198,28 @@ export class Wal {
   release(index: number): void {
     this.#assertUsable();
     this.#releasing = this.#releasing.then(() => this.#releaseNow(index));
+  }
+
+  /** Resolves once the deletions that `release` has started are complete, or rejects with StorageFailure. */
+  async waitUntilReleased(): Promise<void> {
+    await this.#releasing;
+    this.#assertUsable();
+  }
+
+  /**
+   * Continues the log in a new segment, although the current one has space. Resolves with the index that a later snapshot
+   * must reach so that `release` deletes all earlier segments. If the new file cannot be created, for example because the
+   * disk is full, the call rejects and the log stays usable.
+   */
+  async startSegment(): Promise<number> {
+    this.#assertUsable();
+    if (!(await this.#preparer.prepare()))
+      throw new Error("cannot create a new segment of the write-ahead log; the disk may be full");
+    this.#assertUsable();
+    this.#requestedCut ??= Promise.withResolvers();
+    const { promise } = this.#requestedCut;
+    this.#writeNext();
+    return await promise;
   }
 
   /** Yields committed entries from the log's files, starting at index `from` (see committed-reader.ts). */
@@ -338,6 +362,11 @@ export class Wal {
 
   #writeNext(): void {
     if (this.#isBusy) return;
+    if (this.#requestedCut !== undefined) {
+      this.#isBusy = true;
+      this.#perform(this.#cutAsRequested());
+      return;
+    }
     const frame = this.#queue[0];
     if (frame === undefined || this.#failure !== undefined) {
       const waiters = this.#drainWaiters;
@@ -347,13 +376,19 @@ export class Wal {
     }
     this.#isBusy = true;
     if (this.#writer.fits(frame.bodyBytes)) this.#write(frame);
-    else this.#perform(this.#cut(frame));
+    else this.#perform(this.#cut(frame.bodyBytes));
   }
 
-  async #cut(frame: FrameBuilder): Promise<void> {
+  async #cut(bodyBytes: number): Promise<void> {
     await this.#assertHeld();
-    await this.#writer.cut(frame.bodyBytes, this.#durableLastIndex + 1, this.#durableHardState);
+    await this.#writer.cut(bodyBytes, this.#durableLastIndex + 1, this.#durableHardState);
     this.#segments.push(this.#writer.active);
+  }
+
+  async #cutAsRequested(): Promise<void> {
+    await this.#cut(0);
+    this.#requestedCut?.resolve(this.#durableLastIndex);
+    this.#requestedCut = undefined;
   }
 
   /**
@@ -483,6 +518,8 @@ export class Wal {
       this.#idleTimer?.cancel();
       for (const waiter of this.#snapshotWaiters) waiter.reject(this.#failure);
       this.#snapshotWaiters.clear();
+      this.#requestedCut?.reject(this.#failure);
+      this.#requestedCut = undefined;
       this.#options.onFailure(this.#failure);
     }
     this.#writeNext();

@@ -63,6 +63,7 @@ describe("DataDir", () => {
       changeLogStart: join(path, "member/changes-start"),
       changeLogLimits: join(path, "member/changes-limits"),
       erasure: join(path, "member/erased"),
+      erasureCount: join(path, "member/erasures"),
       recoveryMarker: join(path, "member/recovered"),
       forcedMarker: join(path, "member/forced"),
       instance: join(path, "member/instance"),

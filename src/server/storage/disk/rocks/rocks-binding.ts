@@ -17,6 +17,10 @@ export interface Rocks extends RocksSession {
   ready(): Promise<void>;
   flush(): Promise<void>;
   compactRange(start: Uint8Array, end: Uint8Array): Promise<void>;
+  compact(options: {
+    readonly exclusive: boolean;
+    readonly bottommostLevelCompaction: number;
+  }): Promise<void>;
   getProperty(name: string): Promise<string>;
 }
 

@@ -3,7 +3,7 @@
 import { setPriority } from "node:os";
 import { dirname, join } from "node:path";
 import { assert } from "../../../../lib/assert.ts";
-import { StorageFailure, UsageError } from "../../../../lib/errors.ts";
+import { RequestError, StorageFailure, UsageError } from "../../../../lib/errors.ts";
 import { DirectoryLocked, type Fs, type FsLock, NodeFs } from "../../../../lib/fs/fs.ts";
 import { limits } from "../../../../lib/limits.ts";
 import { importOptional } from "../../../util/import-optional.ts";
@@ -23,6 +23,7 @@ import {
   readFailure,
   reasonOf,
 } from "./rocks-binding.ts";
+import { closedDataFiles, waitUntilDeleted } from "./obsolete-files.ts";
 import { corruptionHint, hasCorruptLog } from "./rocks-files.ts";
 import { RocksIterator } from "./rocks-iterator.ts";
 
@@ -32,6 +33,8 @@ import { RocksIterator } from "./rocks-iterator.ts";
  */
 export const rocksPackage = { name: "rocksdb-native", version: "3.21.2" } as const;
 
+/** RocksDB's `BottommostLevelCompaction::kForce`. By default, a compaction leaves the tables of the last level alone. */
+const FORCE_BOTTOMMOST = 2;
 const lockName = "metastore.lock";
 /** Maximum number of background jobs (memtable flushes and compactions) that RocksDB runs at a time. */
 const BACKGROUND_JOBS_MAX = 2;
@@ -160,7 +163,8 @@ class RocksDatabase implements DiskDatabase {
   readonly #path: string;
   readonly #lock: FsLock | undefined;
   #isClosed = false;
-  readonly #iterators = new Set<RocksIterator>();
+  /** The open iterators, each with a promise that resolves when it has closed. */
+  readonly #iterators = new Map<RocksIterator, Promise<void>>();
   /** The error of the first RocksDB write that failed. All later writes are rejected with it. */
   #failure: StorageFailure | undefined;
   /**
@@ -204,10 +208,12 @@ class RocksDatabase implements DiskDatabase {
 
   iterate(range: DiskRange): DiskIterator {
     this.#checkOpen();
-    const iterator = new RocksIterator(this.#rocks.snapshot(), this.#path, range, this.#isMemoryLow, () =>
-      this.#iterators.delete(iterator),
-    );
-    this.#iterators.add(iterator);
+    const closed = Promise.withResolvers<void>();
+    const iterator = new RocksIterator(this.#rocks.snapshot(), this.#path, range, this.#isMemoryLow, () => {
+      this.#iterators.delete(iterator);
+      closed.resolve();
+    });
+    this.#iterators.set(iterator, closed.promise);
     return iterator;
   }
 
@@ -234,7 +240,29 @@ class RocksDatabase implements DiskDatabase {
     await this.#enqueue((batch) => batch.tryDeleteRange(start, end), 1);
   }
 
-  async compact(start: Uint8Array, end: Uint8Array): Promise<void> {
+  compact(start: Uint8Array, end: Uint8Array): Promise<void> {
+    return this.#rewrite(() => this.#rocks.compactRange(start, end));
+  }
+
+  async purge(): Promise<void> {
+    const unlessClosed = async <T>(work: Promise<T>): Promise<T> => {
+      const result = await work;
+      if (this.#isClosed) throw new RequestError("stopped");
+      return result;
+    };
+    await unlessClosed(this.#written);
+    // A flush and a compaction keep every value that the snapshot of an iterator can see.
+    await unlessClosed(Promise.all(this.#iterators.values()));
+    await unlessClosed(this.#flush());
+    const replaced = await unlessClosed(closedDataFiles(this.#fs, this.#path));
+    const options = { exclusive: true, bottommostLevelCompaction: FORCE_BOTTOMMOST };
+    await unlessClosed(this.#rewrite(() => this.#rocks.compact(options)));
+    // An iterator also keeps the tables that existed when it was opened.
+    await unlessClosed(Promise.all(this.#iterators.values()));
+    await waitUntilDeleted(this.#fs, this.#path, replaced);
+  }
+
+  async #rewrite(compact: () => Promise<void>): Promise<void> {
     this.#checkOpen();
     await this.#written;
     if (this.#failure !== undefined) throw this.#failure;
@@ -245,9 +273,7 @@ class RocksDatabase implements DiskDatabase {
     if (freeBytes < neededBytes)
       throw noSpaceToRewrite(`${neededBytes} bytes of disk space are needed, but only ${freeBytes} are free`);
     try {
-      // The binding treats a Buffer as second argument as its options, so this compacts from `start` to the
-      // last key.
-      await this.#rocks.compactRange(start, end);
+      await compact();
     } catch (error) {
       // The old files are intact, and RocksDB deletes the incomplete new ones.
       if (/No space left on device|quota exceeded/i.test(reasonOf(error)))
@@ -279,7 +305,7 @@ class RocksDatabase implements DiskDatabase {
     } finally {
       await this.#flushed;
       await this.#measuring;
-      await Promise.all([...this.#iterators].map((iterator) => iterator.close()));
+      await Promise.all([...this.#iterators.keys()].map((iterator) => iterator.close()));
       await this.#rocks.close();
       await this.#lock?.release();
     }

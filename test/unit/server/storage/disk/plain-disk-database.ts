@@ -74,6 +74,10 @@ export class PlainDiskDatabase implements DiskDatabase {
     return this.#wait();
   }
 
+  purge(): Promise<void> {
+    return this.#wait();
+  }
+
   sizeBytes(): number {
     return this.#pairs.size;
   }

@@ -34,6 +34,34 @@ describe("RocksDatabase", () => {
   });
   afterEach(() => rm(path, { recursive: true }));
 
+  it("purges a deleted value from its files, although an iterator could still read it during the call", async function () {
+    skipIf(this, rocksSkipReason);
+    const value = Buffer.from("Zq8vN3xLw1TbY6hKc0RmE5uJ");
+    const filesWithValue = async (): Promise<string[]> => {
+      const names = (await readdir(path)).filter((name) => /\.(sst|log)$/.test(name));
+      const contents = await Promise.all(names.map((name) => readFile(join(path, name))));
+      return names.filter((_, index) => contents[index]!.includes(value));
+    };
+    const database = await openRocksDatabase({ path, ...sizes });
+    try {
+      await database.write([{ key: start, value }], { isSynced: true });
+      const iterator = database.iterate({ start, end });
+      await database.write([{ key: start, value: undefined }], { isSynced: true });
+      // This moves the value and its deletion to the last level, which an ordinary compaction does not rewrite.
+      await database.compact(start, end);
+      await database.write([{ key: end, value }], { isSynced: false });
+      await database.write([{ key: end, value: undefined }], { isSynced: false });
+      assert.equal((await filesWithValue()).length, 2);
+      const purged = database.purge();
+      assert.deepEqual(await iterator.next(1), [{ key: start, value }]);
+      await iterator.close();
+      await purged;
+      assert.deepEqual(await filesWithValue(), []);
+    } finally {
+      await database.close();
+    }
+  });
+
   describe("without the rocksdb-native module", () => {
     const cannotLoad = async (): Promise<RocksConstructor> => {
       throw new Error("Cannot find package 'rocksdb-native'");
