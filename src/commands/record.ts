@@ -47,7 +47,8 @@ The files are as sensitive as etcd's data, and only their owner can read them. T
       helpValue: "<size>",
     }),
     "change-log-exclude": Flags.string({
-      description: "Comma-separated prefixes whose changes are not kept, such as /registry/leases/.",
+      description:
+        "Comma-separated prefixes whose changes are not kept, such as /registry/leases/. The directory remembers them, and an empty value clears them.",
       helpValue: "<prefix,...>",
       multiple: true,
       multipleNonGreedy: true,
@@ -65,6 +66,7 @@ The files are as sensitive as etcd's data, and only their owner can read them. T
       isRetentionDefault: metadata.flags["change-log-retention"]?.setFromDefault === true,
       sizeBytesMax: sizeText ? parseSize(sizeText, "--change-log-max-size") : undefined,
       excluded: (flags["change-log-exclude"] ?? []).filter(Boolean).map(fromUtf8).sort(),
+      isExcludedDefault: flags["change-log-exclude"] === undefined,
     };
     if (settings.retentionMs === 0 || settings.sizeBytesMax === 0)
       throw new UsageError("a retention or size of 0 would record nothing", "use a value such as 7d or 1GiB");

@@ -20,6 +20,25 @@ export interface TemporaryFile {
   append(buffers: readonly Uint8Array[]): Promise<void>;
 }
 
+/** A file was not written, because the store needs the disk's free space. */
+export class NoSpaceError extends Error {
+  override readonly message = "the disk has too little free space";
+}
+
+/** Returns a view of `target` that rejects with NoSpaceError instead of growing beyond `sizeBytesMax`. */
+export function withSizeLimit(target: TemporaryFile, sizeBytesMax: number): TemporaryFile {
+  return {
+    get sizeBytes() {
+      return target.sizeBytes;
+    },
+    async append(buffers) {
+      if (buffers.reduce((sum, { length }) => sum + length, target.sizeBytes) > sizeBytesMax)
+        throw new NoSpaceError();
+      await target.append(buffers);
+    },
+  };
+}
+
 export interface DirectoryOptions {
   readonly earlierReaderOf: EarlierReaderOf;
   /** If true, temporary and corrupt files are left to the process that writes the directory. */

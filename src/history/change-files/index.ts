@@ -2,7 +2,7 @@
 
 export { type BlockSelection, FieldReader } from "./block.ts";
 export { fileCovering, gapAround, gapsIn, redundantFiles } from "./coverage.ts";
-export { ChangeDirectory } from "./directory.ts";
+export { ChangeDirectory, NoSpaceError, withSizeLimit } from "./directory.ts";
 export { ChangeDisk } from "./disk.ts";
 export { Exclusions } from "./exclusions.ts";
 export { Expiry } from "./expiry.ts";
@@ -23,7 +23,6 @@ export {
   parseRetention,
   type SizeLimits,
   sizeLimitsOf,
-  sparingLimitsOf,
   urgentFiles,
 } from "./retention.ts";
 export { isInRunUpTo, isRepeatedRoutine, RunEnds } from "./run-ends.ts";

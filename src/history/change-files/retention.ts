@@ -14,6 +14,8 @@ export interface ChangeLogSettings {
   readonly sizeBytesMax: number | undefined;
   /** The prefixes whose changes are not kept. */
   readonly excluded: readonly ByteString[];
+  /** True if no list of prefixes was given, not even an empty one. */
+  readonly isExcludedDefault?: boolean;
 }
 
 export const DEFAULT_RETENTION = "30d";
@@ -52,7 +54,7 @@ export interface DiskSpace {
   readonly reservedBytes: number;
 }
 
-/** The limits fall when the disk runs low, down to 0. */
+/** The limits fall when the disk runs low. */
 export interface SizeLimits {
   /** The size of all files, above which they are thinned, and then the oldest are deleted. */
   readonly logBytes: number;
@@ -60,52 +62,46 @@ export interface SizeLimits {
   readonly newestFileBytes: number;
   /** The size above which the store needs the space, so that deleting cannot wait for thinning. */
   readonly urgentBytes: number;
-  /** The size of a file that can be written before anything is deleted. */
+  /** The size of a file that can be written before anything is deleted. On a full disk, it leaves half of the reserved space. */
   readonly addedFileBytes: number;
+  /** True if the store needs the free space, and the log has no more files to delete. Work that can wait should then add no file. */
+  readonly isDiskFull: boolean;
 }
 
 export function defaultBytesMaxOf(fileSystemBytes: number): number {
   return Math.min(DEFAULT_BYTES_MAX, FILE_SYSTEM_SHARE * fileSystemBytes);
 }
 
-export function sizeLimitsOf({ sizeBytesMax }: ChangeLogSettings, space: DiskSpace): SizeLimits {
-  const shareBytes = FILE_SYSTEM_SHARE * space.totalBytes;
+/**
+ * Applies the rule of members and recorders for low disk space. The log shrinks as the disk fills, but keeps every file that has a part
+ * of its last 64 MiB, or of a tenth of a small disk, unless its configured size is lower. Deleting those would free too little.
+ */
+export function sizeLimitsOf(
+  { sizeBytesMax }: ChangeLogSettings,
+  space: DiskSpace,
+  files: readonly ChangeFile[],
+): SizeLimits {
   const unneededBytes = space.logBytes + space.freeBytes - space.neededBytes;
   const availableBytes = Math.max(
     0,
-    unneededBytes - Math.min(shareBytes, SPARE_BYTES_MAX),
+    unneededBytes - Math.min(FILE_SYSTEM_SHARE * space.totalBytes, SPARE_BYTES_MAX),
     Math.min(SMALL_LOG_BYTES, unneededBytes - space.reservedBytes),
   );
-  const configuredBytes = sizeBytesMax ?? defaultBytesMaxOf(space.totalBytes);
-  return {
-    logBytes: Math.floor(Math.min(configuredBytes, availableBytes)),
-    newestFileBytes: availableBytes,
-    urgentBytes: Math.max(availableBytes, unneededBytes - space.reservedBytes),
-    addedFileBytes: Math.max(space.freeBytes - space.reservedBytes, space.freeBytes / 2),
-  };
-}
-
-/**
- * Returns the limits of a log that stops growing on a full disk, instead of deleting its last files. It keeps every file that has a part
- * of its last 64 MiB, or of a tenth of a small disk, unless its configured size is lower.
- */
-export function sparingLimitsOf(
-  settings: ChangeLogSettings,
-  space: DiskSpace,
-  files: readonly ChangeFile[],
-): SizeLimits & { readonly isDiskFull: boolean } {
-  const limits = sizeLimitsOf(settings, space);
+  const urgentBytes = Math.max(availableBytes, unneededBytes - space.reservedBytes);
   const defaultBytes = defaultBytesMaxOf(space.totalBytes);
-  const configuredBytes = Math.floor(settings.sizeBytesMax ?? defaultBytes);
+  const configuredBytes = sizeBytesMax ?? defaultBytes;
   const smallBytes = Math.floor(Math.min(SMALL_LOG_BYTES, defaultBytes, configuredBytes));
   const lastBytes = files.reduceRight((sum, file) => (sum < smallBytes ? sum + file.sizeBytes : sum), 0);
   const keptBytes = Math.max(smallBytes, lastBytes);
+  const isDiskFull = urgentBytes < keptBytes && urgentBytes <= space.logBytes;
   return {
-    ...limits,
-    logBytes: Math.max(limits.logBytes, Math.min(keptBytes, configuredBytes)),
-    newestFileBytes: Math.max(limits.newestFileBytes, keptBytes),
-    urgentBytes: Math.max(limits.urgentBytes, keptBytes),
-    isDiskFull: limits.urgentBytes < keptBytes && limits.urgentBytes <= space.logBytes,
+    logBytes: Math.floor(Math.min(configuredBytes, Math.max(availableBytes, keptBytes))),
+    newestFileBytes: Math.max(availableBytes, keptBytes),
+    urgentBytes: Math.max(urgentBytes, keptBytes),
+    addedFileBytes: isDiskFull
+      ? Math.max(0, space.freeBytes - space.reservedBytes / 2) / 2
+      : Math.max(space.freeBytes - space.reservedBytes, space.freeBytes / 2),
+    isDiskFull,
   };
 }
 

@@ -67,9 +67,13 @@ export class ChangeLog implements ChangeSaver {
   readonly start: HistoryStart;
   readonly expiry: Expiry;
   /** How large the files may be, as of the last look at the disk. */
-  limits: SizeLimits = { logBytes: 0, newestFileBytes: 0, urgentBytes: 0, addedFileBytes: 0 };
-  /** True if that look found no space for the log, so that a compaction would lose its changes. */
-  isWithoutSpace = false;
+  limits: SizeLimits = {
+    logBytes: 0,
+    newestFileBytes: 0,
+    urgentBytes: 0,
+    addedFileBytes: 0,
+    isDiskFull: false,
+  };
   #savedRevision: number;
   /** The store's epoch to which `#savedRevision` belongs. */
   #epoch: number;
@@ -164,8 +168,9 @@ export class ChangeLog implements ChangeSaver {
   /** True if the log has no space, or has lost changes of the last day that it should still have. */
   get isImpaired(): boolean {
     const { clock, settings } = this.options;
+    if (this.limits.isDiskFull) return true;
     // Until the first look at the disk, the limit is 0 and the files may not be listed yet.
-    if (this.limits.logBytes === 0) return this.isWithoutSpace;
+    if (this.limits.logBytes === 0) return false;
     const isShort = clock.wallMs() - this.reach.timeMs < Math.min(REACH_MS_MIN, settings.retentionMs);
     return isShort && this.lostSpans.length > 0;
   }
@@ -281,13 +286,12 @@ export class ChangeLog implements ChangeSaver {
       neededBytes: this.state.contentBytes,
       reservedBytes: RESERVED_BYTES[this.state.store.isInMemory ? "inMemory" : "onDisk"],
     };
-    const limits = sizeLimitsOf(settings, space);
+    const limits = sizeLimitsOf(settings, space, directory.files);
     const sizeLimitBytes = limits.logBytes;
     const isLowered = settings.sizeBytesMax === undefined && sizeLimitBytes < DEFAULT_BYTES_MAX;
-    if (isLowered && this.limits.logBytes === 0 && sizeLimitBytes > 0)
+    if (isLowered && this.limits.logBytes === 0 && !limits.isDiskFull)
       log.info("lowered the default of --change-log-max-size to fit the disk", { sizeLimitBytes });
     this.limits = limits;
-    this.isWithoutSpace = sizeLimitBytes === 0;
     await this.#deleteOldest(urgentFiles);
   }
 
@@ -416,7 +420,6 @@ export class ChangeLog implements ChangeSaver {
       if (file === undefined) {
         await this.#readLimits();
         await this.#waitForThinning();
-        if (this.isWithoutSpace) throw new Error("the disk has too little free space");
         // Meanwhile, a snapshot may have replaced the store, or the first of the revisions may have been forgotten.
         if (epoch !== state.store.epoch || from !== this.savedRevision + 1) continue;
         file = await saveFile(state.store, directory, {

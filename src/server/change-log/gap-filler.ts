@@ -139,11 +139,11 @@ export class GapFiller {
     return this.#fits(file);
   }
 
-  /** Returns false if the next round would delete a file, because the newer files leave no space for it. */
+  /** Returns false if the disk is full, or if the next round would delete a file, because the newer files leave no space for it. */
   #fits(file: ChangeFile): boolean {
     const { files, limits } = this.#changeLog;
     const newer = files.filter(({ to }) => to > file.to);
-    return filesOverLimit([file, ...newer], limits).length === 0;
+    return !limits.isDiskFull && filesOverLimit([file, ...newer], limits).length === 0;
   }
 
   async #download(peer: bigint, file: ChangeFile): Promise<void> {

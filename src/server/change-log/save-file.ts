@@ -13,6 +13,7 @@ import {
   type FileOrigin,
   type Span,
   type TimeRow,
+  withSizeLimit,
 } from "../../history/change-files/index.ts";
 import { type ByteString, EMPTY } from "../../lib/bytes.ts";
 import type { ChangeReader, Store } from "../mvcc/index.ts";
@@ -52,11 +53,8 @@ export async function saveFile(
   options.signal.addEventListener("abort", reader.close);
   try {
     return await directory.add(async (target) => {
-      const writer = new ChangeFileWriter(target);
-      const pause = async (): Promise<void> => {
-        if (target.sizeBytes > options.sizeBytesMax) throw new Error("the disk has too little free space");
-        await options.pause(writer.rawBytes);
-      };
+      const writer = new ChangeFileWriter(withSizeLimit(target, options.sizeBytesMax));
+      const pause = (): Promise<void> => options.pause(writer.rawBytes);
       const run = new Run(store.isInMemory ? FILE_BYTES.inMemory : FILE_BYTES.onDisk);
       const times: TimeRow[] = earlierTimeMs === 0 ? [] : [[span.from - 1, earlierTimeMs]];
       const exclusions = new Exclusions(options.excluded);

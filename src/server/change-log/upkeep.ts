@@ -177,7 +177,7 @@ export class Upkeep {
       const readable = changeLog.files.filter(changeLog.directory.isReadable);
       const inputs = chooseMerge(readable, MERGED_PERIOD_SHARE * settings.retentionMs);
       const from = inputs?.[0]?.from;
-      if (inputs === undefined || from === undefined) return;
+      if (inputs === undefined || from === undefined || changeLog.limits.isDiskFull) return;
       if (inputs.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0) > changeLog.limits.addedFileBytes) return;
       let resumedMs = clock.nowMs();
       let seenRevision = store.currentRevision;

@@ -11,10 +11,11 @@ import {
   filesOverLimit,
   MERGED_PERIOD_SHARE,
   mergeFiles,
+  NoSpaceError,
   readKeptLimits,
   redundantFiles,
   type SizeLimits,
-  sparingLimitsOf,
+  sizeLimitsOf,
   Thinner,
   urgentFiles,
 } from "../../history/change-files/index.ts";
@@ -62,6 +63,11 @@ export class Recording {
     this.#disk = new ChangeDisk(options.fs, options.clock);
   }
 
+  /** The given settings. After `open`, they include the remembered ones. */
+  get settings(): ChangeLogSettings {
+    return this.#options.settings;
+  }
+
   get #files(): ChangeFile[] {
     return this.timelines.flatMap(({ directory }) => directory.files);
   }
@@ -102,12 +108,17 @@ export class Recording {
     return timeline;
   }
 
-  /** Rejects if the disk is nearly full, because etcd may need the rest. */
-  async assertFreeSpace(): Promise<void> {
-    if ((await this.#readLimits()).isDiskFull) throw new Error("the disk has too little free space");
+  /**
+   * Returns the size that a new file may have, in bytes. Rejects if the disk is nearly full, because etcd may need the rest and
+   * still has the changes.
+   */
+  async assertFreeSpace(): Promise<number> {
+    const { isDiskFull, addedFileBytes } = await this.#readLimits();
+    if (isDiskFull) throw new NoSpaceError();
+    return addedFileBytes;
   }
 
-  async #readLimits(): Promise<SizeLimits & { readonly isDiskFull: boolean }> {
+  async #readLimits(): Promise<SizeLimits> {
     const { path, settings } = this.#options;
     const totalBytes = await this.#disk.run((fs) => fs.totalBytes(path));
     const freeBytes = await this.#disk.run((fs) => fs.freeBytes(path));
@@ -118,8 +129,7 @@ export class Recording {
       neededBytes: 0,
       reservedBytes: RESERVED_BYTES,
     };
-    // Deleting the last files cannot be taken back, and frees little. Waiting instead fires the alert on the lag.
-    return sparingLimitsOf(settings, space, this.#files);
+    return sizeLimitsOf(settings, space, this.#files);
   }
 
   /** Merges some small files, or converts one of an earlier format. `pause` rejects to abandon that. */

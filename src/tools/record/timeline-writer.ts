@@ -5,8 +5,10 @@ import {
   ChangeFileWriter,
   type ChangeStamp,
   Exclusions,
+  NoSpaceError,
   type Span,
   type TimeRow,
+  withSizeLimit,
 } from "../../history/change-files/index.ts";
 import type { Recording, RecordingOptions } from "./recording.ts";
 import { RUN_BYTES, type Run, stampAt, toChange, writeSorted } from "./runs.ts";
@@ -18,8 +20,8 @@ const FLUSH_MS = 2_000;
 /** A change that may have been received later than this after its commit has a time that is only an upper bound. */
 export const DELAY_MS_MAX = 5_000;
 
-/** etcd leaves out a previous value that it has compacted. An update would then look like a creation. */
-class PreviousValueMissing extends Error {}
+/** A revision cannot be recorded, and becomes a gap. The message is the reason. */
+class RevisionLost extends Error {}
 
 export class TimelineWriter {
   readonly timeline: Timeline;
@@ -49,7 +51,7 @@ export class TimelineWriter {
     this.#recording = recording;
     this.#options = options;
     this.#streaks = streaks;
-    this.#exclusions = new Exclusions(options.settings.excluded);
+    this.#exclusions = new Exclusions(recording.settings.excluded);
   }
 
   /** Notes that the cluster had no later revision at a time. */
@@ -72,8 +74,8 @@ export class TimelineWriter {
       if (first.endsRevision) this.#collect(first, stamp);
       else await this.#saveLarge(first, rest, stamp);
     } catch (error) {
-      if (!(error instanceof PreviousValueMissing)) throw error;
-      await this.skipTo(revision, "etcd has compacted the previous values");
+      if (!(error instanceof RevisionLost)) throw error;
+      await this.skipTo(revision, error.message);
     }
     if (this.#sizeBytes >= RUN_BYTES) await this.flush();
   }
@@ -95,7 +97,10 @@ export class TimelineWriter {
   /** Saves the revisions that are in memory. If that fails, they stay there for the next attempt. */
   async flush(): Promise<void> {
     if (this.receivedRevision === this.savedRevision) return;
-    await this.#save(this.receivedRevision, this.#times, (writer) => writeSorted(writer, this.#changes));
+    const sizeBytesMax = await this.#recording.assertFreeSpace();
+    await this.#save(this.receivedRevision, this.#times, sizeBytesMax, (writer) =>
+      writeSorted(writer, this.#changes),
+    );
     this.#changes = [];
     this.#times = [];
     this.#sizeBytes = 0;
@@ -116,7 +121,7 @@ export class TimelineWriter {
     stamp: ChangeStamp,
   ): Promise<void> {
     await this.flush();
-    await this.#save(first.revision, [[first.revision, stamp.timeMs]], async (writer) => {
+    const write = async (writer: ChangeFileWriter): Promise<void> => {
       await writeSorted(writer, this.#changesOf(first, stamp));
       for (let isComplete = false; !isComplete;) {
         const { value: run } = await rest.next();
@@ -124,7 +129,16 @@ export class TimelineWriter {
         await writeSorted(writer, this.#changesOf(run, stamp));
         isComplete = run.endsRevision;
       }
-    });
+    };
+    const sizeBytesMax = await this.#recording.assertFreeSpace();
+    try {
+      await this.#save(first.revision, [[first.revision, stamp.timeMs]], sizeBytesMax, write);
+    } catch (error) {
+      // Waiting for space would keep all later revisions out of the files, and make etcd send this one again and again.
+      throw error instanceof NoSpaceError
+        ? new RevisionLost("the revision is too large for the disk's free space")
+        : error;
+    }
   }
 
   #changesOf({ events, firstSub }: Run, stamp: ChangeStamp): Change[] {
@@ -133,7 +147,8 @@ export class TimelineWriter {
       .filter(({ record }) => !this.#exclusions.drops(record));
     const isComplete = ({ record, previous }: Change) =>
       previous !== undefined || record.createRevision === record.modRevision;
-    if (!changes.every(isComplete)) throw new PreviousValueMissing();
+    // etcd leaves out a previous value that it has compacted. An update would then look like a creation.
+    if (!changes.every(isComplete)) throw new RevisionLost("etcd has compacted the previous values");
     this.#streaks.advanceTo(this.#currentAtMs);
     const streaks = this.#streaks.add(changes.map(({ record }) => record));
     for (const [index, { record }] of changes.entries()) Object.assign(record, { streak: streaks[index] });
@@ -143,18 +158,18 @@ export class TimelineWriter {
   async #save(
     to: number,
     times: TimeRow[],
+    sizeBytesMax: number,
     write: (writer: ChangeFileWriter) => Promise<void>,
   ): Promise<void> {
-    const { settings, clock } = this.#options;
-    await this.#recording.assertFreeSpace();
+    const { clock } = this.#options;
     const span: Span = { from: this.savedRevision + 1, to };
     const origin = { timelineId: this.timeline.id, writtenAtMs: clock.wallMs() };
     await this.timeline.directory.add(async (target) => {
-      const writer = new ChangeFileWriter(target);
+      const writer = new ChangeFileWriter(withSizeLimit(target, sizeBytesMax));
       await write(writer);
       await writer.finish(span, origin, times, this.#exclusions.losses);
     });
-    this.#exclusions = new Exclusions(settings.excluded);
+    this.#exclusions = new Exclusions(this.#recording.settings.excluded);
     this.savedRevision = to;
     this.#advanceTo(to);
   }

@@ -34,7 +34,11 @@ describe("export with an archive", function () {
   });
   const catalog = async () => readCatalog(await openStore(path("archive"), { access: "write" }));
   const currentRevision = async () => (await client.kv.range("a")).header.revision;
-  const forget = async () => client.kv.compact(await currentRevision(), { forget: true });
+  /** An archiver cannot fetch writes that have been erased, so this waits for it first. */
+  const forget = async () => {
+    await awaitArchived();
+    await client.kv.compact(await currentRevision(), { forget: true });
+  };
 
   async function run(lines: readonly string[], expectedCode = 0, env: Record<string, string> = {}) {
     const { exitCode, stdout, stderr } = await metastore(["batch"], {
@@ -105,13 +109,13 @@ describe("export with an archive", function () {
     await archiver?.kill();
     const { revision } = await client.put("d/a", "between");
     await client.put("d/a", "after");
-    await forget();
     await restartArchiver();
     await until(
       async () => periodsOf((await catalog()).timelines[0]!).length === 1,
       "the gap is closed",
       60_000,
     );
+    await forget();
     const { stdout } = await run([`export d/ --format json --rev ${revision}`]);
     assert.deepEqual(JSON.parse(stdout), { "d/a": "between" });
   });

@@ -3,6 +3,7 @@ import { chmodSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writ
 import { join } from "node:path";
 import { connect, type MetaStoreClient, op, prefix } from "../../../src/client/index.ts";
 import { overwriteCountOf } from "../../../src/history/index.ts";
+import { NodeFs } from "../../../src/lib/fs/fs.ts";
 import { RecordedPast } from "../../../src/tools/past/recorded-past.ts";
 import { PlanFile, readBase, SpillFile } from "../../../src/tools/plan-runner/index.ts";
 import { Journal, Plan, type Step } from "../../../src/undo/index.ts";
@@ -12,6 +13,7 @@ import { until } from "../../support/harness/polling.ts";
 import { RecorderProcess } from "../../support/harness/recorder-process.ts";
 import { usageOf } from "../../support/harness/server-process.ts";
 import { skipIf } from "../../support/harness/skip.ts";
+import { readChangeFile } from "../../unit/history/change-files/change-files.ts";
 import { buildCli } from "../support/cli-build.ts";
 import { cleanUp, metastore, shell, startCli, temporaryFolder } from "../support/cli-process.ts";
 
@@ -244,6 +246,22 @@ describe("metastore record against etcd", function () {
     await Promise.all(keys.map((key) => run(`undo 2.. ${key} --yes`)));
     const repeated = await Promise.all(keys.map((key) => run(`undo ${moved}.. ${key} --since 10m --yes`, 2)));
     for (const { stderr } of repeated) assert.match(stderr, /could bring back changes/);
+  });
+
+  it("remembers its excluded prefixes until the flag is empty", async () => {
+    await startRecorder("--change-log-exclude", "a/");
+    await recorder.program.kill();
+    await startRecorder();
+    await put("a/1", "excluded");
+    await recordAndCompact();
+    await recorder.program.kill();
+    await startRecorder("--change-log-exclude", "");
+    await put("a/2", "kept");
+    await put("b", "later");
+    await recordAndCompact();
+    await recorder.program.kill();
+    const changes = await Promise.all(files().map((file) => readChangeFile(new NodeFs(), file)));
+    assert.deepEqual(new Set(changes.flat().map(({ record }) => record.key)), new Set(["a/2", "b"]));
   });
 
   it("notices a repeated rollback of keys that the recorder excludes", async () => {

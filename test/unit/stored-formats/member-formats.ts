@@ -21,7 +21,7 @@ import { authChange } from "../../../src/server/auth/index.ts";
 import { BACKUP_FORMAT } from "../../../src/server/backup-format/etcd/values.ts";
 import { openDurableState } from "../../../src/server/bootstrap/create-state.ts";
 import type { ChangeLog } from "../../../src/server/change-log/change-log.ts";
-import { completeErasure } from "../../../src/server/change-log/erasure-record.ts";
+import { completeErasure, writeErasureCount } from "../../../src/server/change-log/erasure-record.ts";
 import { confChangeType, type SnapshotMetadata } from "../../../src/server/raft/index.ts";
 import {
   type Command,
@@ -260,6 +260,15 @@ export const memberFormats: Record<string, StoredFormat> = {
         await (await readKeptLimits(fs, paths.changeLogLimits, settings, silentLogger)).save();
         const changeLog = { directory: { disk }, options: { paths } } as unknown as ChangeLog;
         await completeErasure(changeLog, { fingerprint: sampleTimeline.id, revision: 7 });
+        return textsIn(folder);
+      },
+      async "exclusions-and-erasures"(folder) {
+        const [fs, paths] = [new NodeFs(), pathsIn(folder)];
+        const settings = { retentionMs: 5, sizeBytesMax: 6, excluded: ["a/", "\xff"] };
+        await (await readKeptLimits(fs, paths.changeLogLimits, settings, silentLogger)).save();
+        const directory = { disk: new ChangeDisk(fs, new SystemClock()) };
+        const state = { timelines: { fingerprint: sampleTimeline.id } };
+        await writeErasureCount({ directory, state, options: { paths } } as unknown as ChangeLog, 2);
         return textsIn(folder);
       },
     },

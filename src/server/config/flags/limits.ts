@@ -99,7 +99,8 @@ export const limitFlags = {
     parser: asList,
     help:
       "Comma-separated prefixes whose changes the change log does not keep, such as /registry/leases/. They can be " +
-      "undone only until the next compaction. Use the same value on all members.",
+      "undone only until the next compaction. Use the same value on all members. The member remembers them, and an empty " +
+      "value of the flag clears them.",
   }),
   compactionBatchRecordsMax: setting("compaction-batch-limit", "etcd", "STORAGE", {
     parser: converted(asClampedInteger({ isSigned: true }), (records) => records || undefined),

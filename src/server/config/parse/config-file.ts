@@ -141,7 +141,7 @@ export function parseConfigFile(path: string, text: string): ConfigFile {
       }
       const scalar = scalarText(value, flag, source);
       const hasItems = isAllowList(flag) && Array.isArray(value) && value.length > 0;
-      if (scalar !== "" || hasItems)
+      if (scalar !== "" || hasItems || flag === flags.changeLogExclude)
         (parents.length === 0 ? topLevel : nested).set(flag.name, { text: scalar, source });
     }
   };

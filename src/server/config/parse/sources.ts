@@ -108,7 +108,7 @@ function setReplacement(
 function userValue(flag: FlagSpec, input: ConfigInput, warnings: string[]): RawValue | undefined {
   const found: RawValue[] = [];
   const given = input.flags[flag.name];
-  if (given !== undefined && (given !== "" || isAllowList(flag)))
+  if (given !== undefined && (given !== "" || isAllowList(flag) || flag === flags.changeLogExclude))
     found.push({ text: String(given), source: `--${flag.name}` });
   for (const name of environmentNames(flag)) {
     const text = input.env[name];

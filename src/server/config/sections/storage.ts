@@ -203,6 +203,7 @@ export function changeLogOf(values: FlagValues, isEtcd: boolean, hasFiles: boole
     isRetentionDefault,
     sizeBytesMax: values.get(flags.changeLogBytesMax),
     excluded: values.get(flags.changeLogExclude).map(fromUtf8).sort(),
+    isExcludedDefault: !values.isSet(flags.changeLogExclude),
   };
 }
 

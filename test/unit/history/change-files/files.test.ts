@@ -127,13 +127,17 @@ describe("sizeLimitsOf", () => {
         neededBytes: GIB,
         reservedBytes: GIB / 8,
       },
+      [],
     ).logBytes / GIB;
 
   it("is 4 GiB or a tenth of the file system, unless a size is set", () => {
     assert.deepEqual([limitGib(100, 50), limitGib(20, 10), limitGib(100, 50, 30)], [4, 2, 30]);
   });
 
-  it("falls to 64 MiB as the disk fills, and to 0 once the store needs the space, even if a size is set", () => {
-    assert.deepEqual([limitGib(100, 3, 30), limitGib(100, 0.5, 30), limitGib(100, 0.1, 30)], [2, 1 / 16, 0]);
+  it("falls as the disk fills, even if a size is set, but not below 64 MiB", () => {
+    assert.deepEqual(
+      [limitGib(100, 3, 30), limitGib(100, 0.5, 30), limitGib(100, 0.1, 30)],
+      [2, 1 / 16, 1 / 16],
+    );
   });
 });

@@ -1,5 +1,7 @@
 import assert from "node:assert/strict";
 import { type ChangeLogSettings, readKeptLimits } from "../../../../src/history/change-files/index.ts";
+import { toUtf8 } from "../../../../src/lib/bytes.ts";
+import { loadConfig } from "../../../../src/server/config/index.ts";
 import { SimFs } from "../../../simulation/environment/disk.ts";
 import { RecordingLog } from "../../server/peer/peer-fixture.ts";
 
@@ -24,6 +26,39 @@ async function limitsAfter(...starts: (readonly [days?: number, gib?: number])[]
   }
   return [settings!.retentionMs / DAY_MS, settings!.sizeBytesMax && settings!.sizeBytesMax / GIB];
 }
+
+/** Starts a member once with each list of flags, and returns the excluded prefixes of the last start. */
+async function excludedAfter(...starts: Record<string, string>[]): Promise<string[]> {
+  const fs = new SimFs({ seed: 1 });
+  let excluded: string[] = [];
+  for (const flags of starts) {
+    const { changeLog } = loadConfig({ flags, env: {}, readFile: () => 'change-log-exclude: ""' });
+    const limits = await readKeptLimits(fs, "/limits", changeLog, new RecordingLog());
+    await limits.save();
+    excluded = limits.settings.excluded.map(toUtf8);
+  }
+  return excluded;
+}
+
+describe("The excluded prefixes of a change log", () => {
+  const exclude = (value: string) => ({ "change-log-exclude": value });
+
+  it("stay through starts without the flag", async () => {
+    assert.deepEqual(await excludedAfter(exclude("a/,ü b\n/"), {}, { "change-log-retention": "7d" }), [
+      "a/",
+      "ü b\n/",
+    ]);
+  });
+
+  it("are replaced by another list", async () => {
+    assert.deepEqual(await excludedAfter(exclude("a/"), exclude("b/"), {}), ["b/"]);
+  });
+
+  it("are cleared by an empty value of the flag or in the config file", async () => {
+    assert.deepEqual(await excludedAfter(exclude("a/"), exclude(""), {}), []);
+    assert.deepEqual(await excludedAfter(exclude("a/"), { "config-file": "config.yaml" }, {}), []);
+  });
+});
 
 describe("The limits of a change log", () => {
   it("stay raised through starts without the flags", async () => {

@@ -55,6 +55,18 @@ describe(`The limits of the change log (METASTORE_SEED=${SEED})`, () => {
     await fixture.assertComplete(member);
   });
 
+  it("keeps a small log on a full disk, and extends it while that leaves space for the write-ahead log", async () => {
+    const fixture = await ChangeLogFixture.start();
+    const member = fixture.cluster.leader;
+    await fixture.addFiles(1);
+    Object.assign(member.fs, { totalBytes: async () => 6e8, freeBytes: async () => 4e7 });
+    await fixture.addFiles(1);
+    Object.assign(member.fs, { freeBytes: async () => 0 });
+    await fixture.cluster.pass(14_000);
+    await fixture.assertComplete(member);
+    assert.equal(member.node.changeLog.isImpaired, true);
+  });
+
   it("keeps a newest file that exceeds the size limit", async () => {
     const fixture = await ChangeLogFixture.start({ changeLog: { sizeBytesMax: 100 } });
     await fixture.addFiles(1);
@@ -111,13 +123,18 @@ describe(`The limits of the change log (METASTORE_SEED=${SEED})`, () => {
     const fixture = await ChangeLogFixture.start({ members: 3 });
     const member = fixture.cluster.followers[0]!;
     const { changeLog } = member.node;
-    await fixture.addFiles(2);
+    await fixture.addFiles(1);
+    const keptRevision = fixture.revision;
     Object.assign(member.fs, { freeBytes: async () => 0 });
+    await fixture.addFiles(1);
     await fixture.cluster.pass(14_000);
-    assert.deepEqual([(await fixture.checkedGaps(member))[0]?.isStart, changeLog.isCutShort], [false, true]);
+    assert.deepEqual(
+      (await fixture.checkedGaps(member)).map(({ from, isStart }) => [from, isStart]),
+      [[keptRevision + 1, false]],
+    );
     Object.assign(member.fs, { freeBytes: async () => 1e12 });
     await fixture.waitForNoGaps(member);
-    assert.equal(changeLog.isCutShort, false);
+    assert.equal(changeLog.isImpaired, false);
   });
 
   it("stops reporting an early deletion as a gap when its retention ends", async () => {

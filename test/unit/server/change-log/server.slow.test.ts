@@ -187,6 +187,18 @@ describe("A server with the default change log", () => {
     );
   });
 
+  it("forgets the changes but reports no success until the cluster version allows an erasure", async () => {
+    const { node } = await start();
+    const leaked = await client.put("password", "hunter2");
+    const rotated = await client.put("password", "rotated");
+    Object.defineProperty(node, "clusterVersion", { value: 7 });
+    await assert.rejects(
+      client.call("/metastorepb.History/Forget", new Message().integer(1, rotated)),
+      /finish the upgrade, and repeat the request/,
+    );
+    assert.deepEqual((await readAt("password", leaked)).records, []);
+  });
+
   it("starts an empty change log after a restore, and then keeps new changes", async () => {
     const original = await start();
     const old = await client.put("key", "old");

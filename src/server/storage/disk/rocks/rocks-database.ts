@@ -16,6 +16,7 @@ import type {
   DiskOperation,
   DiskRange,
 } from "../database.ts";
+import { closedDataFiles, waitUntilDeleted } from "./obsolete-files.ts";
 import {
   type Rocks,
   type RocksConstructor,
@@ -23,7 +24,6 @@ import {
   readFailure,
   reasonOf,
 } from "./rocks-binding.ts";
-import { closedDataFiles, waitUntilDeleted } from "./obsolete-files.ts";
 import { corruptionHint, hasCorruptLog } from "./rocks-files.ts";
 import { RocksIterator } from "./rocks-iterator.ts";
 
