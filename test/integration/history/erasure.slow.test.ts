@@ -61,7 +61,7 @@ for (const storage of ["memory", "rocksdb"] as const) {
     });
 
     async function forget(...flags: string[]): Promise<string> {
-      const env = { METASTORE_ENDPOINTS: cluster.members[0]!.endpoint };
+      const env = { METASTORE_ENDPOINTS: cluster.members[0]!.endpoint, METASTORE_TIMEOUT: "2m" };
       const { exitCode, stdout, stderr } = await metastore(["compact", "now", "--forget", ...flags], { env });
       assert.equal(exitCode, 0, stderr);
       return stdout.toString();

@@ -68,6 +68,7 @@ const chunks = record<StateChunk>({
       intactRevision: fc.integer({ min: 1 }),
       forgottenRevision: fc.integer({ min: 1 }),
       uncomparedRevision: number,
+      erasureCount: number,
       auth: bytes,
       appliedSequences: fc.array(
         record({
@@ -182,6 +183,7 @@ function toWire({ meta, leases, records }: StateChunk): object {
             intact_revision: String(meta.intactRevision),
             forgotten_revision: String(meta.forgottenRevision),
             uncompared_revision: String(meta.uncomparedRevision),
+            erasure_count: String(meta.erasureCount),
             pending_voters: meta.pendingVoters.map(String),
           },
     leases: leases.map((lease) => ({

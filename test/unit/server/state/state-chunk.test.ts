@@ -33,6 +33,7 @@ const chunks: fc.Arbitrary<StateChunk> = fc.record({
       pendingVoters: fc.array(fc.bigInt({ min: 0n, max: 2n ** 64n - 1n })),
       clusterVersion: count,
       uncomparedRevision: fc.option(count, { nil: undefined }),
+      erasureCount: fc.option(count, { nil: undefined }),
       timeline: fc.record(
         {
           records: fc.array(
