@@ -144,13 +144,14 @@ describe(`The change log on a faulty disk (METASTORE_SEED=${SEED})`, () => {
     assert.equal(await cluster.settle(cluster.leader.node.changeLog.revisionAt(timesMs[2]!)), undefined);
   });
 
-  it("deletes its files when the disk runs low", async () => {
+  it("keeps its files when the disk runs low, if they are too small to matter", async () => {
     const fixture = await ChangeLogFixture.start();
     const member = fixture.cluster.leader;
     await fixture.addFiles(2);
     member.fs.capacityBytes = member.fs.usedBytes + 100;
-    await fixture.cluster.until(() => member.fs.bytesIn(DIRECTORY) === 0);
-    assert.deepEqual(spansOf(await fixture.checkedGaps(member)), [[2, fixture.revision]]);
+    await fixture.cluster.until(() => member.node.changeLog.isImpaired);
+    await fixture.cluster.pass(12_000);
+    await fixture.assertComplete(member);
     fixture.assertNoFailures();
   });
 
