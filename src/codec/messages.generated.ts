@@ -1497,9 +1497,15 @@ export interface ChangeGap {
   readonly toTimeMs: number;
   /** True if the member has nothing older either. */
   readonly isStart: boolean;
+  /**
+   * True if the member has the changes, but the caller was given some of the keys only afterwards. The changes of its other keys
+   * in these revisions are still returned, and several pages can have the same gap.
+   */
+  readonly isBeforeGrant?: boolean;
 }
 
 export function writeChangeGap(writer: Writer, message: ChangeGap): void {
+  writer.bool(48, message.isBeforeGrant ?? false);
   writer.bool(40, message.isStart);
   writer.int64(32, message.toTimeMs);
   writer.int64(24, message.fromTimeMs);
@@ -1513,6 +1519,7 @@ export function readChangeGap(reader: Reader): ChangeGap {
   let fromTimeMs = 0;
   let toTimeMs = 0;
   let isStart = false;
+  let isBeforeGrant = false;
   while (reader.hasMore) {
     const tag = reader.tag();
     if (tag === 8) from = reader.int64();
@@ -1520,9 +1527,12 @@ export function readChangeGap(reader: Reader): ChangeGap {
     else if (tag === 24) fromTimeMs = reader.int64();
     else if (tag === 32) toTimeMs = reader.int64();
     else if (tag === 40) isStart = reader.bool();
+    else if (tag === 48) isBeforeGrant = reader.bool();
     else reader.skip(tag);
   }
-  return { from, to, fromTimeMs, toTimeMs, isStart };
+  return isBeforeGrant === false
+    ? { from, to, fromTimeMs, toTimeMs, isStart }
+    : { from, to, fromTimeMs, toTimeMs, isStart, isBeforeGrant };
 }
 
 export const encodeChangeGap = /* @__PURE__ */ encoder(writeChangeGap);
@@ -4463,9 +4473,12 @@ export interface AuthEntryChange {
   readonly roleAfter: AuthRole | undefined;
   /** The users that lost the role when it was removed. */
   readonly holders: readonly string[];
+  /** The grant revision of the role for each holder. Empty if all are 0. */
+  readonly holderRevisions: readonly number[];
 }
 
 export function writeAuthEntryChange(writer: Writer, message: AuthEntryChange): void {
+  writer.packedInt64(66, message.holderRevisions);
   writer.texts(58, message.holders);
   writer.message(50, message.roleAfter, writeAuthRole);
   writer.message(42, message.roleBefore, writeAuthRole);
@@ -4483,6 +4496,7 @@ export function readAuthEntryChange(reader: Reader): AuthEntryChange {
   let roleBefore: AuthRole | undefined;
   let roleAfter: AuthRole | undefined;
   const holders: string[] = [];
+  const holderRevisions: number[] = [];
   while (reader.hasMore) {
     const tag = reader.tag();
     if (tag === 10) stamp = reader.message(readStoredStamp);
@@ -4492,9 +4506,11 @@ export function readAuthEntryChange(reader: Reader): AuthEntryChange {
     else if (tag === 42) roleBefore = reader.message(readAuthRole);
     else if (tag === 50) roleAfter = reader.message(readAuthRole);
     else if (tag === 58) holders.push(reader.text());
+    else if (tag === 66) reader.packed(holderRevisions, (reader) => reader.int64());
+    else if (tag === 64) holderRevisions.push(reader.int64());
     else reader.skip(tag);
   }
-  return { stamp, revision, userBefore, userAfter, roleBefore, roleAfter, holders };
+  return { stamp, revision, userBefore, userAfter, roleBefore, roleAfter, holders, holderRevisions };
 }
 
 export const encodeAuthEntryChange = /* @__PURE__ */ encoder(writeAuthEntryChange);
@@ -4512,9 +4528,12 @@ export interface AuthUser {
    * It is set when the user is created, and raised when the password changes or authentication is disabled.
    */
   readonly since: number;
+  /** The store's revision at which each role was granted, or 0 if that was before cluster version 8. Empty if all are 0. */
+  readonly grantRevisions: readonly number[];
 }
 
 export function writeAuthUser(writer: Writer, message: AuthUser): void {
+  writer.packedInt64(50, message.grantRevisions);
   writer.int64(40, message.since);
   writer.bool(32, message.hasNoPassword);
   writer.texts(26, message.roles);
@@ -4528,6 +4547,7 @@ export function readAuthUser(reader: Reader): AuthUser {
   const roles: string[] = [];
   let hasNoPassword = false;
   let since = 0;
+  const grantRevisions: number[] = [];
   while (reader.hasMore) {
     const tag = reader.tag();
     if (tag === 10) name = reader.text();
@@ -4535,9 +4555,11 @@ export function readAuthUser(reader: Reader): AuthUser {
     else if (tag === 26) roles.push(reader.text());
     else if (tag === 32) hasNoPassword = reader.bool();
     else if (tag === 40) since = reader.uint64();
+    else if (tag === 50) reader.packed(grantRevisions, (reader) => reader.int64());
+    else if (tag === 48) grantRevisions.push(reader.int64());
     else reader.skip(tag);
   }
-  return { name, passwordHash, roles, hasNoPassword, since };
+  return { name, passwordHash, roles, hasNoPassword, since, grantRevisions };
 }
 
 export const encodeAuthUser = /* @__PURE__ */ encoder(writeAuthUser);
@@ -4547,9 +4569,15 @@ export interface AuthRole {
   readonly name: string;
   /** The role's permissions, sorted by key. */
   readonly permissions: readonly Permission[];
+  /**
+   * For each permission, the store's revision since which the role may read its range. It is 0 if that was before cluster
+   * version 8, and for a permission that only allows writes. Empty if all are 0.
+   */
+  readonly grantRevisions: readonly number[];
 }
 
 export function writeAuthRole(writer: Writer, message: AuthRole): void {
+  writer.packedInt64(26, message.grantRevisions);
   writer.messages(18, message.permissions, writePermission);
   writer.text(10, message.name);
 }
@@ -4557,13 +4585,16 @@ export function writeAuthRole(writer: Writer, message: AuthRole): void {
 export function readAuthRole(reader: Reader): AuthRole {
   let name = "";
   const permissions: Permission[] = [];
+  const grantRevisions: number[] = [];
   while (reader.hasMore) {
     const tag = reader.tag();
     if (tag === 10) name = reader.text();
     else if (tag === 18) permissions.push(reader.message(readPermission));
+    else if (tag === 26) reader.packed(grantRevisions, (reader) => reader.int64());
+    else if (tag === 24) grantRevisions.push(reader.int64());
     else reader.skip(tag);
   }
-  return { name, permissions };
+  return { name, permissions, grantRevisions };
 }
 
 export const encodeAuthRole = /* @__PURE__ */ encoder(writeAuthRole);

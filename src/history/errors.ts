@@ -49,7 +49,10 @@ export class UndoError extends Error {
 export const THINNED_TEXT = "cannot be undone, because the change log has thinned the values before them";
 
 export function gapError(gaps: readonly Gap[]): UndoError {
-  const problem = gaps[0]?.thinned ? THINNED_TEXT : "have been compacted, and are not in a change log";
+  const reason = gaps.every(({ isBeforeGrant }) => isBeforeGrant)
+    ? "only root or a user with an earlier grant can read them"
+    : "are not in a change log";
+  const problem = gaps[0]?.thinned ? THINNED_TEXT : `have been compacted, and ${reason}`;
   const message = `the changes ${gaps.map(gapText).join(" and ")} ${problem}`;
   return new UndoError({ kind: "gap", gaps }, message);
 }
@@ -60,14 +63,15 @@ export function excludedError(prefix: ByteString): UndoError {
 }
 
 /** Returns a phrase that continues "the changes", with the times of the gap if they are known. */
-export function gapText({ from, to, fromTimeMs, toTimeMs, isStart, thinned }: Gap): string {
+export function gapText({ from, to, fromTimeMs, toTimeMs, isStart, isBeforeGrant, thinned }: Gap): string {
   if (thinned !== undefined) {
     const { keys, keyCount } = thinned;
     const rest = keyCount > keys.length ? ` and ${countText(keyCount - keys.length, "other key")}` : "";
     return `to ${keys.map(quoted).join(", ")}${rest} from revision ${from} on`;
   }
   const [first, last] = [fromTimeMs, toTimeMs].map((timeMs) => timeMs > 0 && new Date(timeMs).toISOString());
-  if (isStart) return `before revision ${to + 1}${last ? ` (${last})` : ""}`;
+  const whose = isBeforeGrant ? " of the keys that you were given later" : "";
+  if (isStart) return `before revision ${to + 1}${last ? ` (${last})` : ""}${whose}`;
   return `of the revisions ${from} to ${to}${last ? ` (${first ? `${first} to` : "before"} ${last})` : ""}`;
 }
 

@@ -17,6 +17,8 @@ export interface Gap extends Span {
   readonly toTimeMs: number;
   /** True if nothing older can be read either. */
   readonly isStart: boolean;
+  /** True if the changes are kept, but the user was given some of the keys only afterwards. Those of its other keys are not missing. */
+  readonly isBeforeGrant?: boolean;
   /** Set in a plan if only the values that some keys had before these revisions are missing. `keys` has the first of them. */
   readonly thinned?: { readonly keys: readonly ByteString[]; readonly keyCount: number };
 }

@@ -83,6 +83,8 @@ export interface PastValue extends JsonValue {
 export interface Omissions {
   /** The revision before which the changes are no longer kept. Only the last page has it. */
   readonly compactRevision?: number;
+  /** True if those changes are kept, but the user was given some of the keys only afterwards. Any page can then have both fields. */
+  readonly isBeforeGrant?: boolean;
   /** Revisions within the page that the member's change log lacks, with the times around them. */
   readonly gaps?: readonly {
     readonly from: number;

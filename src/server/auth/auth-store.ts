@@ -12,12 +12,23 @@ import {
   permissionType,
   type RevokedToken,
 } from "../../codec/index.ts";
+import { splitOperation } from "../../lib/api/stamp.ts";
 import { unreachable } from "../../lib/assert.ts";
 import { type ByteString, compare, EMPTY, fromBytes, OPEN_END, toBytes } from "../../lib/bytes.ts";
 import { RequestError } from "../../lib/errors.ts";
 import { limits } from "../../lib/limits.ts";
 import { AuthHistoryList } from "./auth-history.ts";
+import {
+  lastRevisionOf,
+  type ReadGrant,
+  readGrantsOf,
+  roleRevisionOf,
+  toStored,
+  withPermissions,
+  withRoles,
+} from "./grant-revisions.ts";
 import { type KeyRange, KeyRanges } from "./key-ranges.ts";
+import { ReadGrants } from "./read-grants.ts";
 import { type AuthChange, type Caller, ROOT, type Role, type User } from "./types.ts";
 
 /** The auth revision of a new store. The first change makes it 2. */
@@ -33,6 +44,12 @@ interface Grants {
   readonly isRoot: boolean;
   readonly read: KeyRanges;
   readonly write: KeyRanges;
+}
+
+/** When and by whom a change was made. */
+interface ChangeOrigin extends Pick<AuthEntryChange, "stamp" | "revision"> {
+  /** True if the cluster version lets a grant record its revision. */
+  readonly hasGrantRevision?: boolean;
 }
 
 /**
@@ -55,6 +72,8 @@ export class AuthStore {
    */
   readonly #grants = new Map<string, Grants>();
   readonly #grantsByRoles = new Map<string, Grants>();
+  /** Since when each user may read which keys. Only reads of the history fill this cache. */
+  readonly #readGrants = new Map<string, ReadGrants>();
   #grantedCount = 0;
   /** The cached protobuf encoding of the auth state. Every change to that state clears it. */
   #encoded: ByteString | undefined;
@@ -141,6 +160,16 @@ export class AuthStore {
   }
 
   /**
+   * Divides a range into parts, each with the revision since which the caller may read it. That is 0 for the root role. Throws the
+   * same errors as `assertReads`.
+   */
+  readGrantsIn(caller: Caller | undefined, range: KeyRange): ReadGrant[] {
+    this.assertReads(caller, range);
+    if (this.isRoot(caller)) return [{ key: range.key, rangeEnd: range.rangeEnd, revision: 0 }];
+    return this.#readGrantsOf(this.#authenticatedUser(caller)).partsOf(range);
+  }
+
+  /**
    * Checks that the caller may write every key in the range. Throws RequestError if the caller is unknown,
    * has outdated credentials or lacks the permission.
    */
@@ -195,7 +224,23 @@ export class AuthStore {
     };
   }
 
+  #readGrantsOf({ name, roles, grantRevisions }: User): ReadGrants {
+    return this.#readGrants.getOrInsertComputed(name, () => {
+      const grants = roles.flatMap((roleName, at) => {
+        const role = this.#roles.get(roleName);
+        return (role === undefined ? [] : readGrantsOf(role)).map((grant) => ({
+          ...grant,
+          revision: Math.max(grant.revision, grantRevisions[at] ?? 0),
+        }));
+      });
+      if (this.#grantedCount + grants.length > GRANTED_MAX) this.#clearGrants();
+      this.#grantedCount += grants.length;
+      return new ReadGrants(grants);
+    });
+  }
+
   #clearGrants(): void {
+    this.#readGrants.clear();
     this.#grants.clear();
     this.#grantsByRoles.clear();
     this.#grantedCount = 0;
@@ -208,7 +253,7 @@ export class AuthStore {
    *
    * @param origin - The stamp of the change and the store's revision. If they are given, the change enters the history.
    */
-  apply(change: AuthChange, origin?: Pick<AuthEntryChange, "stamp" | "revision">): void {
+  apply(change: AuthChange, origin?: ChangeOrigin): void {
     const { kind, name, role } = change;
     const isOfUser = kind.startsWith("user");
     const isOfRole = kind.startsWith("role");
@@ -218,6 +263,7 @@ export class AuthStore {
       kind === "roleDelete"
         ? this.userNames().filter((each) => this.#userNamed(each).roles.includes(role))
         : [];
+    const holderRevisions = toStored(holders.map((each) => roleRevisionOf(this.#users.get(each), role) ?? 0));
     switch (kind) {
       case "enable":
         this.#enable(change.tokenKey);
@@ -247,7 +293,7 @@ export class AuthStore {
         break;
       }
       case "userGrantRole":
-        if (!this.#grantRole(name, role)) return;
+        if (!this.#grantRole(name, role, this.#grantRevisionOf(change, origin))) return;
         break;
       case "userRevokeRole":
         this.#revokeRole(name, role);
@@ -256,13 +302,13 @@ export class AuthStore {
         if (role === "") throw new RequestError("roleEmpty");
         if (this.#roles.has(role)) throw new RequestError("roleExists");
         this.#assertBelowRecordLimit();
-        this.#roles.set(role, { name: role, permissions: [] });
+        this.#roles.set(role, { name: role, permissions: [], grantRevisions: [] });
         break;
       case "roleDelete":
         this.#deleteRole(role);
         break;
       case "roleGrantPermission":
-        this.#grantPermission(role, change.permission);
+        this.#grantPermission(role, change.permission, this.#grantRevisionOf(change, origin));
         break;
       case "roleRevokePermission":
         this.#revokePermission(role, change.permission);
@@ -277,8 +323,32 @@ export class AuthStore {
     if (origin !== undefined && (isOfUser || isOfRole)) {
       const userAfter = isOfUser ? this.#users.get(name) : undefined;
       const roleAfter = isOfRole ? this.#roles.get(role) : undefined;
-      this.#history.add({ ...origin, userBefore, userAfter, roleBefore, roleAfter, holders });
+      const entries = { userBefore, userAfter, roleBefore, roleAfter };
+      this.#history.add({
+        stamp: origin.stamp,
+        revision: origin.revision,
+        ...entries,
+        holders,
+        holderRevisions,
+      });
     }
+    this.#changed();
+  }
+
+  /** Returns the grant revision for a grant that is not held yet. A grant from `undo --auth` gets back the one that it had. */
+  #grantRevisionOf(change: AuthChange, origin: ChangeOrigin | undefined): number {
+    if (!origin?.hasGrantRevision) return 0;
+    const isUndo = splitOperation(origin.stamp?.operation).undoes !== undefined;
+    return (
+      (isUndo ? lastRevisionOf(change, this.#history.stored?.changes ?? []) : undefined) ?? origin.revision
+    );
+  }
+
+  /** Gives every role of every user the same grant revision, as if it had just been granted. */
+  regrantRoles(revision: number): void {
+    if (this.#users.size === 0) return;
+    for (const user of this.#users.values())
+      this.#users.set(user.name, { ...user, grantRevisions: user.roles.map(() => revision) });
     this.#changed();
   }
 
@@ -340,16 +410,17 @@ export class AuthStore {
     if (name === "") throw new RequestError("userEmpty");
     if (this.#users.has(name)) throw new RequestError("userExists");
     this.#assertBelowRecordLimit();
-    this.#users.set(name, { name, passwordHash, hasNoPassword, roles: [], since: this.#revision + 1 });
+    const since = this.#revision + 1;
+    this.#users.set(name, { name, passwordHash, hasNoPassword, roles: [], since, grantRevisions: [] });
   }
 
   /** Grants a role to a user. Returns false if the user already has it. */
-  #grantRole(name: string, role: string): boolean {
+  #grantRole(name: string, role: string, revision: number): boolean {
     const user = this.#userNamed(name);
     if (role !== ROOT) this.#roleNamed(role);
     if (user.roles.includes(role)) return false;
     this.#assertBelowRecordLimit();
-    this.#users.set(name, { ...user, roles: [...user.roles, role].sort() });
+    this.#users.set(name, withRoles(user, [...user.roles, role].sort(), revision));
     return true;
   }
 
@@ -357,7 +428,13 @@ export class AuthStore {
     if (this.#isEnabled && name === ROOT && role === ROOT) throw new RequestError("authManagementInvalid");
     const user = this.#userNamed(name);
     if (!user.roles.includes(role)) throw new RequestError("roleNotGranted");
-    this.#users.set(name, { ...user, roles: user.roles.filter((each) => each !== role) });
+    this.#users.set(
+      name,
+      withRoles(
+        user,
+        user.roles.filter((each) => each !== role),
+      ),
+    );
   }
 
   #deleteRole(name: string): void {
@@ -365,7 +442,13 @@ export class AuthStore {
     if (!this.#roles.delete(name)) throw new RequestError("roleNotFound");
     for (const user of this.#users.values()) {
       if (!user.roles.includes(name)) continue;
-      this.#users.set(user.name, { ...user, roles: user.roles.filter((each) => each !== name) });
+      this.#users.set(
+        user.name,
+        withRoles(
+          user,
+          user.roles.filter((each) => each !== name),
+        ),
+      );
     }
   }
 
@@ -374,7 +457,7 @@ export class AuthStore {
    * permission for the same key range is replaced. As in etcd, if several permissions have that start key,
    * only the first is considered for replacement.
    */
-  #grantPermission(name: string, permission: Permission | undefined): void {
+  #grantPermission(name: string, permission: Permission | undefined, revision: number): void {
     if (permission === undefined) throw new RequestError("permissionNotGiven");
     if (!isGrantable(permission)) throw new RequestError("authManagementInvalid");
     const role = this.#roleNamed(name);
@@ -388,7 +471,7 @@ export class AuthStore {
       permissions.push(permission);
       permissions.sort((left, right) => compare(left.key, right.key));
     }
-    this.#roles.set(name, { name, permissions });
+    this.#roles.set(name, withPermissions(role, permissions, revision));
   }
 
   #revokePermission(name: string, permission: Permission | undefined): void {
@@ -397,7 +480,7 @@ export class AuthStore {
       (each) => permission === undefined || !isSameRange(each, permission),
     );
     if (permissions.length === role.permissions.length) throw new RequestError("permissionNotGranted");
-    this.#roles.set(name, { name, permissions });
+    this.#roles.set(name, withPermissions(role, permissions));
   }
 
   #assertBelowRecordLimit(): void {

@@ -64,7 +64,8 @@ export class KeyRanges {
   }
 }
 
-function endOf({ key, rangeEnd }: KeyRange): ByteString | undefined {
+/** Returns the exclusive end of a range, or undefined if it has no upper bound. */
+export function endOf({ key, rangeEnd }: KeyRange): ByteString | undefined {
   if (rangeEnd === EMPTY) return keyAfter(key);
   return rangeEnd === OPEN_END ? undefined : rangeEnd;
 }

@@ -7,7 +7,7 @@ import type { PutRequest, RequestOp, TxnRequest } from "../../codec/index.ts";
 import { unreachable } from "../../lib/assert.ts";
 import { type ByteString, EMPTY } from "../../lib/bytes.ts";
 import { RequestError } from "../../lib/errors.ts";
-import { AuthStore, type Caller, type KeyRange, KeyRanges } from "../auth/index.ts";
+import { AuthStore, type Caller, type KeyRange, KeyRanges, type ReadGrant } from "../auth/index.ts";
 import type { Lessor } from "../lease/index.ts";
 import type { Steps } from "../util/time-slicing.ts";
 import type { Command } from "./command.ts";
@@ -129,6 +129,11 @@ export class Authorizer {
   readablePartsOf(range: KeyRange, caller: Caller | undefined): KeyRange[] {
     const readable = this.users.isEnabled ? this.users.readable(caller) : undefined;
     return (readable ?? new KeyRanges([range])).partsOf(range);
+  }
+
+  /** Divides a range into parts, each with the revision since which the caller may read it. Throws as `assertRead` does. */
+  readGrantsIn(range: KeyRange, caller: Caller | undefined): ReadGrant[] {
+    return this.users.isEnabled ? this.users.readGrantsIn(caller, range) : [{ ...range, revision: 0 }];
   }
 
   /** Checks read permission for each key. Yields periodically, because there may be a million keys. */

@@ -27,6 +27,9 @@ export const clusterVersionOperations = 7;
 /** The first cluster version in which a streak tells unchanged puts from real changes, and a deletion has its cause. */
 export const clusterVersionUnchangedPuts = 8;
 
+/** The first cluster version in which a grant of a role or a permission records its revision. */
+export const clusterVersionGrantRevisions = 8;
+
 /** The first cluster version whose log may revoke a token. */
 export const clusterVersionTokenRevocation = 9;
 

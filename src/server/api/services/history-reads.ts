@@ -15,6 +15,7 @@ import {
 } from "../../change-log/index.ts";
 import { isAnonymous } from "../origin.ts";
 import type { CallContext } from "../transport/transport.ts";
+import { HistoryReach } from "./history-reach.ts";
 import { withDiskReadBudget } from "./kv/disk-reads.ts";
 import { readChunk } from "./kv/range-stream.ts";
 import { waitForResponseTurn } from "./shared/response-turn.ts";
@@ -99,22 +100,32 @@ export async function readableRanges(
 }
 
 /**
- * Returns one page of changes. Call this inside {@link withHistory}.
+ * Returns one page of the changes within the caller's reach. Call this inside {@link withHistory}.
  * @throws RequestError if the query's last revision is in the future.
  */
-export function readChanges(request: HistoryCall, query: PageQuery): Promise<ChangeResult> {
+export async function readChanges(request: HistoryCall, query: PageQuery): Promise<ChangeResult> {
   const { changeLog, kv, authorizer } = request.operations.node;
   if (query.to > kv.currentRevision) throw new RequestError("futureRevision");
   // A caller with a verified identity expects "alice" to mean the verified alice, and not a client that only claimed that name.
   const matchesUnverifiedNames = isAnonymous(request.call, authorizer.users);
-  return queryChanges(changeLog, { ...query, matchesUnverifiedNames }, () => pause(request));
+  const reach = await reachOf(request, query.ranges);
+  return await reach.readPage({ ...query, matchesUnverifiedNames }, (readable) =>
+    queryChanges(changeLog, readable, () => pause(request)),
+  );
+}
+
+async function reachOf(
+  { operations, call }: HistoryCall,
+  ranges: readonly Interval[],
+): Promise<HistoryReach> {
+  return new HistoryReach(operations.node, ranges, await operations.credentials.identifyCaller(call));
 }
 
 /**
  * Returns the first keys of a range at any revision, with their stamps. Revision 0 is the current one. Call this inside
  * {@link withHistory}.
  *
- * @throws MissingChangesError if the revision is compacted, and the change log does not reach back to it.
+ * @throws MissingChangesError if the revision is compacted, and the change log or the caller's grants do not reach back to it.
  */
 export async function readRangeAt(request: HistoryCall, query: PastRangeQuery): Promise<PastRange> {
   const { changeLog, kv } = request.operations.node;
@@ -131,6 +142,7 @@ export async function readRangeAt(request: HistoryCall, query: PastRangeQuery): 
       return { records, more: response.more, count: response.count };
     }
   }
+  await (await reachOf(request, [{ key, rangeEnd }])).assertReaches(revision);
   const readOldest = async (range: RangeRequest) => {
     for (;;) {
       const { compactRevision } = kv;

@@ -77,7 +77,7 @@ const encodeUser = encoder((writer: Writer, user: User) => {
 
 const decodeUser = decoder((reader: Reader): Omit<User, "since"> => {
   const roles: string[] = [];
-  const user = { name: "", passwordHash: "", roles, hasNoPassword: false };
+  const user = { name: "", passwordHash: "", roles, hasNoPassword: false, grantRevisions: [] };
   while (reader.hasMore) {
     const tag = reader.tag();
     if (tag === 0x0a) user.name = toUtf8(reader.bytes());
@@ -106,7 +106,7 @@ const encodeRole = encoder((writer: Writer, role: Role) => {
 
 const decodeRole = decoder((reader: Reader): Role => {
   const permissions: Permission[] = [];
-  const role = { name: "", permissions };
+  const role = { name: "", permissions, grantRevisions: [] };
   while (reader.hasMore) {
     const tag = reader.tag();
     if (tag === 0x0a) role.name = toUtf8(reader.bytes());

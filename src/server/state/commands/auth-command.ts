@@ -6,6 +6,7 @@
 import type { HeaderOnlyResponse } from "../../../codec/index.ts";
 import { toBytes } from "../../../lib/bytes.ts";
 import type { AuthChange } from "../../auth/index.ts";
+import { clusterVersionGrantRevisions } from "../../storage/cluster-version.ts";
 import { type CommandSpec, headerOnly } from "./command-spec.ts";
 
 export const auth: CommandSpec<"auth", HeaderOnlyResponse> = {
@@ -25,7 +26,8 @@ export const auth: CommandSpec<"auth", HeaderOnlyResponse> = {
   needsSpace: () => false,
   apply: ({ change }, state) => {
     const { stamp, currentRevision: revision } = state.store;
-    state.authorizer.users.apply(change, { stamp, revision });
+    const hasGrantRevision = state.clusterVersion >= clusterVersionGrantRevisions;
+    state.authorizer.users.apply(change, { stamp, revision, hasGrantRevision });
     return headerOnly(state);
   },
   describe: ({ change }) => describeAuthChange(change),

@@ -3,7 +3,7 @@
 import { type AlarmMember, alarmAction, encodeAlarmRequest, toJson } from "../../../codec/index.ts";
 import { limits } from "../../../lib/limits.ts";
 import { isTimelineId, timelineReason } from "../../../lib/timeline.ts";
-import { clusterVersionKnown } from "../../storage/cluster-version.ts";
+import { clusterVersionGrantRevisions, clusterVersionKnown } from "../../storage/cluster-version.ts";
 import type { CommandSpec } from "./command-spec.ts";
 
 /** Its result is the alarms that it raised or cleared, or the active alarms that match a request to list them. */
@@ -112,8 +112,12 @@ export const beginTimeline: CommandSpec<"beginTimeline", undefined> = {
       store.bumpRevision(record.firstRevision - store.currentRevision);
       commitTimes.compact();
     }
+    if (record.reason !== timelineReason.restore) return undefined;
     // A restore starts an empty change log, because a backup or a replay need not contain every old version.
-    if (record.reason === timelineReason.restore) state.forget(store.compactRevision, record.timeMs);
+    state.forget(store.compactRevision, record.timeMs);
+    // A backup has no grant revisions, and the old versions that it does contain reach the change log with the next compaction.
+    if (state.clusterVersion >= clusterVersionGrantRevisions)
+      state.authorizer.users.regrantRoles(store.currentRevision);
     return undefined;
   },
   describe: ({ record: { secret: _, ...record } }) => record,

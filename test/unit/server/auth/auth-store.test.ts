@@ -256,6 +256,7 @@ describe("AuthStore", () => {
             {
               name: "r",
               permissions: Array.from({ length: limits.authRecordsMax - 2 }, (_, at) => grant(at)),
+              grantRevisions: [],
             },
           ],
         }),

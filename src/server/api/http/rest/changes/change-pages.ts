@@ -15,7 +15,15 @@ export const omissionFields = {
   compactRevision: z
     .int()
     .optional()
-    .describe("Present on the last page if the changes before this revision are no longer kept."),
+    .describe(
+      "Present on the last page if the changes before this revision are no longer kept, and with `isBeforeGrant`.",
+    ),
+  isBeforeGrant: z
+    .boolean()
+    .optional()
+    .describe(
+      "True if the changes before `compactRevision` are left out for the keys that the user was given only afterwards. Those of the user's other keys are listed, so further pages can follow.",
+    ),
   gaps: z
     .array(
       z.object({
@@ -64,7 +72,8 @@ export class ChangePages {
 
   async read(start: PageQuery["start"], limit = this.#query.limit): Promise<ChangeResult> {
     const page = await readChanges(this.#request, { ...this.#query, start, limit });
-    if (page.gap !== undefined) this.gaps.push(page.gap);
+    const { gap } = page;
+    if (gap && !this.gaps.some(({ from, to }) => from === gap.from && to === gap.to)) this.gaps.push(gap);
     for (const prefix of page.excluded) this.excluded.add(prefix);
     return page;
   }
@@ -81,9 +90,9 @@ export class ChangePages {
   /** Returns the `omissionFields` of a response that lists the changes down to the revision `next`, or to the end. */
   omissions(next: number | undefined): Omissions {
     const passed = this.gaps.filter(({ to }) => to >= (next ?? 0));
-    const start = passed.find(({ isStart }) => isStart);
+    const [start] = passed.filter(({ isStart }) => isStart).sort((left, right) => right.to - left.to);
     const gaps = passed
-      .filter((gap) => gap !== start)
+      .filter(({ isStart }) => !isStart)
       .map(({ from, to, fromTimeMs, toTimeMs }) => ({
         from,
         to,
@@ -92,6 +101,7 @@ export class ChangePages {
       }));
     return {
       ...(start && { compactRevision: start.to + 1 }),
+      ...(start?.isBeforeGrant && { isBeforeGrant: true }),
       ...(gaps.length > 0 && { gaps }),
       ...(this.excluded.size > 0 && { excluded: [...this.excluded].map(jsonKey) }),
     };

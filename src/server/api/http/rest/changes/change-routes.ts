@@ -119,6 +119,12 @@ const gapSchema = z.object({
   fromTimeMs: z.int().describe("A time that the missing changes follow, in milliseconds since 1970, or 0."),
   toTimeMs: z.int().describe("A time that the missing changes precede, in milliseconds since 1970, or 0."),
   isStart: z.boolean().describe("True if nothing older is kept either."),
+  isBeforeGrant: z
+    .boolean()
+    .optional()
+    .describe(
+      "True if the user was given some of the keys only after these revisions. The changes of its other keys are still listed, and several pages can have the same gap.",
+    ),
 });
 
 const RANGES_MAX = 100;

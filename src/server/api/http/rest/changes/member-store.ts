@@ -19,6 +19,7 @@ import { type ByteString, EMPTY } from "../../../../../lib/bytes.ts";
 import { grpcCode, StatusError } from "../../../../../lib/errors.ts";
 import { limits } from "../../../../../lib/limits.ts";
 import { hexId } from "../../../../../lib/text/format.ts";
+import { MissingChangesError } from "../../../../change-log/index.ts";
 import { readableRanges, readRangeAt, revisionAt } from "../../../services/history-reads.ts";
 import type { RestRequest } from "../route.ts";
 import { ChangePages } from "./change-pages.ts";
@@ -73,7 +74,7 @@ export class MemberStore implements HistoryStore {
     return this.listed === undefined ? this.#list(query) : this.#lookUp(query);
   }
 
-  /** A key that the user may not read counts as missing. */
+  /** A key that the user may not read at that revision counts as missing. */
   async get(keys: readonly ByteString[], revision = 0): Promise<(Version | undefined)[]> {
     const versions: (Version | undefined)[] = [];
     for (const key of keys) {
@@ -86,6 +87,8 @@ export class MemberStore implements HistoryStore {
           limit: 1,
           keysOnly: false,
           isCounted: false,
+        }).catch((error: unknown) => {
+          if (!(error instanceof MissingChangesError && error.gap.isBeforeGrant)) throw error;
         }));
       versions.push(toVersion(found?.records[0]));
     }
