@@ -45,9 +45,9 @@ export default class Export extends ConnectedCommand {
   static override description =
     `The default format, jsonl, has one record per key and can represent any bytes. json and yaml map each key to its value. env and --dir name each key by its part after the prefix. The export fails if its format cannot represent a key or value.
 
-All formats but json record the cluster, its timeline and the revision, so that an import into the same cluster skips the keys that have changed since. Only jsonl records leases, so the other formats leave out the keys that have one.
+All formats record the cluster, its timeline and the revision, so that an import into the same cluster skips the keys that have changed since. Only jsonl records leases, so the other formats leave out the keys that have one.
 
-With --rev or --at, a compacted state is read from the change log. A still older one is read from the archive of the context, and is imported like a backup. With --archive, no server is contacted. With --snapshot, the keys come from a backup of MetaStore or etcd, and no server is contacted. The whole backup is verified before anything is written, and the selected keys are sorted in TMPDIR. Importing the result creates the missing keys, and skips those that differ unless you add --force or the format is json.
+With --rev or --at, a compacted state is read from the change log. A still older one is read from the archive of the context, and is imported like a backup. With --archive, no server is contacted. With --snapshot, the keys come from a backup of MetaStore or etcd, and no server is contacted. The whole backup is verified before anything is written, and the selected keys are sorted in TMPDIR. Importing the result creates the missing keys, and skips those that differ unless you add --force.
 
 If there is no key to export, nothing is written and the exit code is 3. If the export fails, stdout is empty or ends with a syntax error, --file is left unchanged, and --dir is unchanged or contains a file named %incomplete. Import also detects an export that was cut off. An export has no history, leases or users; for a backup, use snapshot save.`;
   static override examples = [
@@ -153,11 +153,6 @@ If there is no key to export, nothing is written and the exit code is 3. If the 
     });
     if (count === 0) throw nothingToExport(prefix, leased, snapshot);
     if (leased > 0) out.notice(`Left out ${countText(leased, "key")} with a lease; ${LEASE_HINT}.`);
-    if (!traits.recordsSource) {
-      out.notice(
-        `Warning: ${format} cannot record the exported revision, so an import overwrites later changes; jsonl, yaml, env and --dir can.`,
-      );
-    }
     if (out.isJson && !isStdout)
       await out.json({ revision: point.revision, count, ...(leased > 0 && { leased }) });
     out.remark(`exported ${countText(count, "key")} · rev ${point.revision}`);
@@ -253,7 +248,7 @@ function assertContains(backup: { revision: number; compactRevision: number }, r
 
 const LEASE_HINT = "only --format jsonl records leases";
 
-/** Chooses the format. It ignores the environment, which must not take the source token out of a pipeline. */
+/** Chooses the format. It ignores the environment, which must not take the keys with a lease out of a pipeline. */
 function formatFor(
   flags: OutputFlagValues & { readonly format?: TextFormat | undefined },
   file: string | undefined,

@@ -62,9 +62,9 @@ export default class Import extends PlanCommand {
 
 Nested YAML and JSON become keys such as db/port. Numbers and booleans keep their text, a list is stored as JSON, and null as an empty value. A .env file is read as Node reads it, and an ambiguous line is rejected.
 
-If the input is an export of the same cluster, a key that was changed, deleted or created after the export is a conflict. If the cluster was since created again, or restored to an earlier state, every existing key that differs is a conflict. To restore an old export on purpose, use --force. From export --snapshot in any format but json, missing keys are created, and any other difference from the backup is a conflict in any cluster. The command asks before it deletes keys.
+If the input is an export of the same cluster, a key that was changed, deleted or created after the export is a conflict. If the cluster was since created again, or restored to an earlier state, every existing key that differs is a conflict. To restore an old export on purpose, use --force. From export --snapshot, missing keys are created, and any other difference from the backup is a conflict in any cluster. The command asks before it deletes keys.
 
-Keys with a lease, such as locks, are skipped and reported. ${planHelp}`;
+Keys with a lease, such as locks, are skipped and reported. If such a key has another value in the store than in the input, the exit code is 6. ${planHelp}`;
   static override examples = [
     "<%= config.bin %> <%= command.id %> config.yaml --dry-run",
     '<%= config.bin %> <%= command.id %> settings.json --prefix app/ --replace-prefix ""',

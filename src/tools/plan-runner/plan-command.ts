@@ -3,6 +3,7 @@
 import { Flags } from "@oclif/core";
 import { failureOf, type MetaStoreError } from "../../client/index.ts";
 import { newOperationId, UndoError } from "../../history/index.ts";
+import { toBytes } from "../../lib/bytes.ts";
 import { countText } from "../../lib/text/format.ts";
 import type { Plan } from "../../undo/index.ts";
 import { Journal, limitToConfirmed, unknownOutcomeText, writesOf } from "../../undo/index.ts";
@@ -14,7 +15,7 @@ import { ExplainedError } from "../cli/errors/explained-error.ts";
 import { againText, toCommandError } from "../cli/errors/undo-problems.ts";
 import { noteFlag } from "../cli/flags.ts";
 import { ifRecorded } from "../cli/operation.ts";
-import { shellWord } from "../cli/output/escape.ts";
+import { quotedKey, shellWord } from "../cli/output/escape.ts";
 import type { JsonRecord } from "../cli/output/json-records.ts";
 import type { Output } from "../cli/output/output.ts";
 import { authorsText } from "../cli/output/stamp-text.ts";
@@ -96,7 +97,7 @@ export abstract class PlanCommand extends ConnectedCommand {
 
   /**
    * Prints the plan if `--dry-run` is set. Otherwise asks, writes the plan and prints the report.
-   * @throws CommandError or ExitWith (exit code 6) if a key was skipped. An import skips keys with a lease without an error.
+   * @throws CommandError or ExitWith (exit code 6) if a key was skipped. A key with a lease fails an import only if its value differs.
    */
   protected async carryOut(
     plan: Plan,
@@ -238,7 +239,9 @@ export abstract class PlanCommand extends ConnectedCommand {
 
     assertOutcomesKnown(journal, kept);
     if (code !== undefined) throw new ExitWith(code);
-    if (!isUndo) assertNoConflicts(journal, run);
+    if (isUndo) return;
+    assertNoConflicts(journal, run);
+    assertNoLeasedDifference(journal);
   }
 
   /** Adapts the commands that a text suggests to the program's name and the connection flags. */
@@ -403,6 +406,22 @@ function assertNoConflicts(
     throw conflictError(
       `skipped ${countText(conflict, "key")} that ${cause}: ${keysWith(journal, "conflict")}`,
       hint,
+    );
+}
+
+/** A lock that only the input has, or only the store, is what an import is expected to skip. */
+function assertNoLeasedDifference(journal: Journal): void {
+  if (journal.counts().leased === 0) return;
+  let count = 0;
+  let first = "";
+  for (const [{ key, before, after }, outcome] of journal.results()) {
+    if (outcome !== "leased" || before === undefined || after === undefined || before === after) continue;
+    if (count++ === 0) first = quotedKey(toBytes(key));
+  }
+  if (count > 0)
+    throw conflictError(
+      `skipped ${countText(count, "key")} with a lease and another value in the store: ${first}${count > 1 ? ` and ${count - 1} more` : ""}`,
+      "to write the values anyway, import with --leases ignore; to leave existing keys as they are, use --ignore-existing",
     );
 }
 

@@ -29,6 +29,7 @@ export class SortedInput implements EntrySink, Iterable<InputKey> {
   readonly spillFile: SpillFile;
   isPartial = false;
   hasContainer: boolean | undefined;
+  source: Source | undefined;
   readonly warnings: string[] = [];
   /** Number of keys that `import` has read from its input, including duplicates. */
   count = 0;
@@ -73,7 +74,7 @@ export class SortedInput implements EntrySink, Iterable<InputKey> {
 
   /** The oldest export of each cluster and timeline in the input. */
   get exports(): Source[] {
-    return [...this.#exports.values()];
+    return [...this.#exports.values(), ...(this.source ? [this.source] : [])];
   }
 
   /** True if a part of the input was exported from a backup. */
@@ -88,7 +89,8 @@ export class SortedInput implements EntrySink, Iterable<InputKey> {
   *[Symbol.iterator](): Generator<InputKey> {
     let previous: InputKey | undefined;
     for (const each of this.#keys) {
-      if (each.key !== previous?.key) yield each;
+      if (each.key !== previous?.key)
+        yield this.source && !each.clusterId ? { ...each, ...this.source } : each;
       else if (
         each.lease !== previous.lease ||
         !this.spillFile.read(each.value).equals(this.spillFile.read(previous.value))

@@ -35,7 +35,7 @@ describe("Encrypted backups and export --snapshot", function () {
     return ran.stdout;
   };
   const withoutSource = (text: string): string =>
-    text.replace(/,"source":"\w+"|^# MetaStore source: .*/gm, "");
+    text.replace(/,"source":"\w+"|^ {2}"": .*|^# MetaStore source: .*/gm, "");
 
   before(async () => {
     folder = temporaryFolder();

@@ -53,7 +53,9 @@ for (const kind of ["metastore", "etcd"] as const) {
       await client!.put("/cfg/a", "old", { lease: id });
       await client!.put("/cfg/b", "same");
       await client!.put("/cfg/c", "old");
-      const output = await run("metastore export --prefix /cfg/ | sed 's/old/new/' | metastore import -");
+      const output = await run(
+        "metastore export --prefix /cfg/ | sed 's/old/new/' | metastore import -; test $? = 6",
+      );
       assert.equal(
         output,
         "LEASED\t/cfg/a\n0 created, 1 overwritten, 0 deleted, 1 unchanged, 1 skipped (lease)\n",
@@ -124,15 +126,51 @@ for (const kind of ["metastore", "etcd"] as const) {
       assert.deepEqual([await contents("/old/"), await contents("/new/")], [["/old/a=1"], ["/new/a=1"]]);
     });
 
-    it("export keeps its source token if the environment selects JSON, and warns if a flag does", async () => {
+    it("export writes JSON Lines if the environment selects JSON, and a mapping if a flag does", async () => {
       await client!.put("/env/a", "1");
       const output = await run(
         "ETCDCTL_WRITE_OUT=json metastore export /env/ --prefix 2>&1; metastore export /env/ --prefix -o json 2>&1",
       );
-      assert.match(
-        output,
-        /^\{.*"source":.*\n\{\n.*\n\}\nWarning: json cannot record the exported revision.*\n$/,
-      );
+      assert.match(output, /^\{.*"source":.*\n\{\n {2}"": "\w+",\n {2}"\/env\/a": "1"\n\}\n$/);
+    });
+
+    for (const [name, filter] of [
+      ["as it is", "cat"],
+      [
+        "with the token at its end",
+        `node -p 'const { "": token, ...keys } = JSON.parse(fs.readFileSync(0)); JSON.stringify({ ...keys, "": token })'`,
+      ],
+    ])
+      it(`importing an edited JSON export ${name} keeps the later changes`, async () => {
+        const folder = temporaryFolder();
+        await client!.kv.delete(prefix("/json/"));
+        for (const key of ["deleted", "fixed", "host"])
+          await client!.put(`/json/${key}`, key === "host" ? "db1" : "old");
+        await run(
+          `metastore export /json/ --format json | sed s/db1/db2/ | ${filter} >edited.json`,
+          0,
+          folder,
+        );
+        await client!.put("/json/fixed", "hotfix");
+        await client!.put("/json/added", "later");
+        await client!.delete("/json/deleted");
+        const error = await run("metastore import edited.json --prefix /json/ --prune --yes", 6, folder);
+        assert.match(error, /skipped 3 keys that changed after the export/);
+        assert.deepEqual(await contents("/json/"), [
+          "/json/added=later",
+          "/json/fixed=hotfix",
+          "/json/host=db2",
+        ]);
+      });
+
+    it("import exits with 6 if a lease keeps it from changing a value, except with --ignore-existing", async () => {
+      const { id } = await client!.leases.grant(600);
+      await client!.put("/held/a", "old", { lease: id });
+      const importing = (value: string) => `echo '{"/held/a": "${value}"}' | metastore import -`;
+      assert.match(await run(importing("new"), 6), /skipped 1 key with a lease .*"\/held\/a"/);
+      await run(`${importing("new")} --ignore-existing`);
+      await run(importing("old"));
+      assert.deepEqual(await contents("/held/"), ["/held/a=old"]);
     });
 
     it("export --dir and import --prune keep later changes, and do not bring back a released lock", async () => {

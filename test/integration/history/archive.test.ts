@@ -97,8 +97,10 @@ describe("export with an archive", function () {
     cleanUp();
   });
 
+  const keysIn = (json: string): unknown =>
+    JSON.parse(json, (name, value) => (name === "" && typeof value === "string" ? undefined : value));
   const exported = async (flags: string, env: Record<string, string> = {}) =>
-    JSON.parse((await run([`export c/ --format json ${flags}`], 0, env)).stdout);
+    keysIn((await run([`export c/ --format json ${flags}`], 0, env)).stdout);
 
   it("reads a forgotten state from the configured archive", async () => {
     assert.deepEqual(await exported("--rev 3"), { "c/a": "old", "c/b": "old" });
@@ -117,7 +119,7 @@ describe("export with an archive", function () {
     );
     await forget();
     const { stdout } = await run([`export d/ --format json --rev ${revision}`]);
-    assert.deepEqual(JSON.parse(stdout), { "d/a": "between" });
+    assert.deepEqual(keysIn(stdout), { "d/a": "between" });
   });
 
   it("is named by the other commands, which do not read the archive", async () => {

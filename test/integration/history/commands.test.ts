@@ -125,7 +125,7 @@ for (const kind of ["metastore", "etcd"] as const) {
       it("get, diff and export read a compacted revision from the change log", async () => {
         await client.kv.compact(4);
         const { stdout } = await run(
-          "metastore get /cfg/ --prefix --rev 3; metastore diff --rev 2..3 --keys; metastore export --rev 2 --format json | tr -d ' \n'",
+          "metastore get /cfg/ --prefix --rev 3; metastore diff --rev 2..3 --keys; metastore export --rev 2 --format json | sed 2d | tr -d ' \n'",
         );
         assert.equal(stdout, '/cfg/a\t2\nCHANGED\t/cfg/a\n{"/cfg/a":"1"}');
       });

@@ -27,6 +27,7 @@ import { PLAN_FORMAT, PlanFile, type PlanPurpose } from "../../../src/tools/plan
 import { SpillFile } from "../../../src/tools/plan-runner/spill-file.ts";
 import { RECORDING_FORMAT } from "../../../src/tools/record/directory-format.ts";
 import { Recording } from "../../../src/tools/record/recording.ts";
+import { jsonObject } from "../../../src/tools/transfer/formats/json.ts";
 import { TOKEN_FORMAT, toSourceToken } from "../../../src/tools/transfer/formats/source.ts";
 import { Journal, type JournalEntry, Plan } from "../../../src/undo/index.ts";
 import type { ControllerManagerNeed, Step } from "../../../src/undo/plan/plan.ts";
@@ -175,7 +176,10 @@ export const toolFormats: Record<string, StoredFormat> = {
   archive: { number: FORMAT_VERSION, samples: { objects: archiveObjects } },
   spool: { number: SPOOL_FORMAT, samples: { files: spoolFiles } },
   plan: { number: PLAN_FORMAT, samples: { file: planFile } },
-  "export-token": { number: TOKEN_FORMAT, samples: { tokens: sourceTokens } },
+  "export-token": {
+    number: TOKEN_FORMAT,
+    samples: { tokens: sourceTokens, json: () => jsonObject.opening({ clusterId: 0xc1n, revision: 9 }) },
+  },
   contexts: { number: CONFIG_FORMAT, samples: { file: configFile } },
   certificates: { number: CERTIFICATES_FORMAT, samples: { files: certificateFiles } },
 };

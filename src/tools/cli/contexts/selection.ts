@@ -96,9 +96,10 @@ export async function resolveCluster(
   const [, userName = "", password = setting("PASSWORD")] = /^([^:]*)(?::(.*))?$/s.exec(user ?? "")!;
   const url = flags.archive ?? (environment["METASTORE_ARCHIVE"] || context.archive?.url);
   const identity = environment["METASTORE_IDENTITY"] || context.archive?.identity;
+  const endpoints = flags.endpoints?.join(",") ?? setting("ENDPOINTS") ?? context.endpoints?.join(",");
   return {
     name,
-    endpoints: flags.endpoints?.join(",") ?? setting("ENDPOINTS") ?? context.endpoints?.join(","),
+    endpoints,
     tls: tlsOf(flags, sources),
     user: user === undefined ? undefined : { name: userName, password },
     passwordCommand: userName === context.user ? context.passwordCommand : undefined,
@@ -106,7 +107,10 @@ export async function resolveCluster(
       url === undefined ? undefined : { url, identity: flags.identity ?? (identity ? [identity] : []) },
     changes: flags.changes ?? context.changes,
     namespace: context.namespace,
-    readOnly: context.readOnly,
+    readOnly:
+      name === undefined
+        ? context.readOnly || (await isProtected(endpoints, flags, variables))
+        : context.readOnly,
     timeout:
       flags.timeout ?? environmentSetting(environment, "TIMEOUT", "COMMAND_TIMEOUT") ?? context.timeout,
     color: context.color,
@@ -115,6 +119,20 @@ export async function resolveCluster(
       (each) => /_(USER|PASSWORD|CERT)$/.test(each) && variables[each] && !(each in environment),
     ),
   };
+}
+
+/** Returns true if a read-only context protects servers that no context has chosen, and otherwise undefined. */
+async function isProtected(
+  endpoints: string | undefined,
+  flags: ClusterFlags,
+  variables: Environment,
+): Promise<true | undefined> {
+  const path = configPathOf(flags.config, variables);
+  if (path === undefined || !existsSync(path)) return undefined;
+  const { current, contexts } = await loadContexts(flags.config, variables);
+  const chosen = flags.context ?? (variables["METASTORE_CONTEXT"] || current);
+  const { isReadOnlyAt } = await import("./read-only-addresses.ts");
+  return isReadOnlyAt(endpoints, contexts, chosen) || undefined;
 }
 
 /**

@@ -15,7 +15,7 @@ import type { ExportedKey } from "./entry.ts";
 import { assertEntrySize, type EntrySink, type FormatTraits, readSource, unrepresentable } from "./entry.ts";
 import { type ExportPoint, type Source, toSourceToken } from "./source.ts";
 
-export const directoryTraits: FormatTraits = { recordsLeases: false, recordsSource: true };
+export const directoryTraits: FormatTraits = { recordsLeases: false };
 
 /**
  * File names with a special meaning in a directory written by `export --dir`. They cannot clash with a name

@@ -52,14 +52,14 @@ export interface EntrySink {
    * input with neither that nor a key is what a failed command leaves behind.
    */
   hasContainer?: boolean | undefined;
+  /** The source of every entry that has none of its own, including those that were added before it was read. */
+  source?: Source | undefined;
 }
 
 /** What an export in some format records besides keys and values. */
 export interface FormatTraits {
   /** If false, `export` leaves out the keys that have a lease, because an import would make them permanent. */
   readonly recordsLeases: boolean;
-  /** If false, `export` warns that an import cannot detect later changes. */
-  readonly recordsSource: boolean;
 }
 
 /** A text format. An export is `opening`, the entries joined by `separator`, and `closing`. */

@@ -31,7 +31,6 @@ export const envFile: Format = {
   separator: "\n",
   closing: `\n${CLOSING_COMMENT}\n`,
   recordsLeases: false,
-  recordsSource: true,
   write({ key, value }, { prefix }) {
     const name = key.toString("latin1", prefix.length);
     if (!/^[A-Za-z_]\w*$/.test(name)) {

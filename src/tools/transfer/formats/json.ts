@@ -28,7 +28,7 @@ import {
 } from "./foreign.ts";
 import { splitJson } from "./json-splitter.ts";
 import { isTokenLike, toSourceToken } from "./source.ts";
-import { entriesOf, parseJsonField } from "./tree.ts";
+import { addField, parseJsonField, SOURCE_FIELD } from "./tree.ts";
 
 /**
  * The JSON Lines format of `export` and `import`: one key per line, as `get -o jsonl` prints it, and its
@@ -39,22 +39,20 @@ export const jsonLines: Format = {
   separator: "\n",
   closing: "\n",
   recordsLeases: true,
-  recordsSource: true,
   write: (kv, { point, isLast }) =>
     toJson({ ...toPutRecord(kv, { hasMore: !isLast }), source: toSourceToken(point, kv) }),
   read: readRecords,
 };
 
 /**
- * The JSON format of `export` and `import`: one object that maps each key to its value. `import` also accepts
+ * The JSON format of `export` and `import`: one object with the source token, and each key with its value. `import` also accepts
  * nested objects, a range response with a `kvs` array, and Consul's export.
  */
 export const jsonObject: Format = {
-  opening: () => "{\n",
+  opening: (point) => `{\n  "${SOURCE_FIELD}": "${toSourceToken(point)}",\n`,
   separator: ",\n",
   closing: "\n}\n",
   recordsLeases: false,
-  recordsSource: false,
   write: ({ key, value }) => `  ${toJson(keyText(key))}: ${toJson(toMappedValue(value))}`,
   read: readDocument,
 };
@@ -97,7 +95,7 @@ async function readDocument(chunks: AsyncIterable<Buffer>, sink: EntrySink): Pro
   const decide = (decision: typeof kind): void => {
     kind ??= decision;
     for (const { text, line, name, value } of undecided.splice(0)) {
-      if (kind === "mapping") for (const entry of entriesOf(parseJsonField(text, line))) sink.add(entry);
+      if (kind === "mapping") addField(sink, parseJsonField(text, line));
       else if (name === "header" && elements === undefined) elements = etcdReader(text, line, sink);
       else if (name === "more") sink.isPartial = value !== false;
       else if (name !== "revision" && name !== "count") {

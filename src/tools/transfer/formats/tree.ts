@@ -3,7 +3,8 @@
  * the result of `JSON.parse` in that it keeps the text of numbers, repeated names and line numbers.
  */
 
-import { base64Bytes, type Entry, textBytes } from "./entry.ts";
+import { base64Bytes, type Entry, type EntrySink, readSource, textBytes } from "./entry.ts";
+import { fromSourceToken, type Source } from "./source.ts";
 
 export type Tree =
   | { readonly kind: "string"; readonly text: string }
@@ -18,8 +19,25 @@ export interface Field {
   readonly line: number;
 }
 
+/**
+ * The name of the field with the source token of a JSON export. No key has this name. Earlier releases therefore reject
+ * the export, instead of storing the token as a key and overwriting later changes.
+ */
+export const SOURCE_FIELD = "";
+
+/** Adds a top-level field of a mapping to `sink`. `source` is from the comment of a YAML export. */
+export function addField(sink: EntrySink, field: Field, source?: Source): void {
+  const { name, value, line } = field;
+  const text = value.kind === "string" ? value.text : "";
+  // The user's filter may have changed the name or the token, so either one identifies the field.
+  const isToken =
+    name === SOURCE_FIELD ? text.includes("__") : !(source ?? sink.source) && fromSourceToken(text);
+  if (isToken) sink.source = readSource(text, line);
+  else for (const entry of entriesOf(field)) sink.add({ ...entry, ...source });
+}
+
 /** Yields an entry for each value in a field that is not a mapping. Its key is the path of names, joined with slashes. */
-export function* entriesOf({ name, value, line }: Field): Generator<Entry> {
+function* entriesOf({ name, value, line }: Field): Generator<Entry> {
   const what = `the value of ${JSON.stringify(name)}`;
   const entry = (bytes: Buffer): Entry => ({
     key: textBytes(name, "the key", line),

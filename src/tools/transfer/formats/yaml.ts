@@ -24,7 +24,7 @@ import {
 } from "./entry.ts";
 import { toMappedValue } from "./json.ts";
 import type { Source } from "./source.ts";
-import { entriesOf, type Field, type Tree } from "./tree.ts";
+import { addField, type Field, type Tree } from "./tree.ts";
 
 /**
  * `import` parses YAML in sections of about this many characters, because the YAML library holds the whole
@@ -40,7 +40,6 @@ export const yamlMapping: Format = {
   separator: "",
   closing: `${CLOSING_COMMENT}\n`,
   recordsLeases: false,
-  recordsSource: true,
   write: ({ key, value }) => toYaml(new Map([[keyText(key), toMappedValue(value)]])),
   async read(chunks, sink) {
     let section = "";
@@ -51,7 +50,7 @@ export const yamlMapping: Format = {
       const fields = parseSection(section, firstLine, anchors);
       if (fields === undefined) return;
       sink.hasContainer = true;
-      for (const field of fields) for (const entry of entriesOf(field)) sink.add({ ...entry, ...source });
+      for (const field of fields) addField(sink, field, source);
     };
     await forEachLine(chunks, (text, line) => {
       if (section.length > SECTION_LENGTH && startsKey.test(text)) {

@@ -17,7 +17,7 @@ import { KeyValue } from "../../../../src/client/index.ts";
 import { exportToFile, exportToStdout } from "../../../../src/commands/export.ts";
 import type { ByteString } from "../../../../src/lib/bytes.ts";
 import { Output } from "../../../../src/tools/cli/output/output.ts";
-import type { Entry } from "../../../../src/tools/transfer/formats/entry.ts";
+import type { Entry, EntrySink } from "../../../../src/tools/transfer/formats/entry.ts";
 import {
   readDirectory,
   readEntries,
@@ -54,7 +54,12 @@ async function exported(format: TextFormat, pairs: Pairs, failure?: Error): Prom
 /** Reads text, whose format is recognized from its content, or a directory. */
 async function entriesOf(input: string | Buffer | { dir: string }, chunkBytes = 1_000): Promise<Entry[]> {
   const entries: Entry[] = [];
-  const sink = { prefix, isPartial: false, warnings: [], add: (entry: Entry) => void entries.push(entry) };
+  const sink: EntrySink = {
+    prefix,
+    isPartial: false,
+    warnings: [],
+    add: (entry: Entry) => void entries.push(entry),
+  };
   if (typeof input === "object" && "dir" in input) await readDirectory(input.dir, sink);
   else {
     const bytes = Buffer.from(input);
@@ -64,7 +69,7 @@ async function entriesOf(input: string | Buffer | { dir: string }, chunkBytes = 
     await readEntries(Readable.from(chunks), undefined, sink);
     if (sink.isPartial) throw new Error("the input is partial");
   }
-  return entries;
+  return entries.map((entry) => ({ ...sink.source, ...entry }));
 }
 
 async function imported(...input: Parameters<typeof entriesOf>): Promise<Pairs> {
@@ -140,7 +145,12 @@ describe("The file formats of the CLI's export and import commands", function ()
 
   const sourcesOf = async (text: string) =>
     (await entriesOf(text)).map((entry) => [entry.clusterId, entry.exportRevision, entry.modRevision]);
-  for (const format of ["jsonl", "yaml", "env"] as const) {
+  it("json preserves the source if a filter puts a prefix before every name", async () => {
+    const text = (await exported("json", [["p/A", "1"]])).join("").replaceAll(/^ {2}"/gm, '"new/');
+    assert.deepEqual(await sourcesOf(text), [["db1db1303030db11", 3_030, undefined]]);
+  });
+
+  for (const format of textFormats) {
     it(`${format} preserves the exported cluster and revisions if a filter replaces text that they contain`, async () => {
       const text = (await exported(format, [["p/A", "db1:30"]])).join("");
       assert.deepEqual(

@@ -88,6 +88,27 @@ describe("CLI contexts (named connection settings)", () => {
       await assert.rejects(toConnectOptions(flags, variables(), noInput, unattended), /no password for user/);
   });
 
+  it("protect their addresses if they are read-only, however a command names them", async () => {
+    for (const address of ["p1:1", "HTTP://P2:1/", "x:1,p2:1"]) {
+      assert.equal((await resolve({ endpoints: [address] })).readOnly, true, address);
+      assert.equal((await resolve({}, { ETCDCTL_ENDPOINTS: address })).readOnly, true, address);
+      assert.equal((await resolve({ endpoints: [address], context: "dev" })).readOnly, true, address);
+      assert.equal((await resolve({ endpoints: [address], "force-write": true })).readOnly, undefined);
+    }
+    assert.equal((await toConnectOptionsFor("p1:1", {}, variables(), noInput)).readOnly, true);
+    for (const other of ["p1:2", "dev:1"])
+      assert.equal((await resolve({ endpoints: [other] })).readOnly, undefined);
+    fs.writeFileSync(path, "contexts: { local: { endpoints: [localhost], readOnly: true } }");
+    assert.equal((await resolve({})).readOnly, true);
+  });
+
+  it("allow writes to the addresses of a read-only context if they list those too and are chosen", async () => {
+    fs.writeFileSync(path, contexts.replace("dev:1", "p1:1"));
+    for (const flags of [{ context: "dev" }, { context: "dev", endpoints: ["p1:1"] }])
+      assert.equal((await resolve(flags)).readOnly, undefined);
+    assert.equal((await resolve({ endpoints: ["p1:1"] })).readOnly, true);
+  });
+
   it("do not use credentials from environment variables that also name other endpoints", async () => {
     const other = { ETCDCTL_ENDPOINTS: "x:1", ETCDCTL_USER: "a:b", ETCDCTL_INSECURE_SKIP_TLS_VERIFY: "1" };
     const { endpoints, user, tls } = await resolve({ context: "dev" }, other);
