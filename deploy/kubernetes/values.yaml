@@ -118,6 +118,7 @@ archive:
   interval: 5s
   keep: 7d
   # Size of the volume for pending uploads, of the class storage.className. It must hold a copy of the data.
+  # Its claim, NAME-spool, outlasts the archiver's pod and `helm uninstall`.
   spoolSize: 8Gi
   resources:
     requests:

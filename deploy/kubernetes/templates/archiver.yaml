@@ -20,11 +20,7 @@ spec:
   selector: { matchLabels: {{ toJson $selector }} }
   template:
     {{- include "metastore.pod" (dict "root" . "component" "archiver" "tolerations" $tolerations) | nindent 4 }}
-        # This volume is deleted with the pod, so it ties the archiver to no node.
-        - name: spool
-          ephemeral:
-            volumeClaimTemplate:
-              spec: {{- include "metastore.claimSpec" (list . $archive.spoolSize) | nindent 16 }}
+        - { name: spool, persistentVolumeClaim: { claimName: {{ include "metastore.name" . }}-spool } }
         {{- with $archive.existingClaim }}
         - { name: archive, persistentVolumeClaim: { claimName: {{ quote . }} } }
         {{- end }}
@@ -52,6 +48,16 @@ spec:
           env:
             - { name: TMPDIR, value: /spool }
             {{- include "metastore.cliEnv" (list .) | nindent 12 }}
+---
+# The spool can hold the only copy of some writes. Like the members' claims, it outlasts its pod and `helm uninstall`.
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata:
+  {{- include "metastore.metadata" (list . "-spool" $selector) | nindent 2 }}
+  annotations:
+    helm.sh/resource-policy: keep
+    argocd.argoproj.io/sync-options: Prune=false,Delete=false
+spec: {{- include "metastore.claimSpec" (list . $archive.spoolSize) | nindent 2 }}
 ---
 # Prometheus finds the archiver through this service.
 apiVersion: v1

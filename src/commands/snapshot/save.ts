@@ -37,9 +37,9 @@ export default class SnapshotSave extends ConnectedCommand {
 
 The --endpoints are tried in random order, and the snapshot is taken from the first that is up to date and has no CORRUPT alarm. If none can confirm that with a quorum, it is taken from one that responds, with a warning. --timeout limits the wait for each chunk of data. If FILE is -, the snapshot goes to stdout; verify it at the other end of the pipe with metastore snapshot status -.
 
-With --dir instead of FILE, the snapshot is saved in that directory as metastore-SEQUENCE-TIME.snap. --keep then removes the files with such a name that have the lowest sequence numbers, but only after the new snapshot is verified and synced to disk. Snapshots with writes that the cluster has lost since, for example in a restore, are kept together with all earlier ones, with a warning. Only one process at a time can save to a directory. Use a separate directory for each cluster, because etcd's snapshots contain no cluster id.
+With --dir instead of FILE, the snapshot is saved in that directory as metastore-SEQUENCE-TIME.snap. --keep then removes the files with such a name that have the lowest sequence numbers, but only after the new snapshot is verified and synced to disk. Corrupt snapshots do not count, so it verifies the checksums of the local ones that it keeps, and the sizes of those in S3. Snapshots with writes that the cluster has lost since, for example in a restore, are kept together with all earlier ones, with a warning. Only one process at a time can save to a directory. Use a separate directory for each cluster, because etcd's snapshots contain no cluster id.
 
-FILE and --dir can be s3:// URLs, which use the AWS_* variables and require --encrypt-to or --plaintext. With --encrypt-to, the snapshot is compressed with gzip and encrypted with age. In both cases it is first verified in a temporary file, which is next to a local destination and otherwise in TMPDIR, and names in --dir also contain the cluster id, the revision and the timeline.
+FILE and --dir can be s3:// URLs, which use the AWS_* variables and require --encrypt-to or --plaintext. With --encrypt-to, the snapshot is compressed with gzip and encrypted with age. In both cases it is first verified in a temporary file, which is next to a local destination and otherwise in TMPDIR, and names in --dir also contain the cluster id, the revision, the timeline, the size, and the hash of an encrypted file.
 
 With --data-dir, the snapshot is made from the data directory of a stopped member, such as the last survivor of a cluster that has lost its quorum. It includes every entry in that member's log. The directory is not modified, and may be a copy or on a read-only file system. For RocksDB, unencrypted temporary files are written next to FILE or in --dir, but in TMPDIR for stdout, S3 and --encrypt-to.`;
   static override examples = [
@@ -131,8 +131,9 @@ With --data-dir, the snapshot is made from the data directory of a stopped membe
     if (isStdout) {
       const name = `the snapshot from ${source.name()}`;
       const writing = isEncrypted
-        ? server.saveValidated(fs, scratchDirectory, piped, async (valid) => {
+        ? server.saveValidated(fs, scratchDirectory, piped, async (valid, report) => {
             for await (const bytes of encodeStream(valid, encryption)) await out.bytes(bytes);
+            return report;
           })
         : server.checkDigest(blocks, name);
       const whole = await writing.finally(() => out.progress(undefined));
@@ -147,21 +148,25 @@ With --data-dir, the snapshot is made from the data directory of a stopped membe
       report,
       removed: undefined,
       protectedFiles: [],
+      corruptFiles: [],
     });
     let saving: Promise<RotationResult | ReturnType<typeof alone>>;
     if (dir === undefined && store === undefined) {
       saving = server.saveBackup(fs, location.path, blocks, signal).then(alone);
     } else if (dir === undefined && store !== undefined) {
-      saving = server
-        .saveValidated(fs, scratchDirectory, piped, (valid) => store.put(key, valid, signal))
-        .then(alone);
+      saving = server.saveValidated(fs, scratchDirectory, piped, async (valid, report) => {
+        await store.put(key, isEncrypted ? encodeStream(valid, encryption) : valid, signal);
+        return alone(report);
+      });
     } else if (store !== undefined && location.bucket !== undefined) {
       saving = server.uploadAndRotate(fs, blocks, { ...rotation, store });
     } else {
       saving = server.saveAndRotate(fs, blocks, { ...rotation, directory: location.path, store });
     }
     this.#saving = saving.catch(() => undefined);
-    const { file, report, removed, protectedFiles } = await saving.finally(() => out.progress(undefined));
+    const { file, report, removed, protectedFiles, corruptFiles } = await saving.finally(() =>
+      out.progress(undefined),
+    );
     if (source.mayBeStale?.()) out.notice(staleWarning(source));
     else {
       await source.reportSaved?.().catch((error: MetaStoreError) => {
@@ -177,6 +182,10 @@ With --data-dir, the snapshot is made from the data directory of a stopped membe
         `warning: --keep does not remove ${protectedFiles.at(-1)} or earlier snapshots (${protectedFiles.length} in total), because that file is unreadable or may have writes that the cluster no longer has. Once you do not need them, move or delete those files.`,
       );
     }
+    for (const path of corruptFiles)
+      out.notice(
+        `warning: ${path} is corrupt, so --keep does not count it. Check its storage, and delete the file.`,
+      );
     const from = source.name();
     if (out.isJson) {
       const origin = dataDir === undefined ? { endpoint: from } : { dataDir };

@@ -76,7 +76,11 @@ export class BackupFile {
    * access. The copy is encrypted. Throws StorageFailure on a system error, if the stream is not a database, or if
    * it would nearly fill the disk, as a small compressed file can. Other errors of the input stream are rethrown.
    */
-  static async ofPipe(fs: Fs, directory: string, { name, blocks, signal }: PipedBackup): Promise<BackupFile> {
+  static async ofPipe(
+    fs: Fs,
+    directory: string,
+    { name, blocks, signal, isEncrypted }: PipedBackup,
+  ): Promise<BackupFile> {
     const path = join(directory, `metastore-${secretUint32().toString(16).padStart(8, "0")}.tmp`);
     let file: FsFile | undefined;
     let sizeBytes = 0;
@@ -89,7 +93,7 @@ export class BackupFile {
       const freeBytes = (await fs.freeBytes(directory).catch(() => 0)) || Number.POSITIVE_INFINITY;
       for await (const block of blocks) {
         signal?.throwIfAborted();
-        if (start.length < metaPageBytes) {
+        if (!isEncrypted && start.length < metaPageBytes) {
           start = Buffer.concat([start, block.subarray(0, metaPageBytes)]);
           if (start.length >= metaPageBytes) assertBackupHeader(name, start);
         }
@@ -136,6 +140,8 @@ export interface PipedBackup {
   readonly name: string;
   readonly blocks: AsyncIterable<Uint8Array>;
   readonly signal?: AbortSignal | undefined;
+  /** True if the blocks are a backup in its encrypted form, which has no header to check. */
+  readonly isEncrypted?: boolean;
 }
 
 /** Throws unless `start`, the first bytes of the file `name`, are those of a backup. */

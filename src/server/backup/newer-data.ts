@@ -10,8 +10,9 @@ import type { Fs } from "../../lib/fs/fs.ts";
 import { compareData, describeFork, isMissedBy, isPreferred } from "../../lib/timeline.ts";
 import { withKnownTimeline } from "../../migrations/tools/backup-timeline.ts";
 import { DataDir } from "../storage/index.ts";
+import { isGeneratedName, type Position } from "./backup-name.ts";
 import { describeStoppedMember, type StoppedMember } from "./offline-backup.ts";
-import { isGeneratedName, type Position, positionOf } from "./rotation.ts";
+import { positionOf } from "./rotation.ts";
 
 /** Maximum number of stopped members that are loaded for a comparison. */
 const MEMBERS_MAX = 10;

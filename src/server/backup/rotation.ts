@@ -8,21 +8,25 @@ import { basename, join } from "node:path";
 import { StorageFailure, UsageError } from "../../lib/errors.ts";
 import { createDirectoryDurably } from "../../lib/fs/file-operations.ts";
 import { DirectoryLocked, errorCode, type Fs, type FsLock } from "../../lib/fs/fs.ts";
-import { hexId } from "../../lib/text/format.ts";
-import { type DataEnd, findDiscontinuity, type TimelinePoint, timelineStartMs } from "../../lib/timeline.ts";
-import { isAbandoned, upgradeBackupName } from "../../migrations/backup/index.ts";
+import { findDiscontinuity, type TimelinePoint, timelineStartMs } from "../../lib/timeline.ts";
+import { isAbandoned } from "../../migrations/backup/index.ts";
 import { withKnownTimeline } from "../../migrations/tools/backup-timeline.ts";
 import { BackupFile } from "./backup-file.ts";
+import {
+  backupsAmong,
+  isGeneratedName,
+  nextStem,
+  type Position,
+  positionInName,
+  type Seal,
+  sealedName,
+  sealInName,
+  sealOf,
+} from "./backup-name.ts";
+import { checkDigest } from "./digest-check.ts";
 import { BackupReader, type BackupReport } from "./reader.ts";
 import { cannotCreate, saveBackup, saveValidated } from "./save.ts";
 
-/**
- * Matches the file names that `snapshot save --dir` generates. The first group is the sequence number, which
- * alone determines the order of backups. A backup that is encrypted or in a bucket cannot be read by a later run, so
- * its name also has its cluster id and revision, and the ID and start time of its timeline, unless it is from etcd.
- */
-const BACKUP_NAME =
-  /^metastore-(\d{6,})-(\d{8}T\d{6}Z)(?:\.snap|-c([0-9a-f]{1,16})-r(\d+)(?:-tl([0-9a-f]{16})-(\d{1,15}))?\.snap(?:\.gz\.age)?)$/;
 /** Matches the suffix of the temporary file that `saveBackup` leaves behind if its process is killed. */
 const TEMPORARY_SUFFIX = /\.[0-9a-f]{8}\.part$/;
 
@@ -31,9 +35,12 @@ export interface BackupStore {
   readonly url: string;
   /** What follows `.snap` in the name of a backup. */
   readonly extension: string;
-  /** Stores a backup atomically and durably. */
+  /** Returns the encrypted form of a backup. It is undefined if the store does not encrypt. */
+  readonly encrypt: ((backup: AsyncIterable<Uint8Array>) => AsyncIterable<Uint8Array>) | undefined;
+  /** Stores a file as it is, atomically and durably. */
   put(name: string, blocks: AsyncIterable<Uint8Array>, signal?: AbortSignal): Promise<void>;
-  names(prefix: string, signal?: AbortSignal): Promise<string[]>;
+  /** Returns the size of each file in bytes, by its name. */
+  sizes(prefix: string, signal?: AbortSignal): Promise<Map<string, number>>;
   delete(name: string, signal?: AbortSignal): Promise<void>;
 }
 
@@ -56,14 +63,13 @@ export interface RotationResult {
    * backup lacks. Oldest first.
    */
   readonly protectedFiles: readonly string[];
+  /** Paths of corrupt backups, which did not count towards `keep`. Oldest first. */
+  readonly corruptFiles: readonly string[];
 }
-
-/** The point in a cluster's timeline at which a backup was taken. */
-export type Position = DataEnd & Pick<BackupReport, "clusterId">;
 
 /**
  * Saves a backup in a directory, which is created if necessary. Once the backup is verified and durable,
- * removes the oldest backups so that `keep` remain. More remain if some may have writes that the new
+ * removes the oldest backups so that `keep` intact ones remain. More remain if some may have writes that the new
  * backup lacks, because those are kept. Unrelated files are never touched.
  *
  * @throws UsageError if the directory cannot be written or another process is saving to it, and
@@ -99,8 +105,15 @@ export async function saveAndRotate(
       store === undefined
         ? { file, report: await saveBackup(fs, file, blocks, signal) }
         : await saveInStore(fs, blocks, { store, stem, scratchDirectory: directory, signal });
+    if (store !== undefined && !(await isIntact(fs, saved.file, signal))) {
+      throw new StorageFailure(
+        `${saved.file} does not read back as it was written`,
+        "Check the disk, and delete that file. No backup was removed.",
+      );
+    }
     return await rotate(saved, older, options, {
       positionOf: (path) => positionOf(fs, path),
+      isIntact: (path) => isIntact(fs, path, signal),
       remove: (path) => fs.unlink(path),
     });
   } finally {
@@ -119,7 +132,8 @@ export async function uploadAndRotate(
   options: RotationOptions & { readonly store: BackupStore },
 ): Promise<RotationResult> {
   const { store, now, signal } = options;
-  const older = backupsAmong(await store.names("metastore-", signal)).map((name) => `${store.url}/${name}`);
+  const sizes = await store.sizes("metastore-", signal);
+  const older = backupsAmong([...sizes.keys()]).map((name) => `${store.url}/${name}`);
   const saved = await saveInStore(fs, blocks, {
     store,
     stem: nextStem(older, now),
@@ -128,6 +142,11 @@ export async function uploadAndRotate(
   });
   return await rotate(saved, older, options, {
     positionOf: async (url) => positionInName(url),
+    // S3 verifies its objects itself, and the credentials of a backup job need not allow reading them.
+    isIntact: async (url) => {
+      const sizeBytes = sizes.get(basename(url))!;
+      return sizeBytes > 0 && sizeBytes === (sealInName(url)?.sizeBytes ?? sizeBytes);
+    },
     remove: (url) => store.delete(basename(url), signal),
   });
 }
@@ -179,13 +198,8 @@ type SavedBackup = Pick<RotationResult, "file" | "report">;
 /** Access to the older backups, by their paths or URLs. */
 interface OlderBackups {
   positionOf(path: string): Promise<Position | undefined>;
+  isIntact(path: string): Promise<boolean>;
   remove(path: string): Promise<void>;
-}
-
-/** Returns the name of the next backup, up to its time. `older` holds the paths of the existing ones, oldest first. */
-function nextStem(older: readonly string[], now: Date): string {
-  const sequence = String(sequenceOf(older.at(-1) ?? "") + 1n).padStart(6, "0");
-  return `metastore-${sequence}-${now.toISOString().replace(/[-:]|\.\d+/g, "")}`;
 }
 
 async function saveInStore(
@@ -194,17 +208,51 @@ async function saveInStore(
   options: { store: BackupStore; stem: string; scratchDirectory: string; signal: AbortSignal | undefined },
 ): Promise<SavedBackup> {
   const { store, stem, scratchDirectory, signal } = options;
-  const nameOf = ({ clusterId, revision, timelines: [timeline] }: Position): string => {
-    const timelinePart = timeline === undefined ? "" : `-tl${timeline.id}-${timeline.timeMs}`;
-    return `${stem}-c${hexId(clusterId)}-r${revision}${timelinePart}.snap${store.extension}`;
+  const put = async (
+    blocks: AsyncIterable<Uint8Array>,
+    report: BackupReport,
+    seal: Seal,
+  ): Promise<SavedBackup> => {
+    const name = sealedName(stem, report, seal) + store.extension;
+    await store.put(name, blocks, signal);
+    return { file: `${store.url}/${name}`, report };
   };
-  const report = await saveValidated(
-    fs,
-    scratchDirectory,
-    { name: "the member", blocks, signal },
-    (valid, at) => store.put(nameOf(at), valid, signal),
-  );
-  return { file: `${store.url}/${nameOf(report)}`, report };
+  const { encrypt } = store;
+  const piped = { name: "the member", blocks, signal };
+  if (encrypt === undefined)
+    return await saveValidated(fs, scratchDirectory, piped, (valid, report) =>
+      put(valid, report, { sizeBytes: report.sizeBytes }),
+    );
+  // The name depends on the encrypted bytes, so they are buffered too. The plain copy is closed before they are stored.
+  const { encrypted, report } = await saveValidated(fs, scratchDirectory, piped, async (valid, report) => ({
+    encrypted: await BackupFile.ofPipe(fs, scratchDirectory, {
+      ...piped,
+      blocks: encrypt(valid),
+      isEncrypted: true,
+    }),
+    report,
+  }));
+  try {
+    return await put(encrypted.blocks(), report, await sealOf(encrypted.blocks()));
+  } finally {
+    await encrypted.close();
+  }
+}
+
+/** Reads a whole local backup, and returns whether it has its checksum. An encrypted one from an earlier release has none. */
+async function isIntact(fs: Fs, path: string, signal: AbortSignal | undefined): Promise<boolean> {
+  let file: BackupFile | undefined;
+  try {
+    file = await BackupFile.open(fs, path, signal);
+    if (path.endsWith(".snap")) return (await checkDigest(file.blocks(), path)).sizeBytes > 0;
+    const seal = sealInName(path);
+    return seal === undefined ? file.sizeBytes > 0 : seal.hash === (await sealOf(file.blocks())).hash;
+  } catch {
+    signal?.throwIfAborted();
+    return false;
+  } finally {
+    await file?.close();
+  }
 }
 
 /** Removes the oldest of the backups in `paths` after a new one has been saved. */
@@ -214,12 +262,20 @@ async function rotate(
   { keep = Number.POSITIVE_INFINITY }: RotationOptions,
   older: OlderBackups,
 ): Promise<RotationResult> {
-  const count = Number.isFinite(keep) ? await countBeforeBreak(older, paths, report) : 0;
+  if (!Number.isFinite(keep)) return { file, report, removed: [], protectedFiles: [], corruptFiles: [] };
+  const count = await countBeforeBreak(older, paths, report);
+  const corruptFiles: string[] = [];
+  let keptFrom = paths.length;
+  for (let intactCount = 1; intactCount < keep && keptFrom > count;) {
+    const path = paths[--keptFrom]!;
+    if (await older.isIntact(path)) intactCount++;
+    else corruptFiles.unshift(path);
+  }
   // The first backup after the protected ones stays too. Without it, later runs could not detect a revision that went
   // back without a new timeline, as it does in etcd.
-  const removed = paths.slice(count === 0 ? 0 : count + 1, Math.max(0, paths.length + 1 - keep));
+  const removed = paths.slice(count === 0 ? 0 : count + 1, keptFrom);
   for (const path of removed) await removeBackup(older, path, file);
-  return { file, report, removed, protectedFiles: paths.slice(0, count) };
+  return { file, report, removed, protectedFiles: paths.slice(0, count), corruptFiles };
 }
 
 /**
@@ -262,37 +318,8 @@ export async function positionOf(fs: Fs, path: string): Promise<Position> {
   }
 }
 
-function positionInName(path: string): Position | undefined {
-  const [, , savedAt, clusterId, revision, id, timeMs] = partsOf(basename(path)) ?? [];
-  if (clusterId === undefined) return undefined;
-  return {
-    clusterId: BigInt(`0x${clusterId}`),
-    revision: Number(revision),
-    timelines: id === undefined ? [] : [{ id, timeMs: Number(timeMs) }],
-    timeMs: Date.parse(savedAt!.replace(/(....)(..)(..T..)(..)/, "$1-$2-$3:$4:")),
-  };
-}
-
-function sequenceOf(path: string): bigint {
-  return BigInt(partsOf(basename(path))?.[1] ?? 0);
-}
-
 function isTemporary(name: string): boolean {
   return TEMPORARY_SUFFIX.test(name) && isGeneratedName(name.replace(TEMPORARY_SUFFIX, ""));
-}
-
-const partsOf = (name: string): RegExpExecArray | null => BACKUP_NAME.exec(upgradeBackupName(name));
-
-export const isGeneratedName = (name: string): boolean => partsOf(name) !== null;
-
-/**
- * Returns the backups among the names or paths in `names`, oldest first. Only the file names that `snapshot save --dir` generates
- * count.
- */
-function backupsAmong(names: readonly string[]): string[] {
-  return names
-    .filter((name) => isGeneratedName(basename(name)))
-    .sort((a, b) => Number(sequenceOf(a) - sequenceOf(b)));
 }
 
 async function lockDirectory(fs: Fs, directory: string): Promise<FsLock> {

@@ -60,18 +60,18 @@ export async function saveBackup(
 /**
  * Buffers a backup in `scratchDirectory`, validates it, and only then passes it to `write`. This serves a destination from
  * which the backup cannot be read back, such as an encrypted one. A slow destination then does not delay the member either.
+ * Returns the result of `write`.
  */
-export async function saveValidated(
+export async function saveValidated<Result>(
   fs: Fs,
   scratchDirectory: string,
   backup: PipedBackup,
-  write: (blocks: AsyncIterable<Uint8Array>, report: BackupReport) => Promise<void>,
-): Promise<BackupReport> {
+  write: (blocks: AsyncIterable<Uint8Array>, report: BackupReport) => Promise<Result>,
+): Promise<Result> {
   const copy = await BackupFile.ofPipe(fs, scratchDirectory, backup);
   try {
     const report = await inspectBackup(copy);
-    await write(copy.blocks(), report);
-    return report;
+    return await write(copy.blocks(), report);
   } finally {
     await copy.close();
   }

@@ -430,7 +430,7 @@ describe("The Helm chart", function () {
         assert.doesNotMatch(await hooks(), /name: metastore-restore/);
       });
 
-      it("keeps the archiver's pod, which owns the spool, if the guide's commands remove the cluster for a restore", async () => {
+      it("keeps the archiver's pod, which uploads the spool, if the guide's commands remove the cluster for a restore", async () => {
         await install(...allFeatures);
         const manifests = await render(allFeatures);
         const templates = {
@@ -454,6 +454,29 @@ describe("The Helm chart", function () {
           await kubectl("get", "deploy/metastore-archiver", "-o=jsonpath={.metadata.generation}"),
           "1",
         );
+      });
+
+      it("keeps the archiver's spool on a claim that no pod owns, until the guide's commands replace it", async () => {
+        const claim = () =>
+          kubectl(
+            "get",
+            "pvc/metastore-spool",
+            "-o=jsonpath={.metadata.uid}{.metadata.ownerReferences}{.metadata.deletionTimestamp}",
+          );
+        await install(...allFeatures);
+        const uid = await claim();
+        assert.match(uid, /^[-0-9a-f]{36}$/);
+        const mounted = '-o=jsonpath={..volumes[?(@.name=="spool")].persistentVolumeClaim.claimName}';
+        assert.equal(await kubectl("get", "deploy/metastore-archiver", mounted), "metastore-spool");
+        await helm("uninstall", "metastore", "--no-hooks");
+        await install(...allFeatures);
+        assert.equal(await claim(), uid);
+        // No controller removes the finalizer of a claim.
+        await kubectl("patch", "pvc/metastore-spool", "-p", '{"metadata":{"finalizers":null}}');
+        const flags = `--kubeconfig=${folder}/kubeconfig --cache-dir=${folder} --namespace=${NAMESPACE}`;
+        await run("bash", "-ec", blockOf("replace-spool").replaceAll(/^kubectl/gm, `$& ${flags}`));
+        await upgrade();
+        assert.notEqual(await claim(), uid);
       });
 
       it("rejects an installation with another engine than that of the remaining claims", async () => {

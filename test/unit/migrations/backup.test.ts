@@ -129,6 +129,18 @@ describe("The rotation of backups", () => {
     assert.equal(await newestBackup(new SimFs({ seed: 1 }), "/", paths), paths[1]);
   });
 
+  it("counts and removes the encrypted backups whose names have no checksum", async () => {
+    const paths = [1, 2].map((sequence) => nameOf(sequence, `-cc1-r1-tl${timeline.id}-1.snap.gz.age`));
+    const fs = new SimFs({ seed: 1 });
+    for (const path of paths) await writeAtomically(fs, path, Buffer.alloc(1));
+    const result = await saveAndRotate(fs, blocksOf(await today()), {
+      directory: "/",
+      keep: 2,
+      now: new Date(0),
+    });
+    assert.deepEqual([result.removed, result.corruptFiles], [[paths[0]], []]);
+  });
+
   it("keeps a backup without a timeline if the cluster was created again after it", async () => {
     const later = { ...timeline, timeMs: Date.parse("2026-03-02") };
     const newest = await backupOf(withTimelines(busyState(1, 30), later));

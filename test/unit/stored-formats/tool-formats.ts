@@ -9,6 +9,7 @@ import { fromUtf8 } from "../../../src/lib/bytes.ts";
 import { SystemClock } from "../../../src/lib/clock.ts";
 import { NodeFs } from "../../../src/lib/fs/fs.ts";
 import { silentLogger } from "../../../src/lib/logger.ts";
+import { BACKUP_NAME_FORMAT, nextStem, sealedName } from "../../../src/server/backup/backup-name.ts";
 import type { ArchiverOptions } from "../../../src/tools/archive/archiver-context.ts";
 import {
   encodeEntries,
@@ -171,7 +172,14 @@ function sourceTokens(): string[] {
   return [toSourceToken(source), toSourceToken(source, { key: Buffer.from("key"), revision: 8 })];
 }
 
+function backupNames(): string[] {
+  const at = { clusterId: 0xc1n, revision: 9, timelines: [sampleTimeline] };
+  const seals = [{ sizeBytes: 4 }, { sizeBytes: 4, hash: "0123456789abcdef" }];
+  return seals.map((seal) => sealedName(nextStem([], new Date(TIME_MS)), at, seal));
+}
+
 export const toolFormats: Record<string, StoredFormat> = {
+  "backup-name": { number: BACKUP_NAME_FORMAT, samples: { names: backupNames } },
   recorder: { number: RECORDING_FORMAT, samples: { files: recorderFiles } },
   archive: { number: FORMAT_VERSION, samples: { objects: archiveObjects } },
   spool: { number: SPOOL_FORMAT, samples: { files: spoolFiles } },

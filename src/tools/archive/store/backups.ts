@@ -110,7 +110,7 @@ export async function filesIn(text: string, signal?: AbortSignal): Promise<strin
   const mayBeObject = path !== "" && !text.endsWith("/");
   const urls = [];
   try {
-    for (const name of await namesIn(store, "metastore-", signal)) urls.push(`${store.url}/${name}`);
+    for (const name of (await sizesIn(store, "metastore-", signal)).keys()) urls.push(`${store.url}/${name}`);
   } catch (error) {
     // Reading one object does not need the permission to list.
     if (!(mayBeObject && error instanceof ObjectStoreError && error.reason === "denied")) throw error;
@@ -125,10 +125,15 @@ export async function filesBeside(text: string, signal?: AbortSignal): Promise<s
 }
 
 /** Lists the objects directly in a store. A listing also contains those in subfolders, which may be another cluster's. */
-async function namesIn(store: ObjectStore, prefix: string, signal?: AbortSignal): Promise<string[]> {
-  const names = [];
-  for await (const { key } of store.list(prefix, signal)) if (!key.includes("/")) names.push(key);
-  return names;
+async function sizesIn(
+  store: ObjectStore,
+  prefix: string,
+  signal?: AbortSignal,
+): Promise<Map<string, number>> {
+  const sizes = new Map<string, number>();
+  for await (const { key, sizeBytes } of store.list(prefix, signal))
+    if (!key.includes("/")) sizes.set(key, sizeBytes);
+  return sizes;
 }
 
 /** Splits the location of an object into that of its store and its key. */
@@ -148,26 +153,27 @@ export class StoredBackups {
   readonly url: string;
   /** What follows `.snap` in a generated name. */
   readonly extension: string;
+  readonly encrypt: ((backup: Blocks) => Blocks) | undefined;
   readonly #store: ObjectStore;
-  readonly #encryption: Encryption;
   readonly #out: Output;
 
   constructor(store: ObjectStore, encryption: Encryption, out: Output) {
     this.url = store.url;
     this.extension = encryption.kind === "age" ? extensionOf(encryption) : "";
     this.#store = store;
-    this.#encryption = encryption;
+    this.encrypt =
+      encryption.kind === "age"
+        ? (backup) => encodeStream(showingProgress(out, "encrypting", backup), encryption)
+        : undefined;
     this.#out = out;
   }
 
-  put(name: string, backup: Blocks, signal?: AbortSignal): Promise<void> {
-    const blocks = showingProgress(this.#out, "writing", backup);
-    const isEncrypted = this.#encryption.kind === "age";
-    return this.#store.put(name, isEncrypted ? encodeStream(blocks, this.#encryption) : blocks, signal);
+  put(name: string, blocks: Blocks, signal?: AbortSignal): Promise<void> {
+    return this.#store.put(name, showingProgress(this.#out, "writing", blocks), signal);
   }
 
-  names(prefix: string, signal?: AbortSignal): Promise<string[]> {
-    return namesIn(this.#store, prefix, signal);
+  sizes(prefix: string, signal?: AbortSignal): Promise<Map<string, number>> {
+    return sizesIn(this.#store, prefix, signal);
   }
 
   delete(name: string, signal?: AbortSignal): Promise<void> {

@@ -184,7 +184,7 @@ async function destroyDisks(names: readonly string[]): Promise<string[]> {
   const field = (object: string, path: string) => kubectl("get", object, `--output=jsonpath=${path}`);
   for (const name of names) {
     const node = await field(`pod/${name}`, "{.spec.nodeName}");
-    const claim = name.includes("archiver") ? `${name}-spool` : `data-${name}`;
+    const claim = name.includes("archiver") ? "metastore-spool" : `data-${name}`;
     const volume = await field(`pvc/${claim}`, "{.spec.volumeName}");
     const path = await field(`pv/${volume}`, "{.spec.local.path}{.spec.hostPath.path}");
     folders.push(join(await cluster.volumesFolder(node), basename(path)));
@@ -254,10 +254,10 @@ async function addArchive(url: string): Promise<void> {
   await follow("archive", { ARCHIVE_URL: url });
 }
 
-/** Asserts that the claim with the spool of an archiver's pod exists, and is not being deleted. */
-async function assertSpoolKept(pod: string): Promise<void> {
+/** Asserts that the claim with the spool of the archiver exists, and is not being deleted. */
+async function assertSpoolKept(): Promise<void> {
   assert.equal(
-    await kubectl("get", `pvc/${pod}-spool`, "--output=jsonpath={.metadata.deletionTimestamp}"),
+    await kubectl("get", "pvc/metastore-spool", "--output=jsonpath={.metadata.deletionTimestamp}"),
     "",
   );
 }
@@ -280,7 +280,7 @@ describe(`The Helm chart on Kubernetes, with the ${engine} engine`, function () 
     await prometheus.start();
     storage = await startObjectStorage((await cluster.controlNetwork()).address);
     // The bucket is new, so an archiver of an earlier run must start a new chain.
-    await kubectl("delete", "pods", "--selector=app.kubernetes.io/component=archiver");
+    await follow("replace-spool");
     await workload.start();
   });
 
@@ -497,7 +497,7 @@ describe(`The Helm chart on Kubernetes, with the ${engine} engine`, function () 
       assert.equal((await kubectl("exec", archiver, "--", "printenv", "MARKER")).trim(), marker);
       assert.match(await kubectl("logs", archiver), /continuing a chain/);
     });
-    await assertSpoolKept(archiver);
+    await assertSpoolKept();
   });
 
   step("restores a copy for a drill, and leaves the archive as it was", async () => {
@@ -528,6 +528,7 @@ describe(`The Helm chart on Kubernetes, with the ${engine} engine`, function () 
       await prometheus.untilFiring("MetaStoreRejoinWaiting");
       await kubectl("wait", `node/${deadNode}`, "--for=condition=Ready=Unknown", "--timeout=5m");
       await follow("remove-cluster");
+      await follow("replace-spool");
       await follow("restore-archive", { ARCHIVE_URL: storage.url });
       await cluster.powerOn(deadNode!);
       await assertSmallLoss(failureMs);
@@ -574,7 +575,6 @@ describe(`The Helm chart on Kubernetes, with the ${engine} engine`, function () 
     async () => {
       await untilNoAlerts();
       await untilWritesSucceed();
-      const [archiver] = await podsOf("archiver");
       await follow("remove-cluster");
       const removalMs = performance.now();
       await assert.rejects(follow("apply"), /cannot create an empty cluster: the archive .* has data/);
@@ -585,7 +585,7 @@ describe(`The Helm chart on Kubernetes, with the ${engine} engine`, function () 
       await follow("restore-archive", { ARCHIVE_URL: storage.url });
       const lostMs = acceptLoss(await keysOf("metastore-0"), removalMs);
       assert.ok((lostMs.at(-1) ?? 0) - (lostMs[0] ?? 0) <= ARCHIVE_LOSS_MS_MAX);
-      await assertSpoolKept(archiver!.metadata.name);
+      await assertSpoolKept();
     },
     { losesQuorum: true },
   );

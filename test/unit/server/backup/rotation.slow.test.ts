@@ -1,7 +1,8 @@
 import assert from "node:assert/strict";
-import { mkdtempSync, readdirSync, rmSync } from "node:fs";
+import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
+import { generateIdentity, identityToRecipient } from "age-encryption";
 import { StorageFailure } from "../../../../src/lib/errors.ts";
 import { type Fs, NodeFs } from "../../../../src/lib/fs/fs.ts";
 import {
@@ -10,7 +11,7 @@ import {
   saveAndRotate,
   uploadAndRotate,
 } from "../../../../src/server/backup/rotation.ts";
-import { StoredBackups } from "../../../../src/tools/archive/store/index.ts";
+import { type Encryption, openStore, StoredBackups } from "../../../../src/tools/archive/store/index.ts";
 import { Output } from "../../../../src/tools/cli/output/output.ts";
 import { SimFs, SimFsError, type SimFsOptions } from "../../../simulation/environment/disk.ts";
 import { MemoryStore } from "../../../support/archive/memory-store.ts";
@@ -70,9 +71,10 @@ describe("Saving a backup and removing old ones (saveAndRotate)", () => {
   it("ignores the backups in a subfolder of a bucket, which may belong to another cluster", async () => {
     const bucket = new MemoryStore();
     for (const key of [nameOf(1), `metastore-staging/${nameOf(2)}`]) bucket.objects.set(key, bytes);
-    assert.deepEqual(await new StoredBackups(bucket, { kind: "plaintext" }, quiet).names("metastore-"), [
-      nameOf(1),
-    ]);
+    assert.deepEqual(
+      [...(await new StoredBackups(bucket, { kind: "plaintext" }, quiet).sizes("metastore-")).keys()],
+      [nameOf(1)],
+    );
   });
 
   it("removes the oldest backups, so that the given number remain", async () => {
@@ -145,6 +147,49 @@ describe("Saving a backup and removing old ones (saveAndRotate)", () => {
     await save(fs);
     assert.deepEqual(await fs.readDirectory(directory), [1, 2, 3, 4].map(nameOf));
   });
+
+  const truncate = (content: Buffer): Buffer => content.subarray(0, -100);
+  const flipBit = (content: Buffer): Buffer =>
+    Buffer.from(content).fill(content.at(-40)! ^ 1, content.length - 40, content.length - 39);
+  for (const [place, kind, damage] of [
+    ["directory", "plaintext", flipBit],
+    ["directory", "age", flipBit],
+    ["directory", "age", truncate],
+    ["bucket", "plaintext", truncate],
+    ["bucket", "age", truncate],
+  ] as const)
+    it(`keeps an intact backup until enough newer ones are intact (${place}, ${kind}, ${damage.name})`, async () => {
+      const recipients = [await identityToRecipient(await generateIdentity())];
+      const encryption: Encryption = kind === "age" ? { kind, recipients } : { kind };
+      const [folder, bucket] = [mkdtempSync(join(tmpdir(), "rotation-")), new MemoryStore()];
+      const objects =
+        place === "bucket"
+          ? bucket
+          : await openStore({ bucket: undefined, path: folder }, { access: "read" });
+      const options = { store: new StoredBackups(objects, encryption, quiet), now, keep: 3 };
+      const next = () =>
+        place === "bucket"
+          ? uploadAndRotate(new NodeFs(), blocksOf(bytes), options)
+          : saveAndRotate(new NodeFs(), blocksOf(bytes), {
+              ...options,
+              directory: folder,
+              ...(kind !== "age" && { store: undefined }),
+            });
+      try {
+        const [intact, ...damaged] = [await next(), await next(), await next()].map(({ file }) => file);
+        for (const file of damaged) {
+          if (place === "directory") writeFileSync(file, damage(readFileSync(file)));
+          else bucket.objects.set(basename(file), damage(bucket.objects.get(basename(file))!));
+        }
+        for (let i = 0; i < 2; i++) {
+          const { removed, corruptFiles } = await next();
+          assert.deepEqual([removed, corruptFiles], [[], damaged]);
+        }
+        assert.deepEqual((await next()).removed, [intact, ...damaged]);
+      } finally {
+        rmSync(folder, { recursive: true });
+      }
+    });
 
   it("orders sequence numbers numerically when they gain a digit", async () => {
     const fs = await withTwoBackups();
