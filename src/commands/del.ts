@@ -2,8 +2,10 @@
 
 import { Flags } from "@oclif/core";
 import type { DeleteResult, KeyTarget, KeyValue, MetaStoreError } from "../client/index.ts";
+import { toBytes } from "../lib/bytes.ts";
 import { UsageError } from "../lib/errors.ts";
 import { limits } from "../lib/limits.ts";
+import { maskSecret } from "../lib/text/kubernetes-secret.ts";
 import {
   CommandError,
   type Connected,
@@ -80,7 +82,10 @@ With --if-rev or --if-value, one key is deleted only if the condition holds. Oth
       description:
         "Exit with code 3 if a key does not exist or the range is empty. Existing keys are still deleted.",
     }),
-    "dry-run": Flags.boolean({ description: "Print what would be deleted, without deleting anything." }),
+    "dry-run": Flags.boolean({
+      description:
+        "Print the keys that would be deleted, without deleting them. --prev adds their values, except Kubernetes Secrets.",
+    }),
     yes: optionalYesFlag,
     message: noteFlag,
   };
@@ -125,7 +130,7 @@ With --if-rev or --if-value, one key is deleted only if the condition holds. Oth
     const isReporting = flags.prev || flags["dry-run"];
     let result: Deletion;
     if (isConditional) result = await removeIf(connected, keys[0]!, flags);
-    else if (flags["dry-run"]) result = await preview(connected, targets);
+    else if (flags["dry-run"]) result = await preview(connected, targets, !flags.prev);
     else {
       const isOperation = isRange || keys.length > 1;
       const operation =
@@ -140,12 +145,19 @@ With --if-rev or --if-value, one key is deleted only if the condition holds. Oth
         deleted: result.deleted,
         ...(result.writes && result.deleted > 1 ? { undoId: undoIdOf(result.writes) } : {}),
         ...(flags["dry-run"] ? { dryRun: true } : {}),
-        ...(isReporting ? { prevKvs: result.previous.map((kv) => toPutRecord(kv)) } : {}),
+        ...(isReporting
+          ? {
+              prevKvs: result.previous.map((kv) =>
+                toPutRecord(kv, { isKeysOnly: !flags.prev, revealsSecrets: !flags["dry-run"] }),
+              ),
+            }
+          : {}),
       });
     } else {
       await out.line(String(result.deleted));
-      if (isReporting) {
-        for (const kv of result.previous) await out.line(`${keyText(kv.key)}\t${toLine(kv.value)}`);
+      for (const { key, message } of isReporting ? result.previous : []) {
+        const value = flags["dry-run"] ? maskSecret(message.value) : message.value;
+        await out.line(flags.prev ? `${keyText(key)}\t${toLine(toBytes(value))}` : keyText(key));
       }
       const effect = flags["dry-run"] ? "would be deleted" : "deleted";
       out.remark(`${effect} · rev ${result.header.revision}`);
@@ -249,9 +261,13 @@ function partialDeleteError(error: MetaStoreError, deleted: number): ExplainedEr
   });
 }
 
-async function preview({ client }: Connected, targets: readonly KeyTarget[]): Promise<DeleteResult> {
+async function preview(
+  { client }: Connected,
+  targets: readonly KeyTarget[],
+  keysOnly: boolean,
+): Promise<DeleteResult> {
   const ranges = [];
-  for (const target of targets) ranges.push(await client.kv.range(target));
+  for (const target of targets) ranges.push(await client.kv.range(target, { keysOnly }));
   const pairs = ranges.flatMap((range) => range.kvs);
   return { header: ranges.at(-1)!.header, deleted: pairs.length, previous: pairs };
 }

@@ -178,14 +178,20 @@ function toSort(text: string): NonNullable<RangeOptions["sort"]> {
 async function printJson(out: Output, result: Result, isKeysOnly: boolean): Promise<void> {
   if (out.format === "jsonl") {
     for (const kv of result.kvs)
-      await out.json(toPutRecord(kv, { isKeysOnly, hasMore: result.more || kv !== result.kvs.at(-1) }));
+      await out.json(
+        toPutRecord(kv, {
+          revealsSecrets: true,
+          isKeysOnly,
+          hasMore: result.more || kv !== result.kvs.at(-1),
+        }),
+      );
     return;
   }
   await out.json({
     revision: result.header.revision,
     count: result.count,
     more: result.more,
-    kvs: result.kvs.map((kv) => toPutRecord(kv, { isKeysOnly })),
+    kvs: result.kvs.map((kv) => toPutRecord(kv, { revealsSecrets: true, isKeysOnly })),
   });
 }
 

@@ -32,7 +32,7 @@ export default class History extends ConnectedCommand {
 
 A put that left the value and the lease as they were is marked "unchanged", in a pipe with a further field, and in JSON with isUnchanged. log and undo ignore such puts.
 
-For a Kubernetes object, VALUE is its name, and a YAML diff follows the line of each PUT. The diff leaves out the status and masks Secrets. JSON output has the stored bytes.
+For a Kubernetes object, VALUE is its name, and a YAML diff follows the line of each PUT. The diff leaves out the status and masks Secrets. JSON output has the stored bytes, but valueHidden for a Secret, which get --rev reads.
 
 Compacted changes are read from the change log. THINNED stands for a put of a busy key, or an unchanged put, whose value the log has dropped at its size limit. If still older changes may be missing, a message on stderr says from which revision on the history is complete. With -o json, that revision is in the field compactRevision. Exits with code 3 if no change is found, and with code 8 if the change log has a gap.`;
   static override examples = [

@@ -222,7 +222,9 @@ async function print(
       revision: header.revision,
       ...toJsonField("key", key),
       lease: hexId(lease),
-      ...(isPreviousWanted ? { prev: previous === undefined ? null : toPutRecord(previous) } : {}),
+      ...(isPreviousWanted
+        ? { prev: previous === undefined ? null : toPutRecord(previous, { revealsSecrets: true }) }
+        : {}),
     });
     return;
   }

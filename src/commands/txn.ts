@@ -164,17 +164,26 @@ function toResponseRecord(response: OperationResult): JsonRecord {
   switch (response.type) {
     case "get":
       return {
-        get: { count: response.count, more: response.more, kvs: response.kvs.map((kv) => toPutRecord(kv)) },
+        get: {
+          count: response.count,
+          more: response.more,
+          kvs: response.kvs.map((kv) => toPutRecord(kv, { revealsSecrets: true })),
+        },
       };
     case "put":
-      return { put: response.previous === undefined ? {} : { prev: toPutRecord(response.previous) } };
+      return {
+        put:
+          response.previous === undefined
+            ? {}
+            : { prev: toPutRecord(response.previous, { revealsSecrets: true }) },
+      };
     case "delete":
       return {
         delete: {
           deleted: response.deleted,
           ...(response.previous.length === 0
             ? {}
-            : { prevKvs: response.previous.map((kv) => toPutRecord(kv)) }),
+            : { prevKvs: response.previous.map((kv) => toPutRecord(kv, { revealsSecrets: true })) }),
         },
       };
     case "txn":

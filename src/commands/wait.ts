@@ -58,7 +58,8 @@ Prints nothing by default. With -o json, prints the revision at which the condit
     const { kv, revision } = await waitForKey(connected, condition, timeoutMs, out, (signal) =>
       noticePrefix(this, connected, out, { name: "wait", key: args.key, parsed }, signal),
     );
-    if (out.isJson) await out.json({ revision, kvs: kv === undefined ? [] : [toPutRecord(kv)] });
+    if (out.isJson)
+      await out.json({ revision, kvs: kv === undefined ? [] : [toPutRecord(kv, { revealsSecrets: true })] });
   }
 }
 

@@ -288,7 +288,8 @@ class WatchPrinter {
     const stamps = await this.#stampsOf(events);
     for (const [index, event] of events.entries()) {
       const stamp = stamps[index] ?? {};
-      if (this.#out.isJson) await this.#out.record({ ...toEventRecord(event), ...stamp });
+      if (this.#out.isJson)
+        await this.#out.record({ ...toEventRecord(event, { revealsSecrets: true }), ...stamp });
       else await this.#eventLine(event, byText(stamp));
       await this.#onPrinted?.(event);
     }

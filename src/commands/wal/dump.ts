@@ -2,6 +2,7 @@
 
 import { Flags } from "@oclif/core";
 import { NodeFs } from "../../lib/fs/fs.ts";
+import { holdsSecret } from "../../lib/text/kubernetes-secret.ts";
 import type { DumpedEntry, WalDump } from "../../server/index.ts";
 import { BaseCommand, type Output } from "../../tools/cli/index.ts";
 import { toLine } from "../../tools/cli/output/escape.ts";
@@ -13,7 +14,7 @@ export default class WalDumpCommand extends BaseCommand {
 
 The status is "committed", "unknown", "skipped:repeated" (a second copy of a command) or "skipped:outdated" (proposed by a member that has since restarted or been removed). A member records a commit only with a later write to its log, so the last entries are usually "unknown" (in JSON, committed is null) even if they were committed and acknowledged. The state machine does not execute skipped commands. A committed command may still have failed, for example because its lease did not exist. If earlier entries are missing from the log, skips that depend on them are not detected, and a notice says so.
 
-Text output shortens values to 64 bytes. -o json and -o jsonl contain whole requests in the format of etcd's JSON gateway, with keys and values in base64. Password hashes and token signing keys are never printed, but stored values are.`;
+Text output shortens values to 64 bytes. -o json and -o jsonl contain whole requests in the format of etcd's JSON gateway, with keys and values in base64. Password hashes, token signing keys and Kubernetes Secrets are never printed, but other stored values are.`;
   static override examples = [
     "<%= config.bin %> <%= command.id %> --data-dir n1.metastore | tail",
     "<%= config.bin %> <%= command.id %> --data-dir n1.metastore | grep key=config/mode",
@@ -37,7 +38,8 @@ Text output shortens values to 64 bytes. -o json and -o jsonl contain whole requ
     const { flags } = await this.parse(WalDumpCommand);
     const out = this.outputFor(flags);
     const server = await import("../../server/index.ts");
-    const dump = await server.dumpWal(new NodeFs(), flags["data-dir"], flags["wal-dir"]);
+    const stored = await server.dumpWal(new NodeFs(), flags["data-dir"], flags["wal-dir"]);
+    const dump = { ...stored, entries: Iterator.from(stored.entries).map(withoutSecrets) };
     if (!dump.complete) {
       out.notice(
         "Earlier entries of this log were replaced by a snapshot, so some commands that the member skipped (such as duplicates) may be shown as committed.",
@@ -121,4 +123,18 @@ function fieldText(name: string, value: unknown): string {
   const text = toLine(isCut ? bytes.subarray(0, VALUE_BYTES_MAX) : bytes);
   const quoted = /^[^ "=[\]{}]+$/.test(text) ? text : `"${text.replaceAll('"', '\\"')}"`;
   return isCut ? `${quoted}...(${bytes.length} bytes)` : quoted;
+}
+
+/** Replaces each value in a request of the gateway's format that holds a Kubernetes Secret. */
+function withoutSecrets<Part>(part: Part): Part {
+  if (Array.isArray(part)) return part.map(withoutSecrets) as Part;
+  if (typeof part !== "object" || part === null) return part;
+  const fields = Object.entries(part).map(([name, value]) =>
+    name === "value" &&
+    typeof value === "string" &&
+    holdsSecret(Buffer.from(value, "base64").toString("latin1"))
+      ? ["valueHidden", true]
+      : [name, withoutSecrets(value)],
+  );
+  return Object.fromEntries(fields);
 }

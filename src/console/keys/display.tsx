@@ -4,6 +4,7 @@
 
 import type { ComponentChildren } from "preact";
 import { useMemo, useState } from "preact/hooks";
+import { holdsSecret, maskSecret } from "../../lib/text/kubernetes-secret.ts";
 import { hasObjectView, type ObjectView, viewObject } from "../../undo/index.ts";
 import { ErrorState, LoadingState } from "../components/index.ts";
 import { SharedState, useSharedState } from "../shared-state.ts";
@@ -62,7 +63,7 @@ export function KeyText({ bytes, bytesMax = 400 }: { readonly bytes: Bytes; read
 
 /** Shows a short value on one line. Its first letter decides its direction. */
 export function ValueText({ bytes }: { readonly bytes: Bytes }) {
-  return <bdi class="value-text">{marked(keySegments(bytes))}</bdi>;
+  return <bdi class="value-text">{marked(keySegments(maskSecret(bytes)))}</bdi>;
 }
 
 /** Shows an author or a note. The element keeps right-to-left text from reordering its neighbours. */
@@ -174,13 +175,13 @@ interface DiffProps {
   readonly after: Bytes;
 }
 
-/** Shows the change of the key `path`. Without a key, even Kubernetes objects are compared as they are stored. */
+/** Shows the change of the key `path`. Without a key, Kubernetes objects other than Secrets are compared as they are stored. */
 export function DiffLines({ path, ...props }: DiffProps & { readonly path: Bytes | undefined }) {
   const { before, after } = props;
-  if (path === undefined || !(hasObjectView(path, before) || hasObjectView(path, after)))
-    return <FormattedDiff {...props} />;
+  const hasView = (value: Bytes) => (path === undefined ? holdsSecret(value) : hasObjectView(path, value));
+  if (!hasView(before) && !hasView(after)) return <FormattedDiff {...props} />;
   return (
-    <WithObjectView path={path} before={before} after={after}>
+    <WithObjectView path={path ?? ""} before={before} after={after}>
       {(view) => <FormattedDiff {...props} view={view} />}
     </WithObjectView>
   );

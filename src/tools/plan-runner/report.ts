@@ -5,13 +5,14 @@ import type { MetaStoreError } from "../../client/index.ts";
 import { UNKNOWN_AUTHOR } from "../../history/index.ts";
 import { type ByteString, toBytes } from "../../lib/bytes.ts";
 import { countText, wrap } from "../../lib/text/format.ts";
+import { holdsSecret } from "../../lib/text/kubernetes-secret.ts";
 import type { Journal, Outcome } from "../../undo/index.ts";
 import { filter, isHarmful, isWrite, type Plan, type Step, viewObject } from "../../undo/index.ts";
 import { toErrorReport } from "../cli/errors/error-report.ts";
 import { CommandError, type ExitCode, type ExitWith } from "../cli/errors/exit-codes.ts";
 import { ExplainedError } from "../cli/errors/explained-error.ts";
 import { keyText, quotedKey, toJsonField, toLine } from "../cli/output/escape.ts";
-import type { JsonRecord } from "../cli/output/json-records.ts";
+import { type JsonRecord, toValueField } from "../cli/output/json-records.ts";
 import { ListPrinter } from "../cli/output/list-printer.ts";
 import type { Output } from "../cli/output/output.ts";
 import { authorsText } from "../cli/output/stamp-text.ts";
@@ -90,8 +91,8 @@ function stepRecord(step: Step): JsonRecord {
     action,
     ...toJsonField("key", toBytes(key)),
     ...kubernetesObjectOf(step),
-    ...(before !== undefined && toJsonField("prevValue", toBytes(before))),
-    ...(after !== undefined && toJsonField("value", toBytes(after))),
+    ...(before !== undefined && toValueField("prevValue", toBytes(before))),
+    ...(after !== undefined && toValueField("value", toBytes(after))),
     ...(isWrite(action) && lease !== undefined && lease !== "current" && { lease }),
     ...remarkFields(step),
   };
@@ -292,6 +293,7 @@ function excerptOffsetOf(before = "", after = ""): number {
 }
 
 function excerptOf(value: ByteString, offset: number): string {
+  if (holdsSecret(value)) return `(${value.length} bytes)`;
   const bytes = toBytes(value);
   if (value.length <= SHOWN_VALUE_CHARACTERS) return `"${toLine(bytes)}"`;
   if (!isUtf8(bytes)) return `(${value.length} bytes)`;

@@ -2,14 +2,13 @@
 
 import type { ByteString } from "../../lib/text/byte-string.ts";
 import { countText } from "../../lib/text/format.ts";
+import { HELM_RECORD_START, holdsSecret } from "../../lib/text/kubernetes-secret.ts";
 import { parseKubernetesKey } from "./key.ts";
 import { isJsonObject, type Json, UNKNOWN_FIELD } from "./message.ts";
 import { loadDecoder, mayBeObject, type StoredValue, withoutStatus } from "./object.ts";
 
 /** The fields of a Secret whose entries are masked. Tools such as kapp and OpenShift copy the data into annotations. */
 const SECRET_FIELDS = new Set(["data", "stringData", "annotations"]);
-/** Matches the JSON of a Secret's manifest within an annotation of another object. */
-const QUOTED_SECRET = /"kind\\*": ?\\*"Secret\\*"/;
 
 export interface ObjectView {
   /** The YAML of each version, or "" if the key is absent. A value that cannot be read is a comment that says why. */
@@ -19,8 +18,9 @@ export interface ObjectView {
   readonly note?: string;
 }
 
-/** Returns whether a value is shown as an object. A manifest that another program keeps under its own key is ordinary JSON. */
+/** Returns whether a value is shown as an object. A manifest that another program keeps under its own key is ordinary JSON, unless it holds a Secret. */
 export function hasObjectView(key: string, value = ""): boolean {
+  if (holdsSecret(value)) return true;
   if (!value.startsWith("{")) return mayBeObject(value);
   return parseKubernetesKey(key, value) !== undefined && mayBeObject(value) && value.includes('"metadata":{');
 }
@@ -36,7 +36,8 @@ export async function viewObject(
   const [old, now] = [before, after].map((value) =>
     value === undefined ? undefined : decoder.decode(value as ByteString),
   );
-  if ([old, now].every((stored) => stored === undefined || stored.kind === "foreign")) return undefined;
+  const isForeign = [old, now].every((stored) => stored === undefined || stored.kind === "foreign");
+  if (isForeign && !holdsSecret(before) && !holdsSecret(after)) return undefined;
   const { toYaml } = await import("../../lib/text/yaml.ts");
   const textOf = (stored: StoredValue | undefined, value = "", earlier?: StoredValue): string => {
     if (stored === undefined) return "";
@@ -45,17 +46,18 @@ export async function viewObject(
         masked(withoutStatus(stored.object), earlier?.kind === "object" ? earlier.object : undefined, false),
       );
     const isChanged = earlier?.kind === stored.kind && before !== after;
-    return `# ${problemOf(stored)} ${placeholder(countText(value.length, "byte"), isChanged)}\n`;
+    return `# ${problemOf(stored, value)} ${placeholder(countText(value.length, "byte"), isChanged)}\n`;
   };
   const view = { before: textOf(old, before), after: textOf(now, after, old) };
   const isHidden = view.before === view.after && before !== after;
   return isHidden ? { ...view, note: "Only the status or managed metadata differs." } : view;
 }
 
-function problemOf(stored: Exclude<StoredValue, { kind: "object" }>): string {
+function problemOf(stored: Exclude<StoredValue, { kind: "object" }>, value: string): string {
   if (stored.kind === "encrypted")
     return `encrypted with the ${stored.provider} key ${JSON.stringify(stored.keyName)}`;
-  return stored.kind === "damaged" ? `damaged: ${stored.reason}` : "not a Kubernetes object";
+  if (stored.kind === "damaged") return `damaged: ${stored.reason}`;
+  return holdsSecret(value) ? "hidden, because it holds a Secret" : "not a Kubernetes object";
 }
 
 /** Marks a change with a word, because a hash would let a reader test guesses of a password. */
@@ -72,17 +74,16 @@ function masked(json: Json | undefined, earlier: Json | undefined, isInSecret: b
     return json.map(
       (item, index) => masked(item, Array.isArray(earlier) ? earlier[index] : undefined, isInSecret) ?? null,
     );
+  if (typeof json === "string" && holdsSecret(json)) return hidden(json, earlier);
   if (!isJsonObject(json)) return json;
-  const isSecret = isInSecret || json.kind === "Secret";
+  const isHelmRecord =
+    isJsonObject(json.metadata) && String(json.metadata.name).startsWith(HELM_RECORD_START);
+  const isSecret = isInSecret || isHelmRecord || json.kind === "Secret";
   return mapFields(json, earlier, (value, old, name) => {
     if (name.startsWith(UNKNOWN_FIELD) && Array.isArray(value))
       return placeholder(unknownText(value), differs(value, old));
     if (isSecret && SECRET_FIELDS.has(name))
       return isJsonObject(value) ? mapFields(value, old, hidden) : hidden(value, old);
-    if (name === "annotations" && isJsonObject(value))
-      return mapFields(value, old, (text, oldText) =>
-        QUOTED_SECRET.test(JSON.stringify(text)) ? hidden(text, oldText) : text,
-      );
     return masked(value, old, isSecret);
   });
 }

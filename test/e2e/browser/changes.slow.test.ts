@@ -8,6 +8,7 @@ import type { KeyChangeList } from "../../../src/lib/api/rest-types.ts";
 import { toBytes } from "../../../src/lib/bytes.ts";
 import type { TestCluster } from "../../../src/testing/index.ts";
 import { storedData } from "../../support/kubernetes-protobuf.ts";
+import { assertNoPassword, secretsWith } from "../../support/kubernetes-secrets.ts";
 import { op, prefix, startCluster } from "./built-package.ts";
 import { assertAccessibleInBothThemes, drawnText, rightToLeft, useChromium } from "./chromium.ts";
 
@@ -636,5 +637,17 @@ describe("The web console's changes view", function () {
     await button("YAML").waitFor();
     await assertMasked("main", "password: (hidden)");
     assert.equal(await button("Copy the value").count(), 0);
+  });
+
+  it("masks a Kubernetes Secret in the history in every encoding and under any key", async () => {
+    for (const password of ["hunter1", "hunter2"])
+      for (const [key, value] of secretsWith(password)) await root.kv.put(key, toBytes(value));
+    await open("changes", "root");
+    for (const [key] of secretsWith("hunter2")) {
+      await page.goto(new URL(`keys?key=${key}&tab=history`, page.url()).href);
+      await page.locator(".history .diff").waitFor();
+      assertNoPassword(await page.locator(".history").innerText());
+      assert.match(await page.locator(".history").innerText(), /hidden|Only the status or managed metadata/);
+    }
   });
 });

@@ -326,7 +326,8 @@ describe("CLI commands against a single server", function () {
     for (const key of ["d1", "d2", "d3"]) await client.kv.put(key, "x");
     assert.equal(await text(["del", "d1", "d3", "--prev"]), "2\nd1\tx\nd3\tx\n");
     assert.equal((await client.get("d2"))?.string(), "x");
-    assert.equal(await text(["del", "d", "--prefix", "--dry-run"]), "1\nd2\tx\n");
+    assert.equal(await text(["del", "d", "--prefix", "--dry-run"]), "1\nd2\n");
+    assert.equal(await text(["del", "d", "--prefix", "--dry-run", "--prev"]), "1\nd2\tx\n");
     assert.equal((await run(["del", "", "--prefix"])).exitCode, 2);
     assert.equal((await client.get("d2"))?.string(), "x");
   });

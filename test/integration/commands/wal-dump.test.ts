@@ -1,6 +1,8 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { connect } from "../../../src/client/index.ts";
+import { toBytes } from "../../../src/lib/bytes.ts";
+import { assertNoPassword, secretsWith } from "../../support/kubernetes-secrets.ts";
 import { buildCli } from "../support/cli-build.ts";
 import { cleanUp, metastore, startTestServer, temporaryFolder } from "../support/cli-process.ts";
 
@@ -9,10 +11,11 @@ describe("metastore wal dump", function () {
   before(buildCli);
   after(cleanUp);
 
-  it("prints the same entries as text, JSON and JSON lines", async () => {
+  it("prints the same entries as text, JSON and JSON lines, without Kubernetes Secrets", async () => {
     const server = await startTestServer();
     const client = connect({ endpoints: server.endpoint, author: "ada@laptop" });
     await client.kv.put("/greeting", "hello world", { note: "a\x1bb" });
+    for (const [key, value] of secretsWith("hunter")) await client.kv.put(key, toBytes(value));
     await client.destroy();
     await server.stop();
     const dump = async (...flags: string[]): Promise<string> => {
@@ -31,6 +34,7 @@ describe("metastore wal dump", function () {
       text,
       /^\d+\t\d+\t(committed|unknown)\tput\tkey=\/greeting value="hello world" author=127\.0\.0\.1 unverifiedName=ada@laptop note=a\\x1bb$/m,
     );
+    assertNoPassword(text + json);
     const entries = lines.split("\n").map((line) => JSON.parse(line));
     assert.deepEqual(JSON.parse(json).entries, entries);
     assert.equal(entries.length, text.split("\n").length);

@@ -2,6 +2,7 @@
 
 import { isUtf8 } from "node:buffer";
 import { isDeepStrictEqual } from "node:util";
+import { holdsSecret } from "../../../lib/text/kubernetes-secret.ts";
 import { escapeControls } from "../output/escape.ts";
 
 /** Maximum number of characters that are shown of a value. */
@@ -27,10 +28,11 @@ export function isJson(value: Buffer): boolean {
 
 /**
  * Returns one escaped line for each field that differs, such as `routes[50].timeoutMs: 3 -> 3000`. Returns undefined unless both
- * values are JSON objects, or both are arrays, that differ in a field.
+ * values are JSON objects, or both are arrays, that differ in a field and hold no Kubernetes Secret.
  */
 export function changedFields(before: Buffer, after: Buffer): string[] | undefined {
   if (!isJson(before) || !isJson(after)) return undefined;
+  if ([before, after].some((value) => holdsSecret(value.toString("latin1")))) return undefined;
   try {
     const lines = fieldLines("", treeOf(before), treeOf(after));
     return lines?.length ? lines.map((line) => escapeControls(line.replace(/^\./, ""))) : undefined;

@@ -4,6 +4,7 @@ import { isUtf8 } from "node:buffer";
 import { Chalk } from "chalk";
 import { structuredPatch } from "diff";
 import { indentJson } from "../../../lib/text/indent-json.ts";
+import { holdsSecret } from "../../../lib/text/kubernetes-secret.ts";
 import type { ObjectView } from "../../../undo/index.ts";
 import { escapeControls, keyText } from "../output/escape.ts";
 import { isJson } from "./changed-fields.ts";
@@ -34,7 +35,8 @@ export interface ValueChange {
 
 /**
  * Returns the unified diff of a change, or "" if the values are equal. Control characters are escaped, so print
- * the result with `Output.bytes`, which keeps the colours. Binary values are described by their sizes. JSON is
+ * the result with `Output.bytes`, which keeps the colours. Binary values, and Kubernetes Secrets
+ * without a view, are described by their sizes. JSON is
  * compared with one field on each line, unless only its formatting differs.
  *
  * Most values do not end with a newline, so a missing final newline is marked only if the other value has one.
@@ -60,10 +62,13 @@ export function unifiedDiff(change: ValueChange, options: { readonly isColored: 
 
 function bodyLines(before: Buffer | undefined, after: Buffer | undefined): string[] {
   const values = [before, after];
-  if (values.some((value) => value !== undefined && (!isUtf8(value) || value.includes(0)))) {
-    const [from, to] = values.map((value) => (value === undefined ? "absent" : `${value.length} bytes`));
-    return [`Binary values differ (${from} -> ${to})`];
-  }
+  const sizes = values
+    .map((value) => (value === undefined ? "absent" : `${value.length} bytes`))
+    .join(" -> ");
+  if (values.some((value) => holdsSecret(value?.toString("latin1"))))
+    return [`Hidden Secrets differ (${sizes})`];
+  if (values.some((value) => value !== undefined && (!isUtf8(value) || value.includes(0))))
+    return [`Binary values differ (${sizes})`];
   const [from = "", to = ""] = comparedTexts(values);
   return hunkLines(from, to);
 }

@@ -40,7 +40,10 @@ export const jsonLines: Format = {
   closing: "\n",
   recordsLeases: true,
   write: (kv, { point, isLast }) =>
-    toJson({ ...toPutRecord(kv, { hasMore: !isLast }), source: toSourceToken(point, kv) }),
+    toJson({
+      ...toPutRecord(kv, { revealsSecrets: true, hasMore: !isLast }),
+      source: toSourceToken(point, kv),
+    }),
   read: readRecords,
 };
 

@@ -2,6 +2,8 @@
 
 import type { KeyValue } from "../../../client/index.ts";
 import { toJsonStamp } from "../../../lib/api/stamp.ts";
+import { toBytes } from "../../../lib/bytes.ts";
+import { maskSecret } from "../../../lib/text/kubernetes-secret.ts";
 import { hexId } from "../../cli/index.ts";
 import { byText } from "../../cli/output/stamp-text.ts";
 import { isJson } from "../../cli/terminal/changed-fields.ts";
@@ -106,13 +108,14 @@ function versionPane({ change, before }: Version, chosen: Format | undefined, wi
     summary: `${verb} at rev ${formatCount(change.revision)}${time}`,
     author: byText(toJsonStamp(change.stamp)),
   };
-  const formats = value === undefined ? [] : formatsOf(value);
+  const shown = change.type === "put" ? toBytes(maskSecret(change.kv.message.value)) : undefined;
+  const formats = shown === undefined ? [] : formatsOf(shown);
   if (before === "compacted") {
     const summary = `${head.summary} · the previous value was compacted`;
-    return { ...head, summary, ...formatted(value ?? Buffer.alloc(0), formats, chosen, width) };
+    return { ...head, summary, ...formatted(shown ?? Buffer.alloc(0), formats, chosen, width) };
   }
-  if (value !== undefined && formats.includes(chosen!)) {
-    return { ...head, ...formatted(value, ["diff", ...formats], chosen, width) };
+  if (shown !== undefined && formats.includes(chosen!)) {
+    return { ...head, ...formatted(shown, ["diff", ...formats], chosen, width) };
   }
   return { ...head, body: diffDocument(before, value, width), formats: ["diff", ...formats], format: "diff" };
 }
