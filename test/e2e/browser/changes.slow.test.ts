@@ -643,6 +643,7 @@ describe("The web console's changes view", function () {
     for (const password of ["hunter1", "hunter2"])
       for (const [key, value] of secretsWith(password)) await root.kv.put(key, toBytes(value));
     await open("changes", "root");
+    await page.getByRole("article").first().waitFor();
     for (const [key] of secretsWith("hunter2")) {
       await page.goto(new URL(`keys?key=${key}&tab=history`, page.url()).href);
       await page.locator(".history .diff").waitFor();

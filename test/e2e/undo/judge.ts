@@ -137,11 +137,26 @@ export function judgeReport(report: Report, exitCode: number | null, evidence: E
   const isOpen = report.pending + report.unknown > 0;
   if (isOpen !== (report.plan !== undefined)) problems.push("the plan is kept if and only if keys remain");
   const skipped = report.conflicts + (evidence.command === "import" ? 0 : report.leased);
-  const codes = [skipped > 0 || isOpen ? 6 : 0, ...(isInterrupted ? [130] : [])];
+  const codes = [
+    ...(skipped > 0 || isOpen ? [6] : codesForLeases(report, evidence)),
+    ...(isInterrupted ? [130] : []),
+  ];
   if (!codes.includes(exitCode!)) problems.push(`the exit code is ${exitCode}, not ${codes.join(" or ")}`);
   if (report.pending > 0 && !isInterrupted && !mayBeCarriedOut(report, evidence))
     problems.push("the command stopped without a reason");
   return problems;
+}
+
+/** Returns the possible exit codes without a conflict. An import fails if it has skipped a key with a lease and another value. */
+function codesForLeases({ changes }: Report, evidence: Evidence): number[] {
+  const differences = changes
+    .filter(({ action }) => action === "leased")
+    .map(({ key }) => {
+      const wanted = evidence.goalOf(key)?.wanted;
+      return statesInPlan(key, evidence).map((now) => Boolean(wanted && now && wanted.value !== now.value));
+    });
+  if (differences.some((states) => !states.includes(false))) return [6];
+  return differences.flat().includes(true) ? [0, 6] : [0];
 }
 
 /**

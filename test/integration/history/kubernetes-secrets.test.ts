@@ -47,7 +47,7 @@ describe("The CLI with Kubernetes' Secrets", function () {
         "blame /",
         ...good.map(([key]) => `history ${key}`),
         `undo / --all --rev ${goodRevision + 1}.. --dry-run`,
-        `rollback / --rev ${goodRevision} --dry-run`,
+        `rollback / --prefix --rev ${goodRevision} --dry-run`,
         `import ${join(folder, "good.json")} --dry-run`,
         "del / --prefix --dry-run",
         "del / --prefix --dry-run --prev",
