@@ -5,10 +5,11 @@
 
 import { commonFolderOf, gapText, THINNED_TEXT } from "../history/index.ts";
 import type { Gap, Span } from "../lib/api/change-query.ts";
+import type { JsonStamp } from "../lib/api/stamp.ts";
 import type { ByteString } from "../lib/text/byte-string.ts";
 import { countText } from "../lib/text/format.ts";
 import type { BusyRun } from "./change-sets/busy-runs.ts";
-import type { ChangeSet } from "./change-sets/change-set.ts";
+import { type ChangeSet, PAUSE_MS_MAX } from "./change-sets/change-set.ts";
 import { EARLIER_MINUTES, type EarlierDeletions } from "./change-sets/select-deletion.ts";
 import { hullOf } from "./change-sets/undone.ts";
 import { type Command, commandFor } from "./command.ts";
@@ -73,7 +74,7 @@ export type Caveat =
   | Kind<"neighbours", "incomplete", { sets: readonly ChangeSet[] }>
   | Kind<"busyKeys", "incomplete", { writes: readonly BusyWrites[] }>
   /** What the author of a chosen set has also written at its time, and no list shows. */
-  | Kind<"nearbyBusyKeys", "note", Keys>
+  | Kind<"nearbyBusyKeys", "note", Keys & { stamp: JsonStamp }>
   | Kind<"leasedKeys", "note", Keys>
   | Kind<"kubernetesKeys", "note", Keys>
   | Kind<"releasedKeys", "note", KeyRevisions>
@@ -140,7 +141,9 @@ export function caveatText(caveat: Caveat): CaveatText {
       return {
         sentence: "Not included: busy keys that the same author rewrote at that time.",
         keys: caveat.keys.slice(0, NAMED_MAX),
-        advice: [{ text: "If their values are wrong too, undo that period with --all, --by and --since." }],
+        advice: [
+          { text: "If their values are wrong too", command: commandForBusyKeys(caveat.keys, caveat.stamp) },
+        ],
         consoleAdvice: [
           'If their values are wrong too, limit the list to that period and choose them under "Busy keys".',
         ],
@@ -172,10 +175,15 @@ export function caveatText(caveat: Caveat): CaveatText {
         advice: [{ text: "To delete those afterwards", command: commandForChanges(caveat.revisions, false) }],
       };
     case "rewritten":
-      return keysText(
-        caveat.keys,
-        (keys) => `Nothing to do for ${keys} that running programs have written again.`,
-      );
+      return {
+        ...keysText(caveat.keys, (keys) => `Left ${keys} that running programs have written again.`),
+        advice: [
+          { text: "That is right for a heartbeat. A counter that has started again needs --overwrite." },
+        ],
+        consoleAdvice: [
+          "That is right for a heartbeat. Restore a counter that has started again from its history.",
+        ],
+      };
     case "earlierDeletions":
       return earlierDeletionsText(caveat);
     case "periodEdge":
@@ -240,6 +248,20 @@ function commandForChanges(revisions: ReadonlyMap<ByteString, number>, isDeletio
   if (keys.length <= NAMED_MAX) return commandFor({ match: keys }, "undo", ordered.join());
   const span = hullOf(ordered.map((revision) => ({ from: revision, to: revision })));
   return commandFor({ prefixes: [keys.reduce(commonFolderOf)], isDeletionsOnly }, "undo", rangeText(span));
+}
+
+/** Returns the undo of what an author has written to some keys since a set began. The first of those writes can precede the set. */
+function commandForBusyKeys(
+  keys: readonly ByteString[],
+  { author = "", unverifiedName, time }: JsonStamp,
+): Command {
+  const filter = keys.length <= NAMED_MAX ? { match: keys } : { prefixes: [keys.reduce(commonFolderOf)] };
+  const since = time === undefined ? [] : ["--since", secondText(Date.parse(time) - PAUSE_MS_MAX)];
+  return commandFor(filter, "undo", "--all", "--by", unverifiedName ?? author, ...since);
+}
+
+function secondText(timeMs: number): string {
+  return new Date(timeMs).toISOString().replace(/\.\d+/, "");
 }
 
 function earlierDeletionsText(deletions: EarlierDeletions): CaveatText {

@@ -48,7 +48,10 @@ export function decide(evidence: Evidence, { lists, overwrites = false }: Gather
       (step.wanted?.isThinned && isUnwantedRoutine(step.key))
     )
       continue;
-    if (isLeftToOwner(past, step, evidence.leases) && !isSingledOut(step.key)) {
+    if (
+      isLeftToOwner(past, step, evidence.leases, evidence.busyBefore.has(step.key)) &&
+      !isSingledOut(step.key)
+    ) {
       if (current !== undefined) ownersKeys.push(step.key);
       step = { key: step.key, action: "unchanged", wanted: current, current, authors: [] };
     }

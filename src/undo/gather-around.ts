@@ -1,6 +1,6 @@
 /** The reads of `gather` for what a plan leaves out, although it may belong to the same work. */
 
-import { isSameState, type UndoStore } from "../history/index.ts";
+import { type Change, isSameState, type UndoStore } from "../history/index.ts";
 import type { Gap } from "../lib/api/change-query.ts";
 import { type ByteString, compare } from "../lib/text/byte-string.ts";
 import type { Caveat } from "./caveats.ts";
@@ -29,14 +29,18 @@ export async function readAround(
   ends: readonly PartEnds[],
 ): Promise<Around> {
   const left = new LeftInSpan();
+  const isSelected = (change: Change) => partOf(selected, change) !== undefined;
   const found: ChangeSet[] = [];
   let precedingGap: Gap | undefined;
   for (const each of ends) {
     const { sets, gap } = await findNeighbours(store, each.part, each.first, each.last);
     found.push(...sets);
     precedingGap ??= gap;
-    if (isAuthorsSet(each) && !each.fillsSpan)
-      await left.read(store, each.part, each, (change) => partOf(selected, change) !== undefined);
+    if (!isAuthorsSet(each)) continue;
+    const { operation, time } = each.first.stamp;
+    if (!each.fillsSpan) await left.read(store, each.part, each, isSelected);
+    if (operation === undefined && time !== undefined)
+      await left.readEdges(store, each.part, each, isSelected);
   }
   const isChosen = ({ from, to, stamp }: ChangeSet) =>
     ends.some(
@@ -76,8 +80,12 @@ export async function readLeftKeys(
   if (writes.length > 0) caveats.push({ kind: "busyKeys", effect: "incomplete", writes });
   if (left.releasedKeys.size > 0)
     caveats.push({ kind: "releasedKeys", effect: "note", revisions: left.releasedKeys });
+  const [stamp] = ends
+    .toSorted((one, other) => one.first.revision - other.first.revision)
+    .map(({ first }) => first.stamp);
+  if (nearby.size > 0 && stamp !== undefined)
+    caveats.push({ kind: "nearbyBusyKeys", effect: "note", keys: [...nearby].sort(compare), stamp });
   for (const [kind, keys] of [
-    ["nearbyBusyKeys", nearby],
     ["leasedKeys", leased],
     ["kubernetesKeys", left.kubernetesKeys],
   ] as const)

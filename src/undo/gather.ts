@@ -3,10 +3,12 @@
 import {
   type Change,
   coverOf,
+  isRoutine,
   isSameState,
   isUnchanged,
   limitedTo,
   Missing,
+  ROUTINE_OVERWRITES,
   readChanges,
   type UndoStore,
   type Version,
@@ -43,6 +45,8 @@ export interface Evidence extends Pick<ChosenChanges, "spans"> {
   readonly leases: Leases;
   /** The sets of others that were in progress when the chosen entry began, by the tags of their origins. */
   readonly olderSets: ReadonlyMap<string, Span | undefined>;
+  /** The keys that were busy before the chosen changes, if only their earlier changes show that. */
+  readonly busyBefore: ReadonlySet<ByteString>;
   readonly objects: ObjectIntents;
   readonly selectedSpan: Span | undefined;
   readonly caveats: readonly Caveat[];
@@ -82,6 +86,7 @@ export async function gather(
     keys,
     leases: present.leases,
     olderSets: await readOlderSets(store, entry, keys(), others.stamps),
+    busyBefore: await readBusyBefore(store, selected, keys()),
     objects: await chosen.objects.readIntents(selected.parts, options),
     spans: chosen.spans,
     selectedSpan: chosen.ends.length > 0 ? hullOf(chosen.ends.map(spanOf)) : undefined,
@@ -200,6 +205,39 @@ async function readOlderSets(
       sets.set(originTag, await findSetInProgress(store, entry.part, entry.first, stamp));
   }
   return sets;
+}
+
+/** On etcd, a change does not have the streak of the version that it replaced. That matters only if the key was written again. */
+async function readBusyBefore(
+  store: UndoStore,
+  { point, parts }: Selected,
+  keys: ReturnType<Evidence["keys"]>,
+): Promise<Set<ByteString>> {
+  const busy = new Set<ByteString>();
+  if (point.timelineId) return busy;
+  const revisions = new Map<ByteString, number>();
+  for (const { past, current } of keys) {
+    const { before } = past.first;
+    const isRewritten =
+      current !== undefined && !isSameState(current, past.result) && !isSameState(current, before);
+    if (isRewritten && before !== undefined && before.version > ROUTINE_OVERWRITES)
+      revisions.set(past.key, before.modRevision);
+  }
+  if (revisions.size === 0) return busy;
+  const cover = limitedTo(
+    coverOf(Array.from(revisions.keys(), (key) => ({ key }))),
+    parts[0].query.keys.ranges,
+  );
+  const span = hullOf(Array.from(revisions.values(), (revision) => ({ from: revision, to: revision })));
+  // Without that history, the key is a conflict.
+  for await (const { changes } of readChanges(
+    store,
+    { keys: cover, ...span, keysOnly: true, skipsRoutine: true },
+    new Missing(),
+  ))
+    for (const change of changes)
+      if (change.revision === revisions.get(change.key) && isRoutine(change)) busy.add(change.key);
+  return busy;
 }
 
 async function readEarlierDeletions(store: UndoStore, { parts }: Selected): Promise<Caveat[]> {

@@ -21,16 +21,18 @@ import {
   isSameAuthor,
   isUnlabelled,
   originOf,
+  PAUSE_MS_MAX,
 } from "./change-set.ts";
 import { ChangeSetGrouper } from "./change-set-grouper.ts";
-import { listDetail } from "./entry.ts";
-import type { Selection } from "./selection.ts";
+import { listDetail, originFilterOf } from "./entry.ts";
+import { periodAround } from "./neighbours.ts";
+import { type Selection, testOf } from "./selection.ts";
 
 export class LeftInSpan {
   /** The sets with another note or operation. */
   readonly sets: ChangeSet[] = [];
   readonly busyKeys = new Set<ByteString>();
-  /** The registrations that the author has written before the set and deleted during it, each with the revision of its last deletion. */
+  /** The registrations that the author has written before the set and deleted at its time, each with the revision of its last deletion. */
   readonly releasedKeys = new Map<ByteString, number>();
   /** The other leased keys that the author has put, released or revoked. */
   readonly leasedKeys = new Set<ByteString>();
@@ -65,6 +67,26 @@ export class LeftInSpan {
     }
     others.endRevision();
     this.sets.push(...others.remaining(false));
+  }
+
+  /** Reads the releases within a pause of a guessed set. They do not extend its span, but a cleanup can begin or end with them. */
+  async readEdges(
+    store: HistoryStore,
+    { query: { keys }, point }: Selection,
+    { first, last }: { readonly first: Change; readonly last: Change },
+    isChosen: (change: Change) => boolean,
+  ): Promise<void> {
+    const period = await periodAround(store, first, last, point.revision, PAUSE_MS_MAX);
+    const query = { keys, ...period, ...originFilterOf(first.stamp), ...listDetail, only: "delete" as const };
+    for (const edge of [{ from: last.revision + 1 }, { to: first.revision - 1 }]) {
+      for await (const { changes } of readChanges(store, { ...query, ...edge }, new Missing())) {
+        for (const change of changes.filter(testOf(query))) {
+          const isRelease = isLeaseTraffic(change) && change.streak !== deletionCauses.leaseEnd;
+          if (!isRelease || isNamedAfterLease(change.key, change.before) || isChosen(change)) continue;
+          if (originOf(change.stamp) === originOf(first.stamp)) this.#addNoise(change, first.revision);
+        }
+      }
+    }
   }
 
   /** Returns false for a change that a list can show. */

@@ -174,7 +174,7 @@ export async function findSetInProgress(
   return span;
 }
 
-async function periodAround(
+export async function periodAround(
   store: HistoryStore,
   { stamp }: Change,
   last: Change,

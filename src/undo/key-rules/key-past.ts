@@ -93,12 +93,15 @@ export class KeyPast {
     return this.#effect.editsObject === true;
   }
 
-  /** Returns whether the key is a heartbeat or a registration, and the author that kept it up has written it again. */
-  isRewrittenByOwner(): boolean {
+  /**
+   * Returns whether the key is a heartbeat or a registration, and the author that kept it up has written it again.
+   * @param wasBusy - True if the key is known to have been busy, although its events do not show that.
+   */
+  isRewrittenByOwner(wasBusy: boolean): boolean {
     const { before, owner } = this.first;
     const last = this.#others.at(-1)?.event;
     if (before === undefined || last === undefined || last.author !== owner?.author) return false;
-    return hasLease(before) || owner?.isRoutine === true || last.isRoutine === true;
+    return hasLease(before) || wasBusy || owner?.isRoutine === true || last.isRoutine === true;
   }
 
   /** Returns the authors of the changes that have led from the last chosen change to a state, and that were not undone. */

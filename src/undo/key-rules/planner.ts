@@ -94,12 +94,13 @@ export function isLeftToOwner(
   past: KeyPast,
   { key, action, wanted, current }: UndoStep,
   leases: Leases,
+  wasBusy: boolean,
 ): boolean {
   if (action !== "conflict" && action !== "leased") return false;
   const hasLostHolder = wanted !== undefined && hasLease(wanted) && !leases.isAlive(wanted.lease);
   if (hasLostHolder && isNamedAfterLease(key, wanted)) return true;
   if (current === undefined || isSameState(current, past.result)) return false;
-  return past.isRewrittenByOwner() || (hasLostHolder && hasLease(current));
+  return past.isRewrittenByOwner(wasBusy) || (hasLostHolder && hasLease(current));
 }
 
 /** Returns the action that gives a key its wanted state, regardless of later changes. */

@@ -68,6 +68,22 @@ describe("an entry of the list", () => {
       assert.deepEqual(Object.keys(store.state()), ["a", "b", "c"]);
     });
 
+    it("names those of their own author at its ends, apart from a lock", async () => {
+      const store = storeWith(
+        "0 app a@a1 b c@a1 d@a1 l/a1@a1",
+        "60 app -a",
+        "60 app -b",
+        "61 app -c",
+        "61 app -l/a1",
+      );
+      const { keys, caveats } = await undoNewest(store.write("90 app -d"));
+      const [released] = ofKind(caveats, "releasedKeys");
+      assert.deepEqual([keys, [...released!.revisions.keys()].sort()], [["b"], ["a", "c"]]);
+      const [, , ids] = caveatText(released!).advice![0]!.command!;
+      await store.undo(ids as string);
+      assert.deepEqual(Object.keys(store.state()), ["a", "b", "c"]);
+    });
+
     it("has a range that their own author has deleted", async () => {
       const store = causedBy("range", storeWith("0 app a@a1", "60 app -a"));
       await undoNewest(store);
@@ -243,6 +259,13 @@ describe("the undo of a wipe", () => {
       [isComplete, ofKind(caveats, "rewritten")[0]?.keys, store.state()],
       [true, ["beat", "leader", "reg"], { config: "good", reg: "two", leader: "y", beat: "new" }],
     );
+  });
+
+  it("is complete on etcd too, where a deletion lacks the streak of what it has deleted", async () => {
+    const store = etcdWith(...repeated(12, 0, 1, "app beat"), "20 ann -beat", "21 app beat");
+    for (const change of store.changes)
+      Object.assign(change, { beforeStamp: undefined, beforeStreak: undefined });
+    assert.equal((await store.undo("13")).isComplete, true);
   });
 
   for (const write of ["app config=default", "bob beat=repaired"])
