@@ -4528,7 +4528,7 @@ export interface AuthUser {
    * It is set when the user is created, and raised when the password changes or authentication is disabled.
    */
   readonly since: number;
-  /** The store's revision at which each role was granted, or 0 if that was before cluster version 8. Empty if all are 0. */
+  /** The store's revision at which each role was granted, or 0 if that was before cluster version 9. Empty if all are 0. */
   readonly grantRevisions: readonly number[];
 }
 
@@ -4571,7 +4571,7 @@ export interface AuthRole {
   readonly permissions: readonly Permission[];
   /**
    * For each permission, the store's revision since which the role may read its range. It is 0 if that was before cluster
-   * version 8, and for a permission that only allows writes. Empty if all are 0.
+   * version 9, and for a permission that only allows writes. Empty if all are 0.
    */
   readonly grantRevisions: readonly number[];
 }

@@ -28,13 +28,13 @@ export const clusterVersionOperations = 7;
 export const clusterVersionUnchangedPuts = 8;
 
 /** The first cluster version in which a grant of a role or a permission records its revision. */
-export const clusterVersionGrantRevisions = 8;
+export const clusterVersionGrantRevisions = 9;
 
 /** The first cluster version whose log may revoke a token. */
 export const clusterVersionTokenRevocation = 9;
 
 /** The first cluster version in which every member also erases forgotten values from its WAL, snapshots and database. */
-export const clusterVersionErasure = 8;
+export const clusterVersionErasure = 9;
 
 /** The newest cluster version that this build supports. */
 export const clusterVersionKnown = clusterVersionBaseline + clusterVersions.length - 1;

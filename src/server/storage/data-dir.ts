@@ -19,7 +19,7 @@ import { holdsForeignFiles, type MemberPaths, pathsIn, setAsidePathOf } from "./
 import { recoveryHint } from "./recovery-hint.ts";
 import { removeTempSnapshots } from "./snapshot/index.ts";
 
-const FIRST_FORMAT = 9;
+const FIRST_FORMAT = 10;
 
 /**
  * Returns the format of a data directory whose cluster has this version. A later version has a later format, so that a release
