@@ -77,7 +77,10 @@ describe("Member identity check at startup", function () {
     }
   }
 
-  const logOf = ({ name }: Host): string => readFileSync(join(folder, name, "server.log"), "utf8");
+  function logOf({ name }: Host): string {
+    const path = join(folder, name, "server.log");
+    return existsSync(path) ? readFileSync(path, "utf8") : "";
+  }
 
   /** Waits until the members serve and have published their names to the cluster. */
   async function ready(...started: readonly Host[]): Promise<void> {
