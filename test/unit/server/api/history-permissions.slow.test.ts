@@ -124,7 +124,8 @@ for (const place of ["the store", "the change log"]) {
         assert.deepEqual(
           sets.map(({ from, to, counts, commonPrefix }: Json) => [from, to, counts, commonPrefix.key]),
           [
-            [4, 6, { created: 1, changed: 1, deleted: 2 }, "m/"],
+            [6, 6, { created: 0, changed: 0, deleted: 2 }, "m/"],
+            [4, 4, { created: 1, changed: 1, deleted: 0 }, "m/"],
             [2, 2, { created: 1, changed: 0, deleted: 0 }, "m/"],
           ],
         );
