@@ -209,6 +209,8 @@ export function gapsIn(caveats: readonly Caveat[]): Gap[] {
 
 function unreadText(gap: Gap, isChosen: boolean): CaveatText {
   if (gap.thinned) return { sentence: `The changes ${gapText(gap)} ${THINNED_TEXT}.` };
+  if (gap.isBeforeGrant)
+    return { sentence: `Not examined: the changes ${gapText(gap)}, which need root or an earlier grant.` };
   return {
     sentence: isChosen
       ? `Not examined: the changes ${gapText(gap)}, which can no longer be read.`

@@ -106,6 +106,10 @@ function SearchEnd({
   if (start === undefined)
     return since ? <>Searched back to {at(since)}.</> : <>Searched the whole history.</>;
   const startTime = start.toTimeMs > 0 ? new Date(start.toTimeMs).toISOString() : undefined;
+  if (start.isBeforeGrant)
+    return (
+      <>The changes up to {at(startTime, start.to)} are left out for the keys that you were given later.</>
+    );
   return (
     <>
       The readable history starts at {at(startTime, start.to + 1)}. Older changes are no longer kept.

@@ -75,13 +75,14 @@ function Changes(props: KeyHistoryProps) {
   if (data === undefined) return error ? <ErrorState error={error} onRetry={reload} /> : <LoadingState />;
   const { history, first } = data;
   const { changes, next, compactRevision, gaps, excluded } = history;
+  const reason = history.isBeforeGrant ? "need root or an earlier grant" : "are no longer kept";
   const isComplete = next === undefined && gaps === undefined && excluded === undefined;
   if (changes.length === 0 && isComplete && pages.length === 0 && place.revision === undefined) {
     return (
       <EmptyState title="No history" icon="clock">
         {compactRevision === undefined
           ? "This key has never been written."
-          : `This key has not been written since revision ${compactRevision}. Older changes are no longer kept.`}
+          : `This key has not been written since revision ${compactRevision}. Older changes ${reason}.`}
       </EmptyState>
     );
   }
@@ -105,7 +106,9 @@ function Changes(props: KeyHistoryProps) {
         </ol>
         {next !== undefined && <Button onClick={() => setPages([...pages, next])}>Older changes</Button>}
         {next === undefined && compactRevision !== undefined && (
-          <p class="small muted">Changes before revision {compactRevision} are no longer kept.</p>
+          <p class="small muted">
+            Changes before revision {compactRevision} {reason}.
+          </p>
         )}
       </nav>
       <div class="history-change">

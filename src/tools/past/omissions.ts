@@ -25,7 +25,8 @@ export function excludedError(prefix: ByteString, remedy: string): CommandError 
 
 /** Says where the readable history starts. */
 export function reportStart(out: Output, start: Gap): void {
-  out.notice(`The history ${gapText(start)} is no longer kept; ${OLDER_HINT}.`);
+  const reason = start.isBeforeGrant ? "needs root or an earlier grant" : `is no longer kept; ${OLDER_HINT}`;
+  out.notice(`The history ${gapText(start)} ${reason}.`);
 }
 
 /**

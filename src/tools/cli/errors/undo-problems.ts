@@ -94,6 +94,7 @@ function gapHint(gaps: readonly Gap[], remedy: string | undefined): string {
   if (thinnedKey !== undefined) return [thinnedHint(thinnedKey), remedy].filter(Boolean).join("; ");
   const [{ from, to, isStart } = { from: 0, to: 0, isStart: true }] = gaps;
   const later = `--rev ${to + 1}..`;
+  if (gaps[0]?.isBeforeGrant) return remedy ?? `to select only the later ones, use ${later}`;
   const earlier = from > 2 ? `, or earlier ones with --rev A..${from - 1}` : "";
   return isStart
     ? `${remedy ?? `to select only the later ones, use ${later}`}; ${OLDER_HINT}`
