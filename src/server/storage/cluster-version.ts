@@ -24,7 +24,7 @@ export const clusterVersions: readonly string[] = ["3.7.0", "3.7.0", "3.7.0", "3
 /** The first cluster version in which every member reads the operation of a write. */
 export const clusterVersionOperations = 7;
 
-/** The first cluster version in which a streak tells unchanged puts from real changes, and a deletion has its cause. */
+/** The first cluster version in which a streak marks unchanged puts, and a deletion has its cause. */
 export const clusterVersionUnchangedPuts = 8;
 
 /** The first cluster version in which a grant of a role or a permission records its revision. */
