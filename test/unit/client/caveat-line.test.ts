@@ -6,7 +6,7 @@ describe("A caveat in the client", () => {
   it("names the busy keys that the CLI and the console name", () => {
     const keys = [fromUtf8("jobs/é"), fromUtf8("a\nb")];
     assert.match(
-      caveatLine({ kind: "nearbyBusyKeys", effect: "note", keys }),
+      caveatLine({ kind: "nearbyBusyKeys", effect: "note", keys, stamp: {} }),
       /busy keys.*"jobs\/é", "a\\nb"/,
     );
   });
