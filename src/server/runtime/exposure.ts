@@ -16,7 +16,7 @@ const warnings: Record<Exposure, string> = {
 };
 
 const initialAdminWarning =
-  'authentication is off, so this member serves only the administrator of --initial-admin; as that administrator, add the users root and the administrator with the role root, run "metastore auth enable" and review "metastore user list", or remove --initial-admin';
+  'authentication is off, so this member serves only the administrator of --initial-admin; as that administrator, add the user root with the role root, run "metastore auth enable" and review "metastore user list", or remove --initial-admin';
 
 const loopback = new BlockList();
 loopback.addSubnet("127.0.0.0", 8);

@@ -34,7 +34,7 @@ const decodeHash = (hashedPassword: string): string =>
 export function createAuthService(context: ServiceContext): Handlers<"etcdserverpb.Auth"> {
   // Reads are linearizable. Changes go through the Raft log and require the root role once authentication is
   // enabled. Passwords are hashed before they enter the log.
-  const { node, credentials, operations } = context;
+  const { node, config, credentials, operations } = context;
   const { authorizer } = node;
   const { users } = authorizer;
   const header = () => headerAt(node.kv.currentRevision, node);
@@ -47,6 +47,13 @@ export function createAuthService(context: ServiceContext): Handlers<"etcdserver
   const propose = async (change: AuthChange, call: CallContext): Promise<Buffer> => {
     const response = await operations.propose<"auth">({ kind: "auth", change }, call);
     return encodeHeaderOnlyResponse(completeHeader(response, node));
+  };
+  /** The administrator of --initial-admin is the only client so far, and would otherwise lock itself out. */
+  const addAdministrator = async (name: string, call: CallContext): Promise<void> => {
+    await propose(authChange("userAdd", { name, hasNoPassword: true }), call).catch((error) => {
+      if (!(error instanceof RequestError) || error.code !== "userExists") throw error;
+    });
+    await propose(authChange("userGrantRole", { name, role: ROOT }), call);
   };
 
   return {
@@ -86,7 +93,11 @@ export function createAuthService(context: ServiceContext): Handlers<"etcdserver
       authorizer.assertRoot(await catchUp(call));
       return encodeAuthRoleListResponse({ header: header(), roles: users.roleNames() });
     },
-    AuthEnable: (_request, call) => propose(enableAuthChange(), call),
+    AuthEnable: async (_request, call) => {
+      if (config.initialAdmin !== undefined && !users.isEnabled)
+        await addAdministrator(config.initialAdmin, call);
+      return await propose(enableAuthChange(), call);
+    },
     AuthDisable: (_request, call) => propose(authChange("disable"), call),
     UserAdd: async ({ name, password, options, hashedPassword }, call) => {
       const given = password === "" ? decodeHash(hashedPassword) : "";

@@ -97,6 +97,13 @@ describe("A member with --initial-admin in a cluster without authentication", ()
     assert.equal((await send("webapp", "/v3/maintenance/alarm", "{}"))[0], 200);
   });
 
+  it("keeps the administrator's access if it enables authentication without a user of its own", async () => {
+    await admin.auth.userAdd("root", undefined);
+    await admin.auth.userGrantRole("root", "root");
+    await admin.auth.enable();
+    assert.deepEqual(await admin.auth.userGet("admin"), ["root"]);
+  });
+
   it("serves other users once the administrator has enabled authentication, and ends their watches if it is disabled again", async () => {
     await enableAuthentication();
     assert.equal((await webapp.get("password"))?.value.toString(), "hunter2");
