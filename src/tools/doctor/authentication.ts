@@ -42,6 +42,6 @@ export async function checkAuthentication(examination: Examination): Promise<Out
     fix.push(step("Grant the role root to the user root.", "user", "grant", "root", "root"));
   fix.push(step("Enable authentication.", "auth", "enable"));
   const message =
-    "Authentication is off, so every client that can connect may read and change all keys and members.";
+    "Authentication is off, so every client that a member serves may read and change all keys and members.";
   return [{ id: "auth-disabled", message, fix }];
 }

@@ -213,7 +213,7 @@ async function unreachable(
     fix: [
       { text: "Check --endpoints and the TLS flags. On a slow network, raise --timeout." },
       {
-        text: "Check that the members are running, and read their logs. A restarted member does not respond to clients until a majority of the members is running.",
+        text: "Check that the members are running, and read their logs. A restarted member does not respond to clients until a majority of the members is running, and a new one until all are.",
       },
     ],
   };

@@ -53,7 +53,7 @@ export function removedError(): UsageError {
 export function dataLostError(member: StartedMember): UsageError {
   return new UsageError(
     bootstrappedText(member),
-    `Check that --data-dir points to this member's data. ${replaceInstructions(member)} To bootstrap the whole cluster again, stop all members first and remove all of their data directories.`,
+    `Check that --data-dir points to this member's data. ${replaceInstructions(member)} If a majority has lost its data, start a member that still has it with --force-new-cluster. To discard all data and bootstrap the whole cluster again, stop all members first and remove all of their data directories.`,
   );
 }
 
