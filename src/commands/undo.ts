@@ -265,7 +265,13 @@ async function findUnrecordedRedo(planned: UndoPlan, { store, progress }: Sessio
 /** The usual advice at a gap is to select the later revisions. Here that would undo everything except the mistake. */
 function withoutWiderAdvice(error: unknown): never {
   if (!(error instanceof UndoError) || error.problem.kind !== "gap") throw error;
-  throw gapError(error.problem.gaps, 'with etcd, --changes must name the directory of "metastore record"');
+  const { gaps } = error.problem;
+  throw gapError(
+    gaps,
+    gaps[0]?.isBeforeGrant
+      ? "ask a user with the root role"
+      : 'with etcd, --changes must name the directory of "metastore record"',
+  );
 }
 
 /** Runs an undo, and runs it again with the note that the user chooses if several match. */

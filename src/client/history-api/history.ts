@@ -55,6 +55,8 @@ export interface HistoryCompacted {
   readonly type: "compacted";
   /** The history is complete from this revision on. */
   readonly revision: number;
+  /** True if older changes are kept, but precede the grant of the key to this user. */
+  readonly isBeforeGrant?: boolean;
 }
 
 /**
@@ -135,6 +137,7 @@ async function* queryHistory(
   /** The version before the changes so far, if it has not been reported. It is known even if its own change is missing. */
   let earlier = first.kvs[0]?.message as ChangeRecord | undefined;
   let completeFrom = 1;
+  let isBeforeGrant = false;
   const to = revision || first.header.revision;
   const query = {
     ranges: [toInterval(key)],
@@ -150,6 +153,7 @@ async function* queryHistory(
     }
     if (excluded.length > 0) completeFrom = (await oldest(scope, options)).revision + 1;
     if (gap?.isStart) completeFrom = Math.max(completeFrom, gap.to + 1);
+    isBeforeGrant ||= gap?.isStart === true && gap.isBeforeGrant === true;
     if (gap === undefined || gap.isStart) continue;
     if (earlier !== undefined && earlier.modRevision >= gap.from) {
       yield toChange(earlier);
@@ -161,7 +165,8 @@ async function* queryHistory(
     yield { type: "gap", from: gap.from, to: gap.to, fromTime, toTime };
   }
   if (earlier !== undefined) yield toChange(earlier);
-  if (completeFrom > 1) yield { type: "compacted", revision: completeFrom };
+  if (completeFrom > 1)
+    yield { type: "compacted", revision: completeFrom, ...(isBeforeGrant && { isBeforeGrant }) };
 }
 
 function toChange(record: ChangeRecord): HistoryChange | HistoryThinned {

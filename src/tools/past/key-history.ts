@@ -78,8 +78,10 @@ function toEntry(record: ChangeRecord): HistoryEntry {
 }
 
 function toGap(item: HistoryCompacted | HistoryGap): Gap {
-  if (item.type === "compacted")
-    return { from: 1, to: item.revision - 1, fromTimeMs: 0, toTimeMs: 0, isStart: true };
+  if (item.type === "compacted") {
+    const { revision, isBeforeGrant = false } = item;
+    return { from: 1, to: revision - 1, fromTimeMs: 0, toTimeMs: 0, isStart: true, isBeforeGrant };
+  }
   const { from, to, fromTime, toTime } = item;
   return { from, to, fromTimeMs: fromTime?.getTime() ?? 0, toTimeMs: toTime?.getTime() ?? 0, isStart: false };
 }

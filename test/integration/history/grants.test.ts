@@ -63,7 +63,7 @@ describe("The compacted history from before a grant", function () {
 
   it("is a gap for every command that reads, and complete for root", async () => {
     assert.match(await run("alice", "log shop/ --patch"), /of the keys that you were given later/);
-    assert.match(await run("alice", "history shop/password"), /rotated/);
+    assert.match(await run("alice", "history shop/password"), /rotated.*needs root or an earlier grant/s);
     await run("alice", `get shop/password --rev ${secretRevision}`, 8);
     await run("alice", `export shop/ --rev ${secretRevision}`, 8);
     await run("alice", `diff shop/ --rev ${secretRevision}`, 8);
