@@ -5,7 +5,7 @@
 import assert from "node:assert/strict";
 import { X509Certificate } from "node:crypto";
 import { once } from "node:events";
-import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { basename, join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { connect as connectTls } from "node:tls";
@@ -280,7 +280,7 @@ describe(`The Helm chart on Kubernetes, with the ${engine} engine`, function () 
     await prometheus.start();
     storage = await startObjectStorage((await cluster.controlNetwork()).address);
     // The bucket is new, so an archiver of an earlier run must start a new chain.
-    await follow("replace-spool");
+    if (existsSync(workFolder)) await follow("replace-spool");
     await workload.start();
   });
 
