@@ -40,7 +40,7 @@ const expectedOutput: Record<string, readonly RegExp[]> = {
   ],
   "docs/guides/contexts.md": [/^demo\/shop\/color\tblue$/m, /^rejected with exit code 5$/m, /^green$/m],
   "docs/operations/undo-changes.md": [
-    /^4\.\S+\t\S+Z\t\S+ \(unverified, 127.0.0.1\)\tremove old keys\tdeleted demo\/db\/host, deleted demo\/db\/pool$/m,
+    /^3-\w{10}\+1@demo\/\t\S+Z\t\S+ \(unverified, 127.0.0.1\)\tremove old keys\tdeleted demo\/db\/host, deleted demo\/db\/pool$/m,
     /^Restored the earlier state of 2 keys at revision 6\.$/m,
     /^demo\/db\/host\tdb1\ndemo\/db\/pool\t20\ndemo\/timeout\t30s$/m,
     /^4\t\S+Z\tDELETE\t\t\S+ \(unverified, 127.0.0.1\)\tremove old keys$/m,
