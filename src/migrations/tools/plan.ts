@@ -1,6 +1,7 @@
 /**
  * Plan format 1 had several layouts. Its header could call the command `revert` and the timeline a history, a step could name
  * one later author, and the steps that came from an archive were encrypted with a secret key of that archive.
+ * Format 2 could have a kubectl command in a step, and the time at which a deletion ended. Nothing reads those fields any more.
  */
 
 import { createHmac } from "node:crypto";
@@ -9,6 +10,8 @@ import { UsageError } from "../../lib/errors.ts";
 import { type FileCipher, newFileCipher } from "../../lib/fs/file-cipher.ts";
 
 const FORMAT = "metastore plan 1";
+const SECOND_FORMAT = "metastore plan 2";
+const CURRENT_FORMAT = "metastore plan 3";
 
 interface Encryption {
   /** The key file. */
@@ -27,7 +30,7 @@ interface Header {
 }
 
 /**
- * Yields the lines of a plan's file in format 2. The lines of any other file pass unchanged, and so does the journal.
+ * Yields the lines of a plan's file in format 3. The lines of any other file pass unchanged, and so does the journal.
  * @throws UsageError after the header, if the key of an encrypted plan is missing.
  */
 export async function* upgradePlan(lines: AsyncIterable<string>): AsyncGenerator<string, void> {
@@ -37,7 +40,9 @@ export async function* upgradePlan(lines: AsyncIterable<string>): AsyncGenerator
   let position = 0;
   for await (const line of lines) {
     if (count++ === 0) header = parse<Header>(line);
-    if (header?.format !== FORMAT || count > header.length + 1) {
+    if (count === 1 && header?.format === SECOND_FORMAT) {
+      yield JSON.stringify({ ...header, format: CURRENT_FORMAT });
+    } else if (header?.format !== FORMAT || count > header.length + 1) {
       yield line;
     } else if (count === 1) {
       yield upgradeHeader(header);
@@ -56,7 +61,7 @@ function upgradeHeader({ command, historyId, encryption: _, ...rest }: Header): 
     leavesOutRelated: false,
     ...rest,
     command: command === "revert" ? "undo" : command,
-    format: "metastore plan 2",
+    format: CURRENT_FORMAT,
   });
 }
 

@@ -28,7 +28,7 @@ import { createPrivateDirectory, stateDirectory } from "../cli/state-directory.t
 import type { SpillFile } from "./spill-file.ts";
 
 /** The number of the layout of the header, the steps and the journal. In every format, the header has it in the field `format`. */
-export const PLAN_FORMAT = 2;
+export const PLAN_FORMAT = 3;
 const FORMAT = `metastore plan ${PLAN_FORMAT}`;
 const fileName = /^metastore-\w+-[0-9a-f]+\.plan$/;
 /** The steps are written in chunks of about this many characters. */

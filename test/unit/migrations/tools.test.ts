@@ -97,7 +97,7 @@ describe("The files of the command line", () => {
     });
 
     it("of a later format is rejected with that format", async () => {
-      await assert.rejects(load({ format: "metastore plan 3" }), /has plan format 3/);
+      await assert.rejects(load({ format: "metastore plan 4" }), /has plan format 4/);
     });
   });
 

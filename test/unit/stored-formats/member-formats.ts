@@ -13,7 +13,7 @@ import {
   HistoryStart,
   readKeptLimits,
 } from "../../../src/history/change-files/index.ts";
-import { EMPTY, fromUtf8 } from "../../../src/lib/bytes.ts";
+import { type ByteString, EMPTY, fromUtf8 } from "../../../src/lib/bytes.ts";
 import { SystemClock } from "../../../src/lib/clock.ts";
 import { NodeFs } from "../../../src/lib/fs/fs.ts";
 import { silentLogger } from "../../../src/lib/logger.ts";
@@ -264,7 +264,7 @@ export const memberFormats: Record<string, StoredFormat> = {
       },
       async "exclusions-and-erasures"(folder) {
         const [fs, paths] = [new NodeFs(), pathsIn(folder)];
-        const settings = { retentionMs: 5, sizeBytesMax: 6, excluded: ["a/", "\xff"] };
+        const settings = { retentionMs: 5, sizeBytesMax: 6, excluded: ["a/", "\xff"] as ByteString[] };
         await (await readKeptLimits(fs, paths.changeLogLimits, settings, silentLogger)).save();
         const directory = { disk: new ChangeDisk(fs, new SystemClock()) };
         const state = { timelines: { fingerprint: sampleTimeline.id } };

@@ -86,7 +86,6 @@ function planFile(): string {
   plan.controllerManager = {
     prefix: fromUtf8("/registry/"),
     deletionEndRevision: 8,
-    deletionEndTime: "time",
   } satisfies Complete<ControllerManagerNeed>;
   plan.addStep({
     key: fromUtf8("kü"),
@@ -101,7 +100,6 @@ function planFile(): string {
     isWantedSelected: true,
     remark: "remark",
     isLoss: true,
-    command: "a command",
   } satisfies Complete<Step>);
   const purpose: Complete<PlanPurpose> = {
     command: "undo",
