@@ -57,6 +57,15 @@ async function outdatedToken(change: string): Promise<Headers> {
   return headers;
 }
 
+/** Returns a token of the REST API. Unlike one of gRPC, it differs from the user's other tokens of the same second. */
+async function signIn(name: string): Promise<Headers> {
+  const response = await fetch(`http://${fixture.address}/v1/auth/token`, {
+    method: "POST",
+    body: JSON.stringify({ name, password: name }),
+  });
+  return { authorization: (await response.json()).token };
+}
+
 async function authenticateAll(): Promise<void> {
   for (const user of [...Object.keys(grantsOf), "root"])
     headersOf.set(user, await fixture.authenticate(user));
@@ -287,9 +296,11 @@ describe("Authorization of every RPC (CVE-2026-33413, GHSA-q8m4-xhhv-38mg)", () 
         await Promise.all(rejected.map((caller) => checkRest(method, testCase(), caller)));
         assert.deepEqual(await state(), before, "a rejected request changed the state");
         for (const caller of callers.filter((each) => !rejected.includes(each))) {
+          const headers = headersOf.get(caller)!;
+          if (route === "DELETE /v1/auth/token") headersOf.set(caller, await signIn(caller));
           await checkRest(method, testCase(), caller);
+          headersOf.set(caller, headers);
           if (method !== "GET") await (route.includes("/members") ? restoreMembers() : restoreKeys());
-          if (route === "DELETE /v1/auth/token") headersOf.set(caller, await fixture.authenticate(caller));
         }
       }
     });
