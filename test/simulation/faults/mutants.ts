@@ -111,8 +111,8 @@ export const mutants: Readonly<Record<number, Mutant>> = {
   188: {
     rule: "a snapshot that fails for lack of disk space is postponed instead of being fatal",
     file: "src/server/node/snapshots/snapshotter.ts",
-    from: "if (!isResourceShortage(error)) throw error;\n      this.#entriesSince",
-    to: "if (error !== undefined) throw error;\n      this.#entriesSince",
+    from: "if (!isResourceShortage(error)) throw error;\n      this.#postpone",
+    to: "if (error !== undefined) throw error;\n      this.#postpone",
   },
   189: {
     rule: "the size of the log triggers a snapshot even if there are few entries",
