@@ -166,9 +166,11 @@ class ChosenReader {
   }
 
   #add(change: Change, part?: Part): void {
-    const { key, revision, before, stamp, beforeStamp, streak } = change;
+    const { key, revision, before, stamp, beforeStamp, streak, beforeStreak } = change;
     this.#objects.add(change);
-    const previous = before &&
+    // An unchanged put is no part of a mistake, even if it is selected.
+    const previous = !isUnchanged({ streak: beforeStreak }) &&
+      before &&
       beforeStamp && {
         key,
         revision: before.modRevision,

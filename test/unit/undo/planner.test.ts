@@ -144,6 +144,13 @@ describe("undoStepFor", () => {
     assert.equal((await planOf(history)).isWantedSelected, undefined);
   });
 
+  for (const history of ["ann=good job=good job=bad", "ann=old job=bad bob=good job=good job=bad"]) {
+    it(`does not doubt a value that the selected author has only written again (${history})`, async () => {
+      const { after, isWantedSelected } = await planOf(history);
+      assert.deepEqual([after, isWantedSelected], ["good", undefined]);
+    });
+  }
+
   it("does not count an expiry among the authors", async () => {
     assert.deepEqual((await planOf("ann=good job=bad@dead server-")).authors, ["job"]);
   });
