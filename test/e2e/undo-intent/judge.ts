@@ -53,6 +53,8 @@ export type ListedEntry = Entry & ShownSet;
 const NAMED_KEYS_MIN = 3;
 /** Number of routine writes after which anybody would call a key a heartbeat. */
 export const HEARTBEAT_WRITES = 12;
+/** Number of overwrites in a row from which the manual calls a key busy. */
+const BUSY_OVERWRITES = 10;
 
 export interface Verdicts {
   count(what: string): void;
@@ -112,7 +114,10 @@ export class Judge {
       "complete",
       "a chosen change remains without notice",
       ({ key, remains, isKept }) =>
-        remains && !this.#isRewritten(key, chosen) && (report.isComplete || !isKept),
+        remains &&
+        !this.#isRewritten(key, chosen) &&
+        !this.#passesForHeartbeat(key, report) &&
+        (report.isComplete || !isKept),
     );
     // If older work has reversed a chosen change, the two interleave on that key, for which guarantee 4 requires a conflict.
     const wasAtWork = ({ author, note }: Task) =>
@@ -178,6 +183,13 @@ export class Judge {
       latest.after !== undefined &&
       !changes.includes(latest)
     );
+  }
+
+  /** Without authors, nothing distinguishes a key that people keep overwriting from a heartbeat. The plan must still name it. */
+  #passesForHeartbeat(key: string, { planText }: Report): boolean {
+    const latest = this.#ledger.historyOf(key).slice(-BUSY_OVERWRITES);
+    const overwrites = latest.filter((change) => verbOf(change) === "changed");
+    return !this.#hasAuthors && overwrites.length === BUSY_OVERWRITES && planText.includes(key);
   }
 
   #checkAccount({ chosen, report: { planText } }: Undo, { listed, unlisted }: Rest): void {
