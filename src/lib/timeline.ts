@@ -1,7 +1,7 @@
 /**
  * The identity of a cluster's timeline. Every bootstrap, restore and forced recovery begins a new timeline, whose revisions need not
  * mean what they meant before. Whatever keeps a revision for later also keeps the ID of its timeline, and compares the two with
- * `findDiscontinuity`. See docs/internals/adr/0015-timelines.md.
+ * `findDiscontinuity`. See "Timelines" in docs/internals/architecture.md.
  */
 
 import type { Prng } from "./prng.ts";

@@ -1,4 +1,4 @@
-/** The files of a change log: their format, reading, writing, merging and retention. It depends on neither the server nor the CLI. See DESIGN.md. */
+/** The files of a change log: their format, reading, writing, merging and retention. It depends on neither the server nor the CLI. See ../DESIGN.md. */
 
 export { type BlockSelection, FieldReader } from "./block.ts";
 export { fileCovering, gapAround, gapsIn, redundantFiles } from "./coverage.ts";

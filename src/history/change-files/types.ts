@@ -1,4 +1,4 @@
-/** The data that the change log stores and returns. DESIGN.md explains the terms. */
+/** The data that the change log stores and returns. ../DESIGN.md explains the terms. */
 
 import type { Span } from "../../lib/api/change-query.ts";
 import type { ByteString } from "../../lib/bytes.ts";

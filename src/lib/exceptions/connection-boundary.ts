@@ -1,6 +1,6 @@
 /**
  * Confines an exception to the connection that was being served. The connection is closed, and the exception
- * is logged and counted. "Exceptions" in ../DESIGN.md describes the ways in which code enters a boundary.
+ * is logged and counted. "Exceptions" in src/DESIGN.md describes the ways in which code enters a boundary.
  */
 
 import type { Clock } from "../clock.ts";

@@ -1,7 +1,7 @@
 /**
  * The replicated table that maps revisions to the times at which they were committed. The leader adds times
  * through the Raft log (`node/leader/commit-time-proposer.ts`). See
- * `docs/internals/adr/0012-commit-times.md`.
+ * "Commit times" in state/DESIGN.md.
  */
 
 import { grpcCode, StatusError } from "../../lib/errors.ts";
@@ -248,7 +248,7 @@ function ignoreSmallStep(previousMs: number, timeMs: number): number {
 
 /**
  * Returns the numbers of rows that may have been recorded by `timeMs`, in ascending order. There is one, unless a clock
- * was set back near that time. Decision record 12 explains the rules.
+ * was set back near that time. DESIGN.md explains the rules.
  */
 function findCandidates(reportedMs: readonly number[], timeMs: number): number[] {
   /** Each place between two rows at which the clock passed `timeMs`. */

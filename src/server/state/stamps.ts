@@ -1,6 +1,6 @@
 /**
  * Derives the stamp (author, time, note and operation) of a command's changes from its log entry. See
- * `docs/internals/adr/0014-stamps.md`.
+ * "Stamps" in state/DESIGN.md.
  */
 
 import type { Origin } from "../../codec/index.ts";

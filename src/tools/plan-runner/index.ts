@@ -1,4 +1,4 @@
-/** Shows, saves, writes and reports the plans of `import`, `undo`, `rollback`, `resume` and `mirror`. See DESIGN.md. */
+/** Shows, saves, writes and reports the plans of `import`, `undo`, `rollback`, `resume` and `mirror`. See ../DESIGN.md. */
 
 export { addCandidate, type Candidate, contentOf, type KeyContent } from "./candidate.ts";
 export { controllerFlags } from "./controller-manager.ts";

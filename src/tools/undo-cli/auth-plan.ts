@@ -1,5 +1,5 @@
 /**
- * Plans `undo --auth`. The plan is a pure function of the recorded changes and the current users and roles. DESIGN.md
+ * Plans `undo --auth`. The plan is a pure function of the recorded changes and the current users and roles. ../DESIGN.md
  * explains the rules under "Users and roles".
  */
 

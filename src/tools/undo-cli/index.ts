@@ -1,4 +1,4 @@
-/** Finds past states, and connects `log`, `undo` and `rollback` to the undo engine. See DESIGN.md. */
+/** Finds past states, and connects `log`, `undo` and `rollback` to the undo engine. See ../DESIGN.md. */
 
 export { announceCaveats, caveatFields, caveatLines, printedCaveats } from "./caveat-output.ts";
 export { printChangeSets } from "./change-set-list.ts";

@@ -230,7 +230,7 @@ forEachServer("The plans of rollback and undo", (server) => {
     await assert.rejects(undo(1e9), { problem: { kind: "futureRevision", latest: revision } });
   });
 
-  // On etcd, such a deletion cannot be distinguished from an undo. See docs/internals/adr/0017-exact-undo.md.
+  // On etcd, such a deletion cannot be distinguished from an undo. See "Recorded facts" in src/history/DESIGN.md.
   // The deletions have their own note, because a job that creates a key and deletes it again has taken back its own write.
   const deletedAgain =
     server.kind === "etcd"

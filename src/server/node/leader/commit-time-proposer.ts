@@ -1,6 +1,6 @@
 /**
  * Writes the leader's wall-clock time to the Raft log, so that all members agree on when each revision was committed.
- * See `docs/internals/adr/0012-commit-times.md`.
+ * See "Commit times" in state/DESIGN.md.
  */
 
 import { commitTimeId, encodeCommand } from "../../state/index.ts";
