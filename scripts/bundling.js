@@ -16,7 +16,8 @@ export const commonOptions = {
   platform: "node",
   target: "node26",
   // The main entry point of minimatch has its dependencies bundled in, which would hide them from the SBOM.
-  alias: { minimatch: "minimatch/raw" },
+  // That of jsonc-parser is a UMD module, whose imports esbuild cannot follow.
+  alias: { minimatch: "minimatch/raw", "jsonc-parser": "jsonc-parser/lib/esm/main.js" },
   // This inlines numeric constants. Bundling turns top-level constants into variables, which V8 does not
   // fold.
   minifySyntax: true,

@@ -59,6 +59,16 @@ export const limits = {
    * no depth limit.
    */
   txnDepthMax: 129,
+  /** Maximum nesting depth of a JSON or YAML file. The deepest transaction takes three levels for each of its own. */
+  documentDepthMax: 512,
+  /** Number of values that the aliases of a YAML file may always add, however small the file is. */
+  yamlAliasValuesMax: 200_000,
+  /** Size of the text that the aliases of a YAML file may always add, in characters. */
+  yamlAliasTextLengthMax: 67_108_864,
+  /** Size of a YAML file from which both limits for aliases grow in proportion to the size, in characters. */
+  yamlAliasScaleLength: 65_536,
+  /** Maximum size of one key and its value in the input of `import`, in bytes. It bounds the memory that invalid input takes. */
+  importEntryBytesMax: 33_554_432,
   /**
    * Maximum number of keys that one transaction may visit in its comparisons, reads and deletes, counting
    * both branches and nested transactions. Visiting this many keys takes tens of milliseconds on every
