@@ -76,7 +76,8 @@ function undoActionFor(
   const { wanted, current } = restoration;
   const { result } = past;
   // The chosen changes have undone themselves, as when a lock was taken and released. Any later change is unrelated.
-  if (isSameState(wanted, result)) return "unchanged";
+  const passesOthers = overwrites && past.keptAuthors.size > 0;
+  if (isSameState(wanted, result) && !passesOthers) return "unchanged";
 
   const action = restoreActionFor(restoration, leases);
   if (!isWrite(action) || past.isUnchangedAt(current)) return action;

@@ -132,6 +132,11 @@ describe("undoStepFor", () => {
     });
   }
 
+  it("overwrites what an undo has kept, although the chosen changes end as they began", async () => {
+    const { action } = await planOf("job=bad bob=new job=worse job- root=new", { overwrites: true });
+    assert.equal(action, "delete");
+  });
+
   it("is incomplete if it keeps a write that has built on a chosen change", async () => {
     const { keptAuthors, isComplete } = await planOf("ann=good job=bad bob=new job=worse");
     assert.deepEqual([keptAuthors, isComplete], [["bob"], false]);
