@@ -210,8 +210,11 @@ export class ChangeLog implements ChangeSaver {
 
   save(revision: number): Promise<void> {
     if (revision <= this.savedRevision) return Promise.resolve();
-    // One run covers all compactions that were requested before it starts.
-    this.#saving = this.#saving.catch(() => undefined).then(() => this.#saveCompacted());
+    // One run covers all compactions that were requested before it starts. If each of those started a run for the newer ones,
+    // the queue would grow for as long as compactions arrive.
+    this.#saving = this.#saving
+      .catch(() => undefined)
+      .then(() => (revision <= this.savedRevision ? undefined : this.#saveCompacted()));
     return this.#saving;
   }
 

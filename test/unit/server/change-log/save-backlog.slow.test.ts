@@ -27,4 +27,27 @@ describe("The backlog of a save", () => {
     const [small, large] = [await backlogAfter(10), await backlogAfter(1_000_000)];
     assert.ok(small < 0.01 && large > 0.05, `${small} and ${large}`);
   });
+
+  it("does not hold up those that wait for a saved revision while further compactions arrive", async () => {
+    const fixture = await ChangeLogFixture.start();
+    const { cluster } = fixture;
+    const { changeLog } = cluster.leader.node;
+    const { pause } = changeLog;
+    let turn = Promise.withResolvers<void>();
+    Object.assign(changeLog, {
+      pause: (backlog?: number) => (backlog === undefined ? turn.promise : pause(backlog)),
+    });
+    let endedCount = 0;
+    for (let i = 0; i < 10; i++) {
+      await fixture.put("a", `${i}`);
+      await fixture.compact();
+      void changeLog.waitUntilSaved().then(() => endedCount++);
+    }
+    // One save runs, and the disk is then too busy for the next.
+    turn.resolve();
+    turn = Promise.withResolvers<void>();
+    await cluster.until(() => changeLog.savedRevision === fixture.revision);
+    await cluster.pass(100);
+    assert.equal(endedCount, 10);
+  });
 });
