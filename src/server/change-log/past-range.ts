@@ -126,7 +126,7 @@ async function readStep(context: PastRangeContext, query: PastRangeQuery, limit:
   const { key, rangeEnd, keysOnly } = query;
   const { response, revision } = await context.readOldest(createRangeRequest({ key, rangeEnd, limit }));
   const lastKey = response.more ? response.kvs.at(-1)?.key : undefined;
-  const firstChanges = new FirstChanges(query, lastKey && keyAfter(lastKey));
+  const firstChanges = new FirstChanges(query, lastKey && keyAfter(lastKey), limit);
   await visitChanges(context, query, revision, firstChanges);
   const past = firstChanges.settle();
   const unchanged = recordsOf(response).filter(
@@ -223,17 +223,19 @@ function gapOf({ from, to, timeMsMin, timeMsMax }: ChangeFile): Gap {
   return { from, to, fromTimeMs: timeMsMin, toTimeMs: timeMsMax, isStart: false };
 }
 
-/** Keeps the first change of each key. If they need too much memory, it gives up the highest keys. */
+/** Keeps the first change of each key. If they exceed a page, it gives up the highest keys. */
 class FirstChanges implements ChangeVisitor {
   interval: Interval;
   /** The key at which `interval` ends if that is before the end of the range. */
   nextKey: ByteString | undefined;
   isComplete = false;
   readonly #isSingleKey: boolean;
+  readonly #keysMax: number;
   #changes = new Map<ByteString, Change>();
   #sizeBytes = 0;
 
-  constructor(range: Interval, nextKey: ByteString | undefined) {
+  constructor(range: Interval, nextKey: ByteString | undefined, keysMax: number) {
+    this.#keysMax = keysMax;
     this.interval = { key: range.key, rangeEnd: nextKey ?? range.rangeEnd };
     this.nextKey = nextKey;
     this.#isSingleKey = isSingleKey(range);
@@ -247,7 +249,8 @@ class FirstChanges implements ChangeVisitor {
     // Only the previous version is needed.
     this.#changes.set(key, { record: { ...change.record, value: EMPTY }, previous: change.previous });
     this.#sizeBytes += sizeOf(change);
-    if (this.#changes.size > 2 * KEYS_MAX || this.#sizeBytes > 2 * limits.changePageBytesMax) this.settle();
+    if (this.#changes.size > 2 * this.#keysMax || this.#sizeBytes > 2 * limits.changePageBytesMax)
+      this.settle();
   }
 
   endFile(isRead: boolean): void {
@@ -259,7 +262,7 @@ class FirstChanges implements ChangeVisitor {
     const kept = new Map<ByteString, Change>();
     this.#sizeBytes = 0;
     for (const [key, change] of [...this.#changes].sort(([left], [right]) => compare(left, right))) {
-      if (kept.size === KEYS_MAX || this.#sizeBytes >= limits.changePageBytesMax) {
+      if (kept.size === this.#keysMax || this.#sizeBytes >= limits.changePageBytesMax) {
         this.interval = { key: this.interval.key, rangeEnd: key };
         this.nextKey = key;
         break;

@@ -43,6 +43,22 @@ describe("A query for changes", () => {
     ChangeReader.prototype.records = records;
   });
 
+  it("reads a deleted prefix at a cost that follows its pages", async () => {
+    fixture = await ChangeLogFixture.start();
+    // A large deletion takes many steps, which must fit in the timeout of its request.
+    fixture.cluster.stepMs = 1;
+    const keys = Array.from({ length: 6_000 }, (_, index) => fromUtf8(`k/${index}`));
+    const puts = keys.map((key) => ({ kind: "put", key, value: key.repeat(50), lease: 0n }));
+    while (puts.length > 0) await fixture.write(puts.splice(0, 100));
+    const { revision } = fixture;
+    await fixture.write([{ kind: "delete", ...under("k/") }]);
+    await save();
+    readCount = 0;
+    await fixture.assertPastRange(fixture.cluster.leader, { revision, limit: 200, isCounted: false });
+    // A page decodes whole blocks, which have more changes than these pages.
+    assert.ok(readCount <= 10 * keys.length, `read ${readCount}`);
+  });
+
   for (const engine of engines) {
     it(`skips the routine writes and the unrelated revisions of the store (${engine})`, async () => {
       fixture = await ChangeLogFixture.start({ engine });
