@@ -31,14 +31,30 @@ export const kindsByPlural = new Map(BUILT_IN_KINDS.split(/\s+/).map((kind) => [
 
 /**
  * Returns the pattern for the prefix, the resource, any namespace, and the name. The resource has two segments if it starts with an
- * API group, which always has a dot, and for Services and Endpoints. A name has no slash, so the number of the remaining segments
- * shows whether there is a namespace.
+ * API group, which always has a dot, for Services and Endpoints, and for some of OpenShift's. A name has no slash, so the number of
+ * the remaining segments shows whether there is a namespace.
  */
 const keyPattern = (prefix: string, builtIn: string) =>
   new RegExp(
     `^(${prefix})(?:([^/.]+\\.[^/]+)/([^/]+)|(services/(?:specs|endpoints)|${builtIn}))/(?:([^/]+)/)?([^/]+)$`,
   );
-const USUAL_KEY = keyPattern("/(?:registry|kubernetes\\.io|openshift\\.io)/", "(?!services/)[^/.]+");
+
+/** The folders of OpenShift's resources that are not named after them. Since OpenShift 4, those in `registry/` are custom resources. */
+const openShiftFolders = new Map([
+  ["oauthaccesstokens", "oauth/accesstokens"],
+  ["oauthauthorizetokens", "oauth/authorizetokens"],
+  ["oauthclientauthorizations", "oauth/clientauthorizations"],
+  ["oauthclients", "oauth/clients"],
+  ["identities", "useridentities"],
+  ["clusternetworks", "registry/sdnnetworks"],
+  ["egressnetworkpolicies", "registry/egressnetworkpolicy"],
+  ["hostsubnets", "registry/sdnsubnets"],
+  ["netnamespaces", "registry/sdnnetnamespaces"],
+]);
+const USUAL_KEY = keyPattern(
+  "/(?:registry|kubernetes\\.io|openshift\\.io)/",
+  [...openShiftFolders.values(), "(?!services/)[^/.]+"].join("|"),
+);
 
 /** The folders of the resources that kubectl names differently than their keys do. */
 const folders = new Map([
@@ -47,6 +63,7 @@ const folders = new Map([
   ["nodes", "minions"],
   ["replicationcontrollers", "controllers"],
   ["ingresses", "ingress"],
+  ...openShiftFolders,
 ]);
 const resources = new Map([...folders].map(([resource, folder]) => [folder, resource]));
 /** Any other prefix ends where a built-in resource or an API group begins. */
@@ -104,6 +121,13 @@ export function parseKubernetesKey(key: string, value?: string): KubernetesObjec
 export function keyOf({ prefix, resource, namespace, name }: Location): ByteString {
   const folder = folders.get(resource) ?? resource.replace(/^([^.]+)\.(.+)$/, "$2/$1");
   return `${prefix}${folder}/${namespace === undefined ? "" : `${namespace}/`}${name}` as ByteString;
+}
+
+/** Returns the start of the keys of an object's resource. Unlike a location, a key shows which prefix of OpenShift has them. */
+export function folderOfKey(key: ByteString): ByteString | undefined {
+  const { namespace, name } = locate(key) ?? {};
+  if (name === undefined) return undefined;
+  return key.slice(0, -(namespace === undefined ? name : `${namespace}/${name}`).length) as ByteString;
 }
 
 export function keyOfNamespace(prefix: ByteString, name: string): ByteString {
@@ -182,15 +206,27 @@ export function isUnwantedRoutinePrefix(prefix: string, patterns: readonly strin
   return ["name", "namespace/name"].some((rest) => isUnwantedRoutine(prefix + rest, patterns));
 }
 
-/** The start of a value in protobuf, encrypted, or in CBOR. */
-const BINARY_START = /^(?:k8s\0|k8s:enc:|\xd9\xd9\xf7)/;
+/** The start of a value in protobuf, or of an encrypted one. */
+const BINARY_START = /^k8s(?:\0|:enc:)/;
+/** The tag with which Kubernetes starts CBOR. */
+export const CBOR_START = "\xd9\xd9\xf7";
+
+/** Returns whether a value starts like JSON or CBOR, which other programs store too. */
+export function isSelfDescribing(value: string): boolean {
+  return value.startsWith("{") || value.startsWith(CBOR_START);
+}
+
+/** Searches compact JSON or CBOR for a field without decoding it. @param opening - The character that starts its value in JSON. */
+export function hasField(value: string, name: string, opening = '"'): boolean {
+  if (!value.startsWith(CBOR_START)) return value.startsWith('{"') && value.includes(`"${name}":${opening}`);
+  // A short name follows one byte with its length and its type, which is bytes or text.
+  return [0x40, 0x60].some((type) => value.includes(String.fromCharCode(type + name.length) + name));
+}
 
 /** Returns whether kube-apiserver has stored a value. A manifest that another program stores has no UID. This needs no table. */
 export function holdsObject(key: string, value = ""): boolean {
   if (!key.startsWith("/")) return false;
-  const isObject = value.startsWith('{"')
-    ? value.includes('"apiVersion":"') && value.includes('"uid":"')
-    : BINARY_START.test(value);
+  const isObject = BINARY_START.test(value) || (hasField(value, "apiVersion") && hasField(value, "uid"));
   return isObject && locate(key) !== undefined;
 }
 

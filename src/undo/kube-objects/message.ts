@@ -25,7 +25,7 @@ export const UNKNOWN_FIELD = "unknown field ";
 /** Maximum nesting of a message or of JSON, so that recursion over an object cannot overflow the stack. */
 const DEPTH_MAX = 128;
 
-const utf8 = new TextDecoder("utf-8", { ignoreBOM: true });
+export const utf8 = new TextDecoder("utf-8", { ignoreBOM: true });
 
 export function asText(value: WireField["value"] | undefined): string {
   const bytes = asBytes(value);
@@ -64,6 +64,11 @@ function assertJsonWithinLimits(text: string): void {
 
 function assertWithinLimits(depth: number): void {
   countField();
+  assertDepth(depth);
+}
+
+/** @throws DamagedValueError */
+export function assertDepth(depth: number): void {
   if (depth > DEPTH_MAX) throw new DamagedValueError(`it is nested more than ${DEPTH_MAX} levels deep`);
 }
 

@@ -3,7 +3,7 @@
 import type { ByteString } from "../../lib/text/byte-string.ts";
 import { countText } from "../../lib/text/format.ts";
 import { HELM_RECORD_START, holdsSecret } from "../../lib/text/kubernetes-secret.ts";
-import { parseKubernetesKey } from "./key.ts";
+import { hasField, isSelfDescribing, parseKubernetesKey } from "./key.ts";
 import { isJsonObject, type Json, UNKNOWN_FIELD } from "./message.ts";
 import { loadDecoder, mayBeObject, type StoredValue, withoutStatus } from "./object.ts";
 
@@ -21,8 +21,10 @@ export interface ObjectView {
 /** Returns whether a value is shown as an object. A manifest that another program keeps under its own key is ordinary JSON, unless it holds a Secret. */
 export function hasObjectView(key: string, value = ""): boolean {
   if (holdsSecret(value)) return true;
-  if (!value.startsWith("{")) return mayBeObject(value);
-  return parseKubernetesKey(key, value) !== undefined && mayBeObject(value) && value.includes('"metadata":{');
+  if (!isSelfDescribing(value)) return mayBeObject(value);
+  return (
+    parseKubernetesKey(key, value) !== undefined && mayBeObject(value) && hasField(value, "metadata", "{")
+  );
 }
 
 /** Returns undefined unless one of the values is from Kubernetes. Other values load neither the table nor the YAML library. */

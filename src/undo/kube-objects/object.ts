@@ -4,6 +4,9 @@
  */
 
 import type { ByteString } from "../../lib/text/byte-string.ts";
+import { parseCbor } from "./cbor.ts";
+import { type EncryptionKey, encryptionKeyOf } from "./encryption.ts";
+import { CBOR_START, hasField } from "./key.ts";
 import {
   asText,
   decodeMessage,
@@ -18,7 +21,6 @@ import { asBytes, DamagedValueError, fieldOf, withFieldLimit } from "./wire.ts";
 
 /** The bytes before the envelope, whose field 1 has the API version and the kind, and whose field 2 has the object. */
 export const PROTOBUF_MAGIC = "k8s\0";
-const ENCRYPTED_START = /^k8s:enc:(\w{1,32}):v\d+:([^:]{1,256}):/;
 const OBJECT_START = /^(?:k8s\0|k8s:enc:|\{"(?:apiVersion|kind)":)/;
 /** By convention, every kind has its metadata in field 1. That includes the kinds of OpenShift and of later releases. */
 const UNKNOWN_KIND: MessageSchema = { 1: ["metadata", "meta.v1.ObjectMeta"] };
@@ -50,7 +52,7 @@ export type ApiObject = JsonObject & {
 
 export type StoredValue =
   | { readonly kind: "object"; readonly object: ApiObject }
-  | { readonly kind: "encrypted"; readonly provider: string; readonly keyName: string }
+  | ({ readonly kind: "encrypted" } & EncryptionKey)
   /** A value that starts like an object, but cannot be decoded. */
   | { readonly kind: "damaged"; readonly reason: string }
   /** A value of another program. */
@@ -73,7 +75,7 @@ export async function loadDecoder(): Promise<Decoder> {
 /** Returns false if a value is certainly foreign. This needs no table. */
 export function mayBeObject(value: string): boolean {
   // The fields of a custom resource are sorted, so another one can precede `apiVersion`.
-  return OBJECT_START.test(value) || (value.startsWith('{"') && value.includes('"apiVersion":"'));
+  return OBJECT_START.test(value) || hasField(value, "apiVersion");
 }
 
 /** Returns the kind of an object without loading the table, or undefined if the value is not readable. */
@@ -84,11 +86,12 @@ export function kindOf(value: ByteString): string | undefined {
 
 function decode(value: ByteString, packages: ReadonlyMap<string, string>, messages: Schemas): StoredValue {
   if (!mayBeObject(value)) return { kind: "foreign" };
-  const [, provider, keyName] = ENCRYPTED_START.exec(value) ?? [];
-  if (provider !== undefined) return { kind: "encrypted", provider, keyName: asText(keyName as ByteString) };
+  const key = encryptionKeyOf(value);
+  if (key !== undefined) return { kind: "encrypted", ...key };
+  const isCbor = value.startsWith(CBOR_START);
   try {
-    if (value.startsWith("{")) {
-      const object = parseJson(value);
+    if (isCbor || value.startsWith("{")) {
+      const object = isCbor ? parseCbor(value) : parseJson(value);
       return isApiObject(object) ? { kind: "object", object } : { kind: "foreign" };
     }
     if (!value.startsWith(PROTOBUF_MAGIC)) throw new DamagedValueError("its encryption header is invalid");
@@ -100,7 +103,9 @@ function decode(value: ByteString, packages: ReadonlyMap<string, string>, messag
     return { kind: "object", object };
   } catch (error) {
     if (!(error instanceof DamagedValueError)) throw error;
-    return OBJECT_START.test(value) ? { kind: "damaged", reason: error.message } : { kind: "foreign" };
+    return isCbor || OBJECT_START.test(value)
+      ? { kind: "damaged", reason: error.message }
+      : { kind: "foreign" };
   }
 }
 

@@ -36,8 +36,9 @@ export function withFieldLimit<T>(decode: () => T): T {
 }
 
 /** Counts a field of a message, or a value of JSON. @throws DamagedValueError */
-export function countField(): void {
-  if (--fieldsLeft < 0) throw new DamagedValueError(`it has more than ${FIELDS_MAX} fields`);
+export function countField(share = 1): void {
+  fieldsLeft -= share;
+  if (fieldsLeft < 0) throw new DamagedValueError(`it has more than ${FIELDS_MAX} fields`);
 }
 
 /** Returns the fields of a message in their stored order. @throws DamagedValueError */

@@ -15,6 +15,7 @@ import {
   type State,
 } from "../change-sets/state.ts";
 import type { UndoStep } from "../key-rules/planner.ts";
+import { CBC_BLOCK_BYTES } from "../kube-objects/encryption.ts";
 import { isSameNamespace, releaseRecordOf } from "../kube-objects/key.ts";
 
 /** The time within which an object is removed after its mark, unless a finalizer delays that. */
@@ -23,8 +24,6 @@ const MARK_MS_MAX = 30_000;
 export const UNINSTALL_MS_MAX = 600_000;
 /** The size of a deletion's timestamp and grace period. */
 const MARK_BYTES = 12;
-/** The provider `aescbc` pads a value to a multiple of this size. */
-const CBC_BLOCK_BYTES = 16;
 /** A foreground deletion also adds a finalizer of 20 bytes. Two length prefixes can grow too. */
 const FOREGROUND_BYTES = { min: 32, max: 34 };
 /** Helm writes a record when an installation begins and when it ends. */

@@ -2,13 +2,19 @@
 
 import type { HistoryStore } from "../../history/index.ts";
 import type { ByteString } from "../../lib/text/byte-string.ts";
-import { keyOfNamespace, type Location, locate, USUAL_PREFIXES } from "../kube-objects/key.ts";
+import {
+  isSelfDescribing,
+  keyOfNamespace,
+  type Location,
+  locate,
+  USUAL_PREFIXES,
+} from "../kube-objects/key.ts";
 import { readVersions } from "../plan/reads.ts";
 
 /** Returns whether the values of a key are manifests. Undefined stands for a key that does not exist. */
 export type ManifestTest = (key: ByteString, ...values: (ByteString | undefined)[]) => boolean;
 
-/** A manifest is JSON under an unusual prefix that lacks the namespace `default`, which every cluster has. */
+/** A manifest is JSON or CBOR under an unusual prefix that lacks the namespace `default`, which every cluster has. */
 export async function readManifestTest(
   store: HistoryStore,
   keys: readonly ByteString[],
@@ -23,5 +29,5 @@ export async function readManifestTest(
   );
   return (key, ...values) =>
     foreign.has((locate(key) as Location).prefix) &&
-    values.every((value) => value === undefined || value.startsWith("{"));
+    values.every((value) => value === undefined || isSelfDescribing(value));
 }

@@ -19,6 +19,7 @@ import { DEFINITIONS, type Location, locate } from "../kube-objects/key.ts";
 import { type Decoder, loadDecoder } from "../kube-objects/object.ts";
 import type { ControllerManagerNeed } from "../plan/plan.ts";
 import { isWrite } from "../plan/plan.ts";
+import { readStaleObjects } from "./encryption-keys.ts";
 import { readHiddenOwners } from "./hidden-owners.ts";
 import { readLastVersions } from "./last-versions.ts";
 import { readManifestTest } from "./manifests.ts";
@@ -31,7 +32,10 @@ import { folderOf, readSurroundings } from "./surroundings.ts";
 const cascadingResources = new Set(["namespaces", "services", "nodes", DEFINITIONS]);
 const IGNORED_REMARK = "Kubernetes maintains pods, events, leases, allocations and status by itself";
 
-export type PolicyOptions = Omit<RelationOptions, "isExplicit">;
+export interface PolicyOptions extends Pick<RelationOptions, "overwrites"> {
+  /** If true, a value is restored although later writes have used another encryption key. */
+  readonly acceptsOldEncryptionKey?: boolean | undefined;
+}
 
 export interface PolicyResult {
   readonly steps: readonly { readonly step: UndoStep; readonly rank?: number | undefined }[];
@@ -41,7 +45,7 @@ export interface PolicyResult {
 export class KubernetesPolicy {
   readonly #store: UndoStore;
   readonly #objects: ObjectSteps;
-  readonly #options: RelationOptions;
+  readonly #options: PolicyOptions & RelationOptions;
   #ignored: UndoStep | undefined;
 
   constructor(store: UndoStore, objects: ObjectSteps, options: PolicyOptions) {
@@ -106,7 +110,10 @@ export class KubernetesPolicy {
     const writes = decisions.filter(({ verdict }) => isWrite(verdict.action));
     const hiddenOwners = await readHiddenOwners(this.#store, writes, since);
     const surroundings = await readSurroundings(this.#store, decoder, decisions, hiddenOwners, since);
-    const relations = new Relations(decisions, surroundings, this.#options);
+    const staleObjects = this.#options.acceptsOldEncryptionKey
+      ? undefined
+      : await readStaleObjects(this.#store, decoder, writes, since);
+    const relations = new Relations(decisions, surroundings, { overwrites, isExplicit, staleObjects });
     relations.apply();
     await this.#assertDefinitionsAreQuiet(writes, since);
     this.#ignored = decisions.find(({ verdict }) => verdict.action === "ignored")?.step ?? this.#ignored;

@@ -16,7 +16,7 @@ import { recordsByRelease, releaseVerdictFor } from "./helm-releases.ts";
 import { verdictWithout } from "./hidden-owners.ts";
 import { accountLinkOf, boundKeyOf, replicaClaimsOf, scaledSetOf } from "./links.ts";
 import { type Decision, erasesOnRelease, joinRemarks, kept, type Verdict } from "./object-rules.ts";
-import { allocationsOf, folderOf, type Surroundings } from "./surroundings.ts";
+import { allocationsOf, type Surroundings } from "./surroundings.ts";
 import { type Outlook, volumeRemarkFor } from "./volume-remarks.ts";
 
 const NAMED_CLAIMS_MAX = 10;
@@ -25,8 +25,8 @@ export interface RelationOptions {
   readonly overwrites?: boolean | undefined;
   /** True if the user has chosen the objects themselves, instead of a period. */
   readonly isExplicit?: boolean | undefined;
-  /** If true, a value is restored although later writes have used another encryption key. */
-  readonly acceptsOldEncryptionKey?: boolean | undefined;
+  /** The keys of the objects that are kept because later writes have used another encryption key. */
+  readonly staleObjects?: ReadonlySet<ByteString> | undefined;
 }
 
 export class Relations {
@@ -221,10 +221,11 @@ export class Relations {
       : undefined;
   }
 
-  #oldEncryptionKey({ location, wanted }: Decision): string | undefined {
+  #oldEncryptionKey({ step, location, wanted }: Decision): string | undefined {
+    if (!this.#options.staleObjects?.has(step.key)) return undefined;
     const used = wanted?.encryptionKey;
-    const latest = this.#surroundings.encryptionKeys.get(folderOf(location)) ?? used;
-    if (used === undefined || used === latest || this.#options.acceptsOldEncryptionKey) return undefined;
+    if (used === undefined)
+      return `it is not encrypted, but later writes are, and one unreadable value breaks every list of ${location.resource}; if kube-apiserver still has the provider identity, run the command with --old-encryption-key`;
     return `it is encrypted with the key ${used}, which later writes do not use, and one unreadable value breaks every list of ${location.resource}; if kube-apiserver still has that key, run the command with --old-encryption-key`;
   }
 

@@ -26,7 +26,7 @@ import { readSurroundings } from "./surroundings.ts";
 const REPLANS_MAX = 3;
 
 /** The user has seen the remarks that these options would otherwise turn into obstacles. */
-const CONFIRMED = { isExplicit: true, overwrites: true, acceptsOldEncryptionKey: true };
+const CONFIRMED = { isExplicit: true, overwrites: true };
 
 interface Replanned extends Candidate {
   readonly planned: NumberedStep;

@@ -47,8 +47,6 @@ export interface Surroundings {
   readonly unusedClaims: ReadonlySet<ByteString>;
   /** The key of the object that has an allocation, by the cluster's prefix followed by the allocation. */
   readonly holders: Map<string, ByteString>;
-  /** The encryption key of the latest write in the folder of a resource, or "" if that write was not encrypted. */
-  readonly encryptionKeys: ReadonlyMap<ByteString, string>;
 }
 
 /** Returns texts such as "node port 30080". */
@@ -91,8 +89,7 @@ async function readUnusedClaims(
 }
 
 /**
- * @param since - The revisions from the first chosen change on. An object that has taken a released address was written in them,
- *   and so was every object whose encryption key was rotated.
+ * @param since - The revisions from the first chosen change on. An object that has taken a released address was written in them.
  */
 export async function readSurroundings(
   store: UndoStore,
@@ -129,22 +126,10 @@ export async function readSurroundings(
   const unusedClaims = await readUnusedClaims(store, writes, states, since.to);
 
   const holders = new Map<string, ByteString>();
-  const encryptionKeys = new Map<ByteString, string>();
   const prefixes = writes
-    .filter(
-      ({ location, wanted }) =>
-        wanted?.encryptionKey !== undefined || allocationsOf(location, wanted).length > 0,
-    )
+    .filter(({ location, wanted }) => allocationsOf(location, wanted).length > 0)
     .map(({ location }) => folderOf(location));
-  const surroundings = {
-    states,
-    hiddenOwners,
-    ownerKeysOf,
-    newRecords,
-    unusedClaims,
-    holders,
-    encryptionKeys,
-  };
+  const surroundings = { states, hiddenOwners, ownerKeysOf, newRecords, unusedClaims, holders };
   if (prefixes.length === 0) return surroundings;
   const seen = new Set<ByteString>();
   // The plan reports the later revisions that cannot be read.
@@ -153,8 +138,6 @@ export async function readSurroundings(
     { keys: keySetOf({ prefixes }), ...since },
     new Missing(),
   )) {
-    if (after !== undefined && !encryptionKeys.has(folderOf(location)))
-      encryptionKeys.set(folderOf(location), after.encryptionKey ?? "");
     if (!seen.has(key))
       for (const each of allocationsOf(location, after)) holders.set(location.prefix + each, key);
     seen.add(key);

@@ -148,7 +148,7 @@ export class MemoryStore implements UndoStore {
     const passes = ({ key, stamp, after }: Change) =>
       query.ranges.some((range) => keysIn(range).has(key)) &&
       originTestOf(query)(stamp) &&
-      !(query.only && after);
+      query.only !== (after ? "delete" : "put");
     for (const revision of query.isOldestFirst ? revisions : revisions.reverse()) {
       const isMissing = revision >= this.gap.from && revision <= this.gap.to;
       const gap = isMissing

@@ -5,6 +5,7 @@ import { type ByteString, fromUtf8 } from "../../../../src/lib/bytes.ts";
 import { type State, textAt } from "../../../../src/undo/change-sets/state.ts";
 import { objectNameOf, viewObject } from "../../../../src/undo/index.ts";
 import { type Decoder, loadDecoder } from "../../../../src/undo/kube-objects/object.ts";
+import { storedCbor } from "../../../support/kubernetes-cbor.ts";
 import { stored, storedData } from "../../../support/kubernetes-protobuf.ts";
 
 /** Reads one Deployment of Kubernetes 1.34, as etcd had it or as kubectl printed it. */
@@ -58,16 +59,36 @@ describe("The decoder of Kubernetes' objects", function () {
     assert.deepEqual(objectOf(fromUtf8(JSON.stringify(object))), object);
   });
 
+  it("reads CBOR with strings of both types, bytes in base64, and large numbers", () => {
+    const spec = { ["__proto__"]: "Zürich", list: [null, true, -1.5, 2n ** 60n], bytes: "abc", text: "xyz" };
+    const value = storedCbor({ ...widget, spec })
+      .replace("Cabc", "\xd6Cabc")
+      .replace("Cxyz", "cxyz");
+    const expected = { ...spec, list: [null, true, -1.5, 2 ** 60], bytes: btoa("abc") };
+    assert.deepEqual(objectOf(value), { ...widget, spec: expected });
+  });
+
+  it("reports CBOR that is truncated or exceeds a limit as damaged", () => {
+    const withSpec = (spec: string) => storedCbor({ ...widget, spec: "?" }).replace("A?", spec);
+    for (const [value, reason] of [
+      [storedCbor(widget).slice(0, -1), "its CBOR is invalid"],
+      [withSpec(`${"\x81".repeat(200)}\0`), "it is nested more than 128 levels deep"],
+      [withSpec(`${"\x81".repeat(100_000)}\0`), "its CBOR is invalid"],
+      [withSpec(`\x9f${"\xa0".repeat(300_000)}\xff`), "it has more than 100000 fields"],
+    ])
+      assert.deepEqual(decode(value), { kind: "damaged", reason });
+  });
+
   it("reads the metadata of an unknown kind", () => {
     const route = stored("route.openshift.io/v1", "Route", { 1: { 1: "web" }, 2: "spec" });
     assert.deepEqual(objectOf(route).metadata, { name: "web" });
   });
 
   it("names the provider and the key of an encrypted value", () => {
-    assert.deepEqual(decode("k8s:enc:kms:v2:vault:\n\xff:"), {
+    assert.deepEqual(decode("k8s:enc:kms:v2:vault:\n\x02\xff:\x12\x05kek-1"), {
       kind: "encrypted",
-      provider: "kms",
-      keyName: "vault",
+      provider: "kms:v2",
+      keyName: "vault:kek-1",
     });
   });
 
@@ -116,7 +137,9 @@ describe("The decoder of Kubernetes' objects", function () {
       deployment,
       storedData("Secret", { a: "b" }, { c: "d" }),
       JSON.stringify(widget),
+      storedCbor(widget),
       "k8s:enc:aescbc:v1:k:x",
+      "k8s:enc:kms:v2:vault:\n\x01x\x12\x01k",
     ];
     // Most edits keep the length, because the decoder would otherwise stop at the envelope.
     const edit = fc.tuple(fc.noBias(fc.nat()), fc.nat(255), fc.constantFrom(1, 1, 1, 1, 1, 1, 0, 12));
