@@ -131,6 +131,7 @@ export function caveatText(caveat: Caveat): CaveatText {
     case "busyKeys":
       return {
         sentence: `Not included: ${countText(caveat.writes.length, "busy key")} that the same transactions wrote.`,
+        keys: caveat.writes.slice(0, NAMED_MAX).map(({ key }) => key),
         advice: caveat.writes.slice(0, NAMED_MAX).map(({ key, spans }) => ({
           text: "To undo those writes too",
           command: commandFor({ match: [key] }, "undo", spans.map(rangeText).join()),

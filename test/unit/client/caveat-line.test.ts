@@ -9,5 +9,7 @@ describe("A caveat in the client", () => {
       caveatLine({ kind: "nearbyBusyKeys", effect: "note", keys, stamp: {} }),
       /busy keys.*"jobs\/é", "a\\nb"/,
     );
+    const writes = keys.map((key) => ({ key, spans: [{ from: 5, to: 5 }] }));
+    assert.match(caveatLine({ kind: "busyKeys", effect: "note", writes }), /wrote.*"jobs\/é", "a\\nb"/);
   });
 });
