@@ -8,7 +8,6 @@ on:
     paths:
       - deploy/**
       - docs/operations/kubernetes.md
-      - docs/reference/helm-chart.md
       - src/tools/cli/cluster/**
       - src/server/bootstrap/**
       - test/e2e/deploy/**

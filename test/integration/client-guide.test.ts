@@ -52,12 +52,9 @@ const clientSources = readdirSync(join(repositoryRoot, "src/client"), { recursiv
   .filter((name) => name.endsWith(".ts"))
   .map((name) => `src/client/${name}`)
   .sort();
-const guideExamples = [
-  "guides/client",
-  "guides/coordination",
-  "guides/live-configuration",
-  "reference/client-behaviour",
-].flatMap((name) => examplesIn(`docs/${name}.md`));
+const guideExamples = ["guides/client", "guides/coordination", "guides/live-configuration"].flatMap((name) =>
+  examplesIn(`docs/${name}.md`),
+);
 const commentExamples = clientSources.flatMap(examplesIn);
 const examples = [...guideExamples, ...commentExamples];
 

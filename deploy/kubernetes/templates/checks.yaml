@@ -55,7 +55,7 @@ Rejects values that conflict with each other or with the namespace. This file re
 {{- end }}
 {{- $size := lookup "v1" "ConfigMap" $namespace $name | dig "data" "INSTALLED_STORAGE_SIZE" $.Values.storage.size }}
 {{- if ne $.Values.storage.size $size }}
-{{- fail (printf "storage.size cannot change from %s to %s while the StatefulSet exists. Follow \"Grow the volumes\" in docs/reference/helm-chart.md." $size $.Values.storage.size) }}
+{{- fail (printf "storage.size cannot change from %s to %s while the StatefulSet exists. Follow \"Grow the volumes\" in docs/operations/kubernetes.md." $size $.Values.storage.size) }}
 {{- end }}
 {{- end }}
 {{- end }}

@@ -293,7 +293,7 @@ async function assertPaired(
   if (owner.generation < recorded.generation) {
     throw new UsageError(
       `the WAL directory ${walDir} is an outdated copy of the log of ${member} ${generations}`,
-      `Check --wal-dir, and that the right volumes are mounted. The member last used ${recorded.walDir}. If that start used the wrong copy, or its files are lost, delete nothing and see ${docsPointer("reference/server-behaviour.md", "Recover from a start with an outdated log")}.`,
+      `Check --wal-dir, and that the right volumes are mounted. The member last used ${recorded.walDir}. If that start used the wrong copy, or its files are lost, delete nothing and see ${docsPointer("operations/troubleshooting.md", "Recover from a start with an outdated log")}.`,
     );
   }
   if (owner.generation > recorded.generation + 1)

@@ -2,7 +2,7 @@
 
 /**
  * The severity of each finding, by id, in the order of the report. Scripts match on the ids, so an id is never
- * renamed. docs/operations/doctor.md lists them.
+ * renamed. docs/reference/formats.md lists them.
  */
 export const severities = {
   "clusters-differ": "critical",

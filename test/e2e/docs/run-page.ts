@@ -21,7 +21,12 @@ export async function runPage(path: string, fault = ""): Promise<string> {
     let output = "";
     for (const block of [...readCommandBlocks(path).values()].flat()) {
       // The dashboard needs a real terminal. test/integration/commands/terminal.test.ts covers it.
-      if (!block.includes("--tui")) output += await terminal.type(block.replace(/:2379\b/g, `:${decoyPort}`));
+      if (block.includes("--tui")) continue;
+      // A reader replaces `ID` with the ID that the last command has printed.
+      const id = [...output.matchAll(/^To undo this: metastore undo (\S+)$/gm)].at(-1)?.[1] ?? "ID";
+      output += await terminal.type(
+        block.replace(/:2379\b/g, `:${decoyPort}`).replace("metastore undo ID", `metastore undo ${id}`),
+      );
     }
     return output;
   } finally {

@@ -47,7 +47,6 @@ const expectedOutput: Record<string, readonly RegExp[]> = {
     /^REMOVED\tdemo\/db\/host$/m,
     /^0 created, 0 overwritten, 2 deleted/m,
   ],
-  "docs/operations/doctor.md": [/^NOTICE too-few-voters$/m, /"id":"auth-disabled"/],
   "docs/guides/mirroring.md": [/^Equal: 1 key/m],
   "docs/guides/http-api.md": [/^ETag: "2"/m, /\{"type":"put","key":"demo\/color"/, /"value":"YmFy"/],
   "docs/guides/rest-api.md": [

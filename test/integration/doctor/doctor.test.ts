@@ -303,8 +303,8 @@ describe("The diagnostic command 'metastore doctor'", function () {
     assert.equal(isSkewed(offsetOf(7_000, 10_000, 10_020), host), true);
   });
 
-  it("has the id and severity of every finding listed in docs/operations/doctor.md", () => {
-    const page = readFileSync(join(repositoryRoot, "docs/operations/doctor.md"), "utf8");
+  it("has the id and severity of every finding listed in docs/reference/formats.md", () => {
+    const page = readFileSync(join(repositoryRoot, "docs/reference/formats.md"), "utf8");
     const rows = [...page.matchAll(/^\| `([a-z-]+)` \| (critical|warning|notice) \|/gm)];
     assert.deepEqual(
       rows.map(([, id, severity]) => [id, severity]),

@@ -1,6 +1,6 @@
 /**
  * Stores keys as files, with one directory per level of a key. File names are escaped reversibly, so that no key
- * can name a path outside the directory. docs/reference/cli-behaviour.md lists the escapes.
+ * can name a path outside the directory. docs/reference/formats.md lists the escapes.
  */
 
 import { isUtf8 } from "node:buffer";

@@ -1,5 +1,5 @@
 /**
- * Converts the nested values of JSON and YAML to keys. docs/reference/cli-behaviour.md has the rules. A tree differs from
+ * Converts the nested values of JSON and YAML to keys. docs/reference/formats.md has the rules. A tree differs from
  * the result of `JSON.parse` in that it keeps the text of numbers, repeated names and line numbers.
  */
 

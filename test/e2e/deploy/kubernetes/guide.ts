@@ -1,4 +1,4 @@
-/** Runs the commands of the Kubernetes guide and the chart's reference as they are written there. */
+/** Runs the commands of the Kubernetes guide as they are written there. */
 import assert from "node:assert/strict";
 import { mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -8,7 +8,7 @@ import { CHART } from "../chart.ts";
 import { run } from "../tools.ts";
 import { stateFolder } from "./cluster.ts";
 
-const PAGES = ["docs/operations/kubernetes.md", "docs/reference/helm-chart.md"];
+const PAGES = ["docs/operations/kubernetes.md"];
 
 /** The directory in which the commands run. It keeps their files, such as keys, between runs of single steps. */
 export const workFolder = join(stateFolder, "work");
