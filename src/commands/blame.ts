@@ -1,6 +1,7 @@
 /** Implements `metastore blame`, which shows the last change of each key under a prefix. */
 
 import { limits } from "../lib/limits.ts";
+import { commandText } from "../lib/text/command-text.ts";
 import {
   ConnectedCommand,
   countText,
@@ -8,9 +9,7 @@ import {
   keyText,
   pointFlags,
   prefixArg,
-  shellWord,
   toJsonField,
-  withProgramName,
 } from "../tools/cli/index.ts";
 import { ListPrinter } from "../tools/cli/output/list-printer.ts";
 import { authorText, noteText, timeText } from "../tools/cli/output/stamp-text.ts";
@@ -78,8 +77,7 @@ In a pipe, prints one KEY<TAB>REVISION<TAB>TIME<TAB>AUTHOR<TAB>NOTE line per key
     await printer.end({ revision });
     out.remark(`${countText(count, "key")} · rev ${revision}`);
     if (count === 0 && args.prefix?.length) {
-      const command = this.hintFor(`metastore log ${shellWord(keyText(args.prefix))}`);
-      out.remark(`to look for deleted keys: ${withProgramName(command)}`);
+      out.remark(`to look for deleted keys: ${commandText("log", args.prefix)}`);
     }
   }
 }

@@ -3,6 +3,7 @@
 import { Flags } from "@oclif/core";
 import { fromBytes } from "../lib/bytes.ts";
 import { UsageError } from "../lib/errors.ts";
+import { commandText } from "../lib/text/command-text.ts";
 import { separatorFlag } from "../tools/cli/browse/index.ts";
 import { ConnectedCommand, impliedPrefixFlag, noteFlag, prefixArg, wantsColor } from "../tools/cli/index.ts";
 import { canShowDashboard, showDashboard } from "../tools/tui/index.ts";
@@ -33,7 +34,7 @@ The browser is read-only unless --write is given. Every write asks first, and ap
     if (!canShowDashboard() || flags.output !== undefined) {
       throw new UsageError(
         "the key browser requires a terminal for input and output, and has no --output format",
-        "use metastore ls or get",
+        `use ${commandText("ls")} or get`,
       );
     }
     const connected = await this.connectToWrite({ ...flags, "force-write": false });

@@ -2,6 +2,7 @@
 
 import { Args, Flags } from "@oclif/core";
 import type { MetaStoreError } from "../client/index.ts";
+import { commandText } from "../lib/text/command-text.ts";
 import { CommandError, ConnectedCommand, exitCode, parseWholeNumber, toLine } from "../tools/cli/index.ts";
 import { confirm, optionalYesFlag, shouldAsk } from "../tools/cli/terminal/confirm.ts";
 
@@ -71,7 +72,7 @@ MetaStore moves the old versions to its change log, where log, history and undo 
             "UNIMPLEMENTED",
             exitCode.runtime,
             "cannot use --forget: the server has no change log, because it is etcd; nothing was erased",
-            'compact without --forget; if "metastore record" runs, also stop it and delete its directory, which has the old values',
+            `compact without --forget; if "${commandText("record")}" runs, also stop it and delete its directory, which has the old values`,
           );
         // The leader may have compacted by itself, as it does after a large deletion. That is what "now" asks for.
         if (given !== undefined || error.etcdCode !== "compacted") throw error;

@@ -5,6 +5,7 @@ import type { DeleteResult, KeyTarget, KeyValue, MetaStoreError } from "../clien
 import { toBytes } from "../lib/bytes.ts";
 import { UsageError } from "../lib/errors.ts";
 import { limits } from "../lib/limits.ts";
+import { commandText } from "../lib/text/command-text.ts";
 import { maskSecret } from "../lib/text/kubernetes-secret.ts";
 import {
   CommandError,
@@ -20,7 +21,6 @@ import {
   noteFlag,
   noticePrefix,
   quotedKey,
-  shellWord,
   targetFlags,
   toLine,
   toPutRecord,
@@ -165,8 +165,7 @@ With --if-rev or --if-value, one key is deleted only if the condition holds. Oth
     reportWrites(this, out, result.writes);
     const missing = (isRange ? 1 : keys.length) - result.deleted;
     const key = keys.length === 1 ? keys[0] : keys.find(looksLikePrefix);
-    if (!isRange && missing > 0 && key)
-      await noticePrefix(this, connected, out, { name: "del", key, parsed });
+    if (!isRange && missing > 0 && key) await noticePrefix(connected, out, { name: "del", key, parsed });
     if (flags["must-exist"] && missing > 0) throw notFound(keys, isRange, missing);
   }
 }
@@ -207,12 +206,7 @@ async function removeIf(
   if (found.length === 0) state = "does not exist";
   else if (value !== undefined) state = "has a different value";
   const message = `nothing was deleted: key ${quotedKey(key)} ${state}`;
-  throw new CommandError(
-    "CONDITION_FAILED",
-    exitCode.conditionFailed,
-    message,
-    `metastore get ${shellWord(keyText(key))}`,
-  );
+  throw new CommandError("CONDITION_FAILED", exitCode.conditionFailed, message, commandText("get", key));
 }
 
 /** @param onFailure - Receives what may have been deleted, before the error is thrown. */

@@ -10,6 +10,7 @@ import { Flags } from "@oclif/core";
 import type { Header, KeyValue, MetaStoreError } from "../client/index.ts";
 import { pointOf } from "../client/index.ts";
 import { UsageError } from "../lib/errors.ts";
+import { commandText, type Word } from "../lib/text/command-text.ts";
 import { callReport } from "../tools/cli/errors/error-report.ts";
 import { type ExitCode, exitSignals } from "../tools/cli/errors/exit-codes.ts";
 import {
@@ -19,7 +20,6 @@ import {
   ExplainedError,
   exitCode,
   keyArg,
-  keyText,
   noteFlag,
   noticePrefix,
   quotedKey,
@@ -63,7 +63,7 @@ The key keeps its lease, and a missing key is created. An emptied file cancels t
     const revision = await editKey(connected, args.key, {
       editor,
       keepsNewline: flags["keep-newline"],
-      onMissing: () => noticePrefix(this, connected, out, { name: "edit", key: args.key, parsed }),
+      onMissing: () => noticePrefix(connected, out, { name: "edit", key: args.key, parsed }),
     });
     if (out.isJson)
       return out.json({ ...toJsonField("key", args.key), changed: revision !== undefined, revision });
@@ -101,7 +101,7 @@ export async function editKey(
   if (!isUtf8(original) || original.includes(0)) {
     throw new UsageError(
       `the value of ${quotedKey(key)} is binary, and a text editor could corrupt it`,
-      `metastore get ${shellWord(keyText(key))} --raw > FILE, change the file, and store it with put --file`,
+      `${commandText("get", key, ["--raw"])} > FILE, change the file, and store it with put --file`,
     );
   }
   // Only the owner can enter this directory, which also protects the editor's swap and backup files.
@@ -122,7 +122,7 @@ export async function editKey(
     }
     if (isChanged && /^\r?\n?$/.test(edited.toString("latin1"))) {
       await rm(folder, { recursive: true, force: true });
-      const hint = `to store an empty value, run: metastore put ${shellWord(keyText(key))} ${shellWord("")}`;
+      const hint = `to store an empty value, run: ${commandText("put", key, "")}`;
       throw new CommandError("CANCELLED", exitCode.runtime, "nothing was stored: the file is empty", hint);
     }
     const revision = isChanged
@@ -213,8 +213,9 @@ function keptText(file: string): string {
  * undefined.
  */
 function storeCommand(key: Buffer, file: string, expected: KeyValue | undefined): string {
-  const condition = expected === undefined ? "--if-absent" : `--if-rev ${expected.revision} --ignore-lease`;
-  return `metastore put ${shellWord(keyText(key))} --file ${shellWord(file)} ${condition}`;
+  const condition: Word[] =
+    expected === undefined ? [["--if-absent"]] : [["--if-rev", `${expected.revision}`], ["--ignore-lease"]];
+  return commandText("put", key, ["--file", file], ...condition);
 }
 
 /**

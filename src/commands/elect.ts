@@ -2,6 +2,7 @@
 
 import { Args, Flags } from "@oclif/core";
 import { UsageError } from "../lib/errors.ts";
+import { commandText } from "../lib/text/command-text.ts";
 import { keyArgument, keyText, type Output, toJsonField, toLine } from "../tools/cli/index.ts";
 import {
   HolderCommand,
@@ -64,7 +65,7 @@ ${holderHelp}`;
     if (value !== undefined || command !== undefined)
       throw new UsageError(
         "--listen only observes the election, so it cannot be combined with VALUE or COMMAND",
-        "metastore elect --listen NAME",
+        commandText("elect", ["--listen"], "NAME"),
       );
     const out = this.outputFor(flags);
     const election = (await this.connect(flags)).client.election(name);

@@ -8,6 +8,7 @@ import { UsageError } from "../lib/errors.ts";
 import { NodeFs } from "../lib/fs/fs.ts";
 import { limits } from "../lib/limits.ts";
 import { secretBytes } from "../lib/secure-random.ts";
+import { commandText } from "../lib/text/command-text.ts";
 import type { TimelineRecord } from "../lib/timeline.ts";
 import { resolveCluster } from "../tools/cli/contexts/selection.ts";
 import type { ConnectionFlagValues, OutputFlagValues } from "../tools/cli/flags.ts";
@@ -265,7 +266,7 @@ function nothingToExport(prefix: Buffer, leased: number, snapshot: string | unde
       ? [`every key${scope} has a lease`, LEASE_HINT]
       : [
           `there is no key${scope}`,
-          `list the keys with "metastore ${snapshot === undefined ? "ls" : "snapshot ls FILE"}"`,
+          `list the keys with "${snapshot === undefined ? commandText("ls") : commandText("snapshot ls", "FILE")}"`,
         ];
   return new CommandError("NOT_FOUND", exitCode.notFound, `nothing was exported: ${problem}`, hint);
 }

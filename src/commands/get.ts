@@ -136,7 +136,7 @@ With --rev or --at, a compacted state is read from the change log. Exits with co
         ? out.json({ revision: result.header.revision, count: result.count })
         : out.line(String(result.count)));
       if (!isRange && result.count === 0)
-        await noticePrefix(this, connected, out, { name: "get", key: args.key, parsed });
+        await noticePrefix(connected, out, { name: "get", key: args.key, parsed });
       return;
     }
     if (!isRange && result.kvs.length === 0) {

@@ -6,15 +6,9 @@ import { keySetOf } from "../history/index.ts";
 import type { ByteString } from "../lib/bytes.ts";
 import { UsageError } from "../lib/errors.ts";
 import { limits } from "../lib/limits.ts";
+import { commandText } from "../lib/text/command-text.ts";
 import { countText } from "../lib/text/format.ts";
-import {
-  ConnectedCommand,
-  keyArgument,
-  type Output,
-  parseWholeNumber,
-  withProgramName,
-} from "../tools/cli/index.ts";
-import { commandText } from "../tools/cli/output/command-text.ts";
+import { ConnectedCommand, keyArgument, type Output, parseWholeNumber } from "../tools/cli/index.ts";
 import { ProgressLine } from "../tools/cli/terminal/progress.ts";
 import {
   assertSupports,
@@ -132,12 +126,10 @@ In JSON, the field omitted counts the keys that the record of a revision leaves 
     await reportRecorder(out, store);
     await reportLatePeriod(out, store, filter);
     const selection = await (follow ? selectAll(store, filter) : selectChoice(store, choice));
-    const suggest = (command: string) => withProgramName(this.hintFor(command));
     const edges = await findPeriodEdges(store, choice, "log").finally(() => progress.clear());
     // A heartbeat is at the edge of nearly every period.
     for (const edge of edges)
-      if (!edge.isIncluded && edge.sets.length > 0)
-        for (const line of caveatLines(edge, suggest)) out.notice(line);
+      if (!edge.isIncluded && edge.sets.length > 0) for (const line of caveatLines(edge)) out.notice(line);
     const limit = flags.limit ?? defaultLimitOf(selection, follow || out.format === "table");
     const onExcluded = excludedReporter(out, progress, store, selection.filter);
     const listing = { out, store, progress, onExcluded, selection, limit };
@@ -218,7 +210,7 @@ In JSON, the field omitted counts the keys that the record of a revision leaves 
     isEndless: boolean,
   ): LogPrinter {
     const keysCommand = (revision: number) =>
-      `${this.#suggest(selection.filter, "log", String(revision))} --keys`;
+      commandText(...commandFor(selection.filter, "log", String(revision)), ["--keys"]);
     return new LogPrinter(out, reader, { detail, isEndless, keysCommand });
   }
 
@@ -227,15 +219,11 @@ In JSON, the field omitted counts the keys that the record of a revision leaves 
     reportOmissions(out, gaps, unstampedCount, count === 0 && selection.hasStart);
     if (count === 0) out.remark("no changes found");
     else if (hasSets) {
-      out.remark(`to see the values of a set: ${this.#suggest({}, "log", "ID")} --patch`);
-      out.remark(`to undo a set: ${this.#suggest({}, "undo", "ID")}`);
+      out.remark(`to see the values of a set: ${commandText("log", "ID", ["--patch"])}`);
+      out.remark(`to undo a set: ${commandText("undo", "ID")}`);
     } else if (selection.hasStart)
       out.remark("if all of these are the mistake, run undo --all with the same IDs, prefixes and filters");
-    else out.remark(`to undo a revision: ${this.#suggest(selection.filter, "undo", "REV")}`);
-  }
-
-  #suggest(filter: Filter, ...words: string[]): string {
-    return withProgramName(this.hintFor(commandText(commandFor(filter, ...words))));
+    else out.remark(`to undo a revision: ${commandText(...commandFor(selection.filter, "undo", "REV"))}`);
   }
 
   protected override async dispose(): Promise<void> {

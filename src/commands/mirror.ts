@@ -2,6 +2,7 @@
 
 import { Flags } from "@oclif/core";
 import * as library from "../client/index.ts";
+import { commandTextFor, type Invocation } from "../lib/text/command-text.ts";
 import { securedLibrary } from "../tools/cli/cluster/further-clients.ts";
 import { diagnoseConnection } from "../tools/cli/errors/connection-diagnosis.ts";
 import { type ConnectionFlagValues, connectionFlags, flagsForCluster, noteFlag } from "../tools/cli/flags.ts";
@@ -19,7 +20,6 @@ import {
   readInput,
   toConnectOptionsFor,
   toJsonField,
-  withProgramName,
 } from "../tools/cli/index.ts";
 import { assertOperationOf, scriptOperation } from "../tools/cli/operation.ts";
 import { ListPrinter } from "../tools/cli/output/list-printer.ts";
@@ -120,9 +120,7 @@ The TLS and user flags apply to every cluster that is given as endpoints. So do 
           this.handlesSignals = isHeld;
         }),
       onProgress: progressPrinter(out, "syncing"),
-      onEvent: eventPrinter(out, clusters, (text) =>
-        withProgramName(this.hintFor(text, { endpoint: clusters.destination.endpoints[0] })),
-      ),
+      onEvent: eventPrinter(out, clusters, this.invocation({ endpoint: clusters.destination.endpoints[0] })),
     });
   }
 
@@ -182,11 +180,11 @@ async function confirmPlan(out: Output, plan: Plan): Promise<void> {
   return confirm({ ...(await questionFor(plan, " at the destination")), yes: false });
 }
 
-/** @param atDestination - Adds the connection flags of the destination to a suggested command. */
+/** @param atDestination - The invocation with the connection flags of the destination. */
 function eventPrinter(
   out: Output,
   clusters: Clusters,
-  atDestination: (text: string) => string,
+  atDestination: Invocation,
 ): (event: MirrorEvent) => void {
   let lagPrintedMs = Number.NEGATIVE_INFINITY;
   return (event) => {
@@ -206,7 +204,7 @@ function eventPrinter(
       warnOfLeases(out, clusters, leased);
       const subject = scriptOperation() === undefined ? "this copy" : "the whole operation";
       if (event.undoId !== undefined)
-        out.notice(atDestination(`To undo ${subject}: metastore undo ${event.undoId}`));
+        out.notice(`To undo ${subject}: ${commandTextFor(atDestination, "undo", event.undoId)}`);
     } else if (event.type === "retrying") {
       out.notice(
         `Mirroring was interrupted and will resume after comparing both clusters again: ${event.reason}`,

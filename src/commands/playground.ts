@@ -5,6 +5,7 @@ import { createInterface } from "node:readline";
 import type { ReadStream, WriteStream } from "node:tty";
 import { Flags } from "@oclif/core";
 import { UsageError } from "../lib/errors.ts";
+import { commandText } from "../lib/text/command-text.ts";
 import { exitSignals } from "../tools/cli/errors/exit-codes.ts";
 import {
   BaseCommand,
@@ -12,7 +13,6 @@ import {
   countText,
   exitCode,
   type Output,
-  programName,
   shellWord,
   wantsColor,
 } from "../tools/cli/index.ts";
@@ -230,9 +230,9 @@ async function printIntroduction(
       "",
       "In another terminal:",
       `  export METASTORE_ENDPOINTS=${endpoints}`,
-      `  ${programName()} put demo/greeting hello`,
-      `  ${programName()} get demo/greeting`,
-      `  ${programName()} cluster status`,
+      `  ${commandText("put", "demo/greeting", "hello")}`,
+      `  ${commandText("get", "demo/greeting")}`,
+      `  ${commandText("cluster status")}`,
       "",
       process.stdin.isTTY
         ? `Type here: kill ${leader ?? "n1"}, start ${leader ?? "n1"}, pause ${leader ?? "n1"} or continue ${leader ?? "n1"}. Ctrl-C stops the cluster.`

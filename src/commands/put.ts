@@ -4,6 +4,7 @@ import { fstatSync } from "node:fs";
 import { Args, Flags } from "@oclif/core";
 import type { Compare, MetaStoreError, PutResult } from "../client/index.ts";
 import { UsageError } from "../lib/errors.ts";
+import { commandText } from "../lib/text/command-text.ts";
 import {
   CommandError,
   type Connected,
@@ -19,7 +20,6 @@ import {
   parseLeaseId,
   quotedKey,
   readInput,
-  shellWord,
   toJsonField,
   toLine,
   tooLargeHint,
@@ -141,7 +141,7 @@ To make the write conditional, use one of --if-absent, --if-rev and --if-value. 
       current === undefined
         ? `nothing was stored: key ${quotedKey(key)} does not exist`
         : `nothing was stored: key ${quotedKey(key)} exists and was last modified at revision ${current.revision}`,
-      `metastore get ${shellWord(keyText(key))}`,
+      commandText("get", key),
     );
   }
 }

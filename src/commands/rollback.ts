@@ -1,9 +1,9 @@
 /** Implements `metastore rollback`, which restores keys to an earlier state by writing new revisions. */
 
 import { keysIn } from "../history/index.ts";
-import { fromBytes } from "../lib/bytes.ts";
 import { UsageError } from "../lib/errors.ts";
 import { limits } from "../lib/limits.ts";
+import { type Command, commandText, type Word } from "../lib/text/command-text.ts";
 import {
   CommandError,
   changesFlag,
@@ -14,7 +14,6 @@ import {
   prefixFlag,
   quotedKey,
 } from "../tools/cli/index.ts";
-import { commandText } from "../tools/cli/output/command-text.ts";
 import { ProgressLine } from "../tools/cli/terminal/progress.ts";
 import { assertCanSplitAt, PastStore, rangeOfKey, reportLateTimes } from "../tools/past/index.ts";
 import { controllerFlags, PlanCommand, planFlags, planHelp } from "../tools/plan-runner/index.ts";
@@ -92,8 +91,8 @@ ${leaseHelp} ${planHelp}`;
       isExplicit: args.key !== undefined,
       acceptsOldEncryptionKey: flags["old-encryption-key"],
     };
-    const targetWords = [...(args.key ? [] : ["--prefix"]), { key: fromBytes(target) }];
-    const commandAt = (revision: number) => ["metastore", "rollback", ...targetWords, "--rev", `${revision}`];
+    const targetWord: Word = args.key ?? ["--prefix", target];
+    const commandAt = (revision: number): Command => ["rollback", targetWord, ["--rev", `${revision}`]];
     if (flags.at !== undefined && relativeFlagOf(parsed.raw) !== undefined) {
       const revision = await store.revisionAt(flags.at.getTime());
       this.repeatCommand = revision ? sameCommandText(commandAt(revision), parsed.raw) : undefined;
@@ -117,9 +116,9 @@ ${leaseHelp} ${planHelp}`;
       note: flags.message ?? note,
       operation,
       fields: { toRevision: to, ...caveatFields(caveats) },
-      caveats: printedCaveats(caveats, (command) => this.withCommands(command)),
+      caveats: printedCaveats(caveats),
       authors,
-      overwriteCommand: commandText(commandAt(to)),
+      overwriteCommand: commandText(...commandAt(to)),
       beforeWrite: (final) => recordUndoOnEtcd(store, out, final, span),
       replan: async () => ({ plan: (await makePlan()).plan }),
     });

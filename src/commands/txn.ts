@@ -7,6 +7,7 @@ import type { TxnRequest } from "../codec/index.ts";
 import { UsageError } from "../lib/errors.ts";
 import { parseJson } from "../lib/json.ts";
 import { assertNotUtf16 } from "../lib/text/assert-not-utf16.ts";
+import { commandText } from "../lib/text/command-text.ts";
 import {
   type Connected,
   ConnectedCommand,
@@ -22,7 +23,6 @@ import {
   resolveRevision,
   toLine,
   toPutRecord,
-  withProgramName,
 } from "../tools/cli/index.ts";
 import { parseCompare, parseOperation, parseTxnText, type RevisionAt } from "../tools/cli/input/txn-text.ts";
 import { startOperation } from "../tools/cli/operation.ts";
@@ -87,7 +87,7 @@ Exits with code 6 if the conditions fail and there are no else operations. If th
     const out = this.outputFor(flags);
     const path = args.file ?? "-";
     if (path === "-" && process.stdin.isTTY) {
-      out.notice(withProgramName('Enter the transaction (see "metastore txn --help"), then press Ctrl-D:'));
+      out.notice(`Enter the transaction (see "${commandText("txn", ["--help"])}"), then press Ctrl-D:`);
     }
     const source = readTxnText(await readInput(path));
     const format = flags.format ?? formatsByExtension.get(extname(path).toLowerCase());
@@ -252,7 +252,7 @@ export async function parseTxn(
   const parse = { text: parseTxnText, json: parseJsonDocument, yaml: parseYaml }[format];
   return toTxnRequest(await parse(source, revisionAt), {
     subject: "transaction",
-    formatHint: documentHint,
+    formatHint: documentHint(),
     confirmationHint: "add --yes to confirm",
     isConfirmed,
     acceptsNullIf: true,
@@ -287,7 +287,7 @@ function parseJsonDocument(source: string): unknown {
       source.replace(jsonStringOrNumber, (found) => (found[0] === '"' ? found : `"${found}"`)),
     );
   } catch (error) {
-    throw new UsageError(`the transaction is not valid JSON: ${(error as Error).message}`, documentHint);
+    throw new UsageError(`the transaction is not valid JSON: ${(error as Error).message}`, documentHint());
   }
 }
 
@@ -301,8 +301,8 @@ async function parseYaml(source: string): Promise<unknown> {
   } catch (error) {
     // The lines after the first quote the input, which may contain secrets.
     const [problem] = (error as Error).message.split(/:?\n/);
-    throw new UsageError(`the transaction is not valid YAML: ${problem}`, documentHint);
+    throw new UsageError(`the transaction is not valid YAML: ${problem}`, documentHint());
   }
 }
 
-const documentHint = "metastore txn --help shows the format";
+const documentHint = (): string => `${commandText("txn", ["--help"])} shows the format`;

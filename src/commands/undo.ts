@@ -4,8 +4,8 @@ import { Flags } from "@oclif/core";
 import { keySetOf, UndoError } from "../history/index.ts";
 import { UsageError } from "../lib/errors.ts";
 import { limits } from "../lib/limits.ts";
+import { commandText, type Word } from "../lib/text/command-text.ts";
 import { CommandError, type Connected, exitCode, keyArgument, type Output } from "../tools/cli/index.ts";
-import { commandText } from "../tools/cli/output/command-text.ts";
 import { canPrompt } from "../tools/cli/terminal/confirm.ts";
 import { ProgressLine } from "../tools/cli/terminal/progress.ts";
 import {
@@ -74,7 +74,6 @@ interface Session {
   readonly store: PastStore;
   readonly progress: ProgressLine;
   /** Adapts a command to the program's name and the connection flags. */
-  readonly suggest: (command: string) => string;
 }
 
 export default class Undo extends PlanCommand {
@@ -157,18 +156,12 @@ ${planHelp}`;
       const { startAuthUndo, undoAuth } = await import("../tools/undo-cli/auth.ts");
       const { client } = this.reconnectWithOperation(connected, await startAuthUndo(connected.client));
       return withOneNote(given, flags, ({ filter }) =>
-        undoAuth(client, filter, out, { ...flags, raw }, AUTH_NOTE, (command) => this.withCommands(command)),
+        undoAuth(client, filter, out, { ...flags, raw }, AUTH_NOTE),
       );
     }
     const progress = new ProgressLine(out, "reading");
     const store = await PastStore.open(connected, progress);
-    const session = {
-      connected,
-      out,
-      store,
-      progress,
-      suggest: (command: string) => this.withCommands(command),
-    };
+    const session = { connected, out, store, progress };
     await assertSupports(store, given.filter);
     await reportRecorder(out, store);
     const edges = await findPeriodEdges(store, given, "undo").finally(() => progress.clear());
@@ -189,7 +182,7 @@ ${planHelp}`;
     flags: UndoFlags & { readonly raw: Tokens },
     session: Session,
   ): Promise<void> {
-    const { connected, out, store, progress, suggest } = session;
+    const { connected, out, store, progress } = session;
     const options = {
       lists: this.spillFile,
       overwrites: flags.overwrite,
@@ -214,7 +207,7 @@ ${planHelp}`;
     assertNoRepetition(caveats, flags.raw);
     const repeatCommand = repeatCommandOf(choice, selectedSpan);
     const rejection = unattendedError(flags.raw, repeatCommand);
-    const repeatedFlags = REPEATED_FLAGS.filter((name) => flags[name]).map((name) => `--${name}`);
+    const repeatedFlags = REPEATED_FLAGS.filter((name) => flags[name]).map((name): Word => [`--${name}`]);
     await this.carryOut(plan, rejection ? { ...flags, "dry-run": true } : flags, {
       connected,
       out,
@@ -228,13 +221,13 @@ ${planHelp}`;
         ...caveatFields(caveats),
       },
       authors,
-      caveats: printedCaveats(caveats, suggest),
-      overwriteCommand: repeatCommand && commandText([...repeatCommand, ...repeatedFlags, "--overwrite"]),
+      caveats: printedCaveats(caveats),
+      overwriteCommand: repeatCommand && commandText(...repeatCommand, ...repeatedFlags, ["--overwrite"]),
       beforeWrite: (final) => recordUndoOnEtcd(store, out, final, selectedSpan),
       async replan() {
         const fresh = await makePlan();
         if (gapsIn(caveats).length === 0) assertNeedsNoConsent(fresh.caveats);
-        return { plan: fresh.plan, caveats: printedCaveats(fresh.caveats, suggest) };
+        return { plan: fresh.plan, caveats: printedCaveats(fresh.caveats) };
       },
     });
     if (rejection !== undefined) throw rejection;
@@ -248,12 +241,12 @@ async function pick(filter: Filter, edges: readonly Caveat[], session: Session):
   await reportLatePeriod(out, store, filter);
   const choice = await pickChanges(out, progress, store, filter);
   if (choice !== undefined) return choice;
-  const hint = `"${commandText([...commandFor(filter, "log"), "--keys"])}" lists all changes, including those to keys with leases`;
+  const hint = `"${commandText(...commandFor(filter, "log"), ["--keys"])}" lists all changes, including those to keys with leases`;
   throw new CommandError("NOT_FOUND", exitCode.notFound, "found no change set to undo", hint);
 }
 
-function printCaveats(caveats: readonly Caveat[], { out, suggest }: Session): void {
-  for (const line of caveats.flatMap((caveat) => caveatLines(caveat, suggest))) out.notice(line);
+function printCaveats(caveats: readonly Caveat[], { out }: Session): void {
+  for (const line of caveats.flatMap(caveatLines)) out.notice(line);
 }
 
 /** The engine finds only the undos that the cluster has recorded, and etcd records none. */
@@ -270,7 +263,7 @@ function withoutWiderAdvice(error: unknown): never {
     gaps,
     gaps[0]?.isBeforeGrant
       ? "ask a user with the root role"
-      : 'with etcd, --changes must name the directory of "metastore record"',
+      : `with etcd, --changes must name the directory of "${commandText("record")}"`,
   );
 }
 
@@ -302,7 +295,7 @@ function assertSelective({ since, authors, note }: Filter): void {
   if ((since ?? authors ?? note) !== undefined) return;
   throw new UsageError(
     "the changes to undo are not specified",
-    'add --since, --by or --note, or choose from a list with "metastore undo"',
+    `add --since, --by or --note, or choose from a list with "${commandText("undo")}"`,
   );
 }
 
@@ -314,6 +307,6 @@ function assertCanPick(filter: Filter, yes: boolean): void {
       : "; to undo everything that matches, add --all";
   throw new UsageError(
     `the change set to undo is not specified, and ${yes ? "--yes turns off the list" : "there is no terminal to choose one on"}`,
-    `"${commandText(commandFor(filter, "log"))}" prints the IDs; then run "metastore undo ID --yes"${all}`,
+    `"${commandText(...commandFor(filter, "log"))}" prints the IDs; then run "${commandText("undo", "ID", ["--yes"])}"${all}`,
   );
 }

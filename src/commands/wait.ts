@@ -56,7 +56,7 @@ Prints nothing by default. With -o json, prints the revision at which the condit
     const connected = await this.connect({ ...flags, timeout: undefined });
     const condition = { key: args.key, value: flags.value, isAbsent: flags.absent };
     const { kv, revision } = await waitForKey(connected, condition, timeoutMs, out, (signal) =>
-      noticePrefix(this, connected, out, { name: "wait", key: args.key, parsed }, signal),
+      noticePrefix(connected, out, { name: "wait", key: args.key, parsed }, signal),
     );
     if (out.isJson)
       await out.json({ revision, kvs: kv === undefined ? [] : [toPutRecord(kv, { revealsSecrets: true })] });
@@ -126,7 +126,7 @@ async function waitForKey(
     "UNAVAILABLE",
     exitCode.unavailable,
     `${message}; the cluster did not respond`,
-    quorumHint,
+    quorumHint(),
   );
 }
 

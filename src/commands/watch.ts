@@ -4,6 +4,7 @@ import { Flags, type Interfaces } from "@oclif/core";
 import type { KeyTarget, MetaStoreError, WatchEvent, Watcher, WatchOptions } from "../client/index.ts";
 import type { JsonStamp } from "../lib/api/stamp.ts";
 import { UsageError } from "../lib/errors.ts";
+import { commandText } from "../lib/text/command-text.ts";
 import { childEnvironment } from "../tools/cli/contexts/forwarding.ts";
 import {
   CommandError,
@@ -103,7 +104,10 @@ A failed run is reported, and the watch continues. With --once or --until-rev, t
       await this.#runner.finishAfter(this.#watch(args, flags, out, use));
     } else if (debounceMs === undefined) await this.#watch(args, flags, out, use);
     else
-      throw new UsageError("--debounce requires a command", "metastore watch KEY --debounce 1s -- COMMAND");
+      throw new UsageError(
+        "--debounce requires a command",
+        `${commandText("watch", "KEY", ["--debounce", "1s"])} -- COMMAND`,
+      );
   }
 
   protected override async dispose(): Promise<void> {
@@ -132,7 +136,7 @@ A failed run is reported, and the watch continues. With --once or --until-rev, t
     });
     reportConnection(out, printer, watcher);
     const revision = await accepted(watcher, connected);
-    if (target === args.key) await noticePrefix(this, connected, out, use);
+    if (target === args.key) await noticePrefix(connected, out, use);
     const firstRevision = startRevision ?? revision + 1;
     if (isBeyond(firstRevision, untilRevision)) return;
     out.remark(`watching from revision ${firstRevision}; press Ctrl-C to stop`);
@@ -201,7 +205,7 @@ function accepted(watcher: Watcher, { client, timeoutMs }: Connected): Promise<n
     watcher.on("disconnected", onDisconnected);
     const timer = setTimeout(() => {
       const message = `${client.endpoints.join(", ")} did not accept the watch within ${formatDuration(timeoutMs)}`;
-      reject(new CommandError("UNAVAILABLE", exitCode.unavailable, message, quorumHint));
+      reject(new CommandError("UNAVAILABLE", exitCode.unavailable, message, quorumHint()));
     }, timeoutMs);
     watcher.created.then(resolve, reject).finally(() => {
       clearTimeout(timer);

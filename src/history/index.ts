@@ -34,6 +34,7 @@ export {
   limitedTo,
   namesIn,
   onlyKey,
+  patternOf,
 } from "./key-set.ts";
 export {
   endedOperationId,

@@ -7,6 +7,8 @@ import { type ByteString, EMPTY, keyAfter, OPEN_END, prefixEnd } from "../lib/te
 const COVER_RANGES_MAX = 32;
 /** Number of keys up to which a cover also knows which keys of its ranges it does not have. */
 const COVER_KEYS_MAX = 100_000;
+/** What stands for a star itself in a pattern. `\*` would take the wildcard from a pattern such as `C:\temp\*`. */
+const LITERAL_STAR = "\\x2a";
 
 export interface KeySet {
   /** Ranges that contain the keys, and do not overlap. Each has an end. A user needs permission to read only these. */
@@ -131,8 +133,13 @@ function outermost(prefixes: readonly ByteString[]): ByteString[] {
   return distinct.filter((start) => !distinct.some((other) => other !== start && start.startsWith(other)));
 }
 
+/** Returns the pattern that matches only this key. */
+export function patternOf(key: ByteString): ByteString {
+  return key.replaceAll("*", LITERAL_STAR) as ByteString;
+}
+
 function parsePattern(pattern: ByteString): Pattern {
-  const [first = "", ...rest] = pattern.split("*");
+  const [first = "", ...rest] = pattern.split("*").map((text) => text.replaceAll(LITERAL_STAR, "*"));
   return { first: first as ByteString, middle: rest.slice(0, -1), last: rest.at(-1) };
 }
 

@@ -4,6 +4,7 @@
  */
 
 import { isIP } from "node:net";
+import type { Flag } from "./text/command-text.ts";
 
 /** The URLs of a member. */
 interface MemberUrls {
@@ -53,19 +54,22 @@ export function clientFlags(
   peerUrls: readonly string[],
   others: readonly MemberUrls[],
   replaced?: MemberUrls,
-): string[] {
+): Flag[] {
   const kept = replaced === undefined ? [] : keptClientUrls(peerUrls, replaced);
   return flagsFor(kept.length > 0 ? kept : [freeClientUrl(peerUrls, others, hasClientTls(others), replaced)]);
 }
 
-function flagsFor(urls: readonly URL[]): string[] {
+function flagsFor(urls: readonly URL[]): Flag[] {
   const origins = urls.map(({ origin }) => origin).join(",");
   const isAddress = ({ hostname }: URL) =>
     hostname === "localhost" || isIP(hostname.replace(/^\[|\]$/g, "")) !== 0;
-  if (urls.every(isAddress)) return [`--listen-client-urls ${origins}`];
+  if (urls.every(isAddress)) return [["--listen-client-urls", origins]];
   // A server can listen only on an address, so a host name is used only in the advertised URL.
   const wildcards = new Set(urls.map(({ protocol, port }) => `${protocol}//0.0.0.0:${port}`));
-  return [`--listen-client-urls ${[...wildcards].join(",")}`, `--advertise-client-urls ${origins}`];
+  return [
+    ["--listen-client-urls", [...wildcards].join(",")],
+    ["--advertise-client-urls", origins],
+  ];
 }
 
 function keptClientUrls(peerUrls: readonly string[], replaced: MemberUrls): URL[] {
@@ -91,7 +95,7 @@ export function clientFlagsAmong(
   members: readonly Pick<MemberUrls, "peerUrls">[],
   index: number,
   former: readonly MemberUrls[],
-): string[] {
+): Flag[] {
   const isSecure =
     hasClientTls(former) || members.some(({ peerUrls }) => peerUrls.some((url) => url.startsWith("https:")));
   const urls: MemberUrls[] = members.map(({ peerUrls }) => ({ peerUrls, clientUrls: [] }));

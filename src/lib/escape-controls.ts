@@ -1,5 +1,7 @@
 /** Escapes control characters, so that text from a server or a user cannot control the terminal. */
 
+import { hexByte } from "./text/key-text.ts";
+
 /** Named escapes. NUL is written as \x00, because \0 followed by digits would be read as one octal escape. */
 const escapes = new Map([
   ["\\", "\\\\"],
@@ -15,10 +17,6 @@ export function escapeCharacter(character: string): string {
 
 export function escapeByte(character: string): string {
   return escapes.get(character) ?? hexByte(character.charCodeAt(0));
-}
-
-export function hexByte(byte: number): string {
-  return `\\x${byte.toString(16).padStart(2, "0")}`;
 }
 
 /**

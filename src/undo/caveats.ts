@@ -3,7 +3,7 @@
  * escape and lay out a {@link CaveatText}, so a new kind needs an entry here and the stage that finds it.
  */
 
-import { commonFolderOf, gapText, THINNED_TEXT } from "../history/index.ts";
+import { commonFolderOf, gapText, patternOf, THINNED_TEXT } from "../history/index.ts";
 import type { Gap, Span } from "../lib/api/change-query.ts";
 import type { JsonStamp } from "../lib/api/stamp.ts";
 import type { ByteString } from "../lib/text/byte-string.ts";
@@ -12,7 +12,7 @@ import type { BusyRun } from "./change-sets/busy-runs.ts";
 import { type ChangeSet, PAUSE_MS_MAX } from "./change-sets/change-set.ts";
 import { EARLIER_MINUTES, type EarlierDeletions } from "./change-sets/select-deletion.ts";
 import { hullOf } from "./change-sets/undone.ts";
-import { type Command, commandFor } from "./command.ts";
+import { type Command, commandFor, type Word } from "./command.ts";
 
 /** Maximum number of sets, keys or other notes that a caveat names. */
 export const NAMED_MAX = 5;
@@ -134,7 +134,7 @@ export function caveatText(caveat: Caveat): CaveatText {
         keys: caveat.writes.slice(0, NAMED_MAX).map(({ key }) => key),
         advice: caveat.writes.slice(0, NAMED_MAX).map(({ key, spans }) => ({
           text: "To undo those writes too",
-          command: commandFor({ match: [key] }, "undo", spans.map(rangeText).join()),
+          command: commandFor({ match: [patternOf(key)] }, "undo", spans.map(rangeText).join()),
         })),
         consoleAdvice: ['To undo those writes too, choose them under "Busy keys".'],
       };
@@ -248,7 +248,7 @@ function keysText(keys: readonly ByteString[], sentenceFor: (count: string) => s
 function commandForChanges(revisions: ReadonlyMap<ByteString, number>, isDeletionsOnly: boolean): Command {
   const keys = [...revisions.keys()];
   const ordered = [...new Set(revisions.values())].sort((left, right) => left - right);
-  if (keys.length <= NAMED_MAX) return commandFor({ match: keys }, "undo", ordered.join());
+  if (keys.length <= NAMED_MAX) return commandFor({ match: keys.map(patternOf) }, "undo", ordered.join());
   const span = hullOf(ordered.map((revision) => ({ from: revision, to: revision })));
   return commandFor({ prefixes: [keys.reduce(commonFolderOf)], isDeletionsOnly }, "undo", rangeText(span));
 }
@@ -258,9 +258,10 @@ function commandForBusyKeys(
   keys: readonly ByteString[],
   { author = "", unverifiedName, time }: JsonStamp,
 ): Command {
-  const filter = keys.length <= NAMED_MAX ? { match: keys } : { prefixes: [keys.reduce(commonFolderOf)] };
-  const since = time === undefined ? [] : ["--since", secondText(Date.parse(time) - PAUSE_MS_MAX)];
-  return commandFor(filter, "undo", "--all", "--by", unverifiedName ?? author, ...since);
+  const filter =
+    keys.length <= NAMED_MAX ? { match: keys.map(patternOf) } : { prefixes: [keys.reduce(commonFolderOf)] };
+  const since: Word[] = time === undefined ? [] : [["--since", secondText(Date.parse(time) - PAUSE_MS_MAX)]];
+  return commandFor(filter, "undo", ["--all"], ["--by", unverifiedName ?? author], ...since);
 }
 
 function secondText(timeMs: number): string {
@@ -269,11 +270,10 @@ function secondText(timeMs: number): string {
 
 function earlierDeletionsText(deletions: EarlierDeletions): CaveatText {
   const { prefix, namespace, count } = deletions;
-  const words = [
+  const words: Word[] = [
     rangeText(deletions),
     ...(prefix ? [{ key: prefix }] : []),
-    "--kubernetes-namespace",
-    namespace,
+    ["--kubernetes-namespace", namespace],
   ];
   return {
     sentence: `This leaves out ${countText(count, "object")} of ${namespace} deleted in the ${EARLIER_MINUTES} minutes before the namespace.`,

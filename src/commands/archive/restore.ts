@@ -7,6 +7,7 @@ import { Args, Flags } from "@oclif/core";
 import { SystemClock } from "../../lib/clock.ts";
 import { UsageError } from "../../lib/errors.ts";
 import { NodeFs } from "../../lib/fs/fs.ts";
+import { commandText } from "../../lib/text/command-text.ts";
 import type { ReplayPoint } from "../../server/index.ts";
 import {
   chainSource,
@@ -30,9 +31,7 @@ import {
 import { outputFlags } from "../../tools/cli/flags.ts";
 import {
   BaseCommand,
-  programName,
   restartWithHeap,
-  shellWord,
   snapshotLine,
   snapshotRecord,
   snapshotRows,
@@ -144,7 +143,7 @@ The file appears only once it is complete, verified and synced to disk; an exist
     if (members.length > 1) {
       throw new UsageError(
         `--data-dir restores a cluster of one member, but the initial cluster lists ${members.length}`,
-        'Describe only this member, with --name and --initial-advertise-peer-urls, and start all members with --rejoin. Or restore with --output, and run "metastore snapshot restore" for each member.',
+        `Describe only this member, with --name and --initial-advertise-peer-urls, and start all members with --rejoin. Or restore with --output, and run "${commandText("snapshot restore")}" for each member.`,
       );
     }
     const replayed = await this.#replay(url, flags, out, tmpdir(), (blocks) =>
@@ -177,9 +176,8 @@ The file appears only once it is complete, verified and synced to disk; an exist
     await out.line(`Restored ${pointText(point)} (${age} ago) from chain ${chain} to ${file}`);
     if (out.format === "table") await out.table(["SNAPSHOT", file], snapshotRows(report));
     else await out.line(snapshotLine(report));
-    const path = shellWord(file);
-    await out.line(`To read keys: ${programName()} export --snapshot ${path} PREFIX`);
-    await out.line(`To start a cluster: ${programName()} snapshot restore ${path} --data-dir DIR`);
+    await out.line(`To read keys: ${commandText("export", ["--snapshot", file], "PREFIX")}`);
+    await out.line(`To start a cluster: ${commandText("snapshot restore", file, ["--data-dir", "DIR"])}`);
   }
 
   /** Replays the archive up to the point that the flags select, and passes a backup of that state to `save`. */

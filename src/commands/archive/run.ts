@@ -6,6 +6,7 @@ import { SystemClock } from "../../lib/clock.ts";
 import { errorCode, UsageError } from "../../lib/errors.ts";
 import { NodeFs } from "../../lib/fs/fs.ts";
 import { limits } from "../../lib/limits.ts";
+import { commandText } from "../../lib/text/command-text.ts";
 import { createServerLog, MetricsRegistry } from "../../server/index.ts";
 import { Archiver, defaultSpoolPath } from "../../tools/archive/index.ts";
 import { encryptionFlags, encryptionOf, openStore, parseLocation } from "../../tools/archive/store/index.ts";
@@ -106,7 +107,7 @@ The log goes to stderr, as JSON with --json.`;
         void notifySystemdReady((text, level) => log[level](text));
       });
       if (!isUploaded) {
-        const hint = `Start the archiver again with the spool ${spoolPath}, and check the result with metastore archive status.`;
+        const hint = `Start the archiver again with the spool ${spoolPath}, and check the result with ${commandText("archive status")}.`;
         throw new CommandError(
           "NOT_UPLOADED",
           exitCode.unavailable,
@@ -117,7 +118,7 @@ The log goes to stderr, as JSON with --json.`;
       log.info("stopped the archiver", { revision: archiver.revision });
     } catch (error) {
       if (errorCode(error) !== "UNIMPLEMENTED") throw error;
-      const hint = "An archive needs a MetaStore server. For etcd, use metastore snapshot save.";
+      const hint = `An archive needs a MetaStore server. For etcd, use ${commandText("snapshot save")}.`;
       throw new CommandError(
         "UNIMPLEMENTED",
         exitCode.runtime,

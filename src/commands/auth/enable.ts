@@ -3,6 +3,7 @@
 import { Flags } from "@oclif/core";
 import type { MetaStoreError } from "../../client/index.ts";
 import { UsageError } from "../../lib/errors.ts";
+import { commandText } from "../../lib/text/command-text.ts";
 import { type Connected, ConnectedCommand, ExplainedError, type Output } from "../../tools/cli/index.ts";
 
 export default class AuthEnable extends ConnectedCommand {
@@ -58,7 +59,7 @@ async function enableWithRoot(connected: Connected, out: Output): Promise<void> 
     if ((error as MetaStoreError).etcdCode !== "authFailed") throw error;
     throw new ExplainedError(error as MetaStoreError, {
       message: "authentication is already enabled, and root has a different password",
-      hint: 'give the current password, or first change it with "metastore user password root"',
+      hint: `give the current password, or first change it with "${commandText("user password", "root")}"`,
     });
   }
 }

@@ -2,6 +2,7 @@
 
 import { Flags } from "@oclif/core";
 import type { EndpointHealth, Member, MetaStoreClient, MetaStoreError } from "../../client/index.ts";
+import { commandText } from "../../lib/text/command-text.ts";
 import { hexId } from "../../lib/text/format.ts";
 import {
   CommandError,
@@ -60,7 +61,9 @@ Exits with code 9 if some endpoints are unhealthy, with code 4 if none can serve
     if (count !== undefined) {
       results = await retryFor(waitMs, connected, () => requireMembers(count, connected));
       if (results.some(({ alarms }) => alarms.length > 0))
-        out.notice('the NOSPACE alarm is active, so writes fail; "metastore doctor" shows how to clear it');
+        out.notice(
+          `the NOSPACE alarm is active, so writes fail; "${commandText("doctor")}" shows how to clear it`,
+        );
     } else if (flags.cluster) results = await checkAllMembers(connected);
     else results = await connected.client.maintenance.endpointHealth();
     if (this.isOver) return;
@@ -118,7 +121,12 @@ async function assertOneCluster({ client }: Connected, out: Output): Promise<voi
     statuses.map(({ endpoint, status }) => ({ endpoint, identity: status?.header })),
   );
   if (conflict !== undefined)
-    throw new CommandError("FAILED_PRECONDITION", exitCode.partial, conflict, 'run "metastore doctor"');
+    throw new CommandError(
+      "FAILED_PRECONDITION",
+      exitCode.partial,
+      conflict,
+      `run "${commandText("doctor")}"`,
+    );
 }
 
 /**
@@ -139,7 +147,7 @@ async function requireMembers(count: number, connected: Connected): Promise<Endp
     "FAILED_PRECONDITION",
     exitCode.partial,
     `expected ${count} healthy voting ${count === 1 ? "member" : "members"}, but ${problems.join("; ")}`,
-    'read the log of each member that is missing or unhealthy, or run "metastore doctor"',
+    `read the log of each member that is missing or unhealthy, or run "${commandText("doctor")}"`,
   );
 }
 

@@ -3,6 +3,7 @@
 import { Args, Flags } from "@oclif/core";
 import type { Member } from "../../client/index.ts";
 import { UsageError } from "../../lib/errors.ts";
+import { commandText } from "../../lib/text/command-text.ts";
 import { waitForHandover } from "../../tools/cli/cluster/history-handover.ts";
 import {
   CommandError,
@@ -112,7 +113,7 @@ Exits with code 9 before it removes a member if one that stays is unhealthy, a l
       }
       if (error.etcdCode !== "userEmpty") throw error;
       throw new ExplainedError(error, {
-        hint: 'the cluster requires authentication; add --user and --password-file. To return to a deployment without credentials, first run "metastore auth disable" as root',
+        hint: `the cluster requires authentication; add --user and --password-file. To return to a deployment without credentials, first run "${commandText("auth disable")}" as root`,
       });
     }
     await report(out, plan, [...removed.values()]);
@@ -239,8 +240,8 @@ export function planResize(
     exitCode.partial,
     `the cluster is not ready to run with ${size} ${size === 1 ? "member" : "members"}: ${problems.join("; ")}`,
     canForce
-      ? 'start or repair these members, and retry; "metastore doctor" shows how. If this change is the repair, add --force (with the Helm chart, set the value force)'
-      : 'start or repair these members before removing others, or keep the current size; "metastore doctor" shows how',
+      ? `start or repair these members, and retry; "${commandText("doctor")}" shows how. If this change is the repair, add --force (with the Helm chart, set the value force)`
+      : `start or repair these members before removing others, or keep the current size; "${commandText("doctor")}" shows how`,
   );
 }
 
@@ -271,6 +272,6 @@ function withNumber(health: MemberHealth): NumberedMember {
 function unnumberedError(member: Member, prefix: string): UsageError {
   return new UsageError(
     `cannot determine whether member ${memberLabel(member)} at ${member.peerUrls.join(",")} stays: it is not named ${prefix}-NUMBER`,
-    `if it should leave, run "metastore member remove ${hexId(member.id)}"`,
+    `if it should leave, run "${commandText("member remove", hexId(member.id))}"`,
   );
 }

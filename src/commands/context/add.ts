@@ -5,11 +5,12 @@ import { Args, Flags, type Interfaces } from "@oclif/core";
 import { parseEndpoints } from "../../client/index.ts";
 import { UsageError } from "../../lib/errors.ts";
 import type { Environment } from "../../lib/settings.ts";
+import { commandText } from "../../lib/text/command-text.ts";
 import { type Context, contextColors, contextProblem } from "../../tools/cli/contexts/context.ts";
 import { configFlags, configPath, contextRecord, updateConfig } from "../../tools/cli/contexts/index.ts";
 import { resolveCluster } from "../../tools/cli/contexts/selection.ts";
 import { toTlsOptions } from "../../tools/cli/flags.ts";
-import { BaseCommand, withProgramName } from "../../tools/cli/index.ts";
+import { BaseCommand } from "../../tools/cli/index.ts";
 
 const file = (description: string) => Flags.string({ description, helpValue: "<file>" });
 
@@ -114,7 +115,7 @@ async function toContext(
   };
   const problem = contextProblem(name, context);
   if (problem !== undefined)
-    throw new UsageError(`invalid context: ${problem}`, "metastore context add --help");
+    throw new UsageError(`invalid context: ${problem}`, commandText("context add", ["--help"]));
   return context;
 }
 
@@ -160,6 +161,6 @@ If the context has a user but no password command, commands ask for the password
     });
     if (out.isJson) return out.json(contextRecord(name, context, isCurrent));
     await out.line(`Context ${name} saved in ${path}`);
-    if (!isCurrent) out.remark(withProgramName(`Make it the default with: metastore context use ${name}`));
+    if (!isCurrent) out.remark(`Make it the default with: ${commandText("context use", name)}`);
   }
 }

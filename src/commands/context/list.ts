@@ -1,5 +1,6 @@
 /** Implements `metastore context list`, which lists the contexts in the config file. */
 
+import { commandText } from "../../lib/text/command-text.ts";
 import {
   configFlags,
   configPath,
@@ -8,7 +9,7 @@ import {
   contextTable,
   readContexts,
 } from "../../tools/cli/contexts/index.ts";
-import { BaseCommand, wantsColor, withProgramName } from "../../tools/cli/index.ts";
+import { BaseCommand, wantsColor } from "../../tools/cli/index.ts";
 
 export default class ContextList extends BaseCommand {
   static override summary = "List the contexts.";
@@ -34,9 +35,7 @@ export default class ContextList extends BaseCommand {
     else if (out.format === "simple") for (const [name] of contexts) await out.line(name);
     else if (contexts.length === 0)
       out.remark(
-        withProgramName(
-          "There are no contexts. Add one with: metastore context add NAME --endpoints HOST:PORT",
-        ),
+        `There are no contexts. Add one with: ${commandText("context add", "NAME", ["--endpoints", "HOST:PORT"])}`,
       );
     else
       await out.bytes(

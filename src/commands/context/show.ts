@@ -1,6 +1,7 @@
 /** Implements `metastore context show`, which prints the settings of one context. */
 
 import { Args } from "@oclif/core";
+import { commandText } from "../../lib/text/command-text.ts";
 import {
   configFlags,
   configPath,
@@ -39,7 +40,7 @@ export default class ContextShow extends BaseCommand {
         "NOT_FOUND",
         exitCode.notFound,
         "no context is current",
-        "metastore context use NAME",
+        commandText("context use", "NAME"),
       );
     const record = contextRecord(name, contextNamed(file, name), name === current);
     if (out.isJson) return out.json(record);

@@ -2,6 +2,7 @@
 
 import { Args, Flags } from "@oclif/core";
 import { UsageError } from "../../lib/errors.ts";
+import { commandText } from "../../lib/text/command-text.ts";
 import {
   configFlags,
   configPath,
@@ -32,7 +33,7 @@ export default class ContextUse extends BaseCommand {
     const out = this.outputFor(flags);
     const name = args.context;
     if ((name === undefined) !== (flags.none === true))
-      throw new UsageError("specify either a context or --none", "metastore context list");
+      throw new UsageError("specify either a context or --none", commandText("context list"));
     await updateConfig(configPath(flags), (document, before) => {
       if (name !== undefined) {
         contextNamed(before, name);

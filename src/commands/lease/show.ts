@@ -1,6 +1,7 @@
 /** Implements `metastore lease show`, which shows a lease's remaining time and its keys. */
 
 import { Args, Flags } from "@oclif/core";
+import { commandText } from "../../lib/text/command-text.ts";
 import {
   CommandError,
   ConnectedCommand,
@@ -34,7 +35,7 @@ export default class LeaseShow extends ConnectedCommand {
         "NOT_FOUND",
         exitCode.notFound,
         `lease ${hexId(id)} does not exist`,
-        "metastore lease list",
+        commandText("lease list"),
       );
     }
     if (out.isJson) {

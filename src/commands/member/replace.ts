@@ -11,6 +11,7 @@ import type {
 } from "../../client/index.ts";
 import { docsPointer } from "../../lib/docs-pointer.ts";
 import { UsageError } from "../../lib/errors.ts";
+import { commandText } from "../../lib/text/command-text.ts";
 import { confirmHandover, dropHistoryFlag } from "../../tools/cli/cluster/history-handover.ts";
 import { assertUnusedName, memberLabel } from "../../tools/cli/cluster/members.ts";
 import { CommandError, exitCode } from "../../tools/cli/errors/exit-codes.ts";
@@ -22,9 +23,7 @@ import {
   joinInstructions,
   memberArg,
   parsePeerUrls,
-  shellWord,
   toMemberRecord,
-  withProgramName,
 } from "../../tools/cli/index.ts";
 
 const retryMs = 500;
@@ -79,9 +78,9 @@ Start the new member with an empty data directory while this command is waiting.
     const { cluster } =
       old === undefined ? connected.client : await this.#remove(old, connected, list, { name, peerUrls });
     if (old !== undefined) {
-      const rest = `metastore member add ${shellWord(name)} --peer-urls ${shellWord(peerUrls.join(","))} --learner`;
+      const rest = commandText("member add", name, ["--peer-urls", peerUrls.join(",")], ["--learner"]);
       const notice = `removed ${memberLabel(old)}; if this command is interrupted, run it again. If the second run cannot find ${args.member}, add the new member with: ${rest}`;
-      out.notice(withProgramName(this.hintFor(notice)));
+      out.notice(notice);
     }
     const added =
       existingLearner === undefined
@@ -101,11 +100,7 @@ Start the new member with an empty data directory while this command is waiting.
     }
     if (old?.isLearner || flags["no-wait"]) return;
     out.notice(
-      withProgramName(
-        this.hintFor(
-          `waiting for ${name} to catch up; if interrupted, finish with: metastore member promote ${id}`,
-        ),
-      ),
+      `waiting for ${name} to catch up; if interrupted, finish with: ${commandText("member promote", id)}`,
     );
     const promoted = await retry(() => promote(cluster, added.member), isTransientPromoteError);
     const now = promoted.members.find((member) => haveSameUrls(member, peerUrls)) ?? added.member;
@@ -276,7 +271,7 @@ export function assertReplaceable(
   if (learner !== undefined) {
     throw new UsageError(
       `${memberLabel(learner)} is still a learner`,
-      `run "metastore member promote ${learner.id.toString(16)}" or "metastore member remove ${learner.id.toString(16)}", then retry`,
+      `run "${commandText("member promote", learner.id.toString(16))}" or "${commandText("member remove", learner.id.toString(16))}", then retry`,
     );
   }
   if (haveSameUrls(old, peerUrls) && isReachable(old)) assertNotAlreadyReplaced(old, name);
@@ -285,7 +280,7 @@ export function assertReplaceable(
       "FAILED_PRECONDITION",
       exitCode.runtime,
       `cannot replace ${memberLabel(old)}: it is the only voting member`,
-      `run "metastore member add NAME --peer-urls URL --learner", start and promote the new member, then run "metastore member remove ${old.id.toString(16)}"`,
+      `run "${commandText("member add", "NAME", ["--peer-urls", "URL"], ["--learner"])}", start and promote the new member, then run "${commandText("member remove", old.id.toString(16))}"`,
     );
   }
 }
@@ -300,7 +295,7 @@ function assertNotAlreadyReplaced(old: Member, name: string): void {
   if (old.isLearner) {
     throw new UsageError(
       `${memberLabel(old)} is a learner that is already running at the address given in --peer-urls`,
-      `to finish an interrupted replacement, run "metastore member promote ${id}"; to replace this learner, stop it first`,
+      `to finish an interrupted replacement, run "${commandText("member promote", id)}"; to replace this learner, stop it first`,
     );
   }
   if (old.name !== name) return;
@@ -351,7 +346,7 @@ export async function assertQuorumWithout(
         "DEADLINE_EXCEEDED",
         exitCode.unavailable,
         `could not check whether the cluster has a quorum: ${now.names} did not respond, and a linearizable read failed; nothing was changed`,
-        'increase --timeout, or add addresses at which this host reaches those members to --endpoints; "metastore doctor" shows whether the cluster has a quorum',
+        `increase --timeout, or add addresses at which this host reaches those members to --endpoints; "${commandText("doctor")}" shows whether the cluster has a quorum`,
       );
     }
   }

@@ -3,6 +3,7 @@
 import { Flags } from "@oclif/core";
 import { amountText, quotaResources } from "../../lib/api/quota.ts";
 import { UsageError } from "../../lib/errors.ts";
+import { commandText } from "../../lib/text/command-text.ts";
 import {
   ConnectedCommand,
   impliedPrefixFlag,
@@ -11,7 +12,6 @@ import {
   parseSize,
   toJsonField,
   wholeNumberFlag,
-  withProgramName,
 } from "../../tools/cli/index.ts";
 
 const sizeFlag = Flags.custom<number>({
@@ -79,11 +79,7 @@ Each version of a key counts as the size of its key, value and note, plus 256 by
         );
     if (limits.maxHistoryBytes !== undefined && list?.isCompactionAutomatic === false)
       out.notice(
-        withProgramName(
-          this.hintFor(
-            'The members do not compact on a schedule, so at --max-history all puts are rejected until you raise the limit or run "metastore compact now". Start the members with --auto-compaction-retention.',
-          ),
-        ),
+        `The members do not compact on a schedule, so at --max-history all puts are rejected until you raise the limit or run "${commandText("compact", "now")}". Start the members with --auto-compaction-retention.`,
       );
   }
 }

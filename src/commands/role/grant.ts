@@ -45,7 +45,7 @@ export default class RoleGrant extends ConnectedCommand {
     if (out.isJson) await out.json({ role: args.role, type, granted: true });
     else await out.line(grantedText(args, verbs[type], flags));
     const use = { name: "role grant", key: args.key, parsed, leadingArgs: [args.role, args.type] } as const;
-    if (target === args.key) await noticePrefix(this, connected, out, use);
+    if (target === args.key) await noticePrefix(connected, out, use);
   }
 }
 

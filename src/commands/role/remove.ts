@@ -1,7 +1,7 @@
 /** Implements `metastore role remove`, which deletes a role and revokes it from all users. */
 
 import { Args } from "@oclif/core";
-import { ConnectedCommand, noteFlag, withProgramName } from "../../tools/cli/index.ts";
+import { ConnectedCommand, noteFlag } from "../../tools/cli/index.ts";
 import { permissionText } from "../../tools/cli/output/permission-text.ts";
 import { optionalYesFlag, shouldAsk } from "../../tools/cli/terminal/confirm.ts";
 import { confirmRemoval, undoRemovalText } from "../../tools/cli/terminal/confirm-removal.ts";
@@ -34,6 +34,6 @@ export default class RoleRemove extends ConnectedCommand {
     await auth.roleDelete(args.role);
     if (out.isJson) await out.json({ role: args.role, removed: true });
     else await out.line(`role ${args.role} removed`);
-    out.remark(withProgramName(this.hintFor(undoRemovalText("role", args.role))));
+    out.remark(undoRemovalText("role", args.role));
   }
 }

@@ -2,12 +2,12 @@
 
 import { Args } from "@oclif/core";
 import type { MetaStoreError } from "../../client/index.ts";
+import { commandText } from "../../lib/text/command-text.ts";
 import {
   ConnectedCommand,
   ExplainedError,
   keyArg,
   keyArgument,
-  shellWord,
   targetFlags,
   toTarget,
 } from "../../tools/cli/index.ts";
@@ -31,7 +31,7 @@ export default class RoleRevoke extends ConnectedCommand {
     const target = toTarget(library, args.key, args.rangeEnd, flags);
     await client.auth.roleRevokePermission(args.role, target).catch((error: MetaStoreError) => {
       if (error.etcdCode !== "permissionNotGranted") throw error;
-      const hint = `name the keys as they were granted, with --prefix for a prefix; see "metastore role show ${shellWord(args.role)}"`;
+      const hint = `name the keys as they were granted, with --prefix for a prefix; see "${commandText("role show", args.role)}"`;
       throw new ExplainedError(error, { hint });
     });
     if (out.isJson) await out.json({ role: args.role, revoked: true });

@@ -2,6 +2,7 @@
 
 import { Args, Flags } from "@oclif/core";
 import { UsageError } from "../../lib/errors.ts";
+import { commandText } from "../../lib/text/command-text.ts";
 import {
   ConnectedCommand,
   keyFlag,
@@ -42,7 +43,7 @@ export default class UserAdd extends ConnectedCommand {
     if (prefix?.length === 0)
       throw new UsageError(
         "--prefix is empty, which would give the user access to every key",
-        'name a prefix, or grant such access with "metastore role grant"',
+        `name a prefix, or grant such access with "${commandText("role grant")}"`,
       );
     const { client, library } = await this.connect(flags);
     const { name, password } = await newPasswordOf(
@@ -54,7 +55,7 @@ export default class UserAdd extends ConnectedCommand {
     if (prefix !== undefined && ["root", ...(await client.auth.roleList())].includes(name))
       throw new UsageError(
         `cannot use --prefix: the role ${name} already exists`,
-        'leave out --prefix and run "metastore user grant", or first run "metastore role remove"',
+        `leave out --prefix and run "${commandText("user grant")}", or first run "${commandText("role remove")}"`,
       );
     await client.auth.userAdd(name, password);
     if (prefix !== undefined) {

@@ -3,6 +3,7 @@
 import { Args } from "@oclif/core";
 import type { MetaStoreError } from "../../client/index.ts";
 import { UsageError } from "../../lib/errors.ts";
+import { commandText } from "../../lib/text/command-text.ts";
 import {
   type Connected,
   ConnectedCommand,
@@ -57,7 +58,7 @@ async function assertHasPassword(
     if (message.includes("password was given for no password user")) {
       throw new UsageError(
         `the user ${JSON.stringify(user.name)} was created without a password and cannot get one`,
-        'to log in with a password, add another user with "metastore user add"; to lock this user out, use "metastore cert revoke"',
+        `to log in with a password, add another user with "${commandText("user add")}"; to lock this user out, use "${commandText("cert revoke")}"`,
       );
     }
     obstacle = message;

@@ -1,7 +1,7 @@
 /** Implements `metastore user remove`, which deletes a user. */
 
 import { Args } from "@oclif/core";
-import { ConnectedCommand, noteFlag, withProgramName } from "../../tools/cli/index.ts";
+import { ConnectedCommand, noteFlag } from "../../tools/cli/index.ts";
 import { optionalYesFlag, shouldAsk } from "../../tools/cli/terminal/confirm.ts";
 import { confirmRemoval, undoRemovalText } from "../../tools/cli/terminal/confirm-removal.ts";
 
@@ -28,6 +28,6 @@ export default class UserRemove extends ConnectedCommand {
     await auth.userDelete(args.name);
     if (out.isJson) await out.json({ user: args.name, removed: true });
     else await out.line(`user ${args.name} removed`);
-    out.remark(withProgramName(this.hintFor(undoRemovalText("user", args.name))));
+    out.remark(undoRemovalText("user", args.name));
   }
 }

@@ -1,14 +1,7 @@
 /** Says what a plan destroys, and what it does not cover. */
 
-import { shellWordOn } from "../../lib/text/shell-word.ts";
-import {
-  type Caveat,
-  type CaveatText,
-  type ChangeSet,
-  type Command,
-  caveatText,
-  type Step,
-} from "../../undo/index.ts";
+import { commandText } from "../../lib/text/command-text.ts";
+import { type Caveat, type CaveatText, type ChangeSet, caveatText, type Step } from "../../undo/index.ts";
 import { Button, Notice } from "../components/index.ts";
 import { KeyText, PlainText } from "../keys/display.tsx";
 import { ChangeSetHeading } from "./change-set.tsx";
@@ -83,13 +76,13 @@ function Advice({ advice = [], consoleAdvice }: CaveatText) {
   return (
     <>
       {advice.map(({ text, command }) => (
-        <p key={text + commandText(command ?? [])}>
+        <p key={text + (command ? commandText(...command) : "")}>
           {text}
           {command && (
             <>
               :{" "}
               <code>
-                <KeyText bytes={commandText(command)} />
+                <span class="key-text">{commandText(...command)}</span>
               </code>
             </>
           )}
@@ -97,11 +90,6 @@ function Advice({ advice = [], consoleAdvice }: CaveatText) {
       ))}
     </>
   );
-}
-
-/** The browser does not know the user's shell, so this quotes for a POSIX shell. */
-function commandText(command: Command): string {
-  return command.map((word) => shellWordOn("linux", typeof word === "string" ? word : word.key)).join(" ");
 }
 
 interface SetsProps extends Pick<CaveatsProps, "onUndo"> {

@@ -7,6 +7,7 @@ import { decoder, type Reader } from "../../codec/index.ts";
 import { DecodeError, StorageFailure } from "../../lib/errors.ts";
 import type { FsFile } from "../../lib/fs/fs.ts";
 import { crc32 } from "../../lib/hash/crc32.ts";
+import { commandText } from "../../lib/text/command-text.ts";
 import {
   type BackupMetadata,
   clusterVersionKnown,
@@ -49,7 +50,7 @@ export function isSnapshotBackup(name: string, start: Buffer): boolean {
   if (format === FORMAT) return true;
   throw new StorageFailure(
     `${name} does not start with the header of an etcd database: it is a member's snapshot file of format ${format}, and not a backup`,
-    'Use another backup, or make one from the stopped member with "metastore snapshot save FILE --data-dir DIR".',
+    `Use another backup, or make one from the stopped member with "${commandText("snapshot save", "FILE", ["--data-dir", "DIR"])}".`,
   );
 }
 

@@ -10,6 +10,7 @@ import { type FileCipher, newFileCipher } from "../../lib/fs/file-cipher.ts";
 import { writeFully } from "../../lib/fs/file-operations.ts";
 import { errorCode, type Fs, type FsFile } from "../../lib/fs/fs.ts";
 import { secretUint32 } from "../../lib/secure-random.ts";
+import { commandText } from "../../lib/text/command-text.ts";
 import { isSnapshotBackup } from "../../migrations/backup/index.ts";
 import { isBolt, metaPageBytes } from "../backup-format/index.ts";
 import { blocksOf } from "../storage/index.ts";
@@ -49,7 +50,7 @@ export class BackupFile {
     if (found?.kind === "directory") {
       throw new UsageError(
         `${path} is a directory`,
-        "Pass a file that was created by metastore snapshot save.",
+        `Pass a file that was created by ${commandText("snapshot save")}.`,
       );
     }
     if (found?.kind === "other") {

@@ -4,6 +4,7 @@
  */
 
 import { DecodeError, StorageFailure } from "../../lib/errors.ts";
+import { commandText } from "../../lib/text/command-text.ts";
 import type { Origin } from "../backup-format/index.ts";
 import type { BackupMetadata, StateChunk, StateMeta } from "../state/index.ts";
 import type { SnapshotHeader } from "../storage/index.ts";
@@ -48,11 +49,11 @@ export interface BackupEnd {
   readonly note: BackupMetadata | undefined;
 }
 
-const corruptHint =
-  'Do not use this backup file. Copy it again from its source, use another backup, or create a new one with "metastore snapshot save FILE".';
+const corruptHint = (): string =>
+  `Do not use this backup file. Copy it again from its source, use another backup, or create a new one with "${commandText("snapshot save", "FILE")}".`;
 
 export function corruptBackupError(name: string, reason: string, cause?: unknown): StorageFailure {
-  return new StorageFailure(`the snapshot is corrupt: ${name}: ${reason}`, corruptHint, { cause });
+  return new StorageFailure(`the snapshot is corrupt: ${name}: ${reason}`, corruptHint(), { cause });
 }
 
 /**

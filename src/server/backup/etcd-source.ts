@@ -5,6 +5,7 @@
 
 import { StorageFailure, UsageError } from "../../lib/errors.ts";
 import { crc32 } from "../../lib/hash/crc32.ts";
+import { commandText } from "../../lib/text/command-text.ts";
 import { upgradeOrigin } from "../../migrations/backup/index.ts";
 import { EtcdReader, type Origin } from "../backup-format/index.ts";
 import { type BackupMetadata, encodeStateChunk, type StateChunk } from "../state/index.ts";
@@ -32,7 +33,7 @@ export async function openEtcdSource(file: BackupFile, skipsHashCheck: boolean):
   if (!hasHash && !skipsHashCheck) {
     throw new StorageFailure(
       `cannot verify the snapshot ${name}: there is no SHA-256 at its end`,
-      "If it is the member/snap/db file of a stopped etcd, run metastore snapshot restore or export with --skip-hash-check. Otherwise the file is truncated or corrupt: copy it again or use another backup.",
+      `If it is the member/snap/db file of a stopped etcd, run ${commandText("snapshot restore")} or export with --skip-hash-check. Otherwise the file is truncated or corrupt: copy it again or use another backup.`,
     );
   }
   const database = await HashedFile.of(file, databaseBytes);

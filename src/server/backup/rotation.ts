@@ -8,6 +8,7 @@ import { basename, join } from "node:path";
 import { StorageFailure, UsageError } from "../../lib/errors.ts";
 import { createDirectoryDurably } from "../../lib/fs/file-operations.ts";
 import { DirectoryLocked, errorCode, type Fs, type FsLock } from "../../lib/fs/fs.ts";
+import { commandText } from "../../lib/text/command-text.ts";
 import { findDiscontinuity, type TimelinePoint, timelineStartMs } from "../../lib/timeline.ts";
 import { isAbandoned } from "../../migrations/backup/index.ts";
 import { withKnownTimeline } from "../../migrations/tools/backup-timeline.ts";
@@ -184,12 +185,12 @@ export async function newestBackup(fs: Fs, directory: string, paths: readonly st
     if (original === undefined) return newest.path;
     throw new UsageError(
       `the newest snapshot, ${newest.path}, is from a timeline that began before ${original.path} was saved from an earlier one`,
-      'The newest one may be from a copy of the cluster, such as a drill. Compare them with "metastore snapshot ls", and pass the file to restore.',
+      `The newest one may be from a copy of the cluster, such as a drill. Compare them with "${commandText("snapshot ls")}", and pass the file to restore.`,
     );
   }
   throw new UsageError(
     `the newest snapshot, ${newest.path}, has revision ${newest.revision}, but the earlier ${ahead.path} has revision ${ahead.revision}`,
-    'The newest one may be from a cluster that had lost its data, or that a recovery has replaced. Compare them with "metastore snapshot ls", and pass the file to restore.',
+    `The newest one may be from a cluster that had lost its data, or that a recovery has replaced. Compare them with "${commandText("snapshot ls")}", and pass the file to restore.`,
   );
 }
 

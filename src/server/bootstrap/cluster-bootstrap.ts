@@ -5,6 +5,7 @@
 
 import type { Member } from "../../codec/index.ts";
 import { MemberRemovedError, UsageError } from "../../lib/errors.ts";
+import { commandText } from "../../lib/text/command-text.ts";
 import { hexId } from "../../lib/text/format.ts";
 import { comparableUrl, type InitialMember, type InitialMembers } from "../config/index.ts";
 import { dataLostError } from "../node/index.ts";
@@ -153,7 +154,7 @@ export function assertNotBootstrapped(
   throw new UsageError(
     `the configured peers already form cluster ${hexId(clusterId)}, but this member's flags define cluster ` +
       `${hexId(own.clusterId)} (cluster ID mismatch)`,
-    'To join the existing cluster, run "metastore member add", then start with --join or --initial-cluster-state=existing. To create a new cluster, start all members with empty data directories and the same member list and --initial-cluster-token.',
+    `To join the existing cluster, run "${commandText("member add")}", then start with --join or --initial-cluster-state=existing. To create a new cluster, start all members with empty data directories and the same member list and --initial-cluster-token.`,
   );
 }
 
@@ -200,7 +201,7 @@ function inconsistentFlagsError(clusterId: bigint, own: MemberIdentity): UsageEr
 function removedMemberError(clusterId: bigint, { name, peerUrls }: InitialMember): UsageError {
   return new MemberRemovedError(
     `this member was removed: cluster ${hexId(clusterId)} is running and has no member at ${peerUrls.join(",")}`,
-    `Run "metastore member add ${name} --peer-urls ${peerUrls.join(",")}", then start with --initial-cluster-state=existing.`,
+    `Run "${commandText("member add", name, ["--peer-urls", peerUrls.join(",")])}", then start with --initial-cluster-state=existing.`,
   );
 }
 
@@ -277,8 +278,8 @@ export function areSameMembers(named: readonly InitialMember[], existing: readon
  */
 function checkSameMembers(named: readonly InitialMember[], existing: readonly Member[]): void {
   const hint =
-    'In --initial-cluster or --cluster, list exactly the members that "metastore member list" shows, with ' +
-    'identically spelled peer URLs. A new member must first be added with "metastore member add".';
+    `In --initial-cluster or --cluster, list exactly the members that "${commandText("member list")}" shows, with ` +
+    `identically spelled peer URLs. A new member must first be added with "${commandText("member add")}".`;
   const missing = named.filter((member) => !existing.some((other) => haveSameUrls(member, other)));
   const unnamed = existing.filter((member) => !named.some((other) => haveSameUrls(member, other)));
   const problems = [

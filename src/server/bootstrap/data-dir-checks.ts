@@ -5,6 +5,7 @@
 
 import type { Member } from "../../codec/index.ts";
 import { UsageError } from "../../lib/errors.ts";
+import { commandText } from "../../lib/text/command-text.ts";
 import { comparableUrl, type InitialMember, type InitialMembers } from "../config/index.ts";
 import { type FetchMembers, findDuplicateProcess } from "../peer/index.ts";
 import type { Membership, recoverMembership } from "../state/index.ts";
@@ -91,7 +92,7 @@ export function contradictsInitialCluster(
 export function alreadyRunningError(path: string, owner: Member, url: string): UsageError {
   return new UsageError(
     `${describeMember(owner)} is already running at ${url}: ${path} is a copy of its data directory`,
-    `To add another member, run "metastore member add", then start with an empty --data-dir and --initial-cluster-state=existing. To move ${nameOf(owner)} to this host, stop the running process first.`,
+    `To add another member, run "${commandText("member add")}", then start with an empty --data-dir and --initial-cluster-state=existing. To move ${nameOf(owner)} to this host, stop the running process first.`,
   );
 }
 

@@ -8,6 +8,7 @@ import type { Clock } from "../../lib/clock.ts";
 import { UsageError } from "../../lib/errors.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { Prng } from "../../lib/prng.ts";
+import { commandText } from "../../lib/text/command-text.ts";
 import { newTimelineId, type TimelineRecord, termFloorAt, timelineReason } from "../../lib/timeline.ts";
 import { replayLog, warnIfClockIsUnusable } from "../node/index.ts";
 import { type ConfChange, confChangeType, type Entry, encodeConfChange, entryType } from "../raft/index.ts";
@@ -117,7 +118,7 @@ function changesToSingleMember(members: Membership, memberId: bigint): ConfChang
   if (self === undefined) {
     throw new UsageError(
       "cannot use --force-new-cluster: according to its log, this member is not part of the cluster",
-      'Use --force-new-cluster on another member, or restore a backup with "metastore snapshot restore".',
+      `Use --force-new-cluster on another member, or restore a backup with "${commandText("snapshot restore")}".`,
     );
   }
   const bare = { peerUrls: [], learnersMax: 0, isPendingVoter: false };

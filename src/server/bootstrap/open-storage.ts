@@ -11,6 +11,7 @@ import { errorCode, isResourceShortage, StorageFailure, UsageError } from "../..
 import type { Fs } from "../../lib/fs/fs.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { Metrics } from "../../lib/metrics/metrics.ts";
+import { commandText } from "../../lib/text/command-text.ts";
 import { finishMigration } from "../../migrations/member/index.ts";
 import { ChangeLog } from "../change-log/index.ts";
 import {
@@ -267,7 +268,7 @@ async function inspectDatabase(
     if (errorCode(error.cause) !== "ENOENT") throw error;
     throw new StorageFailure(
       `the database in ${path} is incomplete: it ends at log index ${state.appliedIndex}, but the log continues from index ${snapshot.index}`,
-      `The database's files are missing or outdated, or its MANIFEST is cut short. After a restore or a snapshot transfer, the file in member/snap may be missing instead. Nothing was changed, so put the complete files back if you have them. ${recoveryHint}`,
+      `The database's files are missing or outdated, or its MANIFEST is cut short. After a restore or a snapshot transfer, the file in member/snap may be missing instead. Nothing was changed, so put the complete files back if you have them. ${recoveryHint()}`,
       { cause: error },
     );
   });
@@ -413,8 +414,8 @@ function assertEngine(
   if (engine === undefined || found === engine) return;
   throw new UsageError(
     `${path} was created with --storage ${found}, but the server was started with --storage ${engine}`,
-    `Start with --storage ${found}. To switch engines, run "metastore snapshot save FILE" against the ` +
-      `running server, then "metastore snapshot restore FILE --storage ${engine} --data-dir NEW-DIRECTORY", ` +
+    `Start with --storage ${found}. To switch engines, run "${commandText("snapshot save", "FILE")}" against the ` +
+      `running server, then "${commandText("snapshot restore", "FILE", ["--storage", engine], ["--data-dir", "NEW-DIRECTORY"])}", ` +
       "and start with the new directory.",
   );
 }

@@ -5,6 +5,7 @@
 
 import { compactionWarning } from "../../lib/api/key-history.ts";
 import { UsageError } from "../../lib/errors.ts";
+import { commandText } from "../../lib/text/command-text.ts";
 import { leaseCostBytes } from "../mvcc/index.ts";
 import type { StateChunk, StateMachine } from "../state/index.ts";
 import { costOf } from "../storage/index.ts";
@@ -50,7 +51,7 @@ export function snapshotSizeCheck(check: (sizeBytes: number) => void): (chunk: S
 
 /** Returns advice for a member that has stopped partway through its data, and therefore does not know the total. */
 function adviceAfterPartialRead(capacity: StoreCapacity): string {
-  return `${capacity.adviceFor(undefined)} All data can be far more than was read so far; "metastore cluster status" shows its size on running members.`;
+  return `${capacity.adviceFor(undefined)} All data can be far more than was read so far; "${commandText("cluster status")}" shows its size on running members.`;
 }
 
 /** Throws UsageError if a member cannot keep `sizeBytes` of data in memory. */

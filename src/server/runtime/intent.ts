@@ -4,6 +4,7 @@ import { join, resolve } from "node:path";
 import { StorageFailure, UsageError } from "../../lib/errors.ts";
 import { errorCode, type Fs } from "../../lib/fs/fs.ts";
 import type { Logger } from "../../lib/logger.ts";
+import { commandText } from "../../lib/text/command-text.ts";
 import { ROOT } from "../auth/index.ts";
 import { type Config, DATA_DIR_SUFFIX } from "../config/index.ts";
 import type { MemberNode } from "../node/index.ts";
@@ -26,7 +27,7 @@ export async function assertNoOverlookedData(
     if (!(await DataDir.holdsMember(fs, dataDir))) {
       throw new UsageError(
         `etcd would use the data in ${path}, but this member would start empty in ${dataDir}`,
-        `To migrate that data, run "etcdctl snapshot save FILE" against the running etcd, and then "metastore snapshot restore FILE --data-dir ${dataDir}". ` +
+        `To migrate that data, run "etcdctl snapshot save FILE" against the running etcd, and then "${commandText("snapshot restore", "FILE", ["--data-dir", dataDir])}". ` +
           `If a restore has just created ${path}, add --data-dir ${path}. To start empty, add --data-dir ${dataDir}.`,
       );
     }
@@ -87,7 +88,7 @@ export async function assertRootPasswordInEffect(
   if (!authorizer.users.isEnabled) {
     throw new UsageError(
       `${source} is set, but authentication is off in this cluster, so every client could read and change all keys`,
-      `The variable enables authentication only in a new cluster in which all members have it. Start this member without ${source} and ALLOW_NONE_AUTHENTICATION, and run "metastore auth enable --create-root".`,
+      `The variable enables authentication only in a new cluster in which all members have it. Start this member without ${source} and ALLOW_NONE_AUTHENTICATION, and run "${commandText("auth enable", ["--create-root"])}".`,
     );
   }
   if (!(await rootPassword.matches(authorizer.users.user(ROOT)?.passwordHash ?? ""))) {

@@ -12,6 +12,7 @@ import {
 import { DirectoryLocked, errorCode, type Fs, type FsLock } from "../../lib/fs/fs.ts";
 import { crc32 } from "../../lib/hash/crc32.ts";
 import type { Logger } from "../../lib/logger.ts";
+import { commandText } from "../../lib/text/command-text.ts";
 import { PRODUCT_VERSION } from "../../lib/version.ts";
 import { clusterVersionKnown } from "./cluster-version.ts";
 import { finishTakeOver, holdsEtcd, holdsSuccessor, replaceEtcd, usedByEtcd } from "./etcd-files.ts";
@@ -384,7 +385,7 @@ async function inspect(fs: Fs, path: string, purpose: DataDirPurpose): Promise<M
     if (isHalfRestored && purpose === "serve") {
       throw new UsageError(
         `a restore into the data directory ${path} did not finish`,
-        'Run the same "metastore snapshot restore" or "metastore archive restore" command again, or remove the directory to start with an empty store.',
+        `Run the same "${commandText("snapshot restore")}" or "${commandText("archive restore")}" command again, or remove the directory to start with an empty store.`,
       );
     }
     return undefined;
@@ -397,7 +398,7 @@ async function inspect(fs: Fs, path: string, purpose: DataDirPurpose): Promise<M
   if ((await fs.stat(metadataPath)) === undefined) {
     throw new StorageFailure(
       `${metadataPath} is missing`,
-      `Check that --data-dir names a MetaStore data directory. If it does, the directory is corrupt. ${recoveryHint}`,
+      `Check that --data-dir names a MetaStore data directory. If it does, the directory is corrupt. ${recoveryHint()}`,
     );
   }
   // The process that created `member` may have been killed before it synced the parent directory.
@@ -456,7 +457,7 @@ function decodeMetadata(text: string, path: string): Metadata {
 function corruptMetadata(path: string, cause?: unknown): StorageFailure {
   return new StorageFailure(
     `the metadata file ${path} is corrupt`,
-    `Check the disk for errors. ${recoveryHint}`,
+    `Check the disk for errors. ${recoveryHint()}`,
     { cause },
   );
 }

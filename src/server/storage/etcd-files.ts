@@ -7,6 +7,7 @@ import { join } from "node:path";
 import { UsageError } from "../../lib/errors.ts";
 import { renameDurably } from "../../lib/fs/file-operations.ts";
 import type { Fs } from "../../lib/fs/fs.ts";
+import { commandText } from "../../lib/text/command-text.ts";
 
 /**
  * Temporary name of MetaStore's new `member` directory while an etcd data directory is being converted. The
@@ -39,7 +40,7 @@ export async function wasTakenOver(fs: Fs, path: string): Promise<boolean> {
 export function usedByEtcd(path: string, why?: string): UsageError {
   return new UsageError(
     `${path} is an etcd data directory${why === undefined ? "" : `, and ${why}`}`,
-    'MetaStore can convert only a directory that "etcdutl snapshot restore" has just created. To migrate from etcd, run "etcdctl snapshot save FILE" against the running etcd. Then run "metastore snapshot restore FILE --data-dir NEW-DIRECTORY" and start MetaStore on the new directory.',
+    `MetaStore can convert only a directory that "etcdutl snapshot restore" has just created. To migrate from etcd, run "etcdctl snapshot save FILE" against the running etcd. Then run "${commandText("snapshot restore", "FILE", ["--data-dir", "NEW-DIRECTORY"])}" and start MetaStore on the new directory.`,
   );
 }
 

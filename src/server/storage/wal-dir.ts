@@ -283,7 +283,7 @@ async function assertPaired(
   recorded: Pairing,
 ): Promise<void> {
   const owner = await readPairing(fs, join(walDir, OWNER));
-  const hint = `Check --wal-dir, and that the right volumes are mounted. The member last used ${recorded.walDir}. If the files of that WAL directory are lost, do not start the member with a different WAL. ${recoveryHint}`;
+  const hint = `Check --wal-dir, and that the right volumes are mounted. The member last used ${recorded.walDir}. If the files of that WAL directory are lost, do not start the member with a different WAL. ${recoveryHint()}`;
   const reject = (problem: string): never => {
     throw new UsageError(`the WAL directory ${walDir} ${problem}`, hint);
   };
@@ -312,7 +312,7 @@ async function readPairing(fs: Fs, path: string): Promise<Pairing | undefined> {
   const text = (await readWhole(fs, path)).toString("utf8");
   const [, id, generation, walDir] = /^id ([\da-f-]+)\ngeneration (\d{1,15})\npath (.+)\n$/s.exec(text) ?? [];
   if (id !== undefined && walDir !== undefined) return { id, generation: Number(generation), walDir };
-  throw new StorageFailure(`${path} is corrupt`, `Check the disk for errors. ${recoveryHint}`);
+  throw new StorageFailure(`${path} is corrupt`, `Check the disk for errors. ${recoveryHint()}`);
 }
 
 function writePairing(fs: Fs, path: string, { id, generation, walDir }: Pairing): Promise<void> {

@@ -1,5 +1,6 @@
 /** Decides whether a timeline may begin to use an archive that contains others. DESIGN.md explains the rules. */
 
+import { commandText } from "../../lib/text/command-text.ts";
 import { describeTimeline, type TimelineRecord, timelineReason } from "../../lib/timeline.ts";
 import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
 import type { ArchiverContext } from "./archiver-context.ts";
@@ -56,7 +57,7 @@ function unrelatedError({ url }: Catalog, other: Timeline, own: TimelineRecord):
     "ARCHIVE_IN_USE",
     exitCode.conditionFailed,
     `cannot archive to ${url}: it contains the data of another cluster, up to ${pointText(other.at(-1)!.points.at(-1)!)}, and this cluster was created empty at ${timeText(own.timeMs)}`,
-    "If this cluster should have that data, stop it and restore the archive with metastore archive restore. If it is meant to be a new cluster, archive it to another path.",
+    `If this cluster should have that data, stop it and restore the archive with ${commandText("archive restore")}. If it is meant to be a new cluster, archive it to another path.`,
   );
 }
 

@@ -1,6 +1,7 @@
 /** Chooses the chain from which a point is restored. */
 
 import { UsageError } from "../../lib/errors.ts";
+import { commandText } from "../../lib/text/command-text.ts";
 import {
   compareData,
   describeFork,
@@ -48,7 +49,7 @@ export interface Choice {
 
 /** The largest difference between the clocks of two members that is not taken as a jump of the clock. */
 const SKEW_MS_MAX = 10_000;
-const STATUS_HINT = "metastore archive status shows the periods that can be restored.";
+const statusHint = (): string => `${commandText("archive status")} shows the periods that can be restored.`;
 
 /**
  * Chooses a chain that contains `target`, among all chains or the one with the id `chainId`. The latest point is that of
@@ -94,7 +95,7 @@ function assertOneLog({ url }: Catalog, timeline: Timeline): void {
     if (current.id !== previous.id && (hasOtherTerm || current.point.timeMs < timeMs - skewMsMax))
       throw new UsageError(
         `the chains ${previous.id} and ${current.id} in ${url} contradict each other: they are from two clusters with one timeline, such as a member and its clone, or a clock was wrong`,
-        `Stop the archiver of any clone, and restore the right chain with --chain, or move the other chain's folder out of the archive. ${STATUS_HINT}`,
+        `Stop the archiver of any clone, and restore the right chain with --chain, or move the other chain's folder out of the archive. ${statusHint()}`,
       );
     previous = current;
   }
@@ -320,5 +321,5 @@ function targetText(target: Target): string {
 }
 
 function notFound(message: string): CommandError {
-  return new CommandError("NOT_FOUND", exitCode.notFound, message, STATUS_HINT);
+  return new CommandError("NOT_FOUND", exitCode.notFound, message, statusHint());
 }

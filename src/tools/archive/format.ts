@@ -4,6 +4,7 @@ import { createHash } from "node:crypto";
 import type { ArchivedEntry } from "../../codec/index.ts";
 import { StorageFailure } from "../../lib/errors.ts";
 import { secretBytes } from "../../lib/secure-random.ts";
+import { commandText } from "../../lib/text/command-text.ts";
 import { type TimelineRecord, timelineReason } from "../../lib/timeline.ts";
 import { upgradeChainFolder } from "../../migrations/tools/archive.ts";
 import {
@@ -203,7 +204,7 @@ export async function openObject(
 export function damaged(message: string): StorageFailure {
   return new StorageFailure(
     message,
-    "Put the original object back, restore an earlier point with --at or --rev, or choose another chain with --chain. metastore archive status lists the chains.",
+    `Put the original object back, restore an earlier point with --at or --rev, or choose another chain with --chain. ${commandText("archive status")} lists the chains.`,
   );
 }
 

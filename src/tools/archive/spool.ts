@@ -9,6 +9,7 @@ import { UsageError } from "../../lib/errors.ts";
 import { createDirectoryDurably, readWhole, writeAtomically } from "../../lib/fs/file-operations.ts";
 import { DirectoryLocked, errorCode, type Fs, type FsLock } from "../../lib/fs/fs.ts";
 import { LaterFormatError } from "../../lib/later-format.ts";
+import { commandText, flagText } from "../../lib/text/command-text.ts";
 import { upgradeSpool } from "../../migrations/tools/spool.ts";
 import { stateDirectory } from "../cli/index.ts";
 import type { ArchiverOptions } from "./archiver-context.ts";
@@ -71,7 +72,7 @@ export async function spoolWarning(
   timeline: Timeline,
 ): Promise<string | undefined> {
   const storedIndex = Math.max(...timeline.map(({ lastIndex }) => lastIndex));
-  const advice = `start metastore archive run as before, with --spool ${spoolPath}. It uploads them even without a cluster. Then repeat this restore`;
+  const advice = `start ${commandText("archive run")} as before, with ${flagText("--spool", spoolPath)}. It uploads them even without a cluster. Then repeat this restore`;
   let newest: SpooledSegment | undefined;
   try {
     for (const name of await fs.readDirectory(spoolPath)) {

@@ -1,5 +1,6 @@
 /** The report of `archive status`: the restorable periods, the chains, and whether the archive is healthy. */
 
+import { commandText } from "../../lib/text/command-text.ts";
 import { describeTimeline, type TimelineRecord } from "../../lib/timeline.ts";
 import { CommandError, exitCode, formatSize, type Output } from "../cli/index.ts";
 import {
@@ -81,7 +82,7 @@ function problemOf(
     const hint = `Put the original objects back. To give up the chain instead, delete ${url}/${damaged[0]!.folder}/.`;
     return new CommandError("DAMAGED", exitCode.storageFailure, message, hint);
   }
-  const hint = "Check the URL, and the log of metastore archive run.";
+  const hint = `Check the URL, and the log of ${commandText("archive run")}.`;
   if (newest === undefined)
     return new CommandError("EMPTY", exitCode.notFound, `${url} has no complete base`, hint);
   const ageMs = nowMs - newest.timeMs;

@@ -1,6 +1,7 @@
 /** Implements `archive verify`: it restores the newest point of an archive, and compares its hash with the cluster's. */
 
 import type { HashKvResponse, MetaStoreError } from "../../client/index.ts";
+import { commandText } from "../../lib/text/command-text.ts";
 import { hexId } from "../../lib/text/format.ts";
 import { findDiscontinuity } from "../../lib/timeline.ts";
 import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
@@ -61,7 +62,7 @@ export async function verifyArchive(options: VerifyOptions): Promise<Verified> {
         "COMPACTED",
         exitCode.compacted,
         `cannot compare ${store.url} with the cluster: the archive can be restored, but the cluster has compacted its history up to revision ${kept.compactRevision}, and the archive has not reached revision ${kept.hashRevision}`,
-        "check with metastore archive status that the archiver is running, and try again",
+        `check with ${commandText("archive status")} that the archiver is running, and try again`,
       );
     }
     choice = next;
@@ -87,7 +88,7 @@ async function compare(
       "MISMATCH",
       exitCode.conditionFailed,
       `chain ${chainId} of ${options.store.url} does not match the cluster: ${reason}`,
-      "check that --endpoints names the archived cluster; if it does, run metastore archive status and metastore doctor",
+      `check that --endpoints names the archived cluster; if it does, run ${commandText("archive status")} and ${commandText("doctor")}`,
     );
   const hashAt = async (wanted: number) => {
     const live = await options.hashKv(wanted);

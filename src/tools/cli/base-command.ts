@@ -6,10 +6,12 @@
 import { setImmediate as nextLoopIteration } from "node:timers/promises";
 import { Command, type Interfaces } from "@oclif/core";
 import type { MetaStoreError } from "../../client/index.ts";
+import type { Invocation } from "../../lib/text/command-text.ts";
 import { securedLibrary } from "./cluster/further-clients.ts";
 import type { Connected } from "./connected.ts";
-import { withConnectionFlags } from "./contexts/forwarding.ts";
+import { connectedInvocation } from "./contexts/forwarding.ts";
 import { resolveCluster } from "./contexts/selection.ts";
+import { givenValue, hideDashValues } from "./dash-values.ts";
 import { toErrorReport } from "./errors/error-report.ts";
 import { type ExitCode, ExitWith, exitCode, exitSignals, outputError } from "./errors/exit-codes.ts";
 import { ExplainedError } from "./errors/explained-error.ts";
@@ -80,10 +82,14 @@ export abstract class BaseCommand extends Command {
     return undefined;
   }
 
-  /** Adds this command's connection flags, such as `--endpoints`, to the `metastore` commands that `text` suggests. */
-  hintFor(text: string, error?: unknown): string {
-    const flags = this.flagsForHint(error);
-    return flags === undefined ? text : withConnectionFlags(text, flags, process.env);
+  /** Returns the invocation for the commands that this command suggests, or that the report of its error suggests. */
+  invocation(error?: unknown): Invocation {
+    return connectedInvocation(() => this.flagsForHint(error), process.env);
+  }
+
+  /** Adds what only this command knows to the hint of its error. */
+  completeHint(hint: string, _error: unknown): string {
+    return hint;
   }
 
   /** Releases the command's resources. Called and awaited after success, failure or interruption. */
@@ -136,10 +142,13 @@ export abstract class BaseCommand extends Command {
     A extends Interfaces.OutputArgs<Interfaces.ArgInput>,
   >(options: Interfaces.Input<F, B, A>, argv = this.argv): Promise<Interfaces.ParserOutput<F, B, A>> {
     const flags = { ...options.baseFlags, ...options.flags };
-    const parsed = await super.parse(options, normalizePrefixFlag(normalizeBooleanFlags(argv, flags), flags));
+    const hidden = hideDashValues(normalizePrefixFlag(normalizeBooleanFlags(argv, flags), flags), flags);
+    const input = { ...options, flags: { ...flags, ...hidden.flags } } as typeof options;
+    const parsed = await super.parse(input, hidden.argv);
     this.parsedFlags = parsed.flags;
     const args: Interfaces.ArgInput = options.args ?? {};
     for (const token of parsed.raw) {
+      if (token.type === "flag") token.input = givenValue(token.input);
       // Only the first word of a repeated argument has that argument's name.
       const definition =
         token.type === "flag" ? flags[token.flag] : (args[token.arg] ?? Object.values(args).at(-1));
@@ -214,10 +223,9 @@ export abstract class ConnectedCommand extends BaseCommand {
   }
 
   /** Also names the variables whose credentials were not sent, if that can be the cause of the error. */
-  override hintFor(text: string, error?: unknown): string {
-    const hint = super.hintFor(text, error);
+  override completeHint(hint: string, error: unknown): string {
     if (this.#historyAdvice !== undefined) return `${this.#historyAdvice}. Otherwise, ${hint}`;
-    if (error === undefined || this.#ignoredVariables.length === 0) return hint;
+    if (this.#ignoredVariables.length === 0) return hint;
     const code = toErrorReport(error).exitCode;
     if (code !== exitCode.forbidden && code !== exitCode.unavailable) return hint;
     return `${hint.replace(/\.$/, "")}; ${ignoredText(this.#ignoredVariables)}`;

@@ -68,7 +68,6 @@ export {
   escapeControls,
   keyText,
   quotedKey,
-  shellFlag,
   shellWord,
   toJsonField,
   toLine,
@@ -76,7 +75,7 @@ export {
 } from "./output/escape.ts";
 export { type JsonRecord, toEventRecord, toPutRecord } from "./output/json-records.ts";
 export { type Output, wantsColor } from "./output/output.ts";
-export { programName, withProgramName } from "./program-name.ts";
+export { programName } from "./program-name.ts";
 export { stopRequested } from "./signals.ts";
 export { stateDirectory } from "./state-directory.ts";
 export { notifySystemdReady } from "./systemd.ts";

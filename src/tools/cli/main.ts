@@ -2,6 +2,7 @@
 
 import { UsageError } from "../../lib/errors.ts";
 import { restoreBlockingMode } from "../../lib/node-internals.ts";
+import { commandText, setInvocation } from "../../lib/text/command-text.ts";
 import type { BaseCommand } from "./base-command.ts";
 import { type CommandTable, findCommand, hasHelpFlag } from "./dispatch/command-table.ts";
 import { PackageConfig, type PackageOptions } from "./dispatch/package-config.ts";
@@ -17,6 +18,7 @@ import { ExitWith, exitCode, exitSignals, outputError } from "./errors/exit-code
 import { connectionFlags, formatOf, outputFlags } from "./flags.ts";
 import { LargerHeapNeeded, runInWorker } from "./heap-limit.ts";
 import { openedStdin } from "./input/stdin.ts";
+import { localInvocation } from "./program-name.ts";
 import { enterBatch } from "./running-batch.ts";
 import { isHeeded } from "./signals.ts";
 
@@ -81,16 +83,21 @@ async function runLine(
   let code: number = exitCode.ok;
   let argv: readonly string[] = [];
   let command: BaseCommand | undefined;
+  // The lines of a batch run inside its own command line.
+  const outerInvocation = setInvocation(localInvocation());
   try {
     argv = commandFirst(given);
     assertUtf8Args(argv);
     command = await loadCommand(argv, options, commands);
+    if (command !== undefined) setInvocation(command.invocation());
     await command?.start();
   } catch (error) {
     code =
       error instanceof LargerHeapNeeded
         ? await runInWorker(argv, error).catch((failure) => report(failure, argv))
         : report(error, argv, command);
+  } finally {
+    setInvocation(outerInvocation);
   }
   await Promise.all([flushed(process.stdout), flushed(process.stderr)]);
   const lost = code === exitCode.ok ? stdoutError() : undefined;
@@ -115,7 +122,7 @@ function assertUtf8Args(argv: readonly string[]): void {
   if (broken === undefined) return;
   throw new UsageError(
     `argument is not valid UTF-8 or contains the replacement character U+FFFD: ${JSON.stringify(broken)}`,
-    'pass a binary value with --file or on stdin, as in "metastore put KEY - < FILE"; write the bytes of a binary key as \\xNN',
+    `pass a binary value with --file or on stdin, as in "${commandText("put", "KEY", "-")} < FILE"; write the bytes of a binary key as \\xNN`,
   );
 }
 
@@ -137,8 +144,12 @@ function report(error: unknown, argv: readonly string[], command?: BaseCommand):
   if (error instanceof ExitWith) return error.exitCode;
   const helpExit = exitOfHelp(error);
   if (helpExit !== undefined) return helpExit;
+  if (command !== undefined) setInvocation(command.invocation(error));
   const plain = toErrorReport(error);
-  const errorReport = { ...plain, hint: plain.hint && (command?.hintFor(plain.hint, error) ?? plain.hint) };
+  const errorReport = {
+    ...plain,
+    hint: plain.hint && (command?.completeHint(plain.hint, error) ?? plain.hint),
+  };
   return print(errorReport, argv);
 }
 

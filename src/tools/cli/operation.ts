@@ -4,6 +4,7 @@ import type { Header, MetaStoreClient, Namespace } from "../../client/index.ts";
 import { isOperationOf, newOperationId } from "../../history/index.ts";
 import { splitOperation } from "../../lib/api/stamp.ts";
 import { UsageError } from "../../lib/errors.ts";
+import { commandText } from "../../lib/text/command-text.ts";
 
 export const operationVariable = "METASTORE_OPERATION";
 
@@ -47,6 +48,6 @@ async function readHeader(store: Namespace): Promise<Header> {
 function variableError(problem: string): UsageError {
   return new UsageError(
     `${operationVariable} ${problem}`,
-    'set it to the output of "metastore operation", or unset it',
+    `set it to the output of "${commandText("operation")}", or unset it`,
   );
 }

@@ -1,5 +1,7 @@
 /** Determines the program name to use in help and hints. */
 
+import type { Invocation } from "../../lib/text/command-text.ts";
+
 type Environment = Readonly<Record<string, string | undefined>>;
 
 /**
@@ -12,9 +14,7 @@ export function programName(environment: Environment = process.env): string {
   return environment["npm_command"] === undefined ? "metastore" : "npx metastore-kv";
 }
 
-/**
- * Rewrites each `metastore ...` command in a message as `npx metastore-kv ...` if npm started this program.
- */
-export function withProgramName(text: string, environment?: Environment): string {
-  return text.replace(/(?<![.\w/-])metastore (?=[a-z-])/g, `${programName(environment)} `);
+/** Returns the invocation for suggested commands that get no connection flags. */
+export function localInvocation(environment: Environment = process.env): Invocation {
+  return { program: programName(environment), platform: process.platform };
 }

@@ -2,6 +2,7 @@
 
 import type { MetaStoreError } from "../../client/index.ts";
 import { docsPointer } from "../../lib/docs-pointer.ts";
+import type { Command } from "../../lib/text/command-text.ts";
 import { failureText } from "../monitor/index.ts";
 import { type Examination, isDenied, isInSync } from "./examination.ts";
 import type { Outcome, Step } from "./finding.ts";
@@ -28,7 +29,7 @@ export async function checkAuthentication(examination: Examination): Promise<Out
     if (error.etcdCode !== "userNotFound")
       return [{ notChecked: `the request failed (${failureText(error)})` }];
   }
-  const step = (text: string, ...words: string[]): Step => ({ text, command: commands.connected(words) });
+  const step = (text: string, ...words: Command): Step => ({ text, command: commands.connected(words) });
   const fix: Step[] = [
     {
       text: `Create users and roles for your applications first, or they are locked out. See ${docsPointer("guides/authentication.md")}.`,
@@ -36,11 +37,11 @@ export async function checkAuthentication(examination: Examination): Promise<Out
   ];
   if (roles === undefined) {
     const text = "Write a new password to the file root.password, and add the user root.";
-    fix.push(step(text, "user", "add", "root", "--new-password-file", "root.password"));
+    fix.push(step(text, "user add", "root", ["--new-password-file", "root.password"]));
   }
   if (!roles?.includes("root"))
-    fix.push(step("Grant the role root to the user root.", "user", "grant", "root", "root"));
-  fix.push(step("Enable authentication.", "auth", "enable"));
+    fix.push(step("Grant the role root to the user root.", "user grant", "root", "root"));
+  fix.push(step("Enable authentication.", "auth enable"));
   const message =
     "Authentication is off, so every client that a member serves may read and change all keys and members.";
   return [{ id: "auth-disabled", message, fix }];

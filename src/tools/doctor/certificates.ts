@@ -146,7 +146,7 @@ async function renewalSteps({ certificate, listener }: Found, { commands }: Tool
         text: `Issue a new certificate from the same CA; see ${docsPointer("operations/tls.md", "Renew certificates")}. ${install}`,
       },
     ];
-  const command = commands.local(["cert", "init", owner, "--overwrite", "--dir", caDirectory]);
+  const command = commands.local(["cert init", owner, ["--overwrite"], ["--dir", caDirectory]]);
   return [{ text: "Renew the certificate.", command }, { text: install }];
 }
 

@@ -2,20 +2,20 @@
 
 import { dirname } from "node:path";
 import type { Environment } from "../../lib/settings.ts";
+import { type Command, commandTextFor } from "../../lib/text/command-text.ts";
 import { flagWords } from "../cli/contexts/forwarding.ts";
 import { hasUserVariableFor, resolveCluster } from "../cli/contexts/selection.ts";
 import type { ConnectionFlagValues } from "../cli/flags.ts";
-import { shellWord } from "../cli/output/escape.ts";
-import { programName } from "../cli/program-name.ts";
+import { localInvocation } from "../cli/program-name.ts";
 
 export interface CommandLines {
   /** Formats a command that `doctor` suggests and that does not connect to the cluster. */
-  local(words: readonly string[]): string;
+  local(words: Command): string;
   /**
    * Formats a command that `doctor` suggests, adding the user's connection flags except for the password.
    * @param changes - Values that replace those of the user's flags.
    */
-  connected(words: readonly string[], changes?: Pick<ConnectionFlagValues, "endpoints" | "timeout">): string;
+  connected(words: Command, changes?: Pick<ConnectionFlagValues, "endpoints" | "timeout">): string;
   /** The directory of the CA file with which the user connects, if there is one. */
   readonly caDirectory: string | undefined;
 }
@@ -41,8 +41,7 @@ export async function commandLines(
       flags.user ?? (name === undefined && hasUserVariableFor(endpoints, variables) ? undefined : user?.name),
     "insecure-skip-tls-verify": flags["insecure-skip-tls-verify"] ?? (tls?.insecureSkipVerify || undefined),
   });
-  const local = (words: readonly string[]): string =>
-    [programName(variables), ...words.map(shellWord)].join(" ");
+  const local = (words: Command): string => commandTextFor(localInvocation(variables), ...words);
   return {
     local,
     connected: (words, changes) =>

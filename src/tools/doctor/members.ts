@@ -70,7 +70,7 @@ async function checkSize(
         }
       : {
           text: `Promote the learner ${learner}, which has caught up.`,
-          command: commands.connected(["member", "promote", learner]),
+          command: commands.connected(["member promote", learner]),
         },
   ];
   const size = `The cluster has ${countText(voters, "voting member")}`;
@@ -110,7 +110,7 @@ async function silentMember(member: ListedMember, examination: Examination): Pro
   if (member.clientUrls.length === 0) {
     const remove = {
       text: "If the member was added by mistake, remove it.",
-      command: commands.connected(["member", "remove", label]),
+      command: commands.connected(["member remove", label]),
     };
     return {
       id: "member-not-started",
@@ -165,13 +165,10 @@ export function replaceStep(
   return {
     text: `${text} The following command prints how to start the new member with an empty data directory, and waits until that member has caught up.`,
     command: commands.connected([
-      "member",
-      "replace",
+      "member replace",
       label,
-      "--name",
-      name,
-      "--peer-urls",
-      peerUrls.join(","),
+      ["--name", name],
+      ["--peer-urls", peerUrls.join(",")],
     ]),
   };
 }

@@ -45,11 +45,7 @@ function outcomesOf(quota: Quota, commands: CommandLines): Outcome[] {
     fix: [
       {
         text: `Find out what takes the space. Then raise the limit with "quota set", or ${isHistory ? "compact the history" : "delete keys"}.`,
-        command: commands.connected([
-          "du",
-          ...(isHistory ? ["--history"] : []),
-          ...(prefix.startsWith("-") ? [] : [prefix]),
-        ]),
+        command: commands.connected(["du", ...(isHistory ? [["--history"] as const] : []), quota.prefix]),
       },
     ],
   };

@@ -3,6 +3,7 @@
  * recover from it.
  */
 
+import type { Word } from "../../lib/text/command-text.ts";
 import { hexId } from "../../lib/text/format.ts";
 import {
   compareData,
@@ -178,21 +179,24 @@ function recoverySteps(
       { text: stop },
       {
         text: "Save the data, because the recovery compacts its earlier revisions.",
-        command: commands.local(["snapshot", "save", "rescued.snap", "--data-dir", dataDir]),
+        command: commands.local(["snapshot save", "rescued.snap", ["--data-dir", dataDir]]),
       },
       { text: "Move the data directories of the other members aside." },
       { text: `${start} Give ${name} --recover-from=${name} too, for this start only.` },
     ];
   }
-  const keys = (newest.keyFiles ?? []).flatMap((file) => ["--identity", file]);
+  const keys = (newest.keyFiles ?? []).map((file): Word => ["--identity", file]);
   const topic = newest.kind === "archive" ? "archive" : "snapshot";
-  const flags = ["--data-dir", dataDir, "--name", name];
-  flags.push("--initial-advertise-peer-urls", first?.peerUrls.join(",") ?? "PEER_URL");
+  const flags: Word[] = [
+    ["--data-dir", dataDir],
+    ["--name", name],
+  ];
+  flags.push(["--initial-advertise-peer-urls", first?.peerUrls.join(",") ?? "PEER_URL"]);
   return [
     { text: stop },
     {
       text: `Move the data directories of all members aside, and restore the ${topic}.${newest.kind === "archive" ? " --identity names the file with its secret key; leave it out if the archive is not encrypted." : ""} Add --storage rocksdb if the members use it.`,
-      command: commands.local([topic, "restore", newest.location, ...keys, ...flags]),
+      command: commands.local([`${topic} restore`, newest.location, ...keys, ...flags]),
     },
     { text: members.length > 1 ? start : `${start} A cluster of one member needs no --rejoin.` },
   ];

@@ -96,8 +96,6 @@ async function slowLeader(
     )?.label;
   if (successor === undefined) return [];
   const message = `The leader, ${label}, has a slow disk, which can delay writes and cause elections. The disk of ${successor} is faster.`;
-  const fix = [
-    { text: "Transfer the leadership.", command: commands.connected(["leader", "move", successor]) },
-  ];
+  const fix = [{ text: "Transfer the leadership.", command: commands.connected(["leader move", successor]) }];
   return [{ id: "slow-leader", member: label, message, fix }];
 }

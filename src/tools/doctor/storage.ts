@@ -52,7 +52,7 @@ function alarmsOf({ live }: Examination): ReturnType<typeof alarmsIn> {
 
 export function checkAlarms(examination: Examination): Outcome[] {
   const alarms = alarmsOf(examination);
-  const disarm = { text: "Clear the alarm.", command: examination.commands.connected(["alarm", "disarm"]) };
+  const disarm = { text: "Clear the alarm.", command: examination.commands.connected(["alarm disarm"]) };
   const outcomes = alarms.flatMap(({ name, memberId }): Outcome[] => {
     if (name === "CORRUPT") return [corruptAlarm(memberId, disarm, examination)];
     return name === "NOSPACE" ? [] : [{ notChecked: `the active alarm ${name} is of an unknown type` }];
@@ -125,7 +125,7 @@ function freeSpaceSteps({ member, quotaBytes, ratio }: Usage, examination: Exami
   if (revision > (metrics?.compactRevision ?? 0)) {
     compact.push({
       text: `Unless you can restart the members with a larger --quota-backend-bytes, compact the history.${undoWarning(live)} Before that, "du --history" shows which keys the history belongs to.`,
-      command: commands.connected(["compact", String(revision), "--physical"]),
+      command: commands.connected(["compact", String(revision), ["--physical"]]),
     });
   }
   const grow = `restart the members one at a time with a larger --quota-backend-bytes, or delete keys and leases that you do not need and run "compact now".${undoWarning(live)}`;

@@ -6,6 +6,7 @@
 import type { KeyValue, MetaStoreError } from "../../client/index.ts";
 import { pointOf } from "../../client/index.ts";
 import type { ClusterPoint } from "../../history/index.ts";
+import { commandText } from "../../lib/text/command-text.ts";
 import { describeDiscontinuity } from "../../undo/index.ts";
 import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
 import { quotedKey } from "../cli/output/escape.ts";
@@ -102,6 +103,6 @@ export function discontinuityError(reason: string): CommandError {
     "CONDITION_FAILED",
     exitCode.conditionFailed,
     `the mirror stopped, because ${reason}`,
-    'the destination may have the only copy of some keys, so save them with "metastore export"; if it should still follow the source, start the mirror again without --yes and review its plan',
+    `the destination may have the only copy of some keys, so save them with "${commandText("export")}"; if it should still follow the source, start the mirror again without --yes and review its plan`,
   );
 }

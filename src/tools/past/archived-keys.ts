@@ -8,6 +8,7 @@ import { createRangeRequest } from "../../codec/index.ts";
 import { type ByteString, fromBytes, fromUtf8, OPEN_END, prefixEnd } from "../../lib/bytes.ts";
 import { SystemClock } from "../../lib/clock.ts";
 import { UsageError } from "../../lib/errors.ts";
+import { commandText } from "../../lib/text/command-text.ts";
 import type { TimelineRecord } from "../../lib/timeline.ts";
 import { type ReplayedState, type ReplayTarget, replayArchive } from "../../server/index.ts";
 import {
@@ -27,7 +28,6 @@ import {
 import { identitiesOf, openStore } from "../archive/store/index.ts";
 import type { ArchiveLocation } from "../cli/contexts/selection.ts";
 import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
-import { shellWord } from "../cli/output/escape.ts";
 import type { Output } from "../cli/output/output.ts";
 import { byteProgress } from "../cli/terminal/progress.ts";
 import type { Point } from "./past-state.ts";
@@ -64,7 +64,7 @@ export async function readArchivedKeys(options: ArchivedKeysOptions) {
   const { location, point, out } = options;
   const identities = await identitiesOf(location);
   const store = await openStore(location.url, { access: "read" });
-  const statusHint = `"metastore archive status ${shellWord(store.url)}" shows what it contains`;
+  const statusHint = `"${commandText("archive status", store.url)}" shows what it contains`;
   const catalog = relatedPart(await readCatalog(store), options.timelines);
   const unreadable = unreadableChainError(catalog);
   if (unreadable !== undefined) throw unreadable;
@@ -120,7 +120,7 @@ function chooseFor(catalog: Catalog, point: PastPoint | undefined, hint: string)
     if (cause instanceof UsageError && cause.hint?.includes("--chain"))
       throw new UsageError(
         cause.message,
-        `Use "metastore archive restore --output FILE", and then export with --snapshot FILE. ${cause.hint}`,
+        `Use "${commandText("archive restore", ["--output", "FILE"])}", and then export with --snapshot FILE. ${cause.hint}`,
       );
     if (point === undefined || !(cause instanceof CommandError)) throw cause;
     const message = cause.message.replace(/^cannot restore/, "cannot read");

@@ -5,7 +5,7 @@ import type { Gap } from "../../lib/api/change-query.ts";
 import type { ByteString } from "../../lib/bytes.ts";
 import { caveatText } from "../../undo/index.ts";
 import type { CommandError } from "../cli/errors/exit-codes.ts";
-import { OLDER_HINT, toCommandError } from "../cli/errors/undo-problems.ts";
+import { olderStateHint, toCommandError } from "../cli/errors/undo-problems.ts";
 import type { JsonRecord } from "../cli/output/json-records.ts";
 import type { Output } from "../cli/output/output.ts";
 
@@ -25,7 +25,9 @@ export function excludedError(prefix: ByteString, remedy: string): CommandError 
 
 /** Says where the readable history starts. */
 export function reportStart(out: Output, start: Gap): void {
-  const reason = start.isBeforeGrant ? "needs root or an earlier grant" : `is no longer kept; ${OLDER_HINT}`;
+  const reason = start.isBeforeGrant
+    ? "needs root or an earlier grant"
+    : `is no longer kept; ${olderStateHint()}`;
   out.notice(`The history ${gapText(start)} ${reason}.`);
 }
 

@@ -3,6 +3,7 @@
 import { allKeys } from "../../client/index.ts";
 import { type KeySet, keysIn, Missing } from "../../history/index.ts";
 import { UsageError } from "../../lib/errors.ts";
+import { commandText } from "../../lib/text/command-text.ts";
 import { type Filter, firstChangeOf } from "../../undo/index.ts";
 import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
 import { currentRevision } from "../cli/input/points.ts";
@@ -27,7 +28,7 @@ export async function assertSupports(
     "UNIMPLEMENTED",
     exitCode.runtime,
     `cannot use --${stampFlag}: the server does not record times and authors, because it is etcd`,
-    'add --changes with the directory of "metastore record", or select revisions with --rev A..B instead; "metastore log" lists them',
+    `add --changes with the directory of "${commandText("record")}", or select revisions with --rev A..B instead; "${commandText("log")}" lists them`,
   );
 }
 
@@ -62,6 +63,6 @@ export async function assertCanSplitAt(
     "OUT_OF_RANGE",
     exitCode.compacted,
     `cannot tell whether the changes from revision ${late.revision} on precede ${time.toISOString()}, because the recorder was stopped or behind; nothing was written`,
-    'find the mistake with "metastore log", and use --rev instead of times: its revisions for undo, or the one before it for rollback',
+    `find the mistake with "${commandText("log")}", and use --rev instead of times: its revisions for undo, or the one before it for rollback`,
   );
 }

@@ -7,7 +7,7 @@ import type { JsonStamp } from "../../lib/api/stamp.ts";
 import { assert } from "../../lib/assert.ts";
 import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
 import { ExplainedError } from "../cli/errors/explained-error.ts";
-import { OLDER_HINT } from "../cli/errors/undo-problems.ts";
+import { olderStateHint } from "../cli/errors/undo-problems.ts";
 import { explainCompacted, resolveRevision, revisionSince } from "../cli/input/points.ts";
 import { type HistoryEntry, recordedHistory, serverHistory } from "./key-history.ts";
 import type { PastStore } from "./past-store.ts";
@@ -104,12 +104,12 @@ async function explain(store: PastStore, caught: MetaStoreError | ExplainedError
   if (excludedPrefix !== undefined) {
     throw new ExplainedError(error, {
       why: `the server's --change-log-exclude leaves ${JSON.stringify(excludedPrefix)} out of the change log`,
-      hint: `select keys that do not include that prefix; ${OLDER_HINT}`,
+      hint: `select keys that do not include that prefix; ${olderStateHint()}`,
     });
   }
   const explained: unknown = await explainCompacted(store.client, error).catch((each) => each);
   const explanation = explained instanceof ExplainedError ? explained.explanation : {};
-  const hint = [explanation.hint, OLDER_HINT].filter(Boolean).join("; ");
+  const hint = [explanation.hint, olderStateHint()].filter(Boolean).join("; ");
   throw new ExplainedError(error, { ...explanation, hint });
 }
 

@@ -25,6 +25,7 @@ import { type ByteString, EMPTY, fromUtf8, OPEN_END, prefixEnd } from "../../lib
 import { SystemClock } from "../../lib/clock.ts";
 import { errorCode, UsageError } from "../../lib/errors.ts";
 import { NodeFs } from "../../lib/fs/fs.ts";
+import { commandText } from "../../lib/text/command-text.ts";
 import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
 import { SortedList, SpillFile } from "../plan-runner/index.ts";
 import { isRecording, readHeader, Streaks, stampAt, Timeline } from "../record/index.ts";
@@ -56,7 +57,7 @@ export class RecordedPast {
 
   /** @throws UsageError if the directory cannot be read, or CommandError if it belongs to another cluster or timeline. */
   static async open(path: string, store: Namespace): Promise<RecordedPast> {
-    const hint = 'set --changes to the directory of "metastore record", and run the command as its owner';
+    const hint = `set --changes to the directory of "${commandText("record")}", and run the command as its owner`;
     const reject = (reason: string): never => {
       throw new UsageError(`cannot read the recorded changes in ${path}: ${reason}`, hint);
     };

@@ -3,6 +3,7 @@
 import { Flags } from "@oclif/core";
 import { ClientStore, type MetaStoreClient } from "../../client/index.ts";
 import { UndoError } from "../../history/index.ts";
+import type { Word } from "../../lib/text/command-text.ts";
 import {
   type Clearance,
   type ControllerManagerNeed,
@@ -47,9 +48,9 @@ export class ControllerManager {
     this.#again = again;
   }
 
-  /** The end of the command line that resumes the plan. */
-  get resumeFlag(): string {
-    return this.#pause === undefined ? "" : " --pause-controllers";
+  /** The flags of the command that resumes the plan. */
+  get resumeFlags(): Word[] {
+    return this.#pause === undefined ? [] : [["--pause-controllers"]];
   }
 
   /** @throws UndoError if the manager could delete objects again, or like {@link confirm}. */

@@ -4,6 +4,7 @@ import { Flags } from "@oclif/core";
 import { failureOf, type MetaStoreError } from "../../client/index.ts";
 import { newOperationId, UndoError } from "../../history/index.ts";
 import { toBytes } from "../../lib/bytes.ts";
+import { commandText, type Word } from "../../lib/text/command-text.ts";
 import { countText } from "../../lib/text/format.ts";
 import type { Plan } from "../../undo/index.ts";
 import { Journal, limitToConfirmed, unknownOutcomeText, writesOf } from "../../undo/index.ts";
@@ -15,12 +16,11 @@ import { ExplainedError } from "../cli/errors/explained-error.ts";
 import { againText, toCommandError } from "../cli/errors/undo-problems.ts";
 import { noteFlag } from "../cli/flags.ts";
 import { ifRecorded } from "../cli/operation.ts";
-import { quotedKey, shellWord } from "../cli/output/escape.ts";
+import { quotedKey } from "../cli/output/escape.ts";
 import type { JsonRecord } from "../cli/output/json-records.ts";
 import type { Output } from "../cli/output/output.ts";
 import { authorsText } from "../cli/output/stamp-text.ts";
 import { printUndoHint, reportWrites, undoIdOf } from "../cli/output/undo-hint.ts";
-import { withProgramName } from "../cli/program-name.ts";
 import { confirm, yesFlag } from "../cli/terminal/confirm.ts";
 import { withProgress } from "../cli/terminal/progress.ts";
 import { type ControllerFlags, ControllerManager, MANAGER_NOTICE } from "./controller-manager.ts";
@@ -78,13 +78,13 @@ interface Planned extends Pick<PlanRun, "caveats"> {
 /** Authors with their numbers of keys, the largest first. */
 type Authors = readonly (readonly [author: string, keys: number])[];
 
-const concurrentConflicts = {
+const concurrentConflicts = () => ({
   cause: "another client has changed",
-  hint: 'see who changed them with "metastore history KEY"',
-};
+  hint: `see who changed them with "${commandText("history", "KEY")}"`,
+});
 
-const FULL_QUOTA_REMEDY =
-  'have an administrator free the space of the deleted keys with "metastore compact now", and wait a few seconds';
+const fullQuotaRemedy = (): string =>
+  `have an administrator free the space of the deleted keys with "${commandText("compact", "now")}", and wait a few seconds`;
 
 export abstract class PlanCommand extends ConnectedCommand {
   /** The temporary storage for the input and the plan. */
@@ -126,9 +126,7 @@ export abstract class PlanCommand extends ConnectedCommand {
     );
     if (file !== undefined && !journal.plan.fitsOneTransaction && !out.isJson)
       out.notice(
-        this.withCommands(
-          `This ${command} is not atomic. If it is interrupted, finish it with: ${resumeText(file)}${this.#manager?.resumeFlag ?? ""}`,
-        ),
+        `This ${command} is not atomic. If it is interrupted, finish it with: ${resumeText(file, this.#manager?.resumeFlags)}`,
       );
     await this.write(
       journal,
@@ -160,7 +158,7 @@ export abstract class PlanCommand extends ConnectedCommand {
     run: PlanRun,
   ): Promise<void> {
     if (plan.controllerManager === undefined) return;
-    const again = this.withCommands(againText(this.repeatCommand));
+    const again = againText(this.repeatCommand);
     this.#manager = new ControllerManager(run.connected.client, run.out, again);
     await this.#manager.clear(plan.controllerManager, isAtomic, flags);
   }
@@ -195,7 +193,7 @@ export abstract class PlanCommand extends ConnectedCommand {
     if (isUnfinished) file?.close();
     else file?.remove();
     const kept = isUnfinished ? file : undefined;
-    const resume = kept && resumeText(kept) + (this.#manager?.resumeFlag ?? "");
+    const resume = kept && resumeText(kept, this.#manager?.resumeFlags);
     const again = againText(this.repeatCommand, `the same ${run.command}`);
     const error = failure && explainFailure(failure, journal, run, { resume, again }, signals.stop.reason);
     await this.#report(journal, run, kept, error);
@@ -227,7 +225,7 @@ export abstract class PlanCommand extends ConnectedCommand {
       code = await printUndoReport(out, journal, {
         fields,
         caveats: run.caveats ?? [],
-        overwriteHint: this.withCommands(overwriteHintOf(command, overwriteCommand)),
+        overwriteHint: overwriteHintOf(command, overwriteCommand),
       });
     else await printReport(out, journal, { listsWrites: false, isPlanShown, fields });
     // After a question, only what explains the exit code is worth repeating.
@@ -244,11 +242,6 @@ export abstract class PlanCommand extends ConnectedCommand {
     assertNoLeasedDifference(journal);
   }
 
-  /** Adapts the commands that a text suggests to the program's name and the connection flags. */
-  protected withCommands(text: string): string {
-    return withProgramName(this.hintFor(text));
-  }
-
   protected override explain(error: unknown): Promise<never> {
     return super.explain(
       error instanceof UndoError ? toCommandError(error, undefined, this.repeatCommand) : error,
@@ -258,7 +251,7 @@ export abstract class PlanCommand extends ConnectedCommand {
   /** Adds the totals to the error for a signal that arrives while the report is printed. */
   protected override async catch(error: Error): Promise<never> {
     if (!(error instanceof ExitWith) || this.#summary === undefined) return super.catch(error);
-    const hint = '"metastore resume" lists the unfinished plans';
+    const hint = `"${commandText("resume")}" lists the unfinished plans`;
     throw new CommandError("INTERRUPTED", error.exitCode as ExitCode, `interrupted; ${this.#summary}`, hint);
   }
 
@@ -376,7 +369,7 @@ function explainFailure(
   const repeat = pending + unknown > 0 ? `run ${again}` : undefined;
   const nextStep = resume === undefined ? repeat : `write the remaining keys with: ${resume}`;
   const hasDeleted = undoCommands.includes(command) && failureOf(failure).kind === "quota" && unknown === 0;
-  return stoppedError(failure, journal, nextStep, signalled, hasDeleted ? FULL_QUOTA_REMEDY : undefined);
+  return stoppedError(failure, journal, nextStep, signalled, hasDeleted ? fullQuotaRemedy() : undefined);
 }
 
 function overwriteHintOf(command: string, overwriteCommand: string | undefined): string {
@@ -393,13 +386,13 @@ function assertOutcomesKnown(journal: Journal, kept: PlanFile | undefined): void
     `${unknownOutcomeText(unknown)}: ${keysWith(journal, "unknown")}`,
     kept === undefined
       ? "check these keys"
-      : `to write those that are still in their old state, even if another client has deleted them again, run: ${resumeText(kept)} --force`,
+      : `to write those that are still in their old state, even if another client has deleted them again, run: ${resumeText(kept, [["--force"]])}`,
   );
 }
 
 function assertNoConflicts(
   journal: Journal,
-  { conflicts: { cause, hint } = concurrentConflicts }: PlanRun,
+  { conflicts: { cause, hint } = concurrentConflicts() }: PlanRun,
 ): void {
   const { conflict } = journal.counts();
   if (conflict > 0)
@@ -429,8 +422,8 @@ export function namespaceOf({ options }: Connected): string {
   return Buffer.from(options.namespace ?? "").toString();
 }
 
-function resumeText({ path }: PlanFile): string {
-  return `metastore resume ${shellWord(path)}`;
+function resumeText({ path }: PlanFile, flags: readonly Word[] = []): string {
+  return commandText("resume", path, ...flags);
 }
 
 function conflictError(message: string, hint: string): CommandError {

@@ -21,6 +21,7 @@ import type { ClusterPoint, WriteLabel } from "../../history/index.ts";
 import { UsageError } from "../../lib/errors.ts";
 import { LaterFormatError } from "../../lib/later-format.ts";
 import { secretBytes } from "../../lib/secure-random.ts";
+import { commandText } from "../../lib/text/command-text.ts";
 import { upgradePlan } from "../../migrations/tools/plan.ts";
 import { type Effect, Journal, type JournalEntry, Plan } from "../../undo/index.ts";
 import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
@@ -251,7 +252,7 @@ async function* linesOf(path: string): AsyncGenerator<string, void> {
 }
 
 async function headerOf(path: string, lines: AsyncGenerator<string, void>): Promise<Header> {
-  const hint = '"metastore resume" lists the saved plans; a plan is deleted when it is complete';
+  const hint = `"${commandText("resume")}" lists the saved plans; a plan is deleted when it is complete`;
   const first = await lines.next().catch((error: Error) => {
     throw new UsageError(`cannot read the plan ${path}: ${error.message}`, hint);
   });

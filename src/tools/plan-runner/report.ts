@@ -377,7 +377,9 @@ export function stoppedError(
   // The outcome of the last request alone would be misleading if the plan as a whole was partly applied.
   const isTouched = journal.transactions + counts.unknown > 0;
   const why = [signalled || cause.outcome === "unknown" ? undefined : report.why, summary].filter(Boolean);
-  const explanation = { exitCode: exit, message, why: why.join("; "), hint };
+  // The usual hint is left to the report, because only there does a mirror know which of its clusters the hint is about.
+  const isUsualHint = error === cause && hint === report.hint;
+  const explanation = { exitCode: exit, message, why: why.join("; "), ...(!isUsualHint && { hint }) };
   return new ExplainedError(
     cause,
     isTouched ? { ...explanation, outcome: "unknown", retryable: false } : explanation,

@@ -11,6 +11,7 @@ import {
 import type { ClusterPoint } from "../../history/index.ts";
 import { fromBytes, toBytes } from "../../lib/bytes.ts";
 import { UsageError } from "../../lib/errors.ts";
+import { commandText } from "../../lib/text/command-text.ts";
 import { hexId } from "../../lib/text/format.ts";
 import { findDiscontinuity } from "../../lib/timeline.ts";
 import { findDeletions, inBatches, Plan } from "../../undo/index.ts";
@@ -192,7 +193,7 @@ function assertUsable(input: SortedInput, { prunes, acceptsPartial, acceptsEmpty
     `the input has no keys${prunes ? ", so --prune would delete every key under the prefix" : ""}`,
     input.hasContainer
       ? "check the command that produced the input; if the input is empty on purpose, add --force"
-      : 'check that the command that produced the input succeeded; to delete all keys under a prefix, use "metastore del --prefix PREFIX"',
+      : `check that the command that produced the input succeeded; to delete all keys under a prefix, use "${commandText("del", ["--prefix", "PREFIX"])}"`,
   );
 }
 

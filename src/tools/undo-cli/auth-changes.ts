@@ -9,6 +9,7 @@ import {
 } from "../../codec/index.ts";
 import { stampOf } from "../../history/change-files/to-change.ts";
 import type { JsonStamp } from "../../lib/api/stamp.ts";
+import { commandText } from "../../lib/text/command-text.ts";
 import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
 import { permissionText } from "../cli/output/permission-text.ts";
 
@@ -60,7 +61,7 @@ function explainEtcd(error: MetaStoreError): never {
     "UNIMPLEMENTED",
     exitCode.runtime,
     "cannot use --auth: the server does not record changes to users and roles, because it is etcd",
-    'list the current ones with "metastore user list" and "metastore role list"',
+    `list the current ones with "${commandText("user list")}" and "${commandText("role list")}"`,
   );
 }
 

@@ -12,6 +12,7 @@ import {
 import { keySetOf } from "../../history/index.ts";
 import { fromBytes, fromUtf8 } from "../../lib/bytes.ts";
 import { UsageError } from "../../lib/errors.ts";
+import { commandText, type Word } from "../../lib/text/command-text.ts";
 import { countText } from "../../lib/text/format.ts";
 import { type Command, chooseNote, commandFor, type Filter, testOf } from "../../undo/index.ts";
 import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
@@ -26,7 +27,8 @@ import { type AuthPlan, planAuthUndo } from "./auth-plan.ts";
 import { relativeFlagOf, sameCommandText, type Tokens, unattendedError } from "./relative-time.ts";
 import { originWordsOf } from "./selection-arguments.ts";
 
-const NAMES_HINT = 'names have the form user/NAME or role/NAME; "metastore log --auth" lists the changes';
+const namesHint = (): string =>
+  `names have the form user/NAME or role/NAME; "${commandText("log", ["--auth"])}" lists the changes`;
 
 /** Prints the selected changes, newest first. */
 export async function logAuth(
@@ -62,7 +64,6 @@ export async function startAuthUndo(client: MetaStoreClient): Promise<string | u
  * Undoes the selected changes.
  * @param client - A client with the operation from {@link startAuthUndo}.
  * @param defaultNote - The note of the client's writes without `--message`. The note identifies those of an interrupted run.
- * @param suggest - Adapts a command to the program's name and the connection flags.
  * @throws CommandError (exit code 6) after the writes if an entry has a conflict.
  */
 export async function undoAuth(
@@ -76,7 +77,6 @@ export async function undoAuth(
     readonly raw: Tokens;
   },
   defaultNote: string,
-  suggest: (command: string) => string,
 ): Promise<void> {
   const note = flags.message ?? defaultNote;
   const { changes, startMs, current, status } = await readAuthChanges(client);
@@ -93,14 +93,14 @@ export async function undoAuth(
       "NOT_FOUND",
       exitCode.notFound,
       "no change to a user or role is selected",
-      NAMES_HINT,
+      namesHint(),
     );
   }
   const plan = planAuthUndo({ changes, selected, current, note });
   if (status.isEnabled && !plan.hasRootUser) {
     throw new UsageError(
       "the selected changes include the setup of the user root, which authentication needs",
-      `select fewer changes with --since, --by, --deleted or a name; ${NAMES_HINT}`,
+      `select fewer changes with --since, --by, --deleted or a name; ${namesHint()}`,
     );
   }
   const relativeFlag = relativeFlagOf(flags.raw);
@@ -108,7 +108,7 @@ export async function undoAuth(
   if (relativeFlag !== undefined && includesUndo) {
     throw new UsageError(
       `${relativeFlag} selects the changes of an earlier undo, so it could bring back what that undo took back; nothing was written`,
-      'find the mistake with "metastore log --auth", and select it with the time that it prints',
+      `find the mistake with "${commandText("log", ["--auth"])}", and select it with the time that it prints`,
     );
   }
   const fixed = commandWithTimes(filter, [...selected]);
@@ -119,7 +119,7 @@ export async function undoAuth(
     await confirmPlan(plan, flags.yes);
     await assertUnchanged(client.auth, status.revision, again);
     await writeSteps(client.auth, plan.steps, (name) =>
-      out.notice(`Stopped at ${name}. To finish the undo, run: ${suggest(again)}`),
+      out.notice(`Stopped at ${name}. To finish the undo, run: ${again}`),
     );
   }
   await (out.isJson ? out.json(planRecord(plan, isDryRun)) : printResult(out, plan, filter, isDryRun));
@@ -127,7 +127,7 @@ export async function undoAuth(
   if (plan.conflicts.size > 0 && !isDryRun) {
     throw conflictError(
       `skipped ${conflictTexts(plan).join("; ")}`,
-      'the later changes were kept; see them with "metastore log --auth"',
+      `the later changes were kept; see them with "${commandText("log", ["--auth"])}"`,
     );
   }
 }
@@ -135,8 +135,14 @@ export async function undoAuth(
 /** Returns a command that selects the same changes at any later time. It has times, because these changes have no revisions. */
 function commandWithTimes(filter: Filter, selected: readonly AuthChange[]): Command {
   const [since, until] = [selected[0]?.stamp.time, selected.at(-1)?.stamp.time];
-  const period = since && until ? ["--since", since, "--until", until] : [];
-  return commandFor(filter, "undo", "--auth", ...period, ...originWordsOf(filter));
+  const period: Word[] =
+    since && until
+      ? [
+          ["--since", since],
+          ["--until", until],
+        ]
+      : [];
+  return commandFor(filter, "undo", ["--auth"], ...period, ...originWordsOf(filter));
 }
 
 /** Returns the changes that the selection includes, oldest first. */

@@ -2,6 +2,7 @@
 
 import { UndoError } from "../../history/index.ts";
 import { type ByteString, toBytes } from "../../lib/bytes.ts";
+import { commandText } from "../../lib/text/command-text.ts";
 import { wrap } from "../../lib/text/format.ts";
 import {
   assertNeedsNoConsent,
@@ -15,7 +16,6 @@ import {
 import { longerHistoryAdvice } from "../cli/cluster/longer-history.ts";
 import type { Connected } from "../cli/connected.ts";
 import { toCommandError } from "../cli/errors/undo-problems.ts";
-import { commandText } from "../cli/output/command-text.ts";
 import { keyText, toJsonField } from "../cli/output/escape.ts";
 import type { JsonRecord } from "../cli/output/json-records.ts";
 import type { Output } from "../cli/output/output.ts";
@@ -25,17 +25,14 @@ import { omissionFields } from "../past/index.ts";
 import { LINE_COLUMNS, type PrintedCaveat } from "../plan-runner/index.ts";
 import { busyText, changeSetRecord, headlineOf, periodText } from "./change-set-text.ts";
 
-/** Adapts a command to the program's name and the connection flags. */
-type Suggest = (command: string) => string;
-
 /** The caveats about what could not be selected. They precede the plan, in every format. */
 const announcedKinds: readonly Caveat["kind"][] = ["gap", "historyStart", "unstamped"];
 
-export function caveatLines(caveat: Caveat, suggest: Suggest): string[] {
+export function caveatLines(caveat: Caveat): string[] {
   const text = caveatText(caveat);
   const { sentence, quotesNote, runs = [], keys = [], advice = [] } = text;
   const list = [
-    ...setLines(text, suggest),
+    ...setLines(text),
     ...(runs.length > 0 ? [`  ${busyText(runs)}`] : []),
     ...(keys.length > 0 ? [`  such as ${keys.map((key) => keyText(toBytes(key))).join(", ")}`] : []),
   ];
@@ -43,26 +40,26 @@ export function caveatLines(caveat: Caveat, suggest: Suggest): string[] {
   return [
     ...(quotesNote ? [noteText({ note: heading })] : wrap(heading, "", LINE_COLUMNS).split("\n")),
     ...list,
-    ...advice.map(({ text, command }) => (command ? `${text}: ${suggest(commandText(command))}` : text)),
+    ...advice.map(({ text, command }) => (command ? `${text}: ${commandText(...command)}` : text)),
   ];
 }
 
-function setLines({ sets = [], foldsSets }: CaveatText, suggest: Suggest): string[] {
+function setLines({ sets = [], foldsSets }: CaveatText): string[] {
   if (foldsSets) return [];
   const lines = sets
     .slice(0, NAMED_MAX)
     .flatMap((set) => [`  ${set.id}  ${periodText(set)}`, `    ${headlineOf(set)}`]);
   const more = sets.slice(NAMED_MAX);
   if (more.length === 0) return lines;
-  const command = commandText(["metastore", "log", `${more.at(-1)?.from}..${more[0]?.to}`]);
-  return [...lines, `  and ${more.length} more; to list them: ${suggest(command)}`];
+  const command = commandText("log", `${more.at(-1)?.from}..${more[0]?.to}`);
+  return [...lines, `  and ${more.length} more; to list them: ${command}`];
 }
 
 /** Returns the caveats that accompany the plan and its result. The others have been announced. */
-export function printedCaveats(caveats: readonly Caveat[], suggest: Suggest): PrintedCaveat[] {
+export function printedCaveats(caveats: readonly Caveat[]): PrintedCaveat[] {
   return caveats.map((caveat) => ({
     effect: caveat.effect,
-    lines: announcedKinds.includes(caveat.kind) ? [] : caveatLines(caveat, suggest),
+    lines: announcedKinds.includes(caveat.kind) ? [] : caveatLines(caveat),
   }));
 }
 
@@ -73,15 +70,11 @@ export function printedCaveats(caveats: readonly Caveat[], suggest: Suggest): Pr
 export async function announceCaveats(
   caveats: readonly Caveat[],
   flags: { readonly yes: boolean; readonly "skip-gaps": boolean },
-  {
-    connected,
-    out,
-    suggest,
-  }: { readonly connected: Connected; readonly out: Output; readonly suggest: Suggest },
+  { connected, out }: { readonly connected: Connected; readonly out: Output },
 ): Promise<void> {
   const unaccepted = flags["skip-gaps"] ? [] : caveats.filter(({ effect }) => effect === "needsConsent");
   if (flags.yes || !canPrompt()) rejectUnaccepted(unaccepted);
-  const linesOf = (some: readonly Caveat[]) => some.flatMap((caveat) => caveatLines(caveat, suggest));
+  const linesOf = (some: readonly Caveat[]) => some.flatMap(caveatLines);
   const announced = ofKind(caveats, ...announcedKinds).filter((caveat) => !unaccepted.includes(caveat));
   for (const line of linesOf(announced)) out.notice(line);
   const advice = caveats.some((caveat) => "gap" in caveat) ? await longerHistoryAdvice(connected) : undefined;

@@ -32,7 +32,8 @@ export const selectionFlags = {
   }),
   match: keyFlag({
     ...repeated,
-    description: "Select the keys that match this pattern, in which * stands for any text. Can be repeated.",
+    description:
+      "Select the keys that match this pattern, in which * stands for any text and \\x2a for a star. Can be repeated.",
     helpValue: "<pattern>",
   }),
   exclude: keyFlag({

@@ -58,7 +58,7 @@ function commandOf(
   verb: string,
 ): PeriodEdge["command"] {
   if (ids.length > 0) return commandFor({}, verb, ...sets.map(({ id }) => id));
-  return commandFor(filter, verb, "--rev", `${from}..${to}`, ...originWordsOf(filter));
+  return commandFor(filter, verb, ["--rev", `${from}..${to}`], ...originWordsOf(filter));
 }
 
 async function changesBetween(

@@ -5,10 +5,9 @@
  */
 
 import { UsageError } from "../../lib/errors.ts";
+import { commandText, flagText, type Word } from "../../lib/text/command-text.ts";
 import { type Caveat, type Command, ofKind } from "../../undo/index.ts";
 import { isRelativeTime } from "../cli/input/times.ts";
-import { commandText } from "../cli/output/command-text.ts";
-import { shellWord } from "../cli/output/escape.ts";
 import { batchFlags } from "../cli/running-batch.ts";
 import { canPrompt } from "../cli/terminal/confirm.ts";
 
@@ -35,15 +34,19 @@ export type Tokens = readonly { readonly flag?: string; readonly input: string }
 export function relativeFlagOf(tokens: Tokens): string | undefined {
   if (tokens.some(({ flag }) => flag === "dry-run")) return undefined;
   const found = tokens.find(({ flag = "", input }) => TIME_FLAGS.includes(flag) && isRelativeTime(input));
-  return found && `--${found.flag} ${shellWord(found.input)}`;
+  return found && flagText(`--${found.flag}`, found.input);
 }
 
 /** Returns the text of a command with the selection of `command` and the other flags of a command line. */
 export function sameCommandText(command: Command, tokens: Tokens): string {
-  const kept = tokens.flatMap(({ flag = "", input }) =>
-    KEPT_OPTIONS.includes(flag) ? [`--${flag}`, input] : KEPT_SWITCHES.includes(flag) ? [`--${flag}`] : [],
+  const kept = tokens.flatMap(({ flag = "", input }): Word[] =>
+    KEPT_OPTIONS.includes(flag)
+      ? [[`--${flag}`, input]]
+      : KEPT_SWITCHES.includes(flag)
+        ? [[`--${flag}`]]
+        : [],
   );
-  return commandText([...command, ...kept]);
+  return commandText(...command, ...kept);
 }
 
 /**
@@ -58,7 +61,7 @@ export function unattendedError(tokens: Tokens, fixed: Command | undefined): Usa
     `${relativeFlag} names another period on each run, so it writes only after a question on a terminal`,
     fixed === undefined
       ? "use a time with a date, or pass only the IDs"
-      : `to write this plan, run: ${sameCommandText(fixed, tokens)}${hasYes ? "" : " --yes"}`,
+      : `to write this plan, run: ${sameCommandText(fixed, hasYes ? tokens : [...tokens, { flag: "yes", input: "--yes" }])}`,
   );
 }
 
@@ -69,6 +72,6 @@ export function assertNoRepetition(caveats: readonly Caveat[], tokens: Tokens): 
   if (redone === undefined || relativeFlag === undefined) return;
   throw new UsageError(
     `${relativeFlag} could bring back changes of the revisions ${redone.from}..${redone.to}, which an earlier undo selected; nothing was written`,
-    'find the mistake with "metastore log", and select it with --rev; if that undo was interrupted, "metastore resume" lists its plan',
+    `find the mistake with "${commandText("log")}", and select it with --rev; if that undo was interrupted, "${commandText("resume")}" lists its plan`,
   );
 }

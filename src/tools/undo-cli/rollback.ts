@@ -6,9 +6,9 @@ import { authorOf, keysIn, Missing, readChanges } from "../../history/index.ts";
 import { ANY_UNDO, type Span } from "../../lib/api/change-query.ts";
 import { EMPTY, fromBytes, OPEN_END, prefixEnd } from "../../lib/bytes.ts";
 import { UsageError } from "../../lib/errors.ts";
+import { commandText } from "../../lib/text/command-text.ts";
 import {
   type Caveat,
-  commandFor,
   firstChangeOf,
   isUnwantedRoutine,
   LeaseReader,
@@ -22,7 +22,6 @@ import {
 } from "../../undo/index.ts";
 import { ExplainedError } from "../cli/errors/explained-error.ts";
 import { thinnedHint } from "../cli/errors/undo-problems.ts";
-import { commandText } from "../cli/output/command-text.ts";
 import { type PastStore, type Point, readKeys, withLastChanges } from "../past/index.ts";
 import type { SpillFile } from "../plan-runner/index.ts";
 import { readBase } from "../plan-runner/index.ts";
@@ -118,7 +117,11 @@ function assertKept(version: KeyValue["message"], { key, rangeEnd }: KeyRange, r
   const prefix = key === OPEN_END ? EMPTY : key;
   if (rangeEnd !== prefixEnd(prefix)) throw error;
   const command = commandText(
-    commandFor({}, "undo", "--all", { key: prefix }, "--rev", `${revision + 1}..`, "--skip-gaps"),
+    "undo",
+    ["--all"],
+    { key: prefix },
+    ["--rev", `${revision + 1}..`],
+    ["--skip-gaps"],
   );
   throw new ExplainedError(error, {
     hint: `${thinnedHint(version.key)}; to restore the other keys, run "${command}"`,

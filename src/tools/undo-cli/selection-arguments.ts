@@ -2,6 +2,7 @@
 
 import { type ByteString, fromBytes } from "../../lib/bytes.ts";
 import { UsageError } from "../../lib/errors.ts";
+import { commandText, type Word } from "../../lib/text/command-text.ts";
 import {
   type ChangeId,
   type Choice,
@@ -48,7 +49,11 @@ export function parseChoice(
       );
     if (parsed !== undefined && (rev === undefined || parsed[0]?.kind !== "revisions")) ids.push(...parsed);
     else if (!/^\d+\+\d+(\.\w*)?$/.test(word)) prefixes.push(word);
-    else throw new UsageError(`${word} is not a valid ID here`, 'copy the whole ID from "metastore log"');
+    else
+      throw new UsageError(
+        `${word} is not a valid ID here`,
+        `copy the whole ID from "${commandText("log")}"`,
+      );
   }
   for (const { kind, text } of ids) if (kind === "revisions") parseRevisions(text);
   const filter: Filter = {
@@ -68,8 +73,8 @@ export function parseChoice(
 }
 
 /** Returns the flags for the authors and the note of a filter. */
-export function originWordsOf({ authors = [], note }: Filter): string[] {
-  return [...authors.flatMap((author) => ["--by", author]), ...(note ? ["--note", note] : [])];
+export function originWordsOf({ authors = [], note }: Filter): Word[] {
+  return [...authors.map((author): Word => ["--by", author]), ...(note ? [["--note", note] as const] : [])];
 }
 
 /**
@@ -85,12 +90,12 @@ export function repeatCommandOf(
   const { from, to = "" } = span;
   const hasPeriod = (filter.since ?? filter.until ?? filter.revisions) !== undefined;
   const isOpen = ids.some((id) => id.kind === "revisions" && id.to === undefined);
-  const commandWith = (...words: string[]) => commandFor(filter, "undo", ...words, ...originWordsOf(filter));
+  const commandWith = (...words: Word[]) => commandFor(filter, "undo", ...words, ...originWordsOf(filter));
   if (ids.length > 0 && !hasPeriod && !isOpen) return commandWith(...ids.map(({ text }) => text));
   // With --rev, an ID that consists of revisions would be a prefix.
   const named = ids.filter(({ kind }) => kind !== "revisions");
   if (named.length < ids.length && ids.length > 1) return undefined;
-  return commandWith(...named.map(({ text }) => text), "--rev", `${from}..${to}`);
+  return commandWith(...named.map(({ text }) => text), ["--rev", `${from}..${to}`]);
 }
 
 function parseRevisions(text: string): { from: number; to: number | undefined } {

@@ -79,7 +79,7 @@ describe("an entry of the list", () => {
       const { keys, caveats } = await undoNewest(store.write("90 app -d"));
       const [released] = ofKind(caveats, "releasedKeys");
       assert.deepEqual([keys, [...released!.revisions.keys()].sort()], [["b"], ["a", "c"]]);
-      const [, , ids] = caveatText(released!).advice![0]!.command!;
+      const [, ids] = caveatText(released!).advice![0]!.command!;
       await store.undo(ids as string);
       assert.deepEqual(Object.keys(store.state()), ["a", "b", "c"]);
     });
@@ -243,7 +243,7 @@ describe("the undo of a busy run", () => {
     const store = storeWith(...repeated(15, 0, 1, "job k"));
     const { caveats } = await store.undo({ filter: {}, runs: (await store.list()).runs });
     assert.deepEqual(store.state(), { k: "v1" });
-    const [, , id] = caveatText(ofKind(caveats, "runCreations")[0]!).advice![0]!.command!;
+    const [, id] = caveatText(ofKind(caveats, "runCreations")[0]!).advice![0]!.command!;
     assert.deepEqual([(await store.undo(id as string)).isComplete, store.state()], [true, {}]);
   });
 });

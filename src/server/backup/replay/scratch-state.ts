@@ -4,6 +4,7 @@ import type { Clock } from "../../../lib/clock.ts";
 import { UsageError } from "../../../lib/errors.ts";
 import { limits } from "../../../lib/limits.ts";
 import { silentLogger } from "../../../lib/logger.ts";
+import { commandText } from "../../../lib/text/command-text.ts";
 import { createMemberState, type MemberState } from "../../bootstrap/index.ts";
 import { availableMemory, memoryBudgetOf } from "../../config/index.ts";
 import { replayLog, snapshotSizeCheck } from "../../node/index.ts";
@@ -166,7 +167,7 @@ export class ScratchState {
     throw new UsageError(
       `the archived data does not fit in memory: it is at least ${sizeBytes} bytes, and the limit is ${this.#loadableBytes}`,
       this.#options.scratchParent === undefined
-        ? 'Raise the limit with NODE_OPTIONS=--max-old-space-size=MIB, or read the keys from the result of "metastore archive restore --output FILE".'
+        ? `Raise the limit with NODE_OPTIONS=--max-old-space-size=MIB, or read the keys from the result of "${commandText("archive restore", ["--output", "FILE"])}".`
         : "Install the module rocksdb-native next to MetaStore, so that the data can be kept on disk, or use a host with more memory.",
     );
   }

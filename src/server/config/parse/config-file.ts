@@ -2,6 +2,7 @@
 
 import { type Document, parseAllDocuments, type Tags, visit } from "yaml";
 import { UsageError } from "../../../lib/errors.ts";
+import { commandText } from "../../../lib/text/command-text.ts";
 import { type FlagSpec, isAllowList } from "../flags/flag-spec.ts";
 import { flags, serveFlags } from "../flags/flags.ts";
 import type { RawValue } from "./values.ts";
@@ -173,7 +174,7 @@ function assertSectionUnused(name: string, source: string, nested: ReadonlyMap<s
 function unknownKeyError(source: string): UsageError {
   return new UsageError(
     `unknown key ${source}`,
-    'Correct its spelling or its indentation, or remove it. "metastore serve --help" lists the settings.',
+    `Correct its spelling or its indentation, or remove it. "${commandText("serve", ["--help"])}" lists the settings.`,
   );
 }
 

@@ -5,6 +5,7 @@
 
 import { isDeepStrictEqual } from "node:util";
 import { UsageError } from "../../../lib/errors.ts";
+import { commandText } from "../../../lib/text/command-text.ts";
 import {
   type CompatibilityFlag,
   environmentNames,
@@ -214,7 +215,10 @@ function assertKnownFlags(input: ConfigInput): void {
     (name) => input.flags[name] !== undefined && !known.has(name),
   );
   if (unknown !== undefined) {
-    throw new UsageError(`unknown flag --${unknown}`, 'Run "metastore serve --help" to list the flags.');
+    throw new UsageError(
+      `unknown flag --${unknown}`,
+      `Run "${commandText("serve", ["--help"])}" to list the flags.`,
+    );
   }
 }
 

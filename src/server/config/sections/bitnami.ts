@@ -4,6 +4,7 @@
  */
 
 import { UsageError } from "../../../lib/errors.ts";
+import { commandText } from "../../../lib/text/command-text.ts";
 import type { Settings } from "../flags/flags.ts";
 import { PASSWORD_LENGTH_MAX } from "../flags/security.ts";
 import type { ConfigInput } from "../parse/sources.ts";
@@ -80,6 +81,6 @@ export function assertNoRestoreRequested({ env }: ConfigInput): void {
   if (name === undefined) return;
   throw new UsageError(
     `${name} is not supported: a member does not restore a snapshot by itself`,
-    `Remove ${name}. To start from a snapshot, first run "metastore snapshot restore FILE --data-dir DIRECTORY".`,
+    `Remove ${name}. To start from a snapshot, first run "${commandText("snapshot restore", "FILE", ["--data-dir", "DIRECTORY"])}".`,
   );
 }

@@ -4,6 +4,7 @@
  */
 
 import { UsageError } from "../../../lib/errors.ts";
+import { commandText } from "../../../lib/text/command-text.ts";
 import type { TlsRules } from "../../../tls/index.ts";
 import { opensslTls13Ciphers } from "../flags/cipher-suites.ts";
 import type { Flag } from "../flags/flag-spec.ts";
@@ -158,7 +159,7 @@ function selfSignedOf(values: FlagValues, own: SideFlags, rules: TlsRules): TlsC
   if (given !== undefined) {
     throw new UsageError(
       `--${given.name} cannot be used with --${own.auto.name}, which does not verify certificates`,
-      `Remove one of the two conflicting flags, or provide a certificate with --${own.cert.name} and --${own.key.name}. "metastore cert init" can generate the files.`,
+      `Remove one of the two conflicting flags, or provide a certificate with --${own.cert.name} and --${own.key.name}. "${commandText("cert init")}" can generate the files.`,
     );
   }
   const files = { pair: undefined, diallingPair: undefined, ca: undefined, crl: undefined };

@@ -5,6 +5,7 @@
 
 import type { Member } from "../../../codec/index.ts";
 import { MemberRemovedError, UsageError } from "../../../lib/errors.ts";
+import { commandText } from "../../../lib/text/command-text.ts";
 import { hexId } from "../../../lib/text/format.ts";
 import type { StopReason } from "../peer-network.ts";
 
@@ -42,7 +43,7 @@ export function stopError(
 export function removedError(): UsageError {
   return new MemberRemovedError(
     "the member has been permanently removed from the cluster",
-    'To add this host again: move the data directory aside, run "metastore member add", and start with --initial-cluster-state=existing. With --rejoin, moving the directory aside is enough. If another member was started with --force-new-cluster by mistake, while a majority was still available, keep this data directory, stop that member, and restart this member and the others.',
+    `To add this host again: move the data directory aside, run "${commandText("member add")}", and start with --initial-cluster-state=existing. With --rejoin, moving the directory aside is enough. If another member was started with --force-new-cluster by mistake, while a majority was still available, keep this data directory, stop that member, and restart this member and the others.`,
   );
 }
 
@@ -74,7 +75,7 @@ function bootstrappedText({ id }: StartedMember): string {
 }
 
 function replaceInstructions({ id, name, peerUrls }: StartedMember): string {
-  return `If the data is lost: move this --data-dir aside, then run "metastore member replace ${hexId(id)} --name ${name || "NAME"} --peer-urls ${peerUrls.join(",")}", which prints how to start the new member.`;
+  return `If the data is lost: move this --data-dir aside, then run "${commandText("member replace", hexId(id), ["--name", name || "NAME"], ["--peer-urls", peerUrls.join(",")])}", which prints how to start the new member.`;
 }
 
 /**
@@ -95,6 +96,6 @@ export function otherClusterError(others: readonly Member[]): UsageError {
 function duplicateProcessError(memberId: bigint, peer: bigint): UsageError {
   return new UsageError(
     `another process runs as this member (id ${hexId(memberId)}): peer ${hexId(peer)} reports that it is connected to that process`,
-    'Only one process may run as a member. This data directory lacks the writes that the other process has acknowledged: delete it, and run "metastore member add" if you need another member. To keep this host instead, stop the other process and run "metastore member replace".',
+    `Only one process may run as a member. This data directory lacks the writes that the other process has acknowledged: delete it, and run "${commandText("member add")}" if you need another member. To keep this host instead, stop the other process and run "${commandText("member replace")}".`,
   );
 }

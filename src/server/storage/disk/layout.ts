@@ -571,6 +571,6 @@ export function missingRecord({ modRevision, sub }: RecordPosition): StorageFail
 export function corruptDatabase(problem: string): StorageFailure {
   return new StorageFailure(
     `the database is corrupt: ${problem}`,
-    `The member stops so that it does not serve or replicate corrupt data. Check the disk for errors. ${recoveryHint}`,
+    `The member stops so that it does not serve or replicate corrupt data. Check the disk for errors. ${recoveryHint()}`,
   );
 }

@@ -146,7 +146,7 @@ export function decodeFooterCounts(footer: Buffer): { chunkCount: number; dataBy
 export function corruptSnapshot(path: string, what: string, options?: ErrorOptions): StorageFailure {
   return new StorageFailure(
     `the snapshot is corrupt: ${path}: ${what}`,
-    `The member cannot rebuild its state without this snapshot. Check the disk for errors. ${recoveryHint}`,
+    `The member cannot rebuild its state without this snapshot. Check the disk for errors. ${recoveryHint()}`,
     options,
   );
 }

@@ -188,7 +188,7 @@ function asFailure(error: unknown, what: string): unknown {
   const hints: Record<string, string> = {
     ENOSPC:
       "Free space on that file system or enlarge it, then restart the member. Acknowledged writes are safe.",
-    ENOENT: `A file or directory is missing. If it was moved, put it back. ${recoveryHint}`,
+    ENOENT: `A file or directory is missing. If it was moved, put it back. ${recoveryHint()}`,
   };
   const reason = error instanceof Error ? error.message : code;
   const hint = hints[code] ?? "Check the disk and the permissions of the data directory.";

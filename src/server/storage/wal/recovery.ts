@@ -107,13 +107,13 @@ export async function recoverLog<Replay extends LogReplay>(
   if (replay === undefined || previous === undefined) {
     throw new StorageFailure(
       `${options.directory} contains no write-ahead log segment`,
-      `The member's log is missing. If its .wal files were moved, put them back. ${recoveryHint}`,
+      `The member's log is missing. If its .wal files were moved, put them back. ${recoveryHint()}`,
     );
   }
   if (previous.scan.isEnded) {
     throw new StorageFailure(
       `${options.directory}: the segment after ${previous.path} is missing`,
-      `The newest part of the write-ahead log is missing. If the file was moved, put it back. ${recoveryHint}`,
+      `The newest part of the write-ahead log is missing. If the file was moved, put it back. ${recoveryHint()}`,
     );
   }
   replay.finish(options.directory);
@@ -155,7 +155,7 @@ async function listSegments({ fs, directory, log }: RecoveryOptions): Promise<Se
     if (names[i]!.sequence === expected) continue;
     throw new StorageFailure(
       `${directory}: segment ${expected} of the write-ahead log is missing, or an earlier one is duplicated (found ${names[i]!.name})`,
-      `If a segment file was moved away, put it back. If one was copied in, remove it. ${recoveryHint}`,
+      `If a segment file was moved away, put it back. If one was copied in, remove it. ${recoveryHint()}`,
     );
   }
   return names;

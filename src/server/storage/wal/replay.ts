@@ -119,13 +119,13 @@ export class LogReplay implements RecordSink {
     if (snapshotIndex < this.#base) {
       throw new StorageFailure(
         `${path}: the write-ahead log starts after entry ${this.#base}, but its newest snapshot covers only entries up to ${snapshotIndex}`,
-        `The oldest segment files are missing. If they were moved, put them back. ${recoveryHint}`,
+        `The oldest segment files are missing. If they were moved, put them back. ${recoveryHint()}`,
       );
     }
     if (this.state.commit > this.lastIndex) {
       throw new StorageFailure(
         `${path}: entries up to ${this.state.commit} were committed, but the write-ahead log ends at entry ${this.lastIndex}`,
-        `The end of the log is missing, so this member has lost committed entries. ${recoveryHint}`,
+        `The end of the log is missing, so this member has lost committed entries. ${recoveryHint()}`,
       );
     }
   }

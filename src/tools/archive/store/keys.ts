@@ -2,6 +2,7 @@
 
 import { readFile } from "node:fs/promises";
 import { UsageError } from "../../../lib/errors.ts";
+import { commandText } from "../../../lib/text/command-text.ts";
 
 /** How objects are written. There is no default, so that every writer must choose. */
 export type Encryption =
@@ -33,7 +34,7 @@ export interface EncryptionFlagValues {
 export async function encryptionOf(flags: EncryptionFlagValues): Promise<Encryption> {
   const given = flags["encrypt-to"];
   if (flags.plaintext === true && given === undefined) return { kind: "plaintext" };
-  const hint = "Pass --encrypt-to with the public key (age1...) that metastore archive keygen prints";
+  const hint = `Pass --encrypt-to with the public key (age1...) that ${commandText("archive keygen")} prints`;
   if (flags.plaintext === true)
     throw new UsageError("--encrypt-to and --plaintext cannot be combined", "Omit one of the two flags.");
   const [first, ...others] = new Set(given?.flatMap((value) => value.trim().split(/[\s,]+/)));
@@ -74,7 +75,7 @@ export async function encryptionOf(flags: EncryptionFlagValues): Promise<Encrypt
 export async function identitiesOf(flags: {
   readonly identity?: readonly string[] | undefined;
 }): Promise<string[]> {
-  const hint = "Pass --identity with the path of a file from metastore archive keygen or age-keygen.";
+  const hint = `Pass --identity with the path of a file from ${commandText("archive keygen")} or age-keygen.`;
   const identities: string[] = [];
   for (const path of flags.identity ?? []) {
     if (SECRET_KEY.test(path))

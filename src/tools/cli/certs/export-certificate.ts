@@ -5,6 +5,7 @@ import { readFile, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { UsageError } from "../../../lib/errors.ts";
 import { secretBytes } from "../../../lib/secure-random.ts";
+import { commandText } from "../../../lib/text/command-text.ts";
 import { parseOwner } from "./certificate-directory.ts";
 import { certificatesAt } from "./certificate-info.ts";
 
@@ -25,7 +26,7 @@ export async function exportCertificate(
   if (own === undefined || own.isRevoked) {
     throw new UsageError(
       `the certificate ${base}.pem ${own === undefined ? `does not match the key ${base}.key` : "is revoked"}`,
-      `issue a new certificate with "metastore cert init ${name} --overwrite"`,
+      `issue a new certificate with "${commandText("cert init", name, ["--overwrite"])}"`,
     );
   }
   const { encodePkcs12 } = await import("./pkcs12.ts");
@@ -46,7 +47,7 @@ async function readKey(path: string, name: string): Promise<KeyObject> {
   } catch (error) {
     throw new UsageError(
       `cannot read the key ${path}: ${(error as Error).message}`,
-      `create the certificate with "metastore cert init ${name}", or specify its directory with --dir`,
+      `create the certificate with "${commandText("cert init", name)}", or specify its directory with --dir`,
     );
   }
 }

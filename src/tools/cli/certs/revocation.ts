@@ -2,6 +2,7 @@
 
 import { join } from "node:path";
 import { UsageError } from "../../../lib/errors.ts";
+import { commandText } from "../../../lib/text/command-text.ts";
 import { generateRevocationList } from "../../../tls/index.ts";
 import { issuedSerials, readCa, replaceRevocationList } from "./certificate-directory.ts";
 import { CRL_FILE, certificatesAt, revocationListIn } from "./certificate-info.ts";
@@ -21,7 +22,7 @@ export async function revokeCertificates(
   if (ca === undefined) {
     throw new UsageError(
       `there is no CA in ${folder}`,
-      'specify the directory in which you ran "metastore cert init" with --dir',
+      `specify the directory in which you ran "${commandText("cert init")}" with --dir`,
     );
   }
   const present = (await certificatesAt(folder))
@@ -31,7 +32,7 @@ export async function revokeCertificates(
   if (serials.length === 0) {
     throw new UsageError(
       `no certificate was issued for ${JSON.stringify(name)} in ${folder}`,
-      'specify a client or member from the NAME column of "metastore cert status"',
+      `specify a client or member from the NAME column of "${commandText("cert status")}"`,
     );
   }
   await replaceRevocationList(folder, async () =>

@@ -7,6 +7,7 @@ import { setTimeout as pause } from "node:timers/promises";
 import { connect, type MetaStoreClient, MetaStoreError, prefix } from "../../../client/index.ts";
 import { UsageError } from "../../../lib/errors.ts";
 import type { Logger } from "../../../lib/logger.ts";
+import { commandText } from "../../../lib/text/command-text.ts";
 import { readCaFile, readPair } from "../input/pem-files.ts";
 
 /**
@@ -113,7 +114,7 @@ class Registry {
     if (first.length === size && !first.some(({ key }) => key.toString() === this.#ownKey)) {
       throw new UsageError(
         `discovery: cluster ${this.#token} is full: ${size} other members have already registered`,
-        'use a new discovery token for a new cluster, or join the existing cluster with "metastore member add"',
+        `use a new discovery token for a new cluster, or join the existing cluster with "${commandText("member add")}"`,
       );
     }
     return { entries: first.map(({ value }) => value.toString().trim()), revision: header.revision };

@@ -2,9 +2,8 @@
 
 import type { AddedMember, Member } from "../../../client/index.ts";
 import { clientFlags } from "../../../lib/client-flags.ts";
+import { commandText } from "../../../lib/text/command-text.ts";
 import { hexId } from "../../../lib/text/format.ts";
-import { shellFlag, shellWord } from "../output/escape.ts";
-import { programName } from "../program-name.ts";
 
 /**
  * How to start a newly added member: the environment variables that etcdctl prints, and the equivalent
@@ -47,14 +46,14 @@ export function joinInstructions(added: AddedMember, name: string, replaced?: Me
       ETCD_INITIAL_ADVERTISE_PEER_URLS: peerUrls,
       ETCD_INITIAL_CLUSTER_STATE: "existing",
     },
-    command: [
-      `${programName()} serve`,
-      `--name ${shellWord(name)}`,
-      `--initial-advertise-peer-urls ${shellWord(peerUrls)}`,
-      `--initial-cluster ${shellWord(initialCluster)}`,
-      "--initial-cluster-state existing",
-      ...clientFlags(added.member.peerUrls, others, replaced).map(shellFlag),
-    ].join(" "),
+    command: commandText(
+      "serve",
+      ["--name", name],
+      ["--initial-advertise-peer-urls", peerUrls],
+      ["--initial-cluster", initialCluster],
+      ["--initial-cluster-state", "existing"],
+      ...clientFlags(added.member.peerUrls, others, replaced),
+    ),
     note: added.member.peerUrls.some((url) => url.startsWith("https:"))
       ? `${settingsNote}\n${certificatesNote}`
       : settingsNote,

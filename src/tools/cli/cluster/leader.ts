@@ -25,7 +25,7 @@ export async function findLeader({ client }: Connected): Promise<FoundLeader> {
   if (newest === undefined) {
     const failure = statuses.find(({ status }) => status === undefined)?.error;
     if (failure !== undefined && statuses.every(({ status }) => status === undefined)) throw failure;
-    throw new CommandError("UNAVAILABLE", exitCode.unavailable, "the cluster has no leader", quorumHint);
+    throw new CommandError("UNAVAILABLE", exitCode.unavailable, "the cluster has no leader", quorumHint());
   }
   const { leader: leaderId, raftTerm: term } = newest.status;
   const { members } = await client.cluster.memberList({ serializable: true });

@@ -2,6 +2,7 @@
 
 import type { Member } from "../../../client/index.ts";
 import { UsageError } from "../../../lib/errors.ts";
+import { commandText } from "../../../lib/text/command-text.ts";
 import { hexId } from "../../../lib/text/format.ts";
 import { CommandError, exitCode } from "../errors/exit-codes.ts";
 import type { JsonRecord } from "../output/json-records.ts";
@@ -20,7 +21,7 @@ export function findMember(members: readonly Member[], text: string): Member {
   if (found.length > 1) {
     throw new UsageError(
       `${JSON.stringify(text)} matches ${found.length} members: ${found.map(({ id }) => hexId(id)).join(", ")}`,
-      'use the member id shown by "metastore member list"',
+      `use the member id shown by "${commandText("member list")}"`,
     );
   }
   if (found[0] !== undefined) return found[0];
@@ -31,7 +32,7 @@ export function findMember(members: readonly Member[], text: string): Member {
     exitCode.notFound,
     `no member has the id or name ${JSON.stringify(text)}`,
     nameless.length === 0
-      ? "metastore member list shows ids and names"
+      ? `${commandText("member list")} shows ids and names`
       : `a member has no name until it has started; use its id: ${ids.join(", ")}`,
   );
 }

@@ -4,12 +4,11 @@ import { readFileSync } from "node:fs";
 import { resolve } from "node:path";
 import { Flags } from "@oclif/core";
 import { clientFlagsAmong } from "../../../lib/client-flags.ts";
+import { commandText, type Word } from "../../../lib/text/command-text.ts";
 import { countText, hexId } from "../../../lib/text/format.ts";
 import { formatAge } from "../../monitor/index.ts";
-import { shellFlag, shellWord } from "../output/escape.ts";
 import type { JsonRecord } from "../output/json-records.ts";
 import type { Output } from "../output/output.ts";
-import { programName } from "../program-name.ts";
 import { type AlarmSummary, alarmRecord, alarmText, type SnapshotSummary } from "./snapshot-summary.ts";
 
 /** The flags of `serve` that describe the restored member. */
@@ -129,22 +128,22 @@ function startCommand(
   dataDir: string,
   { self, members, engine, configFile, backup }: RestoreSummary,
 ): string {
-  if (configFile !== undefined) return `${programName()} serve --config-file ${shellWord(configFile.path)}`;
-  const words = [`${programName()} serve`, `--data-dir ${shellWord(dataDir)}`];
-  if (engine !== "memory") words.push(`--storage ${engine}`);
+  if (configFile !== undefined) return commandText("serve", ["--config-file", configFile.path]);
+  const words: Word[] = [["--data-dir", dataDir]];
+  if (engine !== "memory") words.push(["--storage", engine]);
   // With the defaults, a member that was given a name or an address would serve without them, and without TLS.
   if (members.length > 1 || self.name !== "default" || self.peerUrls.join() !== "http://localhost:2380") {
     const all = members.flatMap(({ name, peerUrls }) => peerUrls.map((url) => `${name}=${url}`));
     words.push(
-      `--name ${shellWord(self.name)}`,
-      `--initial-advertise-peer-urls ${shellWord(self.peerUrls.join(","))}`,
-      `--initial-cluster ${shellWord(all.join(","))}`,
+      ["--name", self.name],
+      ["--initial-advertise-peer-urls", self.peerUrls.join(",")],
+      ["--initial-cluster", all.join(",")],
       ...clientFlagsAmong(
         members,
         members.findIndex(({ name }) => name === self.name),
         backup.members,
-      ).map(shellFlag),
+      ),
     );
   }
-  return words.join(" ");
+  return commandText("serve", ...words);
 }

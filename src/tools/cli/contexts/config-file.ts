@@ -7,6 +7,7 @@ import { type Document, parseDocument } from "yaml";
 import { UsageError } from "../../../lib/errors.ts";
 import { createDirectoryDurably } from "../../../lib/fs/file-operations.ts";
 import { NodeFs } from "../../../lib/fs/fs.ts";
+import { commandText } from "../../../lib/text/command-text.ts";
 import { CommandError, exitCode } from "../errors/exit-codes.ts";
 import { shellWord } from "../output/escape.ts";
 import { CONFIG_FORMAT, type Contexts, invalidConfig, toContexts } from "./context.ts";
@@ -38,7 +39,7 @@ export async function updateConfig(
     const deadlineMs = performance.now() + LOCK_TIMEOUT_MS;
     while (!tryUpdate(target, change)) {
       if (performance.now() > deadlineMs) {
-        const hint = `if no other "metastore context" command is running, remove ${target}.lock`;
+        const hint = `if no other "${commandText("context")}" command is running, remove ${target}.lock`;
         throw new CommandError("CONFIG", exitCode.runtime, `the config file ${path} is locked`, hint);
       }
       await pause(LOCK_RETRY_MS);

@@ -3,6 +3,7 @@
 import { UsageError } from "../../../lib/errors.ts";
 import { LaterFormatError } from "../../../lib/later-format.ts";
 import { parseDuration } from "../../../lib/settings.ts";
+import { commandText } from "../../../lib/text/command-text.ts";
 
 /** The number of the config file's layout, in its field `format`. A file without that field has format 1. */
 export const CONFIG_FORMAT = 1;
@@ -162,7 +163,7 @@ export function contextNamed({ contexts }: Contexts, name: string): Context {
   throw new UsageError(
     `there is no context named ${JSON.stringify(name)}`,
     contexts.size === 0
-      ? 'create it with "metastore context add NAME --endpoints HOST:PORT"'
+      ? `create it with "${commandText("context add", "NAME", ["--endpoints", "HOST:PORT"])}"`
       : `use one of these contexts: ${[...contexts.keys()].join(", ")}`,
   );
 }

@@ -6,26 +6,24 @@
 
 import { resolve } from "node:path";
 import { type Environment, environmentSetting } from "../../../lib/settings.ts";
+import type { Flag, Invocation } from "../../../lib/text/command-text.ts";
 import type { ConnectionFlagValues } from "../flags.ts";
-import { shellWord } from "../output/escape.ts";
+import { localInvocation } from "../program-name.ts";
 import { batchFlags } from "../running-batch.ts";
 import { resolveCluster } from "./selection.ts";
 
-/**
- * Finds the commands in a hint that connect to a cluster, such as `metastore member list`, and captures them.
- * It also matches quoted text, without capturing it, so that a command inside quotes is skipped. A test checks that no command is missing.
- */
-const suggestedCommand =
-  / '[^']*'|(?<![.\w/-])(metastore (?:(?:alarm|auth|cluster|leader|lease|member|quota|role|user) [a-z-]+|archive (?:run|verify)|snapshot save|bench|blame|browse|compact|defrag|del|diff|doctor|du|edit|elect|export|get|history|import|lock|log|ls|operation|put|record|resume|rollback|txn|undo|version|wait|watch))(?![\w,-]| --help)/g;
+/** Matches the names of the commands that connect to a cluster. A test checks that no command is missing. */
+const connectedCommand =
+  /^((alarm|auth|cluster|leader|lease|member|quota|role|user) .+|archive (run|verify)|snapshot save|bench|blame|browse|compact|defrag|del|diff|doctor|du|edit|elect|export|get|history|import|lock|log|ls|operation|put|record|resume|rollback|txn|undo|version|wait|watch)$/;
 
-/** Matches the suggested commands that have the flag `--changes`. */
-const readerOfChanges = /^metastore (diff|get|history|log|resume|rollback|undo)$/;
+/** Matches the names of the commands that have the flag `--changes`. */
+const readerOfChanges = /^(diff|get|history|log|resume|rollback|undo)$/;
 
 /**
- * Returns the arguments with which a suggested command reaches the same cluster, such as `["--endpoints", "a:2379"]`. A
+ * Returns the flags with which a suggested command reaches the same cluster, such as `--endpoints a:2379`. A
  * password is left out.
  */
-export function flagWords(flags: ConnectionFlagValues, variables: Environment): string[] {
+export function flagWords(flags: ConnectionFlagValues, variables: Environment): Flag[] {
   // METASTORE_CONTEXT may be set only for this process, as in a batch. An ENDPOINTS variable takes precedence.
   const inherited = environmentSetting(variables, "ENDPOINTS") ? undefined : variables["METASTORE_CONTEXT"];
   const { context = inherited, cacert, cert, key, timeout } = flags;
@@ -43,28 +41,31 @@ export function flagWords(flags: ConnectionFlagValues, variables: Environment): 
     timeout,
   };
   const skipVerify = flags["insecure-skip-tls-verify"];
-  return [
-    ...Object.entries(values).flatMap(([name, value]) => (value ? [`--${name}`, value] : [])),
-    ...(skipVerify === undefined ? [] : [`--${skipVerify ? "" : "no-"}insecure-skip-tls-verify`]),
-    ...(flags["force-write"] ? ["--force-write"] : []),
-  ];
+  const words = Object.entries(values).flatMap(([name, value]): Flag[] =>
+    value ? [[`--${name}`, value]] : [],
+  );
+  if (skipVerify !== undefined) words.push([`--${skipVerify ? "" : "no-"}insecure-skip-tls-verify`]);
+  if (flags["force-write"]) words.push(["--force-write"]);
+  return words;
 }
 
 /**
- * Adds the user's connection flags, such as `--endpoints`, to each `metastore` command in `text` that
- * connects to a cluster.
+ * Returns the invocation that gives the user's connection flags to each suggested command that connects to a cluster.
+ * @param currentFlags - Returns the flags, or undefined if there are none. A command knows them only after parsing.
  */
-export function withConnectionFlags(
-  text: string,
-  flags: ConnectionFlagValues,
+export function connectedInvocation(
+  currentFlags: () => ConnectionFlagValues | undefined,
   variables: Environment,
-): string {
-  const words = flagWords(flags, variables);
-  const wordsFor = (command: string) =>
-    flags.changes && readerOfChanges.test(command) ? [...words, "--changes", flags.changes] : words;
-  return text.replace(suggestedCommand, (match, command?: string) =>
-    command === undefined ? match : [command, ...wordsFor(command).map(shellWord)].join(" "),
-  );
+): Invocation {
+  return {
+    ...localInvocation(variables),
+    connectionFlagsOf(name) {
+      const flags = currentFlags();
+      if (flags === undefined || !connectedCommand.test(name)) return [];
+      const words = flagWords(flags, variables);
+      return flags.changes && readerOfChanges.test(name) ? [...words, ["--changes", flags.changes]] : words;
+    },
+  };
 }
 
 /**

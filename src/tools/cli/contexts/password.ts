@@ -1,6 +1,7 @@
 /** Obtains a password from the password command of a context, or from the user at a terminal. */
 
 import { spawn } from "node:child_process";
+import { commandText } from "../../../lib/text/command-text.ts";
 import { CommandError, ExitWith, exitCode } from "../errors/exit-codes.ts";
 import { openedStdin } from "../input/stdin.ts";
 import { withClusterName } from "../terminal/cluster-label.ts";
@@ -84,6 +85,6 @@ function failure(problem: string): CommandError {
     "PASSWORD_COMMAND",
     exitCode.forbidden,
     `the context's password command ${problem}`,
-    'run the command that "metastore context show" prints to check it, or use --password-file',
+    `run the command that "${commandText("context show")}" prints to check it, or use --password-file`,
   );
 }

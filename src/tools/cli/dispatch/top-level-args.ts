@@ -5,6 +5,7 @@
 
 import type { Config } from "@oclif/core";
 import { UsageError } from "../../../lib/errors.ts";
+import { commandText } from "../../../lib/text/command-text.ts";
 import { commandNotFound } from "./command-not-found.ts";
 import { type CommandTable, type FoundCommand, findCommand, hasHelpFlag } from "./command-table.ts";
 import { MetaStoreHelp } from "./help.ts";
@@ -33,7 +34,7 @@ export async function handleTopLevelArgs(
   if (end === 0 && !hasHelpFlag(argv)) {
     throw new UsageError(
       `expected a command, but got ${argv[0]}`,
-      'put the command before its flags; "metastore --help" lists the commands',
+      `put the command before its flags; "${commandText("--help")}" lists the commands`,
     );
   }
   if (id === "" || hasHelpFlag(argv) || config.findTopic(id) !== undefined) {

@@ -6,6 +6,7 @@
 
 import { X509Certificate } from "node:crypto";
 import type { ConnectOptions, Endpoint, MetaStoreError, TlsOptions } from "../../../client/index.ts";
+import { commandText } from "../../../lib/text/command-text.ts";
 import { explainRejection, incompatibilitiesOf } from "../../../tls/index.ts";
 import {
   type Address,
@@ -148,7 +149,7 @@ export function diagnoseHandshake(
     case "CERT_HAS_EXPIRED":
       return {
         why: `the server's certificate has expired: it was valid until ${certificate.valid_to}`,
-        hint: 'issue a new server certificate with "metastore cert init"; the server reloads it without a restart',
+        hint: `issue a new server certificate with "${commandText("cert init")}"; the server reloads it without a restart`,
       };
     case "CERT_NOT_YET_VALID":
       return {
@@ -186,7 +187,7 @@ function incompatibility(
   if (explanation === undefined) return undefined;
   return {
     why: `the server presents an unusable ${explanation}`,
-    hint: 'check the new certificate with "metastore cert status CERT_FILE CA_FILE"',
+    hint: `check the new certificate with "${commandText("cert status", "CERT_FILE", "CA_FILE")}"`,
   };
 }
 

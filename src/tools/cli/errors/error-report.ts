@@ -9,8 +9,8 @@ import { isBug } from "../../../lib/assert.ts";
 import { fromUtf8 } from "../../../lib/bytes.ts";
 import { type ErrorName, errorTable } from "../../../lib/errors.ts";
 import { withSourcePositions } from "../../../lib/source-positions.ts";
+import { commandText } from "../../../lib/text/command-text.ts";
 import { escapeControls, escapeJsonControls } from "../output/escape.ts";
-import { withProgramName } from "../program-name.ts";
 import { CommandError, type ExitCode, exitCode } from "./exit-codes.ts";
 import type { ExplainedError } from "./explained-error.ts";
 import { requestErrorTexts } from "./request-errors.ts";
@@ -106,7 +106,7 @@ export function bugReport(error: unknown): ErrorReport {
  */
 export function formatErrorReport(report: ErrorReport): string {
   const why = report.why === undefined ? "" : `Why:   ${report.why}\n`;
-  const hint = report.hint === undefined ? "" : `Try:   ${withProgramName(report.hint)}\n`;
+  const hint = report.hint === undefined ? "" : `Try:   ${report.hint}\n`;
   // The report may contain text from the server, so escape control characters before they reach a terminal.
   return escapeControls(`Error: ${report.message}\n${why}${hint}`);
 }
@@ -117,7 +117,7 @@ export function toErrorJson(report: ErrorReport): string {
     error: {
       ...rest,
       ...(why === undefined ? {} : { why }),
-      ...(hint === undefined ? {} : { hint: withProgramName(hint) }),
+      ...(hint === undefined ? {} : { hint }),
       exitCode: exit,
     },
   });
@@ -183,7 +183,7 @@ function knownCallReport(error: MetaStoreError): CallText {
     return { ...own, exitCode: exitCode.compacted, hint: thinnedHint(fromUtf8(thinnedKey)) };
   if (error.reason === "mixedEndpoints") return { ...own, exitCode: exitCode.runtime };
   const code = isTooLarge(error) ? "requestTooLarge" : error.etcdCode;
-  const text = code === undefined ? undefined : requestErrorTexts[code];
+  const text = code === undefined ? undefined : requestErrorTexts()[code];
   // Known errors get the CLI's own wording. A gRPC size error is kept as the cause, because only it states
   // the sizes.
   if (text !== undefined)
@@ -206,7 +206,7 @@ function detailOf(name: ErrorName, { message }: MetaStoreError): string | undefi
 }
 
 function memberReport(error: MetaStoreError): CallText | undefined {
-  const text = error.etcdCode === undefined ? undefined : memberErrorTexts[error.etcdCode];
+  const text = error.etcdCode === undefined ? undefined : memberErrorTexts()[error.etcdCode];
   if (text === undefined) return undefined;
   const exit = error.etcdCode === "memberNotFound" ? exitCode.notFound : codeReport(error, "").exitCode;
   return { exitCode: exit, ...text, why: undefined };
@@ -240,7 +240,7 @@ function codeReport(error: MetaStoreError, at: string): CallText {
       exitCode: exitCode.unavailable,
       message: error.outcome === "unknown" ? `lost the connection to ${at}` : `cannot reach ${at}`,
       why: causeOfFailedConnection(error),
-      hint: `${unreachableHint}${isFirstUse ? firstUseHint : ""}${error.reason === "connectTimeout" ? slowLinkHint : ""}`,
+      hint: `${unreachableHint()}${isFirstUse ? firstUseHint() : ""}${error.reason === "connectTimeout" ? slowLinkHint : ""}`,
     };
   }
   if (error.code === "UNAVAILABLE" || error.code === "DEADLINE_EXCEEDED") {
@@ -250,8 +250,8 @@ function codeReport(error: MetaStoreError, at: string): CallText {
       message: isUnavailable ? `${at} cannot serve the request right now` : `${at} did not respond in time`,
       why: isUnavailable ? error.message : undefined,
       hint: isLeaderless(error)
-        ? quorumHint
-        : `${quorumHint}. If all members are running, increase --timeout`,
+        ? quorumHint()
+        : `${quorumHint()}. If all members are running, increase --timeout`,
     };
   }
   const message = error.message.replace(/^etcdserver: /, "");
@@ -261,15 +261,15 @@ function codeReport(error: MetaStoreError, at: string): CallText {
 /** The endpoint of a command for which no flag, variable or context names one. */
 export const defaultEndpoint = "127.0.0.1:2379";
 
-const unreachableHint =
-  'check that the server is running and that --endpoints names it, or run "metastore doctor"';
+const unreachableHint = (): string =>
+  `check that the server is running and that --endpoints names it, or run "${commandText("doctor")}"`;
 
-const firstUseHint = '. If you have no server yet, "metastore serve" starts one';
+const firstUseHint = (): string => `. If you have no server yet, "${commandText("serve")}" starts one`;
 const slowLinkHint = ". On a slow link, increase --timeout";
 
-/** The hint for a cluster that may have lost its quorum. */
-export const quorumHint =
-  'run "metastore doctor" to find out whether a majority of the members is running, and what to do if not';
+/** Returns the hint for a cluster that may have lost its quorum. */
+export const quorumHint = (): string =>
+  `run "${commandText("doctor")}" to find out whether a majority of the members is running, and what to do if not`;
 
 /**
  * Returns whether the call failed because the contacted member has no leader or lost its connection to the
@@ -292,19 +292,19 @@ const connectionCauses: Partial<Readonly<Record<FailureReason, string>>> = {
   noRoute: "no route to the host",
 };
 
-/** Messages and hints for etcd errors that concern cluster members, by error name. */
-const memberErrorTexts: Partial<Readonly<Record<ErrorName, { message: string; hint: string }>>> = {
+/** Returns the messages and hints for etcd errors that concern cluster members, by error name. */
+const memberErrorTexts = (): Partial<Readonly<Record<ErrorName, { message: string; hint: string }>>> => ({
   memberNotFound: {
     message: "no such member",
-    hint: "metastore member list shows the current members; the id of a removed member is never reused",
+    hint: `${commandText("member list")} shows the current members; the id of a removed member is never reused`,
   },
   memberExists: {
     message: "a member with that id already exists",
-    hint: 'check "metastore member list", and retry in a second',
+    hint: `check "${commandText("member list")}", and retry in a second`,
   },
   peerUrlExists: {
     message: "another member already uses one of these peer URLs",
-    hint: "metastore member list shows each member's peer URLs",
+    hint: `${commandText("member list")} shows each member's peer URLs`,
   },
   memberUrlsInvalid: {
     message: "invalid peer URLs",
@@ -312,11 +312,11 @@ const memberErrorTexts: Partial<Readonly<Record<ErrorName, { message: string; hi
   },
   memberNotLearner: {
     message: "only a learner can be promoted",
-    hint: "metastore member list shows which members are learners",
+    hint: `${commandText("member list")} shows which members are learners`,
   },
   learnerNotReady: {
     message: "the learner has not caught up with the leader yet, or too few members are connected",
-    hint: "metastore cluster status --once shows the learner's lag; retry when it is small",
+    hint: `${commandText("cluster status", ["--once"])} shows the learner's lag; retry when it is small`,
   },
   learnerTooMany: {
     message: "the cluster already has the maximum number of learners",
@@ -324,29 +324,29 @@ const memberErrorTexts: Partial<Readonly<Record<ErrorName, { message: string; hi
   },
   learner: {
     message: "a learner cannot serve this request",
-    hint: 'use a voting member in --endpoints; see "metastore member list"',
+    hint: `use a voting member in --endpoints; see "${commandText("member list")}"`,
   },
   memberNotEnoughStarted: {
     message: "the change would leave too few started members for a quorum",
-    hint: 'start or remove the members that "metastore member list" shows as unstarted',
+    hint: `start or remove the members that "${commandText("member list")}" shows as unstarted`,
   },
   unhealthy: {
     message: "the cluster is not healthy enough for this change",
-    hint: 'find the unreachable member with "metastore cluster health --cluster", then start it, or remove it with "metastore member remove" before adding another. A member counts as healthy after it has been connected for 5 seconds',
+    hint: `find the unreachable member with "${commandText("cluster health", ["--cluster"])}", then start it, or remove it with "${commandText("member remove")}" before adding another. A member counts as healthy after it has been connected for 5 seconds`,
   },
   notLeader: {
     message: "the request must be sent to the leader, but the contacted member is not the leader",
-    hint: "metastore leader show",
+    hint: commandText("leader show"),
   },
   badLeaderTransferee: {
     message: "leadership can only be transferred to a voting member",
-    hint: "metastore member list",
+    hint: commandText("member list"),
   },
   leaderTransferTimeout: {
     message: "the leadership transfer failed or timed out",
-    hint: "metastore cluster status --once shows whether the target member is lagging",
+    hint: `${commandText("cluster status", ["--once"])} shows whether the target member is lagging`,
   },
-};
+});
 
 /**
  * An error from oclif's argument parser. It may list the invalid flags or arguments, and those that the

@@ -5,11 +5,11 @@
 
 import type { Interfaces } from "@oclif/core";
 import { fromBytes, prefixBelow, toBytes } from "../../../lib/bytes.ts";
+import { commandText, type Word } from "../../../lib/text/command-text.ts";
 import { countText } from "../../../lib/text/format.ts";
 import type { Connected } from "../connected.ts";
-import { keyText, quotedKey, shellWord } from "../output/escape.ts";
+import { quotedKey } from "../output/escape.ts";
 import type { Output } from "../output/output.ts";
-import { withProgramName } from "../program-name.ts";
 import { CommandError, exitCode } from "./exit-codes.ts";
 
 /**
@@ -43,7 +43,6 @@ export function looksLikePrefix(key: Buffer): boolean {
 
 /** Prints a notice if only keys below the key exist. It is for a command that succeeds with a missing key. */
 export async function noticePrefix(
-  command: { hintFor(text: string): string },
   connected: Connected,
   out: Output,
   use: KeyUse,
@@ -51,7 +50,7 @@ export async function noticePrefix(
 ): Promise<void> {
   const message = out.isJson ? undefined : await describePrefix(connected, use.key, signal);
   if (message === undefined) return;
-  out.notice(`Note:  ${message}\nTry:   ${withProgramName(command.hintFor(suggestionFor(use)))}`);
+  out.notice(`Note:  ${message}\nTry:   ${suggestionFor(use)}`);
 }
 
 /** Returns the error for a missing key. It has the given message, unless keys below the key exist. */
@@ -89,11 +88,11 @@ async function describePrefix(
 
 function suggestionFor({ name, key, parsed, leadingArgs = [] }: KeyUse): string {
   const { command, flags }: { command: string; flags: string[] } = suggestions[name];
-  const repeated = parsed.raw.flatMap((token) => {
+  const repeated = parsed.raw.flatMap((token): Word[] => {
     if (token.type !== "flag" || !flags.includes(token.flag)) return [];
-    return parsed.flags[token.flag] === true ? [`--${token.flag}`] : [`--${token.flag}`, token.input];
+    return parsed.flags[token.flag] === true ? [[`--${token.flag}`]] : [[`--${token.flag}`, token.input]];
   });
   // The commands that are suggested in place of another one always take a prefix.
-  const target = [keyText(prefixOf(key)), ...(command === name ? ["--prefix"] : [])];
-  return `metastore ${command} ${[...leadingArgs, ...target, ...repeated].map(shellWord).join(" ")}`;
+  if (command === name) repeated.unshift(["--prefix"]);
+  return commandText(command, ...leadingArgs, prefixOf(key), ...repeated);
 }

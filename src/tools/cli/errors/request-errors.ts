@@ -5,6 +5,7 @@
 import { compactionWarning } from "../../../lib/api/key-history.ts";
 import type { ErrorName } from "../../../lib/errors.ts";
 import { limits } from "../../../lib/limits.ts";
+import { commandText } from "../../../lib/text/command-text.ts";
 import { type ExitCode, exitCode } from "./exit-codes.ts";
 
 interface RequestErrorText {
@@ -17,8 +18,8 @@ const { runtime } = exitCode;
 
 export const tooLargeHint = `start the servers with a larger --max-request-bytes (default ${limits.requestSizeBytesMax}); the limit covers key and value together`;
 
-/** Exit codes, messages and hints for common etcd errors of key-value, lease and auth requests. */
-export const requestErrorTexts: Partial<Readonly<Record<ErrorName, RequestErrorText>>> = {
+/** Returns the exit codes, messages and hints for common etcd errors of key-value, lease and auth requests. */
+export const requestErrorTexts = (): Partial<Readonly<Record<ErrorName, RequestErrorText>>> => ({
   compacted: {
     exitCode: exitCode.compacted,
     message: "the requested revision has been compacted",
@@ -27,33 +28,33 @@ export const requestErrorTexts: Partial<Readonly<Record<ErrorName, RequestErrorT
   futureRevision: {
     exitCode: runtime,
     message: "the requested revision does not exist yet",
-    hint: 'specify an earlier revision, or omit --rev to read the current state; "metastore cluster status --once -o json" shows the current revision',
+    hint: `specify an earlier revision, or omit --rev to read the current state; "${commandText("cluster status", ["--once"], ["-o", "json"])}" shows the current revision`,
   },
   noSpace: {
     exitCode: exitCode.noSpace,
     message:
       "the storage quota is exceeded: writes that add data are rejected while the NOSPACE alarm is active",
-    hint: `restart the members one at a time with a larger --quota-backend-bytes, or delete unneeded keys and run "metastore compact now". ${compactionWarning}. The alarm clears a few seconds after 10% of the quota is free; if the servers run with --quota-auto-clear=false, run "metastore alarm disarm"`,
+    hint: `restart the members one at a time with a larger --quota-backend-bytes, or delete unneeded keys and run "${commandText("compact", "now")}". ${compactionWarning}. The alarm clears a few seconds after 10% of the quota is free; if the servers run with --quota-auto-clear=false, run "${commandText("alarm disarm")}"`,
   },
   quotaExceeded: {
     exitCode: exitCode.noSpace,
     message: "the write would exceed the quota of a prefix",
-    hint: '"metastore quota list" shows the usage. Raise the limit with "metastore quota set", delete keys under the prefix, or free its history with "metastore compact now"',
+    hint: `"${commandText("quota list")}" shows the usage. Raise the limit with "${commandText("quota set")}", delete keys under the prefix, or free its history with "${commandText("compact", "now")}"`,
   },
   quotaInvalid: {
     exitCode: exitCode.usage,
     message: "the quota is invalid",
-    hint: "metastore quota set --help",
+    hint: commandText("quota set", ["--help"]),
   },
   quotaOverlap: {
     exitCode: runtime,
     message: "the prefix overlaps another one, and a key can have only one quota",
-    hint: 'choose another prefix, or remove the other quota with "metastore quota remove"',
+    hint: `choose another prefix, or remove the other quota with "${commandText("quota remove")}"`,
   },
   quotaNotFound: {
     exitCode: exitCode.notFound,
     message: "the prefix has no quota",
-    hint: "metastore quota list",
+    hint: commandText("quota list"),
   },
   quotasTooMany: {
     exitCode: runtime,
@@ -63,7 +64,7 @@ export const requestErrorTexts: Partial<Readonly<Record<ErrorName, RequestErrorT
   corrupt: {
     exitCode: exitCode.noSpace,
     message: "the cluster has raised a CORRUPT alarm",
-    hint: "metastore alarm list shows the affected member",
+    hint: `${commandText("alarm list")} shows the affected member`,
   },
   requestTooLarge: {
     exitCode: runtime,
@@ -80,7 +81,7 @@ export const requestErrorTexts: Partial<Readonly<Record<ErrorName, RequestErrorT
     message: "the transaction writes the same key twice",
     hint: "remove one of the transaction's two writes to the same key",
   },
-  leaseNotFound: { exitCode: exitCode.notFound, message: "no such lease", hint: "metastore lease list" },
+  leaseNotFound: { exitCode: exitCode.notFound, message: "no such lease", hint: commandText("lease list") },
   leaseTtlTooLarge: {
     exitCode: runtime,
     message: "the TTL is too long",
@@ -90,13 +91,13 @@ export const requestErrorTexts: Partial<Readonly<Record<ErrorName, RequestErrorT
   rootUserMissing: {
     exitCode: runtime,
     message: "the root user does not exist",
-    hint: "metastore user add root:PASSWORD, then metastore user grant root root",
+    hint: `${commandText("user add", "root:PASSWORD")}, then ${commandText("user grant", "root", "root")}`,
   },
   rootRoleMissing: {
     exitCode: runtime,
     message: "the root user does not have the root role",
-    hint: "metastore user grant root root",
+    hint: commandText("user grant", "root", "root"),
   },
-  userNotFound: { exitCode: runtime, message: "no such user", hint: "metastore user list" },
-  roleNotFound: { exitCode: runtime, message: "no such role", hint: "metastore role list" },
-};
+  userNotFound: { exitCode: runtime, message: "no such user", hint: commandText("user list") },
+  roleNotFound: { exitCode: runtime, message: "no such role", hint: commandText("role list") },
+});

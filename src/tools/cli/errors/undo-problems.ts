@@ -1,14 +1,15 @@
 /** Gives each failure of the undo engine its exit code, and advice in the terms of the commands. */
 
-import type { UndoError } from "../../../history/index.ts";
+import { patternOf, type UndoError } from "../../../history/index.ts";
 import type { Gap } from "../../../lib/api/change-query.ts";
 import { type ByteString, toBytes } from "../../../lib/bytes.ts";
+import { commandText, flagText } from "../../../lib/text/command-text.ts";
 import { managerAdvice } from "../../../undo/index.ts";
-import { keyText, quotedKey, shellWord } from "../output/escape.ts";
-import { noteText } from "../output/stamp-text.ts";
+import { quotedKey } from "../output/escape.ts";
 import { CommandError, exitCode } from "./exit-codes.ts";
 
-export const OLDER_HINT = 'for an older state, use "metastore export" with --archive or --snapshot';
+export const olderStateHint = (): string =>
+  `for an older state, use "${commandText("export")}" with --archive or --snapshot`;
 
 /**
  * @param remedy - What the command offers instead of the usual advice about missing history or the controller manager.
@@ -31,20 +32,18 @@ export function toCommandError(
     case "excluded":
       return missing(
         remedy ??
-          `to undo only the other keys, add --exclude ${shellWord(`${keyText(toBytes(problem.prefix))}*`)}`,
+          `to undo only the other keys, add ${flagText("--exclude", toBytes(`${patternOf(problem.prefix)}*` as ByteString))}`,
       );
     case "severalNotes":
-      return usage(
-        `choose one: ${problem.notes.map((note) => `--note ${shellWord(noteText({ note }))}`).join(" or ")}`,
-      );
+      return usage(`choose one: ${problem.notes.map((note) => flagText("--note", note)).join(" or ")}`);
     case "futureRevision":
       return usage(`specify revision ${problem.latest} or an earlier one`);
     case "tooLarge":
       return usage("add a prefix");
     case "wrongId":
-      return notFound('check the context and the user; "metastore log" lists the IDs');
+      return notFound(`check the context and the user; "${commandText("log")}" lists the IDs`);
     case "nothingSelected":
-      return notFound('find the changes with "metastore log", which takes the same flags');
+      return notFound(`find the changes with "${commandText("log")}", which takes the same flags`);
     case "otherKeys":
       return new CommandError(
         "PERMISSION_DENIED",
@@ -67,14 +66,14 @@ export function toCommandError(
         `${quotedKey(toBytes(problem.key))} is one of them; if that command has finished the work, delete the plan's file; otherwise add --force to the next command`,
       );
     case "noNamespaceDeletion": {
-      const hint = '"metastore log /registry/namespaces/" lists the deleted namespaces';
+      const hint = `"${commandText("log", "/registry/namespaces/")}" lists the deleted namespaces`;
       return problem.gaps.length === 0
         ? notFound(hint)
-        : missing(`${hint}; with etcd, add --changes with the directory of "metastore record"`);
+        : missing(`${hint}; with etcd, add --changes with the directory of "${commandText("record")}"`);
     }
     case "unreadableNamespace": {
       const { namespace } = problem;
-      const hint = `"metastore log --keys --match /registry/namespaces/${namespace}" lists its changes; take FIRST from the change at the time of "kubectl delete" and LAST from the deletion, and run "metastore undo FIRST..LAST --kubernetes-namespace ${namespace}"`;
+      const hint = `"${commandText("log", ["--keys"], ["--match", `/registry/namespaces/${namespace}`])}" lists its changes; take FIRST from the change at the time of "kubectl delete" and LAST from the deletion, and run "${commandText("undo", "FIRST..LAST", ["--kubernetes-namespace", namespace])}"`;
       return new CommandError("FAILED_PRECONDITION", exitCode.runtime, message, hint);
     }
   }
@@ -86,7 +85,7 @@ export function againText(repeatCommand: string | undefined, name = "the command
 }
 
 export function thinnedHint(key: ByteString): string {
-  return `the values at every full hour (UTC) are kept, and "metastore history ${shellWord(keyText(toBytes(key)))}" prints the others that are`;
+  return `the values at every full hour (UTC) are kept, and "${commandText("history", { key })}" prints the others that are`;
 }
 
 function gapHint(gaps: readonly Gap[], remedy: string | undefined): string {
@@ -97,6 +96,6 @@ function gapHint(gaps: readonly Gap[], remedy: string | undefined): string {
   if (gaps[0]?.isBeforeGrant) return remedy ?? `to select only the later ones, use ${later}`;
   const earlier = from > 2 ? `, or earlier ones with --rev A..${from - 1}` : "";
   return isStart
-    ? `${remedy ?? `to select only the later ones, use ${later}`}; ${OLDER_HINT}`
-    : `${remedy ?? `select the later changes with ${later}${earlier}`}; on MetaStore, "metastore doctor" shows whether another member has the missing ones`;
+    ? `${remedy ?? `to select only the later ones, use ${later}`}; ${olderStateHint()}`
+    : `${remedy ?? `select the later changes with ${later}${earlier}`}; on MetaStore, "${commandText("doctor")}" shows whether another member has the missing ones`;
 }

@@ -2,6 +2,7 @@
 
 import { Flags } from "@oclif/core";
 import { UsageError } from "../../../lib/errors.ts";
+import { commandText } from "../../../lib/text/command-text.ts";
 import { promptForPassword } from "../contexts/password.ts";
 import { passwordIn, readInput } from "./stdin.ts";
 
@@ -36,7 +37,7 @@ export async function newPasswordOf(
   if (password !== "") return { name, password };
   throw new UsageError(
     `the new password for ${JSON.stringify(name)} is empty`,
-    'check the source of the password; to create a user without a password, run "metastore user add NAME --no-password"',
+    `check the source of the password; to create a user without a password, run "${commandText("user add", "NAME", ["--no-password"])}"`,
   );
 }
 

@@ -3,10 +3,12 @@
  */
 
 import { isUtf8 } from "node:buffer";
-import { escapeByte, escapeCharacter, escapeControls, hexByte } from "../../../lib/escape-controls.ts";
+import { escapeByte, escapeCharacter, escapeControls } from "../../../lib/escape-controls.ts";
+import { keyText } from "../../../lib/text/key-text.ts";
 import { shellWordOn } from "../../../lib/text/shell-word.ts";
 
 export { escapeControls, escapeJsonControls } from "../../../lib/escape-controls.ts";
+export { keyEscape, keyText } from "../../../lib/text/key-text.ts";
 
 // biome-ignore lint/suspicious/noControlCharactersInRegex: control characters are what must be escaped
 const unsafeCharacters = /[\u0000-\u001f\u007f-\u009f\\\u2028\u2029]/g;
@@ -24,27 +26,6 @@ export function toLine(bytes: Buffer): string {
   return bytes.toString("latin1").replace(unsafeBytes, escapeByte);
 }
 
-/** Matches an escape in a key, and captures its digits. Printable ASCII other than the backslash has no escape. */
-export const keyEscape = /\\x([0189a-fA-F][\da-fA-F]|5[cC]|7[fF])/;
-
-const unsafeKeyCharacters = /[\p{Cc}\p{Cf}\u2028\u2029\ufffd]/gu;
-const literalKeyEscapes = new RegExp(keyEscape, "g");
-
-/**
- * Formats a key as a single line that every command accepts as that key. Control characters, invisible
- * characters and the non-ASCII bytes of a binary key become \xNN. Unlike in {@link toLine}, a backslash is
- * escaped only if it would be read as the start of such an escape.
- */
-export function keyText(key: Buffer): string {
-  const [encoding, unsafe] = isUtf8(key)
-    ? (["utf8", unsafeKeyCharacters] as const)
-    : (["latin1", /[^ -~]/g] as const);
-  return key
-    .toString(encoding)
-    .replace(literalKeyEscapes, "\\x5cx$1")
-    .replace(unsafe, (character) => [...Buffer.from(character, encoding)].map(hexByte).join(""));
-}
-
 /** Formats a key for a message, in double quotes. */
 export function quotedKey(key: Buffer): string {
   return `"${keyText(key)}"`;
@@ -58,11 +39,6 @@ export function toText(bytes: Buffer): string {
 /** Returns the JSON field `{name: text}`, or `{nameB64: base64}` if the bytes are not valid UTF-8. */
 export function toJsonField<Name extends string>(name: Name, bytes: Buffer): Record<string, string> {
   return isUtf8(bytes) ? { [name]: bytes.toString("utf8") } : { [`${name}B64`]: bytes.toString("base64") };
-}
-
-/** Quotes "--flag value" as two words for this system's shell. */
-export function shellFlag(text: string): string {
-  return text.split(" ").map(shellWord).join(" ");
 }
 
 /** Quotes text as a single word for this system's shell, if it needs quoting. */

@@ -1,15 +1,15 @@
 /** Prints the command that undoes what a command has written. The lines of a batch share one operation and one hint. */
 
 import type { Span } from "../../../lib/api/change-query.ts";
+import { commandTextFor, type Invocation } from "../../../lib/text/command-text.ts";
 import { undoIdOf as idOf, type Writes, withRevision } from "../../../undo/index.ts";
 import { operationVariable } from "../operation.ts";
-import { withProgramName } from "../program-name.ts";
 import type { Output } from "./output.ts";
 
 export type { Writes };
 
 interface Hinting {
-  hintFor(text: string): string;
+  invocation(): Invocation;
 }
 
 /** The flags with which a line of a batch writes to another cluster, or as another author, than the batch does. */
@@ -61,7 +61,7 @@ export function printUndoHint(command: Hinting, out: Output, writes: Writes | un
   const id = undoIdOf(writes);
   if (id === undefined || out.isJson) return;
   const subject = isShared(writes?.operation) ? "the whole operation" : "this";
-  out.notice(withProgramName(command.hintFor(`To undo ${subject}: metastore undo ${id}`)));
+  out.notice(`To undo ${subject}: ${commandTextFor(command.invocation(), "undo", id)}`);
 }
 
 /** Prints the hint if a command may have written several keys. In a batch, one hint at the end covers all lines that have joined it. */

@@ -1,6 +1,9 @@
 /** The question and the advice that `user remove` and `role remove` share. */
 
-import { keyText, shellWord } from "../output/escape.ts";
+import { patternOf } from "../../../history/index.ts";
+import { fromBytes } from "../../../lib/bytes.ts";
+import { commandText } from "../../../lib/text/command-text.ts";
+import { keyText } from "../output/escape.ts";
 import { confirm } from "./confirm.ts";
 
 /** Time by which the suggested --since precedes the removal. It allows for the skew of clocks. */
@@ -19,6 +22,6 @@ export function confirmRemoval(
 /** Returns the advice on how to undo a removal that has just been made. */
 export function undoRemovalText(kind: "user" | "role", name: string): string {
   const since = new Date(Date.now() - MARGIN_MS).toISOString().replace(/\.\d+Z$/, "Z");
-  const pattern = shellWord(keyText(Buffer.from(`${kind}/${name}`)));
-  return `to undo this: metastore undo --auth --deleted --since ${since} --match ${pattern}`;
+  const pattern = patternOf(fromBytes(Buffer.from(`${kind}/${name}`)));
+  return `to undo this: ${commandText("undo", ["--auth"], ["--deleted"], ["--since", since], ["--match", { key: pattern }])}`;
 }

@@ -9,7 +9,8 @@ import { basename, dirname, join, sep } from "node:path";
 import { setImmediate as nextLoopIteration } from "node:timers/promises";
 import { type ByteString, toBytes, toUtf8 } from "../../../lib/bytes.ts";
 import { UsageError } from "../../../lib/errors.ts";
-import { quotedKey, shellWord } from "../../cli/output/escape.ts";
+import { flagText } from "../../../lib/text/command-text.ts";
+import { quotedKey } from "../../cli/output/escape.ts";
 import { inputError } from "../../plan-runner/index.ts";
 import type { ExportedKey } from "./entry.ts";
 import { assertEntrySize, type EntrySink, type FormatTraits, readSource, unrepresentable } from "./entry.ts";
@@ -101,7 +102,7 @@ function assertWholeLevels(prefix: Buffer): void {
   if (prefix.length === 0 || prefix.toString().endsWith("/")) return;
   throw new UsageError(
     `with --dir, --prefix must end with a slash, but it is ${quotedKey(prefix)}`,
-    `use --prefix ${shellWord(`${prefix}/`)}`,
+    `use ${flagText("--prefix", Buffer.concat([prefix, Buffer.from("/")]))}`,
   );
 }
 

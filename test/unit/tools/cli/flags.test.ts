@@ -26,7 +26,6 @@ import { parseWholeNumber, targetFlags, toTarget } from "../../../../src/tools/c
 import { parseLeaseId } from "../../../../src/tools/cli/input/lease-id.ts";
 import { linesOf, readAll, readInput } from "../../../../src/tools/cli/input/stdin.ts";
 import { isReadable } from "../../../../src/tools/cli/output/broken-pipe.ts";
-import { withProgramName } from "../../../../src/tools/cli/program-name.ts";
 import { settleIo } from "../../../support/harness/polling.ts";
 
 const noFlags = {};
@@ -240,15 +239,6 @@ describe("CLI error reports", () => {
     );
     const offline = "connect ENETUNREACH 192.0.2.1:2379 - Local (0.0.0.0:0)";
     assert.equal(toErrorReport(failure(grpcCode.unavailable, offline)).why, "no route to the host");
-  });
-
-  it('write suggested commands as "npx metastore-kv ..." if npx started the program', () => {
-    const hint = "metastore get a, or npx metastore-kv serve --data-dir n1.metastore in n1.metastore";
-    assert.equal(withProgramName(hint, {}), hint);
-    assert.equal(
-      withProgramName(hint, { npm_command: "exec" }),
-      hint.replace("metastore get", "npx metastore-kv get"),
-    );
   });
 
   it("suggest checking the quorum, not a longer timeout, if there is no leader", () => {

@@ -68,7 +68,7 @@ export type RocksConstructor = new (path: string, options: Record<string, unknow
 export function readFailure(path: string, error: unknown): StorageFailure {
   return new StorageFailure(
     `cannot read the database in ${path}: ${reasonOf(error)}`,
-    `Check the disk for errors. The database may be corrupt. ${recoveryHint}`,
+    `Check the disk for errors. The database may be corrupt. ${recoveryHint()}`,
     { cause: error },
   );
 }

@@ -90,8 +90,8 @@ export async function openRocksDatabase(
     throw new StorageFailure(
       `cannot open the database in ${path}: ${reasonOf(error)}`,
       isCorruption(error)
-        ? corruptionHint
-        : `Check the permissions, the free space and the disk. If they are fine, the database may be corrupt. ${recoveryHint}`,
+        ? corruptionHint()
+        : `Check the permissions, the free space and the disk. If they are fine, the database may be corrupt. ${recoveryHint()}`,
       { cause: error },
     );
   }
@@ -378,7 +378,7 @@ class RocksDatabase implements DiskDatabase {
         ? `the database in ${this.#path} is corrupt: ${reasonOf(error)}`
         : `cannot write to the database in ${this.#path}: ${reasonOf(error)}`,
       isCorruption(error)
-        ? `A restart does not repair it. Check the disk for errors. ${recoveryHint}`
+        ? `A restart does not repair it. Check the disk for errors. ${recoveryHint()}`
         : "Check the disk and its free space, then restart the member. Acknowledged writes are safe in the write-ahead log.",
       { cause: error },
     );

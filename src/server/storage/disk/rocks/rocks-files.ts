@@ -13,7 +13,8 @@ const BLOCK_BYTES = 32_768;
 const HEADER_BYTES = 7;
 const RECORD_TYPE_MAX = 4;
 
-export const corruptionHint = `The database files are corrupt or incomplete. If they were copied or moved, put the complete set back. Otherwise check the disk for errors. ${recoveryHint}`;
+export const corruptionHint = (): string =>
+  `The database files are corrupt or incomplete. If they were copied or moved, put the complete set back. Otherwise check the disk for errors. ${recoveryHint()}`;
 
 /**
  * Returns whether `path` holds a RocksDB database. Changes nothing.
@@ -33,7 +34,7 @@ export async function holdsRocksDatabase(fs: Fs, path: string): Promise<boolean>
     if (!names.some((name) => name.endsWith(".sst"))) return false;
     throw new StorageFailure(
       `the database in ${path} has table files, but its file CURRENT is missing`,
-      corruptionHint,
+      corruptionHint(),
     );
   }
   const manifest = (await read("CURRENT")).toString("latin1").trimEnd();
@@ -41,7 +42,7 @@ export async function holdsRocksDatabase(fs: Fs, path: string): Promise<boolean>
   if (offset === undefined) return true;
   throw new StorageFailure(
     `cannot open the database in ${path}: ${manifest} has a corrupt record at byte ${offset}`,
-    corruptionHint,
+    corruptionHint(),
   );
 }
 

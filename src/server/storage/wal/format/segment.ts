@@ -147,7 +147,7 @@ export function decodeSegmentHeader(bytes: Buffer, path: string): SegmentHeader 
 export function corruptSegment(path: string, what: string, options?: ErrorOptions): StorageFailure {
   return new StorageFailure(
     `the write-ahead log is corrupt: ${path}: ${what}`,
-    `The corrupt part may contain acknowledged writes, so it is not repaired automatically. Do not delete or truncate the file. Check the disk for errors. ${recoveryHint}`,
+    `The corrupt part may contain acknowledged writes, so it is not repaired automatically. Do not delete or truncate the file. Check the disk for errors. ${recoveryHint()}`,
     options,
   );
 }

@@ -3,28 +3,40 @@
 import assert from "node:assert/strict";
 import { readdirSync } from "node:fs";
 import { resolve } from "node:path";
+import { commandTextFor } from "../../../../../src/lib/text/command-text.ts";
 import { ConnectedCommand } from "../../../../../src/tools/cli/base-command.ts";
-import { childEnvironment, withConnectionFlags } from "../../../../../src/tools/cli/contexts/forwarding.ts";
+import { childEnvironment, connectedInvocation } from "../../../../../src/tools/cli/contexts/forwarding.ts";
 
 describe("Passing on the CLI's connection flags", () => {
-  it("adds the flags, without the password, to each command in an error hint that connects to a server", () => {
-    const hint = `run "metastore member list", metastore serve or metastore get 'a metastore get b'`;
-    assert.equal(
-      withConnectionFlags(hint, { context: "b", user: "u:secret" }, {}),
-      `run "metastore member list --context b --user u", metastore serve or metastore get --context b --user u 'a metastore get b'`,
+  it("adds the flags, without the password, to each command that connects to a server", () => {
+    const invocation = connectedInvocation(() => ({ context: "b", user: "u:secret", changes: "dir" }), {});
+    assert.deepEqual(
+      [
+        commandTextFor(invocation, "member list"),
+        commandTextFor(invocation, "serve"),
+        commandTextFor(invocation, "txn", ["--help"]),
+        commandTextFor(invocation, "get", "a metastore get b"),
+      ],
+      [
+        "metastore member list --context b --user u",
+        "metastore serve",
+        "metastore txn --help",
+        "metastore get --context b --user u --changes dir 'a metastore get b'",
+      ],
     );
   });
 
   it("adds the flags to every command that connects, because a hint would otherwise act on another cluster", async () => {
     const folder = new URL("../../../../../src/commands/", import.meta.url);
+    const invocation = connectedInvocation(() => ({ context: "b" }), {});
     const missed: string[] = [];
     for (const file of readdirSync(folder, { recursive: true, encoding: "utf8" }).filter((name) =>
       name.endsWith(".ts"),
     )) {
       const command = (await import(new URL(file, folder).href)).default;
-      const hint = `metastore ${file.replace(/([\\/]index)?\.ts$/, "").replace(/[\\/]/, " ")}`;
-      const isForwarded = withConnectionFlags(hint, { context: "b" }, {}) === `${hint} --context b`;
-      if (command?.prototype instanceof ConnectedCommand && !isForwarded) missed.push(hint);
+      const name = file.replace(/([\\/]index)?\.ts$/, "").replace(/[\\/]/, " ");
+      const isForwarded = commandTextFor(invocation, name) === `metastore ${name} --context b`;
+      if (command?.prototype instanceof ConnectedCommand && !isForwarded) missed.push(name);
     }
     assert.deepEqual(missed, []);
   });

@@ -3,6 +3,7 @@
 import { z } from "zod";
 import type { Member } from "../../../../../codec/index.ts";
 import { clientFlags } from "../../../../../lib/client-flags.ts";
+import { commandTextFor, plainInvocation, type Word } from "../../../../../lib/text/command-text.ts";
 import { hexId } from "../../../../../lib/text/format.ts";
 import { ProblemError } from "../problem.ts";
 import { defineRoute, type Reply, type RestRequest, type Route } from "../route.ts";
@@ -159,11 +160,11 @@ export function joinCommand(number: string, id: bigint, members: readonly Member
   const own = members.find((member) => member.id === id)?.peerUrls[0] ?? "";
   const urls = ordered.map(({ url }) => url);
   const position = urls.indexOf(own) + 1;
-  const args = ["metastore serve", `--id ${number}`, `--cluster ${urls.join(",")}`, "--join"];
-  if (String(position) !== number) args.push(`--initial-advertise-peer-urls ${own}`);
+  const args: Word[] = [["--id", number], ["--cluster", urls.join(",")], ["--join"]];
+  if (String(position) !== number) args.push(["--initial-advertise-peer-urls", own]);
   const others = members.filter((member) => member.id !== id);
   args.push(...clientFlags([own], others));
-  return args.join(" ");
+  return commandTextFor(plainInvocation, "serve", ...args);
 }
 
 /** Returns the sort key of a member name. Members without a numeric name sort last. */
