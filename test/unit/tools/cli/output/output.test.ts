@@ -93,6 +93,12 @@ describe("table and number formatting", () => {
     ];
     assert.equal(formatTable(["NAME", "N"], rows), "NAME       N\na          1\nlong name  2\n");
     assert.equal(formatTable(["NAME", "N"], rows, 8).split("\n")[2], "long na…");
+    const wide = [
+      ["設定", "1"],
+      ["abc", "2"],
+    ];
+    assert.equal(formatTable(["KEY", "N"], wide), "KEY   N\n設定  1\nabc   2\n");
+    assert.equal(formatTable(["KEY"], [["設定設定"]], 6), "KEY\n設定…\n");
   });
 
   it("formats a table with 200,000 rows", () => {
