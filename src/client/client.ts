@@ -5,7 +5,14 @@ import type { Socket } from "node:net";
 import { brand } from "../lib/brand.ts";
 import { variablesFor } from "../lib/cluster-variables.ts";
 import { UsageError } from "../lib/errors.ts";
-import { type Environment, environmentSetting, parseBoolean, parseDuration } from "../lib/settings.ts";
+import {
+  type Environment,
+  environmentSetting,
+  parseBoolean,
+  parseDuration,
+  parseUser,
+} from "../lib/settings.ts";
+import { toUtf8Pem } from "../lib/text/decode-text.ts";
 import { AuthClient } from "./auth.ts";
 import { type ClientClock, systemClock, type Timer } from "./clock.ts";
 import { ClusterClient } from "./cluster.ts";
@@ -319,21 +326,23 @@ function tlsFrom(environment: Environment): TlsOptions | undefined {
 
 function fileFrom(environment: Environment, name: string): Buffer | undefined {
   const path = environmentSetting(environment, name);
+  if (path === undefined) return undefined;
+  let contents: Buffer;
   try {
-    return path === undefined ? undefined : readFileSync(path);
+    contents = readFileSync(path);
   } catch (error) {
     // The message omits the path, because the variable may hold a private key by mistake.
     const message = `cannot read the file in ${variables(name)}: ${(error as NodeJS.ErrnoException).code}`;
     throw new UsageError(message, "set the variable to the path of a PEM file, or unset it");
   }
+  return toUtf8Pem(contents, path);
 }
 
 function userFrom(environment: Environment): User | undefined {
   const user = environmentSetting(environment, "USER");
   if (user === undefined) return undefined;
-  const [, name = "", password = environmentSetting(environment, "PASSWORD")] = /^([^:]*)(?::(.*))?$/s.exec(
-    user,
-  )!;
+  const variable = environmentSetting(environment, "PASSWORD");
+  const { name, password = variable } = parseUser(user, variable !== undefined);
   if (password !== undefined) return { name, password };
   const message = `${variables("USER")} names the user ${JSON.stringify(name)}, but no password is set`;
   throw new UsageError(message, "set METASTORE_PASSWORD");

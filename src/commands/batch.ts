@@ -52,7 +52,8 @@ The batch stops at the first command that fails and exits with that command's ex
     const hasUser = flags.user !== undefined || flags["password-file"] !== undefined;
     const user = hasUser ? (await toConnectOptions(flags, process.env, readInput)).user : undefined;
     enterBatch({
-      user: user && `${user.name}:${user.password}`,
+      user: user?.name,
+      batchUser: user,
       "force-write": flags["force-write"],
       // The environment has these too, but the commands that hints suggest run outside the batch.
       config: flags.config,

@@ -15,6 +15,7 @@ import {
   keyText,
   noteFlag,
   parseDuration,
+  parseSize,
   prefixFlag,
   wholeNumberFlag,
 } from "../tools/cli/index.ts";
@@ -118,7 +119,10 @@ Failed requests are counted by error, and make the exit code 1. Ctrl-C prints th
       "Requests per second of all clients together. Latency is then measured from each request's scheduled time. Default: as fast as possible.",
       "<count>",
     ),
-    "value-size": wholeNumberFlag("Size of each value in bytes. Default: 256.", "<bytes>"),
+    "value-size": Flags.string({
+      description: "Size of each value, such as 100 or 4KiB. Default: 256.",
+      helpValue: "<size>",
+    }),
     prefix: prefixFlag({
       description: "Create the benchmark's unique prefix under this prefix. Default: /metastore-bench/.",
     }),
@@ -132,7 +136,7 @@ Failed requests are counted by error, and make the exit code 1. Ctrl-C prints th
     const { args, flags } = await this.parse(Bench);
     const out = this.outputFor(flags);
     const workload = args.workload as (typeof workloads)[number];
-    const valueBytes = flags["value-size"] ?? 256;
+    const valueBytes = parseSize(flags["value-size"] ?? "256", "--value-size");
     const load = toLoad(flags, valueBytes);
     const { clients } = load;
     const { client, timeoutMs } = await this.connectToWrite(flags);

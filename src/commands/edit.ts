@@ -3,7 +3,7 @@
 import { isUtf8 } from "node:buffer";
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdtemp, readFile, rm, truncate, writeFile } from "node:fs/promises";
+import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Flags } from "@oclif/core";
@@ -11,6 +11,7 @@ import type { Header, KeyValue, MetaStoreError } from "../client/index.ts";
 import { pointOf } from "../client/index.ts";
 import { UsageError } from "../lib/errors.ts";
 import { commandText, type Word } from "../lib/text/command-text.ts";
+import { decodeText, withoutLastLineEnding } from "../lib/text/decode-text.ts";
 import { callReport } from "../tools/cli/errors/error-report.ts";
 import { type ExitCode, exitSignals } from "../tools/cli/errors/exit-codes.ts";
 import {
@@ -33,7 +34,7 @@ export default class Edit extends ConnectedCommand {
   static override description =
     `Opens the value in $VISUAL, $EDITOR or vi. The result is stored only if the key has not changed in the meantime; otherwise the exit code is 6. After any failure, the edited text stays in a private file that the error names.
 
-The key keeps its lease, and a missing key is created. An emptied file cancels the edit. If the value did not end with a newline, the final newline that most editors add is removed.`;
+The key keeps its lease, and a missing key is created. An emptied file cancels the edit. If the value did not end with a newline, the line endings that an editor adds after it are removed. A byte order mark and CRLF are kept only if the value had one of them.`;
   static override examples = [
     "<%= config.bin %> <%= command.id %> config/app.yaml",
     'VISUAL="code --wait" <%= config.bin %> <%= command.id %> config/app.yaml',
@@ -77,8 +78,8 @@ export interface EditOptions {
   /** The shell command that starts the user's editor. `edit` appends the name of the file to open. */
   readonly editor: string;
   /**
-   * Many editors add a final newline when they save. If the original value had none, `edit` removes one final
-   * newline from the saved text, unless this option is true.
+   * Many editors add a final newline when they save. If the original value had none, `edit` removes it from
+   * the saved text, unless this option is true.
    */
   readonly keepsNewline: boolean;
   /** Called before the editor opens, if the key does not exist. */
@@ -112,7 +113,7 @@ export async function editKey(
   const signals = new EditSignals();
   try {
     const failure = await signals.runEditor(options.editor, file);
-    const edited = await readEdited(file, options.keepsNewline || original.at(-1) === 0x0a);
+    const edited = options.keepsNewline ? await readFile(file) : await readEdited(file, original.toString());
     const isChanged = !edited.equals(original);
     if (failure !== undefined) {
       if (!isChanged) await rm(folder, { recursive: true, force: true });
@@ -137,14 +138,22 @@ export async function editKey(
 }
 
 /**
- * Reads the file that the user's editor saved. Unless `keepsNewline` is set, removes one final newline, which
- * editors often add, from both the result and the file.
+ * Reads the file that the user's editor saved. The byte order mark, CRLF and last line ending that an editor adds to a
+ * value without them are removed from both the result and the file.
  */
-async function readEdited(file: string, keepsNewline: boolean): Promise<Buffer> {
-  const text = await readFile(file);
-  if (keepsNewline || text.at(-1) !== 0x0a) return text;
-  await truncate(file, text.length - 1);
-  return text.subarray(0, -1);
+async function readEdited(file: string, original: string): Promise<Buffer> {
+  const saved = await readFile(file);
+  const decoded = decodeText(
+    saved,
+    file,
+    "nothing was stored; save it as UTF-8, and store it with put --file",
+  );
+  const text = /^\ufeff|\r\n/.test(original) && isUtf8(saved) ? saved.toString() : decoded;
+  const edited = Buffer.from(
+    withoutLastLineEnding(original) === original ? withoutLastLineEnding(text) : text,
+  );
+  if (!edited.equals(saved)) await writeFile(file, edited);
+  return edited;
 }
 
 interface EditedKey {

@@ -4,6 +4,7 @@ import { fstatSync } from "node:fs";
 import { Args, Flags } from "@oclif/core";
 import type { Compare, MetaStoreError, PutResult } from "../client/index.ts";
 import { UsageError } from "../lib/errors.ts";
+import { limits } from "../lib/limits.ts";
 import { commandText } from "../lib/text/command-text.ts";
 import {
   CommandError,
@@ -31,7 +32,7 @@ import { reportWrites, writesAt } from "../tools/cli/output/undo-hint.ts";
 export default class Put extends ConnectedCommand {
   static override summary = "Store a value under a key.";
   static override description =
-    `The value is stored exactly as given. Input from stdin ("-") or --file is not trimmed.
+    `The value is stored exactly as given. Input from stdin ("-") or --file is not trimmed or decoded. The command reads at most ${limits.valueBytesMax / 2 ** 20} MiB, and the server accepts as much as its --max-request-bytes allows.
 
 To make the write conditional, use one of --if-absent, --if-rev and --if-value. If the condition fails, nothing is stored and the exit code is 6. --ttl creates a lease for this key alone, so the key is deleted when the lease expires.`;
   static override hiddenAliases = ["set"];

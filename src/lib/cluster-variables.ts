@@ -1,5 +1,6 @@
 /** Decides which environment variables apply to which servers, for the CLI and the client library. */
 
+import { serverAddressOf, splitAddresses } from "./addresses.ts";
 import type { Environment } from "./settings.ts";
 
 const clusterVariable =
@@ -43,9 +44,10 @@ export function variablesFor(endpoints: string, environment: Environment): Envir
  */
 function listsAll(listed: string, endpoints: string, isTls: boolean): boolean {
   const parse = (list: string) =>
-    list.split(",").flatMap((text) => {
-      const [, scheme, address] = /^(?:(https?):\/\/)?(.*?)(?::2379)?\/?$/is.exec(text.trim())!;
-      return address ? [{ address, isSecure: scheme ? scheme.toLowerCase() === "https" : isTls }] : [];
+    splitAddresses(list).map((text) => {
+      const [, scheme, rest = ""] = /^(?:(https?):\/\/)?(.*)$/is.exec(text)!;
+      const address = serverAddressOf(rest)?.name ?? rest;
+      return { address, isSecure: scheme ? scheme.toLowerCase() === "https" : isTls };
     });
   const known = parse(listed);
   return parse(endpoints).every(({ address, isSecure }) =>

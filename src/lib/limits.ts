@@ -10,6 +10,8 @@ import { assert } from "./assert.ts";
 export const limits = {
   /** Maximum size of an encoded command, in bytes (--max-request-bytes). */
   requestSizeBytesMax: 1_572_864,
+  /** Largest allowed value of --max-request-bytes, and thus the most that the CLI reads as one value or file, in bytes. */
+  valueBytesMax: 134_217_728,
   /** Smallest allowed value of --max-request-bytes. */
   requestSizeBytesMin: 1_024,
   /**

@@ -1,5 +1,6 @@
-/** Reads the settings that the CLI and the client library share: environment variables, durations and booleans. */
+/** Reads the settings that the CLI, the client and the server share: variables, users, booleans, durations and sizes. */
 
+import toMs from "parse-duration";
 import { UsageError } from "./errors.ts";
 
 /** Environment variables by name, such as `process.env`. */
@@ -17,34 +18,46 @@ export function environmentSetting(
   return environment[`METASTORE_${name}`] || environment[`ETCDCTL_${etcdctlName}`] || undefined;
 }
 
+/**
+ * Parses NAME or NAME:PASSWORD. As in etcdctl, the whole text is the name if the password has another source, because a
+ * name such as system:apiserver contains a colon itself.
+ */
+export function parseUser(text: string, hasOtherPassword: boolean): { name: string; password?: string } {
+  const colon = hasOtherPassword ? -1 : text.indexOf(":");
+  return colon < 0 ? { name: text } : { name: text.slice(0, colon), password: text.slice(colon + 1) };
+}
+
 /** Parses 1, t, true, 0, f or false as a boolean, ignoring case. Returns undefined for any other text. */
 export function parseBoolean(value: string): boolean | undefined {
   if (/^(1|t|true)$/i.test(value)) return true;
   return /^(0|f|false)$/i.test(value) ? false : undefined;
 }
 
-const unitMs = new Map([
-  ["ms", 1],
-  ["s", 1_000],
-  ["m", 60_000],
-  ["h", 3_600_000],
-  ["d", 86_400_000],
-]);
+/** The units of Go's time.ParseDuration, days and weeks. Months and years have no fixed length. */
+const durationPattern =
+  /^(?:(?:\d+(?:\.\d*)?|\.\d+) ?(?:[num]s|[smhdw]|(?:(?:milli)?sec(?:ond)?|min(?:ute)?|hr|hour|day|wk|week)s?)(?:,? (?:and )?(?=[\d.]))?)+$/i;
+
+/** Returns the milliseconds of a duration with units, such as "1h30m" or "2 days", and undefined for any other text. */
+export function durationMsOf(given: string): number | undefined {
+  // The micro signs are escaped because the bundled program is read as Latin-1 (see scripts/program.js).
+  const text = given.trim().replace(/[\u00b5\u03bc]/g, "u");
+  // The library skips what it does not know, reads "1,5h" as 15 hours, and takes "1M", a month elsewhere, for a minute.
+  if (!durationPattern.test(text) || /M(?![a-zA-Z])/.test(text)) return undefined;
+  const durationMs = toMs(text);
+  return Number.isFinite(durationMs) ? durationMs! : undefined;
+}
 
 /**
- * Parses "200ms", "5s", "1h30m" or a plain number of seconds, and returns milliseconds.
+ * Parses a duration like {@link durationMsOf}, or a plain number of seconds, and returns whole milliseconds.
  * @throws UsageError if the text is not a duration.
  */
 export function parseDuration(text: string): number {
-  if (/^\d+(\.\d+)?$/.test(text)) return Math.round(Number(text) * 1_000);
-  const parts = [...text.matchAll(/(\d+(?:\.\d+)?)(ms|s|m|h|d)/g)];
-  if (parts.length === 0 || parts.map((part) => part[0]).join("") !== text) {
-    throw new UsageError(
-      `invalid duration ${JSON.stringify(text)}`,
-      "use a duration such as 200ms, 5s or 1h30m",
-    );
-  }
-  return Math.round(parts.reduce((sum, part) => sum + Number(part[1]) * unitMs.get(part[2]!)!, 0));
+  const durationMs = durationMsOf(text) ?? (/^[\d.]+$/.test(text) ? durationMsOf(`${text}s`) : undefined);
+  if (durationMs !== undefined) return Math.round(durationMs);
+  throw new UsageError(
+    `invalid duration ${JSON.stringify(text)}`,
+    "use a duration such as 200ms, 5s, 1h30m or 7d",
+  );
 }
 
 /** Formats a duration, for example as "250ms", "5s" or "1.5s". */

@@ -5,6 +5,7 @@ import { TimeSlices } from "../lib/async/time-slices.ts";
 import { type Clock, SystemClock, type Timer } from "../lib/clock.ts";
 import { isError } from "../lib/errors.ts";
 import type { Fs } from "../lib/fs/fs.ts";
+import { decodeText } from "../lib/text/decode-text.ts";
 import { loadConfig, type RunningServer, startServer } from "../server/index.ts";
 import type { MemberOptions } from "./types.ts";
 
@@ -35,7 +36,7 @@ export class Incarnation {
     const config = loadConfig({
       flags: { "log-level": log === undefined ? "error" : "info", ...flags },
       env: {},
-      readFile: (path) => readFileSync(path, "utf8"),
+      readFile: (path) => decodeText(readFileSync(path), path),
     });
     const fatal = Promise.withResolvers<Error>();
     const fail = (error: unknown): void => fatal.resolve(toError(error));

@@ -1,5 +1,6 @@
 /** Parses server addresses. */
 
+import { serverAddressOf, splitAddresses } from "../../lib/addresses.ts";
 import { UsageError } from "../../lib/errors.ts";
 
 /** A parsed server address. */
@@ -21,11 +22,10 @@ const schemes = new Map([
   ["unix", { secure: false, socket: true }],
   ["unixs", { secure: true, socket: true }],
 ]);
-const defaultPort = "2379";
 
 /**
- * Parses `host`, `host:port`, `[v6]:port`, `http(s)://host:port` or `unix(s)://path`. The default port is
- * 2379.
+ * Parses `host`, `port`, `host:port`, `[v6]:port`, `http(s)://host:port` or `unix(s)://path`. The defaults are
+ * 127.0.0.1 and 2379.
  *
  * @throws {@link UsageError} if the text has none of these forms.
  */
@@ -36,12 +36,10 @@ export function parseEndpoint(text: string): Endpoint {
   if (match && !scheme) throw invalidEndpoint(text, "the scheme must be http, https, unix or unixs");
   const rest = match ? match[2]! : trimmed;
   if (scheme?.socket) return { name: trimmed, target: `unix:${rest}`, secure: scheme.secure };
-  const address = /^(\[[0-9a-f:.%]+\]|[^:/\s[\]]+)(?::(\d{1,5}))?\/?$/i.exec(rest);
+  const address = serverAddressOf(rest);
   if (!address) throw invalidEndpoint(text, "write it as host:port");
-  const port = address[2] ?? defaultPort;
-  if (Number(port) > 65_535 || Number(port) === 0)
-    throw invalidEndpoint(text, "the port must be from 1 to 65535");
-  const name = `${address[1]}:${port}`;
+  const { name, port } = address;
+  if (port > 65_535 || port === 0) throw invalidEndpoint(text, "the port must be from 1 to 65535");
   return { name, target: `dns:${name}`, secure: scheme?.secure };
 }
 
@@ -54,7 +52,11 @@ export function parseEndpoint(text: string): Endpoint {
  * @throws {@link UsageError} if an address is invalid or there is none.
  */
 export function parseEndpoints(endpoints: string | readonly string[]): Endpoint[] {
-  const texts = typeof endpoints === "string" ? endpoints.split(",") : endpoints;
+  // An entry of an array can be the path of a socket with a comma.
+  const texts =
+    typeof endpoints === "string"
+      ? splitAddresses(endpoints)
+      : endpoints.flatMap((text) => (text.startsWith("[") ? splitAddresses(text) : text));
   // This check comes first and quotes nothing, because a comma may have split a password over several entries.
   if (texts.some((text) => text.includes("@") && !/^\s*unixs?:\/\//i.test(text))) {
     throw new UsageError(

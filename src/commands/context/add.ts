@@ -5,10 +5,11 @@ import { Args, Flags, type Interfaces } from "@oclif/core";
 import { parseEndpoints } from "../../client/index.ts";
 import { UsageError } from "../../lib/errors.ts";
 import type { Environment } from "../../lib/settings.ts";
+import { parseUser } from "../../lib/settings.ts";
 import { commandText } from "../../lib/text/command-text.ts";
 import { type Context, contextColors, contextProblem } from "../../tools/cli/contexts/context.ts";
 import { configFlags, configPath, contextRecord, updateConfig } from "../../tools/cli/contexts/index.ts";
-import { resolveCluster } from "../../tools/cli/contexts/selection.ts";
+import { hasPasswordVariable, resolveCluster } from "../../tools/cli/contexts/selection.ts";
 import { toTlsOptions } from "../../tools/cli/flags.ts";
 import { BaseCommand } from "../../tools/cli/index.ts";
 
@@ -83,6 +84,12 @@ async function toContext(
   if (endpoints === undefined) throw new UsageError("a context needs endpoints", "add --endpoints HOST:PORT");
   parseEndpoints(endpoints);
   await toTlsOptions(cluster);
+  const hasOtherPassword = flags["password-command"] !== undefined || hasPasswordVariable(variables);
+  if (parseUser(flags.user ?? "", hasOtherPassword).password !== undefined)
+    throw new UsageError(
+      "--user must be a user name without a password, because a context stores none",
+      "if the colon is part of the name, add --password-command or set METASTORE_PASSWORD",
+    );
   const absolute = (path: string | undefined) => path && resolve(path);
   const [archive, identity] = [cluster.archive?.url, cluster.archive?.identity[0]];
   if (archive !== undefined) {
@@ -91,7 +98,7 @@ async function toContext(
     await identitiesOf({ identity: identity === undefined ? [] : [identity] });
   }
   const context = {
-    endpoints: endpoints.split(",").flatMap((each) => each.trim() || []),
+    endpoints: endpoints.split(","),
     tls: tls && {
       ca: absolute(tls.ca),
       cert: absolute(tls.cert),

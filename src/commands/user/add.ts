@@ -2,6 +2,7 @@
 
 import { Args, Flags } from "@oclif/core";
 import { UsageError } from "../../lib/errors.ts";
+import { parseUser } from "../../lib/settings.ts";
 import { commandText } from "../../lib/text/command-text.ts";
 import {
   ConnectedCommand,
@@ -21,7 +22,12 @@ export default class UserAdd extends ConnectedCommand {
     "<%= config.bin %> <%= command.id %> webapp --no-password --prefix webapp/",
   ];
   static override args = {
-    name: Args.string({ required: true, ignoreStdin: true, description: "User name, or name:password." }),
+    name: Args.string({
+      required: true,
+      ignoreStdin: true,
+      description:
+        "User name, or name:password. With --new-password-file or --no-password, a colon is part of the name.",
+    }),
   };
   static override flags = {
     ...newPasswordFlags,
@@ -46,11 +52,9 @@ export default class UserAdd extends ConnectedCommand {
         `name a prefix, or grant such access with "${commandText("role grant")}"`,
       );
     const { client, library } = await this.connect(flags);
-    const { name, password } = await newPasswordOf(
-      args.name,
-      flags["new-password-file"],
-      flags["no-password"],
-    );
+    const { "new-password-file": file, "no-password": hasNone } = flags;
+    const { name, password: inline } = parseUser(args.name, hasNone || file !== undefined);
+    const password = hasNone ? undefined : await newPasswordOf(name, file, inline);
     // An existing role may allow more than the prefix, and the role root allows everything even if it does not exist.
     if (prefix !== undefined && ["root", ...(await client.auth.roleList())].includes(name))
       throw new UsageError(

@@ -22,7 +22,7 @@ export default class UserPassword extends ConnectedCommand {
     "<%= config.bin %> <%= command.id %> alice --new-password-file alice.txt",
   ];
   static override args = {
-    name: Args.string({ required: true, ignoreStdin: true, description: "User name, or name:password." }),
+    name: Args.string({ required: true, ignoreStdin: true, description: "User name." }),
   };
   static override flags = newPasswordFlags;
 
@@ -30,7 +30,8 @@ export default class UserPassword extends ConnectedCommand {
     const { args, flags } = await this.parse(UserPassword);
     const out = this.outputFor(flags);
     const connected = await this.connect(flags);
-    const { name, password = "" } = await newPasswordOf(args.name, flags["new-password-file"]);
+    const { name } = args;
+    const password = await newPasswordOf(name, flags["new-password-file"]);
     await connected.client.auth.userChangePassword(name, password);
     await assertHasPassword(connected, { name, password }, out);
     if (out.isJson) await out.json({ user: name, changed: true });

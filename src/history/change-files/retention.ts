@@ -2,7 +2,7 @@
 
 import type { ByteString } from "../../lib/bytes.ts";
 import { UsageError } from "../../lib/errors.ts";
-import { parseDuration } from "../../lib/settings.ts";
+import { durationMsOf } from "../../lib/settings.ts";
 import type { ChangeFile } from "./file-format.ts";
 
 export interface ChangeLogSettings {
@@ -26,7 +26,8 @@ export const DEFAULT_RETENTION = "30d";
  */
 export function parseRetention(text: string, source: string): number {
   if (text === "0") return 0;
-  if (/^(\d+(\.\d+)?[smhd])+$/.test(text)) return parseDuration(text);
+  const retentionMs = durationMsOf(text);
+  if (retentionMs !== undefined) return Math.ceil(retentionMs);
   throw new UsageError(
     `${source}: ${JSON.stringify(text)} is not a valid duration`,
     "Use a number with a unit, for example 12h or 90d, or 0 to turn the change log off.",

@@ -38,6 +38,21 @@ export async function* decodeTextStream(
   if (rest !== "") yield rest;
 }
 
+/**
+ * Converts a PEM file that is UTF-16 text to UTF-8. Any other file is unchanged: OpenSSL reads a byte order mark and CRLF
+ * itself, and ignores the text between the blocks, whatever its encoding.
+ */
+export function toUtf8Pem(contents: Buffer, name: string): Buffer {
+  return encodingOf(contents) === "utf-8" ? contents : Buffer.from(decodeText(contents, name));
+}
+
+/** Removes the line ending and the blank lines after a value or password. Spaces at the end of its last line are kept. */
+export function withoutLastLineEnding(text: string): string {
+  const end = text.trimEnd().length;
+  const spaces = text.slice(end).search(/[\r\n]/);
+  return spaces < 0 ? text : text.slice(0, end + spaces);
+}
+
 type Decode = (bytes: Uint8Array, isLast: boolean) => string;
 
 function decoderFor(start: Uint8Array, name: string, hint = "save it as UTF-8"): Decode {

@@ -11,6 +11,7 @@ import { UsageError } from "../../lib/errors.ts";
 import { readWhole } from "../../lib/fs/file-operations.ts";
 import type { Fs } from "../../lib/fs/fs.ts";
 import type { Logger } from "../../lib/logger.ts";
+import { toUtf8Pem } from "../../lib/text/decode-text.ts";
 import {
   closeRejectedConnections,
   type KeyPair,
@@ -197,9 +198,9 @@ type TlsContents = ReadonlyMap<string, Buffer | string>;
 export async function loadTlsFiles(fs: Fs, files: GivenTlsFiles): Promise<TlsContents> {
   const contents = new Map<string, Buffer | string>();
   for (const path of pathsOf(files, tlsParts)) {
-    const content = readWhole(fs, path).catch((error: unknown) =>
-      error instanceof Error ? error.message : String(error),
-    );
+    const content = readWhole(fs, path)
+      .then((bytes) => toUtf8Pem(bytes, path))
+      .catch((error: unknown) => (error instanceof Error ? error.message : String(error)));
     contents.set(path, await content);
   }
   return contents;

@@ -67,7 +67,7 @@ export const connectionFlags = {
     multiple: true,
     multipleNonGreedy: true,
     description:
-      "Comma-separated server addresses. Default: 127.0.0.1:2379. Env: METASTORE_ENDPOINTS, ETCDCTL_ENDPOINTS.",
+      "Comma-separated server addresses. A port alone is on 127.0.0.1. Default: 127.0.0.1:2379. Env: METASTORE_ENDPOINTS, ETCDCTL_ENDPOINTS.",
     helpValue: "<host:port,...>",
     helpGroup,
   }),
@@ -101,7 +101,8 @@ export const connectionFlags = {
     helpGroup,
   }),
   user: Flags.string({
-    description: "User to authenticate as: name or name:password. Env: METASTORE_USER, ETCDCTL_USER.",
+    description:
+      "User to authenticate as: name, or name:password if the password has no other source. Env: METASTORE_USER, ETCDCTL_USER.",
     helpValue: "<name>",
     helpGroup,
   }),
@@ -143,7 +144,6 @@ export interface OutputFlagValues {
 
 export interface ConnectionFlagValues extends ClusterFlags {
   readonly "force-write"?: boolean | undefined;
-  readonly "password-file"?: string | undefined;
   /** The value of {@link noteFlag}, if the command has it. */
   readonly message?: string | undefined;
 }
@@ -233,7 +233,7 @@ export async function flagsForCluster(
   const { config, timeout, "force-write": isForced, message } = flags;
   const isContext =
     isContextName(cluster) &&
-    (!cluster.includes(".") || (await loadContexts(config, environment)).contexts.has(cluster));
+    (!/\.|^\d+$/.test(cluster) || (await loadContexts(config, environment)).contexts.has(cluster));
   return isContext
     ? { config, timeout, "force-write": isForced, message, context: cluster }
     : { ...flags, context: null, endpoints: [cluster] };
@@ -300,15 +300,7 @@ async function toUser(
     throw new UsageError("--password-file requires --user", "add --user NAME");
   }
   const { name, password } = user;
-  if (file !== undefined) {
-    if (flags.user?.includes(":")) {
-      throw new UsageError(
-        `more than one password was given for user ${JSON.stringify(name)}`,
-        "use either --password-file or --user name:password",
-      );
-    }
-    return { name, password: passwordIn(await readInput(file)) };
-  }
+  if (file !== undefined) return { name, password: passwordIn(await readInput(file), file) };
   if (password !== undefined) return { name, password };
   const { promptForPassword, runPasswordCommand } = await import("./contexts/password.ts");
   if (passwordCommand !== undefined)

@@ -8,7 +8,7 @@ import { readFileSync, statSync } from "node:fs";
 import { setFlagsFromString } from "node:v8";
 import { restoreBlockingMode } from "../../lib/node-internals.ts";
 import { ADDED_FLAGS_VARIABLE } from "../../lib/node-options.ts";
-import { assertNotUtf16 } from "../../lib/text/assert-not-utf16.ts";
+import { decodeText } from "../../lib/text/decode-text.ts";
 import type { PackageConfig } from "./dispatch/package-config.ts";
 import { batchFlags } from "./running-batch.ts";
 
@@ -25,15 +25,10 @@ const filesRead = new Map<string, string>();
 
 /** Reads a text file that a command needs before it starts again. The file may be a pipe, which can be read only once. */
 export function readFileOnce(config: object, path: string): string {
-  const text = ((config as PackageConfig).filesRead ?? filesRead).get(path) ?? readText(path);
+  const text =
+    ((config as PackageConfig).filesRead ?? filesRead).get(path) ?? decodeText(readFileSync(path), path);
   filesRead.set(path, text);
   return text;
-}
-
-function readText(path: string): string {
-  const contents = readFileSync(path);
-  assertNotUtf16(contents, "the file");
-  return contents.toString();
 }
 
 /** Stops a command so that `main()` can start it again in a worker thread. */

@@ -59,7 +59,7 @@ export {
 export { parseLeaseId } from "./input/lease-id.ts";
 export { newPasswordFlags, newPasswordOf } from "./input/new-password.ts";
 export { pointFlags, resolveRevision, timeFlag, timeHelp, untilFlag } from "./input/points.ts";
-export { linesOfStdin, readInput, takeStdin } from "./input/stdin.ts";
+export { linesOfStdin, readInput, readInputText, takeStdin } from "./input/stdin.ts";
 export { parseTime } from "./input/times.ts";
 export { splitWords, withLineNumber } from "./input/txn-text.ts";
 export { MemberChangeCommand, memberArg } from "./member-command.ts";

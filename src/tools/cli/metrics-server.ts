@@ -2,6 +2,7 @@
 
 import { createServer, type Server } from "node:http";
 import { Flags } from "@oclif/core";
+import { hostAndPortOf } from "../../lib/addresses.ts";
 import { bind } from "../../lib/bind.ts";
 import { UsageError } from "../../lib/errors.ts";
 import { guardServer } from "../../lib/exceptions/guard-server.ts";
@@ -50,13 +51,13 @@ export async function serveMetrics(
 }
 
 /**
- * Parses HOST:PORT, with an IPv6 address in brackets. An empty host means all interfaces.
+ * Parses HOST:PORT or PORT, which is on the loopback interface. An empty host means all interfaces.
  * @throws UsageError if the text has another form.
  */
 function parseListenAddress(text: string): { readonly host: string; readonly port: number } {
-  const [, host, port] = /^(\[[^\]]+\]|[^:]*):(\d{1,5})$/.exec(text) ?? [];
-  if (host === undefined || Number(port) > 65_535) {
+  const { host = "127.0.0.1", port } = hostAndPortOf(text) ?? {};
+  if (port === undefined || port > 65_535) {
     throw new UsageError(`invalid address ${JSON.stringify(text)}`, "use HOST:PORT, such as 127.0.0.1:23790");
   }
-  return { host, port: Number(port) };
+  return { host, port };
 }

@@ -1,8 +1,9 @@
 /** The steps that keep the timeline. Several of them keep an artefact, or bring back one from an earlier timeline. */
 
 import assert from "node:assert/strict";
-import { cpSync, existsSync, renameSync } from "node:fs";
+import { cpSync, existsSync, renameSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http2";
+import { join } from "node:path";
 import { listenOnLoopback } from "../../support/harness/ports.ts";
 import { appUser } from "./applications.ts";
 import { fixed, WRITTEN } from "./model.ts";
@@ -69,8 +70,11 @@ export async function saveBesideIsolatedMember(scenario: Scenario, turn: Turn): 
 /** Keeps a backup in which the application has another password. Its restore rejects the application for a while. */
 export async function changePassword(scenario: Scenario, turn: Turn): Promise<void> {
   const { site, applications } = scenario;
-  const change = (password: string) =>
-    site.expect(0, "user", "password", `app:${password}`, ...site.connection());
+  const file = join(site.options.folder, "new-password.txt");
+  const change = (password: string) => {
+    writeFileSync(file, password);
+    return site.expect(0, "user", "password", "app", "--new-password-file", file, ...site.connection());
+  };
   await change("another-password");
   await Promise.all([applications.meetWrongPassword(), saveBackup(scenario, turn, undefined, true)]);
   await change(appUser.password);

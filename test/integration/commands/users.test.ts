@@ -76,7 +76,11 @@ describe("user, role and auth commands", function () {
   });
 
   it("reject an empty password", async () => {
-    for (const line of ["user add eve --new-password-file -", "user add eve:", "user password alice:"]) {
+    for (const line of [
+      "user add eve --new-password-file -",
+      "user add eve:",
+      "user password alice --new-password-file -",
+    ]) {
       const { exitCode, stderr } = await run(line, "\n");
       assert.deepEqual([exitCode, /password for "\w+" is empty/.test(stderr)], [2, true], line);
     }
@@ -85,14 +89,29 @@ describe("user, role and auth commands", function () {
 
   it("change a password, but fail for a user that was created without one", async () => {
     await out("user add bob:old");
-    const changed = await run("user password bob:new");
+    const changed = await run("user password bob --new-password-file -", "new");
     assert.deepEqual([changed.stdout.toString(), changed.stderr], ["password of bob changed\n", ""]);
     await out("user remove bob");
     await out("user add bob --no-password");
-    const { exitCode, stdout, stderr } = await run("user password bob:new");
+    const { exitCode, stdout, stderr } = await run("user password bob --new-password-file -", "new");
     assert.deepEqual([exitCode, stdout.length], [2, 0]);
     assert.match(stderr, /"bob" was created without a password/);
     await out("user remove bob");
+  });
+
+  it("take a colon as a part of the name if the password has another source, also in a batch", async () => {
+    await out("user add system:node --no-password");
+    await out("user add alice:reader --new-password-file -", "old");
+    await out("user password alice:reader --new-password-file -", "new");
+    await out("user grant alice:reader root");
+    const env = { METASTORE_ENDPOINTS: server.endpoint, METASTORE_PASSWORD: "new" };
+    const { stdout, stderr } = await metastore(["batch", "--user", "alice:reader"], {
+      env,
+      stdin: "user list\n",
+    });
+    assert.equal(stdout.toString(), "alice\nalice:reader\nroot\nsystem:node\n", stderr);
+    await out("user remove system:node");
+    await out("user remove alice:reader");
   });
 
   it("give a new user a prefix through a role of its own, but never through an existing role", async () => {

@@ -1,6 +1,7 @@
 /** Defines the entries of the flag table. An entry holds a flag's name, parser, bounds, default and help. */
 
 import {
+  inBytes,
   parseBoolean,
   parseDurationMs,
   parseGoInteger,
@@ -9,8 +10,8 @@ import {
   type RawValue,
 } from "../parse/values.ts";
 
-/** The notation of a flag's value. A duration uses Go's notation ("1h30m"); "urls" and "list" are comma-separated. */
-export type FlagType = "string" | "boolean" | "integer" | "duration" | "urls" | "list" | "choice";
+/** The notation of a flag's value. A duration has units ("1h30m"), a size may have one ("8GB"), and "urls" and "list" are comma-separated. */
+export type FlagType = "string" | "boolean" | "integer" | "size" | "duration" | "urls" | "list" | "choice";
 
 /** The heading under which `--help` and the flag reference list a flag. */
 export type FlagGroup = "MEMBER" | "CLUSTER" | "LIMITS" | "SECURITY" | "LOGGING" | "STORAGE";
@@ -122,6 +123,8 @@ export function isDefault(value: RawValue, flag: Pick<FlagSpec, "type" | "defaul
       return parseBoolean(value) === parseBoolean(fallback);
     case "duration":
       return parseSignedDurationMs(value) === parseDurationMs(fallback);
+    case "size":
+      return parseGoInteger(inBytes(value)) === Number(fallback.text);
     case "integer":
       return parseGoInteger(value) === Number(fallback.text);
     case "list":

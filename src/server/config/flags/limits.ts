@@ -3,8 +3,7 @@
 import { DEFAULT_RETENTION, parseRetention } from "../../../history/change-files/index.ts";
 import { UsageError } from "../../../lib/errors.ts";
 import { limits } from "../../../lib/limits.ts";
-import { parseSize } from "../../../lib/settings.ts";
-import { parseBoolean } from "../parse/values.ts";
+import { parseBoolean, parseSize } from "../../../lib/settings.ts";
 import { type GivenValue, ruleInput, setting } from "./flag-spec.ts";
 import {
   asBoolean,
@@ -13,6 +12,7 @@ import {
   asDurationMs,
   asInteger,
   asList,
+  asSize,
   asText,
   converted,
 } from "./parsers.ts";
@@ -59,10 +59,10 @@ export const limitFlags = {
     help: "Defragment at startup if that would free at least this many MiB. 0 disables it.",
   }),
   quotaBackendBytes: ruleInput("quota-backend-bytes", "etcd", "STORAGE", {
-    parser: asClampedInteger({ min: Number.MIN_SAFE_INTEGER, isSigned: true }),
+    parser: asSize(asClampedInteger({ min: Number.MIN_SAFE_INTEGER, isSigned: true })),
     default: "0",
     help:
-      "Storage quota in bytes. Exceeding it raises the NOSPACE alarm, which blocks writes that add data. 0 " +
+      "Storage quota, in bytes or as a size such as 8GiB. Exceeding it raises the NOSPACE alarm, which blocks writes that add data. 0 " +
       `selects ${limits.quotaBytes}, and a negative value disables the quota. With --storage memory, the ` +
       "quota is capped at what fits in memory.",
   }),
@@ -139,9 +139,9 @@ export const limitFlags = {
     help: "Maximum number of comparisons in a transaction, and of operations in each of its two branches.",
   }),
   requestSizeBytesMax: setting("max-request-bytes", "etcd", "LIMITS", {
-    parser: asClampedInteger({ min: limits.requestSizeBytesMin, max: limits.proposalBytesInFlightMax / 2 }),
+    parser: asSize(asClampedInteger({ min: limits.requestSizeBytesMin, max: limits.valueBytesMax })),
     default: String(limits.requestSizeBytesMax),
-    help: "Maximum size of a write request, in bytes. Read requests may be up to 512 KiB larger.",
+    help: "Maximum size of a write request, in bytes or as a size such as 4MiB. Read requests may be up to 512 KiB larger.",
   }),
   concurrentStreamsMax: setting("max-concurrent-streams", "etcd", "LIMITS", {
     parser: converted(asInteger({ min: 0, max: STREAMS_MAX }), (streams) => streams || STREAMS_MAX),
@@ -194,8 +194,9 @@ function parseGates(items: readonly string[], { warnings }: GivenValue) {
 }
 
 function readGate(text: string): [name: string, isOn: boolean] {
-  const [, name = "", value = ""] = /^(\w+)\s*=\s*(true|false|[tf10])$/i.exec(text) ?? [];
-  if (value === "") {
+  const [, name = "", value = ""] = /^(\w+)\s*=\s*(.*)$/.exec(text) ?? [];
+  const isOn = parseBoolean(value);
+  if (isOn === undefined) {
     throw new UsageError(
       `--feature-gates: ${JSON.stringify(text)} is malformed`,
       "Use Name=true or Name=false.",
@@ -207,5 +208,5 @@ function readGate(text: string): [name: string, isOn: boolean] {
       `Known feature gates: ${featureGates.join(", ")}.`,
     );
   }
-  return [name, parseBoolean({ text: value, source: "--feature-gates" })];
+  return [name, isOn];
 }

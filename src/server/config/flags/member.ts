@@ -11,7 +11,7 @@ import {
 } from "../parse/urls.ts";
 import { parseList, type RawValue } from "../parse/values.ts";
 import { ruleInput, setting } from "./flag-spec.ts";
-import { asBoolean, asChoice, asInteger, asOptionalText, asText } from "./parsers.ts";
+import { asBoolean, asChoice, asInteger, asOptionalText, asSize, asText } from "./parsers.ts";
 
 /** Default of --initial-cluster-token, the same as etcd's. */
 export const defaultClusterToken = "etcd-cluster";
@@ -48,7 +48,7 @@ export const memberFlags = {
       "engine is fixed when the data directory is created.",
   }),
   storageCacheBytes: ruleInput("storage-cache-bytes", "metastore", "STORAGE", {
-    parser: asInteger({ min: limits.storageCacheBytesMin, max: Number.MAX_SAFE_INTEGER }),
+    parser: asSize(asInteger({ min: limits.storageCacheBytesMin, max: Number.MAX_SAFE_INTEGER })),
     default: String(limits.storageCacheBytes),
     help: "Memory for the RocksDB engine's caches, in bytes. Half of it caches recently used keys and values, and an eighth caches recent changes for watches. It does not affect RocksDB's own block cache, which is always 32 MiB. The value is lowered if it does not fit in memory.",
   }),

@@ -2,6 +2,7 @@
 
 import { UsageError } from "../../../lib/errors.ts";
 import {
+  inBytes,
   parseBoolean,
   parseGoInteger,
   parseInteger,
@@ -59,6 +60,11 @@ export function asClampedInteger({
     return used;
   };
   return { type: "integer", parse };
+}
+
+/** Returns a parser for a number of bytes that also accepts a size such as 8GB. */
+export function asSize(parser: FlagParser<number>): FlagParser<number> {
+  return { type: "size", parse: (value) => parser.parse(inBytes(value)) };
 }
 
 /**

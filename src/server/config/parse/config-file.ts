@@ -1,6 +1,7 @@
 /** Parses the YAML file given to --config-file, which has the same format as etcd's config file. */
 
-import { type Document, parseAllDocuments, type Tags, visit } from "yaml";
+import { type Document, type Tags, visit } from "yaml";
+import { readYaml, yamlValue } from "../../../lib/documents/yaml-reader.ts";
 import { UsageError } from "../../../lib/errors.ts";
 import { commandText } from "../../../lib/text/command-text.ts";
 import { type FlagSpec, isAllowList } from "../flags/flag-spec.ts";
@@ -111,10 +112,6 @@ const unsupportedKeys = new Set(["client-transport-security.allowed-cn", "client
  *   not have the effect that it has in etcd.
  */
 export function parseConfigFile(path: string, text: string): ConfigFile {
-  const options = { version: "1.1", customTags: withoutTimes, uniqueKeys: false, intAsBigInt: true } as const;
-  const [document] = parseAllDocuments(text, options);
-  const problem = document?.errors[0];
-  if (problem !== undefined) throw invalidYamlError(path, problem);
   const topLevel = new Map<string, RawValue>();
   const nested = new Map<string, RawValue>();
   const warnings: string[] = [];
@@ -146,7 +143,7 @@ export function parseConfigFile(path: string, text: string): ConfigFile {
         (parents.length === 0 ? topLevel : nested).set(flag.name, { text: scalar, source });
     }
   };
-  read(document && plainValue(path, document), sections, []);
+  read(plainValue(path, text), sections, []);
   for (const [name, { source }] of topLevel) {
     const winner = nested.get(name);
     if (winner === undefined) assertSectionUnused(name, source, nested);
@@ -216,14 +213,13 @@ function withoutTimes(tags: Tags): Tags {
   );
 }
 
-/**
- * Converts a parsed YAML document to plain JavaScript values. The expansion of YAML aliases is limited, to
- * prevent a "billion laughs" attack.
- */
-function plainValue(path: string, document: Document.Parsed): unknown {
-  mergeInOrder(document);
+/** Parses the file as etcd does, and converts it to plain JavaScript values. */
+function plainValue(path: string, text: string): unknown {
+  const options = { version: "1.1", customTags: withoutTimes, uniqueKeys: false, intAsBigInt: true } as const;
   try {
-    return document.toJS({ maxAliasCount: 100 });
+    const document = readYaml(text, { ...options, isLenient: true });
+    mergeInOrder(document);
+    return yamlValue(document);
   } catch (error) {
     throw invalidYamlError(path, error);
   }

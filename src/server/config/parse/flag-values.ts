@@ -3,7 +3,7 @@
 import type { Flag, FlagSpec, GivenValue } from "../flags/flag-spec.ts";
 import { flags, type Settings, serveFlags } from "../flags/flags.ts";
 import { type ConfigInput, resolveValues } from "./sources.ts";
-import { parseBoolean, parseGoInteger, parseList, type RawValue } from "./values.ts";
+import { inBytes, parseBoolean, parseGoInteger, parseList, type RawValue } from "./values.ts";
 
 /** The values of the server's flags. A value is parsed when it is read, and a flag that is not set has its default. */
 export class FlagValues {
@@ -57,8 +57,10 @@ export class FlagValues {
   }
 }
 
-function typedValue(value: RawValue, { type, family }: FlagSpec): unknown {
+function typedValue(given: RawValue, { type, family }: FlagSpec): unknown {
+  const value = type === "size" ? inBytes(given) : given;
   if (type === "boolean") return parseBoolean(value);
-  if (type === "integer") return family === "etcd" ? parseGoInteger(value) : Number(value.text);
+  if (type === "integer" || type === "size")
+    return family === "etcd" ? parseGoInteger(value) : Number(value.text);
   return type === "urls" ? parseList(value) : value.text;
 }

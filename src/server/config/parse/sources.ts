@@ -23,7 +23,7 @@ export interface ConfigInput {
   /** Flags that were given on the command line, by name without the leading dashes. */
   readonly flags: Readonly<Record<string, string | number | boolean | undefined>>;
   readonly env: Readonly<Record<string, string | undefined>>;
-  /** Returns the contents of the config file or a password file. Throws if the file cannot be read. */
+  /** Returns the text of the config file or a password file. Throws if it is unreadable, and UsageError if it is not text. */
   readonly readFile: (path: string) => string;
   /** Returns whether a data directory has saved changes. Defaults to false. */
   readonly hasChangeLog?: (dataDir: string) => boolean;
@@ -142,6 +142,7 @@ function withFile(
   try {
     text = input.readFile(path);
   } catch (error) {
+    if (error instanceof UsageError) throw error;
     const reason = error instanceof Error ? error.message : String(error);
     throw new UsageError(
       `${file.source}: cannot read ${path}: ${reason}`,

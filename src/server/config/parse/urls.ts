@@ -3,6 +3,7 @@
  */
 
 import { isIP } from "node:net";
+import { hostAndPortOf } from "../../../lib/addresses.ts";
 import { UsageError } from "../../../lib/errors.ts";
 import { parseList, type RawValue } from "./values.ts";
 
@@ -121,15 +122,13 @@ export function comparableUrl(url: string): string {
  * @param bareHost - The host to use if only a port is given. If undefined, a bare port is an error.
  */
 export function parseHostPort({ text, source }: RawValue, bareHost: string | undefined): ListenAddress {
-  const match = /^(?:(\[[^\]]+\]|[^:]*):)?(\d{1,5})$/.exec(text);
-  const port = Number(match?.[2] ?? Number.NaN);
-  if (match === null || port > 65_535 || (match[1] === undefined && bareHost === undefined)) {
+  const { host: given, port } = hostAndPortOf(text) ?? {};
+  if (port === undefined || port > 65_535 || (given ?? bareHost) === undefined) {
     throw new UsageError(
       `${source}: ${JSON.stringify(text)} is not a valid ${bareHost === undefined ? "HOST:PORT" : "PORT or HOST:PORT"}`,
       `For example, use ${source}=127.0.0.1:2379, or ${source}=:2379 to listen on all interfaces.`,
     );
   }
-  const given = match[1]?.replace(/^\[|\]$/g, "");
   const host = given === undefined ? (bareHost ?? "") : given === "" ? "0.0.0.0" : given;
   if (host !== "localhost" && isIP(host) === 0) {
     throw new UsageError(

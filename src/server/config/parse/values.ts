@@ -1,6 +1,7 @@
-/** Parses flag values into booleans, integers, durations and lists, using the same notation as etcd. */
+/** Parses flag values into booleans, integers, sizes, durations and lists. Each of etcd's notations has the meaning that it has there. */
 
 import { UsageError } from "../../../lib/errors.ts";
+import { parseBoolean as booleanOf, durationMsOf, parseSize } from "../../../lib/settings.ts";
 
 /** An unparsed flag value and where it came from. */
 export interface RawValue {
@@ -9,14 +10,10 @@ export interface RawValue {
   readonly source: string;
 }
 
-const trueWords = new Set(["true", "t", "1"]);
-const falseWords = new Set(["false", "f", "0"]);
-
 /** Parses the values that Go's strconv.ParseBool accepts, ignoring case. Throws UsageError. */
 export function parseBoolean({ text, source }: RawValue): boolean {
-  const word = text.toLowerCase();
-  if (trueWords.has(word)) return true;
-  if (falseWords.has(word)) return false;
+  const isOn = booleanOf(text);
+  if (isOn !== undefined) return isOn;
   throw new UsageError(
     `${source}: ${JSON.stringify(text)} is neither true nor false`,
     `Use ${source}=true or ${source}=false.`,
@@ -50,36 +47,24 @@ export function parseGoInteger({ text, source }: RawValue): number {
   );
 }
 
-const unitMs: Record<string, number> = {
-  ns: 1e-6,
-  us: 1e-3,
-  µs: 1e-3,
-  μs: 1e-3,
-  ms: 1,
-  s: 1e3,
-  m: 60e3,
-  h: 3600e3,
-};
+/** Returns `value` with a size such as "8GB" replaced by its bytes. An integer stays as it is. Throws UsageError. */
+export function inBytes<Value extends RawValue>(value: Value): Value {
+  // A hexadecimal integer can end with a letter too.
+  const hasUnit = /^(?![+-]?0x).*\d ?[a-z]+$/i.test(value.text);
+  return hasUnit ? { ...value, text: String(parseSize(value.text, value.source)) } : value;
+}
 
 /**
- * Parses a non-negative duration in the notation of Go's time.ParseDuration and returns milliseconds. Throws
+ * Parses a non-negative duration and returns milliseconds. As in Go's time.ParseDuration, only 0 needs no unit. Throws
  * UsageError.
  */
 export function parseDurationMs({ text, source }: RawValue): number {
-  if (text === "0") return 0;
-  // The micro signs are escaped because the bundled program is read as Latin-1 (see scripts/program.js).
-  const parts = /^(?:(?:\d+\.?\d*|\.\d+)(?:ns|us|\u00b5s|\u03bcs|ms|s|m|h))+$/.test(text)
-    ? [...text.matchAll(/(\d+\.?\d*|\.\d+)(ns|us|\u00b5s|\u03bcs|ms|s|m|h)/g)]
-    : [];
-  const totalMs = parts.reduce(
-    (sum, [, number, unit]) => sum + Number(number) * (unitMs[unit ?? ""] ?? 0),
-    0,
-  );
+  const totalMs = text === "0" ? 0 : durationMsOf(text);
   // Go's durations are limited to 2^63 nanoseconds.
-  if (parts.length === 0 || totalMs > 2 ** 63 / 1e6) {
+  if (totalMs === undefined || totalMs > 2 ** 63 / 1e6) {
     throw new UsageError(
       `${source}: ${JSON.stringify(text)} is not a valid duration`,
-      "Use a number with a unit, for example 500ms, 5s, 10m or 1h30m.",
+      "Use a number with a unit, for example 500ms, 5s, 1h30m or 7d.",
     );
   }
   return totalMs;

@@ -5,6 +5,7 @@
 
 import { UsageError } from "../../../lib/errors.ts";
 import { commandText } from "../../../lib/text/command-text.ts";
+import { withoutLastLineEnding } from "../../../lib/text/decode-text.ts";
 import type { Settings } from "../flags/flags.ts";
 import { PASSWORD_LENGTH_MAX } from "../flags/security.ts";
 import type { ConfigInput } from "../parse/sources.ts";
@@ -66,8 +67,9 @@ export function rootPasswordOf(input: ConfigInput, settings: Settings): RootPass
 
 function readPassword({ env, readFile }: ConfigInput, source: string): string {
   try {
-    return readFile(env[source]!).replace(/[\r\n]+$/, "");
+    return withoutLastLineEnding(readFile(env[source]!));
   } catch (error) {
+    if (error instanceof UsageError) throw error;
     throw new UsageError(
       `${source}: cannot read the password: ${(error as Error).message}`,
       "Check that the file exists and that this user can read it.",

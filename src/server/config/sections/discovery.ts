@@ -4,6 +4,7 @@
  */
 
 import { UsageError } from "../../../lib/errors.ts";
+import { parseUser } from "../../../lib/settings.ts";
 import type { Flag } from "../flags/flag-spec.ts";
 import { flags } from "../flags/flags.ts";
 import type { FlagValues } from "../parse/flag-values.ts";
@@ -97,8 +98,7 @@ function tlsOf(values: FlagValues, endpoints: readonly string[]): DiscoveryTls |
  * NAME:PASSWORD.
  */
 function userOf(name: string, password: string): { readonly name: string; readonly password: string } {
-  const colon = password === "" ? name.indexOf(":") : -1;
-  return colon === -1 ? { name, password } : { name: name.slice(0, colon), password: name.slice(colon + 1) };
+  return { password, ...parseUser(name, password !== "") };
 }
 
 function assertExclusive(values: FlagValues, flag: Flag, others: readonly Flag[]): void {

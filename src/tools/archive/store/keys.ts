@@ -3,6 +3,7 @@
 import { readFile } from "node:fs/promises";
 import { UsageError } from "../../../lib/errors.ts";
 import { commandText } from "../../../lib/text/command-text.ts";
+import { decodeText } from "../../../lib/text/decode-text.ts";
 
 /** How objects are written. There is no default, so that every writer must choose. */
 export type Encryption =
@@ -80,10 +81,12 @@ export async function identitiesOf(flags: {
   for (const path of flags.identity ?? []) {
     if (SECRET_KEY.test(path))
       throw new UsageError("--identity was given a secret key instead of a file", hint);
-    const text = await readFile(path, "utf8").catch((error: Error) => {
+    const contents = await readFile(path).catch((error: Error) => {
       throw new UsageError(`cannot read the identity file ${path}: ${error.message}`, hint);
     });
-    const lines = text.split("\n").map((line) => line.trim());
+    const lines = decodeText(contents, path)
+      .split("\n")
+      .map((line) => line.trim());
     const keys = lines.filter((line) => line !== "" && !line.startsWith("#"));
     if (keys.length === 0) throw new UsageError(`${path} contains no secret key`, hint);
     const age = await import("./libraries.ts");

@@ -11,6 +11,7 @@ import { UsageError } from "../../../lib/errors.ts";
 import { createDirectoryDurably } from "../../../lib/fs/file-operations.ts";
 import { NodeFs } from "../../../lib/fs/fs.ts";
 import { LaterFormatError } from "../../../lib/later-format.ts";
+import { toUtf8Pem } from "../../../lib/text/decode-text.ts";
 import {
   type CertifiedKey,
   certificatesIn,
@@ -287,9 +288,9 @@ async function findPair(
   keyPath: string,
 ): Promise<{ cert: string | undefined; key: string }> {
   try {
-    const key = await readFile(keyPath, "utf8");
+    const key = toUtf8Pem(await readFile(keyPath), keyPath).toString();
     const own = createPrivateKey(key);
-    const certs = certificatesIn(await readFile(certPath));
+    const certs = certificatesIn(toUtf8Pem(await readFile(certPath), certPath));
     return { key, cert: certs.find((each) => new X509Certificate(each).checkPrivateKey(own)) };
   } catch (error) {
     throw new UsageError(

@@ -4,6 +4,7 @@ import { X509Certificate } from "node:crypto";
 import { readdir, readFile, stat } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { UsageError } from "../../../lib/errors.ts";
+import { toUtf8Pem } from "../../../lib/text/decode-text.ts";
 import { countText } from "../../../lib/text/format.ts";
 import { certificatesIn, incompatibilitiesOf, readRevocationList } from "../../../tls/index.ts";
 import type { JsonRecord } from "../output/json-records.ts";
@@ -51,7 +52,7 @@ export async function revocationListIn(
 ): Promise<{ readonly contents: Buffer; readonly serials: ReadonlySet<string> } | undefined> {
   const path = join(folder, CRL_FILE);
   try {
-    const contents = await readFile(path);
+    const contents = toUtf8Pem(await readFile(path), path);
     return { contents, serials: await readRevocationList(contents) };
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === "ENOENT") return undefined;
@@ -87,7 +88,7 @@ async function readCertificates(path: string, revoked?: ReadonlySet<string>): Pr
       "check that it is a file that this user may read",
     );
   });
-  return certificatesIn(contents).map((pem) => {
+  return certificatesIn(toUtf8Pem(contents, path)).map((pem) => {
     const certificate = parse(pem, path);
     const isRevoked = revoked?.has(certificate.serialNumber) ?? false;
     return { path, certificate, isRevoked, ...summarize(certificate) };

@@ -5,6 +5,7 @@ import { resolve } from "node:path";
 import { Flags } from "@oclif/core";
 import { clientFlagsAmong } from "../../../lib/client-flags.ts";
 import { commandText, type Word } from "../../../lib/text/command-text.ts";
+import { decodeText } from "../../../lib/text/decode-text.ts";
 import { countText, hexId } from "../../../lib/text/format.ts";
 import { formatAge } from "../../monitor/index.ts";
 import type { JsonRecord } from "../output/json-records.ts";
@@ -57,7 +58,7 @@ export function serveInputOf(values: object, definitions: object) {
   return {
     flags: Object.fromEntries(given) as Record<string, string>,
     env: process.env,
-    readFile: (path: string) => readFileSync(path, "utf8"),
+    readFile: (path: string) => decodeText(readFileSync(path), path),
   };
 }
 

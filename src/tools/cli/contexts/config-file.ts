@@ -3,11 +3,14 @@
 import * as fs from "node:fs";
 import { dirname } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
-import { type Document, parseDocument } from "yaml";
+import type { Document } from "yaml";
+import { DocumentError } from "../../../lib/documents/document-error.ts";
+import { readYaml, yamlValue } from "../../../lib/documents/yaml-reader.ts";
 import { UsageError } from "../../../lib/errors.ts";
 import { createDirectoryDurably } from "../../../lib/fs/file-operations.ts";
 import { NodeFs } from "../../../lib/fs/fs.ts";
 import { commandText } from "../../../lib/text/command-text.ts";
+import { decodeText } from "../../../lib/text/decode-text.ts";
 import { CommandError, exitCode } from "../errors/exit-codes.ts";
 import { shellWord } from "../output/escape.ts";
 import { CONFIG_FORMAT, type Contexts, invalidConfig, toContexts } from "./context.ts";
@@ -20,7 +23,7 @@ const LOCK_RETRY_MS = 20;
  * @throws UsageError if the file is unreadable, invalid, accessible to other users or owned by another user.
  */
 export function readContexts(path: string): Contexts {
-  return toContexts(readDocument(path).toJS(), path);
+  return toContexts(yamlValue(readDocument(path)), path);
 }
 
 /**
@@ -71,7 +74,7 @@ function tryUpdate(path: string, change: (document: Document, before: Contexts) 
       const document = readDocument(path);
       // An existing file does not get the field, because the releases that predate it would then reject that file.
       if (document.contents === null) document.set("format", CONFIG_FORMAT);
-      change(document, toContexts(document.toJS(), path));
+      change(document, toContexts(yamlValue(document), path));
       fs.writeFileSync(file, document.toString({ lineWidth: 0 }));
       fs.fsyncSync(file);
     } finally {
@@ -86,11 +89,11 @@ function tryUpdate(path: string, change: (document: Document, before: Contexts) 
 }
 
 function readDocument(path: string): Document {
-  const document = parseDocument(readPrivateFile(path), { stringKeys: true });
-  const [error] = document.errors;
-  // The rest of the parser's message quotes the file, which may contain a secret.
-  if (error !== undefined) throw invalidConfig(path, error.message.replace(/:?\n.*/s, ""));
-  return document;
+  try {
+    return readYaml(readPrivateFile(path), { stringKeys: true });
+  } catch (error) {
+    throw error instanceof DocumentError ? invalidConfig(path, error.message) : error;
+  }
 }
 
 /** Returns the text of a file that only the current user can access, or "" if the file does not exist. */
@@ -98,9 +101,9 @@ function readPrivateFile(path: string): string {
   let file: number | undefined;
   try {
     file = fs.openSync(path, "r");
-    const text = fs.readFileSync(file, "utf8");
+    const contents = fs.readFileSync(file);
     assertPrivate(path, fs.fstatSync(file));
-    return text;
+    return decodeText(contents, path);
   } catch (error) {
     if (error instanceof UsageError) throw error;
     if ((error as NodeJS.ErrnoException).code === "ENOENT") return "";

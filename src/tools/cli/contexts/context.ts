@@ -75,7 +75,7 @@ const contextRules: Record<keyof Context, Rule> = {
     (value) => Array.isArray(value) && value.length > 0 && value.every(isText),
   ],
   tls: mapping,
-  user: ["a user name without a password", (value) => isText(value) && !value.includes(":")],
+  user: text,
   passwordCommand: text,
   archive: mapping,
   changes: text,

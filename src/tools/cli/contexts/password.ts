@@ -2,6 +2,7 @@
 
 import { spawn } from "node:child_process";
 import { commandText } from "../../../lib/text/command-text.ts";
+import { decodeText, withoutLastLineEnding } from "../../../lib/text/decode-text.ts";
 import { CommandError, ExitWith, exitCode } from "../errors/exit-codes.ts";
 import { openedStdin } from "../input/stdin.ts";
 import { withClusterName } from "../terminal/cluster-label.ts";
@@ -37,13 +38,19 @@ export async function promptForPassword(user: string, label = "Password"): Promi
  * @throws CommandError if the command fails or prints no password. The error never includes the output.
  */
 export async function runPasswordCommand(command: string, unattended?: AbortSignal): Promise<string> {
-  const password = passwords.get(command) ?? (await outputOf(command, unattended)).split(/\r?\n/)[0]!;
+  const password = passwords.get(command) ?? firstLineOf(await outputOf(command, unattended));
   if (password === "") throw failure("printed no password");
   passwords.set(command, password);
   return password;
 }
 
-function outputOf(command: string, unattended: AbortSignal | undefined): Promise<string> {
+/** Password managers such as `pass` print their notes after the password. */
+function firstLineOf(output: Buffer): string {
+  const text = decodeText(output, "the output of the context's password command", "make it print UTF-8");
+  return withoutLastLineEnding(text).split("\n")[0]!;
+}
+
+function outputOf(command: string, unattended: AbortSignal | undefined): Promise<Buffer> {
   const { GPG_TTY, DISPLAY, WAYLAND_DISPLAY, ...headless } = process.env;
   const child = spawn(command, {
     shell: true,
@@ -60,7 +67,7 @@ function outputOf(command: string, unattended: AbortSignal | undefined): Promise
   };
   process.once("exit", kill);
   unattended?.addEventListener("abort", kill);
-  return new Promise<string>((resolve, reject) => {
+  return new Promise<Buffer>((resolve, reject) => {
     let output = Buffer.alloc(0);
     child.stdout.on("data", (chunk: Buffer) => {
       output = Buffer.concat([output, chunk]);
@@ -71,7 +78,7 @@ function outputOf(command: string, unattended: AbortSignal | undefined): Promise
     });
     child.once("error", (error) => reject(failure(`could not be started: ${error.message}`)));
     child.once("close", (code, signal) => {
-      if (code === 0) resolve(output.toString("utf8"));
+      if (code === 0) resolve(output);
       else reject(failure(signal === null ? `exited with code ${code}` : `was terminated by ${signal}`));
     });
   }).finally(() => {

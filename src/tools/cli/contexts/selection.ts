@@ -6,9 +6,10 @@
 
 import { existsSync } from "node:fs";
 import { dirname, resolve } from "node:path";
+import { splitAddresses } from "../../../lib/addresses.ts";
 import { variablesFor, withoutClusterVariables } from "../../../lib/cluster-variables.ts";
 import { UsageError } from "../../../lib/errors.ts";
-import { type Environment, environmentSetting, parseBoolean } from "../../../lib/settings.ts";
+import { type Environment, environmentSetting, parseBoolean, parseUser } from "../../../lib/settings.ts";
 import { configPathOf } from "./config-path.ts";
 import { type Context, type Contexts, type ContextTls, contextNamed } from "./context.ts";
 
@@ -24,6 +25,9 @@ export interface ClusterFlags {
   readonly key?: string | undefined;
   readonly "insecure-skip-tls-verify"?: boolean | undefined;
   readonly user?: string | undefined;
+  readonly "password-file"?: string | undefined;
+  /** The user of the running batch, whose password applies if `user` is that name. It is not a flag of any command. */
+  readonly batchUser?: { readonly name: string; readonly password: string } | undefined;
   /** Only the commands that read past changes have this flag. */
   readonly changes?: string | undefined;
 }
@@ -92,17 +96,17 @@ export async function resolveCluster(
   const sources = await selectSources(flags, variables);
   const { environment, context, name } = sources;
   const setting = (variable: string) => environmentSetting(environment, variable);
-  const user = flags.user ?? setting("USER") ?? context.user;
-  const [, userName = "", password = setting("PASSWORD")] = /^([^:]*)(?::(.*))?$/s.exec(user ?? "")!;
+  const user = userOf(flags, sources);
   const url = flags.archive ?? (environment["METASTORE_ARCHIVE"] || context.archive?.url);
   const identity = environment["METASTORE_IDENTITY"] || context.archive?.identity;
-  const endpoints = flags.endpoints?.join(",") ?? setting("ENDPOINTS") ?? context.endpoints?.join(",");
+  const listed = flags.endpoints?.join(",") ?? setting("ENDPOINTS") ?? context.endpoints?.join(",");
+  const endpoints = listed && splitAddresses(listed).join(",");
   return {
     name,
     endpoints,
     tls: tlsOf(flags, sources),
-    user: user === undefined ? undefined : { name: userName, password },
-    passwordCommand: userName === context.user ? context.passwordCommand : undefined,
+    user,
+    passwordCommand: user?.name === context.user ? context.passwordCommand : undefined,
     archive:
       url === undefined ? undefined : { url, identity: flags.identity ?? (identity ? [identity] : []) },
     changes: flags.changes ?? context.changes,
@@ -119,6 +123,17 @@ export async function resolveCluster(
       (each) => /_(USER|PASSWORD|CERT)$/.test(each) && variables[each] && !(each in environment),
     ),
   };
+}
+
+function userOf(flags: ClusterFlags, { environment, context }: Sources): ClusterSettings["user"] {
+  const text = flags.user ?? environmentSetting(environment, "USER") ?? context.user;
+  if (text === undefined) return undefined;
+  if (text === flags.batchUser?.name) return flags.batchUser;
+  const variable = environmentSetting(environment, "PASSWORD");
+  // A context never stores a password.
+  const hasOtherPassword = (flags["password-file"] ?? variable) !== undefined || text === context.user;
+  const { name, password = variable } = parseUser(text, hasOtherPassword);
+  return { name, password };
 }
 
 /** Returns true if a read-only context protects servers that no context has chosen, and otherwise undefined. */
@@ -192,12 +207,14 @@ async function variablesForAddresses(
   const { current, contexts } = await loadContexts(flags.config, variables);
   const context = current === undefined ? undefined : contexts.get(current);
   if (context?.endpoints === undefined) return variablesFor(addresses, variables);
-  const withSchemes = (list: readonly string[], isTls: boolean): string =>
-    list.map((each) => (isTls && !each.includes("://") ? `https://${each.trim()}` : each)).join(",");
+  const withSchemes = (list: string, isTls: boolean): string =>
+    splitAddresses(list)
+      .map((each) => (isTls && !each.includes("://") ? `https://${each}` : each))
+      .join(",");
   const hasTlsFlag = flags.cacert !== undefined || flags.cert !== undefined;
-  const { METASTORE_ENDPOINTS: _, ...kept } = variablesFor(withSchemes(addresses.split(","), hasTlsFlag), {
+  const { METASTORE_ENDPOINTS: _, ...kept } = variablesFor(withSchemes(addresses, hasTlsFlag), {
     ...variables,
-    METASTORE_ENDPOINTS: withSchemes(context.endpoints, context.tls !== undefined),
+    METASTORE_ENDPOINTS: withSchemes(context.endpoints.join(","), context.tls !== undefined),
   });
   // The context cannot use a password without a user, so that password is meant for --user.
   const isPasswordAlone = context.user === undefined && !variables["METASTORE_USER"];
@@ -207,6 +224,11 @@ async function variablesForAddresses(
 /** Returns whether a variable supplies the user of a command that has these `--endpoints`. */
 export function hasUserVariableFor(endpoints: readonly string[], variables: Environment): boolean {
   return environmentSetting(variablesFor(endpoints.join(","), variables), "USER") !== undefined;
+}
+
+/** Returns whether a variable supplies a password, for whichever cluster. */
+export function hasPasswordVariable(variables: Environment): boolean {
+  return environmentSetting(variables, "PASSWORD") !== undefined;
 }
 
 function tlsOf(flags: ClusterFlags, { environment, context }: Sources): ClusterSettings["tls"] {

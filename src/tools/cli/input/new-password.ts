@@ -16,25 +16,18 @@ export const newPasswordFlags = {
 };
 
 /**
- * Splits a NAME[:PASSWORD] argument into a user name and a new password. The password can come from `file`
- * instead, and is otherwise asked for on a terminal. With `hasNone`, the user gets no password.
- * @throws UsageError if the password is missing, given twice, mistyped or empty. An empty password would let
- *   anyone authenticate as the user.
+ * Returns the new password of the user `name`: `inline`, or else that in `file`, or else one that is typed on a terminal.
+ * @throws UsageError if the password is missing, mistyped or empty. An empty password would let anyone authenticate as
+ *   the user.
  */
 export async function newPasswordOf(
-  text: string,
+  name: string,
   file: string | undefined,
-  hasNone = false,
-): Promise<{ readonly name: string; readonly password: string | undefined }> {
-  const colon = text.indexOf(":");
-  const name = colon < 0 ? text : text.slice(0, colon);
-  if ([hasNone, file !== undefined, colon >= 0].filter(Boolean).length > 1)
-    throw new UsageError(`more than one password for ${JSON.stringify(name)}`, FILE_HINT);
-  if (hasNone) return { name, password: undefined };
-  let password: string;
-  if (file !== undefined) password = passwordIn(await readInput(file));
-  else password = colon >= 0 ? text.slice(colon + 1) : await askTwice(name);
-  if (password !== "") return { name, password };
+  inline?: string,
+): Promise<string> {
+  const password =
+    inline ?? (file === undefined ? await askTwice(name) : passwordIn(await readInput(file), file));
+  if (password !== "") return password;
   throw new UsageError(
     `the new password for ${JSON.stringify(name)} is empty`,
     `check the source of the password; to create a user without a password, run "${commandText("user add", "NAME", ["--no-password"])}"`,

@@ -3,6 +3,7 @@
 import { createPrivateKey, type KeyObject, X509Certificate } from "node:crypto";
 import { readFile } from "node:fs/promises";
 import { UsageError } from "../../../lib/errors.ts";
+import { toUtf8Pem } from "../../../lib/text/decode-text.ts";
 
 /**
  * How error messages refer to the CA, certificate and key files, for example by their flags `--cacert`,
@@ -56,7 +57,7 @@ async function readPem(path: string, flag: string): Promise<Buffer> {
     );
   }
   try {
-    return await readFile(path);
+    return toUtf8Pem(await readFile(path), path);
   } catch (error) {
     throw new UsageError(
       `cannot read ${path}: ${(error as Error).message}`,

@@ -27,7 +27,7 @@ export const untilFlag = Flags.custom<Date>({
 
 /** The sentences that end the description of every {@link timeFlag}. */
 export const timeHelp =
-  "A time is 20m, 14:00, yesterday, a date, or as a command prints it. With etcd, only commands with --changes support times.";
+  "A time is 20m, '2 hours ago', 14:00, yesterday, a date, or as a command prints it. With etcd, only commands with --changes support times.";
 
 /**
  * Defines `--rev` and `--at`, which select a past state. {@link resolveRevision} reads them.

@@ -1,10 +1,10 @@
 /** Reads command input from stdin or a file, and rejects a second attempt to read such input from stdin. */
 
 import { createReadStream } from "node:fs";
-import { readFile } from "node:fs/promises";
 import { Readable } from "node:stream";
 import { UsageError } from "../../../lib/errors.ts";
-import { assertNotUtf16 } from "../../../lib/text/assert-not-utf16.ts";
+import { limits } from "../../../lib/limits.ts";
+import { decodeText, decodeTextStream, withoutLastLineEnding } from "../../../lib/text/decode-text.ts";
 import { batchFlags } from "../running-batch.ts";
 
 /**
@@ -19,7 +19,7 @@ let use: "commands" | "file" | undefined;
  * @throws UsageError if stdin is already in use.
  */
 export function linesOfStdin(): AsyncIterable<string> {
-  return linesOf(reserveStdin("commands"));
+  return linesOf(reserveStdin("commands"), "stdin");
 }
 
 /**
@@ -34,26 +34,38 @@ export function openedStdin(): Readable | undefined {
  * Splits a stream into lines at \n or \r\n. Node's readline also splits at other characters, which would turn
  * a value that contains one into two commands.
  */
-export async function* linesOf(stream: AsyncIterable<Uint8Array>): AsyncGenerator<string> {
-  const decoder = new TextDecoder();
-  const withoutEnd = (line: string): string => (line.endsWith("\r") ? line.slice(0, -1) : line);
+export async function* linesOf(stream: AsyncIterable<Uint8Array>, name: string): AsyncGenerator<string> {
   let rest = "";
-  for await (const chunk of stream) {
-    assertNotUtf16(chunk, "the input");
-    const lines = decoder.decode(chunk, { stream: true }).split("\n");
+  for await (const piece of decodeTextStream(stream, name)) {
+    const lines = piece.split("\n");
+    if (rest.length + lines[0]!.length > limits.valueBytesMax) throw tooLarge(`a line of ${name}`);
     lines[0] = rest + lines[0];
     rest = lines.pop()!;
-    for (const line of lines) yield withoutEnd(line);
+    yield* lines;
   }
-  rest += decoder.decode();
-  if (rest !== "") yield withoutEnd(rest);
+  if (rest !== "") yield rest;
 }
 
-/** Reads a stream to its end. */
-export async function readAll(stream: AsyncIterable<Uint8Array>): Promise<Buffer> {
+/**
+ * Reads a stream to its end.
+ * @throws UsageError as soon as the stream is larger than any value.
+ */
+export async function readAll(stream: AsyncIterable<Uint8Array>, name: string): Promise<Buffer> {
   const chunks: Uint8Array[] = [];
-  for await (const chunk of stream) chunks.push(chunk);
+  let sizeBytes = 0;
+  for await (const chunk of stream) {
+    sizeBytes += chunk.length;
+    if (sizeBytes > limits.valueBytesMax) throw tooLarge(name);
+    chunks.push(chunk);
+  }
   return Buffer.concat(chunks);
+}
+
+function tooLarge(name: string): UsageError {
+  return new UsageError(
+    `${name} is larger than ${limits.valueBytesMax / 2 ** 20} MiB, the most that a server can accept`,
+    "store large data elsewhere, and keep its address in the key",
+  );
 }
 
 /**
@@ -85,26 +97,37 @@ function reserveStdin(next: NonNullable<typeof use>): Readable {
 }
 
 /**
- * Reads a file, or stdin if `path` is "-".
- * @throws UsageError if the file cannot be read or stdin is already in use.
+ * Reads a file, or stdin if `path` is "-", byte for byte.
+ * @throws UsageError if the file cannot be read, is larger than any value, or stdin is already in use.
  */
 export async function readInput(path: string): Promise<Buffer> {
-  const stdin = path === "-" ? takeStdin() : undefined;
   try {
-    return await (stdin === undefined ? readFile(path) : readAll(stdin));
+    return await readAll(path === "-" ? takeStdin() : createReadStream(path), nameOf(path));
   } catch (error) {
+    if (error instanceof UsageError) throw error;
     throw new UsageError(
-      `cannot read ${stdin === undefined ? path : "stdin"}: ${(error as Error).message}`,
+      `cannot read ${nameOf(path)}: ${(error as Error).message}`,
       "check the path and its permissions",
     );
   }
 }
 
 /**
- * Returns the password that a file contains, without its line ending.
- * @throws UsageError if the file is UTF-16 text.
+ * Reads a file or stdin like {@link readInput}, and decodes it.
+ * @throws UsageError with `hint` if it is not text.
  */
-export function passwordIn(contents: Buffer): string {
-  assertNotUtf16(contents, "the password file");
-  return contents.toString("utf8").replace(/\r?\n$/, "");
+export async function readInputText(path: string, hint?: string): Promise<string> {
+  return decodeText(await readInput(path), nameOf(path), hint);
+}
+
+/**
+ * Returns the password in the contents of the file `path`.
+ * @throws UsageError if the file is not text.
+ */
+export function passwordIn(contents: Buffer, path: string): string {
+  return withoutLastLineEnding(decodeText(contents, nameOf(path)));
+}
+
+function nameOf(path: string): string {
+  return path === "-" ? "stdin" : path;
 }

@@ -19,8 +19,39 @@ describe("parseEndpoint", () => {
     );
   });
 
+  it("accepts a port alone, and the brackets that etcdctl's help prints", () => {
+    for (const [text, names] of [
+      ["22500,:22510", "127.0.0.1:22500 127.0.0.1:22510"],
+      ["[127.0.0.1:22500]", "127.0.0.1:22500"],
+      ["[127.0.0.1]:22500", "127.0.0.1:22500"],
+      ["[https://a:1, b:2]", "a:1 b:2"],
+      ["[a:1],[::1],[[::2]:3]", "a:1 [::1]:2379 [::2]:3"],
+      ["[::1]:1,[fe80::1%eth0]", "[::1]:1 [fe80::1%eth0]:2379"],
+    ] as const)
+      assert.equal(
+        parseEndpoints(text)
+          .map(({ name }) => name)
+          .join(" "),
+        names,
+        text,
+      );
+    assert.equal(parseEndpoints(["[a:1]"])[0]?.name, "a:1");
+  });
+
   it("throws a UsageError for a malformed address or an empty list", () => {
-    for (const text of ["ftp://a:1", "a:0", "a:99999", "a:b", "http://", "a b"]) {
+    for (const text of [
+      "ftp://a:1",
+      "a:0",
+      "a:99999",
+      "a:b",
+      "http://",
+      "a b",
+      "0",
+      "[a:1]:2",
+      "[]",
+      "[a:1",
+      "a:1/b",
+    ]) {
       assert.throws(() => parseEndpoint(text), UsageError, text);
     }
     assert.throws(() => parseEndpoints(" , "), UsageError);

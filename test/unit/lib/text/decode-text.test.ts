@@ -1,5 +1,10 @@
 import assert from "node:assert/strict";
-import { decodeText, decodeTextStream } from "../../../../src/lib/text/decode-text.ts";
+import {
+  decodeText,
+  decodeTextStream,
+  toUtf8Pem,
+  withoutLastLineEnding,
+} from "../../../../src/lib/text/decode-text.ts";
 
 const text = "grün 😀\n\n日本\ufeff\r語\n";
 const windows = text.replaceAll("\n", "\r\n");
@@ -51,5 +56,20 @@ describe("decodeText and decodeTextStream", () => {
       assert.fail("the next chunk was requested");
     }
     assert.equal((await decodeTextStream(chunks(), "stdin").next()).value, "\n");
+  });
+});
+
+describe("withoutLastLineEnding", () => {
+  it("removes the line ending and blank lines after a value, but none of its spaces", () => {
+    for (const ending of ["", "\n", "\r\n", "\r", "\n\n", "\r\n \t\r\n"])
+      assert.equal(withoutLastLineEnding(` a\nb ${ending}`), " a\nb ");
+  });
+});
+
+describe("toUtf8Pem", () => {
+  it("converts UTF-16, and keeps a file whose comments have another encoding", () => {
+    assert.equal(toUtf8Pem(utf16("\ufeff-----BEGIN\r\n"), "ca.pem").toString(), "-----BEGIN\n");
+    const bundle = Buffer.from("# Autorité\n-----BEGIN\n", "latin1");
+    assert.deepEqual(toUtf8Pem(bundle, "ca.pem"), bundle);
   });
 });

@@ -127,7 +127,7 @@ describe("loadConfig", () => {
       () => load({ flags: { "storage-cache-bytes": limits.storageCacheBytesMin - 1 } }),
       /storage-cache-bytes/,
     );
-    assert.throws(() => load({ flags: { "quota-backend-bytes": "8GB" } }), usageError(/not an integer/));
+    assert.throws(() => load({ flags: { "quota-backend-bytes": "lots" } }), usageError(/not an integer/));
   });
 
   it("requires an election timeout of at least five heartbeat intervals", () => {

@@ -86,9 +86,15 @@ describe("The CLI's handling of its command line and environment", () => {
     assert.deepEqual(await user({ user: "a", "password-file": "-" }), { name: "a", password: "secret" });
     assert.deepEqual(await user({ user: "a" }, { METASTORE_PASSWORD: "x" }), { name: "a", password: "x" });
     await assert.rejects(user({ user: "a" }), UsageError);
-    const withOld = { METASTORE_USER: "a:old", METASTORE_PASSWORD: "older" };
+    const withOld = { METASTORE_USER: "a", METASTORE_PASSWORD: "old" };
     assert.deepEqual(await user({ "password-file": "f" }, withOld), { name: "a", password: "secret" });
-    await assert.rejects(user({ user: "a:b", "password-file": "f" }), /more than one password/);
+    for (const [flags, environment] of [
+      [{ user: "system:api", "password-file": "f" }, {}],
+      [{ user: "system:api" }, { METASTORE_PASSWORD: "secret" }],
+      [{ "password-file": "f" }, { METASTORE_USER: "system:api" }],
+      [{}, { ETCDCTL_USER: "system:api", ETCDCTL_PASSWORD: "secret" }],
+    ] as const)
+      assert.deepEqual(await user(flags, environment), { name: "system:api", password: "secret" });
     await assert.rejects(user({ "password-file": "f" }), /requires --user/);
     await assert.rejects(toConnectOptions({ ...noFlags, cert: "x" }, {}, noInput), /must be used together/);
   });
@@ -184,10 +190,21 @@ describe("The CLI's handling of its command line and environment", () => {
 describe("stdin input", () => {
   it("reads to the end as bytes, even if the data arrives late and in pieces", async () => {
     const stream = new PassThrough();
-    const read = readAll(stream);
+    const read = readAll(stream, "stdin");
     stream.write(Buffer.from([0xff]));
     void settleIo().then(() => stream.end(Buffer.from([0x00, 0x0a])));
     assert.deepEqual(await read, Buffer.from([0xff, 0x00, 0x0a]));
+  });
+
+  it("stops reading an endless input after 128 MiB", async () => {
+    const chunk = Buffer.alloc(2 ** 20, "a");
+    let count = 0;
+    async function* endless(): AsyncGenerator<Buffer> {
+      for (count = 1; ; count++) yield chunk;
+    }
+    await assert.rejects(readAll(endless(), "big.iso"), /big\.iso is larger than 128 MiB/);
+    assert.equal(count, 129);
+    await assert.rejects(Array.fromAsync(linesOf(endless(), "stdin")), /a line of stdin is larger/);
   });
 
   it("splits lines at line feeds only", async () => {
@@ -195,7 +212,7 @@ describe("stdin input", () => {
       Buffer.from(piece),
     );
     const lines: string[] = [];
-    for await (const line of linesOf(PassThrough.from(pieces))) lines.push(line);
+    for await (const line of linesOf(PassThrough.from(pieces), "stdin")) lines.push(line);
     assert.deepEqual(lines, ["put a one\rdel b", "put c \u2028\u0085d", "", "last"]);
   });
 

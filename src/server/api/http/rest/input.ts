@@ -4,6 +4,7 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import { z } from "zod";
 import { type ByteString, EMPTY } from "../../../../lib/bytes.ts";
 import { DecodeError } from "../../../../lib/errors.ts";
+import { parseBoolean } from "../../../../lib/settings.ts";
 import type { ClientMemory } from "../../memory/client-memory.ts";
 import { parseBody } from "../gateway/json-splitter.ts";
 import { readBodyForParsing } from "../io/body.ts";
@@ -87,12 +88,12 @@ export function validate<T>(schema: z.ZodType<T>, input: unknown, subject: strin
  * validation rejects it.
  */
 function typed(encoded: string, { type, format }: z.core.JSONSchema.JSONSchema): unknown {
-  // URLSearchParams and curl encode a space as "+". In a time, it can only be the sign of the offset.
-  const text = decode(format === "date-time" ? encoded : encoded.replaceAll("+", " "));
+  // URLSearchParams and curl encode a space as "+". After the seconds of an RFC 3339 time, it is the sign of the offset.
+  const hasSign = format === "date-time" && /^[^+]+T[^+]+\+\d[^+]*$/i.test(encoded);
+  const text = decode(hasSign ? encoded : encoded.replaceAll("+", " "));
   if (type === "integer") return /^-?\d+$/.test(text) ? Number(text) : text;
   if (type !== "boolean") return text;
-  if (text === "" || text === "true" || text === "1") return true;
-  return text === "false" || text === "0" ? false : text;
+  return text === "" || (parseBoolean(text) ?? text);
 }
 
 function decode(text: string): ByteString {

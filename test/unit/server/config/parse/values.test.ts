@@ -7,7 +7,7 @@ import {
   parseInteger,
   parseList,
 } from "../../../../../src/server/config/parse/values.ts";
-import { usageError } from "../config-fixture.ts";
+import { load, usageError } from "../config-fixture.ts";
 
 const raw = (text: string) => ({ text, source: "--x" });
 
@@ -31,10 +31,13 @@ describe("Parsing of flag values", () => {
       ["100µs", 0.1],
       ["1000000ns", 1],
       ["2h0m0s", 7_200_000],
+      ["1.s", 1_000],
+      ["100μs", 0.1],
+      ["7d", 604_800_000],
     ] as const) {
       assert.equal(parseDurationMs(raw(text)), milliseconds, text);
     }
-    for (const text of ["", "5", "s", "-5s", "5 s", "1d", "1h-5m", "1e3s", "9999999999999h", "."]) {
+    for (const text of ["", "5", "s", "-5s", "1mo", "1h-5m", "1e3s", "9999999999999h", "."]) {
       assert.throws(() => parseDurationMs(raw(text)), usageError(/not a valid duration/), text);
     }
   });
@@ -60,6 +63,19 @@ describe("Parsing of flag values", () => {
         }
       }),
     );
+  });
+
+  it("accepts a size with a unit wherever it accepts bytes, and still reads Go's integers", () => {
+    const bytesOf = (text: string) => load({ flags: { "max-request-bytes": text } }).requestSizeBytesMax;
+    assert.deepEqual(
+      ["2MB", "1.5 MiB", "0x100b", "0b100000000000"].map(bytesOf),
+      [2e6, 1_572_864, 4_107, 2_048],
+    );
+    const config = load({
+      flags: { storage: "rocksdb", "quota-backend-bytes": "8GB", "storage-cache-bytes": "1GiB" },
+    });
+    assert.deepEqual([config.quotaBytes, config.cacheSizeBytes], [8e9, 2 ** 30]);
+    assert.throws(() => bytesOf("2XB"), usageError(/not a size/));
   });
 
   it("drops empty items from lists", () => {

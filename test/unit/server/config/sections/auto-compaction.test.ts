@@ -15,6 +15,7 @@ describe("--auto-compaction-retention", () => {
   it("is hours or a duration in periodic mode", () => {
     assert.deepEqual(parse("periodic", "1"), { kind: "periodic", retentionMs: 3_600_000 });
     assert.deepEqual(parse("periodic", "5m30s"), { kind: "periodic", retentionMs: 330_000 });
+    assert.deepEqual(parse("periodic", "7d"), { kind: "periodic", retentionMs: 604_800_000 });
   });
 
   it("is a number of revisions in revision mode", () => {

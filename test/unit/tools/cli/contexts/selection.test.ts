@@ -132,11 +132,20 @@ describe("CLI contexts (named connection settings)", () => {
     await assert.rejects(resolve({ config: join(folder, "none") }), /does not exist/);
   });
 
+  it("are the same however the file was saved, and may have a user with a colon", async () => {
+    const text = contexts.replace("user: ops", "user: system:ops");
+    const windows = `\ufeff${text}\n\n`.replaceAll("\n", "\r\n");
+    for (const content of [text, windows, Buffer.from(windows, "utf16le")]) {
+      fs.writeFileSync(path, content);
+      assert.equal((await resolve({ context: "prod" })).user?.name, "system:ops");
+    }
+  });
+
   it("are rejected if their config file is invalid", async () => {
     for (const [content, problem] of [
       [contexts.replace("readOnly", "readonly"), /prod\.readonly is unknown/],
       [contexts.replace("readOnly: true", "readOnly: yes"), /prod\.readOnly must be true or false/],
-      [contexts.replace("user: ops", "user: ops:pw"), /user name without a password/],
+      [Buffer.from(`${contexts}# café`, "latin1"), /config\.yaml is not UTF-8 text/],
       ["contexts: { a: {} }", /a has no endpoints/],
       ["contexts: [secret", /invalid config file (?!.*secret)/s],
     ] as const) {

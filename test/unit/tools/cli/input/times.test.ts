@@ -21,16 +21,40 @@ describe("Times as arguments", () => {
   const end = (text: string) => parseEndTime(text, "--until", nowMs).toISOString();
 
   it("counts a duration back from now, at either end of a period", () => {
-    for (const text of ["90m", "1h30m ago", "1.5h", `${formatAge(5_400_000)} ago`])
+    for (const text of [
+      "90m",
+      "1h 30m",
+      "90 minutes ago",
+      "1 Hour 30 min ago",
+      "1h30m ago",
+      "1.5h",
+      `${formatAge(5_400_000)} ago`,
+    ])
       assert.deepEqual([start(text), end(text)], Array(2).fill("2026-01-31T22:00:00.000Z"), text);
+    assert.equal(start("now"), "2026-01-31T23:30:00.000Z");
+    assert.equal(start("an hour ago"), "2026-01-31T22:30:00.000Z");
+    assert.equal(start("1 day ago"), "2026-01-30T23:30:00.000Z");
     assert.equal(start("1w"), "2026-01-24T23:30:00.000Z");
   });
 
   it("treats a time as relative unless it has a date", () => {
-    const relative = ["10m", "1h 5m ago", "14:00", "14:00:05Z", "Today", "yesterday 16:32"];
+    const relative = [
+      "10m",
+      "now",
+      "2 hours ago",
+      "2pm",
+      "2pm UTC",
+      "1h 5m ago",
+      "14:00",
+      "14:00:05Z",
+      "Today",
+      "yesterday 16:32",
+    ];
     const dated = [
       "2026-01-31",
       "2026-01-31 09:00",
+      "@1769850000",
+      "Sat Jan 31 09:00:00 UTC 2026",
       "20260131T090000Z",
       "no later than 2026-01-31T09:00:00Z",
     ];
@@ -48,6 +72,10 @@ describe("Times as arguments", () => {
       ["yesterday", "01-30T23:00:00.000", "01-31T22:59:59.999"],
       ["2026-03-29", "03-28T23:00:00.000", "03-29T21:59:59.999"],
       ["0:10", "01-31T23:10:00.000", "01-31T23:10:59.999"],
+      ["12am", "01-31T23:00:00.000", "01-31T23:00:59.999"],
+      ["yesterday at 2pm", "01-31T13:00:00.000", "01-31T13:00:59.999"],
+      ["yesterday 12:05 PM", "01-31T11:05:00.000", "01-31T11:05:59.999"],
+      ["31 January 2026", "01-30T23:00:00.000", "01-31T22:59:59.999"],
       ["today 00:00:00", "01-31T23:00:00.000", "01-31T23:00:00.999"],
       ["Yesterday 16:32:20", "01-31T15:32:20.000", "01-31T15:32:20.999"],
       ["2026-03-29T03:00:01.5", "03-29T01:00:01.500", "03-29T01:00:01.599"],
@@ -57,6 +85,44 @@ describe("Times as arguments", () => {
       ["20260131T120000Z", "01-31T12:00:00.000", "01-31T12:00:00.999"],
     ] as const)
       assert.deepEqual([start(text), end(text)], [`2026-${first}Z`, `2026-${last}Z`], text);
+  });
+
+  it("reads the times that other programs print", () => {
+    for (const text of [
+      "2026-01-05 14:00:07 +0000 UTC",
+      "2026-01-05 15:00:07.000000001 +0100 CET m=+0.000012",
+      "2026-01-05 17:00:07 +0300 +03",
+      "2026-01-05 15:00:07+01",
+      "2026-01-05T15:00:07,000000000+01:00",
+      "Mon Jan  5 14:00:07 UTC 2026",
+      "Mon Jan  5 11:00:07 PM JST 2026",
+      "Mon  5 Jan 15:00:07 CET 2026",
+      "Mon 05 Jan 2026 09:00:07 AM EST",
+      "Mon Jan  5 11:00:07 -03 2026",
+      "Mon Jan 5 19:30:07 2026 +0530",
+      "Mon, 05 Jan 2026 14:00:07 GMT",
+      "Mon Jan 05 2026 06:00:07 GMT-0800 (Pacific Standard Time)",
+      "January 5, 2026 at 3:00:07\u202fPM",
+      "@1767621607",
+    ])
+      assert.equal(start(text), "2026-01-05T14:00:07.000Z", text);
+  });
+
+  it("follows any TZ that Node follows, and reads an ambiguous abbreviation only as the host's zone", () => {
+    try {
+      for (const [name, text, expected] of [
+        ["JST-9", "2026-01-05 09:00", "00:00"],
+        ["", "2026-01-05 09:00", "09:00"],
+        ["Asia/Shanghai", "Mon Jan  5 09:00:00 CST 2026", "01:00"],
+        ["America/Chicago", "Mon Jan  5 09:00:00 CST 2026", "15:00"],
+      ] as const) {
+        process.env["TZ"] = name;
+        assert.equal(start(text), `2026-01-05T${expected}:00.000Z`, name);
+      }
+    } finally {
+      process.env["TZ"] = "Europe/Berlin";
+    }
+    assert.throws(() => start("Mon Jan  5 09:00:00 CST 2026"), /several time zones/);
   });
 
   it("selects a change if its printed time is both ends of the period", () => {
@@ -80,6 +146,13 @@ describe("Times as arguments", () => {
       "soon ago",
       "1M",
       "25:00",
+      "0",
+      "13pm",
+      "1 month ago",
+      "@1769850000000",
+      "Feb 30 2026",
+      "Foo 3 2026",
+      "2026-01-31 09:00 XYZ",
       "today x",
       "2026-13-01",
       "2026-02-30T12:00:00Z",

@@ -24,6 +24,7 @@ import {
   revisionSchema,
   stampFields,
 } from "../schemas.ts";
+import { timeMsOf, timeOption } from "../time-option.ts";
 import { ChangePages, isThinnedField, omissionFields, pastValue } from "./change-pages.ts";
 import { searchChangeSets } from "./change-set-search.ts";
 import { knownRevisionAt } from "./member-store.ts";
@@ -217,8 +218,8 @@ const listChanges = defineRoute({
   description:
     "Returns the change sets among the keys that the user may read, newest first. One request searches for about a second, so a page can be short or empty. Use `next` to detect the last page. A set can be divided between pages. Its newer part then has `isPartial`, and an ID that selects the whole set. The options narrow the changes, so a set and its ID cover only the changes that pass them.",
   query: selectionSchema.extend({
-    since: optionalTime("Leave out the changes before this time."),
-    until: optionalTime("Leave out the changes after this time."),
+    since: timeOption("Leave out the changes before this time."),
+    until: timeOption("Leave out the changes after this time."),
     filter: filterOption.describe("`deletions` leaves out the puts."),
     limit: z
       .int()
@@ -238,8 +239,8 @@ const listChanges = defineRoute({
         prefixes: [prefix],
         authors: authors.length > 0 ? authors : undefined,
         note: note || undefined,
-        since: since === undefined ? undefined : new Date(since),
-        until: until === undefined ? undefined : new Date(until),
+        since: since === undefined ? undefined : new Date(timeMsOf(since, "since", request.clock)),
+        until: until === undefined ? undefined : new Date(timeMsOf(until, "until", request.clock)),
         revisions: before === undefined ? undefined : { from: 1, to: before - 1 },
         isDeletionsOnly: filter === "deletions",
       }),
@@ -268,7 +269,7 @@ const findRevision = defineRoute({
   id: "findRevision",
   summary: "Find the revision of a time",
   description: "Returns the last revision up to a time. The user needs no permission for any key.",
-  query: z.object({ at: optionalTime("The time. The default is the present.") }),
+  query: z.object({ at: timeOption("The time. The default is the present.") }),
   responses: { 200: { description: "The revision.", schema: foundRevisionSchema } },
   async handle(request) {
     const { at } = request.query;
@@ -278,7 +279,7 @@ const findRevision = defineRoute({
     const revision =
       at === undefined
         ? kv.currentRevision
-        : await withHistoryBudget(request, () => knownRevisionAt(request, Date.parse(at)));
+        : await withHistoryBudget(request, () => knownRevisionAt(request, timeMsOf(at, "at", request.clock)));
     return { status: 200, json: { revision } };
   },
 });
@@ -298,8 +299,8 @@ const listKeyChanges = defineRoute({
       .describe(
         `Up to ${RANGES_MAX} keys or ranges instead of \`prefix\`, separated by commas. Each is \`KEY\` or \`KEY.END\` in base64url without padding. The end is exclusive, and a zero byte means no end.`,
       ),
-    since: optionalTime("Leave out the changes before this time."),
-    until: optionalTime("Leave out the changes after this time."),
+    since: timeOption("Leave out the changes before this time."),
+    until: timeOption("Leave out the changes after this time."),
     operation: z
       .string()
       .refine(isOperationFilter, 'expected the ID of an operation, "none" or "undo"')
@@ -338,8 +339,8 @@ const listKeyChanges = defineRoute({
         ...selection,
         from,
         to: to ?? revision,
-        sinceMs: since === undefined ? 0 : Date.parse(since),
-        untilMs: until === undefined ? 0 : Date.parse(until),
+        sinceMs: since === undefined ? 0 : timeMsOf(since, "since", request.clock),
+        untilMs: until === undefined ? 0 : timeMsOf(until, "until", request.clock),
         operation,
         only: filteredTypes[filter],
         skipsRoutine,

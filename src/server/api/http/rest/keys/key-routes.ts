@@ -3,6 +3,7 @@
 import { z } from "zod";
 import { toBytes } from "../../../../../lib/bytes.ts";
 import { limits } from "../../../../../lib/limits.ts";
+import { durationMsOf } from "../../../../../lib/settings.ts";
 import { hexId } from "../../../../../lib/text/format.ts";
 import { invalidRequest } from "../problem.ts";
 import { defineRoute, type Reply, type RestRequest, type Route } from "../route.ts";
@@ -15,6 +16,7 @@ import {
   revisionSchema,
   stampHeaders,
 } from "../schemas.ts";
+import { timeOption } from "../time-option.ts";
 import { entityTag, isMatched, isUnchanged, preconditionFailed } from "./preconditions.ts";
 import { cursorPattern, type ListOptions, listKeys, readKey } from "./read.ts";
 import { deleteKeys, keyNotFound, putKey, requireKey } from "./write.ts";
@@ -74,10 +76,7 @@ export const getKeyRoute = defineRoute({
     "Returns the value of a key as raw bytes. With `prefix`, returns one page of the keys that start with the given key.",
   query: z.object({
     revision: revisionSchema.optional().describe("Read the store as it was at this revision."),
-    at: z.iso
-      .datetime({ offset: true })
-      .optional()
-      .describe("Read the store as it was at this RFC 3339 time."),
+    at: timeOption("Read the store as it was at this time."),
     serializable: flagOption("Read this member's state without contacting the leader. It may be stale."),
     prefix: flagOption("List the keys that start with the given key. The following options need this one."),
     delimiter: bytesOption.optional().describe("Group the keys that contain this text after the prefix."),
@@ -158,7 +157,10 @@ export const putKeyRoute = defineRoute({
   query: z.object({
     ttl: z
       .string()
-      .regex(/^(?:\d{1,10}|(?:\d{1,10}(?:ms|s|m|h|d)){1,5})$/, "expected a duration such as 30s or 1h30m")
+      .refine(
+        (text) => /^\d{1,10}$/.test(text) || durationMsOf(text) !== undefined,
+        "expected a duration such as 30s or 1h30m",
+      )
       .optional()
       .describe("Attach the key to a new lease with this time to live, such as `30s` or `1h30m`."),
     lease: leaseIdSchema.optional().describe("Attach the key to this existing lease."),

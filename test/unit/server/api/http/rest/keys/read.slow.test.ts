@@ -179,6 +179,9 @@ describe("Reading keys over REST", () => {
     }
     assert.equal((await get("k?at=2030-01-01T00:30:00Z")).text, "00");
     assert.equal((await get("k?at=2030-01-01T02:30:00+01:00")).text, "01");
+    for (const at of ["2030-01-01 02:30:00+01", "2030-01-01 01:30:00 +0000 UTC", "@1893461400"])
+      assert.equal((await get(`k?${new URLSearchParams({ at })}`)).text, "01", at);
+    assert.equal(await codeAt("2030-01-01T01:30:00"), "invalid-request");
     assert.equal((await list("?prefix&at=2030-01-01T00:30:00Z")).revision, 2);
     assert.equal(await codeAt("2020-01-01T00:00:00Z"), "revision-compacted");
     assert.equal(await codeAt("2030-02-30T00:00:00Z"), "invalid-request");

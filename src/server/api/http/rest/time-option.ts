@@ -1,0 +1,29 @@
+/** Defines and reads the query options whose value is a time. */
+
+import { z } from "zod";
+import type { Clock } from "../../../../lib/clock.ts";
+import { UsageError } from "../../../../lib/errors.ts";
+import { isSameInEveryZone, parseTimeUnit } from "../../../../lib/times.ts";
+import { invalidRequest } from "./problem.ts";
+
+/** Returns the schema of an option that {@link timeMsOf} reads. */
+export function timeOption(description: string) {
+  const notations = "Give a date and time with a zone, as in RFC 3339, or an age such as `10m`.";
+  return z.string().meta({ format: "date-time" }).optional().describe(`${description} ${notations}`);
+}
+
+/**
+ * Returns the time in the option `name`, in milliseconds since 1970. Throws an HttpError with status 400 if it is invalid, or
+ * if it needs a zone, because that of the member need not be that of the client.
+ */
+export function timeMsOf(text: string, name: string, clock: Clock): number {
+  try {
+    if (isSameInEveryZone(text)) return parseTimeUnit(text, name, clock.wallMs()).firstMs;
+  } catch (error) {
+    if (!(error instanceof UsageError)) throw error;
+  }
+  throw invalidRequest(
+    `invalid query option "${name}": expected a date and time with a zone, or an age`,
+    "use a time such as 2026-01-31T09:00:00Z or 10m",
+  );
+}
