@@ -4,9 +4,9 @@ import { extname } from "node:path";
 import { Args, Flags } from "@oclif/core";
 import type { KeyTarget, OperationResult, TxnResult } from "../client/index.ts";
 import type { TxnRequest } from "../codec/index.ts";
+import { DocumentError, documentLimitsHelp } from "../lib/documents/document-error.ts";
+import { plainValue } from "../lib/documents/tree.ts";
 import { UsageError } from "../lib/errors.ts";
-import { parseJson } from "../lib/json.ts";
-import { assertNotUtf16 } from "../lib/text/assert-not-utf16.ts";
 import { commandText } from "../lib/text/command-text.ts";
 import {
   type Connected,
@@ -19,7 +19,7 @@ import {
   type Output,
   parseKey,
   parseTime,
-  readInput,
+  readInputText,
   resolveRevision,
   toLine,
   toPutRecord,
@@ -50,13 +50,15 @@ The text format is etcdctl's. It has three blocks separated by empty lines: the 
 
   get config/color
 
+Lines are split into words as in batch, and a word that starts with # begins a comment.
+
 In YAML or JSON, each item is either a line of the text format or a mapping.
 
   if:   [{key: config/color, mod: 17}]
   then: [{put: {key: config/color, value: green}}, "del config/old --prefix"]
   else: [{get: {key: config/color}}]
 
-Conditions compare version, create, mod, value or lease with = != < >. The operations are put, get and del. In a mapping, del is spelled delete, and txn nests a transaction. The mappings are those of POST /v1/txn, so arbitrary bytes go in keyB64, valueB64 and rangeEndB64.
+Conditions compare version, create, mod, value or lease with = != < >. The operations are put, get and del. In a mapping, del is spelled delete, and txn nests a transaction. The mappings are those of POST /v1/txn, so arbitrary bytes go in keyB64, valueB64 and rangeEndB64. ${documentLimitsHelp}
 
 Keys are written as ls prints them. "del A B --range" deletes the range from A up to B. Without --range, the line is rejected, because it is a range for etcdctl and two keys for the del command.
 
@@ -89,7 +91,7 @@ Exits with code 6 if the conditions fail and there are no else operations. If th
     if (path === "-" && process.stdin.isTTY) {
       out.notice(`Enter the transaction (see "${commandText("txn", ["--help"])}"), then press Ctrl-D:`);
     }
-    const source = readTxnText(await readInput(path));
+    const source = await readInputText(path, notTextHint);
     const format = flags.format ?? formatsByExtension.get(extname(path).toLowerCase());
     const isConfirmed = flags.yes || canPrompt();
     // The input is validated before the command connects. If it has times, it is parsed again with their revisions.
@@ -219,22 +221,8 @@ async function print(out: Output, result: TxnResult): Promise<void> {
 
 type TxnFormat = "text" | "yaml" | "json";
 
-/**
- * Decodes a transaction file as UTF-8.
- * @throws UsageError if the file is not valid UTF-8. Lenient decoding would map every invalid byte to U+FFFD
- *   and make different keys equal.
- */
-export function readTxnText(bytes: Uint8Array): string {
-  assertNotUtf16(bytes, "the transaction");
-  try {
-    return new TextDecoder("utf-8", { fatal: true }).decode(bytes);
-  } catch {
-    throw new UsageError(
-      "the transaction is not UTF-8 text",
-      "write the bytes of a binary key as \\xNN, and put a binary value in valueB64",
-    );
-  }
-}
+const notTextHint =
+  "save it as UTF-8; write the bytes of a binary key as \\xNN, and put a binary value in valueB64";
 
 /**
  * Parses a transaction. If `format` is undefined, the first line that is neither empty nor a comment decides
@@ -249,7 +237,7 @@ export async function parseTxn(
   { revisionAt, onKey }: { readonly revisionAt?: RevisionAt; readonly onKey?: (text: string) => void } = {},
 ): Promise<TxnRequest> {
   const { toTxnRequest } = await import("../codec/json/txn-document.ts");
-  const parse = { text: parseTxnText, json: parseJsonDocument, yaml: parseYaml }[format];
+  const parse = { text: parseTxnText, json: parseJson, yaml: parseYaml }[format];
   return toTxnRequest(await parse(source, revisionAt), {
     subject: "transaction",
     formatHint: documentHint(),
@@ -274,34 +262,30 @@ function detectFormat(source: string): TxnFormat {
   return first !== undefined && /^(---|(if|then|else)\s*:)/.test(first) ? "yaml" : "text";
 }
 
-const jsonStringOrNumber = /"(?:[^"\\]+|\\.)*"|-?\d[\d.eE+-]*/g;
-
-/**
- * Parses JSON but keeps numbers as their source text, as `parseYaml` does. Otherwise the value 1.0 would be
- * stored as "1".
- */
-function parseJsonDocument(source: string): unknown {
-  try {
-    parseJson(source);
-    return JSON.parse(
-      source.replace(jsonStringOrNumber, (found) => (found[0] === '"' ? found : `"${found}"`)),
-    );
-  } catch (error) {
-    throw new UsageError(`the transaction is not valid JSON: ${(error as Error).message}`, documentHint());
-  }
+/** Parses JSON, and keeps numbers as their source text. Otherwise the value 1.0 would be stored as "1". */
+async function parseJson(source: string): Promise<unknown> {
+  const { readJson } = await import("../lib/documents/json-reader.ts");
+  return parsingAs("JSON", () => plainValue(readJson(source), String));
 }
 
+/** Parses YAML, and keeps numbers as their source text. */
 async function parseYaml(source: string): Promise<unknown> {
-  const { parse } = await import("yaml");
-  const isNumber = (tag: string): boolean => /:(int|float)$/.test(tag);
+  const { readYaml, yamlValue } = await import("../lib/documents/yaml-reader.ts");
+  const isText = (tag: string | { tag: string }): boolean =>
+    typeof tag === "string" || !/:(int|float)$/.test(tag.tag);
+  return parsingAs("YAML", () =>
+    yamlValue(
+      readYaml(source, { schema: "core", stringKeys: true, customTags: (tags) => tags.filter(isText) }),
+    ),
+  );
+}
+
+function parsingAs(format: string, parse: () => unknown): unknown {
   try {
-    return parse(source, {
-      customTags: (tags) => tags.filter((tag) => typeof tag === "string" || !isNumber(tag.tag)),
-    });
+    return parse();
   } catch (error) {
-    // The lines after the first quote the input, which may contain secrets.
-    const [problem] = (error as Error).message.split(/:?\n/);
-    throw new UsageError(`the transaction is not valid YAML: ${problem}`, documentHint());
+    if (!(error instanceof DocumentError && error.isSyntaxError)) throw error;
+    throw new UsageError(`the transaction is not valid ${format}: ${error.message}`, documentHint());
   }
 }
 

@@ -1,4 +1,4 @@
-/** The error of the readers of JSON and YAML, and the limit that both apply. */
+/** The error of the readers of JSON and YAML, and the text about their limits. */
 
 import { UsageError } from "../errors.ts";
 import { limits } from "../limits.ts";
@@ -18,6 +18,9 @@ export class DocumentError extends UsageError {
     this.isSyntaxError = hint === undefined;
   }
 }
+
+/** The limits of the readers, for the help of a command that uses them. */
+export const documentLimitsHelp = `JSON and YAML can be nested ${limits.documentDepthMax} levels deep. YAML aliases can add ${limits.yamlAliasValuesMax} values and ${limits.yamlAliasTextLengthMax / 2 ** 20} MiB of text, or that much for every ${limits.yamlAliasScaleLength / 2 ** 10} KiB of a larger file.`;
 
 export function tooDeepError(line: number): DocumentError {
   return new DocumentError(

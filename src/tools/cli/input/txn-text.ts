@@ -13,14 +13,15 @@ export type RevisionAt = (time: string) => number;
 
 /**
  * Parses a transaction in etcdctl's text format: the comparisons, the success operations and the failure
- * operations, in three blocks separated by empty lines. Missing blocks are empty.
+ * operations, in three blocks separated by empty lines. Missing blocks are empty. A line with only a comment
+ * separates no blocks.
  * @throws UsageError with the number of the invalid line.
  */
 export function parseTxnText(text: string, revisionAt?: RevisionAt): object {
   const blocks: { line: string; number: number }[][] = [[]];
   text.split(/\r?\n/).forEach((line, index) => {
     if (/^[ \t]*$/.test(line)) blocks.push([]);
-    else blocks.at(-1)!.push({ line, number: index + 1 });
+    else if (!/^[ \t]*#/.test(line)) blocks.at(-1)!.push({ line, number: index + 1 });
   });
   // Ignore empty lines after the last block.
   while (blocks.length > 3 && blocks.at(-1)!.length === 0) blocks.pop();
@@ -51,6 +52,8 @@ export function withLineNumber<T>(line: number, parse: () => T): T {
     throw new UsageError(`line ${line}: ${error.message}`, error.hint);
   }
 }
+
+const quotingHint = "quote keys and values that contain spaces or start with #";
 
 const targets = new Map([
   ["ver", "version"],
@@ -85,10 +88,10 @@ export function parseCompare(line: string): object {
       `backquotes are not supported: ${line}`,
       "put keys and values in single or double quotes",
     );
-  const [key, ...moreKeys] = splitMarked(match[2]!, unquotedWord);
-  const [operand, ...moreOperands] = splitMarked(match[4]!, unquotedWord);
+  const [key, ...moreKeys] = splitMarked(match[2]!, "key");
+  const [operand, ...moreOperands] = splitMarked(match[4]!, "operand");
   if (key === undefined || operand === undefined || moreKeys.length > 0 || moreOperands.length > 0) {
-    throw new UsageError(`not a comparison: ${line}`, "quote keys and values that contain spaces");
+    throw new UsageError(`not a comparison: ${line}`, quotingHint);
   }
   return { key: asKey(key), op: match[3], [target]: asText(operand) };
 }
@@ -134,7 +137,7 @@ type OperationName = keyof typeof operationFlags;
  * @throws UsageError if the line is not a valid operation.
  */
 export function parseOperation(line: string, revisionAt?: RevisionAt): object {
-  const [name, ...words] = splitMarked(line, unquotedWord);
+  const [name, ...words] = splitMarked(line, "command");
   if (name === undefined || !Object.hasOwn(operationFlags, name)) {
     throw new UsageError(`not an operation: ${line}`, 'start the line with "get", "put" or "del"');
   }
@@ -142,11 +145,11 @@ export function parseOperation(line: string, revisionAt?: RevisionAt): object {
   const has = (...names: string[]): boolean => names.some((flag) => flags.has(flag));
   const [key, second, ...rest] = positional;
   if (key === undefined || rest.length > 0) {
-    throw new UsageError(`wrong number of arguments: ${line}`, "quote keys and values that contain spaces");
+    throw new UsageError(`wrong number of arguments: ${line}`, quotingHint);
   }
   if (name === "put") {
     if (second === undefined && !has("ignore-value"))
-      throw new UsageError(`missing value: ${line}`, "put KEY VALUE");
+      throw new UsageError(`missing value: ${line}`, `put KEY VALUE; ${quotingHint}`);
     const put = {
       key: asKey(key),
       value: asText(second ?? ""),
@@ -211,8 +214,7 @@ function splitFlags(
         `use one of ${flagList(known)}; if a key or value starts with a dash, put "--" before it`,
       );
     }
-    const [flag, written] = splitOnce(word.slice(2), "=");
-    const inline = written?.replace(/^(["'])(.*)\1$/, "$2");
+    const [flag, inline] = splitOnce(word.slice(2), "=");
     const kind = Object.hasOwn(known, flag) ? known[flag] : undefined;
     if (kind === undefined)
       throw new UsageError(`${name} has no flag --${flag}`, `use one of ${flagList(known)}`);
@@ -263,11 +265,12 @@ const unquotedWord = /[^ \t\n"'][^ \t\n]*/y;
 /**
  * Splits a line into words at unquoted spaces, tabs and newlines. Double quotes support the escapes \n, \t, \r, \0,
  * \\, \", \x1b, \033 and \u00e9. Text in single quotes is literal, and `'it'\''s'` has an apostrophe, as in a shell.
- * @throws UsageError for an unterminated quote or an unknown escape, and for a backslash in double quotes that a
+ * A word keeps its quotes unless it starts with one or is a flag. An unquoted word that starts with # begins a comment.
+ * @throws UsageError for an unterminated quote, an unknown escape or a word that ends with a backslash, and for a backslash in double quotes that a
  *   key argument would decode a second time.
  */
 export function splitWords(line: string): string[] {
-  const words = splitMarked(line);
+  const words = splitMarked(line, "command");
   if (words.some((word) => keyEscape.test(word.replaceAll("\\", "").replaceAll(mark(0x5c), "\\"))))
     throw new UsageError(`ambiguous backslash in double quotes: ${line}`, "put the word in single quotes");
   return words.map(asText);
@@ -301,10 +304,9 @@ function asText(word: string): string {
 
 /**
  * Splits a line like {@link splitWords}, but leaves {@link mark}s in the words.
- * @param literalWord - Matches the words whose inner quotes are kept. By default all quotes are removed, as
- *   in a shell.
+ * @param part - What the text is. Only a command has flags, and the key in a comparison has no comment.
  */
-function splitMarked(line: string, literalWord?: RegExp): string[] {
+function splitMarked(line: string, part: "command" | "key" | "operand"): string[] {
   if (!line.isWellFormed())
     throw new UsageError(
       `the line is not valid Unicode: ${line}`,
@@ -313,10 +315,27 @@ function splitMarked(line: string, literalWord?: RegExp): string[] {
   const words: string[] = [];
   let word: string | undefined;
   let quote: string | undefined;
+  let areFlagsOver = part !== "command";
   for (let index = 0; index < line.length; index++) {
     const character = line[index]!;
-    const whole =
-      word === undefined && literalWord !== undefined ? wordAt(line, index, literalWord) : undefined;
+    if (word === undefined && character === "#" && part !== "key") {
+      // An item of a YAML transaction can span lines.
+      index = `${line}\n`.indexOf("\n", index);
+      continue;
+    }
+    const isFlag = character === "-" && !areFlagsOver;
+    const whole = word === undefined && !isFlag ? unquotedWordAt(line, index) : undefined;
+    // A shell would join such a word with the next word or line.
+    if (
+      quote === undefined &&
+      part !== "key" &&
+      endsWordWithBackslash(line, index + (whole?.length ?? 1) - 1)
+    ) {
+      throw new UsageError(
+        `a word ends with a backslash: ${line}`,
+        "write the command on one line, and put a word with a space or a final backslash in single quotes",
+      );
+    }
     if (whole !== undefined) {
       word = whole;
       index += whole.length - 1;
@@ -327,13 +346,15 @@ function splitMarked(line: string, literalWord?: RegExp): string[] {
         word += found.text === "\\" ? mark(0x5c) : found.text;
         index += found.length;
       } else word += character;
-    } else if (literalWord === undefined && index > 0 && line.startsWith("'\\'", index - 1)) {
+    } else if (index > 0 && /^'\\\\?'/.test(line.slice(index - 1, index + 3))) {
+      // This is how a shell word, such as one in a suggested command, has an apostrophe or a backslash between quotes.
       word += line[++index]!;
     } else if (character === '"' || character === "'") {
       quote = character;
       word ??= "";
     } else if (separators.includes(character)) {
       if (word !== undefined) words.push(word);
+      areFlagsOver ||= word === "--";
       word = undefined;
     } else word = (word ?? "") + character;
   }
@@ -342,14 +363,18 @@ function splitMarked(line: string, literalWord?: RegExp): string[] {
   return words;
 }
 
+function endsWordWithBackslash(line: string, index: number): boolean {
+  return line[index] === "\\" && separators.includes(line[index + 1] ?? " ");
+}
+
 /**
- * Returns the word that starts at position `index` of an input line, if the word matches the given regular
- * expression. Throws if the word has an unbalanced quote. For example, in `del a" b"` the word `a"` is
- * rejected, because the user probably meant to quote the space.
+ * Returns the word that starts at position `index` of an input line, unless it starts with a quote. Throws if the word
+ * has an unbalanced quote. For example, in `del a" b"` the word `a"` is rejected, because the user probably meant to
+ * quote the space.
  */
-function wordAt(line: string, index: number, literalWord: RegExp): string | undefined {
-  literalWord.lastIndex = index;
-  const word = literalWord.exec(line)?.[0];
+function unquotedWordAt(line: string, index: number): string | undefined {
+  unquotedWord.lastIndex = index;
+  const word = unquotedWord.exec(line)?.[0];
   const open = ['"', "'"].find((quote) => word !== undefined && word.split(quote).length % 2 === 0);
   if (open === undefined) return word;
   throw new UsageError(`unterminated quote: ${line}`, `put the whole word in quotes: ${word}`);

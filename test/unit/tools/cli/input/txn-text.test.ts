@@ -2,7 +2,8 @@ import assert from "node:assert/strict";
 import { isUtf8 } from "node:buffer";
 import * as fc from "fast-check";
 import { allKeys, between, compare, op, prefix } from "../../../../../src/client/index.ts";
-import { parseTxn, readTxnText } from "../../../../../src/commands/txn.ts";
+import { parseTxn } from "../../../../../src/commands/txn.ts";
+import { limits } from "../../../../../src/lib/limits.ts";
 import {
   parseCompare,
   parseOperation,
@@ -122,8 +123,47 @@ describe("transaction text parser", () => {
     assert.deepEqual(parseCompare('value(k) = --name="y"'), { key: "k", op: "=", value: '--name="y"' });
     assert.throws(() => parseOperation('put k {"a": 1}'), /wrong number of arguments/);
     assert.throws(() => parseOperation('del a/"b c"'), /unterminated quote/);
-    assert.deepEqual(splitWords('put "a b"c d"e f"'), ["put", "a bc", "de f"]);
+    assert.deepEqual(splitWords('put "a b"c --d="e f" -m"g h"'), ["put", "a bc", "--d=e f", "-mg h"]);
     assert.deepEqual(splitWords(String.raw`'it'\''s a' 'b\' 'c'`), ["it's a", "b\\", "c"]);
+  });
+
+  for (const [words, value] of [
+    ['{"host":"db1","port":5432}', '{"host":"db1","port":5432}'],
+    ["v   # replaced by w, isn't it \\", "v"],
+    ["'#fff' #note", "#fff"],
+    ['"a # b"', "a # b"],
+    ["a#b", "a#b"],
+    [String.raw`'it'\''s'`, "it's"],
+    [String.raw`'C:'\\''`, "C:\\"],
+    [String.raw`C:\temp`, "C:\\temp"],
+    [String.raw`'C:\'`, "C:\\"],
+  ] as const)
+    it(`reads the value ${words} alike in a batch and in a transaction`, async () => {
+      assert.deepEqual(splitWords(`put k ${words}`), ["put", "k", value]);
+      assert.deepEqual(await operationOf(`put k ${words}`), op.put("k", value));
+      assert.deepEqual(parseCompare(`value(k) = ${words}`), { key: "k", op: "=", value });
+    });
+
+  for (const [line, message] of [
+    ["put k \\", /ends with a backslash/],
+    ["put k 'v'\\", /ends with a backslash/],
+    ["put k v --lease=1f\\ ", /ends with a backslash/],
+    ["del my\\ key", /ends with a backslash/],
+    ['del a/"b c"', /unterminated quote/],
+  ] as const)
+    it(`rejects the line ${line} in a batch and in a transaction`, () => {
+      assert.throws(() => splitWords(line), message);
+      assert.throws(() => parseOperation(line), message);
+    });
+
+  it("skips a line with only a comment, without starting another block", async () => {
+    assert.deepEqual(splitWords("  # it's a note"), []);
+    assert.deepEqual(await parseTxn("# note\nver(#a) = 0\n\n# note\nput a 1\n  # del b\nput c 2"), {
+      compare: [compare.version("#a").equals(0)],
+      success: [op.put("a", "1"), op.put("c", "2")],
+      failure: [],
+    });
+    assert.throws(() => parseOperation("put color #fff"), { hint: /start with #/ });
   });
 
   it("decodes escapes in double quotes and rejects unknown ones", () => {
@@ -259,10 +299,21 @@ describe("YAML and JSON transaction parser", () => {
     await parseTxn('{"then": ["del a\\ud83d\\ude00"]}', "json");
   });
 
-  it("rejects input that is not UTF-8, and ignores a byte order mark", () => {
-    assert.throws(() => readTxnText(Buffer.from("\ndel \xff", "latin1")), /not UTF-8/);
-    assert.equal(readTxnText(Buffer.from("\ufeff\ndel \u00e9")), "\ndel \u00e9");
+  it("accepts YAML that ends with an empty document", async () => {
+    assert.deepEqual((await parseTxn("then: [del a]\n---\n")).success, [op.delete("a")]);
   });
+
+  it("rejects a YAML tag or a repeated field instead of ignoring it", async () => {
+    await assert.rejects(parseTxn("then: [{put: {key: k, value: !secret v}}]"), /line 1: a YAML tag/);
+    await assert.rejects(parseTxn('{"if": ["ver(a) = 0"], "if": []}'), /"if" appears twice/);
+  });
+
+  for (const format of ["json", "yaml"] as const)
+    it(`accepts the deepest transaction of a server in ${format}, and rejects much deeper nesting`, async () => {
+      const nested = (depth: number) => `${'{"then":[{"txn":'.repeat(depth - 1)}{}${"}]}".repeat(depth - 1)}`;
+      assert.equal((await parseTxn(nested(limits.txnDepthMax), format)).success.length, 1);
+      await assert.rejects(parseTxn(nested(5_000), format), /line 1: .*nested deeper than the limit/);
+    });
 
   it("names the format in a syntax error", async () => {
     await assert.rejects(parseTxn("if: [", "yaml"), /not valid YAML/);
