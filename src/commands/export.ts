@@ -44,7 +44,7 @@ import {
 export default class Export extends ConnectedCommand {
   static override summary = "Write the keys under a prefix, at one revision, in a form that import reads.";
   static override description =
-    `The default format, jsonl, has one record per key and can represent any bytes. json and yaml map each key to its value. env and --dir name each key by its part after the prefix. The export fails if its format cannot represent a key or value.
+    `The default format, jsonl, has one record per key and can represent any bytes. json and yaml map each key to its value. env, properties and --dir name each key by its part after the prefix. The export fails if its format cannot represent a key or value. An env file means the same to a shell and to Node, so it cannot hold a carriage return, or an apostrophe together with text that is special in double quotes.
 
 All formats record the cluster, its timeline and the revision, so that an import into the same cluster skips the keys that have changed since. Only jsonl records leases, so the other formats leave out the keys that have one.
 
@@ -275,10 +275,12 @@ function nothingToExport(prefix: Buffer, leased: number, snapshot: string | unde
 const CHUNK_LENGTH = 65_536;
 
 /**
- * The line that `export` appends to its output when it fails. It has an unclosed quote, which is a syntax
- * error in every export format, so the output cannot be mistaken for a complete export.
+ * Returns the line that `export` appends to its output when it fails. The line is a syntax error, so the output cannot be
+ * mistaken for a complete export. An unclosed quote is valid only in a properties file, where an incomplete \u is not.
  */
-const FAILURE_LINE = '\n"the export failed, and this output is incomplete\n';
+function failureLine(format: TextFormat): string {
+  return `\n"the export failed, and this output is incomplete${format === "properties" ? " \\u" : ""}\n`;
+}
 
 /** The keys to export and how to write them. */
 interface ExportSource {
@@ -289,13 +291,13 @@ interface ExportSource {
   readonly format: TextFormat;
 }
 
-/** Writes the export to stdout. If the export fails and stdout is not a terminal, appends {@link FAILURE_LINE}. */
+/** Writes the export to stdout. If the export fails and stdout is not a terminal, appends {@link failureLine}. */
 export async function exportToStdout(out: Output, source: ExportSource): Promise<void> {
   try {
     for await (const chunk of chunksOf(source))
       await out.bytes(out.isTerminal ? escapeControls(chunk) : chunk);
   } catch (error) {
-    await out.bytes(out.isTerminal ? "\n" : FAILURE_LINE);
+    await out.bytes(out.isTerminal ? "\n" : failureLine(source.format));
     throw error;
   }
 }

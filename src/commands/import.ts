@@ -3,6 +3,7 @@
 import { createReadStream } from "node:fs";
 import { basename } from "node:path";
 import { Args, Flags } from "@oclif/core";
+import { documentLimitsHelp } from "../lib/documents/document-error.ts";
 import { UsageError } from "../lib/errors.ts";
 import { limits } from "../lib/limits.ts";
 import {
@@ -60,7 +61,9 @@ export default class Import extends PlanCommand {
   static override description =
     `Reads every format of export, and the output of get -o json, get -o jsonl, etcdctl get -w json and consul kv export. The whole input is validated and compared with the store before the first write.
 
-Nested YAML and JSON become keys such as db/port. Numbers and booleans keep their text, a list is stored as JSON, and null as an empty value. A .env file is read as Node reads it, and an ambiguous line is rejected.
+Nested YAML and JSON become keys such as db/port. Numbers and booleans keep their text, a list is stored as JSON, and null as an empty value. A .env file is read as Node reads it, and an ambiguous line is rejected. A .properties file is read as Java reads it; on stdin, it needs --format properties. YAML tags such as !!binary are rejected.
+
+A file can be UTF-8, or UTF-16 with a byte order mark, and has no size limit. One key with its value can take ${limits.importEntryBytesMax / 2 ** 20} MiB of it, as can a file under --dir, and the server's --max-request-bytes also applies. The limit counts a list, and a YAML mapping with an anchor, a merge key or braces, as one value. ${documentLimitsHelp}
 
 If the input is an export of the same cluster, a key that was changed, deleted or created after the export is a conflict. If the cluster was since created again, or restored to an earlier state, every existing key that differs is a conflict. To restore an old export on purpose, use --force. From export --snapshot, missing keys are created, and any other difference from the backup is a conflict in any cluster. The command asks before it deletes keys.
 
@@ -90,7 +93,7 @@ Keys with a lease, such as locks, are skipped and reported. If such a key has an
     }),
     prefix: prefixFlag({
       description:
-        "Prefix of all imported keys. It is added to the variable names of an env file and to the file names under --dir. In the other formats, every key must already start with it, or with --replace-prefix.",
+        "Prefix of all imported keys. It is added to the names in an env or properties file and to the file names under --dir. In the other formats, every key must already start with it, or with --replace-prefix.",
     }),
     "replace-prefix": keyFlag({
       description:
@@ -194,7 +197,8 @@ async function read(
     // A file named .json often holds JSON Lines, so its content decides.
     const named = formatOfFile(file);
     const format = flags.format ?? (named === "json" ? undefined : named);
-    await readEntries(file === "-" ? takeStdin() : createReadStream(file), format, sink);
+    if (file === "-") await readEntries(takeStdin(), format, sink, "stdin");
+    else await readEntries(createReadStream(file), format, sink, file);
   } catch (error) {
     if ((error as NodeJS.ErrnoException).syscall === undefined) throw error;
     const message = `cannot read ${file === "-" ? "stdin" : (file ?? flags.dir)}: ${(error as Error).message}`;

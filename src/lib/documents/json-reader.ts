@@ -6,6 +6,20 @@ import { DocumentError, tooDeepError } from "./document-error.ts";
 import type { Field, Tree } from "./tree.ts";
 
 /**
+ * Parses a record whose numbers need not keep their text, several times faster than {@link readJson}.
+ * @throws DocumentError if the text is not JSON.
+ */
+export function readJsonRecord(text: string, firstLine: number): unknown {
+  try {
+    return JSON.parse(text);
+  } catch (error) {
+    // V8's message can quote a secret and names no line.
+    readJson(text, firstLine);
+    throw error;
+  }
+}
+
+/**
  * Parses one JSON value. `firstLine` is the number of the line of the file on which the text starts.
  * @throws DocumentError if the text is not JSON or is nested too deeply.
  */

@@ -17,19 +17,21 @@ export function decodeText(bytes: Uint8Array, name: string, hint?: string): stri
 
 /**
  * Decodes a stream like {@link decodeText}. A piece can end anywhere in a line, but never within a character.
+ * `keepsCrlf` is for a format in which a CR before an LF can be part of a value.
  * @throws UsageError with `hint` when it reaches bytes that are not text.
  */
 export async function* decodeTextStream(
   stream: AsyncIterable<Uint8Array>,
   name: string,
   hint?: string,
+  { keepsCrlf = false } = {},
 ): AsyncGenerator<string> {
   let decode: Decode | undefined;
   let start = new Uint8Array();
   for await (const chunk of stream) {
     const bytes = start.length === 0 ? chunk : Buffer.concat([start, chunk]);
     // A single ASCII byte starts no mark, and may be a whole line that its writer expects an answer to.
-    if (bytes.length >= MARK_BYTES || bytes[0]! < 0x80) decode ??= decoderFor(bytes, name, hint);
+    if (bytes.length >= MARK_BYTES || bytes[0]! < 0x80) decode ??= decoderFor(bytes, name, hint, keepsCrlf);
     start = decode === undefined ? Uint8Array.from(bytes) : new Uint8Array();
     const text = decode?.(bytes, false);
     if (text) yield text;
@@ -55,7 +57,7 @@ export function withoutLastLineEnding(text: string): string {
 
 type Decode = (bytes: Uint8Array, isLast: boolean) => string;
 
-function decoderFor(start: Uint8Array, name: string, hint = "save it as UTF-8"): Decode {
+function decoderFor(start: Uint8Array, name: string, hint = "save it as UTF-8", keepsCrlf = false): Decode {
   const encoding = encodingOf(start);
   const decoder = new TextDecoder(encoding, { fatal: true });
   const invalid = (): UsageError =>
@@ -70,6 +72,7 @@ function decoderFor(start: Uint8Array, name: string, hint = "save it as UTF-8"):
     }
     // UTF-16 without a mark and UTF-32 decode without an error, but have a NUL next to each ASCII character.
     if (text.includes("\0")) throw new UsageError(`${name} is not UTF-8 text: it contains a NUL byte`, hint);
+    if (keepsCrlf) return text;
     // The LF of a CRLF may be in the next piece.
     carriageReturn = !isLast && text.endsWith("\r") ? "\r" : "";
     return text.slice(0, text.length - carriageReturn.length).replaceAll("\r\n", "\n");

@@ -22,6 +22,8 @@ describe("Files that users have saved", () => {
     "get a --user jo --password-file",
     "user add jo --new-password-file",
     "serve --config-file",
+    "import",
+    "txn",
   ])
     it(`are rejected by "${line}" if they are not UTF-8, with their name`, async () => {
       const { exitCode, stderr } = await run(line, Buffer.from("a: grün\r\n", "latin1"));
@@ -35,6 +37,16 @@ describe("Files that users have saved", () => {
     assert.equal(await batch.exited, 0, batch.stderr);
     assert.equal((await stored("colour")).toString(), "grün");
   });
+
+  for (const [command, text] of [
+    ["import", "import: grün"],
+    ["txn", "\r\nput txn grün"],
+  ] as const)
+    it(`are read by "${command}" if Windows PowerShell has saved them`, async () => {
+      const { exitCode, stderr } = await run(command, ofPowerShell(text));
+      assert.equal(exitCode, 0, stderr);
+      assert.equal((await stored(command)).toString(), "grün");
+    });
 
   it('are stored byte for byte by "put --file", up to the limit', async () => {
     await run("put raw --file", ofPowerShell("grün"));

@@ -2,16 +2,12 @@
 
 import { isUtf8 } from "node:buffer";
 import type { KeyValue } from "../../../client/index.ts";
+import { DocumentError } from "../../../lib/documents/document-error.ts";
+import { limits } from "../../../lib/limits.ts";
 import { CommandError, exitCode } from "../../cli/errors/exit-codes.ts";
 import { quotedKey } from "../../cli/output/escape.ts";
 import { inputError, type Origin } from "../../plan-runner/index.ts";
 import { type ExportPoint, fromSourceToken, isTokenLike, type Source, toSourceToken } from "./source.ts";
-
-/**
- * Maximum size of one key and its value in the input of `import`, in bytes. It bounds the memory that
- * malformed input can take.
- */
-const ENTRY_BYTES_MAX = 32 * 1024 * 1024;
 
 /** A key and its value in the input of an import. */
 export interface Entry extends Source {
@@ -35,7 +31,7 @@ export type ExportedKey = Pick<
 /** Receives the keys and values that a parser reads from the input of `import`. */
 export interface EntrySink {
   /**
-   * The `--prefix` of `import`. The env and directory formats put it in front of each variable or file name
+   * The `--prefix` of `import`. The env, properties and directory formats put it in front of each variable or file name
    * to form the key.
    */
   readonly prefix: Buffer;
@@ -76,26 +72,26 @@ export interface Format extends FormatTraits {
    * Parses the input of `import`, and adds each key and its value to `sink`.
    * @throws UsageError if the input is invalid.
    */
-  read(chunks: AsyncIterable<Buffer>, sink: EntrySink): Promise<void>;
+  read(chunks: AsyncIterable<string>, sink: EntrySink): Promise<void>;
 }
 
 /**
- * The comments that `export` writes at the start and the end of a YAML or env file. They let `import` detect
+ * The comments that `export` writes at the start and the end of a YAML, env or properties file. They let `import` detect
  * a truncated file, which could otherwise still be valid.
  */
 const OPENING_COMMENT = '# MetaStore export. It is incomplete without the line "End of export".';
 export const CLOSING_COMMENT = "# End of export";
 
-/** The start of the comment that holds the source token of a YAML or env export. */
+/** The start of the comment that holds the source token of a YAML, env or properties export. */
 const SOURCE_COMMENT = "# MetaStore source: ";
 
-/** Returns the comment lines at the start of a YAML or env export. */
+/** Returns the comment lines at the start of a YAML, env or properties export. */
 export function openingComments(point: ExportPoint): string {
   return `${OPENING_COMMENT}\n${SOURCE_COMMENT}${toSourceToken(point)}\n`;
 }
 
 /**
- * Lets `import` detect a truncated YAML or env file: sets `sink.isPartial` at the comment that opens an
+ * Lets `import` detect a truncated export: sets `sink.isPartial` at the comment that opens an
  * export, and clears it at the comment that closes one.
  * @returns The source of the keys that follow, if the line is the comment with the source token.
  */
@@ -109,6 +105,36 @@ export function readComment(lineText: string, line: number, sink: EntrySink): So
     ? text.slice(SOURCE_COMMENT.length)
     : text.split(/\W+/).find(isTokenLike);
   return token === undefined ? undefined : readSource(token, line);
+}
+
+/** Follows the comments of a format with one key per line, in which a filter such as `sort` can move them. */
+export class SourceComments {
+  readonly #sink: EntrySink;
+  #source: Source | undefined;
+  #hasEntryWithoutSource = false;
+
+  constructor(sink: EntrySink) {
+    this.#sink = sink;
+  }
+
+  /** Reads a comment like {@link readComment}. */
+  read(text: string, line: number): void {
+    this.#source = readComment(text, line, this.#sink) ?? this.#source;
+    // An import would overwrite the later changes to the keys before the token.
+    if (this.#source !== undefined && this.#hasEntryWithoutSource)
+      throw inputError(
+        line,
+        "the source token follows other keys",
+        "move the comments to the start of the input",
+      );
+  }
+
+  /** Returns the entry for the key `name` under the sink's prefix, with the source that applies at this point. */
+  entryOf(name: string, value: string, line: number): Entry {
+    this.#hasEntryWithoutSource ||= this.#source === undefined;
+    const key = Buffer.concat([this.#sink.prefix, textBytes(name, "the key", line)]);
+    return { key, value: textBytes(value, "the value", line), origin: line, ...this.#source };
+  }
 }
 
 /**
@@ -138,12 +164,6 @@ export function keyText(key: Buffer): string {
   return key.toString();
 }
 
-/** Decodes input. Invalid UTF-8 is rejected, because replacing it would silently change the data. */
-export function decodeText(bytes: Buffer, line: number): string {
-  if (!isUtf8(bytes)) throw inputError(line, "the input is not valid UTF-8");
-  return bytes.toString();
-}
-
 /**
  * Returns the UTF-8 bytes of a string that `import` has parsed. `name`, such as "the key", identifies it in
  * the error if it is not a valid string.
@@ -162,31 +182,46 @@ export function base64Bytes(text: unknown, name: string, line: number): Buffer {
   return bytes;
 }
 
-export function assertEntrySize(sizeBytes: number, origin: Origin): void {
-  if (sizeBytes > ENTRY_BYTES_MAX)
-    throw inputError(origin, `the input for a single key exceeds the limit of ${ENTRY_BYTES_MAX} bytes`);
+/** Throws if `size`, in bytes or in characters, is more than the input for one key may have. */
+export function assertEntrySize(size: number, origin: Origin): void {
+  if (size <= limits.importEntryBytesMax) return;
+  throw inputError(
+    origin,
+    `the input for a single key exceeds the limit of ${limits.importEntryBytesMax} bytes`,
+    "split the value into several keys, or check the input for a missing quote or bracket",
+  );
 }
 
-/** Calls `onLine` with each line, without its \n, and its number. */
-export async function forEachLine(
-  chunks: AsyncIterable<Buffer>,
-  onLine: (text: string, line: number) => void,
-): Promise<void> {
-  let pending: Buffer[] = [];
-  let pendingBytes = 0;
-  let line = 1;
-  for await (const chunk of chunks) {
-    let start = 0;
-    for (let end = chunk.indexOf(0x0a); end >= 0; end = chunk.indexOf(0x0a, start)) {
-      const last = chunk.subarray(start, end);
-      onLine(decodeText(pendingBytes === 0 ? last : Buffer.concat([...pending, last]), line), line++);
-      pending = [];
-      pendingBytes = 0;
-      start = end + 1;
-    }
-    pending.push(chunk.subarray(start));
-    pendingBytes += chunk.length - start;
-    assertEntrySize(pendingBytes, line);
+/** Calls `parse`, and words the errors of the JSON and YAML readers like the other errors of `import`. */
+export function parsingAs<T>(format: "JSON" | "YAML", syntaxHint: string | undefined, parse: () => T): T {
+  try {
+    return parse();
+  } catch (error) {
+    if (!(error instanceof DocumentError)) throw error;
+    const { line, problem, hint, isSyntaxError } = error;
+    throw isSyntaxError
+      ? inputError(line, `invalid ${format}: ${problem}`, syntaxHint)
+      : inputError(line, problem, hint);
   }
-  if (pendingBytes > 0) onLine(decodeText(Buffer.concat(pending), line), line);
+}
+
+/** Calls `onLine` with each line, without its LF or CRLF, and its number. */
+export async function forEachLine(
+  chunks: AsyncIterable<string>,
+  onLine: (text: string, line: number, endsWithCr: boolean) => void,
+): Promise<void> {
+  let pending = "";
+  let line = 1;
+  const emit = (text: string): void => {
+    const endsWithCr = text.endsWith("\r");
+    onLine(endsWithCr ? text.slice(0, -1) : text, line++, endsWithCr);
+  };
+  for await (const chunk of chunks) {
+    const lines = chunk.split("\n");
+    lines[0] = pending + lines[0];
+    pending = lines.pop()!;
+    for (const text of lines) emit(text);
+    assertEntrySize(pending.length, line);
+  }
+  if (pending !== "") emit(pending);
 }

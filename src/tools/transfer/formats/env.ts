@@ -1,5 +1,5 @@
 /**
- * The env format. `export` writes `NAME='value'` lines that a POSIX shell can source. A name is a key without the prefix.
+ * The env format. `export` writes `NAME=value` lines that a POSIX shell and Node's `--env-file` read alike. A name is a key without the prefix.
  *
  * `import` reads a value as Node's `util.parseEnv` does, and rejects one that other common parsers read differently. It does
  * not call that function, which skips invalid lines, cuts a value short at an inner quote, and differs between releases of Node.
@@ -13,10 +13,9 @@ import {
   type Format,
   forEachLine,
   openingComments,
-  readComment,
+  SourceComments,
   unrepresentable,
 } from "./entry.ts";
-import type { Source } from "./source.ts";
 
 /** Matches the start of an assignment, and captures the name. */
 export const assignment = /^\s*(?:export\s+)?([\w.-]+)\s*=/;
@@ -40,39 +39,35 @@ export const envFile: Format = {
       );
     }
     if (!isUtf8(value) || value.includes(0)) throw unrepresentable(key, "the value is binary");
-    return `${name}='${value.toString().replaceAll("'", ESCAPED_QUOTE)}'`;
+    return `${name}=${quoted(key, value.toString())}`;
   },
   async read(chunks, sink) {
     let open: { name: string; line: number; value: QuotedValue } | undefined;
-    let source: Source | undefined;
-    let hasEntryWithoutSource = false;
-    /** True in an export whose lines end with LF. There, a CR is part of a value. */
+    const comments = new SourceComments(sink);
+    /** True in an export whose lines end with LF. There, a CR is part of a value, as earlier releases wrote it. */
     let keepsCr = false;
-    const add = (name: string, value: string, line: number): void => {
-      const key = Buffer.concat([sink.prefix, Buffer.from(name)]);
-      sink.add({ key, value: Buffer.from(value), origin: line, ...source });
-      hasEntryWithoutSource ||= source === undefined;
-    };
-    await forEachLine(chunks, (raw, line) => {
-      let text = keepsCr ? raw : raw.replace(/\r$/, "");
+    const add = (name: string, value: string, line: number): void =>
+      sink.add(comments.entryOf(name, value, line));
+    await forEachLine(chunks, (lineText, line, endsWithCr) => {
+      let text = keepsCr && endsWithCr ? `${lineText}\r` : lineText;
+      if (!keepsCr && /\r./s.test(text))
+        throw inputError(
+          line,
+          "a carriage return is not followed by a line feed",
+          "save the file with LF or CRLF line endings",
+        );
       if (open === undefined) {
         if (/^\s*(#|$)/.test(text)) {
-          source = readComment(text, line, sink) ?? source;
-          keepsCr = sink.isPartial && !raw.endsWith("\r");
-          if (source === undefined || !hasEntryWithoutSource) return;
-          // An import would overwrite the later changes to the keys that a sort has moved before the token.
-          throw inputError(
-            line,
-            "the source token follows other keys",
-            "move the comments to the start of the input",
-          );
+          comments.read(text, line);
+          keepsCr = sink.isPartial && !endsWithCr;
+          return;
         }
         const [start, name] = assignment.exec(text) ?? [];
         if (start === undefined || name === undefined)
           throw inputError(
             line,
             "expected NAME=VALUE",
-            "correct the line, or add --format yaml if the input is YAML",
+            "correct the line, or add --format yaml or --format properties if the input has that format",
           );
         const rest = text.slice(start.length);
         text = rest.trimStart();
@@ -90,22 +85,37 @@ export const envFile: Format = {
   },
 };
 
+/**
+ * Quotes a value so that a shell, Node and `import` all read it unchanged. A plain word gets no quotes, because Docker and
+ * kubectl would keep them.
+ */
+function quoted(key: Buffer, value: string): string {
+  if (/^[\w@%+:,./-]*$/.test(value)) return value;
+  if (value.includes("\r"))
+    throw unrepresentable(key, "the value has a carriage return, which Node removes from an env file");
+  if (!value.includes("'")) return `'${value}'`;
+  // Node has no escape for a quote and joins no quoted parts, so the whole value must be literal in double quotes.
+  if (!/["`]|\$(?![ \t\n])|\\([nr$\\\n]|$)/.test(value)) return `"${value}"`;
+  throw unrepresentable(
+    key,
+    'the value has an apostrophe and one of " ` $ \\, and no quoting of that means the same to a shell and to Node',
+  );
+}
+
 /** Returns the value in the text after the equals sign, without a comment and surrounding white space. */
 function unquotedValue(name: string, text: string, line: number): string {
   const value = text.replace(/\s#.*/s, "").trim();
   if (value.includes("#")) throw ambiguous(name, "a # that may or may not start a comment", line);
   // A name with a dot suggests a Java properties file, in which every backslash starts an escape sequence.
-  if (value.endsWith("\\") || (name.includes(".") && value.includes("\\")))
-    throw ambiguous(name, "a backslash that may or may not start an escape sequence", line);
+  if (value.endsWith("\\") || (name.includes(".") && value.includes("\\"))) {
+    const hint = `${quotingHint}; for a Java properties file, add --format properties`;
+    throw ambiguous(name, "a backslash that may or may not start an escape sequence", line, hint);
+  }
   return value;
 }
 
-function ambiguous(name: string, what: string, line: number): Error {
-  return inputError(
-    line,
-    `the value of ${name} has ${what}, depending on the program that reads it`,
-    quotingHint,
-  );
+function ambiguous(name: string, what: string, line: number, hint = quotingHint): Error {
+  return inputError(line, `the value of ${name} has ${what}, depending on the program that reads it`, hint);
 }
 
 /** Parses a value in single quotes, double quotes or backticks, which may span lines. Variables in it are not expanded. */
@@ -121,20 +131,26 @@ class QuotedValue {
 
   /** Parses the next line of the value, without the opening quote. Returns false if the value continues. */
   addLine(source: string, line: number): boolean {
+    // Appending single characters would take about 32 bytes of memory for each.
+    const ordinary = /[^'"`\\]+/y;
     for (let index = 0; index < source.length; index++) {
-      const character = source[index]!;
+      ordinary.lastIndex = index;
+      const part = ordinary.exec(source)?.[0] ?? source[index]!;
       if (this.#quote === "'" && source.startsWith(ESCAPED_QUOTE, index)) {
         this.text += "'";
         index += ESCAPED_QUOTE.length - 1;
-      } else if (character === this.#quote) {
+      } else if (part === this.#quote) {
         if (/^(\s*$|\s+#)/.test(source.slice(index + 1))) return true;
         throw inputError(line, `unexpected text after the closing quote of ${this.#name}`, quotingHint);
-      } else if (this.#quote === '"' && character === "\\") {
+      } else if (this.#quote === '"' && part === "\\") {
         const next = source[++index] ?? "";
         if (/^["\\$`r]?$/.test(next))
           throw ambiguous(this.#name, "a backslash that may or may not start an escape sequence", line);
-        this.text += next === "n" ? "\n" : character + next;
-      } else this.text += character;
+        this.text += next === "n" ? "\n" : part + next;
+      } else {
+        this.text += part;
+        index += part.length - 1;
+      }
     }
     this.text += "\n";
     return false;

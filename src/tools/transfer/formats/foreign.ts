@@ -1,11 +1,13 @@
 /** Reads the JSON of other tools, which encode bytes in base64: `etcdctl get -w json` and `consul kv export`. */
 
+import { readJson } from "../../../lib/documents/json-reader.ts";
+import type { Tree } from "../../../lib/documents/tree.ts";
 import { UsageError } from "../../../lib/errors.ts";
 import { hexId } from "../../../lib/text/format.ts";
 import { quotedKey } from "../../cli/output/escape.ts";
 import type { JsonRecord } from "../../cli/output/json-records.ts";
 import { inputError } from "../../plan-runner/index.ts";
-import { base64Bytes, type EntrySink, textBytes } from "./entry.ts";
+import { base64Bytes, type EntrySink, parsingAs, textBytes } from "./entry.ts";
 import type { Source } from "./source.ts";
 
 const etcdFields = ["key", "value", "create_revision", "mod_revision", "version", "lease"];
@@ -21,18 +23,18 @@ export interface ElementReader {
 }
 
 /** Returns true if the field `header` of a JSON document is that of etcd's responses, and not a user's setting. */
-export function isEtcdHeader(header: JsonRecord): boolean {
-  const names = Object.keys(header);
-  return names.length > 0 && names.every((name) => etcdHeaderFields.includes(name));
+export function isEtcdHeader(header: Tree): boolean {
+  const fields = header.kind === "mapping" ? header.fields : [];
+  return fields.length > 0 && fields.every(({ name }) => etcdHeaderFields.includes(name));
 }
 
 /**
  * Returns a reader for the `kvs` of a range response in etcd's JSON, which omits every field that is empty or
- * zero. `headerText` is the JSON text of the response's header.
+ * zero.
  */
-export function etcdReader(headerText: string, headerLine: number, sink: EntrySink): ElementReader {
-  const clusterId = integerField(headerText, "cluster_id", headerLine);
-  const exportRevision = Number(integerField(headerText, "revision", headerLine));
+export function etcdReader(header: Tree, headerLine: number, sink: EntrySink): ElementReader {
+  const clusterId = integerField(header, "cluster_id", headerLine);
+  const exportRevision = Number(integerField(header, "revision", headerLine));
   const source: Source =
     clusterId === 0n || exportRevision === 0 ? {} : { clusterId: hexId(clusterId), exportRevision };
   let hasKey = false;
@@ -42,13 +44,16 @@ export function etcdReader(headerText: string, headerLine: number, sink: EntrySi
       assertFields(record, etcdFields, "etcdctl get -w json", line);
       hasKey = true;
       hasValue ||= "value" in record;
+      // The record has rounded the 64-bit lease ID.
+      const tree = "lease" in record ? parsingAs("JSON", undefined, () => readJson(text, line)) : undefined;
       sink.add({
         key: base64Bytes(record["key"], '"key"', line),
         value: base64Bytes(record["value"] ?? "", '"value"', line),
-        lease: hexId(integerField(text, "lease", line)),
+        lease: hexId(tree === undefined ? 0n : integerField(tree, "lease", line)),
         origin: line,
         ...source,
-        modRevision: Number(integerField(text, "mod_revision", line)) || undefined,
+        modRevision:
+          Number(toInteger(String(record["mod_revision"] ?? 0), "mod_revision", line)) || undefined,
       });
     },
     end() {
@@ -121,12 +126,14 @@ function assertFields(record: JsonRecord, known: readonly string[], command: str
   throw inputError(line, problem, "pass the output of that command unchanged");
 }
 
-/**
- * Returns a 64-bit field of a flat JSON object, or 0 if it is missing. The field is taken from the text, because
- * `JSON.parse` would round it. etcdctl prints a number, and etcd's HTTP gateway prints a string.
- */
-function integerField(text: string, name: string, line: number): bigint {
-  const digits = new RegExp(`"${name}"\\s*:\\s*"?([^\\s",}]*)`).exec(text)?.[1] ?? "0";
+/** Returns a 64-bit field of an object, or 0 if it is missing. etcdctl prints a number, and etcd's HTTP gateway a string. */
+function integerField(tree: Tree, name: string, line: number): bigint {
+  const field = tree.kind === "mapping" ? tree.fields.find((each) => each.name === name) : undefined;
+  if (field === undefined) return 0n;
+  return toInteger("text" in field.value ? field.value.text : "", name, line);
+}
+
+function toInteger(digits: string, name: string, line: number): bigint {
   if (!/^-?\d{1,20}$/.test(digits)) throw inputError(line, `"${name}" is not a decimal integer`);
   return BigInt(digits);
 }

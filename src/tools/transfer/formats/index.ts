@@ -1,20 +1,22 @@
 /** The text formats of `export` and `import`, and how the format of an input is recognized. */
 
 import { basename } from "node:path";
-import { assertNotUtf16 } from "../../../lib/text/assert-not-utf16.ts";
+import { decodeTextStream } from "../../../lib/text/decode-text.ts";
 import type { EntrySink, Format } from "./entry.ts";
 import { assignment, envFile } from "./env.ts";
-import { jsonLines, jsonObject } from "./json.ts";
 
-export const textFormats = ["jsonl", "json", "yaml", "env"] as const;
+export const textFormats = ["jsonl", "json", "yaml", "env", "properties"] as const;
 export type TextFormat = (typeof textFormats)[number];
 
-/** Number of bytes at the start of an input from which its format is recognized. */
-const SAMPLE_BYTES = 65_536;
+/** Number of characters at the start of an input from which its format is recognized. */
+const SAMPLE_LENGTH = 65_536;
 
 export async function loadFormat(name: TextFormat): Promise<Format> {
   if (name === "yaml") return (await import("./yaml.ts")).yamlMapping;
-  return { jsonl: jsonLines, json: jsonObject, env: envFile }[name];
+  if (name === "properties") return (await import("./properties.ts")).propertiesFile;
+  if (name === "env") return envFile;
+  const { jsonLines, jsonObject } = await import("./json.ts");
+  return name === "jsonl" ? jsonLines : jsonObject;
 }
 
 /** Returns the format that a file's extension stands for, if any. */
@@ -25,39 +27,49 @@ export function formatOfFile(path: string): TextFormat | undefined {
 
 /**
  * Parses the input of `import`, and adds each key and value to `sink`. `name` is the format; if it is
- * undefined, the format is detected from the content.
+ * undefined, the format is detected from the content. `inputName` identifies the input if it is not text.
  */
 export async function readEntries(
-  stream: AsyncIterable<Buffer>,
+  stream: AsyncIterable<Uint8Array>,
   name: TextFormat | undefined,
   sink: EntrySink,
+  inputName = "the input",
 ): Promise<void> {
-  const iterator = stream[Symbol.asyncIterator]();
-  let sample = Buffer.alloc(0);
-  while (sample.length < SAMPLE_BYTES) {
-    const next = await iterator.next();
+  // Each format handles CRLF, because the env exports of earlier releases have it within values.
+  const pieces = decodeTextStream(stream, inputName, "save it as UTF-8; nothing was written", {
+    keepsCrlf: true,
+  });
+  let sample = "";
+  while (sample.length < SAMPLE_LENGTH) {
+    const next = await pieces.next();
     if (next.done) break;
-    sample = Buffer.concat([sample, next.value]);
+    sample += next.value;
   }
-  assertNotUtf16(sample, "the input", "save it as UTF-8, or write it with export --file");
-  // Some editors start a file with a byte order mark.
-  if (sample.toString("utf8", 0, 3) === "\ufeff") sample = sample.subarray(3);
-  async function* chunks(): AsyncGenerator<Buffer> {
+  async function* chunks(): AsyncGenerator<string> {
     yield sample;
-    yield* { [Symbol.asyncIterator]: () => iterator };
+    yield* pieces;
   }
-  const format = await loadFormat(name ?? recognize(sample.toString()));
+  const format = await loadFormat(name ?? recognize(sample));
   await format.read(chunks(), sink);
 }
 
 function recognize(sample: string): TextFormat {
-  const first = sample.split("\n").find((line) => !/^\s*(#|$)/.test(line)) ?? "";
+  const [first = "", second = ""] = sample.split("\n").filter((line) => !/^\s*(#|$)/.test(line));
   if (!/^\s*[{[]/.test(first)) return assignment.test(first) ? "env" : "yaml";
   if (/^\s*\[/.test(first) || /[{,]\s*"kvs"\s*:\s*\[/.test(sample)) return "json";
-  // A record has a field for the key on its first line, and contains no object. One that jq has spread over several
-  // lines is recognized by its other fields.
+  // Settings can have a field named "key" too, so a record needs a second sign. A record that jq has spread over
+  // several lines is recognized by its other fields.
   const isRecord =
-    /^\s*\{(?:(?:[^"{]|"[^"\\]*(?:\\.[^"\\]*)*")*,)?\s*"key(B64)?"\s*:/.test(first) ||
+    (keyField.test(first) && (recordField.test(first) || /^\s*\{/.test(second))) ||
     /^\s*("modRevision": \d|"type": "put",\s*"key(B64)?":)/m.test(sample);
   return isRecord ? "jsonl" : "json";
 }
+
+/** Matches an object that has the given field before any nested object. */
+const withField = (field: RegExp): RegExp =>
+  new RegExp(String.raw`^\s*\{(?:(?:[^"{]|"[^"\\]*(?:\\.[^"\\]*)*")*,)?\s*(?:${field.source})`);
+const keyField = withField(/"key(B64)?"\s*:/);
+/** Matches a record of `export`, `get`, `watch`, `ls`, etcdctl or Consul. */
+const recordField = withField(
+  /"(value|valueB64|modRevision|mod_revision)"\s*:|"type"\s*:\s*"(put|delete|key)"/,
+);

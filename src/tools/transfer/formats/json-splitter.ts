@@ -1,10 +1,21 @@
 /**
- * Splits a JSON object or array of any size into pieces that `JSON.parse` can take one at a time. It checks only the
- * punctuation between the pieces; parsing a piece checks the rest.
+ * Splits a JSON object or array of any size into pieces that can be parsed one at a time, because the JSON reader needs a whole
+ * text in memory. It checks only the punctuation between the pieces; parsing a piece checks the rest.
  */
 
+import { tooDeepError } from "../../../lib/documents/document-error.ts";
+import { limits } from "../../../lib/limits.ts";
 import { inputError } from "../../plan-runner/index.ts";
-import { assertEntrySize, decodeText } from "./entry.ts";
+import { assertEntrySize } from "./entry.ts";
+
+/** Length, in characters, from which a field is divided between the fields of its nested objects. */
+const PIECE_LENGTH = 65_536;
+
+/**
+ * A field that stands for no key. It replaces the other part of a divided object, so that a misplaced comma remains
+ * an error and a field named `valueB64` does not become the only one.
+ */
+const FILLER = '"":{}';
 
 /**
  * Callbacks for the pieces into which a large JSON object is split. Each receives the JSON text of a piece
@@ -13,7 +24,7 @@ import { assertEntrySize, decodeText } from "./entry.ts";
 export interface JsonPieces {
   /**
    * Receives the text `"name": value` of each top-level field of the JSON input, except for an array named
-   * `kvs`.
+   * `kvs`. A large object arrives in several parts, each under the same name.
    */
   onField(text: string, line: number): void;
   /** Is called at the start of the top-level `kvs` array, even if that is empty. */
@@ -30,24 +41,26 @@ export interface JsonPieces {
 /**
  * Streams a JSON object or array, and passes the text of each top-level field or element to the callbacks in
  * `pieces`.
- * @throws UsageError if the input is not exactly one object or array, or if a field or element is too long or not
- *   UTF-8.
+ * @throws UsageError if the input is not exactly one object or array, or if a field or element is too long or
+ *   nested too deeply.
  */
-export async function splitJson(chunks: AsyncIterable<Buffer>, pieces: JsonPieces): Promise<void> {
+export async function splitJson(chunks: AsyncIterable<string>, pieces: JsonPieces): Promise<void> {
   const splitter = new Splitter(pieces);
-  for await (const chunk of chunks) splitter.write(chunk.toString("latin1"));
+  for await (const chunk of chunks) splitter.write(chunk);
   splitter.end();
 }
 
 class Splitter {
   readonly #pieces: JsonPieces;
   #place: "before" | "object" | "array" | "rootArray" | "afterArray" | "after" = "before";
-  /** The bytes read so far of the current top-level JSON field or `kvs` element, as Latin-1 text. */
+  /** The text read so far of the current top-level JSON field or `kvs` element. */
   #piece = "";
   #pieceLine = 1;
   #line = 1;
-  /** Number of unclosed brackets and braces in the JSON field or array element that is being read. */
-  #depth = 0;
+  /** For each unclosed brace in the piece, the text `"name": {` that opened it. For a bracket, the text is empty. */
+  readonly #openings: string[] = [];
+  /** The text since the last punctuation. Before a brace, that is the name of a field and its colon. */
+  #name = "";
   #isInString = false;
   #isEscaped = false;
   #isAfterComma = false;
@@ -63,6 +76,7 @@ class Splitter {
         this.#isInString = this.#isEscaped || token !== '"';
         this.#isEscaped = !this.#isEscaped && token === "\\";
         this.#piece += token;
+        this.#name += token;
       } else if (this.#piece !== "" || /[^ \t\r\n]/.test(token)) this.#take(token);
       if (token === "\n") this.#line++;
     }
@@ -88,7 +102,7 @@ class Splitter {
         "write one record per line, as jq -c does",
       );
     } else if (
-      this.#depth === 0 &&
+      this.#openings.length === 0 &&
       (token === "," || token === (place === "array" || place === "rootArray" ? "]" : "}"))
     ) {
       this.#endPiece(token);
@@ -98,17 +112,42 @@ class Splitter {
       this.#place = "array";
       this.#piece = "";
       this.#isAfterComma = false;
-    } else {
-      if (this.#piece === "") this.#pieceLine = this.#line;
-      this.#piece += token;
-      if (token === '"') this.#isInString = true;
-      else if (token === "{" || token === "[") this.#depth++;
-      else if (token === "}" || token === "]") this.#depth--;
+    } else if (token === "," && place === "object" && this.#isDivisible()) this.#divide();
+    else this.#append(token);
+  }
+
+  #append(token: string): void {
+    if (this.#piece === "") {
+      this.#pieceLine = this.#line;
+      this.#name = "";
     }
+    this.#piece += token;
+    if (token === '"') this.#isInString = true;
+    else if (token === "{") this.#openings.push(`${this.#name}{`);
+    else if (token === "[") this.#openings.push("");
+    else if ((token === "}" || token === "]") && this.#openings.pop() === undefined)
+      throw inputError(this.#line, `invalid JSON: unexpected ${token}`);
+    this.#name = token === "{" || token === "," ? "" : this.#name + token;
+    if (this.#openings.length <= limits.documentDepthMax) return;
+    const { problem, hint } = tooDeepError(this.#line);
+    throw inputError(this.#line, problem, hint);
+  }
+
+  /** Returns true if the piece is large and is not within an array, which is a single value. */
+  #isDivisible(): boolean {
+    return this.#piece.length > PIECE_LENGTH && !this.#openings.includes("");
+  }
+
+  /** Ends the piece at a comma by closing its objects, and opens them again in the next piece. */
+  #divide(): void {
+    this.#pieces.onField(`${this.#piece},${FILLER}${"}".repeat(this.#openings.length)}`, this.#pieceLine);
+    this.#piece = `${this.#openings.join("").replace(/[\r\n]/g, "")}${FILLER},`;
+    this.#pieceLine = this.#line;
+    this.#name = "";
   }
 
   #endPiece(token: string): void {
-    const text = decodeText(Buffer.from(this.#piece, "latin1"), this.#pieceLine);
+    const text = this.#piece;
     const receiver =
       this.#place === "object" ? "onField" : this.#place === "array" ? "onElement" : "onRootElement";
     if (text !== "") this.#pieces[receiver](text, this.#pieceLine);

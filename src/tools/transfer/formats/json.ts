@@ -1,8 +1,8 @@
 /** The JSON formats: JSON Lines, an object of keys and values, and the output of `get -o json`. */
 
-import { isUtf8 } from "node:buffer";
+import { readJson, readJsonRecord } from "../../../lib/documents/json-reader.ts";
+import type { Field, Tree } from "../../../lib/documents/tree.ts";
 import { UsageError } from "../../../lib/errors.ts";
-import { parseJson } from "../../../lib/json.ts";
 import { hexId } from "../../../lib/text/format.ts";
 import { escapeJsonControls } from "../../cli/output/escape.ts";
 import { type JsonRecord, toPutRecord } from "../../cli/output/json-records.ts";
@@ -15,6 +15,7 @@ import {
   type Format,
   forEachLine,
   keyText,
+  parsingAs,
   readSource,
   textBytes,
 } from "./entry.ts";
@@ -28,7 +29,7 @@ import {
 } from "./foreign.ts";
 import { splitJson } from "./json-splitter.ts";
 import { isTokenLike, toSourceToken } from "./source.ts";
-import { addField, parseJsonField, SOURCE_FIELD } from "./tree.ts";
+import { addField, SOURCE_FIELD, toMappedValue } from "./tree.ts";
 
 /**
  * The JSON Lines format of `export` and `import`: one key per line, as `get -o jsonl` prints it, and its
@@ -60,14 +61,7 @@ export const jsonObject: Format = {
   read: readDocument,
 };
 
-/**
- * Encodes a value for a JSON or YAML export: as a string, or as base64 in `{valueB64}` if it is not UTF-8.
- */
-export function toMappedValue(value: Buffer): string | JsonRecord {
-  return isUtf8(value) ? value.toString() : { valueB64: value.toString("base64") };
-}
-
-async function readRecords(chunks: AsyncIterable<Buffer>, sink: EntrySink): Promise<void> {
+async function readRecords(chunks: AsyncIterable<string>, sink: EntrySink): Promise<void> {
   const records = recordReader(sink);
   let pending = "";
   let firstLine = 0;
@@ -82,7 +76,7 @@ async function readRecords(chunks: AsyncIterable<Buffer>, sink: EntrySink): Prom
     if (pending === "") firstLine = line;
     // Without -c, jq prints each record on several lines, with each brace on a line of its own.
     const isComplete = pending === "" ? text.trim() !== "{" : text.trim() === "}";
-    pending += `${text}\n`;
+    pending += pending === "" ? text : `\n${text}`;
     assertEntrySize(pending.length, firstLine);
     if (isComplete) addPending();
   });
@@ -90,17 +84,18 @@ async function readRecords(chunks: AsyncIterable<Buffer>, sink: EntrySink): Prom
   records.end?.();
 }
 
-async function readDocument(chunks: AsyncIterable<Buffer>, sink: EntrySink): Promise<void> {
+async function readDocument(chunks: AsyncIterable<string>, sink: EntrySink): Promise<void> {
   let kind: "mapping" | "range" | undefined;
   let elements: ElementReader | undefined;
   /** The leading fields that both a mapping and a range response can have, such as `"count": 3`. */
-  const undecided: { text: string; line: number; name: string; value: unknown }[] = [];
+  const undecided: Field[] = [];
   const decide = (decision: typeof kind): void => {
     kind ??= decision;
-    for (const { text, line, name, value } of undecided.splice(0)) {
-      if (kind === "mapping") addField(sink, parseJsonField(text, line));
-      else if (name === "header" && elements === undefined) elements = etcdReader(text, line, sink);
-      else if (name === "more") sink.isPartial = value !== false;
+    for (const field of undecided.splice(0)) {
+      const { name, value, line } = field;
+      if (kind === "mapping") addField(sink, field);
+      else if (name === "header" && elements === undefined) elements = etcdReader(value, line, sink);
+      else if (name === "more") sink.isPartial = value.kind !== "literal" || value.text !== "false";
       else if (name !== "revision" && name !== "count") {
         throw inputError(
           line,
@@ -111,9 +106,12 @@ async function readDocument(chunks: AsyncIterable<Buffer>, sink: EntrySink): Pro
   };
   await splitJson(chunks, {
     onField(text, line) {
-      const [name, value] = Object.entries(parse(`{${text}}`, line) as JsonRecord)[0]!;
-      undecided.push({ text, line, name, value });
-      if (name === "header" && isObject(value) && isEtcdHeader(value)) decide("range");
+      const { fields } = parsingAs("JSON", syntaxHint, () => readJson(`{${text}}`, line)) as Tree & {
+        kind: "mapping";
+      };
+      const { name, value } = fields[0]!;
+      undecided.push(...fields);
+      if (name === "header" && isEtcdHeader(value)) decide("range");
       else if (kind !== undefined || !["revision", "count", "more"].includes(name)) decide("mapping");
     },
     onKvs(line) {
@@ -214,20 +212,13 @@ function fromRecord(record: JsonRecord, line: number): Entry {
   return { key, value: field("value"), lease: id, origin: line, ...source };
 }
 
+const syntaxHint =
+  "correct the input, check that the command that produced it succeeded, or add --format yaml if it is YAML";
+
 function parseRecord(text: string, line: number): JsonRecord {
-  const record = parse(text, line);
+  const record = parsingAs("JSON", syntaxHint, () => readJsonRecord(text, line));
   if (!isObject(record)) throw inputError(line, "the record is not a JSON object");
   return record;
-}
-
-function parse(text: string, line: number): unknown {
-  try {
-    return parseJson(text);
-  } catch (error) {
-    const hint =
-      "correct the input, check that the command that produced it succeeded, or add --format yaml if it is YAML";
-    throw inputError(line, `invalid JSON: ${(error as Error).message}`, hint);
-  }
 }
 
 function isObject(value: unknown): value is JsonRecord {

@@ -1,29 +1,20 @@
-/**
- * Converts the nested values of JSON and YAML to keys. docs/reference/formats.md has the rules. A tree differs from
- * the result of `JSON.parse` in that it keeps the text of numbers, repeated names and line numbers.
- */
+/** Converts the nested values of JSON and YAML to keys, and back. docs/reference/formats.md has the rules. */
 
-import { base64Bytes, type Entry, type EntrySink, readSource, textBytes } from "./entry.ts";
+import { isUtf8 } from "node:buffer";
+import type { Field, Tree } from "../../../lib/documents/tree.ts";
+import { assertEntrySize, base64Bytes, type Entry, type EntrySink, readSource, textBytes } from "./entry.ts";
 import { fromSourceToken, type Source } from "./source.ts";
-
-export type Tree =
-  | { readonly kind: "string"; readonly text: string }
-  /** A number, a boolean or null, in JSON's syntax. */
-  | { readonly kind: "literal"; readonly text: string }
-  | { readonly kind: "list"; readonly items: readonly Tree[] }
-  | { readonly kind: "mapping"; readonly fields: readonly Field[] };
-
-export interface Field {
-  readonly name: string;
-  readonly value: Tree;
-  readonly line: number;
-}
 
 /**
  * The name of the field with the source token of a JSON export. No key has this name. Earlier releases therefore reject
  * the export, instead of storing the token as a key and overwriting later changes.
  */
 export const SOURCE_FIELD = "";
+
+/** Encodes a value for a JSON or YAML export: as a string, or as base64 in `{valueB64}` if it is not UTF-8. */
+export function toMappedValue(value: Buffer): string | { valueB64: string } {
+  return isUtf8(value) ? value.toString() : { valueB64: value.toString("base64") };
+}
 
 /** Adds a top-level field of a mapping to `sink`. `source` is from the comment of a YAML export. */
 export function addField(sink: EntrySink, field: Field, source?: Source): void {
@@ -44,58 +35,38 @@ function* entriesOf({ name, value, line }: Field): Generator<Entry> {
     value: bytes,
     origin: line,
   });
-  if (value.kind !== "mapping") yield entry(textBytes(valueText(value), what, line));
+  if (value.kind !== "mapping") yield entry(textBytes(valueText(value, line), what, line));
   else if (value.fields.length === 1 && value.fields[0]!.name === "valueB64")
-    yield entry(base64Bytes(valueText(value.fields[0]!.value), what, line));
+    yield entry(base64Bytes(valueText(value.fields[0]!.value, line), what, line));
   else {
     const parent = name.endsWith("/") ? name : `${name}/`;
     for (const field of value.fields) yield* entriesOf({ ...field, name: parent + field.name });
   }
 }
 
-function valueText(value: Tree): string {
+function valueText(value: Tree, line: number): string {
   if (value.kind === "string") return value.text;
-  return value.kind === "literal" && value.text === "null" ? "" : jsonText(value);
+  return value.kind === "literal" && value.text === "null" ? "" : jsonText(value, line);
 }
 
-function jsonText(value: Tree): string {
+function jsonText(value: Tree, line: number): string {
+  // YAML aliases can make a value much larger than its input.
+  const joined = <T>(parts: readonly T[], textOf: (part: T) => string): string => {
+    let text = "";
+    for (const part of parts) {
+      text += text === "" ? textOf(part) : `,${textOf(part)}`;
+      assertEntrySize(text.length, line);
+    }
+    return text;
+  };
   switch (value.kind) {
     case "string":
       return JSON.stringify(value.text);
     case "literal":
       return value.text;
     case "list":
-      return `[${value.items.map(jsonText).join(",")}]`;
+      return `[${joined(value.items, (item) => jsonText(item, line))}]`;
     case "mapping":
-      return `{${value.fields.map((field) => `${JSON.stringify(field.name)}:${jsonText(field.value)}`).join(",")}}`;
+      return `{${joined(value.fields, (field) => `${JSON.stringify(field.name)}:${jsonText(field.value, line)}`)}}`;
   }
-}
-
-/** Matches a string, a literal, a bracket, a brace or a line feed. In valid JSON, commas and colons add no information. */
-const jsonToken = /"[^"\\]*(?:\\.[^"\\]*)*"|[^\s"{}[\],:]+|[{}[\]\n]/g;
-
-/** Parses the text `"name": value`, which must be valid JSON and starts on `firstLine`. */
-export function parseJsonField(text: string, firstLine: number): Field {
-  const tokens = text.matchAll(jsonToken);
-  let line = firstLine;
-  const next = (): string => {
-    for (; ; line++) {
-      const [token] = tokens.next().value!;
-      if (token !== "\n") return token;
-    }
-  };
-  const until = <T>(closing: string, parse: (token: string) => T): T[] => {
-    const parts: T[] = [];
-    for (let token = next(); token !== closing; token = next()) parts.push(parse(token));
-    return parts;
-  };
-  const field = (token: string): Field => ({ name: JSON.parse(token), line, value: value(next()) });
-  const value = (token: string): Tree => {
-    if (token === "{") return { kind: "mapping", fields: until("}", field) };
-    if (token === "[") return { kind: "list", items: until("]", value) };
-    return token.startsWith('"')
-      ? { kind: "string", text: JSON.parse(token) }
-      : { kind: "literal", text: token };
-  };
-  return field(next());
 }

@@ -4,7 +4,7 @@ import type { EntrySink } from "../../../../src/tools/transfer/formats/entry.ts"
 import { readEntries, type TextFormat } from "../../../../src/tools/transfer/formats/index.ts";
 
 /** Returns the entries of an input as `key=value`, in their order. */
-async function read(text: string, format?: TextFormat): Promise<string[]> {
+async function read(text: string | Buffer, format?: TextFormat): Promise<string[]> {
   const pairs: string[] = [];
   const sink: EntrySink = {
     prefix: Buffer.alloc(0),
@@ -12,7 +12,7 @@ async function read(text: string, format?: TextFormat): Promise<string[]> {
     warnings: [],
     add: ({ key, value }) => void pairs.push(`${key}=${value}`),
   };
-  await readEntries(Readable.from([Buffer.from(text)]), format, sink);
+  await readEntries(Readable.from([Buffer.from(text)]), format, sink, "app.conf");
   return pairs;
 }
 
@@ -48,10 +48,40 @@ describe("The import of YAML and JSON", () => {
       '{"tls": {"on": true, "key": "k"}}',
       ["tls/on=true", "tls/key=k"],
     ],
+    [
+      "does not take settings with a field named key for a record",
+      '{"region":"eu","key":"abc"}',
+      ["region=eu", "key=abc"],
+    ],
   ];
   for (const [behaviour, json, pairs] of inBoth) {
     it(behaviour, async () => assert.deepEqual([await read(json), await read(json, "yaml")], [pairs, pairs]));
   }
+
+  it("does not take a record without a value for settings", async () => {
+    for (const text of [
+      '{"type":"key","key":"a"}',
+      '{"key":"a","modRevision":2}',
+      '{"key":"a"}\n{"key":"b"}',
+    ])
+      await assert.rejects(read(text), /line 1: (the record's type|"value" is missing)/);
+  });
+
+  it("accepts YAML that ends with an empty document", async () => {
+    assert.deepEqual(await read("---\na: 1\n---\n"), ["a=1"]);
+  });
+
+  it("rejects a YAML tag instead of storing another value", async () => {
+    await assert.rejects(read("a: !!binary /9j/4AAQ"), {
+      message: /line 1: .*!!binary/,
+      hint: /valueB64.*nothing was written/,
+    });
+    await assert.rejects(read("a: !!timestamp 2026-01-31"), /line 1: .*!!timestamp/);
+    assert.deepEqual(await read("a: !!str null"), ["a=null"]);
+  });
+
+  it("names the file if it is not text", () =>
+    assert.rejects(read(Buffer.from("a: gr\xfcn\n", "latin1")), /app\.conf is not UTF-8/));
 
   it("finds no keys in a range response with an empty list", async () => {
     assert.deepEqual(await read('{"revision":4,"count":0,"more":false,"kvs":[]}'), []);
@@ -92,6 +122,9 @@ describe("The import of an env file", () => {
     it(`reads ${JSON.stringify(text)}`, async () => assert.deepEqual(await read(text), [`A=${value}`]));
   }
 
+  it("rejects lines that end with a carriage return alone", () =>
+    assert.rejects(read("A=1\rB=2\r"), /line 1: a carriage return/));
+
   it("accepts dots and dashes in a name", async () => {
     assert.deepEqual(await read("db.max-size=1"), ["db.max-size=1"]);
   });
@@ -112,4 +145,28 @@ describe("The import of an env file", () => {
     it(`rejects the ambiguous ${JSON.stringify(text)}, and suggests single quotes`, () =>
       assert.rejects(read(text), { message: /^line 1: /, hint: /single quotes/ }));
   }
+});
+
+describe("The import of a properties file", () => {
+  // The expected values are those of java.util.Properties.load in JDK 25.
+  for (const [text, ...pairs] of [
+    ["url=https\\://shop.example\\:8443/api", "url=https://shop.example:8443/api"],
+    ["a=Gr\\u00fc\\u00dfe \\ud83d\\ude00 é", "a=Grüße 😀 é"],
+    ["a=Release #42 ", "a=Release #42 "],
+    ["a=\"x\"\nb='y'", 'a="x"', "b='y'"],
+    ["a : 1\nb 2\n  c\nd==3", "a=1", "b=2", "c=", "d==3"],
+    ["a\\ b\\=c=\\ \\t\\q", "a b=c= \tq"],
+    ["a=1, \\\r\n   2, \\\n  #3\nb=C:\\\\\nc=\\", "a=1, 2, #3", "b=C:\\", "c="],
+    ["# a=1 \\\nb=2\n! c=3\n\\\n# d=4", "b=2"],
+    ["a=1\rb=2\r", "a=1", "b=2"],
+    ["a=1\nb=2\na=3", "a=3", "b=2"],
+  ] as const) {
+    it(`reads ${JSON.stringify(text)}`, async () => assert.deepEqual(await read(text, "properties"), pairs));
+  }
+
+  it("rejects an incomplete Unicode escape", () =>
+    assert.rejects(read("a=1\nb=C:\\users", "properties"), /line 2: \\u is not followed/));
+
+  it("rejects JSON Lines", () =>
+    assert.rejects(read('{"key":"a","value":"1"}', "properties"), { hint: /--format jsonl/ }));
 });

@@ -12,6 +12,7 @@ import {
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Readable } from "node:stream";
+import { parseEnv } from "node:util";
 import * as fc from "fast-check";
 import { KeyValue } from "../../../../src/client/index.ts";
 import { exportToFile, exportToStdout } from "../../../../src/commands/export.ts";
@@ -51,8 +52,12 @@ async function exported(format: TextFormat, pairs: Pairs, failure?: Error): Prom
   return chunks;
 }
 
-/** Reads text, whose format is recognized from its content, or a directory. */
-async function entriesOf(input: string | Buffer | { dir: string }, chunkBytes = 1_000): Promise<Entry[]> {
+/** Reads text or a directory. The format is recognized from the content, except that of a properties file, which cannot be. */
+async function entriesOf(
+  input: string | Buffer | { dir: string },
+  format?: TextFormat,
+  chunkBytes = 1_000,
+): Promise<Entry[]> {
   const entries: Entry[] = [];
   const sink: EntrySink = {
     prefix,
@@ -66,7 +71,7 @@ async function entriesOf(input: string | Buffer | { dir: string }, chunkBytes = 
     const chunks = Array.from({ length: Math.ceil(bytes.length / chunkBytes) }, (_, index) =>
       bytes.subarray(index * chunkBytes, (index + 1) * chunkBytes),
     );
-    await readEntries(Readable.from(chunks), undefined, sink);
+    await readEntries(Readable.from(chunks), format === "properties" ? format : undefined, sink);
     if (sink.isPartial) throw new Error("the input is partial");
   }
   return entries.map((entry) => ({ ...sink.source, ...entry }));
@@ -98,13 +103,48 @@ const textKeys = fc.oneof(
   textOf([...textPieces, "\0"]),
   fc.constantFrom("kvs", "header", "key", "count", "more", "<<", "valueB64", "__proto__"),
 );
-const envPairs = pairsOf(prefixed(fc.stringMatching(/^[A-Z_]\w{0,3}$/)), textOf(textPieces));
+const envNames = prefixed(fc.stringMatching(/^[A-Z_]\w{0,3}$/));
 const representable = {
   jsonl: pairsOf(anyBytes, anyBytes),
   json: pairsOf(textKeys, anyBytes),
   yaml: pairsOf(textKeys, anyBytes),
-  env: envPairs,
+  env: pairsOf(envNames, textOf(textPieces.filter((piece) => !"'\r".includes(piece)))),
+  properties: pairsOf(prefixed(textKeys), textOf([...textPieces, "\0"])),
 };
+const asLatin1 = (bytes: string | Uint8Array): string => Buffer.from(bytes).toString("latin1");
+const anything = fc.oneof(
+  textOf([
+    ...textPieces,
+    ..."\0\f\x1b\x7f`!&*|>?@nu",
+    "\xef\xbb\xbf",
+    "\xc2\x85",
+    "\xc2\xa0",
+    "\r\n",
+    "---",
+    "...",
+  ]),
+  fc.string({ unit: "binary" }).map(asLatin1),
+  fc.uint8Array().map(asLatin1),
+);
+const { seed } = fc.readConfigureGlobal();
+
+/** Returns the text of an export, or undefined if the format cannot represent a key or value. */
+async function exportedOrRejected(format: TextFormat, pairs: Pairs): Promise<string | undefined> {
+  try {
+    return (await exported(format, pairs)).join("");
+  } catch (error) {
+    assert.match((error as Error).message, /^cannot export key /);
+    return undefined;
+  }
+}
+
+/** Returns the bytes of a text as editors and shells save it. */
+const savedForms = (text: string): Buffer[] => [
+  Buffer.from(`\ufeff${text}`),
+  Buffer.from(text.replaceAll("\n", "\r\n")),
+  Buffer.from(`\ufeff${text.replaceAll("\n", "\r\n")}`, "utf16le"),
+  Buffer.from(`${text}\n \n\n`),
+];
 const manyPairs: Pairs = Array.from({ length: 300 }, (_, index) => [`p/K${index}`, 'a "\\\n'.repeat(100)]);
 
 describe("The file formats of the CLI's export and import commands", function () {
@@ -118,15 +158,29 @@ describe("The file formats of the CLI's export and import commands", function ()
   for (const format of textFormats) {
     it(`${format} preserves every key and value that it can represent`, async () => {
       const roundTrip = async (pairs: Pairs): Promise<void> =>
-        assert.deepEqual(await imported((await exported(format, pairs)).join(""), 97), sorted(pairs));
+        assert.deepEqual(await imported((await exported(format, pairs)).join(""), format, 97), sorted(pairs));
       await fc.assert(fc.property(representable[format], roundTrip));
       await roundTrip(manyPairs);
+    });
+
+    it(`${format} preserves or rejects any key and value (seed ${seed})`, async () => {
+      let preserved = 0;
+      const key = format === "env" ? fc.oneof(envNames, prefixed(anything)) : prefixed(anything);
+      const roundTrip = async (pair: [string, string]): Promise<void> => {
+        const text = await exportedOrRejected(format, [pair]);
+        if (text === undefined) return;
+        preserved++;
+        for (const bytes of [Buffer.from(text), ...savedForms(text)])
+          assert.deepEqual(await imported(bytes, format, 97), [pair]);
+      };
+      await fc.assert(fc.property(fc.tuple(key, anything), roundTrip), { numRuns: 200 });
+      assert.ok(preserved > 30, `only ${preserved} pairs were exported`);
     });
 
     it(`the ${format} output of a failed export cannot be imported`, async () => {
       for (const pairs of [[], manyPairs]) {
         await assert.rejects(
-          imported((await exported(format, pairs, new Error("lost"))).join("")),
+          imported((await exported(format, pairs, new Error("lost"))).join(""), format),
           /line \d+/,
         );
       }
@@ -139,12 +193,20 @@ describe("The file formats of the CLI's export and import commands", function ()
       ]);
       const text = (await exported(format, pairs)).join("").trimEnd();
       for (let length = 0; length < text.length; length++)
-        assert.deepEqual(await imported(text.slice(0, length)).catch(() => []), [], text.slice(0, length));
+        assert.deepEqual(
+          await imported(text.slice(0, length), format).catch(() => []),
+          [],
+          text.slice(0, length),
+        );
     });
   }
 
-  const sourcesOf = async (text: string) =>
-    (await entriesOf(text)).map((entry) => [entry.clusterId, entry.exportRevision, entry.modRevision]);
+  const sourcesOf = async (text: string, format?: TextFormat) =>
+    (await entriesOf(text, format)).map((entry) => [
+      entry.clusterId,
+      entry.exportRevision,
+      entry.modRevision,
+    ]);
   it("json preserves the source if a filter puts a prefix before every name", async () => {
     const text = (await exported("json", [["p/A", "1"]])).join("").replaceAll(/^ {2}"/gm, '"new/');
     assert.deepEqual(await sourcesOf(text), [["db1db1303030db11", 3_030, undefined]]);
@@ -154,19 +216,25 @@ describe("The file formats of the CLI's export and import commands", function ()
     it(`${format} preserves the exported cluster and revisions if a filter replaces text that they contain`, async () => {
       const text = (await exported(format, [["p/A", "db1:30"]])).join("");
       assert.deepEqual(
-        await sourcesOf(text.replaceAll("db1", "db2").replaceAll("30", "60").replaceAll("source", "replica")),
+        await sourcesOf(
+          text.replaceAll("db1", "db2").replaceAll("30", "60").replaceAll("source", "replica"),
+          format,
+        ),
         [["db1db1303030db11", 3_030, format === "jsonl" ? 130 : undefined]],
       );
     });
 
     it(`${format} preserves the exported timeline`, async () => {
-      const [entry] = await entriesOf((await exported(format, [["p/A", ""]])).join(""));
+      const [entry] = await entriesOf((await exported(format, [["p/A", ""]])).join(""), format);
       assert.equal(entry?.timelineId, point.timelineId);
     });
 
     it(`import rejects ${format} input whose source token was edited`, async () => {
       const text = (await exported(format, [["p/A", ""]])).join("");
-      await assert.rejects(imported(text.replace("XVk", "XVq")), /line \d: the source token.* is invalid/);
+      await assert.rejects(
+        imported(text.replace("XVk", "XVq"), format),
+        /line \d: the source token.* is invalid/,
+      );
     });
   }
 
@@ -209,10 +277,51 @@ describe("The file formats of the CLI's export and import commands", function ()
     );
   });
 
-  it("the env format quotes values so that a shell reads them without expanding them", async () => {
-    const value = 'it\'s $(echo x) `y` \\ "z"\n';
-    const script = `${(await exported("env", [["p/A", value]])).join("")}printf %s "$A"`;
-    assert.equal(execFileSync("sh", ["-c", script], { encoding: "utf8" }), value);
+  it(`an env export means the same to a shell, to Node and to import (seed ${seed})`, async () => {
+    const special = textOf([..."'\"`$\\nr \n#!~=a", "$(echo x)", "$A"]);
+    const pairs: [string, string][] = [];
+    for (const value of await fc.sample(
+      fc.oneof(
+        anything,
+        special,
+        fc.tuple(special, special).map((halves) => halves.join("'")),
+      ),
+      { numRuns: 2_000 },
+    )) {
+      const pair: [string, string] = [`p/V${pairs.length}`, value];
+      if ((await exportedOrRejected("env", [pair])) !== undefined) pairs.push(pair);
+    }
+    assert.ok(pairs.filter(([, value]) => value.includes("'")).length > 50);
+    const text = (await exported("env", pairs)).join("");
+    const names = pairs.map(([key]) => key.slice(prefix.length));
+    const values = pairs.map(([, value]) => value);
+    const input = `${text}printf '%s\\0' ${names.map((name) => `"$${name}"`).join(" ")}`;
+    assert.deepEqual(asLatin1(execFileSync("sh", { input })).split("\0").slice(0, -1), values);
+    const fromNode = parseEnv(text);
+    assert.deepEqual(
+      names.map((name) => asLatin1(fromNode[name]!)),
+      values,
+    );
+    assert.deepEqual(await imported(text), sorted(pairs));
+  });
+
+  for (const [value, written] of [
+    ["db1:5432", "db1:5432"],
+    ["a $b", "'a $b'"],
+    ["We're back at 10", '"We\'re back at 10"'],
+  ] as const)
+    it(`the env format writes ${value} as ${written}`, async () => {
+      assert.ok((await exported("env", [["p/A", value]])).join("").includes(`\nA=${written}\n`));
+    });
+
+  it("the env format rejects a value that a shell and Node cannot both read", async () => {
+    for (const value of ["a\r\nb", 'it\'s "x"', "it's $HOME", "it's\\n"])
+      await assert.rejects(exported("env", [["p/A", value]]), { message: /Node/, hint: /--format jsonl/ });
+  });
+
+  it("import reads the apostrophes and carriage returns in the env export of an earlier release", async () => {
+    const text = (await exported("env", [["p/A", "x"]])).join("").replace("A=x", "A='it'\\''s\r\na\rb'");
+    assert.deepEqual(await imported(text), [["p/A", "it's\r\na\rb"]]);
   });
 
   it("import reads hand-written env and YAML files as written", async () => {
@@ -235,9 +344,8 @@ describe("The file formats of the CLI's export and import commands", function ()
     ["a delete event", `${record}{"type":"delete","key":"b"}`, /line 2: .*"delete"/],
     ["invalid base64", `${record}{"key":"b","valueB64":"a!"}`, /line 2: .*base64/],
     ["an unpaired surrogate", `${record}{"key":"\\ud800","value":""}`, /line 2: .*surrogate/],
-    ["invalid UTF-8", Buffer.from(`${record}{"key":"\xff","value":""}`, "latin1"), /line 2: .*UTF-8/],
     ["invalid base64 in nested JSON", '{\n"a": {\n"b": {"valueB64": "!"}}\n}', /line 3: the value of "a\/b"/],
-    ["a missing comma", '{\n"a": "1"\n"b": "2"\n}', /line 2: invalid JSON/],
+    ["a missing comma", '{\n"a": "1"\n"b": "2"\n}', /line 3: invalid JSON/],
     ["a trailing comma", '{\n"a": "1",\n}', /line 3: invalid JSON/],
     ["a second JSON document", '{\n"a": "1"\n}\n{}', /line 4: unexpected text after/],
     ["a YAML alias without an anchor", "a: 1\nb:\n  c: *d\n", /line 3: the alias \*d/],
@@ -264,7 +372,7 @@ describe("The file formats of the CLI's export and import commands", function ()
     assert.deepEqual(await imported(readFileSync(path)), sorted(manyPairs));
   });
 
-  it("the directory format preserves arbitrary keys, and writes nothing outside the directory", async () => {
+  it(`the directory format preserves arbitrary keys, and writes nothing outside the directory (seed ${seed})`, async () => {
     const dir = join(folder, "out");
     const roundTrip = async (pairs: Pairs): Promise<void> => {
       rmSync(dir, { recursive: true, force: true });

@@ -96,7 +96,7 @@ describe("The input of the CLI's import command", () => {
     );
     const { entries, isPartial } = await read(text.join("\n"));
     assert.deepEqual([entries.map((entry) => entry.modRevision), isPartial], [[5, 5], false]);
-    await assert.rejects(read(text.join("\n").slice(0, -1)), /line 10: invalid JSON/);
+    await assert.rejects(read(text.join("\n").slice(0, -1)), /line 16: invalid JSON/);
   });
 
   it("may have a key that looks like base64 if its record has a type", async () => {
