@@ -1,6 +1,6 @@
 /** Reads command input from stdin or a file, and rejects a second attempt to read such input from stdin. */
 
-import { createReadStream } from "node:fs";
+import { createReadStream, statSync } from "node:fs";
 import { Readable } from "node:stream";
 import { UsageError } from "../../../lib/errors.ts";
 import { limits } from "../../../lib/limits.ts";
@@ -102,7 +102,9 @@ function reserveStdin(next: NonNullable<typeof use>): Readable {
  */
 export async function readInput(path: string): Promise<Buffer> {
   try {
-    return await readAll(path === "-" ? takeStdin() : createReadStream(path), nameOf(path));
+    if (path === "-") return await readAll(takeStdin(), nameOf(path));
+    if ((statSync(path, { throwIfNoEntry: false })?.size ?? 0) > limits.valueBytesMax) throw tooLarge(path);
+    return await readAll(createReadStream(path), path);
   } catch (error) {
     if (error instanceof UsageError) throw error;
     throw new UsageError(
