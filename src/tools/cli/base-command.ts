@@ -251,6 +251,7 @@ export abstract class ConnectedCommand extends BaseCommand {
     flags = withBatchFlags(flags);
     this.#flags = flags;
     const cluster = await resolveCluster(flags, process.env);
+    this.#flags = { ...flags, userName: cluster.user?.name };
     this.#ignoredVariables = cluster.ignored;
     const options = { ...extra, ...(await connectOptionsOf(cluster, flags, readInput)) };
     const library = securedLibrary(await import("../../client/index.ts"), options);

@@ -144,6 +144,8 @@ export interface OutputFlagValues {
 
 export interface ConnectionFlagValues extends ClusterFlags {
   readonly "force-write"?: boolean | undefined;
+  /** The name of the user, once `resolveCluster` has decided whether a colon in `user` starts a password. */
+  readonly userName?: string | undefined;
   /** The value of {@link noteFlag}, if the command has it. */
   readonly message?: string | undefined;
 }

@@ -30,7 +30,7 @@ export async function commandLines(
 ): Promise<CommandLines> {
   const { name, tls, user, readOnly } = await resolveCluster(flags, variables);
   const caPath = tls?.ca;
-  const given = { ...flags, "force-write": readOnly };
+  const given = { ...flags, "force-write": readOnly, userName: user?.name };
   /** Returns the flags for other endpoints, to which the credentials of a context or of variables may not apply. */
   const credentialsFor = (endpoints: readonly string[]): ConnectionFlagValues => ({
     cacert: caPath,

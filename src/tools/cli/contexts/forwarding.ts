@@ -5,7 +5,7 @@
  */
 
 import { resolve } from "node:path";
-import { type Environment, environmentSetting } from "../../../lib/settings.ts";
+import { type Environment, environmentSetting, parseUser } from "../../../lib/settings.ts";
 import type { Flag, Invocation } from "../../../lib/text/command-text.ts";
 import type { ConnectionFlagValues } from "../flags.ts";
 import { localInvocation } from "../program-name.ts";
@@ -27,6 +27,8 @@ export function flagWords(flags: ConnectionFlagValues, variables: Environment): 
   // METASTORE_CONTEXT may be set only for this process, as in a batch. An ENDPOINTS variable takes precedence.
   const inherited = environmentSetting(variables, "ENDPOINTS") ? undefined : variables["METASTORE_CONTEXT"];
   const { context = inherited, cacert, cert, key, timeout } = flags;
+  const isWholeName =
+    flags["password-file"] !== undefined || flags.user === (flags.userName ?? flags.batchUser?.name);
   const values = {
     context,
     // A line of a batch finds even its own context in the batch's file.
@@ -35,7 +37,7 @@ export function flagWords(flags: ConnectionFlagValues, variables: Environment): 
     cacert,
     cert,
     key,
-    user: flags.user?.split(":")[0],
+    user: flags.user && parseUser(flags.user, isWholeName).name,
     // The suggested command would wait for stdin without a prompt.
     "password-file": flags["password-file"] === "-" ? undefined : flags["password-file"],
     timeout,

@@ -26,6 +26,13 @@ describe("Passing on the CLI's connection flags", () => {
     );
   });
 
+  it("keeps a colon that is part of the user's name", () => {
+    for (const source of [{ userName: "system:api" }, { "password-file": "f" }]) {
+      const invocation = connectedInvocation(() => ({ user: "system:api", ...source }), {});
+      assert.match(commandTextFor(invocation, "ls"), /^metastore ls --user system:api\b/);
+    }
+  });
+
   it("adds the flags to every command that connects, because a hint would otherwise act on another cluster", async () => {
     const folder = new URL("../../../../../src/commands/", import.meta.url);
     const invocation = connectedInvocation(() => ({ context: "b" }), {});
