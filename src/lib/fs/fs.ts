@@ -225,14 +225,13 @@ export class NodeFs implements Fs {
     await nodeFs.promises.chmod(path, mode & 0o700);
   }
 
-  async freeBytes(path: string): Promise<number> {
-    const { bavail, bsize } = await nodeFs.promises.statfs(path);
-    return bavail * bsize;
+  freeBytes(path: string): Promise<number> {
+    return freeBytesAt(path);
   }
 
   async totalBytes(path: string): Promise<number> {
-    const { blocks, bsize } = await nodeFs.promises.statfs(path);
-    return blocks * bsize;
+    const { blocks, frsize } = await nodeFs.promises.statfs(path);
+    return blocks * frsize;
   }
 
   async syncDirectory(path: string): Promise<void> {
@@ -385,8 +384,9 @@ export async function isOwnDirectory(path: string): Promise<boolean> {
 
 /** Returns the bytes available to this process on the file system that contains `path`. */
 export async function freeBytesAt(path: string): Promise<number> {
-  const { bavail, bsize } = await nodeFs.promises.statfs(path);
-  return bavail * bsize;
+  // The counts are in units of `frsize`. `bsize` is the preferred size of a transfer, which is far larger on virtiofs.
+  const { bavail, frsize } = await nodeFs.promises.statfs(path);
+  return bavail * frsize;
 }
 
 /** Returns the contents of Linux's /proc/self/limits, or "" on other systems. */

@@ -4,6 +4,7 @@ import nodeFs, { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { syncBuiltinESMExports } from "node:module";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { mock } from "node:test";
 import { pathToFileURL } from "node:url";
 import { writeFully } from "../../../../src/lib/fs/file-operations.ts";
 import { errorCode, NodeFs } from "../../../../src/lib/fs/fs.ts";
@@ -119,5 +120,20 @@ describe("NodeFs.stat on Windows", () => {
   it("reports no access for other users, so that a restart does not warn about the data directory", async () => {
     assert.notEqual((await new NodeFs("linux").stat("/"))!.mode & 0o077, 0);
     assert.equal((await new NodeFs("win32").stat("/"))!.mode & 0o077, 0);
+  });
+});
+
+describe("The space of a file system", () => {
+  afterEach(() => mock.restoreAll());
+
+  it("is counted in fragments if the preferred block is larger, as on virtiofs", async () => {
+    mock.method(nodeFs.promises, "statfs", async () => ({
+      bsize: 1 << 20,
+      frsize: 4_096,
+      blocks: 10,
+      bavail: 3,
+    }));
+    const fs = new NodeFs();
+    assert.deepEqual([await fs.freeBytes("."), await fs.totalBytes(".")], [12_288, 40_960]);
   });
 });
