@@ -155,7 +155,7 @@ With --data-dir, the snapshot is made from the data directory of a stopped membe
       saving = server.saveBackup(fs, location.path, blocks, signal).then(alone);
     } else if (dir === undefined && store !== undefined) {
       saving = server.saveValidated(fs, scratchDirectory, piped, async (valid, report) => {
-        await store.put(key, isEncrypted ? encodeStream(valid, encryption) : valid, signal);
+        await store.replace(key, isEncrypted ? encodeStream(valid, encryption) : valid, signal);
         return alone(report);
       });
     } else if (store !== undefined && location.bucket !== undefined) {

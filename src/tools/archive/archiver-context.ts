@@ -123,7 +123,8 @@ export class ArchiverContext {
   }
 
   async put(key: string, bytes: Uint8Array, signal: AbortSignal): Promise<void> {
-    await this.options.store.put(key, bytes, signal);
+    // One name never has two contents.
+    await this.options.store.put(key, bytes, signal, true);
     this.hasWorked.store = true;
     this.counters.uploadedBytes.value += bytes.length;
   }

@@ -1,6 +1,7 @@
 /**
  * A local server with the parts of AWS that issue and check temporary credentials: AssumeRoleWithWebIdentity of STS, version 2 of the
- * instance metadata service, and a bucket that accepts only credentials that have not expired. It does not check signatures.
+ * instance metadata service, the endpoint of a container, and a bucket that accepts only credentials that have not expired. It does not
+ * check signatures.
  */
 
 import { readFileSync } from "node:fs";
@@ -32,6 +33,8 @@ export class FakeAws {
   readonly uploaders: string[] = [];
   /** Number of requests that the bucket has rejected. */
   rejections = 0;
+  /** The status with which `/container` responds. */
+  containerStatus = 200;
   readonly #expiriesMs = new Map<string, number>();
   readonly #sizesBytes = new Map<string, number>();
   readonly #servers: Server[] = [];
@@ -72,6 +75,8 @@ export class FakeAws {
 
   #respond(request: IncomingMessage, body: Buffer): Response {
     if (request.url === "/") return this.#assumeRole(new URLSearchParams(body.toString()));
+    if (request.url === "/container")
+      return this.containerStatus === 200 ? this.#role() : [this.containerStatus];
     return request.url!.startsWith("/latest/") ? this.#metadata(request) : this.#bucket(request, body);
   }
 
@@ -92,7 +97,10 @@ export class FakeAws {
       return headers["x-aws-ec2-metadata-token-ttl-seconds"] ? [200, "metadata-token"] : [400];
     if (headers["x-aws-ec2-metadata-token"] !== "metadata-token") return [401];
     if (url === ROLES_PATH) return [200, "archiver"];
-    if (url !== `${ROLES_PATH}archiver`) return [404];
+    return url === `${ROLES_PATH}archiver` ? this.#role() : [404];
+  }
+
+  #role(): Response {
     const { SessionToken, ...others } = this.issue();
     return [200, JSON.stringify({ Code: "Success", Token: SessionToken, ...others })];
   }

@@ -168,7 +168,13 @@ export class StoredBackups {
     this.#out = out;
   }
 
+  /** Stores a backup under a generated name, which no other backup has. */
   put(name: string, blocks: Blocks, signal?: AbortSignal): Promise<void> {
+    return this.#store.put(name, showingProgress(this.#out, "writing", blocks), signal, true);
+  }
+
+  /** Stores a backup under a name that the user has chosen, and that an earlier backup may have. */
+  replace(name: string, blocks: Blocks, signal?: AbortSignal): Promise<void> {
     return this.#store.put(name, showingProgress(this.#out, "writing", blocks), signal);
   }
 

@@ -12,8 +12,16 @@ export interface ObjectStore {
   /**
    * Stores an object durably, replacing any with the same key. Readers see the whole object or none of it. If `body`
    * throws, nothing is stored and the error propagates. After any other failure, the object may have been stored.
+   * In a bucket that forbids overwrites, it succeeds if the object already has this content.
+   *
+   * @param isKeyUnique - Whether the key is never used for another content. The size in a listing then identifies the object.
    */
-  put(key: string, body: Uint8Array | AsyncIterable<Uint8Array>, signal?: AbortSignal): Promise<void>;
+  put(
+    key: string,
+    body: Uint8Array | AsyncIterable<Uint8Array>,
+    signal?: AbortSignal,
+    isKeyUnique?: boolean,
+  ): Promise<void>;
   /** Yields the bytes of an object. If the object does not exist, the error's reason is "objectMissing". */
   get(key: string, signal?: AbortSignal): AsyncIterable<Uint8Array>;
   /**
@@ -49,6 +57,10 @@ export class ObjectStoreError extends Error {
 
 export function isObjectMissing(error: unknown): boolean {
   return error instanceof ObjectStoreError && error.reason === "objectMissing";
+}
+
+export function isUnavailable(error: unknown): boolean {
+  return error instanceof ObjectStoreError && error.reason === "unavailable";
 }
 
 /** Returns false for a key that a file system or an HTTP server would resolve to another key, such as `a/../b`. */

@@ -4,32 +4,25 @@ import { createHash } from "node:crypto";
 import type { ClientRequest, IncomingHttpHeaders, IncomingMessage } from "node:http";
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterIdleTimeout, type Clock } from "../../../lib/clock.ts";
-import { ObjectStoreError, type StoreFailureReason } from "./object-store.ts";
+import { isUnavailable, type ObjectStoreError } from "./object-store.ts";
+import {
+  ClockSkewError,
+  connectionError,
+  endedEarlyError,
+  failure,
+  notS3Error,
+  OutdatedCredentialsError,
+  rejectionOf,
+} from "./s3-errors.ts";
+import type { S3Request } from "./s3-request.ts";
 import { S3_IDLE_TIMEOUT_MS, type S3Settings } from "./s3-settings.ts";
 
-/** The pauses before the retries of a request. */
+/** The pauses before the retries of a request. If the settings ask for more attempts, the last pause is repeated. */
 export const S3_RETRY_DELAYS_MS = [200, 1_000, 3_000, 6_000];
 /** Maximum size of a response other than an object. A page of 1,000 of the longest keys, escaped, has 3.3 MB. */
 const DOCUMENT_BYTES_MAX = 8 << 20;
 /** Size of the writes of a request's body. Each completed write counts as progress. */
 const WRITE_BYTES = 64 * 1024;
-/** S3's codes for errors that a retry can fix, although their HTTP status is not 429 or 5xx. */
-const TRANSIENT_CODES = /^(RequestTimeout|BadDigest|IncompleteBody|OperationAborted|InternalError|SlowDown)$/;
-
-export interface S3Request {
-  /** What the request does, to follow "cannot" in a message, such as "read s3://bucket/key". */
-  readonly action: string;
-  readonly method: "GET" | "PUT" | "POST" | "DELETE";
-  /** The object's key in the bucket, or "" for the bucket itself. */
-  readonly key: string;
-  readonly query?: Readonly<Record<string, string>>;
-  readonly body?: Uint8Array;
-  /** True if the request starts a new object. S3 rejects the headers for server-side encryption on other requests. */
-  readonly isCreation?: boolean;
-  /** The root element that the response must have, if the response is an XML document. */
-  readonly root?: string;
-  readonly signal: AbortSignal | undefined;
-}
 
 interface S3Response {
   readonly status: number;
@@ -39,13 +32,12 @@ interface S3Response {
   cancel(): void;
 }
 
-/** The server's rejection of credentials that have expired or were replaced. */
-class OutdatedCredentialsError extends ObjectStoreError {}
-
 export class S3Client {
   readonly #settings: S3Settings;
   readonly #clock: Clock;
   readonly #retryDelaysMs: readonly number[];
+  /** The time by which the server's clock is ahead. Signatures use the server's time once it has rejected that of this host. */
+  #clockOffsetMs = 0;
 
   constructor(settings: S3Settings, clock: Clock, retryDelaysMs: readonly number[]) {
     this.#settings = settings;
@@ -61,10 +53,11 @@ export class S3Client {
         const text = await textOf(request, response);
         // S3 can report an error with status 200, after it has sent the headers.
         if (response.status >= 300 || text.includes("<Error>"))
-          throw this.#rejection(request, response, text);
+          throw await rejectionOf(request, response, text, this.#settings);
         const { etag } = response.headers;
         const { root, method } = request;
         const isComplete = root === undefined || text.trimEnd().endsWith(`</${root}>`);
+        if (!isComplete && request.mayEndEarly) throw endedEarlyError(request);
         // A web server or a proxy's login page can respond with 200 to anything.
         if (!isComplete || (method === "PUT" && etag === undefined)) throw notS3Error(request);
         return { text, etag };
@@ -81,7 +74,8 @@ export class S3Client {
     for (let failures = 0; ; failures++) {
       try {
         const response = await this.#send(request, offset === 0 ? {} : { range: `bytes=${offset}-` });
-        if (response.status >= 300) throw this.#rejection(request, response, await textOf(request, response));
+        if (response.status >= 300)
+          throw await rejectionOf(request, response, await textOf(request, response), this.#settings);
         if (offset === 0) etag = response.headers.etag;
         const range = response.headers["content-range"] ?? "";
         const isRest =
@@ -110,14 +104,17 @@ export class S3Client {
   /** Waits until the next attempt is due. Throws `error` if there is to be none. */
   async #pauseBeforeRetry(error: unknown, failures: number, signal: AbortSignal | undefined): Promise<void> {
     signal?.throwIfAborted();
-    const { credentials } = this.#settings;
+    const { credentials, attemptsMax = this.#retryDelaysMs.length + 1 } = this.#settings;
     if (error instanceof OutdatedCredentialsError && credentials.forget !== undefined) {
       credentials.forget();
       if (failures === 0) return;
     }
-    const delayMs = this.#retryDelaysMs[failures];
-    if (delayMs === undefined || !(error instanceof ObjectStoreError) || error.reason !== "unavailable")
-      throw error;
+    if (error instanceof ClockSkewError && !Number.isNaN(error.serverTimeMs)) {
+      this.#clockOffsetMs = error.serverTimeMs - this.#clock.wallMs();
+      if (failures === 0) return;
+    }
+    const delayMs = this.#retryDelaysMs[failures] ?? this.#retryDelaysMs.at(-1);
+    if (delayMs === undefined || failures + 1 >= attemptsMax || !isUnavailable(error)) throw error;
     // The clock's timers would not keep the process alive.
     await sleep(delayMs, undefined, { signal }).catch(() => signal?.throwIfAborted());
   }
@@ -149,6 +146,7 @@ export class S3Client {
       headers,
       region,
       service: "s3",
+      datetime: new Date(this.#clock.wallMs() + this.#clockOffsetMs).toISOString().replace(/[-:]|\.\d+/g, ""),
     }).sign();
     const isHttps = url.protocol === "https:";
     const transport = isHttps ? await import("node:https") : await import("node:http");
@@ -188,42 +186,6 @@ export class S3Client {
       blocks: blocks(),
       cancel: () => void outgoing.destroy(),
     };
-  }
-
-  /** Describes an error response. Only its code is shown, because the rest can repeat the request's credentials. */
-  #rejection(request: S3Request, { status, headers }: S3Response, text: string): ObjectStoreError {
-    const code = /^\w{1,64}$/.exec(elementsOf(text, "Code")[0] ?? "")?.[0] ?? "";
-    const { bucketUrl, region } = this.#settings;
-    const fail = (reason: StoreFailureReason, hint: string, why?: string): ObjectStoreError =>
-      failure(
-        request,
-        reason,
-        why ?? `${new URL(bucketUrl).origin} responded with HTTP ${status} ${code}`.trim(),
-        hint,
-      );
-    if (code === "NoSuchKey") return fail("objectMissing", "Check the URL.", "the object does not exist");
-    if (code === "NoSuchBucket")
-      return fail(
-        "storeMissing",
-        "Create the bucket, or check the URL and AWS_ENDPOINT_URL.",
-        "the bucket does not exist",
-      );
-    if ((status >= 500 && status !== 501) || status === 429 || status === 408 || TRANSIENT_CODES.test(code))
-      return fail("unavailable", "Check the S3 server, and try again.");
-    const bucketRegion = /^[\w-]+$/.exec(
-      String(headers["x-amz-bucket-region"] ?? elementsOf(text, "Region")[0] ?? ""),
-    )?.[0];
-    if (bucketRegion !== undefined && bucketRegion !== region)
-      return fail("failed", `Set AWS_REGION to ${bucketRegion}.`);
-    if (code === "RequestTimeTooSkewed") return fail("denied", "Correct the clock of this host.");
-    if (status === 401 || status === 403 || code.includes("Token")) {
-      const hint =
-        "Check the credentials (the AWS_* variables, the profile or the role), and that the bucket's policy allows this operation. If the policy requires encryption, set AWS_SERVER_SIDE_ENCRYPTION.";
-      const error = fail("denied", hint);
-      const isOutdated = /Token|InvalidAccessKeyId/.test(code);
-      return isOutdated ? new OutdatedCredentialsError("denied", error.message, hint) : error;
-    }
-    return fail("failed", "Check the URL, AWS_ENDPOINT_URL, AWS_REGION and AWS_S3_ADDRESSING_STYLE.");
   }
 }
 
@@ -278,45 +240,6 @@ async function textOf(request: S3Request, { blocks }: S3Response): Promise<strin
     if (sizeBytes > DOCUMENT_BYTES_MAX) throw notS3Error(request);
   }
   return Buffer.concat(all).toString();
-}
-
-/** Returns the content of each element with this name, still escaped. S3's documents need no general XML parser. */
-export function elementsOf(xml: string, name: string): string[] {
-  return xml
-    .split(`<${name}>`)
-    .slice(1)
-    .map((rest) => rest.split(`</${name}>`, 1)[0]!);
-}
-
-export function notS3Error(request: S3Request): ObjectStoreError {
-  const hint = "Check that AWS_ENDPOINT_URL is the address of the S3 API, without the bucket's name.";
-  return failure(request, "failed", "the server's response is not a valid S3 response", hint);
-}
-
-function connectionError(request: S3Request, url: URL, error: Error & { code?: string }): ObjectStoreError {
-  const why = `the connection to ${url.origin} failed: ${error.message.trim() || error.code}`;
-  return /CERT|SIGNATURE|EPROTO|ERR_SSL/.test(error.code ?? "")
-    ? failure(
-        request,
-        "failed",
-        why,
-        "Check AWS_ENDPOINT_URL. If the server has a private CA, set AWS_CA_BUNDLE.",
-      )
-    : failure(
-        request,
-        "unavailable",
-        why,
-        "Check AWS_ENDPOINT_URL, HTTPS_PROXY, the network and the S3 server.",
-      );
-}
-
-function failure(
-  { action }: S3Request,
-  reason: StoreFailureReason,
-  why: string,
-  hint: string,
-): ObjectStoreError {
-  return new ObjectStoreError(reason, `cannot ${action}: ${why}`, hint);
 }
 
 function digestOf(algorithm: string, bytes: Uint8Array, encoding: "hex" | "base64"): string {

@@ -5,6 +5,7 @@ import type { Agent, ClientRequest } from "node:http";
 import { UsageError } from "../../../lib/errors.ts";
 import type { Environment } from "../../../lib/settings.ts";
 import { type CredentialSource, credentialSourceOf } from "./s3-credentials.ts";
+import { endpointOf } from "./s3-endpoint.ts";
 
 /** Maximum time without progress while a request connects, sends or receives. */
 export const S3_IDLE_TIMEOUT_MS = 30_000;
@@ -18,39 +19,14 @@ export interface S3Settings {
   /** The headers that ask the server to encrypt a new object. */
   readonly encryptionHeaders: Readonly<Record<string, string>>;
   readonly credentials: CredentialSource;
+  /** Maximum number of times that a request is sent, if the user has set it. */
+  readonly attemptsMax: number | undefined;
 }
 
 /** Returns the settings for a bucket. Throws UsageError if a setting is invalid, and fails like {@link credentialSourceOf}. */
 export async function s3SettingsOf(bucket: string, env: Environment): Promise<S3Settings> {
   const profile = await readProfile(env);
-  const region = env["AWS_REGION"] || env["AWS_DEFAULT_REGION"] || profile["region"] || "us-east-1";
-  if (!/^[\w-]+$/.test(region))
-    throw new UsageError(
-      `the region ${JSON.stringify(region)} is invalid`,
-      "Set AWS_REGION to a name such as eu-west-1.",
-    );
-  const endpoint =
-    env["AWS_ENDPOINT_URL_S3"] ||
-    env["AWS_ENDPOINT_URL"] ||
-    profile["s3.endpoint_url"] ||
-    profile["endpoint_url"];
-  const url = parseEndpoint(
-    endpoint || `https://s3.${region}.amazonaws.com${region.startsWith("cn-") ? ".cn" : ""}`,
-  );
-  const style = env["AWS_S3_ADDRESSING_STYLE"] || profile["s3.addressing_style"] || "auto";
-  if (!/^(auto|virtual|path)$/.test(style))
-    throw new UsageError(
-      `the addressing style ${JSON.stringify(style)} is invalid`,
-      "Set AWS_S3_ADDRESSING_STYLE, or addressing_style in the profile, to auto, virtual or path.",
-    );
-  // Amazon's wildcard certificate does not cover a name with dots.
-  const isVirtual = style === "virtual" || (style === "auto" && !endpoint && /^[a-z0-9-]+$/.test(bucket));
-  const bucketUrl = isVirtual ? url.replace("://", `://${bucket}.`) : `${url}/${bucket}`;
-  if (!URL.canParse(bucketUrl))
-    throw new UsageError(
-      `${bucketUrl} is not a valid address`,
-      "For an endpoint with an IP address, set AWS_S3_ADDRESSING_STYLE=path.",
-    );
+  const { bucketUrl, region } = await endpointOf(bucket, env, profile);
   const keyId = env["AWS_SSE_KMS_KEY_ID"];
   const algorithm = env["AWS_SERVER_SIDE_ENCRYPTION"] || (keyId && "aws:kms");
   const encryptionHeaders = {
@@ -63,20 +39,18 @@ export async function s3SettingsOf(bucket: string, env: Environment): Promise<S3
     connectionTimeout: S3_IDLE_TIMEOUT_MS,
     socketTimeout: S3_IDLE_TIMEOUT_MS,
   };
-  const credentials = await credentialSourceOf(bucket, env, { region, requestHandler });
-  return { bucketUrl, region, httpsAgent, encryptionHeaders, credentials };
+  const attemptsMax = attemptsMaxOf(env["AWS_MAX_ATTEMPTS"] || profile["max_attempts"]);
+  const credentials = await credentialSourceOf(bucket, env, profile, { region, requestHandler });
+  return { bucketUrl, region, httpsAgent, encryptionHeaders, credentials, attemptsMax };
 }
 
-function parseEndpoint(text: string): string {
-  const url = URL.canParse(text) ? new URL(text) : undefined;
-  if (url === undefined || !/^https?:$/.test(url.protocol) || url.href !== url.origin + url.pathname) {
-    // The text is not shown, because it may contain a password.
-    throw new UsageError(
-      "the S3 endpoint is not an http or https URL, or has a user, a password or a query",
-      "Set AWS_ENDPOINT_URL to a URL such as https://s3.example.com:9000.",
-    );
-  }
-  return url.href.replace(/\/+$/, "");
+function attemptsMaxOf(text: string | undefined): number | undefined {
+  if (!text) return undefined;
+  if (/^[1-9]\d*$/.test(text)) return Number(text);
+  throw new UsageError(
+    `the number of attempts ${JSON.stringify(text)} is invalid`,
+    "Set AWS_MAX_ATTEMPTS, or max_attempts in the profile, to a positive integer.",
+  );
 }
 
 /** Returns the settings of the chosen profile and of its `services` section. A nested one has a name such as `s3.addressing_style`. */

@@ -1,15 +1,20 @@
 /** An object store under a prefix of a bucket in Amazon S3 or a compatible service. */
 
+import { createHash } from "node:crypto";
 import { inBatches } from "./byte-streams.ts";
 import {
   assertValidKey,
   compareKeys,
   isObjectMissing,
+  isUnavailable,
   isValidKey,
   type ObjectStore,
+  ObjectStoreError,
   type StoredObject,
 } from "./object-store.ts";
-import { elementsOf, notS3Error, type S3Client, type S3Request } from "./s3-client.ts";
+import type { S3Client } from "./s3-client.ts";
+import { notS3Error } from "./s3-errors.ts";
+import { elementsOf, type S3Request } from "./s3-request.ts";
 
 /** Size of the parts of a streamed object. S3 allows 10,000 parts, so an object can have 156 GiB. */
 export const S3_PART_BYTES = 16 << 20;
@@ -29,17 +34,43 @@ export class S3Store implements ObjectStore {
     this.#prefix = folder === "" ? "" : `${folder}/`;
   }
 
-  async put(key: string, body: Uint8Array | AsyncIterable<Uint8Array>, signal?: AbortSignal): Promise<void> {
+  /**
+   * A request is repeated if its response is lost. A bucket with a lock or a retention policy rejects that as an overwrite, and any
+   * bucket can reject the repeated end of a multipart upload. Each service has its own error for this, so every rejection is checked.
+   */
+  async put(
+    key: string,
+    body: Uint8Array | AsyncIterable<Uint8Array>,
+    signal?: AbortSignal,
+    isKeyUnique = false,
+  ): Promise<void> {
+    const hash = createHash("sha256");
+    let sizeBytes = 0;
+    let isRead = false;
+    async function* measured(): AsyncGenerator<Uint8Array> {
+      for await (const block of body instanceof Uint8Array ? [body] : body) {
+        sizeBytes += block.length;
+        if (!isKeyUnique) hash.update(block);
+        yield block;
+      }
+      isRead = true;
+    }
     const request = this.#requestFor("write", "PUT", key, signal);
-    const creation = { ...request, isCreation: true };
-    if (body instanceof Uint8Array) return void (await this.#client.call({ ...creation, body }));
-    const parts = inBatches(body, S3_PART_BYTES);
     try {
-      const first = (await parts.next()).value ?? new Uint8Array(0);
-      if (first.length < S3_PART_BYTES) await this.#client.call({ ...creation, body: first });
-      else await this.#putInParts(request, first, parts);
-    } finally {
-      await parts.return(undefined);
+      if (body instanceof Uint8Array) {
+        await Array.fromAsync(measured());
+        await this.#client.call({ ...request, isCreation: true, body });
+      } else await this.#putStream(request, measured());
+    } catch (error) {
+      if (!isRead || !(error instanceof ObjectStoreError) || isUnavailable(error)) throw error;
+      const checking = isKeyUnique
+        ? this.#hasSize(key, sizeBytes, signal)
+        : this.#hasDigest(key, hash.digest("hex"), signal);
+      const isStored = await checking.catch((failure) => {
+        signal?.throwIfAborted();
+        if (isUnavailable(failure)) throw failure;
+      });
+      if (!isStored) throw error;
     }
   }
 
@@ -100,6 +131,31 @@ export class S3Store implements ObjectStore {
     return { action: `${operation} ${this.url}/${key}`, method, key: this.#prefix + key, signal };
   }
 
+  /** Needs no permission to read, which the credentials of an archiver or a backup job can lack. */
+  async #hasSize(key: string, sizeBytes: number, signal: AbortSignal | undefined): Promise<boolean> {
+    const listed = await Array.fromAsync(this.list(key, signal));
+    return listed.some((object) => object.key === key && object.sizeBytes === sizeBytes);
+  }
+
+  /** Reads the object, because its ETag is no digest if the server encrypts it with KMS. */
+  async #hasDigest(key: string, sha256: string, signal: AbortSignal | undefined): Promise<boolean> {
+    const hash = createHash("sha256");
+    for await (const block of this.get(key, signal)) hash.update(block);
+    return hash.digest("hex") === sha256;
+  }
+
+  async #putStream(request: S3Request, body: AsyncIterable<Uint8Array>): Promise<void> {
+    const parts = inBatches(body, S3_PART_BYTES);
+    try {
+      const first = (await parts.next()).value ?? new Uint8Array(0);
+      if (first.length < S3_PART_BYTES)
+        await this.#client.call({ ...request, isCreation: true, body: first });
+      else await this.#putInParts(request, first, parts);
+    } finally {
+      await parts.return(undefined);
+    }
+  }
+
   /** Makes a multipart upload. The object appears with the last request, which is sent only after `rest` has ended. */
   async #putInParts(request: S3Request, first: Uint8Array, rest: AsyncIterable<Uint8Array>): Promise<void> {
     const post: S3Request = { ...request, method: "POST" };
@@ -121,7 +177,13 @@ export class S3Store implements ObjectStore {
       await upload(first);
       for await (const part of rest) await upload(part);
       const body = Buffer.from(`<CompleteMultipartUpload>${parts.join("")}</CompleteMultipartUpload>`);
-      await this.#client.call({ ...post, query: { uploadId }, body, root: "CompleteMultipartUploadResult" });
+      await this.#client.call({
+        ...post,
+        query: { uploadId },
+        body,
+        root: "CompleteMultipartUploadResult",
+        mayEndEarly: true,
+      });
     } catch (error) {
       // The parts of an unfinished upload are invisible, but are charged for.
       const signal = AbortSignal.timeout(ABORT_TIMEOUT_MS);

@@ -412,6 +412,22 @@ describe("Archiver", () => {
       });
     }
 
+    it("keeps archiving in a bucket that forbids overwrites, although each first response is lost", async () => {
+      const { store } = fixture;
+      const put = store.put.bind(store);
+      // As in S3Store, a rejected put of a unique key succeeds if the object is listed.
+      store.put = async (key, body, signal, isKeyUnique?: boolean) => {
+        if (store.objects.has(key) && isKeyUnique) return;
+        if (store.objects.has(key)) throw new ObjectStoreError("denied", "locked", "");
+        await put(key, body, signal);
+        throw new ObjectStoreError("unavailable", "lost", "");
+      };
+      store.delete = () => Promise.reject(new ObjectStoreError("denied", "locked", ""));
+      await running();
+      await writeAndArchive();
+      assert.deepEqual(await fixture.chainStates(), ["ok"]);
+    });
+
     it("keeps archiving with credentials that may not delete", async () => {
       fixture.store.faultOf = ({ kind }) =>
         kind === "delete" ? Promise.reject(new ObjectStoreError("denied", "denied", "")) : undefined;

@@ -27,7 +27,7 @@ describe("The credentials for S3", () => {
     aws = new FakeAws();
     url = await aws.listen();
     folder = mkdtempSync(join(tmpdir(), "metastore-aws-"));
-    setVariables({ AWS_ENDPOINT_URL: url });
+    setVariables({ AWS_ENDPOINT_URL: url, AWS_EC2_METADATA_DISABLED: "true" });
   });
   afterEach(() => {
     mock.restoreAll();
@@ -53,6 +53,7 @@ describe("The credentials for S3", () => {
         `[profile p]\nrole_arn = ${ROLE_ARN}\nweb_identity_token_file = ${write("token", aws.webToken)}\n`,
       ),
     }),
+    "a container": () => ({ AWS_CONTAINER_CREDENTIALS_FULL_URI: `${url}/container` }),
     "an instance role": () => ({
       AWS_EC2_METADATA_DISABLED: "false",
       AWS_EC2_METADATA_SERVICE_ENDPOINT: url,
@@ -111,6 +112,41 @@ describe("The credentials for S3", () => {
     const store = await open();
     await assert.rejects(upload(store), { reason: "unavailable", message: /ECONNREFUSED/ });
     setVariables({ AWS_ENDPOINT_URL_STS: url });
+    await upload(store);
+  });
+
+  for (const name of ["p", "default"])
+    it(`reports the failing credential_process of the profile ${name} instead of using the container's role`, async () => {
+      const config = write("config", `[profile ${name}]\ncredential_process = false the-secret\n`);
+      setVariables({
+        ...sources["a container"](),
+        AWS_CONFIG_FILE: config,
+        ...(name === "p" && { AWS_PROFILE: name }),
+      });
+      await assert.rejects(open(), {
+        message: "cannot obtain credentials for s3://bucket: the profile's credential_process has failed",
+      });
+    });
+
+  it("uses the container's role with a profile that has only a region", async () => {
+    const config = write("config", "[profile p]\nregion = eu-west-1\n");
+    setVariables({ ...sources["a container"](), AWS_CONFIG_FILE: config, AWS_PROFILE: "p" });
+    await upload(await open());
+    assert.deepEqual(aws.uploaders, ["key-1"]);
+  });
+
+  it("opens the store while the container's endpoint is unavailable, but not if it rejects the request", async function () {
+    // The SDK makes four attempts, a second apart.
+    this.timeout(60_000);
+    setVariables(sources["a container"]());
+    aws.containerStatus = 403;
+    await assert.rejects(open(), {
+      reason: "denied",
+      message: /container's endpoint: it responded with HTTP 403$/,
+    });
+    aws.containerStatus = 503;
+    const store = await open();
+    aws.containerStatus = 200;
     await upload(store);
   });
 

@@ -47,7 +47,7 @@ describe("s3SettingsOf", () => {
   let home: string;
   beforeEach(() => {
     home = mkdtempSync(join(tmpdir(), "metastore-aws-"));
-    setVariables({ AWS_CONFIG_FILE: join(home, "config") });
+    setVariables({ AWS_CONFIG_FILE: join(home, "config"), AWS_EC2_METADATA_DISABLED: "true" });
   });
   afterEach(() => rmSync(home, { recursive: true }));
   const settingsOf = (env: Environment, bucket = "b") => s3SettingsOf(bucket, env);
@@ -64,6 +64,25 @@ describe("s3SettingsOf", () => {
       await urlOf({ AWS_ENDPOINT_URL_S3: "http://x:1/", AWS_ENDPOINT_URL: "http://y" }),
       "http://x:1/b",
     );
+  });
+
+  it("computes the endpoints of other partitions, of FIPS and of dual-stack", async () => {
+    const [fips, dualStack] = [{ AWS_USE_FIPS_ENDPOINT: "true" }, { AWS_USE_DUALSTACK_ENDPOINT: "true" }];
+    writeFileSync(join(home, "config"), "[profile p]\nuse_fips_endpoint = true\n");
+    for (const [env, host] of [
+      [{ AWS_REGION: "eusc-de-east-1" }, "s3.eusc-de-east-1.amazonaws.eu"],
+      [{ AWS_REGION: "us-iso-east-1" }, "s3.us-iso-east-1.c2s.ic.gov"],
+      [{ AWS_REGION: "cn-north-1", ...dualStack }, "s3.dualstack.cn-north-1.amazonaws.com.cn"],
+      [{ AWS_REGION: "fips-us-gov-west-1" }, "s3-fips.us-gov-west-1.amazonaws.com"],
+      [{ ...fips, ...dualStack }, "s3-fips.dualstack.us-east-1.amazonaws.com"],
+      [{ AWS_PROFILE: "p" }, "s3-fips.us-east-1.amazonaws.com"],
+      [{ AWS_PROFILE: "p", AWS_USE_FIPS_ENDPOINT: "false" }, "s3.us-east-1.amazonaws.com"],
+      [
+        { AWS_ENDPOINT_URL: "http://x", AWS_IGNORE_CONFIGURED_ENDPOINT_URLS: "true" },
+        "s3.us-east-1.amazonaws.com",
+      ],
+    ] as const)
+      assert.equal((await settingsOf({ ...keys, ...env })).bucketUrl, `https://b.${host}`);
   });
 
   it("takes the region, the endpoint and the addressing style from a profile", async () => {
@@ -92,6 +111,12 @@ describe("s3SettingsOf", () => {
         /not a valid address/,
       ],
       [{ ...keys, HTTPS_PROXY: "socks5://user:password@host" }, /^HTTPS_PROXY is not an http or https URL$/],
+      [
+        { ...keys, AWS_ENDPOINT_URL: "http://x", AWS_USE_FIPS_ENDPOINT: "true" },
+        /cannot be combined with FIPS/,
+      ],
+      [{ ...keys, AWS_REGION: "cn-north-1", AWS_USE_FIPS_ENDPOINT: "true" }, /no FIPS endpoint/],
+      [{ ...keys, AWS_MAX_ATTEMPTS: "0" }, /number of attempts "0" is invalid/],
       [{ ...keys, AWS_PROFILE: "typo" }, /there is no profile typo/],
       [{ ...keys, AWS_SESSION_TOKEN: "a\nb" }, /AWS_SESSION_TOKEN contains a character/],
       [{ ...keys, AWS_ENDPOINT_URL: "host:9000" }, /endpoint is not an http or https URL/],

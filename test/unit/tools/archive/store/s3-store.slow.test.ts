@@ -40,6 +40,7 @@ const uploadStarted = reply(
   200,
   "<InitiateMultipartUploadResult><UploadId>id</UploadId></InitiateMultipartUploadResult>",
 );
+const completed = reply(200, "<CompleteMultipartUploadResult></CompleteMultipartUploadResult>");
 
 describe("S3Store", () => {
   const credentials = {
@@ -81,7 +82,6 @@ describe("S3Store", () => {
   });
 
   it("asks for server-side encryption when it starts an object, and in no other request", async () => {
-    const completed = reply(200, "<CompleteMultipartUploadResult></CompleteMultipartUploadResult>");
     [script, requests] = [[reply(200), reply(200), uploadStarted, reply(200), completed, page([])], []];
     server = createServer(listener);
     const endpoint = `http://127.0.0.1:${await listenOnLoopback(server)}`;
@@ -131,6 +131,100 @@ describe("S3Store", () => {
     await assert.rejects(keysIn(store), { hint: "Set AWS_REGION to eu-west-1." });
     await assert.rejects(store.delete("a"), { reason: "storeMissing" });
     await assert.rejects(collect(store.get("a")), { reason: "failed" });
+  });
+
+  it("retries what the AWS SDK counts as throttling or as transient", async () => {
+    const store = await open();
+    for (const code of [
+      "ThrottlingException",
+      "KMS.ThrottlingException",
+      "RequestLimitExceeded",
+      "RequestTimeout",
+    ]) {
+      [script, requests] = [[failure(400, code), reply(204)], []];
+      await store.delete("a");
+      assert.equal(requests.length, 2, code);
+    }
+  });
+
+  it("makes as many attempts as AWS_MAX_ATTEMPTS allows", async () => {
+    [script, requests, server] = [Array(9).fill(reply(503)), [], createServer(listener)];
+    const endpoint = `http://127.0.0.1:${await listenOnLoopback(server)}`;
+    const env = { ...credentials, AWS_ENDPOINT_URL: endpoint, AWS_MAX_ATTEMPTS: "4" };
+    const store = await openStore("s3://bucket", { access: "write", env, retryDelaysMs: [0] });
+    await assert.rejects(store.delete("a"), { reason: "unavailable" });
+    assert.equal(requests.length, 4);
+  });
+
+  it("names an error of KMS, and the setting that causes it", async () => {
+    const store = await open(failure(400, "KMS.NotFoundException"));
+    await assert.rejects(store.put("a", Buffer.from("x")), {
+      message: /HTTP 400 KMS\.NotFoundException$/,
+      hint: /AWS_SSE_KMS_KEY_ID/,
+    });
+  });
+
+  it("signs with the server's time once the server has rejected that of the host", async () => {
+    const date = "Sat, 01 Jun 2030 12:00:00 GMT";
+    const skewed = reply(403, "<Error><Code>RequestTimeTooSkewed</Code></Error>", { date });
+    const store = await open(skewed, reply(204), skewed, skewed);
+    await store.delete("a");
+    assert.equal(requests[1]!.headers["x-amz-date"], "20300601T120000Z");
+    await assert.rejects(store.delete("a"), { hint: "Correct the clock of this host." });
+  });
+
+  it("repeats the end of a multipart upload that has failed after the status 200", async () => {
+    const preamble = reply(200, '<?xml version="1.0" encoding="UTF-8"?>\n ');
+    const store = await open(
+      uploadStarted,
+      reply(200),
+      preamble,
+      failure(200, "ServiceUnavailable"),
+      completed,
+    );
+    await store.put("a", Readable.from([Buffer.alloc(S3_PART_BYTES)]));
+    assert.deepEqual(lines().slice(2), Array(3).fill("POST /bucket/prod/a?uploadId=id"));
+  });
+
+  describe("in a bucket that forbids overwrites", () => {
+    const locked = failure(403, "ObjectLockedByBucketPolicy");
+    const bodies = { bytes: () => Buffer.from("x"), "a stream": () => Readable.from([Buffer.from("x")]) };
+
+    for (const [kind, body] of Object.entries(bodies))
+      it(`finds ${kind} with a unique key in a listing after a lost response`, async () => {
+        await (await open(reset, locked, page(["prod/a"]))).put("a", body(), undefined, true);
+        assert.match(lines()[2]!, /^GET \/bucket\?.*prefix=prod%2Fa$/);
+      });
+
+    it("reports the rejection unless the listing has that key with that size", async () => {
+      const store = await open();
+      for (const listing of [page([]), page(["prod/ab"]), page(["prod/a"]), failure(403, "AccessDenied")]) {
+        script = [locked, listing];
+        await assert.rejects(
+          store.put("a", Buffer.from("xy"), undefined, true),
+          /cannot write .*ObjectLocked/,
+        );
+      }
+    });
+
+    it("reports an outage during that listing as worth repeating", async () => {
+      const store = await open(locked, reply(503), reply(503), reply(503));
+      await assert.rejects(store.put("a", Buffer.from("x"), undefined, true), { reason: "unavailable" });
+    });
+
+    it("accepts the object under any other key only if it has the same bytes", async () => {
+      const store = await open(reset, locked, reply(200, "x"), reset, locked, reply(200, "y"));
+      await store.put("a", bodies["a stream"]());
+      await assert.rejects(store.put("a", bodies["a stream"]()), /ObjectLocked/);
+    });
+
+    it("finds a multipart upload whose last response was lost", async () => {
+      const stored = reply(200, "\0".repeat(S3_PART_BYTES));
+      const ended = failure(404, "NoSuchUpload");
+      const store = await open(uploadStarted, reply(200), reset, ended, ended, stored);
+      await store.put("a", Readable.from([Buffer.alloc(S3_PART_BYTES)]));
+      assert.equal(lines().at(-1), "GET /bucket/prod/a");
+    });
   });
 
   it("follows the pages of a listing, decodes its keys and skips folder markers", async () => {
