@@ -285,14 +285,16 @@ describe("The diagnostic command 'metastore doctor'", function () {
   it("includes the connection flags, but never a password, in the commands that it suggests", async () => {
     const flags = {
       endpoints: ["a:1", "b:2"],
-      user: "root:se:cret",
       cacert: "my ca.pem",
-      "password-file": "-",
     };
-    assert.equal(
-      (await commandLines(flags, { METASTORE_PASSWORD: "secret" })).connected(["alarm", "disarm"]),
-      "metastore alarm disarm --endpoints a:1,b:2 --cacert 'my ca.pem' --user root",
-    );
+    for (const [credentials, variables] of [
+      [{ user: "root:se:cret" }, {}],
+      [{ user: "root", "password-file": "-" }, { METASTORE_PASSWORD: "secret" }],
+    ] as const)
+      assert.equal(
+        (await commandLines({ ...flags, ...credentials }, variables)).connected(["alarm", "disarm"]),
+        "metastore alarm disarm --endpoints a:1,b:2 --cacert 'my ca.pem' --user root",
+      );
   });
 
   it("does not mistake a long round trip or the resolution of the Date header for clock skew", () => {
