@@ -18,6 +18,7 @@ import { ProgressLine } from "../tools/cli/terminal/progress.ts";
 import { assertCanSplitAt, PastStore, rangeOfKey, reportLateTimes } from "../tools/past/index.ts";
 import { controllerFlags, PlanCommand, planFlags, planHelp } from "../tools/plan-runner/index.ts";
 import {
+  inHelpGroup,
   kubernetesHelp,
   leaseHelp,
   oldEncryptionKeyFlag,
@@ -41,9 +42,9 @@ export default class Rollback extends PlanCommand {
 
 ${relativeTimeHelp}
 
-${kubernetesHelp}
+${leaseHelp} ${planHelp}
 
-${leaseHelp} ${planHelp}`;
+${kubernetesHelp}`;
   static override examples = [
     "<%= config.bin %> <%= command.id %> config/ --prefix --at 10m",
     "<%= config.bin %> <%= command.id %> config/ --prefix --rev 100 --dry-run",
@@ -55,10 +56,9 @@ ${leaseHelp} ${planHelp}`;
   static override flags = {
     prefix: prefixFlag({ description: "Restore all keys with this prefix." }),
     ...pointFlags("Restore the keys as they were"),
-    changes: changesFlag,
-    "old-encryption-key": oldEncryptionKeyFlag,
     ...planFlags,
-    ...controllerFlags,
+    changes: changesFlag,
+    ...inHelpGroup("KUBERNETES", { ...controllerFlags, "old-encryption-key": oldEncryptionKeyFlag }),
   };
 
   protected override readsPastRevisions = true;

@@ -6,6 +6,7 @@ import { UsageError } from "../lib/errors.ts";
 import { limits } from "../lib/limits.ts";
 import { commandText, type Word } from "../lib/text/command-text.ts";
 import { CommandError, type Connected, exitCode, keyArgument, type Output } from "../tools/cli/index.ts";
+import { timeHelp } from "../tools/cli/input/points.ts";
 import { canPrompt } from "../tools/cli/terminal/confirm.ts";
 import { ProgressLine } from "../tools/cli/terminal/progress.ts";
 import {
@@ -18,6 +19,7 @@ import {
 } from "../tools/past/index.ts";
 import { controllerFlags, PlanCommand, planFlags, planHelp } from "../tools/plan-runner/index.ts";
 import {
+  inHelpGroup,
   kubernetesHelp,
   leaseHelp,
   oldEncryptionKeyFlag,
@@ -76,31 +78,39 @@ interface Session {
   /** Adapts a command to the program's name and the connection flags. */
 }
 
+/** Returns a shared flag with another description. That of a main flag must fit on one line. */
+function describedAs<T extends object>(flag: T, description: string): T {
+  return { ...flag, description };
+}
+
 export default class Undo extends PlanCommand {
   static override summary = "Choose changes from a list, and take them back.";
   static override description =
     `Lists what was changed recently, such as a deploy, an import or a deleted prefix. After you choose, it shows its plan and asks. It reaches back as far as the change log, by default 30 days. An undo can be undone too.
 
-In a script, pass --yes and the ID that a command or "metastore log" has printed. An ID selects only the changes that it was printed for, and prefixes and flags can only narrow it. With --all, the command takes back everything that the flags match. --note then selects the note that equals its text, or else the only one that contains it.
+In a script, pass --yes and the ID that a command or "metastore log" has printed. An ID selects only the changes that it was printed for, and prefixes and flags can only narrow it. With --all, the command takes back everything that the flags match, and needs --since, --rev, --by or --note. --note then selects the note that equals its text, or else the only one that contains it.
 
-${relativeTimeHelp}
+--by takes a user, a certificate name, an address or an unverified name. In a pattern, \\x2a stands for a star. --by and --match can be repeated.
 
-A key that was changed again later is a conflict, and keeps its value unless you add --overwrite. The result names such keys and who changed them, and the exit code is 6. It is 8 if a chosen change can no longer be read. ${leaseHelp}
+${timeHelp} ${relativeTimeHelp}
 
-The deletion of a Kubernetes object is one entry, with what it took along. To undo a prune or "helm uninstall", select its period with --all --deleted. ${kubernetesHelp}
+A key that was changed again later is a conflict, and keeps its value unless you add --overwrite. The result names such keys and who changed them, and the exit code is 6. It is 8 if a chosen change can no longer be read. With --overwrite, the plan names the changes that it discards.
 
---auth implies --all. A removed user gets its password and roles back, and a removed role its permissions and users. That is not atomic. If it is interrupted, run the command that it prints.
+${leaseHelp}
 
-${planHelp}`;
+--auth implies --all, and needs the root role. Users and roles have the names user/NAME and role/NAME. A removed user gets its password and roles back, and a removed role its permissions and users. That is not atomic. If it is interrupted, run the command that it prints.
+
+${planHelp}
+
+The deletion of a Kubernetes object is one entry, with what it took along. To undo a prune or "helm uninstall", select its period with --all --deleted. ${kubernetesHelp}`;
+  // The examples and the main flags fill the first screen of a terminal with 80 columns and 24 lines.
   static override examples = [
     "<%= config.bin %> <%= command.id %>",
     "<%= config.bin %> <%= command.id %> config/ --by deploy --since yesterday",
-    "<%= config.bin %> <%= command.id %> 4711+139.k3j9x --dry-run",
-    '<%= config.bin %> <%= command.id %> 4711..4720 config/ --yes -m "bad deploy"',
-    "<%= config.bin %> <%= command.id %> --all --note OPS-112",
+    '<%= config.bin %> <%= command.id %> 4711+139.k3j9x --yes -m "bad deploy"',
+    "<%= config.bin %> <%= command.id %> config/ --all --deleted --since 10m --dry-run",
     "<%= config.bin %> <%= command.id %> --auth --since 2d --deleted role/app",
     "<%= config.bin %> <%= command.id %> --kubernetes-namespace shop",
-    "<%= config.bin %> <%= command.id %> /registry/ --all --deleted --since 10m",
   ];
   static override args = {
     target: keyArgument({
@@ -110,33 +120,50 @@ ${planHelp}`;
     }),
   };
   static override flags = {
-    all: Flags.boolean({
-      description:
-        "Undo everything that matches, instead of choosing from a list. Needs --since, --rev, --by or --note.",
+    ...inHelpGroup("MAIN", {
+      "dry-run": describedAs(planFlags["dry-run"], "Print the plan as a diff, and write nothing."),
+      yes: describedAs(planFlags.yes, "Do not ask before writing. Scripts need this."),
+      all: Flags.boolean({ description: "Undo everything that matches, without a list." }),
+      since: describedAs(selectionFlags.since, "Select the changes from this time on, such as 20m."),
+      by: describedAs(selectionFlags.by, "Select the changes of this author."),
+      deleted: selectionFlags.deleted,
+      match: describedAs(selectionFlags.match, "Select the keys that match. * stands for any text."),
+      overwrite: Flags.boolean({ description: "Also restore keys that others have changed since." }),
+      auth: {
+        ...selectionFlags.auth,
+        description: "Undo changes to users and roles instead of keys.",
+        exclusive: ["rev", "overwrite", "skip-gaps"],
+      },
     }),
-    ...selectionFlags,
-    auth: { ...selectionFlags.auth, exclusive: ["rev", "overwrite", "skip-gaps"] },
-    "kubernetes-namespace": Flags.string({
-      description:
-        "Undo the latest deletion of this Kubernetes namespace. If the cluster has its own --etcd-prefix, also pass that prefix. If Namespace objects are encrypted, also pass the revisions of the deletion as FIRST..LAST.",
-      helpValue: "<name>",
-      exclusive: ["since", "until", "rev", "by", "note", "match", "auth"],
+    ...inHelpGroup("SELECTION", {
+      until: selectionFlags.until,
+      rev: selectionFlags.rev,
+      note: selectionFlags.note,
+      exclude: selectionFlags.exclude,
+      prefix: selectionFlags.prefix,
     }),
-    "earlier-encrypted": Flags.boolean({
-      description:
-        "If an encrypted Kubernetes object was written just before its removal, restore the version before that, which is not marked for deletion.",
+    ...inHelpGroup("OTHER", {
+      message: planFlags.message,
+      "skip-gaps": Flags.boolean({
+        description:
+          "Continue although a part of the selected period can no longer be read. On a terminal, the command asks instead.",
+      }),
+      changes: selectionFlags.changes,
     }),
-    "old-encryption-key": oldEncryptionKeyFlag,
-    ...planFlags,
-    overwrite: Flags.boolean({
-      description:
-        "Also restore the keys that others have changed since. The plan names the changes that this discards.",
+    ...inHelpGroup("KUBERNETES", {
+      "kubernetes-namespace": Flags.string({
+        description:
+          "Undo the latest deletion of this Kubernetes namespace. If the cluster has its own --etcd-prefix, also pass that prefix. If Namespace objects are encrypted, also pass the revisions of the deletion as FIRST..LAST.",
+        helpValue: "<name>",
+        exclusive: ["since", "until", "rev", "by", "note", "match", "auth"],
+      }),
+      ...controllerFlags,
+      "earlier-encrypted": Flags.boolean({
+        description:
+          "If an encrypted Kubernetes object was written just before its removal, restore the version before that, which is not marked for deletion.",
+      }),
+      "old-encryption-key": oldEncryptionKeyFlag,
     }),
-    "skip-gaps": Flags.boolean({
-      description:
-        "Continue although a part of the selected period can no longer be read. On a terminal, the command asks instead.",
-    }),
-    ...controllerFlags,
   };
 
   protected override readsChangeLog = true;

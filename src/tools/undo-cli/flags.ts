@@ -49,6 +49,11 @@ export const selectionFlags = {
   deleted: Flags.boolean({ description: "Select only deletions." }),
 };
 
+/** Returns flags that the help lists under the heading "GROUP FLAGS". */
+export function inHelpGroup<T extends Record<string, object>>(helpGroup: string, flags: T): T {
+  return Object.fromEntries(Object.entries(flags).map(([name, flag]) => [name, { ...flag, helpGroup }])) as T;
+}
+
 export const oldEncryptionKeyFlag = Flags.boolean({
   description:
     "Also restore Kubernetes objects whose encryption key later writes do not use. kube-apiserver must still have that key.",

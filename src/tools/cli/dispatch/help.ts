@@ -1,12 +1,46 @@
 /** Customises oclif's help output. */
 
 import { type Command, CommandHelp, Help, type Interfaces } from "@oclif/core";
+import { connectionFlags, outputFlags } from "../flags.ts";
 import { programName } from "../program-name.ts";
 
 const ROOT_HELP_COLUMNS = 80;
 
-/** Formats a command's help with the examples first, because most readers are looking for an example. */
+/**
+ * Formats a command's help with the examples first, because most readers are looking for an example. The flags of the group MAIN
+ * follow before the description, so that they are on the first screen. The global flags are only in the top-level help.
+ */
 class ExamplesFirstHelp extends CommandHelp {
+  override generate(): string {
+    const examples =
+      this.command.flags["endpoints"]?.helpGroup === "GLOBAL" ? "--endpoints and --json" : "--json";
+    return `${super.generate()}\n\n${this.wrap(`Run "${this.config.bin} help" for the global flags, such as ${examples}.`, 0)}`;
+  }
+
+  /** Returns a section that lists flags, in the form that a command's help has. */
+  flagSection(header: string, definitions: Interfaces.FlagInput): string {
+    const flags = Object.entries(definitions).map(([name, flag]) => ({ ...flag, name }) as Command.Flag.Any);
+    return this.section(header, this.flags(flags) ?? []);
+  }
+
+  protected override examples(examples: Parameters<CommandHelp["examples"]>[0]): string | undefined {
+    return super.examples(examples)?.replaceAll("\n\n", "\n");
+  }
+
+  /** Returns the description without the summary, which is already the first line of the help. */
+  protected override description(): string | undefined {
+    return this.command.description && this.wrap(this.command.description);
+  }
+
+  /** Lists the flags with a short form first, because oclif removes the indentation of a first line that has none. */
+  protected override flags(flags: Command.Flag.Any[]): ReturnType<CommandHelp["flags"]> {
+    return super.flags([...flags.filter(({ char }) => char), ...flags.filter(({ char }) => !char)]);
+  }
+
+  protected override groupFlags(flags: Command.Flag.Any[]): ReturnType<CommandHelp["groupFlags"]> {
+    return super.groupFlags(flags.filter(({ helpGroup }) => helpGroup !== "GLOBAL" && helpGroup !== "MAIN"));
+  }
+
   /** Returns a usage line such as "KEY [VALUE] [FLAGS]". The flags are listed in their own section. */
   protected override defaultUsage(): string {
     const args = Object.values(this.command.args ?? {})
@@ -24,7 +58,13 @@ class ExamplesFirstHelp extends CommandHelp {
 
   protected override sections(): ReturnType<CommandHelp["sections"]> {
     const sections = super.sections();
-    const order = ["EXAMPLES", "USAGE", "DESCRIPTION"];
+    sections.push({
+      header: "MAIN FLAGS",
+      generate: ({ flags }, header) => [
+        { header, body: this.flags(flags.filter(({ helpGroup }) => helpGroup === "MAIN")) },
+      ],
+    });
+    const order = ["EXAMPLES", "USAGE", "MAIN FLAGS", "DESCRIPTION"];
     const rank = (header: string): number => {
       const index = order.indexOf(header);
       return index < 0 ? order.length : index;
@@ -44,10 +84,10 @@ export class MetaStoreHelp extends Help {
 
   constructor(config: Interfaces.Config, options?: Partial<Interfaces.HelpOptions>) {
     // Use the name that the user ran the program by, so that the examples can be copied.
-    super(Object.assign(config, { bin: programName() }), options);
+    super(Object.assign(config, { bin: programName() }), { flagSortOrder: "none", ...options });
   }
 
-  /** Prints the commands and topics grouped by task, in at most 80 columns. */
+  /** Prints the commands and topics grouped by task, and then the global flags, in at most 80 columns. */
   protected override async showRootHelp(): Promise<void> {
     this.opts.maxWidth = Math.min(this.opts.maxWidth, ROOT_HELP_COLUMNS);
     const summaries = new Map([
@@ -61,12 +101,15 @@ export class MetaStoreHelp extends Help {
       name.padEnd(width) +
       this.wrap(summaries.get(name)!, width + 2).replaceAll("\n", `\n${" ".repeat(width)}`);
     const { bin, pjson } = this.config;
+    const flagHelp = new ExamplesFirstHelp(this.sortedCommands[0]!, this.config, this.opts);
     const sections = [
       this.wrap(pjson["description"] ?? "", 0),
       this.section("USAGE", `$ ${bin} COMMAND [FLAGS]`),
       ...groupCommands([...summaries.keys()]).map(([heading, names]) =>
         this.section(heading, names.map(row).join("\n")),
       ),
+      flagHelp.flagSection("GLOBAL FLAGS", outputFlags),
+      flagHelp.flagSection("GLOBAL FLAGS OF THE COMMANDS THAT CONNECT TO A CLUSTER", connectionFlags),
       this.wrap(`Run "${bin} COMMAND --help" for examples and flags.`, 0),
     ];
     this.log(sections.join("\n\n"));
