@@ -1,4 +1,4 @@
-/** The rules of the policy that need only the versions of one object. DESIGN.md gives their reasons. */
+/** The rules of the policy that need only the versions of one object. docs/operations/undo-kubernetes.md gives their reasons. */
 
 import type { Change } from "../../history/index.ts";
 import {
