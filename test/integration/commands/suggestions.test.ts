@@ -126,6 +126,15 @@ describe("Suggested commands", function () {
     assert.doesNotMatch(selected, /www\.example/);
   });
 
+  it("name the destination of a mirror that has stopped at its quota", async () => {
+    const source = await startTestServer();
+    await metastore(["batch", "--endpoints", source.endpoint], { stdin: "put full/a 1\nput full/b 1\n" });
+    await run(["quota", "set", "full/", "--max-keys", "1"]);
+    const clusters = ["--from", source.endpoint, "--to", endpoint];
+    const { stderr } = await metastore(["mirror", ...clusters, "--prefix", "full/", "--once"]);
+    assert.ok(stderr.includes(`"metastore quota list --endpoints ${endpoint}"`), stderr);
+  });
+
   it("have the name of the program in an error of the server's code", async () => {
     const { stderr } = await metastore(["snapshot", "status", folder], { env: { npm_command: "exec" } });
     assert.match(stderr, /^Try: .* npx metastore-kv snapshot save/m);
