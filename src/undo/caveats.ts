@@ -294,7 +294,7 @@ function periodEdgeText(edge: PeriodEdge): CaveatText {
       : `after --${flag}, in the same second`;
   const advice = isIncluded
     ? { text: `They have the revisions ${rangeText(edge)}. To separate them, use --rev instead of times.` }
-    : { text: command[1] === "undo" ? "To undo those too" : "To list those", command };
+    : { text: command[0] === "undo" ? "To undo those too" : "To list those", command };
   return {
     sentence: `${isIncluded ? "Included" : "Not included"}: changes that may be from ${doubt}.`,
     sets,
