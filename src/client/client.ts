@@ -43,7 +43,7 @@ import { ResumingStream, type StreamHandlers } from "./transport/resuming-stream
 import { UnaryCaller } from "./transport/unary-caller.ts";
 import { checkArgument, checkOptions, kinds } from "./validate.ts";
 import { type RawWatch, type RawWatchOptions, rawWatch } from "./watch/raw-watch.ts";
-import { WatchStream } from "./watch/watch-stream.ts";
+import { watchStreamFactory } from "./watch/watch-stream.ts";
 
 /**
  * A client for MetaStore or any other server that implements the etcd v3 API. Create it with {@link connect},
@@ -101,8 +101,7 @@ export class MetaStoreClient extends Namespace {
     const innerCaller = new UnaryCaller(pool, authenticator, resolved, inFlight, true);
     const openStream = (path: string) => (handlers: StreamHandlers) =>
       new ResumingStream(path, pool, authenticator, resolved, handlers);
-    const createWatchStream = () =>
-      new WatchStream(clock, openStream(watchPath), (key, signal) => scope.kv.revisionAt(key, signal));
+    const createWatchStream = watchStreamFactory(clock, openStream(watchPath), innerCaller);
     const watchStream = createWatchStream();
     const keepAliveStream = new KeepAliveStream(clock, openStream(keepAlivePath));
     const innerLeases = new LeaseClient(innerCaller, keepAliveStream, pool, resolved);

@@ -112,6 +112,7 @@ export class Freshness {
       this.#watcher = undefined;
     });
     watcher.on("progress", (revision) => this.reached(revision));
+    watcher.on("unconfirmed", onFailure);
     this.#requestProgress(1);
     void (async () => {
       let dueMs = Number.NEGATIVE_INFINITY;

@@ -101,6 +101,10 @@ export class ResumingStream {
     return this.#connection.endpoint.name;
   }
 
+  get connection(): Connection {
+    return this.#connection;
+  }
+
   /** Number of bytes received on the stream's current connection, including those of other calls. */
   get bytesRead(): number {
     return this.#connection.bytesRead;

@@ -3,11 +3,24 @@
  * is lost.
  */
 
-import type { Event, WatchCreateRequest, WatchId, WatchResponse } from "../../codec/index.ts";
+import {
+  type Event,
+  eventType,
+  type WatchCreateRequest,
+  type WatchId,
+  type WatchResponse,
+  watchFilter,
+} from "../../codec/index.ts";
 import { type CompactedError, discontinuityError } from "../errors.ts";
 import type { KeyPrefix } from "../kv/key-prefix.ts";
 import { type Header, toHeader } from "../kv/key-value.ts";
-import type { Watcher } from "./watcher.ts";
+import type { ProgressGoal, Watcher } from "./watcher.ts";
+
+/** A check of a watch's progress with reads. */
+export interface ProgressCheck {
+  /** Called when the watch has reached a later revision, or no longer exists on the server. */
+  interrupt(): void;
+}
 
 /**
  * The state that the client needs to recreate one watch after a reconnection: the original request, and the
@@ -22,7 +35,13 @@ export class Subscription {
   watchId: WatchId | undefined;
   /** How often the server has rejected this watch's auth token since the watch was last created. */
   tokenRenewals = 0;
+  /** The watcher's latest progress request, until a check with reads takes it over. */
+  goal: ProgressGoal | undefined;
+  /** The check of the watch's progress with reads, while one is running. */
+  check: ProgressCheck | undefined;
   readonly #request: WatchCreateRequest;
+  /** True if the server sends events of both types, although the request has a filter. */
+  #isFilteredLocally = false;
   readonly #prefix: KeyPrefix;
   /**
    * The first revision whose events the watcher has not received yet. For a watch without a start revision,
@@ -52,7 +71,20 @@ export class Subscription {
 
   /** The request that creates the watch, or recreates it at its resume revision. */
   get request(): WatchCreateRequest {
-    return { ...this.#request, startRevision: this.#nextRevision };
+    const filters = this.#isFilteredLocally ? [] : this.#request.filters;
+    return { ...this.#request, filters, startRevision: this.#nextRevision };
+  }
+
+  /** The revision up to which the watcher has received all events. */
+  get reachedRevision(): number {
+    return this.#nextRevision - 1;
+  }
+
+  /** Moves the filtering of events to the client. Returns true if the watch must be created again for that. */
+  filterLocally(): boolean {
+    if (this.request.filters.length === 0) return false;
+    this.#isFilteredLocally = true;
+    return true;
   }
 
   get seenRevision(): number {
@@ -66,10 +98,12 @@ export class Subscription {
   detach(): void {
     this.watchId = undefined;
     this.#partial = [];
+    this.check?.interrupt();
   }
 
   /** Returns the error for a confirmation from another cluster or timeline than that of the resume revision, if it is one. */
   discontinuityAt(header: Header | undefined, endpoint: string): CompactedError | undefined {
+    if (isMadeUp(header)) return undefined;
     const start = this.watcher.header ?? (header && { ...header, timelineId: this.#timelineId });
     return discontinuityError(start, header, endpoint);
   }
@@ -77,9 +111,11 @@ export class Subscription {
   created(watchId: WatchId, header: Header | undefined): void {
     const revision = header?.revision ?? 0;
     this.watchId = watchId;
-    this.watcher.header ??= header && toHeader(header);
     this.tokenRenewals = 0;
-    this.#seenRevision = Math.max(this.#seenRevision, revision);
+    if (!isMadeUp(header)) {
+      this.watcher.header ??= header && toHeader(header);
+      this.#seenRevision = Math.max(this.#seenRevision, revision);
+    }
     if (this.#nextRevision === 0) this.#nextRevision = revision + 1;
     this.watcher.opened(revision);
   }
@@ -88,7 +124,7 @@ export class Subscription {
     this.watcher.responseCount++;
     if (response.events.length === 0) {
       const revision = response.header?.revision ?? 0;
-      if (this.#partial.length === 0) this.#reached(revision);
+      if (this.#partial.length === 0) this.reach(revision);
       this.watcher.progressed(revision);
       return;
     }
@@ -100,13 +136,27 @@ export class Subscription {
     this.#partial = events.slice(wholeCount);
     events = events.slice(0, wholeCount);
     if (events.length === 0) return;
-    this.#reached(events.at(-1)!.kv.modRevision);
+    this.reach(events.at(-1)!.kv.modRevision);
+    if (this.#isFilteredLocally) {
+      const unwanted = this.#request.filters.includes(watchFilter.noPut) ? eventType.put : eventType.delete;
+      events = events.filter(({ type }) => type !== unwanted);
+    }
     for (const event of events) this.#prefix.removeFrom(event);
     this.watcher.deliver(events);
   }
 
-  #reached(revision: number): void {
+  /** Records that the watch has no further events up to `revision`. */
+  reach(revision: number): void {
     this.#nextRevision = Math.max(this.#nextRevision, revision + 1);
     this.#seenRevision = Math.max(this.#seenRevision, revision);
+    this.check?.interrupt();
   }
+}
+
+/**
+ * Returns true for the header with which etcd's gRPC proxy confirms a watch that joins another one. It has no cluster ID, and
+ * repeats the start revision.
+ */
+function isMadeUp(header: Header | undefined): boolean {
+  return header?.clusterId === 0n;
 }

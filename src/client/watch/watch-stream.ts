@@ -8,7 +8,7 @@ import {
   type WatchResponse,
   watchFilter,
 } from "../../codec/index.ts";
-import type { ByteString } from "../../lib/bytes.ts";
+import { EMPTY } from "../../lib/bytes.ts";
 import { DecodeError, errorTable, grpcCode } from "../../lib/errors.ts";
 import type { ClientClock, Timer } from "../clock.ts";
 import {
@@ -18,14 +18,20 @@ import {
   RevisionTooLargeError,
   replacedError,
 } from "../errors.ts";
-import { checkNotEmpty, KeyRange, type KeyTarget, toInterval } from "../kv/key.ts";
-import type { KeyPrefix } from "../kv/key-prefix.ts";
+import { allKeys, checkNotEmpty, KeyRange, type KeyTarget, toInterval } from "../kv/key.ts";
+import { KeyPrefix } from "../kv/key-prefix.ts";
+import type { Header } from "../kv/key-value.ts";
+import { KvClient } from "../kv/kv.ts";
 import { onAbort } from "../transport/abort.ts";
 import { backoffMs } from "../transport/backoff.ts";
 import { CallFailure } from "../transport/call-failure.ts";
-import { transferBytesMin, withTimeline } from "../transport/connection.ts";
+import { withTimeline } from "../transport/connection.ts";
 import type { ResumingStream, StreamHandlers } from "../transport/resuming-stream.ts";
+import type { Caller } from "../transport/unary-caller.ts";
 import { checkOptions, kinds, type OptionKinds, oneOf } from "../validate.ts";
+import { CreationQueue } from "./creation-queue.ts";
+import { checkProgress } from "./progress-check.ts";
+import { type ServerTraits, soundTraits, TraitsReader } from "./server-traits.ts";
 import { Subscription } from "./subscription.ts";
 import { Watcher, type WatchOptions } from "./watcher.ts";
 
@@ -41,14 +47,42 @@ const streamWatchId = -1;
  */
 const retryBackoffRound = 5;
 
+/** Number of revisions that etcd sends at most in one response to a watch that is catching up. */
+const batchRevisionsMax = 1_000;
+
+const noPrefix = new KeyPrefix(EMPTY);
+
+type OpenStream = (handlers: StreamHandlers) => ResumingStream;
+
+/** Returns a function that creates the Watch streams of one client. */
+export function watchStreamFactory(
+  clock: ClientClock,
+  openStream: OpenStream,
+  caller: Caller,
+): () => WatchStream {
+  const [kv, traitsReader] = [new KvClient(caller, noPrefix), new TraitsReader(clock, caller)];
+  return () => new WatchStream(clock, openStream, kv, traitsReader);
+}
+
+/** What is known about the server of one gRPC call. */
+interface Server {
+  readonly memberId: bigint;
+  /** Aborted when the call ends. */
+  readonly ended: AbortController;
+  /** The traits of etcd are looked up only when they are needed. */
+  lookup?: Promise<ServerTraits>;
+  traits: ServerTraits | undefined;
+}
+
 /**
  * Manages the gRPC stream that all watches of a client share. The stream is opened when the first watch
  * starts and closed when the last one ends.
  */
 export class WatchStream {
   readonly #clock: ClientClock;
-  readonly #openStream: (handlers: StreamHandlers) => ResumingStream;
-  readonly #readRevision: (key: ByteString, signal: AbortSignal) => Promise<number>;
+  readonly #openStream: OpenStream;
+  readonly #kv: KvClient;
+  readonly #traitsReader: TraitsReader;
   readonly #subscriptions = new Set<Subscription>();
   readonly #byWatchId = new Map<WatchId, Subscription>();
   readonly #creating: CreationQueue;
@@ -60,34 +94,35 @@ export class WatchStream {
    */
   #retryTimer: Timer | undefined;
   #stream: ResumingStream | undefined;
+  /** Undefined until the current call has confirmed a watch. */
+  #server: Server | undefined;
 
   /**
    * Creates the object that runs all of a client's watches over one gRPC stream. The stream is not opened
    * yet.
    *
-   * @param readRevision - Gets the store's current revision by making a linearizable read of the given key.
-   *   Rejects with a MetaStoreError.
+   * @param kv - Reads without a namespace.
    */
-  constructor(
-    clock: ClientClock,
-    openStream: (handlers: StreamHandlers) => ResumingStream,
-    readRevision: (key: ByteString, signal: AbortSignal) => Promise<number>,
-  ) {
+  constructor(clock: ClientClock, openStream: OpenStream, kv: KvClient, traitsReader: TraitsReader) {
     this.#clock = clock;
     const bytesRead = (): number => this.#stream?.bytesRead ?? 0;
-    this.#creating = new CreationQueue(clock, bytesRead, () => {
+    const send = ({ request }: Subscription): void =>
+      this.#stream?.send(encodeWatchRequest({ case: "create", request }));
+    this.#creating = new CreationQueue(clock, bytesRead, send, () => {
       const text = "the server did not respond to a watch creation in time";
       this.#stream?.reopen(new CallFailure(grpcCode.unavailable, text, true));
     });
     this.#openStream = openStream;
-    this.#readRevision = readRevision;
+    this.#kv = kv;
+    this.#traitsReader = traitsReader;
   }
 
   watch(target: KeyTarget, options: WatchOptions, prefix: KeyPrefix): Watcher {
     const request = prefix.addTo(toCreateRequest(target, options));
     const watcher = new Watcher({
       cancel: () => this.#cancel(subscription),
-      requestProgress: () => {
+      requestProgress: (goal) => {
+        subscription.goal = goal;
         this.#isProgressPending = true;
         this.#sendProgressRequest();
       },
@@ -109,6 +144,28 @@ export class WatchStream {
 
   close(): void {
     for (const subscription of [...this.#subscriptions]) subscription.watcher.cancel();
+  }
+
+  /** The traits of the current call's server, if they are known. */
+  get traits(): ServerTraits | undefined {
+    return this.#server?.traits;
+  }
+
+  /**
+   * Looks up the traits of the current call's server, which must have confirmed a watch.
+   * @param signal - Ends the lookup, which otherwise ends with the call.
+   */
+  readTraits(signal?: AbortSignal): Promise<ServerTraits> {
+    const server = this.#server!;
+    if (server.traits !== undefined) return Promise.resolve(server.traits);
+    server.lookup ??= this.#traitsReader
+      .read(this.#stream!.connection, server.memberId, signal ?? server.ended.signal)
+      .then((traits) => {
+        server.traits = traits;
+        this.#sendProgressRequest();
+        return traits;
+      });
+    return server.lookup;
   }
 
   #open(): ResumingStream {
@@ -138,7 +195,6 @@ export class WatchStream {
   #create(subscription: Subscription): void {
     if (!this.#stream?.isOpen || subscription.watcher.isFull) return;
     this.#creating.push(subscription);
-    this.#stream.send(encodeWatchRequest({ case: "create", request: subscription.request }));
   }
 
   /**
@@ -154,7 +210,14 @@ export class WatchStream {
     subscription.detach();
   }
 
+  #recreate(subscription: Subscription): void {
+    this.#pause(subscription);
+    this.#create(subscription);
+  }
+
   #detachAll(): void {
+    this.#server?.ended.abort();
+    this.#server = undefined;
     this.#retryTimer?.cancel();
     this.#retryTimer = undefined;
     this.#creating.clear();
@@ -176,8 +239,8 @@ export class WatchStream {
       return;
     }
     if (response.watchId === streamWatchId) {
-      // A progress response for the whole stream does not advance any watch's resume revision, because old
-      // etcd versions send it too early.
+      // A progress response for the whole stream does not advance any watch's resume revision, because it may
+      // have been sent before the watch was created.
       this.#isProgressPending = false;
       const revision = response.header?.revision ?? 0;
       for (const { watcher } of [...this.#byWatchId.values()]) watcher.progressed(revision);
@@ -187,11 +250,24 @@ export class WatchStream {
     // Responses can still arrive for a watch that was just cancelled.
     if (subscription === undefined) return;
     if (response.canceled) this.#handleRejection(subscription, this.#cancellation(response));
-    else subscription.receive(response);
+    else {
+      subscription.receive(response);
+      // After a response, etcd's gRPC proxy assumes that a watch has reached the revision in the header, and may merge it with
+      // a current watch of the same range. The rest of the history would be lost.
+      if (this.traits?.isMember || !mayLeaveBacklog(response) || !this.#byWatchId.has(response.watchId))
+        return;
+      void this.readTraits();
+      this.#recreate(subscription);
+    }
   }
 
   #created(response: WatchResponse): void {
-    const subscription = this.#creating.shift();
+    if (this.#creating.detectOvertaking(response)) {
+      const text = "the server confirms watches out of order, so they are created again one at a time";
+      this.#stream?.reopen(new CallFailure(grpcCode.unavailable, text, true));
+      return;
+    }
+    const subscription = this.#creating.shift(response);
     if (subscription === undefined) return;
     if (!this.#subscriptions.has(subscription)) {
       // The watch was cancelled before the server responded.
@@ -208,6 +284,12 @@ export class WatchStream {
       this.#remove(subscription, discontinuity);
       return;
     }
+    const { memberId = 0n, timelineId }: Partial<Header> = response.header ?? {};
+    this.#server ??= {
+      memberId,
+      ended: new AbortController(),
+      traits: timelineId === undefined ? undefined : soundTraits,
+    };
     this.#byWatchId.set(response.watchId, subscription);
     const isBehind = (response.header?.revision ?? 0) < subscription.seenRevision;
     subscription.created(response.watchId, response.header);
@@ -217,11 +299,30 @@ export class WatchStream {
 
   /**
    * Asks the server for a progress notification if a watcher has requested one. The request is delayed while
-   * any watch is being created, because the notification would not cover that watch.
+   * any watch is being created, because the notification would not cover that watch. A server whose
+   * notifications cannot be trusted is never asked.
    */
   #sendProgressRequest(): void {
-    if (this.#isProgressPending && this.#creating.isEmpty)
-      this.#stream?.send(encodeWatchRequest({ case: "progress" }));
+    if (!this.#isProgressPending || !this.#creating.isEmpty || this.#server === undefined) return;
+    const { traits } = this.#server;
+    if (traits === undefined) return void this.readTraits();
+    if (traits.hasProgress) this.#stream?.send(encodeWatchRequest({ case: "progress" }));
+    for (const subscription of this.#byWatchId.values()) {
+      const { goal, check } = subscription;
+      if (goal === undefined || check !== undefined || (traits.hasProgress && !goal.isOverdue)) continue;
+      // The check waits for every event that it finds, so the watch must receive those that the filter drops.
+      if (subscription.filterLocally()) this.#recreate(subscription);
+      else void this.#checkProgress(subscription);
+    }
+  }
+
+  async #checkProgress(subscription: Subscription): Promise<void> {
+    const watchAll = (startRevision: number, signal: AbortSignal): Watcher => {
+      const stream = new WatchStream(this.#clock, this.#openStream, this.#kv, this.#traitsReader);
+      return stream.watch(allKeys, { startRevision, signal }, noPrefix);
+    };
+    await checkProgress(subscription, { clock: this.#clock, kv: this.#kv, watchAll });
+    if (subscription.goal !== undefined) this.#sendProgressRequest();
   }
 
   /**
@@ -259,7 +360,7 @@ export class WatchStream {
     const abort = (): void => ended.abort();
     watcher.once("end", abort);
     try {
-      const revision = await this.#readRevision(request.key, ended.signal);
+      const revision = await this.#kv.revisionAt(request.key, ended.signal);
       if (revision >= seenRevision || !this.#subscriptions.has(subscription)) return;
       const text = `its revision is ${revision}, but this watch has already seen revision ${seenRevision}`;
       this.#remove(subscription, replacedError(text, this.endpoint));
@@ -300,6 +401,7 @@ export class WatchStream {
   #remove(subscription: Subscription, error: MetaStoreError | undefined): void {
     this.#subscriptions.delete(subscription);
     if (subscription.watchId !== undefined) this.#byWatchId.delete(subscription.watchId);
+    subscription.detach();
     subscription.watcher.finish(error);
     if (this.#subscriptions.size === 0) this.#closeStream();
   }
@@ -308,7 +410,10 @@ export class WatchStream {
     const subscriptions = [...this.#subscriptions];
     this.#subscriptions.clear();
     this.#closeStream();
-    for (const subscription of subscriptions) subscription.watcher.finish(error);
+    for (const subscription of subscriptions) {
+      subscription.detach();
+      subscription.watcher.finish(error);
+    }
   }
 
   #closeStream(): void {
@@ -329,6 +434,13 @@ export class WatchStream {
       endpoint: this.endpoint,
     });
   }
+}
+
+/** Returns true if a response may be a full batch of etcd, after which older events than its header suggests remain to be sent. */
+function mayLeaveBacklog({ events, fragment, header }: WatchResponse): boolean {
+  return (
+    !fragment && events.length >= batchRevisionsMax && events.at(-1)!.kv.modRevision < (header?.revision ?? 0)
+  );
 }
 
 const watchOptionKinds: OptionKinds<WatchOptions> = {
@@ -372,85 +484,3 @@ const goStatusCodes = new Map<string, number>([
   ["FailedPrecondition", grpcCode.failedPrecondition],
   ["ResourceExhausted", grpcCode.resourceExhausted],
 ]);
-
-/**
- * Maximum time to wait for the server to confirm the next new watch, in milliseconds. After that, the server
- * is considered stuck.
- */
-const responseTimeoutMs = 4_000;
-/**
- * How late the timer for a watch creation timeout may fire, in milliseconds. If it fires later, the client
- * assumes that its own event loop was blocked, and gives the server more time.
- */
-const latenessMsMax = 500;
-/**
- * Maximum time to wait for that confirmation while the connection is receiving data, in milliseconds. It is enough
- * for 3 MiB at 100 kbit/s. A limit is needed because the data may belong to other calls.
- */
-const transferTimeoutMs = 300_000;
-
-/**
- * A queue of the watches that the client has requested and the server has not confirmed yet. The server
- * confirms them in request order.
- */
-class CreationQueue {
-  readonly #clock: ClientClock;
-  readonly #bytesRead: () => number;
-  readonly #onStuck: () => void;
-  #pending: Subscription[] = [];
-  #timer: Timer | undefined;
-
-  /**
-   * Creates an empty queue of pending watch creations.
-   *
-   * @param bytesRead - Returns the number of bytes that the stream's connection has received.
-   * @param onStuck - Called if the server does not respond to a creation in time, even though its connection
-   *   may be alive.
-   */
-  constructor(clock: ClientClock, bytesRead: () => number, onStuck: () => void) {
-    this.#clock = clock;
-    this.#bytesRead = bytesRead;
-    this.#onStuck = onStuck;
-  }
-
-  get isEmpty(): boolean {
-    return this.#pending.length === 0;
-  }
-
-  push(subscription: Subscription): void {
-    this.#pending.push(subscription);
-    if (this.#pending.length === 1) this.#restartTimer();
-  }
-
-  /**
-   * Removes and returns the oldest unconfirmed watch. Call this when the server responds to a watch creation
-   * request.
-   */
-  shift(): Subscription | undefined {
-    const subscription = this.#pending.shift();
-    this.#restartTimer();
-    return subscription;
-  }
-
-  /** Forgets all unconfirmed watches. Call this when the gRPC Watch call has ended. */
-  clear(): void {
-    this.#pending = [];
-    this.#restartTimer();
-  }
-
-  #restartTimer(waitingSinceMs = this.#clock.nowMs()): void {
-    this.#timer?.cancel();
-    if (this.isEmpty) return;
-    const startedMs = this.#clock.nowMs();
-    const bytesBefore = this.#bytesRead();
-    this.#timer = this.#clock.after(responseTimeoutMs, () => {
-      // If the event loop was blocked, the response may be unread or the request unsent, so wait again.
-      const wasBlocked = this.#clock.nowMs() - startedMs > responseTimeoutMs + latenessMsMax;
-      // The confirmation may be queued behind large events, whose transfer a new call would have to repeat.
-      const isReceiving = this.#bytesRead() - bytesBefore >= transferBytesMin;
-      const isOverdue = this.#clock.nowMs() - waitingSinceMs >= transferTimeoutMs;
-      if (wasBlocked || (isReceiving && !isOverdue)) this.#restartTimer(waitingSinceMs);
-      else this.#onStuck();
-    });
-  }
-}

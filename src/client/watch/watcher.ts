@@ -64,6 +64,8 @@ export interface WatcherEvents {
   progress: [revision: number];
   /** @internal The watch is about to be resumed after a failure. Applications use the option `onRetry`. */
   disconnected: [error: MetaStoreError];
+  /** @internal The server's progress notifications cannot be used, and the reads that replace them have failed. */
+  unconfirmed: [error: MetaStoreError];
   /**
    * The watch has failed. If there is an `event` listener but no `error` listener, the error becomes an
    * uncaught exception.
@@ -76,10 +78,18 @@ export interface WatcherEvents {
 /** A watch is paused on the server once its unconsumed events use more than this many bytes of memory. */
 const queueBytesMax = 16 * 1024 * 1024;
 
+/** What a progress request has to find out. */
+export interface ProgressGoal {
+  /** The revision that is of interest. By default, it is the current one. */
+  readonly revision?: number;
+  /** True if the client should not rely on the server's response, even though the server is thought to send one. */
+  readonly isOverdue?: boolean;
+}
+
 /** The interface through which one watcher uses the gRPC stream that carries all watches of the client. */
 export interface WatcherFeed {
   cancel(): void;
-  requestProgress(): void;
+  requestProgress(goal: ProgressGoal): void;
   /** Stops the server from sending this watch's events until `resume()` is called. */
   pause(): void;
   resume(): void;
@@ -107,7 +117,7 @@ export class Watcher extends Emitter<WatcherEvents> implements AsyncIterable<Wat
   readonly created: Promise<number>;
   /** The header with which the server first confirmed the watch. All events belong to its cluster and timeline. */
   header: Header | undefined;
-  /** @internal Number of responses with events, fragments or progress that the server has addressed to this watch. */
+  /** @internal Number of responses with events, fragments or progress for this watch, including those of reads that check its progress. */
   responseCount = 0;
   readonly #created = Promise.withResolvers<number>();
   readonly #feed: WatcherFeed;
@@ -147,9 +157,17 @@ export class Watcher extends Emitter<WatcherEvents> implements AsyncIterable<Wat
   /**
    * Requests a `progress` event with the current revision, even if the watched keys have not changed. It is
    * emitted only while the watcher is being iterated or has an `event` listener.
+   *
+   * etcd before 3.4.31 and 3.5.13 and etcd's gRPC proxy do not respond reliably. The client then finds out with reads,
+   * whose cost grows with the number of revisions since the last event.
    */
   requestProgress(): void {
-    this.#feed.requestProgress();
+    this.#feed.requestProgress({});
+  }
+
+  /** @internal Requests a `progress` event for at least the goal's revision. */
+  requestProgressTo(goal: ProgressGoal): void {
+    this.#feed.requestProgress(goal);
   }
 
   /**
@@ -221,6 +239,11 @@ export class Watcher extends Emitter<WatcherEvents> implements AsyncIterable<Wat
   /** @internal Emits the `disconnected` event. Called when the gRPC stream that carries this watch breaks. */
   interrupted(error: MetaStoreError): void {
     this.emitSafely("disconnected", error);
+  }
+
+  /** @internal Emits the `unconfirmed` event. */
+  unconfirmed(error: MetaStoreError): void {
+    this.emitSafely("unconfirmed", error);
   }
 
   /** @internal Ends the watch, with an error unless it was cancelled. */

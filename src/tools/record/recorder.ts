@@ -169,8 +169,12 @@ export class Recorder {
         clusterRevision: this.#clusterRevision,
       });
       this.#failures.clear();
+      const startedAfter = writer.receivedRevision;
       for await (const run of runs) {
         if (this.#isCheckNeeded || this.#stop.signal.aborted) return;
+        // etcd's gRPC proxy can skip a backlog when it merges two watches. A new watch still gets those revisions.
+        const isSkipping = run !== undefined && run.revision > writer.receivedRevision + 1;
+        if (isSkipping && writer.receivedRevision > startedAfter) return;
         await (run === undefined ? writer.flushIfDue() : writer.add(run, runs));
         if (this.#endFragments(writer)) return;
       }

@@ -2,8 +2,10 @@
 
 import type { ServerDuplexStream } from "@grpc/grpc-js";
 import {
+  decodeStatusResponse,
   decodeWatchRequest,
   type Event,
+  encodeStatusResponse,
   encodeWatchResponse,
   type WatchRequest,
   type WatchResponse,
@@ -32,6 +34,28 @@ export function respond(call: WatchCall, revision: number, fields: Partial<Watch
       ...fields,
     }),
   );
+}
+
+/** Returns the response of a member with the given version to a Status request. */
+export function statusOf(version: string): Buffer {
+  const header = { clusterId: 1n, memberId: 1n, revision: 1, raftTerm: 1 };
+  return encodeStatusResponse({ ...decodeStatusResponse(Buffer.alloc(0)), header, version });
+}
+
+/** Returns true for the request for an empty range, with which the client tells a member from etcd's gRPC proxy. */
+export function isProxyTest(request: WatchRequest): boolean {
+  return request.case === "create" && request.request.key === "b" && request.request.rangeEnd === "a";
+}
+
+/** Returns the handlers of a current etcd whose watches are scripted. The client's test for a proxy does not count as a call. */
+export function currentEtcd(onRequest: Parameters<typeof scripted>[0]) {
+  const numbers = new Map<WatchCall, number>();
+  const watch = scripted((request, call) => {
+    if (isProxyTest(request)) return respond(call, 1, { watchId: -1, created: true, canceled: true });
+    if (!numbers.has(call)) numbers.set(call, numbers.size + 1);
+    onRequest(request, call, numbers.get(call)!);
+  });
+  return { unary: { "Maintenance/Status": () => statusOf("3.7.4") }, duplex: { "Watch/Watch": watch } };
 }
 
 /**

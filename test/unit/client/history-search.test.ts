@@ -11,7 +11,7 @@ import { EMPTY, fromUtf8 } from "../../../src/lib/bytes.ts";
 import { until } from "../../support/harness/polling.ts";
 import { TestClock } from "../../support/harness/test-clock.ts";
 import { openClients, startFakeServer } from "./fake-server.ts";
-import { put, respond, scripted } from "./fake-watch.ts";
+import { currentEtcd, put, respond } from "./fake-watch.ts";
 
 const timeouts = { timeoutMs: 600_000, connectTimeoutMs: 600_000 };
 
@@ -20,11 +20,11 @@ describe("MetaStoreClient.changes with etcd", () => {
 
   it("fails with the server's endpoint if the watch makes no progress", async () => {
     let isSearching = false;
-    const watch = scripted((request, call) => {
+    const etcd = currentEtcd((request, call) => {
       if (request.case === "create") respond(call, 9, { created: true });
       else isSearching = true;
     });
-    const { endpoint } = await startFakeServer({ duplex: { "Watch/Watch": watch } });
+    const { endpoint } = await startFakeServer(etcd);
     const clock = new TestClock();
     const events = open({ endpoints: endpoint, ...timeouts }, clock).changes(prefix("a"), {
       from: 2,
@@ -40,7 +40,7 @@ describe("MetaStoreClient.changes with etcd", () => {
     const large = put("a", 2);
     large.kv.value = fromUtf8("x".repeat(1_000_000));
     let watchId = 0;
-    const watch = scripted((request, call, callNumber) => {
+    const etcd = currentEtcd((request, call, callNumber) => {
       if (request.case !== "create") return;
       respond(call, 3, { created: true, watchId: ++watchId });
       if (request.request.startRevision === 2) {
@@ -50,7 +50,7 @@ describe("MetaStoreClient.changes with etcd", () => {
       if (callNumber === 1) respond(call, 3, { watchId: -1 });
       respond(call, 3, { watchId, events: [put("a", 3)] });
     });
-    const { endpoint } = await startFakeServer({ duplex: { "Watch/Watch": watch } });
+    const { endpoint } = await startFakeServer(etcd);
     const client = open({ endpoints: endpoint, ...timeouts });
     const revisions: number[] = [];
     for await (const { revision } of client.changes("a", { from: 2, to: 3 })) revisions.push(revision);

@@ -7,7 +7,7 @@ import { settleIo, until } from "../../support/harness/polling.ts";
 import { freePort } from "../../support/harness/ports.ts";
 import { TestClock } from "../../support/harness/test-clock.ts";
 import { openClients, startFakeServer } from "./fake-server.ts";
-import { put, respond, scripted } from "./fake-watch.ts";
+import { currentEtcd, put, respond, scripted } from "./fake-watch.ts";
 
 describe("MetaStoreClient.watch", () => {
   const openAt = openClients();
@@ -230,17 +230,15 @@ describe("MetaStoreClient.watch", () => {
   });
 
   it('emits "progress" only after the preceding events have been consumed', async () => {
-    const server = await startFakeServer({
-      duplex: {
-        "Watch/Watch": scripted((request, call) => {
-          if (request.case === "create") {
-            respond(call, 3, { created: true });
-            respond(call, 4, { events: [put("a", 4)] });
-            respond(call, 8, {});
-          } else if (request.case === "progress") respond(call, 9, { watchId: -1 });
-        }),
-      },
-    });
+    const server = await startFakeServer(
+      currentEtcd((request, call) => {
+        if (request.case === "create") {
+          respond(call, 3, { created: true });
+          respond(call, 4, { events: [put("a", 4)] });
+          respond(call, 8, {});
+        } else if (request.case === "progress") respond(call, 9, { watchId: -1 });
+      }),
+    );
     const watcher = open(server.endpoint).watch("a");
     const seen: string[] = [];
     watcher.on("progress", (revision) => {
@@ -256,16 +254,13 @@ describe("MetaStoreClient.watch", () => {
   });
 
   it("sends a progress request again if the stream fails before the response arrives", async () => {
-    const server = await startFakeServer({
-      duplex: {
-        "Watch/Watch": scripted((request, call, callNumber) => {
-          if (request.case === "create") respond(call, 3, { created: true });
-          else if (callNumber === 1)
-            call.emit("error", { code: grpcCode.unavailable, details: "going down" });
-          else respond(call, 9, { watchId: -1 });
-        }),
-      },
-    });
+    const server = await startFakeServer(
+      currentEtcd((request, call, callNumber) => {
+        if (request.case === "create") respond(call, 3, { created: true });
+        else if (callNumber === 1) call.emit("error", { code: grpcCode.unavailable, details: "going down" });
+        else respond(call, 9, { watchId: -1 });
+      }),
+    );
     const watcher = open(server.endpoint).watch("a");
     watcher.on("event", () => undefined);
     watcher.requestProgress();
