@@ -75,15 +75,17 @@ export function buildEtcd(): string {
   return folder;
 }
 
+/** The older releases of etcd. The Go module in the folder `etcd-VERSION` pins each of them as its only tool. */
+export const olderVersions = ["3.4", "3.5.7", "3.5.12", "3.6"] as const;
+
 /**
- * Builds etcd 3.6 unless it is cached, and returns its folder. The folder also has etcdctl and etcdutl of the
+ * Builds an older etcd unless it is cached, and returns its folder. The folder also has etcdctl and etcdutl of the
  * version that `buildEtcd` builds, so that only the server differs. Throws if Go fails.
  */
-export function buildEtcd36(): string {
-  const olderModule = join(module, "etcd-3.6");
+export function buildOlderEtcd(version: (typeof olderVersions)[number]): string {
+  const olderModule = join(module, `etcd-${version}`);
   const folder = buildFolder(olderModule);
-  if (!existsSync(join(folder, "etcd")))
-    goIn(olderModule, "build", "-o", join(folder, "etcd"), "go.etcd.io/etcd/server/v3");
+  if (!existsSync(join(folder, "etcd"))) goIn(olderModule, "build", "-o", join(folder, "etcd"), "tool");
   for (const tool of tools) {
     rmSync(join(folder, tool), { force: true });
     symlinkSync(join(buildEtcd(), tool), join(folder, tool));

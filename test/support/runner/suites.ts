@@ -344,6 +344,12 @@ export const suites = {
     ...tests(/compatibility\/flags\/.*/),
     needs: ["go", "etcd"],
   },
+  "etcd-versions": {
+    summary:
+      "History, undo, the recorder, mirrors and follow() on etcd 3.4 to 3.7, and through its gRPC proxy",
+    ...tests(/compatibility\/etcd-versions\/.*/),
+    needs: ["go"],
+  },
   "etcd-suites": {
     summary: "etcd's end-to-end tests",
     command: node("test/compatibility/etcd-suites/run.ts"),

@@ -122,6 +122,7 @@ const table = {
     [44, "etcd-suites"],
     [2, "robustness --controls"],
     [2, "conformance-3.6"],
+    [8, "etcd-versions"],
     [7, "flags"],
     [7, "grpc-clients"],
     [10, "vitess"],
