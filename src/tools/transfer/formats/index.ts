@@ -55,6 +55,8 @@ export async function readEntries(
 
 function recognize(sample: string): TextFormat {
   const [first = "", second = ""] = sample.split("\n").filter((line) => !/^\s*(#|$)/.test(line));
+  // The JSON format has the clearest error for a comment in JavaScript's syntax.
+  if (/^\s*\/(\/|\*+)(\s|$)/.test(first)) return "json";
   if (!/^\s*[{[]/.test(first)) return assignment.test(first) ? "env" : "yaml";
   if (/^\s*\[/.test(first) || /[{,]\s*"kvs"\s*:\s*\[/.test(sample)) return "json";
   // Settings can have a field named "key" too, so a record needs a second sign. A record that jq has spread over

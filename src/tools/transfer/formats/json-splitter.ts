@@ -91,6 +91,8 @@ class Splitter {
 
   /** Handles a token of the JSON input that is not inside a string literal. */
   #take(token: string): void {
+    if (token.includes("//") || token.includes("/*"))
+      throw inputError(this.#line, "invalid JSON: comments are not allowed", "remove the comments");
     const place = this.#place;
     if (place === "before" && token === "{") this.#place = "object";
     else if (place === "before" && token === "[") this.#place = "rootArray";

@@ -67,6 +67,12 @@ describe("The import of YAML and JSON", () => {
       await assert.rejects(read(text), /line 1: (the record's type|"value" is missing)/);
   });
 
+  it("names a comment as the reason for rejecting JSON", async () => {
+    for (const text of ['// note\n{"a": 1}', '{"a": 1 /* 5" */\n}'])
+      await assert.rejects(read(text), /line 1: invalid JSON: comments are not allowed/);
+    assert.deepEqual(await read('{"a": "http://b/*"}'), ["a=http://b/*"]);
+  });
+
   it("accepts YAML that ends with an empty document", async () => {
     assert.deepEqual(await read("---\na: 1\n---\n"), ["a=1"]);
   });
