@@ -8,7 +8,14 @@
  * separate the actions of different people there, so such revisions would otherwise form one endless set.
  */
 
-import { type Change, isRoutine, isUnchanged, namesIn, startRevisionOf } from "../../history/index.ts";
+import {
+  type Change,
+  isRoutine,
+  isUnchanged,
+  namesIn,
+  patternOf,
+  startRevisionOf,
+} from "../../history/index.ts";
 import type { JsonStamp } from "../../lib/api/stamp.ts";
 import { isUnwantedRoutine, routineNameOf } from "../kube-objects/key.ts";
 import { type BusyRun, BusyRuns } from "./busy-runs.ts";
@@ -238,7 +245,7 @@ export class ChangeSetGrouper {
 
   #closeVersion(change: NamedChange): void {
     const tally = this.#count(change);
-    const id = entryId(tally, checkText(tally.check, tally.stamp), { match: [change.key] });
+    const id = entryId(tally, checkText(tally.check, tally.stamp), { match: [patternOf(change.key)] });
     this.#closed.push({ id, ...tally.describe(), isPartial: false });
     tally.release();
   }

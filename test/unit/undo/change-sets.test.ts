@@ -126,6 +126,13 @@ describe("ChangeSetReader", () => {
     assert.deepEqual([ids.length, store.state()], [15, { s: "v14", other: "v15" }]);
   });
 
+  it("does not take a star in such a key for a wildcard", async () => {
+    const store = storeWith(...repeated(15, 0, 1, "app s* sa"));
+    const { ids } = await store.list({ prefixes: bytes("s*") });
+    await store.undo(ids[0]);
+    assert.deepEqual(store.state(), { "s*": "v14", sa: "v15" });
+  });
+
   it("marks a set while its undo is in effect, also in a list that lacks the undo", async () => {
     const store = storeWith("0 ann same=1", "0 ci a b same=1", "0 bob c", "0 ci d");
     const [id] = (await store.list({ authors: ["ci"] })).ids;
