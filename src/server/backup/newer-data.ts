@@ -7,6 +7,7 @@
 import { basename, dirname, join, resolve } from "node:path";
 import { getHeapStatistics } from "node:v8";
 import type { Fs } from "../../lib/fs/fs.ts";
+import { commandText } from "../../lib/text/command-text.ts";
 import { compareData, describeFork, isMissedBy, isPreferred } from "../../lib/timeline.ts";
 import { withKnownTimeline } from "../../migrations/tools/backup-timeline.ts";
 import { DataDir } from "../storage/index.ts";
@@ -96,7 +97,7 @@ export function highestRevisionOf(members: readonly FoundMember[]): number {
 /** Returns a warning for each member that has, or may have, writes that `restored` lacks. */
 export function newerMemberWarnings(members: readonly FoundMember[], backup: Position): string[] {
   return members.flatMap(({ path, member }) => {
-    const advice = `copy it with "metastore snapshot save FILE --data-dir ${path}" and restore that file instead`;
+    const advice = `copy it with "${commandText("snapshot save", "FILE", ["--data-dir", path])}" and restore that file instead`;
     if (member === undefined)
       return `warning: ${path} may have newer data, but is too large to check. If it does, ${advice}.`;
     const restored = withKnownTimeline(backup, [member]);
