@@ -4,6 +4,7 @@ import { readFile } from "node:fs/promises";
 import type { Agent, ClientRequest } from "node:http";
 import { UsageError } from "../../../lib/errors.ts";
 import type { Environment } from "../../../lib/settings.ts";
+import { toUtf8Pem } from "../../../lib/text/decode-text.ts";
 import { type CredentialSource, credentialSourceOf } from "./s3-credentials.ts";
 import { endpointOf } from "./s3-endpoint.ts";
 
@@ -70,7 +71,7 @@ async function readProfile(env: Environment): Promise<Environment> {
 
 async function readCa(path: string | undefined): Promise<string | undefined> {
   if (!path) return undefined;
-  const ca = await readFile(path, "utf8").catch(() => "");
+  const ca = toUtf8Pem(await readFile(path).catch(() => Buffer.alloc(0)), path).toString();
   if (ca.includes("-----BEGIN CERTIFICATE-----")) return ca;
   throw new UsageError(
     `${path} is missing or unreadable, or contains no certificate`,
