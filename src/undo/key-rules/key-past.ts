@@ -98,8 +98,10 @@ export class KeyPast {
    * @param wasBusy - True if the key is known to have been busy, although its events do not show that.
    */
   isRewrittenByOwner(wasBusy: boolean): boolean {
-    const { before, owner } = this.first;
+    const { before, owner, undoes } = this.first;
     const last = this.#others.at(-1)?.event;
+    // What an undo has replaced is a mistake, whose author need not be the key's owner.
+    if (undoes !== undefined && last?.isRoutine) return true;
     if (before === undefined || last === undefined || last.author !== owner?.author) return false;
     return hasLease(before) || wasBusy || owner?.isRoutine === true || last.isRoutine === true;
   }

@@ -261,6 +261,13 @@ describe("the undo of a wipe", () => {
     );
   });
 
+  it("is complete if it takes back the undo of an edit of a heartbeat", async () => {
+    const store = storeWith(...repeated(12, 0, 1, "app beat"), "20 ann beat=bad");
+    const { undoId } = await store.undo("14");
+    store.write(...repeated(12, 30, 1, "app beat"));
+    assert.equal((await store.undo(undoId)).isComplete, true);
+  });
+
   it("is complete on etcd too, where a deletion lacks the streak of what it has deleted", async () => {
     const store = etcdWith(...repeated(12, 0, 1, "app beat"), "20 ann -beat", "21 app beat");
     for (const change of store.changes)
