@@ -263,7 +263,7 @@ describe("the undo of a wipe", () => {
 
   it("is complete if it takes back the undo of an edit of a heartbeat", async () => {
     const store = storeWith(...repeated(12, 0, 1, "app beat"), "20 ann beat=bad");
-    const { undoId } = await store.undo("14");
+    const { undoId } = await store.undo("13");
     store.write(...repeated(12, 30, 1, "app beat"));
     assert.equal((await store.undo(undoId)).isComplete, true);
   });
