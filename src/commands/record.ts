@@ -23,7 +23,7 @@ export default class Record extends ConnectedCommand {
   static override readonly isService = true;
   static override summary = "Keep the changes of an etcd cluster for undo, until stopped.";
   static override description =
-    `Watches all keys of etcd 3.5 or later, and writes each change and the value that it replaced to a directory. To use them, pass that directory as --changes to undo, log, history, diff, get or rollback. This is not a backup. A MetaStore server needs no recorder.
+    `Watches all keys of etcd 3.4 or later, and writes each change and the value that it replaced to a directory. To use them, pass that directory as --changes to undo, log, history, diff, get or rollback. This is not a backup. A MetaStore server needs no recorder.
 
 The recorder never writes to the cluster, and its user must be able to read all keys. List all members in --endpoints, so that it can move to another. After a restart, it continues where its files end. If etcd has compacted those revisions, the history has a gap. After a restore of the cluster, it starts a new folder.
 

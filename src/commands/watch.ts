@@ -251,6 +251,11 @@ async function printUntil(
   watcher.on("progress", (reached) => {
     if (reached >= revision) watcher.cancel();
   });
+  let failure: MetaStoreError | undefined;
+  watcher.on("unconfirmed", (error) => {
+    failure = error;
+    watcher.cancel();
+  });
   const timer = setInterval(() => watcher.requestProgress(), progressIntervalMs);
   watcher.requestProgress();
   try {
@@ -259,6 +264,7 @@ async function printUntil(
       await printer.events(isOnce ? due.slice(0, 1) : due);
       if (isOnce || due.length < events.length) return;
     }
+    if (failure !== undefined) throw failure;
   } finally {
     clearInterval(timer);
   }
