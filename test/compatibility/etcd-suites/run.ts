@@ -19,7 +19,7 @@
  */
 import { spawn, spawnSync } from "node:child_process";
 import { createHash } from "node:crypto";
-import { mkdirSync, writeFileSync } from "node:fs";
+import { mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { checkBuild, findProgram } from "../../support/harness/index.ts";
@@ -73,6 +73,9 @@ function sampleOf(tests: readonly Test[]): Test[] {
 
 /** Runs one test and returns its output. */
 function run({ suite, name }: Test, { binFolder, certFolder, workFolder }: Programs) {
+  // Some tests leave a default data directory behind, next to which a member with another name refuses to start.
+  rmSync(workFolder, { recursive: true });
+  mkdirSync(workFolder);
   const args = ["-test.v", `-test.run=^${name}$`, `-test.timeout=${flags.timeout}`];
   const child = spawn(suite.program, [...args, `-bin-dir=${binFolder}`, `-cert-dir=${certFolder}`], {
     cwd: workFolder,
