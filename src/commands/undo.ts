@@ -33,6 +33,9 @@ import {
   caveatLines,
   findPeriodEdges,
   findRedoneOnEtcd,
+  mergeFields,
+  mergeHints,
+  offerMerge,
   parseChoice,
   pickChanges,
   pickNote,
@@ -61,7 +64,7 @@ import {
 const AUTH_NOTE = "undo";
 
 /** The flags without which a suggested command would fail, or make another plan. */
-const REPEATED_FLAGS = ["skip-gaps", "earlier-encrypted", "old-encryption-key"] as const;
+const REPEATED_FLAGS = ["merge", "skip-gaps", "earlier-encrypted", "old-encryption-key"] as const;
 
 type UndoFlags = Readonly<
   Record<"dry-run" | "yes" | "overwrite" | (typeof REPEATED_FLAGS)[number], boolean>
@@ -95,6 +98,8 @@ In a script, pass --yes and the ID that a command or "metastore log" has printed
 ${timeHelp} ${relativeTimeHelp}
 
 A key that was changed again later is a conflict, and keeps its value unless you add --overwrite. The result names such keys and who changed them, and the exit code is 6. It is 8 if a chosen change can no longer be read. With --overwrite, the plan names the changes that it discards.
+
+The result also names the conflicts that --merge resolves. It treats an array as one field, and never merges binary values or Kubernetes' objects. With --merge and --overwrite, only the keys that cannot be merged are overwritten.
 
 ${leaseHelp}
 
@@ -132,7 +137,7 @@ The deletion of a Kubernetes object is one entry, with what it took along. To un
       auth: {
         ...selectionFlags.auth,
         description: "Undo changes to users and roles instead of keys.",
-        exclusive: ["rev", "overwrite", "skip-gaps"],
+        exclusive: ["rev", "merge", "overwrite", "skip-gaps"],
       },
     }),
     ...inHelpGroup("SELECTION", {
@@ -143,6 +148,10 @@ The deletion of a Kubernetes object is one entry, with what it took along. To un
       prefix: selectionFlags.prefix,
     }),
     ...inHelpGroup("OTHER", {
+      merge: Flags.boolean({
+        description:
+          "If others have since changed other fields of a JSON object or other lines of a text, keep their changes and take back only the chosen ones.",
+      }),
       message: planFlags.message,
       "skip-gaps": Flags.boolean({
         description:
@@ -213,6 +222,7 @@ The deletion of a Kubernetes object is one entry, with what it took along. To un
     const options = {
       lists: this.spillFile,
       overwrites: flags.overwrite,
+      merges: flags.merge,
       prefersEarlierEncrypted: flags["earlier-encrypted"],
       acceptsOldEncryptionKey: flags["old-encryption-key"],
     };
@@ -228,13 +238,19 @@ The deletion of a Kubernetes object is one entry, with what it took along. To un
         printCaveats(edges, session);
       return withoutWiderAdvice(error);
     });
-    const { plan, span, authors, operation, selectedSpan } = planned;
+    const { plan, span, authors, operation, selectedSpan, mergeableKeys } = planned;
+    if (await offerMerge(mergeableKeys, flags)) {
+      const raw = [...flags.raw, { flag: "merge", input: "--merge" }];
+      return this.#undo(choice, edges, { ...flags, merge: true, raw }, session);
+    }
     const caveats = [...(await findUnrecordedRedo(planned, session)), ...planned.caveats, ...edges];
     await announceCaveats(caveats, flags, session);
     assertNoRepetition(caveats, flags.raw);
     const repeatCommand = repeatCommandOf(choice, selectedSpan);
     const rejection = unattendedError(flags.raw, repeatCommand);
     const repeatedFlags = REPEATED_FLAGS.filter((name) => flags[name]).map((name): Word => [`--${name}`]);
+    const commandWith = (flag: Word) =>
+      repeatCommand && commandText(...repeatCommand, ...repeatedFlags, flag);
     await this.carryOut(plan, rejection ? { ...flags, "dry-run": true } : flags, {
       connected,
       out,
@@ -246,10 +262,11 @@ The deletion of a Kubernetes object is one entry, with what it took along. To un
         toRevision: span?.to ?? null,
         neighbours: [],
         ...caveatFields(caveats),
+        ...mergeFields(mergeableKeys),
       },
       authors,
-      caveats: printedCaveats(caveats),
-      overwriteCommand: repeatCommand && commandText(...repeatCommand, ...repeatedFlags, ["--overwrite"]),
+      caveats: [...printedCaveats(caveats), ...mergeHints(mergeableKeys, commandWith(["--merge"]))],
+      overwriteCommand: commandWith(["--overwrite"]),
       beforeWrite: (final) => recordUndoOnEtcd(store, out, final, selectedSpan),
       async replan() {
         const fresh = await makePlan();

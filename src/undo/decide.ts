@@ -7,10 +7,12 @@ import type { Caveat } from "./caveats.ts";
 import { SAMPLE_KEYS_MAX } from "./change-sets/change-set.ts";
 import { hullOf, type Undone } from "./change-sets/undone.ts";
 import type { Evidence, GatherOptions } from "./gather.ts";
+import type { Merge } from "./gather-merges.ts";
 import type { KeyEvent, KeyPast } from "./key-rules/key-past.ts";
 import { isLeftToOwner, type UndoStep, undoStepFor } from "./key-rules/planner.ts";
 import { isUnwantedRoutine } from "./kube-objects/key.ts";
 import { ObjectSteps } from "./kube-policy/object-steps.ts";
+import { mergeRemark } from "./plan/plan.ts";
 import { PlanBuilder } from "./plan-builder.ts";
 
 export interface Draft {
@@ -24,6 +26,8 @@ export interface Draft {
   /** What the writes will record. */
   readonly undone: Undone;
   readonly caveats: readonly Caveat[];
+  /** The keys that the plan does not take back completely, and that one with `merges` would. */
+  readonly mergeableKeys?: readonly ByteString[];
 }
 
 export function decide(evidence: Evidence, { lists, overwrites = false }: GatherOptions): Draft {
@@ -39,7 +43,8 @@ export function decide(evidence: Evidence, { lists, overwrites = false }: Gather
   // A user who chooses a busy key itself wants its earlier value, whatever its owner has done.
   const isSingledOut = (key: ByteString) =>
     parts.some((part) => part.kind === "runs" || namesIn(part.scope).includes(key));
-  for (const { past, current } of evidence.keys()) {
+  const mergeableKeys: ByteString[] = [];
+  for (const { past, current, merge } of withMerges(evidence)) {
     let step = stepFor(past, current, evidence, overwrites);
     if (step.action !== "unchanged" && parts[0].idText === undefined)
       redone ??= past.redoneFrom(parts[0].query.from);
@@ -54,7 +59,9 @@ export function decide(evidence: Evidence, { lists, overwrites = false }: Gather
     ) {
       if (current !== undefined) ownersKeys.push(step.key);
       step = { key: step.key, action: "unchanged", wanted: current, current, authors: [] };
-    }
+    } else if (merge?.value !== undefined && current !== undefined)
+      step = mergedStep(past, current, merge.value, merge.authors);
+    else if (merge !== undefined) mergeableKeys.push(step.key);
     if (step.action === "unchanged") unchangedCount += past.chosenCount;
     leavesOutKey ||= step.action === "conflict" || step.wanted?.isThinned === true;
     isPartial ||= step.keptAuthors !== undefined;
@@ -74,6 +81,31 @@ export function decide(evidence: Evidence, { lists, overwrites = false }: Gather
     // A list credits the count to each chosen set, where it could make up for a key that was left out.
     undone: { parts: spans, unchangedCount: leavesOutKey ? 0 : unchangedCount, isPartial },
     caveats,
+    mergeableKeys,
+  };
+}
+
+function* withMerges(
+  evidence: Evidence,
+): Generator<{ past: KeyPast; current: Version | undefined; merge: Merge | undefined }> {
+  const merges = evidence.merges[Symbol.iterator]();
+  let next: Merge | undefined = merges.next().value;
+  for (const state of evidence.keys()) {
+    const merge = next?.key === state.past.key ? next : undefined;
+    if (merge) next = merges.next().value;
+    yield { ...state, merge };
+  }
+}
+
+function mergedStep(past: KeyPast, current: Version, value: ByteString, others: readonly string[]): UndoStep {
+  return {
+    key: past.key,
+    action: value === current.value ? "unchanged" : "overwrite",
+    wanted: { ...current, value },
+    current,
+    authors: past.authorsOf(true),
+    ...(others.length > 0 && { remark: mergeRemark(others) }),
+    ...(past.first.isBeforeSelected && { isWantedSelected: true }),
   };
 }
 

@@ -22,6 +22,7 @@ import { findEarlierDeletions } from "./change-sets/select-deletion.ts";
 import { hullOf } from "./change-sets/undone.ts";
 import { isAuthorsSet, readAround, readLeftKeys } from "./gather-around.ts";
 import { type ChosenChanges, gatherChosen, type PartEnds } from "./gather-chosen.ts";
+import { type Merge, readMerges } from "./gather-merges.ts";
 import type { KeyPast } from "./key-rules/key-past.ts";
 import type { Leases } from "./key-rules/planner.ts";
 import { holdsObject } from "./kube-objects/key.ts";
@@ -36,6 +37,8 @@ export interface GatherOptions extends IntentOptions {
   readonly lists: Lists;
   /** If true, the changes of others do not protect a key. The steps name their authors. */
   readonly overwrites?: boolean | undefined;
+  /** If true, a key keeps the changes of others to other fields or lines. `overwrites` then applies only to the remaining keys. */
+  readonly merges?: boolean | undefined;
 }
 
 export interface Evidence extends Pick<ChosenChanges, "spans"> {
@@ -47,6 +50,8 @@ export interface Evidence extends Pick<ChosenChanges, "spans"> {
   readonly olderSets: ReadonlyMap<string, Span | undefined>;
   /** The keys that were busy before the chosen changes, if only their earlier changes show that. */
   readonly busyBefore: ReadonlySet<ByteString>;
+  /** The keys that can be merged, in ascending order. */
+  readonly merges: Iterable<Merge>;
   readonly objects: ObjectIntents;
   readonly selectedSpan: Span | undefined;
   readonly caveats: readonly Caveat[];
@@ -87,6 +92,7 @@ export async function gather(
     leases: present.leases,
     olderSets: await readOlderSets(store, entry, keys(), others.stamps),
     busyBefore: await readBusyBefore(store, selected, keys()),
+    merges: await readMerges(store, selected, keys, present.leases, options),
     objects: await chosen.objects.readIntents(selected.parts, options),
     spans: chosen.spans,
     selectedSpan: chosen.ends.length > 0 ? hullOf(chosen.ends.map(spanOf)) : undefined,

@@ -58,6 +58,7 @@ export { filter, type Keyed, type Lists, listsInMemory } from "./plan/lists.ts";
 export {
   type ControllerManagerNeed,
   isHarmful,
+  isMerge,
   isWrite,
   type KeyAction,
   Plan,

@@ -2,6 +2,7 @@
 
 import type { UndoStore } from "../history/index.ts";
 import type { Span } from "../lib/api/change-query.ts";
+import type { ByteString } from "../lib/text/byte-string.ts";
 import type { Choice } from "./change-sets/choice.ts";
 import { decide } from "./decide.ts";
 import { type GatherOptions, gather } from "./gather.ts";
@@ -14,6 +15,8 @@ export type PlanOptions = GatherOptions & PolicyOptions;
 export interface UndoPlan extends ReviewedPlan, Pick<Selected, "isOpenEnded"> {
   /** Like `span`, but without the changes that the policy for Kubernetes has added. */
   readonly selectedSpan: Span | undefined;
+  /** The keys that this plan does not take back completely, and that one with the option `merges` would. */
+  readonly mergeableKeys: readonly ByteString[];
 }
 
 /** @throws UndoError if nothing readable is chosen, an ID is wrong, several notes match, or the lists are full. */
@@ -22,5 +25,11 @@ export async function planUndo(store: UndoStore, choice: Choice, options: PlanOp
   const evidence = await gather(store, selected, options);
   const draft = decide(evidence, options);
   const reviewed = await review(store, draft, options);
-  return { ...reviewed, isOpenEnded: selected.isOpenEnded, selectedSpan: evidence.selectedSpan };
+  const { mergeableKeys = [] } = draft;
+  return {
+    ...reviewed,
+    isOpenEnded: selected.isOpenEnded,
+    selectedSpan: evidence.selectedSpan,
+    mergeableKeys,
+  };
 }

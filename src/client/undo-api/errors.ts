@@ -65,10 +65,13 @@ export class UndoIncompleteError extends MetaStoreError {
   /** @internal */
   constructor(result: UndoResult) {
     const left = result.steps.filter(({ isComplete }) => !isComplete);
+    const mergeableCount = left.filter(({ merge }) => merge === "possible").length;
+    const advice =
+      mergeableCount > 0 ? `; the option merge would restore ${countText(mergeableCount, "key")}` : "";
     const message =
       left.length === 0
         ? `related changes were left; "metastore undo ID --dry-run" names them. ${result.caveats.join(" ")}`
-        : `${countText(left.length, "key")} could not be restored, starting with ${JSON.stringify(left[0]?.key)}; result.steps has the outcome of each key`;
+        : `${countText(left.length, "key")} could not be restored, starting with ${JSON.stringify(left[0]?.key)}; result.steps has the outcome of each key${advice}`;
     super({ grpc: grpcCode.failedPrecondition, message, endpoint: "", operation: "undo" });
     this.result = result;
   }

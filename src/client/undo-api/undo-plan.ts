@@ -16,6 +16,13 @@ export interface UndoOptions extends CallOptions {
    */
   readonly overwrite?: boolean | undefined;
   /**
+   * If true, a key whose later changes are to other fields of a JSON object, or to other lines of a text, keeps those changes and
+   * loses only the selected ones. An array is one field. `overwrite` then applies only to the keys that cannot be merged.
+   *
+   * @defaultValue false
+   */
+  readonly merge?: boolean | undefined;
+  /**
    * Limits the undo to the keys under this prefix. A string must end in a separator, as in `"config/"`.
    *
    * @defaultValue All keys of the namespace that the user may read
@@ -61,8 +68,10 @@ export interface UndoStep {
   readonly laterAuthors: readonly string[];
   /** The authors that changed the key between two selected changes. The key gets their value, unless `overwrite` is set. */
   readonly keptAuthors: readonly string[];
-  /** Why a Kubernetes object is kept as it is, or what to check after its write. */
+  /** Why a Kubernetes object is kept as it is, what to check after its write, or whose changes a merge keeps. */
   readonly remark?: string;
+  /** `"possible"` if the option `merge` would make the step complete, and `"planned"` if `after` is the result of a merge. */
+  readonly merge?: "possible" | "planned";
   /** True if every selected change of the key is taken back, or a controller of Kubernetes makes up for it. */
   readonly isComplete: boolean;
 }

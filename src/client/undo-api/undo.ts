@@ -11,6 +11,7 @@ import {
   type Caveat,
   caveatText,
   isComplete,
+  isMerge,
   isRestored,
   Journal,
   listsInMemory,
@@ -38,6 +39,7 @@ import type { UndoAction, UndoOptions, UndoPlan, UndoResult, UndoStep } from "./
 const undoOptionKinds: OptionKinds<UndoOptions> = {
   ...callOptionKinds,
   overwrite: kinds.flag,
+  merge: kinds.flag,
   prefix: kinds.any,
   maxBytes: kinds.count,
 };
@@ -96,7 +98,7 @@ async function makePlan(
   const ids = parseIds(id);
   if (ids === undefined)
     throw new TypeError(`${call}: ${JSON.stringify(id)} is not the ID of an operation or of a change set`);
-  const { overwrite, prefix, maxBytes = limits.clientUndoBytesMax, timeoutMs, signal } = options;
+  const { overwrite, merge, prefix, maxBytes = limits.clientUndoBytesMax, timeoutMs, signal } = options;
   const filter = { prefixes: prefix === undefined ? [] : [toSeparatedPrefix(call, prefix)] };
   const store = new ClientStore(keys, scope.leases, { timeoutMs, signal });
   const planned = await scope.run(call, allKeys, async () => {
@@ -104,7 +106,7 @@ async function makePlan(
       const made = await planUndo(
         store,
         { ids, filter },
-        { lists: listsInMemory(maxBytes), overwrites: overwrite },
+        { lists: listsInMemory(maxBytes), overwrites: overwrite, merges: merge },
       );
       // A program cannot be asked.
       assertNeedsNoConsent(made.caveats);
@@ -125,7 +127,8 @@ export function caveatLine(caveat: Caveat): string {
 
 function toPlan(keys: StoreCalls, scope: Scope, planned: Planned): UndoPlan {
   const journal = new Journal(planned.plan);
-  const steps = Array.from(planned.plan, toStep);
+  const mergeable = new Set(planned.mergeableKeys);
+  const steps = Array.from(planned.plan, (step) => toStep(step, mergeable));
   const { caveats } = planned;
   const summary = {
     caveats: caveats.map(caveatLine),
@@ -145,7 +148,7 @@ function toPlan(keys: StoreCalls, scope: Scope, planned: Planned): UndoPlan {
       isComplete: isComplete(journal.results(), caveats),
       undoId: undoIdOf(writesOf(journal, planned.operation)),
       steps: Array.from(journal.results(), ([step, outcome]) => ({
-        ...toStep(step),
+        ...toStep(step, mergeable),
         outcome: outcome as UndoAction,
         isComplete: isRestored(step, outcome),
       })),
@@ -162,7 +165,7 @@ function toPlan(keys: StoreCalls, scope: Scope, planned: Planned): UndoPlan {
   };
 }
 
-function toStep(step: Step): UndoStep {
+function toStep(step: Step, mergeableKeys: ReadonlySet<string>): UndoStep {
   const { key, action, laterAuthors = [], keptAuthors = [] } = step;
   const [before, after] = [step.before, step.after].map((value) =>
     value === undefined ? undefined : toBytes(value),
@@ -175,6 +178,8 @@ function toStep(step: Step): UndoStep {
     laterAuthors,
     keptAuthors,
     ...(step.remark !== undefined && { remark: step.remark }),
+    ...(mergeableKeys.has(key) && { merge: "possible" }),
+    ...(isMerge(step) && { merge: "planned" }),
     isComplete: isRestored(step, action),
   };
 }

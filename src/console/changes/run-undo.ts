@@ -7,6 +7,7 @@ import {
   isWrite,
   Journal,
   listsInMemory,
+  type PlanOptions,
   planUndo,
   type Step,
   type UndoPlan,
@@ -34,13 +35,13 @@ export interface Result {
 
 export async function previewUndo(
   { choice, changeCount }: Subject,
-  overwrites: boolean,
+  options: Pick<PlanOptions, "overwrites" | "merges">,
   signal: AbortSignal,
 ): Promise<Preview> {
   if (changeCount > PLAN_CHANGES_MAX)
     throw new UndoError({ kind: "tooLarge" }, `the undo has more than ${PLAN_CHANGES_MAX} changes`);
   const store = new RestStore(request, signal);
-  const planned = await planUndo(store, choice, { lists: listsInMemory(PLAN_BYTES_MAX), overwrites });
+  const planned = await planUndo(store, choice, { lists: listsInMemory(PLAN_BYTES_MAX), ...options });
   return { ...planned, steps: [...planned.plan] };
 }
 

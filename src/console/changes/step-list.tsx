@@ -6,6 +6,7 @@ import { countText } from "../../lib/text/format.ts";
 import {
   hasObjectView,
   isHarmful,
+  isMerge,
   isWrite,
   type Outcome,
   objectNameOf,
@@ -171,7 +172,8 @@ interface StepLineProps {
 }
 
 function StepLine({ step, isWritten, leftOut }: StepLineProps) {
-  const [isOpen, setOpen] = useState(false);
+  // A merged value has never existed, so the user has to see it before confirming.
+  const [isOpen, setOpen] = useState(leftOut !== undefined && isMerge(step));
   const { key, before, after } = step;
   const value = after ?? before;
   const name = hasObjectView(key, value) ? objectNameOf(key, value) : undefined;

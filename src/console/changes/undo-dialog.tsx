@@ -21,20 +21,29 @@ import { closeUndoDialog, startUndo } from "./undo-runs.ts";
 
 export function UndoDialog({ subject }: { readonly subject: Subject }) {
   const [overwrites, setOverwrites] = useState(false);
+  const [merges, setMerges] = useState(false);
   const { data, error, reload } = useResource(
-    (signal) => previewUndo(subject, overwrites, signal),
-    [overwrites],
+    (signal) => previewUndo(subject, { overwrites, merges }, signal),
+    [overwrites, merges],
   );
   // A plan stays visible while its other variant is read, so that the user's choices and the focus are kept.
   const shown = useRef(data);
   const preview = data ?? (error ? undefined : shown.current);
   shown.current = preview;
+  // A plan that merges or overwrites has no mergeable keys, so the number is that of the last plan with some.
+  const mergeableCount = useRef(0);
+  mergeableCount.current = preview?.mergeableKeys.length || mergeableCount.current;
   if (preview !== undefined) {
     const keepsChanges = preview.steps.some(
       ({ action, keptAuthors }) => action === "conflict" || keptAuthors,
     );
     return (
       <PlanDialog subject={subject} preview={preview} isOutdated={data === undefined}>
+        {mergeableCount.current > 0 && (
+          <Option isChecked={merges} onChange={setMerges}>
+            Merge {keysText(mergeableCount.current)}, and keep the later changes to other fields or lines
+          </Option>
+        )}
         {(keepsChanges || overwrites || data === undefined) && (
           <Option isChecked={overwrites} onChange={setOverwrites}>
             Overwrite the later changes too

@@ -1,18 +1,19 @@
 /** Names the Kubernetes object that a step writes, and shortens its diff for a question. */
 
-import { toBytes } from "../../lib/bytes.ts";
+import { EMPTY, toBytes } from "../../lib/bytes.ts";
 import { countText } from "../../lib/text/format.ts";
 import type { Step } from "../../undo/index.ts";
 import {
   classifyValue,
   isKubernetesObject,
+  isMerge,
   type KubernetesObject,
   objectNameOf,
   parseKubernetesKey,
   viewObject,
 } from "../../undo/index.ts";
 import { keyText } from "../cli/output/escape.ts";
-import { objectDiffLines } from "../cli/terminal/unified-diff.ts";
+import { objectDiffLines, valueDiffLines } from "../cli/terminal/unified-diff.ts";
 
 /** Maximum number of lines of one object's diff above a question, and their maximum length. */
 const DIFF_LINES_MAX = 24;
@@ -37,16 +38,20 @@ export async function isRoutineObject({ action, key, after, remark, isLoss }: St
   return action === "kept" ? isReplaceable : isDerived && action === "create" && remark === undefined;
 }
 
-/** Returns the start of the diff of a step's object, and whether that is all of it. */
+/** Returns the start of the diff of a step's object or merged value, and whether that is all of it. */
 export async function shortDiffOf({
   key,
   before,
   after,
+  remark,
 }: Step): Promise<{ lines: string[]; isWhole: boolean }> {
   const view = await viewObject(key, before, after);
-  const all = (view ? objectDiffLines(view) : []).flatMap((line, index) =>
-    line.startsWith("@@") ? (index === 0 ? [] : " ...") : line,
-  );
+  const diff = view
+    ? objectDiffLines(view)
+    : isMerge({ remark })
+      ? valueDiffLines(toBytes(before ?? EMPTY), toBytes(after ?? EMPTY))
+      : [];
+  const all = diff.flatMap((line, index) => (line.startsWith("@@") ? (index === 0 ? [] : " ...") : line));
   const lines = all
     .slice(0, DIFF_LINES_MAX)
     .map((line) => (line.length > DIFF_LINE_LENGTH_MAX ? `${line.slice(0, DIFF_LINE_LENGTH_MAX)}...` : line));

@@ -7,7 +7,7 @@ import { type ByteString, toBytes } from "../../lib/bytes.ts";
 import { countText, wrap } from "../../lib/text/format.ts";
 import { holdsSecret } from "../../lib/text/kubernetes-secret.ts";
 import type { Journal, Outcome } from "../../undo/index.ts";
-import { filter, isHarmful, isWrite, type Plan, type Step, viewObject } from "../../undo/index.ts";
+import { filter, isHarmful, isMerge, isWrite, type Plan, type Step, viewObject } from "../../undo/index.ts";
 import { toErrorReport } from "../cli/errors/error-report.ts";
 import { CommandError, type ExitCode, type ExitWith } from "../cli/errors/exit-codes.ts";
 import { ExplainedError } from "../cli/errors/explained-error.ts";
@@ -98,11 +98,13 @@ function stepRecord(step: Step): JsonRecord {
   };
 }
 
-function remarkFields({ laterAuthors, keptAuthors, remark, isLoss = false }: Step): JsonRecord {
+function remarkFields(step: Step): JsonRecord {
+  const { laterAuthors, keptAuthors, remark, isLoss = false } = step;
   return {
     ...(laterAuthors && { laterAuthors }),
     ...(keptAuthors && { keptAuthors }),
     ...(remark && { remark, loss: isLoss }),
+    ...(isMerge(step) && { merged: true }),
   };
 }
 
@@ -132,7 +134,7 @@ interface Group {
 /**
  * Returns the question for some steps, with their harm first. It lists keys of every action and of every author whose change is
  * discarded, so that many harmless steps hide no harmful one. It names every object of Kubernetes, except those that a controller
- * derives from others. The first overwritten objects have a diff each. `isWhole` says whether it has every key and every such diff.
+ * derives from others. The first overwritten objects and merged keys have a diff each. `isWhole` says whether it has every key and every such diff.
  */
 export async function questionFor(
   steps: Iterable<Step>,
@@ -145,10 +147,11 @@ export async function questionFor(
   for (const step of steps) {
     counts[step.action] = (counts[step.action] ?? 0) + 1;
     const object = kubernetesObjectOf(step);
-    const isEdit = object !== undefined && step.action === "overwrite";
+    const isEdit = (object !== undefined && step.action === "overwrite") || isMerge(step);
     const diff = isEdit && diffCount++ < LISTED_KEYS_MAX ? await shortDiffOf(step) : undefined;
     if (isEdit && !diff?.isWhole) hasWholeDiffs = false;
-    const form = object === undefined ? "keys" : (await isRoutineObject(step)) ? "count" : "objects";
+    const form =
+      (object ?? diff) === undefined ? "keys" : object && (await isRoutineObject(step)) ? "count" : "objects";
     const name = [
       step.action,
       form,

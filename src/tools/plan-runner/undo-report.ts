@@ -6,7 +6,7 @@
 import { UNKNOWN_AUTHOR } from "../../history/index.ts";
 import { countText, wrap } from "../../lib/text/format.ts";
 import type { Effect, Journal, Step } from "../../undo/index.ts";
-import { isComplete, isWrite } from "../../undo/index.ts";
+import { isComplete, isMerge, isWrite } from "../../undo/index.ts";
 import { type ExitCode, exitCode } from "../cli/errors/exit-codes.ts";
 import { toLine } from "../cli/output/escape.ts";
 import type { JsonRecord } from "../cli/output/json-records.ts";
@@ -43,6 +43,8 @@ interface UndoResult {
   readonly written: Readonly<Record<"create" | "overwrite" | "delete", KeyGroup>>;
   readonly discarded: KeysByAuthor;
   readonly kept: KeysByAuthor;
+  /** The merged keys, by the remark that names the authors whose changes they keep. */
+  readonly merged: Map<string, KeyGroup>;
   /** The keys that went back only to what someone wrote between two chosen changes. */
   readonly partial: KeysByAuthor;
   readonly leased: KeyGroup;
@@ -64,10 +66,14 @@ export async function printUndoReport(
   { fields, caveats, overwriteHint }: UndoReportOptions,
 ): Promise<ExitCode | undefined> {
   const result = resultOf(journal);
-  const { discarded, kept, partial, leased, doubtful } = result;
+  const { discarded, kept, merged, partial, leased, doubtful } = result;
   const headline = headlineOf(journal);
   const remarks = [
     ...authorLines("Discarded later", discarded, "  "),
+    ...largestFirst(merged).flatMap(([remark, keys]) => [
+      `${countText(keys.count, "key")} ${toLine(Buffer.from(remark))}:`,
+      keys.line("  "),
+    ]),
     ...authorLines("Kept later", kept, `  ${label("conflict")}`),
     ...authorLines("Went back only to the", partial, "  "),
     ...(kept.size + partial.size > 0 ? [overwriteHint] : []),
@@ -100,6 +106,7 @@ function resultOf(journal: Journal): UndoResult {
     written,
     discarded: new Map(),
     kept: new Map(),
+    merged: new Map(),
     partial: new Map(),
     leased: new KeyGroup(),
     doubtful: new KeyGroup(),
@@ -109,6 +116,7 @@ function resultOf(journal: Journal): UndoResult {
       written[outcome].add(step);
       addKey(result.discarded, step, step.laterAuthors);
       addKey(result.partial, step, step.keptAuthors);
+      if (step.remark && isMerge(step)) addKey(result.merged, step, [step.remark]);
       if (step.isWantedSelected) result.doubtful.add(step);
     } else if (outcome === "leased") result.leased.add(step);
     // The plan has no author for a change that was made after the planning.
@@ -168,7 +176,7 @@ function leasedLines(leased: KeyGroup): string[] {
 function objectLines(journal: Journal): string[] {
   const groups = new Map<string, Step[]>();
   for (const [step, outcome] of journal.results()) {
-    if (step.remark === undefined || outcome !== step.action) continue;
+    if (step.remark === undefined || isMerge(step) || outcome !== step.action) continue;
     const verdict = isWrite(outcome) ? "Restored, but" : step.isLoss ? "Not undone:" : "Left to Kubernetes:";
     const sentence = `${verdict} ${toLine(Buffer.from(step.remark))}.`;
     const steps = groups.get(sentence) ?? [];

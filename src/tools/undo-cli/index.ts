@@ -6,6 +6,7 @@ export { pickChanges, pickNote } from "./change-set-picker.ts";
 export { findRedoneOnEtcd, recordUndoOnEtcd } from "./etcd-undos.ts";
 export { LogPrinter } from "./log-printer.ts";
 export { LogReader } from "./log-reader.ts";
+export { mergeFields, mergeHints, offerMerge } from "./merge-offer.ts";
 export { findPeriodEdges } from "./period-edges.ts";
 export {
   assertNoRepetition,

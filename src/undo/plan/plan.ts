@@ -13,6 +13,9 @@ import type { List, Lists } from "./lists.ts";
 /** Upper bound of the bytes that a key adds to a transaction, besides the key and the value themselves. */
 const STEP_OVERHEAD_BYTES = 64;
 
+/** The start of the remark of a merge. Saved plans contain it. */
+const MERGE_REMARK = "merged with the changes by ";
+
 /**
  * What happens to one key.
  *
@@ -35,7 +38,10 @@ export interface StepRemarks {
   readonly keptAuthors?: readonly string[] | undefined;
   /** True if the value to restore is itself the result of a chosen change, which can no longer be read. */
   readonly isWantedSelected?: boolean | undefined;
-  /** Why a Kubernetes object is kept as it is, or what to check after its write. It can contain names, so escape it for display. */
+  /**
+   * Why a Kubernetes object is kept as it is, what to check after its write, or whose changes a merge keeps. It can contain names,
+   * so escape it for display.
+   */
   readonly remark?: string | undefined;
   /** True if no controller will make up for what the remark describes. */
   readonly isLoss?: boolean | undefined;
@@ -156,6 +162,15 @@ export function sizeBytesOf({ key, after }: Pick<Step, "key" | "after">): number
 /** Returns whether a step deletes a key, or discards a change that was not chosen. A plan shows these steps first. */
 export function isHarmful({ action, laterAuthors }: Step): boolean {
   return action === "delete" || (isWrite(action) && laterAuthors !== undefined);
+}
+
+export function mergeRemark(authors: readonly string[]): string {
+  return MERGE_REMARK + authors.join(" and ");
+}
+
+/** Returns whether a step writes a value that keeps the changes of others to other fields or lines. */
+export function isMerge({ remark }: StepRemarks): boolean {
+  return remark?.startsWith(MERGE_REMARK) === true;
 }
 
 export function isWrite(action: string): action is "create" | "overwrite" | "delete" {

@@ -311,6 +311,19 @@ describe("The web console's changes view", function () {
     assert.equal(await banner().count(), 0);
   });
 
+  it("offers to merge a conflict, and shows the result as a diff", async () => {
+    await root.put("shop/merge/http", '{"timeout":30,"size":1}');
+    await alice.put("shop/merge/http", '{"timeout":0,"size":1}');
+    await bob.put("shop/merge/http", '{"timeout":0,"size":8}');
+    await open("changes?prefix=shop/merge/");
+    await startUndo("by alice");
+    await page.getByLabel("Merge 1 key").check();
+    await says("What the undo changes");
+    assert.deepEqual(await groups(), ["overwrite 1 key: merged with the changes by bob"]);
+    await confirm("Overwrite 1 key");
+    assert.deepEqual(await stored("shop/merge/"), ['http={"timeout":30,"size":8}']);
+  });
+
   it("shows the current and the wanted value of a conflict, and right-to-left values as they are read", async () => {
     const [hebrew, arabic] = ["שלום", "مفتاح"];
     await write(root, "shop/values/", ["changed", "deleted", "plain"], hebrew);

@@ -68,6 +68,23 @@ describe("Undo in the client", function () {
     assert.equal(await contents(), "a=worse new/c=bad other=kept");
   });
 
+  it("merges only with the option, and says that it could", async () => {
+    await app.put("json", '{"timeout":30,"size":1}');
+    const deploy = await app.operation({ note: "v2" });
+    await deploy.put("json", '{"timeout":0,"size":1}');
+    await root.put("app/json", '{"timeout":0,"size":8}');
+    await assert.rejects(app.undo(deploy.id), (error: UndoIncompleteError) => {
+      assert.match(error.message, /the option merge would restore 1 key/);
+      return error.result.steps[0]?.merge === "possible";
+    });
+    const stale = await app.previewUndo(deploy.id, { merge: true });
+    assert.equal(`${stale.steps[0]?.merge} ${stale.steps[0]?.after}`, 'planned {"timeout":30,"size":8}');
+    await root.put("app/json", '{"timeout":0,"size":9}');
+    assert.equal((await stale.apply()).steps[0]?.outcome, "conflict");
+    await app.undo(deploy.id, { merge: true });
+    assert.equal(await contents(), 'a=1 b= json={"timeout":30,"size":9}');
+  });
+
   it("records every kind of write with the operation and its note, apart from the keys of locks, elections and sessions", async () => {
     const deploy = await app.operation({ note: "v2" });
     const { revision: from } = await deploy.namespace("data/").put("a", "1");

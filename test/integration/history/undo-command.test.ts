@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { join } from "node:path";
-import { connect, type MetaStoreClient, prefix } from "../../../src/client/index.ts";
+import { connect, type MetaStoreClient, op, prefix } from "../../../src/client/index.ts";
 import { until } from "../../support/harness/polling.ts";
 import { skipIf } from "../../support/harness/skip.ts";
 import { PseudoTerminal } from "../../unit/tools/tui/pty.ts";
@@ -206,6 +206,50 @@ describe("metastore undo", function () {
     assert.match(command, / --skip-gaps /);
     await run(`${command} --yes`);
     assert.deepEqual(await contents(), { a: "good", b: "good", c: "intended" });
+  });
+
+  describe("with a later change to another field", () => {
+    const valueWith = (timeout: number, size: number) => `{"timeout": ${timeout}, "size": ${size}}`;
+    let revision: number;
+    beforeEach(async () => {
+      await root.put("config/a", valueWith(30, 1));
+      const then = [op.put("config/a", valueWith(0, 1)), op.put("config/b", "BAD")];
+      ({ revision } = (await root.txn({ then })).header);
+      await root.put("config/a", valueWith(0, 8));
+    });
+
+    it("suggests a command that merges, whose repetition has nothing to do", async () => {
+      await compact();
+      const { stderr } = await run(`undo ${revision} --yes`, { code: 6 });
+      assert.match(stderr, /1 key can be merged.*\n {2}config\/a\n/);
+      const { stdout: json } = await run(`undo ${revision} --dry-run --json`);
+      assert.deepEqual(JSON.parse(json).mergeableKeys, [{ key: "config/a" }]);
+      const command = suggested(stderr, "To merge, and keep those changes");
+      const { stdout: plan } = await run(`${command} --dry-run`);
+      assert.match(plan, /merged with the changes by root.*^- +"timeout": 0,\n\+ +"timeout": 30,/ms);
+      assert.match((await run(`${command} --yes`)).stderr, /1 key merged with the changes by root/);
+      assert.deepEqual(await contents(), { a: valueWith(30, 8), b: "good", c: "good" });
+      assert.match((await run(`${command} --yes`)).stderr, /Restored no keys/);
+    });
+
+    it("keeps the merge in the command that overwrites the remaining conflicts", async () => {
+      await root.put("config/b", "other");
+      const { stderr } = await run(`undo ${revision} --merge --yes`, { code: 6 });
+      await run(`${suggested(stderr, "To discard those changes too")} --yes`);
+      assert.deepEqual(await contents(), { a: valueWith(30, 8), b: "good", c: "good" });
+    });
+
+    it("offers the merge on a terminal, and shows its diff before the question", async function () {
+      skipIf(this, !PseudoTerminal.isPossible && "requires python3 to create a pseudo-terminal");
+      const command = [process.execPath, join(await buildCli(), "bin/run.js"), "undo", String(revision)];
+      const terminal = PseudoTerminal.run(command, { env: environment(), columns: 200 });
+      await terminal.shows("Show a plan that merges");
+      terminal.type("y");
+      await terminal.shows(/\+ +"timeout": 30,.*Continue\?/s);
+      terminal.type("y");
+      await terminal.end();
+      assert.deepEqual(await contents(), { a: valueWith(30, 8), b: "good", c: "good" });
+    });
   });
 
   it("does not bring a mistake back unasked if a relative period selects only its undo", async () => {

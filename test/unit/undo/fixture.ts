@@ -71,6 +71,16 @@ export class MemoryStore implements UndoStore {
     return this;
   }
 
+  /** Adds a revision with a value that {@link write} cannot express. A string is stored as UTF-8. */
+  put(author: string, key: string, value: string | Buffer, lease?: string): this {
+    this.#apply(
+      [{ key, after: Buffer.from(value).toString("latin1"), lease } as ConditionalWrite],
+      author,
+      {},
+    );
+    return this;
+  }
+
   newOperation(): string {
     return newOperationId(this)!;
   }

@@ -54,13 +54,14 @@ export function unifiedDiff(change: ValueChange, options: { readonly isColored: 
     const name = value === undefined ? "/dev/null" : keyText(key);
     return chalk.bold(escapeControls(`${mark} ${name}${label === undefined ? "" : `\t${label}`}`));
   };
-  const lines = change.view ? objectDiffLines(change.view) : bodyLines(before, after);
+  const lines = change.view ? objectDiffLines(change.view) : valueDiffLines(before, after);
   const body = lines.map((line) => (colors[line[0]!] ?? String)(escapeControls(line)));
   const headings = [heading("---", before, change.beforeLabel), heading("+++", after, change.afterLabel)];
   return `${[...headings, ...body].join("\n")}\n`;
 }
 
-function bodyLines(before: Buffer | undefined, after: Buffer | undefined): string[] {
+/** Returns the diff of two values without headings. Control characters are not escaped. */
+export function valueDiffLines(before: Buffer | undefined, after: Buffer | undefined): string[] {
   const values = [before, after];
   const sizes = values
     .map((value) => (value === undefined ? "absent" : `${value.length} bytes`))
