@@ -90,6 +90,8 @@ With --if-rev or --if-value, one key is deleted only if the condition holds. Oth
     message: noteFlag,
   };
 
+  protected override sharesClient = true;
+
   protected override async execute(): Promise<void> {
     const parsed = await this.parse(Del);
     const { args, flags } = parsed;

@@ -84,6 +84,8 @@ To make the write conditional, use one of --if-absent, --if-rev and --if-value. 
     message: noteFlag,
   };
 
+  protected override sharesClient = true;
+
   protected override async execute(): Promise<void> {
     const { args, flags } = await this.parse(Put);
     const out = this.outputFor(flags);

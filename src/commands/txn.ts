@@ -84,6 +84,8 @@ Exits with code 6 if the conditions fail and there are no else operations. If th
     message: noteFlag,
   };
 
+  protected override sharesClient = true;
+
   protected override async execute(): Promise<void> {
     const { args, flags } = await this.parse(Txn);
     const out = this.outputFor(flags);

@@ -25,6 +25,7 @@ import {
   type OutputFlagValues,
   outputFlags,
 } from "./flags.ts";
+import { destroyIdleClients, keepClient, takeClient } from "./idle-clients.ts";
 import { normalizeBooleanFlags, normalizePrefixFlag } from "./input/boolean-flags.ts";
 import { escapeNotice, parseKeyInput } from "./input/keys.ts";
 import { readInput } from "./input/stdin.ts";
@@ -55,6 +56,8 @@ export abstract class BaseCommand extends Command {
   protected handlesSignals = false;
   /** The promise returned by `execute()`. It may still be pending after a signal has stopped the command. */
   protected work: Promise<void> | undefined;
+  /** True once `execute()` has resolved. */
+  protected hasSucceeded = false;
   protected parsedFlags: object | undefined;
   readonly #isOver = new AbortController();
   #onReaderGone = (): void => undefined;
@@ -99,7 +102,12 @@ export abstract class BaseCommand extends Command {
     const { isService } = this.constructor as typeof BaseCommand;
     const isOver = this.#isOver.signal;
     try {
-      this.work = this.execute().catch((error) => this.explain(error));
+      this.work = this.execute().then(
+        () => {
+          this.hasSucceeded = true;
+        },
+        (error) => this.explain(error),
+      );
       if (isService) await this.work;
       else await Promise.race([this.work, this.#stdoutClosed(isOver), this.#signalled(isOver)]);
     } finally {
@@ -215,6 +223,11 @@ export abstract class ConnectedCommand extends BaseCommand {
   protected readsPastRevisions = false;
   /** Set by commands that read the change log. An error about missing history then names an endpoint that has more of it. */
   protected readsChangeLog = false;
+  /**
+   * Set by commands that only read and write keys, and that leave no watch or keep-alive running. In a batch, they pass
+   * their client on to each other. Any other command may change users or members, so the lines after it connect again.
+   */
+  protected sharesClient = false;
   #historyAdvice: string | undefined;
 
   protected override flagsForHint(): ConnectionFlagValues | undefined {
@@ -255,7 +268,8 @@ export abstract class ConnectedCommand extends BaseCommand {
     this.#ignoredVariables = cluster.ignored;
     const options = { ...extra, ...(await connectOptionsOf(cluster, flags, readInput)) };
     const library = securedLibrary(await import("../../client/index.ts"), options);
-    const client = library.connect(options);
+    if (!this.sharesClient) destroyIdleClients();
+    const client = takeClient(options) ?? library.connect(options);
     this.#connected = {
       client,
       library,
@@ -312,7 +326,10 @@ export abstract class ConnectedCommand extends BaseCommand {
   }
 
   protected override async dispose(): Promise<void> {
-    this.#connected?.client.destroy();
+    if (this.#connected === undefined) return;
+    const { client, options } = this.#connected;
+    if (this.sharesClient && this.hasSucceeded && batchFlags() !== undefined) keepClient(client, options);
+    else client.destroy();
   }
 }
 
