@@ -94,6 +94,7 @@ With --rev or --at, a compacted state is read from the change log. Exits with co
   protected override exitsOnBrokenPipe = true;
   protected override readsPastRevisions = true;
   protected override readsChangeLog = true;
+  protected override sharesClient = true;
 
   protected override async execute(): Promise<void> {
     const parsed = await this.parse(Get);
@@ -177,14 +178,9 @@ function toSort(text: string): NonNullable<RangeOptions["sort"]> {
 
 async function printJson(out: Output, result: Result, isKeysOnly: boolean): Promise<void> {
   if (out.format === "jsonl") {
-    for (const kv of result.kvs)
-      await out.json(
-        toPutRecord(kv, {
-          revealsSecrets: true,
-          isKeysOnly,
-          hasMore: result.more || kv !== result.kvs.at(-1),
-        }),
-      );
+    const toRecord = (kv: KeyValue) =>
+      toPutRecord(kv, { revealsSecrets: true, isKeysOnly, hasMore: result.more || kv !== result.kvs.at(-1) });
+    await out.jsonLines(result.kvs.values().map(toRecord));
     return;
   }
   await out.json({
@@ -206,9 +202,9 @@ async function printRange(out: Output, result: Result, isKeysOnly: boolean): Pro
     ]);
     await out.table(["KEY", "REV", "VERSION", "LEASE", "VALUE"], rows);
   } else {
-    for (const kv of result.kvs) {
-      await out.line(isKeysOnly ? keyText(kv.key) : `${keyText(kv.key)}\t${toLine(kv.value)}`);
-    }
+    const lineOf = (kv: KeyValue) =>
+      isKeysOnly ? keyText(kv.key) : `${keyText(kv.key)}\t${toLine(kv.value)}`;
+    await out.lines(result.kvs.values().map(lineOf));
   }
   const shown = result.more ? `${result.kvs.length} of ${result.count} keys` : countText(result.count, "key");
   out.remark(`${shown} · rev ${result.header.revision}`);

@@ -8,6 +8,9 @@ import { formatTable } from "./table.ts";
 export const outputFormats = ["table", "simple", "json", "jsonl", "yaml"] as const;
 export type OutputFormat = (typeof outputFormats)[number];
 
+/** Number of characters that `lines()` and `jsonLines()` collect for one write. A pipe on Linux holds as many bytes. */
+const JOINED_LENGTH = 65_536;
+
 export interface OutputOptions {
   readonly format: OutputFormat;
   readonly isColored: boolean;
@@ -73,6 +76,28 @@ export class Output {
   /** Writes a line of text, escaping control characters if stdout is a terminal. */
   line(text: string): Promise<void> {
     return this.bytes(`${this.isTerminal ? escapeControls(text) : text}\n`);
+  }
+
+  /** Writes lines as `line()` does, but with fewer system calls. */
+  lines(texts: IteratorObject<string>): Promise<void> {
+    return this.#writeJoined(this.isTerminal ? texts.map(escapeControls) : texts);
+  }
+
+  /** Writes each record as one line of JSON, with as few system calls as `lines()`. */
+  jsonLines(records: IteratorObject<JsonRecord>): Promise<void> {
+    const texts = records.map((record) => JSON.stringify(record));
+    return this.#writeJoined(this.isTerminal ? texts.map(escapeJsonControls) : texts);
+  }
+
+  async #writeJoined(lines: Iterable<string>): Promise<void> {
+    let joined = "";
+    for (const line of lines) {
+      joined += `${line}\n`;
+      if (joined.length < JOINED_LENGTH) continue;
+      await this.bytes(joined);
+      joined = "";
+    }
+    await this.bytes(joined);
   }
 
   /** Writes one JSON or YAML document. JSON is indented on a terminal, and one line in a pipe or with jsonl. */

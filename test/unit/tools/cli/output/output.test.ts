@@ -45,6 +45,29 @@ describe("CLI Output", () => {
     assert.equal(lines.written.stdout, '{"a":1}\n');
   });
 
+  it("prints the same text for many lines at once as for each line alone", async () => {
+    const texts = Array.from({ length: 20_000 }, (_, index) => `é${index}\u001b\u009b`);
+    const records = texts.map((text) => ({ text }));
+    for (const isTerminal of [true, false]) {
+      const alone = capture("jsonl", isTerminal);
+      for (const text of texts) await alone.out.line(text);
+      for (const record of records) await alone.out.json(record);
+      const joined = capture("jsonl", isTerminal);
+      await joined.out.lines(texts.values());
+      await joined.out.lines([].values());
+      await joined.out.jsonLines(records.values());
+      assert.equal(joined.written.stdout, alone.written.stdout);
+    }
+  });
+
+  it("writes many lines in a few chunks of limited size", async () => {
+    const lengths: number[] = [];
+    const stream = { write: (chunk: string | Uint8Array) => lengths.push(chunk.length) > 0 };
+    const out = new Output({ format: "simple", isColored: false, isQuiet: false }, stream, stream);
+    await out.lines(Array.from({ length: 10_000 }, () => "x".repeat(99)).values());
+    assert.ok(lengths.length < 100 && Math.max(...lengths) < 100_000, String(lengths));
+  });
+
   it("escapes control characters in text, tables and JSON on a terminal, but not in a pipe", async () => {
     const text = "n1\u001b[2J\u009b2J\u202e";
     for (const isTerminal of [true, false]) {
