@@ -76,6 +76,11 @@ function namespacedId(id: bigint, namespace: string): bigint {
 /** The letters that stand for the hexadecimal digits 0 to f. */
 const LETTERS = "jkqvwxyzJKQVWXYZ";
 
+/** The same letters by the character code of their digit, because an export converts about 20 digits for each key. */
+const letterByDigitCode: string[] = [];
+for (const [digit, letter] of [...LETTERS].entries())
+  letterByDigitCode[digit.toString(16).charCodeAt(0)] = letter;
+
 /** The number of the layout of a token. In every format, a token starts with it and two underscores, and ends with the checksum. */
 export const TOKEN_FORMAT = 1;
 
@@ -90,10 +95,17 @@ export function isTokenLike(value: unknown): boolean {
 
 /** Returns the token of a whole export, or of one key if `kv` is given. */
 export function toSourceToken(point: ExportPoint, kv?: { key: Buffer; revision: number }): string {
-  const numbers = [BigInt.asUintN(64, point.clusterId), BigInt(`0x${point.timelineId ?? 0}`), point.revision];
-  if (kv !== undefined) numbers.push(kv.revision, crc32(kv.key));
-  const body = `${toLetters(TOKEN_FORMAT)}__${numbers.map(toLetters).join("_")}`;
+  const start = tokenStarts.getOrInsertComputed(point, tokenStartOf);
+  const body = kv === undefined ? start : `${start}_${toLetters(kv.revision)}_${toLetters(crc32(kv.key))}`;
   return `${body}_${checksumOf(body)}`;
+}
+
+/** The part of a token that all keys of an export share. */
+const tokenStarts = new WeakMap<ExportPoint, string>();
+
+function tokenStartOf({ clusterId, timelineId, revision }: ExportPoint): string {
+  const numbers = [BigInt.asUintN(64, clusterId), BigInt(`0x${timelineId ?? 0}`), revision];
+  return `${toLetters(TOKEN_FORMAT)}__${numbers.map(toLetters).join("_")}`;
 }
 
 /**
@@ -126,8 +138,9 @@ function checksumOf(body: string): string {
 }
 
 function toLetters(number: number | bigint): string {
+  const digits = number.toString(16);
   let letters = "";
-  for (const digit of number.toString(16)) letters += LETTERS[Number.parseInt(digit, 16)];
+  for (let at = 0; at < digits.length; at++) letters += letterByDigitCode[digits.charCodeAt(at)];
   return letters;
 }
 
