@@ -39,6 +39,8 @@ export const defineRequire =
  * - oclif loads semver to warn about an unsupported Node, and ignores a failure to load it.
  * - oclif loads typescript to run commands from source, and falls back to the built files without it.
  * - Ink imports its devtools.js if DEV=true, and prints a warning if React DevTools is not installed.
+ *
+ * zod always loads its translations, so `z.locales` is empty instead. zod imports its English messages directly.
  */
 export const excludeUnusedModules = {
   name: "exclude-unused-modules",
@@ -50,6 +52,9 @@ export const excludeUnusedModules = {
     );
     bundle.onLoad({ filter: /.*/, namespace: "excluded" }, ({ path }) => ({
       contents: `throw new Error("${path} is not included in MetaStore's bundle"); module.exports = null;`,
+    }));
+    bundle.onLoad({ filter: /[\\/]zod[\\/]v4[\\/]locales[\\/]index\.js$/ }, () => ({
+      contents: "export {};",
     }));
     bundle.onResolve({ filter: /^\.\/devtools\.js$/ }, ({ path }) => ({ path, external: true }));
   },
