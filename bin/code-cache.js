@@ -1,5 +1,6 @@
 /** Loads the bundled program with a V8 code cache, which saves compiling it at every start. */
 
+const { subscribe } = require("node:diagnostics_channel");
 const {
   closeSync,
   fstatSync,
@@ -18,22 +19,41 @@ const vm = require("node:vm");
 /**
  * Loads the program like `require(path)`, reusing the code that an earlier process compiled. Each `kind`, such as
  * "server" or "command", has its own cache because they run different functions.
+ *
+ * A cache holds only the functions that its process ran, and the first command is often `--version` or `help`. The first
+ * command that succeeds with a server therefore writes a second cache, which all later commands prefer.
  */
 exports.loadProgram = function loadProgram(path, kind) {
   const source = readFileSync(path, "latin1");
   const cachePaths = cachePathsOf(path, source, kind);
-  const cachedData = cachePaths.map(read).find((found) => found !== undefined);
+  const clientPaths = kind === "command" ? cachePathsOf(path, source, "client") : [];
+  const clientData = readFirst(clientPaths);
+  const cachedData = clientData ?? readFirst(cachePaths);
   const script = new vm.Script(source, { filename: path, cachedData });
   const module = { exports: {} };
   const importModule = (name) =>
     import(name.startsWith(".") ? pathToFileURL(join(dirname(path), name)) : name);
   script.runInThisContext()(module.exports, require, module, path, dirname(path), importModule);
-  // Write the cache at exit, when V8 has compiled all the functions that the command used.
-  if (cachedData === undefined || script.cachedDataRejected) {
-    process.once("exit", () => cachePaths.some((cachePath) => write(cachePath, script.createCachedData())));
+  // Write a cache at exit, when V8 has compiled all the functions that the command used.
+  const writeTo = (paths) => paths.some((cachePath) => write(cachePath, script));
+  if (cachedData === undefined || script.cachedDataRejected)
+    process.once("exit", () => writeTo(clientData === undefined ? cachePaths : clientPaths));
+  if (clientPaths.length > 0 && clientData === undefined) {
+    let hasConnected = false;
+    subscribe("net.client.socket", () => {
+      hasConnected = true;
+    });
+    process.once("exit", (code) => hasConnected && code === 0 && writeTo(clientPaths));
   }
   return module.exports;
 };
+
+function readFirst(cachePaths) {
+  return cachePaths
+    .values()
+    .map(read)
+    .find((found) => found !== undefined);
+}
 
 /**
  * Returns the candidate cache files: next to the program, then in the user's cache directory in case the
@@ -72,12 +92,14 @@ function read(cachePath) {
  * Writes a cache file atomically, because other processes may be starting. Returns false if it cannot be
  * written there.
  */
-function write(cachePath, data) {
+function write(cachePath, script) {
   const tempPath = `${cachePath}.${process.pid}`;
   try {
     createDirectory(dirname(dirname(cachePath)));
     createDirectory(dirname(cachePath));
-    writeFileSync(tempPath, data);
+    // Creating the data is slow, so first find out whether the directory is writable.
+    writeFileSync(tempPath, "");
+    writeFileSync(tempPath, script.createCachedData());
     renameSync(tempPath, cachePath);
     return true;
   } catch {

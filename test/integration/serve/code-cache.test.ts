@@ -42,6 +42,28 @@ describe("V8 code cache", () => {
     assert.deepEqual(cacheFiles(folder), first, "a cache that V8 rejected would have been rewritten");
   });
 
+  it("is extended once, by the first command that succeeds with a server", async () => {
+    const server = await startTestServer();
+    const run = (...args: string[]) => metastore([...args, "--endpoints", server.endpoint, "--timeout=30s"]);
+    try {
+      await runs();
+      const first = cacheFiles(folder);
+      await run("get", "missing");
+      assert.deepEqual(cacheFiles(folder), first);
+      await run("put", "k", "v");
+      const extended = cacheFiles(folder);
+      const [firstBytes, addedBytes] = [first, new Set(extended.keys()).difference(first)].map(
+        (names) => statSync(join(folder, [...names.keys()][0]!)).size,
+      );
+      assert.ok(addedBytes! > firstBytes!, `${addedBytes} bytes after ${firstBytes}`);
+      await run("get", "k");
+      await runs();
+      assert.deepEqual(cacheFiles(folder), extended);
+    } finally {
+      await server.stop();
+    }
+  });
+
   it("is rewritten if it is corrupt", async () => {
     await runs();
     const [name = ""] = readdirSync(folder);
