@@ -218,7 +218,8 @@ const permissionHint =
 /** Hints for the authentication errors that have the gRPC code of an invalid argument. */
 const authHints: Partial<Readonly<Record<ErrorName, string>>> = {
   userEmpty: "the cluster requires authentication; add --user and --password-file",
-  authFailed: "check the name in --user and the password",
+  authFailed:
+    "check the name in --user and the password; if a file or a variable has a password, --user takes only a name",
 };
 
 function codeReport(error: MetaStoreError, at: string): CallText {
