@@ -11,6 +11,11 @@ import { parseBooleanFlag } from "./boolean-flags.ts";
 /** Returns the revision for the value of an `--at` flag. */
 export type RevisionAt = (time: string) => number;
 
+interface Line {
+  readonly line: string;
+  readonly number: number;
+}
+
 /**
  * Parses a transaction in etcdctl's text format: the comparisons, the success operations and the failure
  * operations, in three blocks separated by empty lines. Missing blocks are empty. A line with only a comment
@@ -18,11 +23,12 @@ export type RevisionAt = (time: string) => number;
  * @throws UsageError with the number of the invalid line.
  */
 export function parseTxnText(text: string, revisionAt?: RevisionAt): object {
-  const blocks: { line: string; number: number }[][] = [[]];
+  const paragraphs: Line[][] = [[]];
   text.split(/\r?\n/).forEach((line, index) => {
-    if (/^[ \t]*$/.test(line)) blocks.push([]);
-    else if (!/^[ \t]*#/.test(line)) blocks.at(-1)!.push({ line, number: index + 1 });
+    if (/^[ \t]*$/.test(line)) paragraphs.push([]);
+    else paragraphs.at(-1)!.push({ line, number: index + 1 });
   });
+  const blocks = paragraphs.map((lines) => lines.filter(({ line }) => !/^[ \t]*#/.test(line)));
   // Ignore empty lines after the last block.
   while (blocks.length > 3 && blocks.at(-1)!.length === 0) blocks.pop();
   if (blocks.length > 3) {
@@ -32,12 +38,31 @@ export function parseTxnText(text: string, revisionAt?: RevisionAt): object {
       "separate the comparisons, the success operations and the failure operations with one empty line each",
     );
   }
+  assertFailureBlockIsMeant(blocks, paragraphs[1]?.[0]);
   const [compare = [], success = [], failure = []] = blocks.map((block, index) =>
     block.map(({ line, number }) =>
       withLineNumber(number, () => (index === 0 ? parseCompare(line) : parseOperation(line, revisionAt))),
     ),
   );
   return { if: compare, then: success, else: failure };
+}
+
+/** One empty line too many turns the success operations into failure operations, which run in the opposite case. */
+function assertFailureBlockIsMeant(
+  [compare, success, failure]: Line[][],
+  successStart: Line | undefined,
+): void {
+  if (failure?.[0] === undefined || success?.length !== 0) return;
+  if (successStart !== undefined)
+    throw new UsageError(
+      `line ${successStart.number}: the block of success operations has only comments`,
+      "remove the empty line after the comments, or remove the comments to run the next block on failure",
+    );
+  if (compare?.length === 0)
+    throw new UsageError(
+      `line ${failure[0].number}: these are failure operations, which can never run without a comparison`,
+      "leave only one empty line before them",
+    );
 }
 
 /**
@@ -139,7 +164,10 @@ type OperationName = keyof typeof operationFlags;
 export function parseOperation(line: string, revisionAt?: RevisionAt): object {
   const [name, ...words] = splitMarked(line, "command");
   if (name === undefined || !Object.hasOwn(operationFlags, name)) {
-    throw new UsageError(`not an operation: ${line}`, 'start the line with "get", "put" or "del"');
+    const hint = compareLine.test(line)
+      ? "comparisons belong in the first block, so remove the empty lines before them"
+      : 'start the line with "get", "put" or "del"';
+    throw new UsageError(`not an operation: ${line}`, hint);
   }
   const { positional, flags } = splitFlags(name as OperationName, words);
   const has = (...names: string[]): boolean => names.some((flag) => flags.has(flag));
@@ -377,7 +405,7 @@ function unquotedWordAt(line: string, index: number): string | undefined {
   const word = unquotedWord.exec(line)?.[0];
   const open = ['"', "'"].find((quote) => word !== undefined && word.split(quote).length % 2 === 0);
   if (open === undefined) return word;
-  throw new UsageError(`unterminated quote: ${line}`, `put the whole word in quotes: ${word}`);
+  throw new UsageError(`unterminated quote: ${line}`, "put a word that has spaces in quotes as a whole");
 }
 
 /**

@@ -166,6 +166,14 @@ describe("transaction text parser", () => {
     assert.throws(() => parseOperation("put color #fff"), { hint: /start with #/ });
   });
 
+  it("rejects a comment or an empty line that would move the operations to the failure block", () => {
+    assert.throws(() => parseTxnText('val("v") = "1"\n\n# switch\n\nput x new\n'), /line 3: .*only comments/);
+    assert.throws(() => parseTxnText("# Rotate\n\n\nput x new\n"), /line 4: .*can never run/);
+    assert.throws(() => parseTxnText('# Rotate\n\nval("v") = "1"\n\nput x new\n'), { hint: /first block/ });
+    assert.equal(parseTxnText("# Rotate\n\nput x new\n\n# done\n").then.length, 1);
+    assert.equal(parseTxnText('val("v") = "1"\n\n\n# otherwise\nput x new\n').else.length, 1);
+  });
+
   it("decodes escapes in double quotes and rejects unknown ones", () => {
     assert.deepEqual(splitWords('"a\\x1b\\x41\\t\\0"'), ["a\x1bA\t\0"]);
     // Python and other languages escape JSON strings this way.
