@@ -75,6 +75,11 @@ for (const kind of ["metastore", "etcd"] as const) {
       assert.match(stdout, new RegExp(`^5\t${time}\tDELETE\t\t.*\n3\t${time}\tPUT\t2\t.*\n$`));
     });
 
+    it("rollback rejects a time in the future, which would restore nothing", async () => {
+      const { stderr } = await run("metastore rollback /cfg/b --at '2999-01-01 09:00' --yes", 2);
+      assert.match(stderr, /later than now/);
+    });
+
     it(`get --at ${hasTimes ? "reads as of a time, and exits with 8 if it is too early" : "says that etcd has no commit times"}`, async () => {
       const { stdout, stderr } = await run(
         "metastore get /cfg/b --at 2999-01-01T00:00:00+01:00 && metastore get /cfg/b --at '1d ago'",
