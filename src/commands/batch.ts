@@ -21,7 +21,7 @@ import { enterBatch } from "../tools/cli/running-batch.ts";
 export default class Batch extends BaseCommand {
   static override summary = "Run commands from stdin, one per line, in a single process.";
   static override description =
-    `Each line is a command without the leading \`metastore\`, and prints its usual output. Words are separated by spaces and can be quoted. Single quotes keep a key as ls prints it, and 'it'\\''s' has an apostrophe. Double quotes support the escapes \\n, \\t, \\" and \\\\. Quotes inside a word, as in {"port":80}, are part of it, except in a flag such as --message="a b". A word that starts with # begins a comment, and a word cannot end with an unquoted backslash. The same rules apply in txn. Empty lines are ignored. The writes of the lines are one operation, whatever their notes, and the batch prints how to undo it.
+    `Each line is a command without the leading \`metastore\`, and prints its usual output. Words are separated by spaces and can be quoted. Single quotes keep a key as ls prints it, and 'it'\\''s' has an apostrophe. Double quotes support escapes such as \\n, \\t, \\u00e9, \\" and \\\\. Quotes inside a word, as in {"port":80}, are part of it, except in a flag such as --message="a b". A word that starts with # begins a comment, and a word cannot end with an unquoted backslash. The same rules apply in txn. Empty lines are ignored. The writes of the lines are one operation, whatever their notes, and the batch prints how to undo it.
 
 The batch stops at the first command that fails and exits with that command's exit code. A line with a usage error, or one that tries to read stdin, stops the batch even with --keep-going. The global flags, such as --endpoints, --user and --output, apply to every line that does not set them itself. A line with its own --context or --endpoints does not get --user and --force-write, nor the certificate of a batch that names other servers.`;
   static override examples = [
@@ -54,6 +54,7 @@ The batch stops at the first command that fails and exits with that command's ex
     enterBatch({
       user: user?.name,
       batchUser: user,
+      batchPasswordFile: flags["password-file"],
       "force-write": flags["force-write"],
       // The environment has these too, but the commands that hints suggest run outside the batch.
       config: flags.config,

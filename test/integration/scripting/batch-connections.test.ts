@@ -1,8 +1,17 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
+import { writeFileSync } from "node:fs";
 import { type AddressInfo, connect, createServer } from "node:net";
+import { join } from "node:path";
 import { pipeline } from "node:stream";
-import { cleanUp, metastore, startCli, startTestServer, type TestServer } from "../support/cli-process.ts";
+import {
+  cleanUp,
+  metastore,
+  startCli,
+  startTestServer,
+  type TestServer,
+  temporaryFolder,
+} from "../support/cli-process.ts";
 
 describe("the connections of a batch", () => {
   let server: TestServer;
@@ -50,6 +59,14 @@ describe("the connections of a batch", () => {
       const stdin = "get root/ --prefix --user root:root\nget root/ --prefix --user carol:old\n";
       const { stderr } = await metastore(["batch"], { stdin, env });
       assert.match(stderr, /permission denied.*line 2 failed/s);
+    });
+
+    it("leave the batch's password file in the command that undoes it", async () => {
+      const path = join(temporaryFolder(), "password");
+      writeFileSync(path, "root\n");
+      const args = ["batch", "--user", "root", "--password-file", path];
+      const { stderr } = await metastore(args, { stdin: "put root/a 1\nput root/b 2\n", env });
+      assert.ok(stderr.includes(` undo --user root --password-file ${path} `), stderr);
     });
 
     it("fail as a single command does after a line has removed the user", async () => {

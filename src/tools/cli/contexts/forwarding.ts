@@ -29,6 +29,8 @@ export function flagWords(flags: ConnectionFlagValues, variables: Environment): 
   const { context = inherited, cacert, cert, key, timeout } = flags;
   const isWholeName =
     flags["password-file"] !== undefined || flags.user === (flags.userName ?? flags.batchUser?.name);
+  const passwordFile =
+    flags["password-file"] ?? (flags.user === flags.batchUser?.name ? flags.batchPasswordFile : undefined);
   const values = {
     context,
     // A line of a batch finds even its own context in the batch's file.
@@ -39,7 +41,7 @@ export function flagWords(flags: ConnectionFlagValues, variables: Environment): 
     key,
     user: flags.user && parseUser(flags.user, isWholeName).name,
     // The suggested command would wait for stdin without a prompt.
-    "password-file": flags["password-file"] === "-" ? undefined : flags["password-file"],
+    "password-file": passwordFile === "-" ? undefined : passwordFile,
     timeout,
   };
   const skipVerify = flags["insecure-skip-tls-verify"];

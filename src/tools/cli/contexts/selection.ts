@@ -28,6 +28,8 @@ export interface ClusterFlags {
   readonly "password-file"?: string | undefined;
   /** The user of the running batch, whose password applies if `user` is that name. It is not a flag of any command. */
   readonly batchUser?: { readonly name: string; readonly password: string } | undefined;
+  /** The file from which the batch has read that password. */
+  readonly batchPasswordFile?: string | undefined;
   /** Only the commands that read past changes have this flag. */
   readonly changes?: string | undefined;
 }
