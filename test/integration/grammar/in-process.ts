@@ -1,5 +1,6 @@
 /** Runs a command of the command table inside the test process, so that hundreds of runs are cheap. */
 
+import { plainInvocation, setInvocation } from "../../../src/lib/text/command-text.ts";
 import { commands } from "../../../src/program.ts";
 import { findCommand } from "../../../src/tools/cli/dispatch/command-table.ts";
 import { PackageConfig } from "../../../src/tools/cli/dispatch/package-config.ts";
@@ -22,8 +23,11 @@ const config = new PackageConfig(
   async (words) => (await run(words)).exitCode,
 );
 
-/** Runs a command line as if its output were piped. The command must not read stdin. */
-export async function run(words: readonly string[]): Promise<Ran> {
+/**
+ * Runs a command line as if its output were piped. The command must not read stdin.
+ * @param isAlone - True if no other command runs meanwhile. Its suggestions then have its connection flags, as in the CLI.
+ */
+export async function run(words: readonly string[], { isAlone = false } = {}): Promise<Ran> {
   const { load, argv } = findCommand(commands, words)!;
   const printed = { stdout: "", stderr: "" };
   const stream = (name: keyof typeof printed) => ({
@@ -36,6 +40,7 @@ export async function run(words: readonly string[]): Promise<Ran> {
   const command = Object.assign(new (await load()).default(argv, config), {
     outputFor: () => new Output(options, stream("stdout"), stream("stderr")),
   });
+  if (isAlone) setInvocation(command.invocation());
   try {
     await command.start();
     return { ...printed, exitCode: 0, hint: undefined };
@@ -43,5 +48,7 @@ export async function run(words: readonly string[]): Promise<Ran> {
     if (error instanceof ExitWith) return { ...printed, exitCode: error.exitCode, hint: undefined };
     const { exitCode, message, hint } = toErrorReport(error);
     return { stdout: printed.stdout, stderr: printed.stderr + message, exitCode, hint };
+  } finally {
+    setInvocation(plainInvocation);
   }
 }

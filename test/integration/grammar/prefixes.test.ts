@@ -9,13 +9,13 @@ import { run } from "./in-process.ts";
 type Row = readonly [args: string, exitCode: number, stdout: RegExp, suggestion: string];
 
 const rows: Record<string, Row> = {
-  get: ["KEY --rev 2", 3, /^$/, "get config/ --prefix --rev 2"],
+  get: ["KEY --rev 2", 3, /^$/, "get ENDPOINTS config/ --prefix --rev 2"],
   del: ["KEY --yes --dry-run", 0, /^0\n$/, "del ENDPOINTS config/ --prefix --dry-run"],
   watch: ["KEY --until-rev 1", 0, /^$/, "watch ENDPOINTS config/ --prefix --until-rev 1"],
   wait: ["KEY --absent", 0, /^$/, "ls ENDPOINTS config/"],
   edit: ["KEY", 0, /^$/, "ls ENDPOINTS config/"],
-  history: ["KEY", 3, /^$/, "log config/"],
-  rollback: ["KEY --rev 1 --yes", 3, /^$/, "rollback config/ --prefix --rev 1"],
+  history: ["KEY", 3, /^$/, "log ENDPOINTS config/"],
+  rollback: ["KEY --rev 1 --yes", 3, /^$/, "rollback ENDPOINTS config/ --prefix --rev 1"],
   "role grant": [
     "other read KEY",
     0,
@@ -47,7 +47,7 @@ describe("A prefix in place of a key", function () {
   });
 
   const attempt = (name: string, args: string) =>
-    run(`${name} ${args} --endpoints ${cluster.endpoints[0]}`.split(" "));
+    run(`${name} ${args} --endpoints ${cluster.endpoints[0]}`.split(" "), { isAlone: true });
 
   /** Runs a command, checks its exit code and output, and returns its messages without the connection flags. */
   async function messagesOf(name: string, key: string, flags = ""): Promise<string> {
