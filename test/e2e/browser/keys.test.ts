@@ -303,7 +303,7 @@ describe("The web console's keys view", function () {
     await row("large").waitFor();
   });
 
-  it("draws right-to-left words as they are read, and the folders and digits of a key in the order of its bytes", async () => {
+  describe("draws right-to-left words as they are read, and the folders and digits of a key in the order of its bytes", () => {
     const [hebrew, arabic] = ["שלום", "مفتاح"];
     const names = [
       [`rtl/${hebrew}`, `rtl/${rightToLeft(hebrew)}`],
@@ -314,9 +314,10 @@ describe("The web console's keys view", function () {
       [`rtl/${hebrew}\u202eab`, `rtl/${rightToLeft(hebrew)}\\u{202e}ab`],
     ] as const;
     for (const [key, drawn] of names) {
-      await open(`key=${encodeURIComponent(key)}`);
-      assert.equal(await drawnText(page.locator("h2 .key-text")), drawn);
-      await page.close();
+      it(`in ${encodeURI(key)}`, async () => {
+        await open(`key=${encodeURIComponent(key)}`);
+        assert.equal(await drawnText(page.locator("h2 .key-text")), drawn);
+      });
     }
   });
 
