@@ -36,7 +36,8 @@ export class KeyEvents {
 
   addOther(change: Change, editsObject: boolean): KeyEvent {
     const kind = change.stamp.authorKind === "server" ? "expiry" : "other";
-    const event = { ...eventOf(change, kind), ...(editsObject && { editsObject }) };
+    const isPut = change.after !== undefined;
+    const event = { ...eventOf(change, kind), isPut, ...(editsObject && { editsObject }) };
     this.#events.push({ key: sortKeyOf(change), event });
     return event;
   }

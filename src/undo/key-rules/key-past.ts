@@ -19,6 +19,8 @@ export interface KeyEvent
   readonly originTag: string;
   /** True if the change is known to be an edit of more than the status of a Kubernetes object. */
   readonly editsObject?: boolean | undefined;
+  /** True if a change that is not chosen leaves the key in existence. */
+  readonly isPut?: boolean | undefined;
   /** True if the change is a routine write of a busy key. */
   readonly isRoutine?: boolean | undefined;
   /** Who wrote `before`, and whether that was a routine write. */
@@ -86,6 +88,12 @@ export class KeyPast {
    */
   isUnchangedAt(state: Version | undefined): boolean {
     return isSameState(state, this.result) && this.#effect.first?.author === undefined;
+  }
+
+  /** Returns whether another client has changed the key since a state was read. The changes are read after the keys. */
+  isOutdated(state: Version | undefined): boolean {
+    const last = this.#others.at(-1)?.event;
+    return state === undefined ? last?.isPut === true : (last?.revision ?? 0) > state.modRevision;
   }
 
   /** True if a later edit of the key's object is still in effect, whatever content it has led to. */

@@ -61,7 +61,8 @@ export function undoStepFor(
       ...(isBeforeSelected && { isWantedSelected: true }),
     };
   }
-  if (isSameState(current, past.first.before)) return { ...step, action: "unchanged" };
+  const isOvertaken = action === "conflict" && past.isOutdated(current);
+  if (isSameState(current, past.first.before) && !isOvertaken) return { ...step, action: "unchanged" };
   if (action === "conflict") return { ...step, action, laterAuthors: later };
   const isKept = action === "unchanged" && isPartial && !hasLease(current);
   return isKept ? { ...step, action: "conflict", laterAuthors: [...past.keptAuthors] } : { ...step, action };

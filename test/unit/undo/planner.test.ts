@@ -156,6 +156,14 @@ describe("undoStepFor", () => {
     });
   }
 
+  it("reports a conflict if a missing key is created while the plan is made", async () => {
+    const store = new MemoryStore().write("0 job k=bad", "0 ann k=good", "0 job -k");
+    const get = store.get.bind(store);
+    store.get = (keys) => get(keys).finally(() => store.state().k ?? store.write("0 bob k=new"));
+    const { steps, isComplete } = await store.undo({ filter: { authors: ["job"] } });
+    assert.deepEqual([steps[0]?.action, isComplete, store.state()], ["conflict", false, { k: "new" }]);
+  });
+
   it("does not count an expiry among the authors", async () => {
     assert.deepEqual((await planOf("ann=good job=bad@dead server-")).authors, ["job"]);
   });
