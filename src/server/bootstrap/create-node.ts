@@ -60,7 +60,7 @@ export function openNetwork(
     status: () => ({
       members,
       isRemoved: (id) => node()?.identityInfo.isRemoved(id) ?? false,
-      clusterVersion: state.clusterVersion,
+      clusterVersion: node()?.versionUpgrade.requiredVersion ?? state.clusterVersion,
       identityInfo: node()?.identityInfo ?? unknownIdentityInfo,
       isHealthy: (node()?.leaderId ?? 0n) !== 0n,
       hasLeaderContact: node()?.hasLeaderContact ?? false,

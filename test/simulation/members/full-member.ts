@@ -289,7 +289,7 @@ export class FullMember {
       identity.memberId,
       process,
       (peer) => node?.identityInfo.isRemoved(peer) ?? false,
-      { versionKnown, clusterVersion: () => state.clusterVersion },
+      { versionKnown, clusterVersion: () => node?.versionUpgrade.requiredVersion ?? state.clusterVersion },
       {
         url: flags.self.peerUrls[0]!,
         clusterId: identity.clusterId,

@@ -15,10 +15,16 @@ import type { MemberNode } from "../node.ts";
  */
 export class ClusterVersionUpgrade {
   readonly #node: MemberNode;
-  #isProposing = false;
+  /** The version of the pending proposal, or 0. */
+  #proposed = 0;
 
   constructor(node: MemberNode) {
     this.#node = node;
+  }
+
+  /** The version that a peer must support. A peer that connects during a proposal would receive its entry. */
+  get requiredVersion(): number {
+    return Math.max(this.#node.state.clusterVersion, this.#proposed);
   }
 
   /**
@@ -30,13 +36,13 @@ export class ClusterVersionUpgrade {
    */
   proposeIfSupported(): void {
     const { raft, state, proposer } = this.#node;
-    if (state.clusterVersion >= clusterVersionKnown || this.#isProposing) return;
+    if (state.clusterVersion >= clusterVersionKnown || this.#proposed > 0) return;
     if (!raft.isLeader || raft.hasPendingConfChange) return;
     const version = this.#supportedByAll();
     if (version <= state.clusterVersion) return;
-    this.#isProposing = true;
+    this.#proposed = version;
     const settled = (): void => {
-      this.#isProposing = false;
+      this.#proposed = 0;
     };
     // A failure can be ignored, because the leader repeats this check periodically.
     proposer.proposeAsLeader({ kind: "clusterVersion", version }).then(settled, settled);

@@ -70,6 +70,15 @@ describe("Automatic upgrade of the cluster version", () => {
     assert.deepEqual(proposed, [clusterVersionKnown]);
   });
 
+  it("requires the new version of a peer while it is proposed, and no longer after a failure", async () => {
+    const { upgrade, fixture } = setUp([NEVER_STARTED]);
+    fixture.result = Promise.reject(new Error("lost the leadership"));
+    upgrade.proposeIfSupported();
+    assert.equal(upgrade.requiredVersion, clusterVersionKnown);
+    await nextIteration();
+    assert.equal(upgrade.requiredVersion, clusterVersionKnown - 2);
+  });
+
   it("proposes the newest version that the oldest member supports", () => {
     const { upgrade, proposed } = setUp([2n, 3n], { 2: clusterVersionKnown - 1, 3: clusterVersionKnown });
     upgrade.proposeIfSupported();
