@@ -303,23 +303,21 @@ describe("The web console's keys view", function () {
     await row("large").waitFor();
   });
 
-  describe("draws right-to-left words as they are read, and the folders and digits of a key in the order of its bytes", () => {
-    const [hebrew, arabic] = ["שלום", "مفتاح"];
-    const names = [
-      [`rtl/${hebrew}`, `rtl/${rightToLeft(hebrew)}`],
-      [`rtl/${hebrew}/${arabic}/12`, `rtl/${rightToLeft(hebrew)}/${rightToLeft(arabic)}/12`],
-      [`rtl/${hebrew} ${arabic}`, `rtl/${rightToLeft(`${hebrew} ${arabic}`)}`],
-      [`rtl/a1${hebrew}`, `rtl/a1${rightToLeft(hebrew)}`],
-      [`rtl/a${hebrew}1`, `rtl/a${rightToLeft(hebrew)}1`],
-      [`rtl/${hebrew}\u202eab`, `rtl/${rightToLeft(hebrew)}\\u{202e}ab`],
-    ] as const;
-    for (const [key, drawn] of names) {
-      it(`in ${encodeURI(key)}`, async () => {
-        await open(`key=${encodeURIComponent(key)}`);
-        assert.equal(await drawnText(page.locator("h2 .key-text")), drawn);
-      });
-    }
-  });
+  const [hebrew, arabic] = ["שלום", "مفتاح"];
+  const names = [
+    [`rtl/${hebrew}`, `rtl/${rightToLeft(hebrew)}`],
+    [`rtl/${hebrew}/${arabic}/12`, `rtl/${rightToLeft(hebrew)}/${rightToLeft(arabic)}/12`],
+    [`rtl/${hebrew} ${arabic}`, `rtl/${rightToLeft(`${hebrew} ${arabic}`)}`],
+    [`rtl/a1${hebrew}`, `rtl/a1${rightToLeft(hebrew)}`],
+    [`rtl/a${hebrew}1`, `rtl/a${rightToLeft(hebrew)}1`],
+    [`rtl/${hebrew}\u202eab`, `rtl/${rightToLeft(hebrew)}\\u{202e}ab`],
+  ] as const;
+  for (const [key, drawn] of names) {
+    it(`draws right-to-left words as they are read, and folders and digits in the order of the bytes: ${encodeURI(key)}`, async () => {
+      await open(`key=${encodeURIComponent(key)}`);
+      assert.equal(await drawnText(page.locator("h2 .key-text")), drawn);
+    });
+  }
 
   it("shows and edits emoji sequences as typed, and marks the same characters elsewhere", async () => {
     const emoji = "👩\u200d👩\u200d👧❤\ufe0f";
