@@ -127,6 +127,6 @@ async function hasNoEvent(
 }
 
 function unprovableError(after: number, to: number): MetaStoreError {
-  const message = `cannot tell whether the keys have changed in revisions ${after + 1} to ${to}, because the server does not report the progress of a watch reliably, and the keys are too many to check at each revision; select fewer keys, use a user who may read all keys, or connect to etcd 3.5.13 or later without its gRPC proxy`;
+  const message = `cannot determine whether the keys have changed in revisions ${after + 1} to ${to}, because the server does not report the progress of a watch reliably, and the keys are too many to check at each revision; select fewer keys, use a user who may read all keys, or connect to etcd 3.5.13 or later without its gRPC proxy`;
   return new MetaStoreError({ grpc: grpcCode.failedPrecondition, message, endpoint: "" });
 }

@@ -30,7 +30,7 @@ export async function* decodeTextStream(
   let start = new Uint8Array();
   for await (const chunk of stream) {
     const bytes = start.length === 0 ? chunk : Buffer.concat([start, chunk]);
-    // A single ASCII byte starts no mark, and may be a whole line that its writer expects an answer to.
+    // A single ASCII byte cannot start a mark. It may be a whole line, whose writer is waiting for the result.
     if (bytes.length >= MARK_BYTES || bytes[0]! < 0x80) decode ??= decoderFor(bytes, name, hint, keepsCrlf);
     start = decode === undefined ? Uint8Array.from(bytes) : new Uint8Array();
     const text = decode?.(bytes, false);

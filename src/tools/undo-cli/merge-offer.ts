@@ -1,4 +1,4 @@
-/** Tells the user about the conflicts that `--merge` would resolve, or offers that on a terminal. */
+/** Reports the conflicts that `--merge` would resolve, or offers to merge them on a terminal. */
 
 import { type ByteString, toBytes } from "../../lib/bytes.ts";
 import { countText } from "../../lib/text/format.ts";
@@ -11,7 +11,7 @@ import { canPrompt } from "../cli/terminal/confirm.ts";
 import type { PrintedCaveat } from "../plan-runner/index.ts";
 
 /**
- * Asks whether to plan again with merges. Returns false without a question if there is nothing to merge or nobody to ask.
+ * Asks whether to plan again with merges. Returns false without a question if there is nothing to merge or no prompt is possible.
  * @throws ExitWith (exit code 130) on Ctrl-C or Escape.
  */
 export async function offerMerge(

@@ -42,7 +42,7 @@ export function statusOf(version: string): Buffer {
   return encodeStatusResponse({ ...decodeStatusResponse(Buffer.alloc(0)), header, version });
 }
 
-/** Returns true for the request for an empty range, with which the client tells a member from etcd's gRPC proxy. */
+/** Returns true for the request for an empty range, with which the client distinguishes a member from etcd's gRPC proxy. */
 export function isProxyTest(request: WatchRequest): boolean {
   return request.case === "create" && request.request.key === "b" && request.request.rangeEnd === "a";
 }

@@ -130,7 +130,7 @@ describe("A custom resource in CBOR", () => {
     assert.equal(objectNameOf(key, storedCbor(proxy())), "Proxy shop/edge");
   });
 
-  it("is told apart from the CBOR of other programs", () => {
+  it("is distinguished from the CBOR of other programs", () => {
     assert.equal(hasObjectView(key, storedCbor({ temperature: 20 })), false);
     assert.equal(hasObjectView("manifests/edge", storedCbor(proxy())), false);
   });
