@@ -23,6 +23,7 @@ export class KeyEvents {
     const { before, after, stamp, beforeStamp, beforeStreak } = change;
     const owner = beforeStamp && {
       author: authorOf(beforeStamp),
+      originTag: originTagOf(beforeStamp),
       isRoutine: isRoutine({ stamp: beforeStamp, streak: beforeStreak }),
     };
     const event = { ...eventOf(change, "chosen"), before, after, owner, ...marks };

@@ -6,7 +6,7 @@
 import { type Change, hasLease, isSameState, UNKNOWN_AUTHOR, type Version } from "../../history/index.ts";
 import type { Span } from "../../lib/api/change-query.ts";
 import type { ByteString } from "../../lib/text/byte-string.ts";
-import { covers, parseUndone, undoneBefore } from "../change-sets/undone.ts";
+import { covers, parseUndone, type Undone, undoneBefore } from "../change-sets/undone.ts";
 
 /** A change that the planner has to know about. Only a chosen one has its versions. */
 export interface KeyEvent
@@ -24,7 +24,7 @@ export interface KeyEvent
   /** True if the change is a routine write of a busy key. */
   readonly isRoutine?: boolean | undefined;
   /** Who wrote `before`, and whether that was a routine write. */
-  readonly owner?: { readonly author: string | undefined; readonly isRoutine: boolean } | undefined;
+  readonly owner?: Pick<KeyEvent, "author" | "originTag" | "isRoutine"> | undefined;
   /** What the change took back, if it is an undo. */
   readonly undoes?: string | undefined;
   /** True if all changes since the preceding event are chosen too, and were only not read. */
@@ -170,13 +170,20 @@ export class KeyPast {
   #effectAfter(other: KeyEvent): Effect {
     const { undoes, author = UNKNOWN_AUTHOR } = other;
     const undone = undoes === undefined ? undefined : parseUndone(undoes);
-    if (undone !== undefined && !covers(undone, this.#last)) {
+    if (undone !== undefined && !covers(undone, this.#last) && !this.#wouldRevive(undone)) {
       const index = this.#others.findIndex(({ event }) => covers(undone, event));
       if (index >= 0) return this.#others[index - 1]?.effect ?? noEffect;
     }
     const { authors, first = other } = this.#effect;
     const editsObject = this.#effect.editsObject || other.editsObject;
     return { authors: authors.includes(author) ? authors : [...authors, author], first, editsObject };
+  }
+
+  /** Returns whether an undo has taken back the change that wrote the state to restore. */
+  #wouldRevive(undone: Undone): boolean {
+    const { before, owner } = this.#resumed;
+    if (before === undefined || owner === undefined) return false;
+    return covers(undone, { revision: before.modRevision, originTag: owner.originTag });
   }
 }
 

@@ -319,6 +319,9 @@ function fateOf(all: readonly Change[], { chosen, report, task }: Undo, hasAutho
           revision > change.revision && (request?.overwrites || request?.chosen.includes(change)),
       ),
   );
+  // Restoring the value of a change that has since been taken back would silently repeat that mistake.
+  const preceding = all[all.indexOf(first) - 1];
+  const wouldRevive = others.some(({ task }) => task.request?.chosen.some((change) => change === preceding));
   const isWritten = history.length > earlier.length;
   return {
     key: first.key,
@@ -327,7 +330,7 @@ function fateOf(all: readonly Change[], { chosen, report, task }: Undo, hasAutho
     isClear:
       isUnbroken &&
       (latest.after === first.before ||
-        (latest.after === last.after && !isDeletedTwice && standing.length === 0)),
+        (latest.after === last.after && !isDeletedTwice && !wouldRevive && standing.length === 0)),
     reversers:
       latest.after === first.before && !hasNoEffect
         ? others.map(({ task }) => task).filter(({ kind }) => kind !== "undo")

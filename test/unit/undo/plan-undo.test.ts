@@ -342,6 +342,20 @@ describe("planUndo", () => {
     assert.deepEqual((await store.undo({ filter: { authors: ["job"] } })).outcomes, ["conflict"]);
   });
 
+  it("does not bring back a change that has been undone together with a later one", async () => {
+    const store = storeWith("0 ann k=good", "0 job k=BAD", "0 bob k=good", "0 job k=BAD");
+    assert.equal((await store.undo({ filter: { authors: ["job"] } })).isComplete, true);
+    assert.deepEqual((await store.undo("3")).outcomes, ["conflict"]);
+    assert.deepEqual(store.state(), { k: "good" });
+  });
+
+  it("restores the value of a third client after a set that surrounds it in time has been undone", async () => {
+    const store = storeWith("0 job other", "0 ann k=good", "0 bob k=BAD", "0 job k=WORSE");
+    await store.undo({ filter: { authors: ["job"] } });
+    assert.equal((await store.undo("3")).isComplete, true);
+    assert.deepEqual(store.state(), { k: "good" });
+  });
+
   it("fails if an author's operation began before the history", async () => {
     const store = storeWith("0 ann z", "0 ci#1-aaaaaaaaaa a", "0 ci#1-aaaaaaaaaa b");
     store.gap = { from: 1, to: 2 };
