@@ -1481,6 +1481,7 @@ export function readRecordChange(reader: Reader): RecordChange {
       streak: undefined,
       isThinned: false,
       lastChange: undefined,
+      isErased: false,
     },
     previous,
   };
@@ -1718,20 +1719,28 @@ export const decodeAuthChangesResponse = /* @__PURE__ */ decoder(readAuthChanges
 
 export interface ForgetRequest {
   readonly revision: number;
+  /**
+   * If there are any, only the old values of the keys that match one are erased, and all changes stay in the change log. In a
+   * pattern, * stands for any text, and \x2a for a star. At most 1,000, from cluster version 10.
+   */
+  readonly patterns: readonly ByteString[];
 }
 
 export function writeForgetRequest(writer: Writer, message: ForgetRequest): void {
+  writer.bytesList(18, message.patterns);
   writer.int64(8, message.revision);
 }
 
 export function readForgetRequest(reader: Reader): ForgetRequest {
   let revision = 0;
+  const patterns: ByteString[] = [];
   while (reader.hasMore) {
     const tag = reader.tag();
     if (tag === 8) revision = reader.int64();
+    else if (tag === 18) patterns.push(reader.bytes());
     else throw new UnknownFieldError("a request to forget", tag >>> 3);
   }
-  return { revision };
+  return { revision, patterns };
 }
 
 export const encodeForgetRequest = /* @__PURE__ */ encoder(writeForgetRequest);
@@ -2654,6 +2663,8 @@ export interface StateMeta {
   readonly uncomparedRevision: number | undefined;
   /** Number of forget commands since the cluster version rose to 8. Each asks all members for an erasure. */
   readonly erasureCount: number | undefined;
+  /** One for each pattern that a forget command has had, in ascending order of count. */
+  readonly keyErasures: readonly KeyErasure[];
   /** Not set before a bootstrapped cluster has begun its timeline. */
   readonly timeline?: TimelineState | undefined;
   /**
@@ -2672,6 +2683,7 @@ export interface StateMeta {
 }
 
 export function writeStateMeta(writer: Writer, message: StateMeta): void {
+  writer.messages(162, message.keyErasures, writeKeyErasure);
   if (message.erasureCount !== undefined) writer.presentInt64(152, message.erasureCount);
   if (message.uncomparedRevision !== undefined) writer.presentInt64(144, message.uncomparedRevision);
   writer.int64(136, message.forgottenRevision ?? 0);
@@ -2707,6 +2719,7 @@ export function readStateMeta(reader: Reader): StateMeta {
   let auth = EMPTY;
   let uncomparedRevision: number | undefined;
   let erasureCount: number | undefined;
+  const keyErasures: KeyErasure[] = [];
   let timeline: TimelineState | undefined;
   let commitTimes = EMPTY;
   let quotas: QuotaRules | undefined;
@@ -2730,6 +2743,7 @@ export function readStateMeta(reader: Reader): StateMeta {
     else if (tag === 98) auth = reader.bytes();
     else if (tag === 144) uncomparedRevision = reader.int64();
     else if (tag === 152) erasureCount = reader.int64();
+    else if (tag === 162) keyErasures.push(reader.message(readKeyErasure));
     else if (tag === 82) timeline = reader.message(readTimelineState);
     else if (tag === 106) commitTimes = reader.bytes();
     else if (tag === 114) quotas = reader.message(readQuotaRules);
@@ -2758,6 +2772,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   auth,
                   uncomparedRevision,
                   erasureCount,
+                  keyErasures,
                 }
               : {
                   currentRevision,
@@ -2773,6 +2788,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   auth,
                   uncomparedRevision,
                   erasureCount,
+                  keyErasures,
                   forgottenRevision,
                 }
             : forgottenRevision === 0
@@ -2790,6 +2806,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   auth,
                   uncomparedRevision,
                   erasureCount,
+                  keyErasures,
                   intactRevision,
                 }
               : {
@@ -2806,6 +2823,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   auth,
                   uncomparedRevision,
                   erasureCount,
+                  keyErasures,
                   intactRevision,
                   forgottenRevision,
                 }
@@ -2825,6 +2843,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   auth,
                   uncomparedRevision,
                   erasureCount,
+                  keyErasures,
                   writtenBytes,
                 }
               : {
@@ -2841,6 +2860,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   auth,
                   uncomparedRevision,
                   erasureCount,
+                  keyErasures,
                   writtenBytes,
                   forgottenRevision,
                 }
@@ -2859,6 +2879,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   auth,
                   uncomparedRevision,
                   erasureCount,
+                  keyErasures,
                   writtenBytes,
                   intactRevision,
                 }
@@ -2876,6 +2897,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   auth,
                   uncomparedRevision,
                   erasureCount,
+                  keyErasures,
                   writtenBytes,
                   intactRevision,
                   forgottenRevision,
@@ -2897,6 +2919,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   auth,
                   uncomparedRevision,
                   erasureCount,
+                  keyErasures,
                   quotas,
                 }
               : {
@@ -2913,6 +2936,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   auth,
                   uncomparedRevision,
                   erasureCount,
+                  keyErasures,
                   quotas,
                   forgottenRevision,
                 }
@@ -2931,6 +2955,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   auth,
                   uncomparedRevision,
                   erasureCount,
+                  keyErasures,
                   quotas,
                   intactRevision,
                 }
@@ -2948,6 +2973,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   auth,
                   uncomparedRevision,
                   erasureCount,
+                  keyErasures,
                   quotas,
                   intactRevision,
                   forgottenRevision,
@@ -2968,6 +2994,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   auth,
                   uncomparedRevision,
                   erasureCount,
+                  keyErasures,
                   quotas,
                   writtenBytes,
                 }
@@ -2985,6 +3012,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   auth,
                   uncomparedRevision,
                   erasureCount,
+                  keyErasures,
                   quotas,
                   writtenBytes,
                   forgottenRevision,
@@ -3004,6 +3032,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   auth,
                   uncomparedRevision,
                   erasureCount,
+                  keyErasures,
                   quotas,
                   writtenBytes,
                   intactRevision,
@@ -3022,6 +3051,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   auth,
                   uncomparedRevision,
                   erasureCount,
+                  keyErasures,
                   quotas,
                   writtenBytes,
                   intactRevision,
@@ -3045,6 +3075,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   auth,
                   uncomparedRevision,
                   erasureCount,
+                  keyErasures,
                   commitTimes,
                 }
               : {
@@ -3061,6 +3092,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   auth,
                   uncomparedRevision,
                   erasureCount,
+                  keyErasures,
                   commitTimes,
                   forgottenRevision,
                 }
@@ -3079,6 +3111,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   auth,
                   uncomparedRevision,
                   erasureCount,
+                  keyErasures,
                   commitTimes,
                   intactRevision,
                 }
@@ -3096,6 +3129,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   auth,
                   uncomparedRevision,
                   erasureCount,
+                  keyErasures,
                   commitTimes,
                   intactRevision,
                   forgottenRevision,
@@ -3116,6 +3150,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   auth,
                   uncomparedRevision,
                   erasureCount,
+                  keyErasures,
                   commitTimes,
                   writtenBytes,
                 }
@@ -3133,6 +3168,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   auth,
                   uncomparedRevision,
                   erasureCount,
+                  keyErasures,
                   commitTimes,
                   writtenBytes,
                   forgottenRevision,
@@ -3152,6 +3188,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   auth,
                   uncomparedRevision,
                   erasureCount,
+                  keyErasures,
                   commitTimes,
                   writtenBytes,
                   intactRevision,
@@ -3170,6 +3207,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   auth,
                   uncomparedRevision,
                   erasureCount,
+                  keyErasures,
                   commitTimes,
                   writtenBytes,
                   intactRevision,
@@ -3192,6 +3230,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   auth,
                   uncomparedRevision,
                   erasureCount,
+                  keyErasures,
                   commitTimes,
                   quotas,
                 }
@@ -3209,6 +3248,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   auth,
                   uncomparedRevision,
                   erasureCount,
+                  keyErasures,
                   commitTimes,
                   quotas,
                   forgottenRevision,
@@ -3228,6 +3268,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   auth,
                   uncomparedRevision,
                   erasureCount,
+                  keyErasures,
                   commitTimes,
                   quotas,
                   intactRevision,
@@ -3246,6 +3287,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   auth,
                   uncomparedRevision,
                   erasureCount,
+                  keyErasures,
                   commitTimes,
                   quotas,
                   intactRevision,
@@ -3267,6 +3309,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   auth,
                   uncomparedRevision,
                   erasureCount,
+                  keyErasures,
                   commitTimes,
                   quotas,
                   writtenBytes,
@@ -3285,6 +3328,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   auth,
                   uncomparedRevision,
                   erasureCount,
+                  keyErasures,
                   commitTimes,
                   quotas,
                   writtenBytes,
@@ -3305,6 +3349,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   auth,
                   uncomparedRevision,
                   erasureCount,
+                  keyErasures,
                   commitTimes,
                   quotas,
                   writtenBytes,
@@ -3324,6 +3369,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   auth,
                   uncomparedRevision,
                   erasureCount,
+                  keyErasures,
                   commitTimes,
                   quotas,
                   writtenBytes,
@@ -3349,6 +3395,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   auth,
                   uncomparedRevision,
                   erasureCount,
+                  keyErasures,
                   timeline,
                 }
               : {
@@ -3365,6 +3412,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   auth,
                   uncomparedRevision,
                   erasureCount,
+                  keyErasures,
                   timeline,
                   forgottenRevision,
                 }
@@ -3383,6 +3431,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   auth,
                   uncomparedRevision,
                   erasureCount,
+                  keyErasures,
                   timeline,
                   intactRevision,
                 }
@@ -3400,6 +3449,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   auth,
                   uncomparedRevision,
                   erasureCount,
+                  keyErasures,
                   timeline,
                   intactRevision,
                   forgottenRevision,
@@ -3420,6 +3470,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   auth,
                   uncomparedRevision,
                   erasureCount,
+                  keyErasures,
                   timeline,
                   writtenBytes,
                 }
@@ -3437,6 +3488,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   auth,
                   uncomparedRevision,
                   erasureCount,
+                  keyErasures,
                   timeline,
                   writtenBytes,
                   forgottenRevision,
@@ -3456,6 +3508,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   auth,
                   uncomparedRevision,
                   erasureCount,
+                  keyErasures,
                   timeline,
                   writtenBytes,
                   intactRevision,
@@ -3474,6 +3527,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   auth,
                   uncomparedRevision,
                   erasureCount,
+                  keyErasures,
                   timeline,
                   writtenBytes,
                   intactRevision,
@@ -3496,6 +3550,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   auth,
                   uncomparedRevision,
                   erasureCount,
+                  keyErasures,
                   timeline,
                   quotas,
                 }
@@ -3513,6 +3568,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   auth,
                   uncomparedRevision,
                   erasureCount,
+                  keyErasures,
                   timeline,
                   quotas,
                   forgottenRevision,
@@ -3532,6 +3588,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   auth,
                   uncomparedRevision,
                   erasureCount,
+                  keyErasures,
                   timeline,
                   quotas,
                   intactRevision,
@@ -3550,6 +3607,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   auth,
                   uncomparedRevision,
                   erasureCount,
+                  keyErasures,
                   timeline,
                   quotas,
                   intactRevision,
@@ -3571,6 +3629,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   auth,
                   uncomparedRevision,
                   erasureCount,
+                  keyErasures,
                   timeline,
                   quotas,
                   writtenBytes,
@@ -3589,6 +3648,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   auth,
                   uncomparedRevision,
                   erasureCount,
+                  keyErasures,
                   timeline,
                   quotas,
                   writtenBytes,
@@ -3609,6 +3669,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   auth,
                   uncomparedRevision,
                   erasureCount,
+                  keyErasures,
                   timeline,
                   quotas,
                   writtenBytes,
@@ -3628,6 +3689,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   auth,
                   uncomparedRevision,
                   erasureCount,
+                  keyErasures,
                   timeline,
                   quotas,
                   writtenBytes,
@@ -3652,6 +3714,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   auth,
                   uncomparedRevision,
                   erasureCount,
+                  keyErasures,
                   timeline,
                   commitTimes,
                 }
@@ -3669,6 +3732,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   auth,
                   uncomparedRevision,
                   erasureCount,
+                  keyErasures,
                   timeline,
                   commitTimes,
                   forgottenRevision,
@@ -3688,6 +3752,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   auth,
                   uncomparedRevision,
                   erasureCount,
+                  keyErasures,
                   timeline,
                   commitTimes,
                   intactRevision,
@@ -3706,6 +3771,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   auth,
                   uncomparedRevision,
                   erasureCount,
+                  keyErasures,
                   timeline,
                   commitTimes,
                   intactRevision,
@@ -3727,6 +3793,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   auth,
                   uncomparedRevision,
                   erasureCount,
+                  keyErasures,
                   timeline,
                   commitTimes,
                   writtenBytes,
@@ -3745,6 +3812,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   auth,
                   uncomparedRevision,
                   erasureCount,
+                  keyErasures,
                   timeline,
                   commitTimes,
                   writtenBytes,
@@ -3765,6 +3833,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   auth,
                   uncomparedRevision,
                   erasureCount,
+                  keyErasures,
                   timeline,
                   commitTimes,
                   writtenBytes,
@@ -3784,6 +3853,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   auth,
                   uncomparedRevision,
                   erasureCount,
+                  keyErasures,
                   timeline,
                   commitTimes,
                   writtenBytes,
@@ -3807,6 +3877,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   auth,
                   uncomparedRevision,
                   erasureCount,
+                  keyErasures,
                   timeline,
                   commitTimes,
                   quotas,
@@ -3825,6 +3896,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   auth,
                   uncomparedRevision,
                   erasureCount,
+                  keyErasures,
                   timeline,
                   commitTimes,
                   quotas,
@@ -3845,6 +3917,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   auth,
                   uncomparedRevision,
                   erasureCount,
+                  keyErasures,
                   timeline,
                   commitTimes,
                   quotas,
@@ -3864,6 +3937,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   auth,
                   uncomparedRevision,
                   erasureCount,
+                  keyErasures,
                   timeline,
                   commitTimes,
                   quotas,
@@ -3886,6 +3960,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   auth,
                   uncomparedRevision,
                   erasureCount,
+                  keyErasures,
                   timeline,
                   commitTimes,
                   quotas,
@@ -3905,6 +3980,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   auth,
                   uncomparedRevision,
                   erasureCount,
+                  keyErasures,
                   timeline,
                   commitTimes,
                   quotas,
@@ -3926,6 +4002,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   auth,
                   uncomparedRevision,
                   erasureCount,
+                  keyErasures,
                   timeline,
                   commitTimes,
                   quotas,
@@ -3946,6 +4023,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   auth,
                   uncomparedRevision,
                   erasureCount,
+                  keyErasures,
                   timeline,
                   commitTimes,
                   quotas,
@@ -3957,6 +4035,37 @@ export function readStateMeta(reader: Reader): StateMeta {
 
 export const encodeStateMeta = /* @__PURE__ */ encoder(writeStateMeta);
 export const decodeStateMeta = /* @__PURE__ */ decoder(readStateMeta);
+
+/** No change log may keep the values of the matching keys that were replaced or deleted up to the revision. */
+export interface KeyErasure {
+  readonly pattern: ByteString;
+  readonly revision: number;
+  /** StateMeta.erasure_count after the last erasure with this pattern. */
+  readonly count: number;
+}
+
+export function writeKeyErasure(writer: Writer, message: KeyErasure): void {
+  writer.int64(24, message.count);
+  writer.int64(16, message.revision);
+  writer.bytes(10, message.pattern);
+}
+
+export function readKeyErasure(reader: Reader): KeyErasure {
+  let pattern = EMPTY;
+  let revision = 0;
+  let count = 0;
+  while (reader.hasMore) {
+    const tag = reader.tag();
+    if (tag === 10) pattern = reader.bytes();
+    else if (tag === 16) revision = reader.int64();
+    else if (tag === 24) count = reader.int64();
+    else reader.skip(tag);
+  }
+  return { pattern, revision, count };
+}
+
+export const encodeKeyErasure = /* @__PURE__ */ encoder(writeKeyErasure);
+export const decodeKeyErasure = /* @__PURE__ */ decoder(readKeyErasure);
 
 export interface TimelineState {
   /** Newest first. While a timeline is pending, these are its ancestors. */
@@ -4141,9 +4250,12 @@ export interface KeyRecord {
   readonly isThinned?: boolean;
   /** Set on an unchanged put while the run of the key's last real change can continue. */
   readonly lastChange?: LastChange | undefined;
+  /** Set together with is_thinned if the value is missing because of History.Forget. */
+  readonly isErased?: boolean;
 }
 
 export function writeKeyRecord(writer: Writer, message: KeyRecord): void {
+  writer.bool(104, message.isErased ?? false);
   writer.message(98, message.lastChange, writeLastChange);
   writer.bool(88, message.isThinned ?? false);
   if (message.streak !== undefined) writer.presentInt64(80, message.streak);
@@ -4171,6 +4283,7 @@ export function readKeyRecord(reader: Reader): KeyRecord {
   let streak: number | undefined;
   let isThinned = false;
   let lastChange: LastChange | undefined;
+  let isErased = false;
   while (reader.hasMore) {
     const tag = reader.tag();
     if (tag === 10) key = reader.bytes();
@@ -4185,100 +4298,293 @@ export function readKeyRecord(reader: Reader): KeyRecord {
     else if (tag === 80) streak = reader.uint64();
     else if (tag === 88) isThinned = reader.bool();
     else if (tag === 98) lastChange = reader.message(readLastChange);
+    else if (tag === 104) isErased = reader.bool();
     else reader.skip(tag);
   }
   return stamp === undefined
     ? streak === undefined
       ? isThinned === false
         ? lastChange === undefined
-          ? { key, modRevision, sub, createRevision, version, value, lease, tombstone }
-          : { key, modRevision, sub, createRevision, version, value, lease, tombstone, lastChange }
+          ? isErased === false
+            ? { key, modRevision, sub, createRevision, version, value, lease, tombstone }
+            : { key, modRevision, sub, createRevision, version, value, lease, tombstone, isErased }
+          : isErased === false
+            ? { key, modRevision, sub, createRevision, version, value, lease, tombstone, lastChange }
+            : {
+                key,
+                modRevision,
+                sub,
+                createRevision,
+                version,
+                value,
+                lease,
+                tombstone,
+                lastChange,
+                isErased,
+              }
         : lastChange === undefined
-          ? { key, modRevision, sub, createRevision, version, value, lease, tombstone, isThinned }
-          : { key, modRevision, sub, createRevision, version, value, lease, tombstone, isThinned, lastChange }
+          ? isErased === false
+            ? { key, modRevision, sub, createRevision, version, value, lease, tombstone, isThinned }
+            : { key, modRevision, sub, createRevision, version, value, lease, tombstone, isThinned, isErased }
+          : isErased === false
+            ? {
+                key,
+                modRevision,
+                sub,
+                createRevision,
+                version,
+                value,
+                lease,
+                tombstone,
+                isThinned,
+                lastChange,
+              }
+            : {
+                key,
+                modRevision,
+                sub,
+                createRevision,
+                version,
+                value,
+                lease,
+                tombstone,
+                isThinned,
+                lastChange,
+                isErased,
+              }
       : isThinned === false
         ? lastChange === undefined
-          ? { key, modRevision, sub, createRevision, version, value, lease, tombstone, streak }
-          : { key, modRevision, sub, createRevision, version, value, lease, tombstone, streak, lastChange }
+          ? isErased === false
+            ? { key, modRevision, sub, createRevision, version, value, lease, tombstone, streak }
+            : { key, modRevision, sub, createRevision, version, value, lease, tombstone, streak, isErased }
+          : isErased === false
+            ? { key, modRevision, sub, createRevision, version, value, lease, tombstone, streak, lastChange }
+            : {
+                key,
+                modRevision,
+                sub,
+                createRevision,
+                version,
+                value,
+                lease,
+                tombstone,
+                streak,
+                lastChange,
+                isErased,
+              }
         : lastChange === undefined
-          ? { key, modRevision, sub, createRevision, version, value, lease, tombstone, streak, isThinned }
-          : {
-              key,
-              modRevision,
-              sub,
-              createRevision,
-              version,
-              value,
-              lease,
-              tombstone,
-              streak,
-              isThinned,
-              lastChange,
-            }
+          ? isErased === false
+            ? { key, modRevision, sub, createRevision, version, value, lease, tombstone, streak, isThinned }
+            : {
+                key,
+                modRevision,
+                sub,
+                createRevision,
+                version,
+                value,
+                lease,
+                tombstone,
+                streak,
+                isThinned,
+                isErased,
+              }
+          : isErased === false
+            ? {
+                key,
+                modRevision,
+                sub,
+                createRevision,
+                version,
+                value,
+                lease,
+                tombstone,
+                streak,
+                isThinned,
+                lastChange,
+              }
+            : {
+                key,
+                modRevision,
+                sub,
+                createRevision,
+                version,
+                value,
+                lease,
+                tombstone,
+                streak,
+                isThinned,
+                lastChange,
+                isErased,
+              }
     : streak === undefined
       ? isThinned === false
         ? lastChange === undefined
-          ? { key, modRevision, sub, createRevision, version, value, lease, tombstone, stamp }
-          : { key, modRevision, sub, createRevision, version, value, lease, tombstone, stamp, lastChange }
+          ? isErased === false
+            ? { key, modRevision, sub, createRevision, version, value, lease, tombstone, stamp }
+            : { key, modRevision, sub, createRevision, version, value, lease, tombstone, stamp, isErased }
+          : isErased === false
+            ? { key, modRevision, sub, createRevision, version, value, lease, tombstone, stamp, lastChange }
+            : {
+                key,
+                modRevision,
+                sub,
+                createRevision,
+                version,
+                value,
+                lease,
+                tombstone,
+                stamp,
+                lastChange,
+                isErased,
+              }
         : lastChange === undefined
-          ? { key, modRevision, sub, createRevision, version, value, lease, tombstone, stamp, isThinned }
-          : {
-              key,
-              modRevision,
-              sub,
-              createRevision,
-              version,
-              value,
-              lease,
-              tombstone,
-              stamp,
-              isThinned,
-              lastChange,
-            }
+          ? isErased === false
+            ? { key, modRevision, sub, createRevision, version, value, lease, tombstone, stamp, isThinned }
+            : {
+                key,
+                modRevision,
+                sub,
+                createRevision,
+                version,
+                value,
+                lease,
+                tombstone,
+                stamp,
+                isThinned,
+                isErased,
+              }
+          : isErased === false
+            ? {
+                key,
+                modRevision,
+                sub,
+                createRevision,
+                version,
+                value,
+                lease,
+                tombstone,
+                stamp,
+                isThinned,
+                lastChange,
+              }
+            : {
+                key,
+                modRevision,
+                sub,
+                createRevision,
+                version,
+                value,
+                lease,
+                tombstone,
+                stamp,
+                isThinned,
+                lastChange,
+                isErased,
+              }
       : isThinned === false
         ? lastChange === undefined
-          ? { key, modRevision, sub, createRevision, version, value, lease, tombstone, stamp, streak }
-          : {
-              key,
-              modRevision,
-              sub,
-              createRevision,
-              version,
-              value,
-              lease,
-              tombstone,
-              stamp,
-              streak,
-              lastChange,
-            }
+          ? isErased === false
+            ? { key, modRevision, sub, createRevision, version, value, lease, tombstone, stamp, streak }
+            : {
+                key,
+                modRevision,
+                sub,
+                createRevision,
+                version,
+                value,
+                lease,
+                tombstone,
+                stamp,
+                streak,
+                isErased,
+              }
+          : isErased === false
+            ? {
+                key,
+                modRevision,
+                sub,
+                createRevision,
+                version,
+                value,
+                lease,
+                tombstone,
+                stamp,
+                streak,
+                lastChange,
+              }
+            : {
+                key,
+                modRevision,
+                sub,
+                createRevision,
+                version,
+                value,
+                lease,
+                tombstone,
+                stamp,
+                streak,
+                lastChange,
+                isErased,
+              }
         : lastChange === undefined
-          ? {
-              key,
-              modRevision,
-              sub,
-              createRevision,
-              version,
-              value,
-              lease,
-              tombstone,
-              stamp,
-              streak,
-              isThinned,
-            }
-          : {
-              key,
-              modRevision,
-              sub,
-              createRevision,
-              version,
-              value,
-              lease,
-              tombstone,
-              stamp,
-              streak,
-              isThinned,
-              lastChange,
-            };
+          ? isErased === false
+            ? {
+                key,
+                modRevision,
+                sub,
+                createRevision,
+                version,
+                value,
+                lease,
+                tombstone,
+                stamp,
+                streak,
+                isThinned,
+              }
+            : {
+                key,
+                modRevision,
+                sub,
+                createRevision,
+                version,
+                value,
+                lease,
+                tombstone,
+                stamp,
+                streak,
+                isThinned,
+                isErased,
+              }
+          : isErased === false
+            ? {
+                key,
+                modRevision,
+                sub,
+                createRevision,
+                version,
+                value,
+                lease,
+                tombstone,
+                stamp,
+                streak,
+                isThinned,
+                lastChange,
+              }
+            : {
+                key,
+                modRevision,
+                sub,
+                createRevision,
+                version,
+                value,
+                lease,
+                tombstone,
+                stamp,
+                streak,
+                isThinned,
+                lastChange,
+                isErased,
+              };
 }
 
 export const encodeKeyRecord = /* @__PURE__ */ encoder(writeKeyRecord);

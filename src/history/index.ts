@@ -13,6 +13,7 @@ export {
   UNKNOWN_AUTHOR,
   type Version,
 } from "./change.ts";
+export { type Erasure, erasedRevisionsOf, erasuresOf } from "./erasure.ts";
 export {
   excludedError,
   gapError,

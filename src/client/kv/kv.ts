@@ -171,7 +171,11 @@ export class KvClient {
     if (options.forget && options.physical)
       throw new TypeError("compact: the options forget and physical cannot be combined; remove physical");
     if (options.forget) {
-      const response = await this.#caller.callWithRetries(methods.forget, { revision }, options);
+      const response = await this.#caller.callWithRetries(
+        methods.forget,
+        { revision, patterns: [] },
+        options,
+      );
       return { ...toHeader(response.header), unreachableMembers: response.unreachableMembers };
     }
     const request = { revision, physical: options.physical ?? false };

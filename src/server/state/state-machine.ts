@@ -3,7 +3,8 @@
  * resulting state.
  */
 
-import { alarmType } from "../../codec/index.ts";
+import { alarmType, type KeyErasure } from "../../codec/index.ts";
+import type { Erasure } from "../../history/index.ts";
 import { assert } from "../../lib/assert.ts";
 import { type ByteString, EMPTY, fromBytes, toBytes } from "../../lib/bytes.ts";
 import { RequestError } from "../../lib/errors.ts";
@@ -15,6 +16,7 @@ import { type ConfChange, confChangeType, type SnapshotMetadata } from "../raft/
 import {
   assertClusterVersionKnown,
   clusterVersionBaseline,
+  clusterVersionErasure,
   clusterVersionText,
   clusterVersionUnchangedPuts,
 } from "../storage/cluster-version.ts";
@@ -163,6 +165,7 @@ export class StateMachine {
   #forgottenRevision = 0;
   /** Number of erasures that `forget` commands have asked for. Two commands can have the same revision. */
   erasureCount = 0;
+  #keyErasures: readonly KeyErasure[] = [];
   /** The index and term of the log entry being applied, or of the last applied entry if there is none. */
   #lastEntry = beforeLog;
   #previousEntry = beforeLog;
@@ -278,6 +281,17 @@ export class StateMachine {
   /** The revision up to which no member may keep or return changes, or 0. It is never above the compact revision. */
   get forgottenRevision(): number {
     return this.#forgottenRevision;
+  }
+
+  /** The erasures that have a pattern, oldest first. The list is replaced whenever it changes. No revision in it is above the compact revision. */
+  get keyErasures(): readonly KeyErasure[] {
+    return this.#keyErasures;
+  }
+
+  /** All erasures that are in effect. */
+  get erasures(): readonly Erasure[] {
+    const revision = this.#forgottenRevision;
+    return revision > 0 ? [{ revision }, ...this.#keyErasures] : this.#keyErasures;
   }
 
   /** Total size of the stored keys and values, including old versions, in bytes. */
@@ -426,6 +440,21 @@ export class StateMachine {
     this.authorizer.users.forgetHistory(revision, timeMs);
   }
 
+  /** Compacts the store unless that has happened, and asks every member to erase values from its disk. Throws as `compact` does. */
+  erase({ revision, pattern }: Erasure): void {
+    if (revision > this.store.compactRevision) this.compact(revision);
+    if (this.#clusterVersion >= clusterVersionErasure) this.erasureCount++;
+    if (pattern === undefined) {
+      this.forget(revision);
+      return;
+    }
+    const earlier = this.#keyErasures.find((each) => each.pattern === pattern);
+    this.#keyErasures = [
+      ...this.#keyErasures.filter((each) => each !== earlier),
+      { pattern, revision: Math.max(revision, earlier?.revision ?? 0), count: this.erasureCount },
+    ];
+  }
+
   /** Applies a `clusterVersion` command. Throws UsageError if this build does not support the version. */
   raiseClusterVersion(version: number): void {
     assertClusterVersionKnown(version);
@@ -438,6 +467,13 @@ export class StateMachine {
     this.#clusterVersion = clusterVersion;
     this.store.uncomparedRevision =
       clusterVersion >= clusterVersionUnchangedPuts ? uncomparedRevision : undefined;
+  }
+
+  /** A restored backup has no count of erasures. */
+  #restoreErasures({ forgottenRevision = 0, keyErasures, erasureCount = 0 }: StateMeta): void {
+    this.#forgottenRevision = forgottenRevision;
+    this.#keyErasures = keyErasures;
+    this.erasureCount = Math.max(erasureCount, keyErasures.at(-1)?.count ?? 0);
   }
 
   applyConfChange(change: ConfChange): void {
@@ -467,6 +503,7 @@ export class StateMachine {
       ...(this.#forgottenRevision > 0 && { forgottenRevision: this.#forgottenRevision }),
       uncomparedRevision: this.store.uncomparedRevision || undefined,
       erasureCount: this.erasureCount || undefined,
+      keyErasures: this.#keyErasures,
     };
   }
 
@@ -486,8 +523,7 @@ export class StateMachine {
     this.alarms.restore(meta.alarms);
     this.membership.restore(meta);
     this.#restoreClusterVersion(meta);
-    this.#forgottenRevision = meta.forgottenRevision ?? 0;
-    this.erasureCount = meta.erasureCount ?? 0;
+    this.#restoreErasures(meta);
     this.#dedup.restore(meta.appliedSequences);
     this.timelines.restore(meta.timeline);
     this.authorizer.users.restore(meta.auth);
@@ -586,8 +622,7 @@ export class StateMachine {
         this.alarms.restore(meta.alarms);
         this.membership.restore(meta);
         this.#restoreClusterVersion(meta);
-        this.#forgottenRevision = meta.forgottenRevision ?? 0;
-        this.erasureCount = meta.erasureCount ?? 0;
+        this.#restoreErasures(meta);
         this.#dedup.restore(meta.appliedSequences);
         this.timelines.restore(meta.timeline);
         this.authorizer.users.restore(meta.auth);

@@ -19,7 +19,7 @@ export const clusterVersionBaseline = 6;
  * Maps the internal cluster version numbers, oldest first, to the etcd release that is reported to clients.
  * Several numbers may map to the same release. state/DESIGN.md explains how to add a version.
  */
-export const clusterVersions: readonly string[] = ["3.7.0", "3.7.0", "3.7.0", "3.7.0"];
+export const clusterVersions: readonly string[] = ["3.7.0", "3.7.0", "3.7.0", "3.7.0", "3.7.0"];
 
 /** The first cluster version in which every member reads the operation of a write. */
 export const clusterVersionOperations = 7;
@@ -35,6 +35,9 @@ export const clusterVersionTokenRevocation = 9;
 
 /** The first cluster version in which every member also erases forgotten values from its WAL, snapshots and database. */
 export const clusterVersionErasure = 9;
+
+/** The first cluster version whose log may erase the old values of some keys only. */
+export const clusterVersionKeyErasure = 10;
 
 /** The newest cluster version that this build supports. */
 export const clusterVersionKnown = clusterVersionBaseline + clusterVersions.length - 1;

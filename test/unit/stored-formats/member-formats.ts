@@ -215,6 +215,13 @@ export const memberFormats: Record<string, StoredFormat> = {
       "state-fields": () => fieldsOf("StateChunk", "AuthRecords"),
       state: async () =>
         Array.fromAsync((await fill(createState())).openSnapshot().chunks, (it) => Buffer.from(it)),
+      async "key-erasures"() {
+        const state = await fill(createState());
+        const command: Command = { kind: "forget", request: { revision: 1, patterns: [fromUtf8("p*")] } };
+        state.apply(command);
+        const chunks = await Array.fromAsync(state.openSnapshot().chunks, (it) => Buffer.from(it));
+        return [encodeProposed({ id: commandId, command }), ...chunks];
+      },
       async "unchanged-puts"() {
         const state = createState();
         state.apply({ kind: "commitTime", timeMs: TIME_MS });

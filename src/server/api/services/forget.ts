@@ -1,10 +1,12 @@
 /** The server side of `History.Forget`, which proposes the command and then waits for the erasure on every reachable member. */
 
 import { encodeForgetResponse, type ForgetRequest } from "../../../codec/index.ts";
+import { EMPTY } from "../../../lib/bytes.ts";
 import { grpcCode, RequestError, StatusError } from "../../../lib/errors.ts";
+import { limits } from "../../../lib/limits.ts";
 import { FIRST_REVISION } from "../../mvcc/index.ts";
 import type { MemberNode } from "../../node/index.ts";
-import { clusterVersionErasure } from "../../state/index.ts";
+import { clusterVersionErasure, clusterVersionKeyErasure } from "../../state/index.ts";
 import { completeHeader } from "../response-header.ts";
 import type { CallContext } from "../transport/transport.ts";
 import type { ServiceContext } from "./shared/service-context.ts";
@@ -23,13 +25,16 @@ export async function respondToForget(
       grpcCode.invalidArgument,
       `the revision to forget must be at least ${FIRST_REVISION}`,
     );
+  const hasPatterns = request.patterns.length > 0;
+  if (hasPatterns) await assertErasesKeys(node, request);
+  const what = hasPatterns ? "old values of the keys" : "changes";
   // With this code, a client neither takes the command as rejected nor repeats it on another member.
   const incomplete = (reason: string): StatusError =>
     new StatusError(
       grpcCode.internal,
-      `the cluster no longer returns the changes up to revision ${request.revision}, but ${reason}`,
+      `the cluster no longer returns the ${what} up to revision ${request.revision}, but ${reason}`,
     );
-  const isSupported = await waitForClusterVersion(node);
+  const isSupported = await waitForClusterVersion(node, clusterVersionErasure);
   const response = await operations.propose<"forget">({ kind: "forget", request }, call);
   if (!isSupported)
     throw incomplete(
@@ -57,11 +62,29 @@ export async function respondToForget(
   });
 }
 
-/** Resolves with whether all members can erase. A new cluster raises its version a moment after it starts to serve. */
-async function waitForClusterVersion(node: MemberNode): Promise<boolean> {
+async function assertErasesKeys(node: MemberNode, { patterns }: ForgetRequest): Promise<void> {
+  if (patterns.length > limits.changeFiltersMax || patterns.includes(EMPTY))
+    throw new StatusError(
+      grpcCode.invalidArgument,
+      `a request to forget can have at most ${limits.changeFiltersMax} patterns, and none may be empty`,
+    );
+  const rejection = (reason: string): StatusError =>
+    new StatusError(grpcCode.failedPrecondition, `nothing was erased, because ${reason}`);
+  if (!node.changeLog.isEnabled)
+    throw rejection(
+      "this member has no change log, so the other keys would lose their history too; set --change-log-retention, or forget all keys",
+    );
+  if (!(await waitForClusterVersion(node, clusterVersionKeyErasure)))
+    throw rejection(
+      "not every member runs a release that can erase single keys; finish the upgrade, and repeat the request",
+    );
+}
+
+/** Resolves with whether the cluster has a version. A new cluster raises its version a moment after it starts to serve. */
+async function waitForClusterVersion(node: MemberNode, version: number): Promise<boolean> {
   const endMs = node.clock.nowMs() + node.settings.electionTimeoutMs;
-  while (node.clusterVersion < clusterVersionErasure && node.clock.nowMs() < endMs) await pause(node);
-  return node.clusterVersion >= clusterVersionErasure;
+  while (node.clusterVersion < version && node.clock.nowMs() < endMs) await pause(node);
+  return node.clusterVersion >= version;
 }
 
 /** A member counts as unreachable once it has had no connection for an election timeout, so that a short interruption does not. */

@@ -156,6 +156,7 @@ async function readMetadata(bolt: BoltReader, upgrade: OriginUpgrade | undefined
       clusterVersion: await clusterVersionIn(bolt),
       uncomparedRevision: undefined,
       erasureCount: undefined,
+      keyErasures: [],
       appliedSequences: [],
       ...(origin && { timeline: { records: [...origin.timelines], pending: undefined, fingerprint: "" } }),
       ...(quotas && { quotas }),

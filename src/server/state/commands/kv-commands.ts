@@ -12,6 +12,8 @@ import {
   type TxnResponse,
   toJson,
 } from "../../../codec/index.ts";
+import { erasuresOf } from "../../../history/index.ts";
+import { toUtf8 } from "../../../lib/bytes.ts";
 import { limits } from "../../../lib/limits.ts";
 import {
   assertValidDeleteRange,
@@ -23,7 +25,6 @@ import {
   readSetOfTxn,
   txnCost,
 } from "../../mvcc/index.ts";
-import { clusterVersionErasure } from "../../storage/cluster-version.ts";
 import { type CommandSpec, headerOnly } from "./command-spec.ts";
 
 export const put: CommandSpec<"put", PutResponse> = {
@@ -117,7 +118,7 @@ export const compaction: CommandSpec<"compaction", CompactionResponse> = {
   describe: ({ request }) => toJson("etcdserverpb.CompactionRequest", encodeCompactionRequest(request)),
 };
 
-/** A compaction whose changes no member keeps. It also applies to a revision that has been compacted before. */
+/** A compaction after which no member keeps the changes, or the old values of the keys that match. The revision may be compacted already. */
 export const forget: CommandSpec<"forget", HeaderOnlyResponse> = {
   isWellFormed: () => true,
   validateForwarded: () => undefined,
@@ -133,11 +134,12 @@ export const forget: CommandSpec<"forget", HeaderOnlyResponse> = {
   isWithinKeyLimit: () => true,
   isRejectedIfCorrupt: true,
   needsSpace: () => false,
-  apply: ({ request: { revision } }, state) => {
-    if (revision > state.store.compactRevision) state.compact(revision);
-    state.forget(revision);
-    if (state.clusterVersion >= clusterVersionErasure) state.erasureCount++;
+  apply: ({ request }, state) => {
+    for (const erasure of erasuresOf(request)) state.erase(erasure);
     return headerOnly(state);
   },
-  describe: ({ request }) => ({ ...request }),
+  describe: ({ request: { revision, patterns } }) => ({
+    revision,
+    ...(patterns.length > 0 && { patterns: patterns.map(toUtf8) }),
+  }),
 };

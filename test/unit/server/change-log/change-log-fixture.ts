@@ -178,7 +178,7 @@ export class ChangeLogFixture {
 
   async forget(revision: number): Promise<void> {
     await this.cluster.settle(
-      this.cluster.leader.node.proposer.propose({ kind: "forget", request: { revision } }),
+      this.cluster.leader.node.proposer.propose({ kind: "forget", request: { revision, patterns: [] } }),
     );
   }
 

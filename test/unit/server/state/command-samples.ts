@@ -36,5 +36,5 @@ export const commandSamples: { readonly [K in CommandKind]: CommandOf<K> } = {
   quotaRemove: { kind: "quotaRemove", request: { prefix: key } },
   restrictedTxn: { kind: "restrictedTxn", request: txn, fullPrefixes: [fromUtf8("p")] },
   beginTimeline: { kind: "beginTimeline", record: sampleTimeline },
-  forget: { kind: "forget", request: { revision: 1 } },
+  forget: { kind: "forget", request: { revision: 1, patterns: [] } },
 };

@@ -69,6 +69,7 @@ const chunks = record<StateChunk>({
       forgottenRevision: fc.integer({ min: 1 }),
       uncomparedRevision: number,
       erasureCount: number,
+      keyErasures: fc.array(record({ pattern: bytes, revision: number, count: number }), { maxLength: 3 }),
       auth: bytes,
       appliedSequences: fc.array(
         record({
@@ -184,6 +185,11 @@ function toWire({ meta, leases, records }: StateChunk): object {
             forgotten_revision: String(meta.forgottenRevision),
             uncompared_revision: String(meta.uncomparedRevision),
             erasure_count: String(meta.erasureCount),
+            key_erasures: meta.keyErasures.map(({ pattern, revision, count }) => ({
+              pattern: Buffer.from(pattern, "latin1"),
+              revision: String(revision),
+              count: String(count),
+            })),
             pending_voters: meta.pendingVoters.map(String),
           },
     leases: leases.map((lease) => ({
@@ -196,6 +202,7 @@ function toWire({ meta, leases, records }: StateChunk): object {
       mod_revision: String(each.modRevision),
       sub: String(each.sub),
       is_thinned: false,
+      is_erased: false,
       last_change:
         each.lastChange === undefined
           ? null

@@ -34,6 +34,7 @@ const chunks: fc.Arbitrary<StateChunk> = fc.record({
       clusterVersion: count,
       uncomparedRevision: fc.option(count, { nil: undefined }),
       erasureCount: fc.option(count, { nil: undefined }),
+      keyErasures: fc.array(fc.record({ pattern: bytes, revision: count, count })),
       timeline: fc.record(
         {
           records: fc.array(

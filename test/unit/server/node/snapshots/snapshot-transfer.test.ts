@@ -220,6 +220,7 @@ describe("Transfer of Raft snapshots between members", () => {
       removed: [],
       clusterVersion: 0,
       appliedSequences: [],
+      keyErasures: [],
       auth: EMPTY,
       pendingVoters: [],
     };

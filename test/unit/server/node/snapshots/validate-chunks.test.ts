@@ -17,6 +17,7 @@ const meta = fc.record({
   removed: fc.constant([]),
   clusterVersion: fc.nat({ max: 2 }),
   appliedSequences: fc.constant([]),
+  keyErasures: fc.constant([]),
   clusterFingerprint: fc.constant(""),
   auth: fc.constant(EMPTY),
   pendingVoters: fc.constant([]),
