@@ -22,9 +22,12 @@ import {
 import { selectionFlags } from "../tools/undo-cli/flags.ts";
 import {
   caveatLines,
+  findAuthSets,
   findPeriodEdges,
   LogPrinter,
   LogReader,
+  logAuth,
+  noAuthSets,
   parseChoice,
   printChangeSets,
 } from "../tools/undo-cli/index.ts";
@@ -62,9 +65,11 @@ export default class Log extends ConnectedCommand {
   static override description =
     `Lists change sets, such as a deploy: a recorded operation, or else the changes that one author made with one note, with pauses of at most 10 seconds. Busy keys, such as heartbeats, are folded into one line; name such a key to list its versions. Puts that change nothing are left out, and so is what programs do with their own leases, such as locks. So are Kubernetes' changes of status, and its pods, leases, events and routine cleanup unless a prefix or pattern names their resource. The deletion of a Kubernetes object is one set with what it took along, and any other change by Kubernetes is a set of its own. To undo a set, pass its ID to undo. With --keys, --patch or --follow, the command lists every revision instead.
 
+On a terminal, the root role also sees the changes to users and roles among the sets, unless a prefix, --match, --rev or a namespace selects keys. A script gets them with --auth, or in the field authSets of -o json.
+
 Compacted changes are read from the change log, which by default reaches back 30 days. A message on stderr says where the history starts. The exit code is 8 if the change log has a gap, or if nothing was found because the selected changes are too old.
 
-In a pipe, prints one ID<TAB>TIME<TAB>AUTHOR<TAB>NOTE<TAB>CHANGES line per set, or with --keys one line per key that starts with its revision. With --auth, there is no ID. A missing field is "-". etcd records no times, authors or notes, so each of its revisions is a set; select them with --rev or --limit.
+In a pipe, prints one ID<TAB>TIME<TAB>AUTHOR<TAB>NOTE<TAB>CHANGES line per set, or with --keys one line per key that starts with its revision. With --auth, the ID is the last field. A missing field is "-". etcd records no times, authors or notes, so each of its revisions is a set; select them with --rev or --limit.
 
 In JSON, the field omitted counts the keys that the record of a revision leaves out. With --keys or --patch, they follow in further records of the same revision.`;
   static override examples = [
@@ -112,13 +117,12 @@ In JSON, the field omitted counts the keys that the record of a revision leaves 
     const { args, flags } = await this.parse(Log);
     const out = this.outputFor(flags);
     const { follow } = flags;
-    const choice = parseChoice(args.prefix ?? [], flags);
+    const choice = parseChoice(args.prefix ?? [], flags, "log");
     const { filter } = choice;
     if (follow) assertFollowable(filter, keySetOf(filter));
     const connected = await this.connect(flags, { maxResponseBytes: limits.bulkResponseBytesMax });
     await this.exitWhenPipeCloses();
-    if (flags.auth)
-      return (await import("../tools/undo-cli/auth.ts")).logAuth(connected.client, filter, out, flags.limit);
+    if (flags.auth || choice.authIds.length > 0) return logAuth(connected.client, choice, out, flags.limit);
 
     const progress = new ProgressLine(out, "reading");
     const store = await PastStore.open(connected, progress);
@@ -137,17 +141,20 @@ In JSON, the field omitted counts the keys that the record of a revision leaves 
     if (follow) return this.#follow(listing, detail ?? "summary");
     const listed = detail
       ? this.#listRevisions(listing, detail)
-      : this.#listSets(listing, flags.limit === undefined);
+      : this.#listSets(
+          listing,
+          flags.limit === undefined,
+          choice.ids.length > 0 || Boolean(connected.options.namespace),
+        );
     this.#conclude(listing, await listed.finally(() => progress.clear()), detail === undefined);
   }
 
-  async #listSets(listing: Listing, isDefaultLimit: boolean): Promise<Listed> {
+  async #listSets(listing: Listing, isDefaultLimit: boolean, isKeysOnly: boolean): Promise<Listed> {
     const { out, store, progress, onExcluded, selection, limit } = listing;
     const reader = new ChangeSetReader(store, selection);
-    const listed = await printChangeSets(out, reader, progress, {
-      sets: limit || Number.POSITIVE_INFINITY,
-      isOneScreen: isDefaultLimit && limit > 0,
-    });
+    const auth = isKeysOnly ? Promise.resolve(noAuthSets) : findAuthSets(store, selection);
+    const listLimits = { sets: limit || Number.POSITIVE_INFINITY, isOneScreen: isDefaultLimit && limit > 0 };
+    const listed = await printChangeSets(out, reader, progress, listLimits, auth);
     await reader.close();
     for (const prefix of reader.missing.excluded) onExcluded(prefix);
     return { ...listed, unstampedCount: reader.unstampedCount };

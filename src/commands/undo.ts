@@ -28,7 +28,9 @@ import {
 } from "../tools/undo-cli/flags.ts";
 import {
   announceCaveats,
+  assertNoKeyFlags,
   assertNoRepetition,
+  type CliChoice,
   caveatFields,
   caveatLines,
   findPeriodEdges,
@@ -44,8 +46,10 @@ import {
   relativeFlagOf,
   repeatCommandOf,
   sameCommandText,
+  startAuthUndo,
   type Tokens,
   unattendedError,
+  undoAuth,
 } from "../tools/undo-cli/index.ts";
 import {
   assertNeedsNoConsent,
@@ -103,7 +107,7 @@ The result also names the conflicts that --merge resolves. It treats an array as
 
 ${leaseHelp}
 
---auth implies --all, and needs the root role. Users and roles have the names user/NAME and role/NAME. A removed user gets its password and roles back, and a removed role its permissions and users. That is not atomic. If it is interrupted, run the command that it prints.
+With the root role, the list also has the changes to users and roles. --all leaves them out. --auth implies --all for only those changes, and takes the names user/NAME and role/NAME. They cannot be merged or overwritten. A removed user gets its password and roles back, and a removed role its permissions and users. That is not atomic. If it is interrupted, run the command that it prints.
 
 ${planHelp}
 
@@ -114,7 +118,7 @@ The deletion of a Kubernetes object is one entry, with what it took along. To un
     "<%= config.bin %> <%= command.id %> config/ --by deploy --since yesterday",
     '<%= config.bin %> <%= command.id %> 4711+139.k3j9x --yes -m "bad deploy"',
     "<%= config.bin %> <%= command.id %> config/ --all --deleted --since 10m --dry-run",
-    "<%= config.bin %> <%= command.id %> --auth --since 2d --deleted role/app",
+    "<%= config.bin %> <%= command.id %> auth:4711.k3j9x2",
     "<%= config.bin %> <%= command.id %> --kubernetes-namespace shop",
   ];
   static override args = {
@@ -180,21 +184,20 @@ The deletion of a Kubernetes object is one entry, with what it took along. To un
   protected override async execute(): Promise<void> {
     const { args, flags, raw } = await this.parse(Undo);
     const out = this.outputFor(flags);
-    const given = withNamespace(parseChoice(args.target ?? [], flags), flags["kubernetes-namespace"]);
+    const { authIds, ...parsed } = parseChoice(args.target ?? [], flags);
+    const { merge, overwrite, "kubernetes-namespace": namespace } = flags;
+    assertNoKeyFlags(authIds, { merge, overwrite, "kubernetes-namespace": namespace });
+    const given = withNamespace(parsed, namespace);
     const isAll = flags.all || flags.auth;
-    const isNamed = Boolean(given.ids?.length) || (given.namespace ?? flags.rev) !== undefined;
+    const isNamed =
+      authIds.length > 0 || Boolean(given.ids?.length) || (given.namespace ?? flags.rev) !== undefined;
     if (!isNamed) (isAll ? assertSelective : assertCanPick)(given.filter, flags.yes);
     const connected = await this.connect(flags, {
       maxResponseBytes: limits.bulkResponseBytesMax,
       note: AUTH_NOTE,
     });
-    if (flags.auth) {
-      const { startAuthUndo, undoAuth } = await import("../tools/undo-cli/auth.ts");
-      const { client } = this.reconnectWithOperation(connected, await startAuthUndo(connected.client));
-      return withOneNote(given, flags, ({ filter }) =>
-        undoAuth(client, filter, out, { ...flags, raw }, AUTH_NOTE),
-      );
-    }
+    if (flags.auth || authIds.length > 0)
+      return this.#undoAuth({ ...given, authIds }, { ...flags, raw }, connected, out);
     const progress = new ProgressLine(out, "reading");
     const store = await PastStore.open(connected, progress);
     const session = { connected, out, store, progress };
@@ -202,7 +205,9 @@ The deletion of a Kubernetes object is one entry, with what it took along. To un
     await reportRecorder(out, store);
     const edges = await findPeriodEdges(store, given, "undo").finally(() => progress.clear());
     const isPicked = !isNamed && !isAll;
-    const choice = isPicked ? await pick(given.filter, edges, session) : given;
+    const isKeysOnly = merge || overwrite || Boolean(connected.options.namespace);
+    const choice: CliChoice = isPicked ? await pick(given.filter, edges, session, isKeysOnly) : given;
+    if (choice.authIds?.length) return this.#undoAuth(choice, { ...flags, raw }, connected, out);
     if (!isNamed && !choice.ids?.length)
       for (const time of [given.filter.since, given.filter.until])
         await assertCanSplitAt(store, time, keySetOf(given.filter)).finally(() => progress.clear());
@@ -210,6 +215,16 @@ The deletion of a Kubernetes object is one entry, with what it took along. To un
     await withOneNote(choice, flags, (each) =>
       this.#undo(each, isPicked ? [] : edges, { ...flags, raw }, session),
     );
+  }
+
+  async #undoAuth(
+    choice: CliChoice,
+    flags: UndoFlags & { readonly raw: Tokens },
+    connected: Connected,
+    out: Output,
+  ): Promise<void> {
+    const marked = this.reconnectWithOperation(connected, await startAuthUndo(connected.client));
+    await withOneNote(choice, flags, (each) => undoAuth(marked, each, out, flags, AUTH_NOTE));
   }
 
   async #undo(
@@ -279,11 +294,16 @@ The deletion of a Kubernetes object is one entry, with what it took along. To un
 }
 
 /** @throws CommandError (exit code 3) if there is nothing to choose. */
-async function pick(filter: Filter, edges: readonly Caveat[], session: Session): Promise<Choice> {
+async function pick(
+  filter: Filter,
+  edges: readonly Caveat[],
+  session: Session,
+  isKeysOnly: boolean,
+): Promise<CliChoice> {
   const { out, store, progress } = session;
   printCaveats(edges, session);
   await reportLatePeriod(out, store, filter);
-  const choice = await pickChanges(out, progress, store, filter);
+  const choice = await pickChanges(out, progress, store, filter, isKeysOnly);
   if (choice !== undefined) return choice;
   const hint = `"${commandText(...commandFor(filter, "log"), ["--keys"])}" lists all changes, including those to keys with leases`;
   throw new CommandError("NOT_FOUND", exitCode.notFound, "found no change set to undo", hint);
@@ -313,9 +333,9 @@ function withoutWiderAdvice(error: unknown): never {
 
 /** Runs an undo, and runs it again with the note that the user chooses if several match. */
 async function withOneNote(
-  choice: Choice,
+  choice: CliChoice,
   { yes }: UndoFlags,
-  undo: (choice: Choice) => Promise<void>,
+  undo: (choice: CliChoice) => Promise<void>,
 ): Promise<void> {
   await undo(choice).catch(async (error) => {
     if (!(error instanceof UndoError) || error.problem.kind !== "severalNotes" || yes || !canPrompt())

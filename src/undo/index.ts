@@ -2,6 +2,27 @@
 
 export { type ApplyOptions, apply, assertNeedsNoConsent, isComplete } from "./apply.ts";
 export {
+  type AuthChange,
+  type AuthHistory,
+  type Difference,
+  type Entries,
+  type Entry,
+  isSame,
+  lacking,
+  type Permission,
+} from "./auth/auth-changes.ts";
+export { authIdOf, revisionInAuthId } from "./auth/auth-id.ts";
+export { type AuthPlan, planAuthUndo } from "./auth/auth-plan.ts";
+export {
+  type AuthSet,
+  authSetsOf,
+  filterAuthChanges,
+  interleave,
+  isAuthSet,
+  mayListAuthSets,
+  setsWith,
+} from "./auth/auth-sets.ts";
+export {
   type Caveat,
   type CaveatText,
   caveatText,

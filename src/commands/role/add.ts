@@ -2,6 +2,7 @@
 
 import { Args } from "@oclif/core";
 import { ConnectedCommand } from "../../tools/cli/index.ts";
+import { AuthOperation } from "../../tools/cli/output/auth-undo-hint.ts";
 
 export default class RoleAdd extends ConnectedCommand {
   static override summary = "Add a role.";
@@ -14,9 +15,9 @@ export default class RoleAdd extends ConnectedCommand {
   protected override async execute(): Promise<void> {
     const { args, flags } = await this.parse(RoleAdd);
     const out = this.outputFor(flags);
-    const { client } = await this.connect(flags);
-    await client.auth.roleAdd(args.role);
-    if (out.isJson) await out.json({ role: args.role, added: true });
-    else await out.line(`role ${args.role} added`);
+    const operation = new AuthOperation();
+    const { client } = await this.connect(flags, operation.options);
+    await operation.begin(client, client.auth.roleAdd(args.role));
+    await operation.report(out, { role: args.role, added: true }, `role ${args.role} added`);
   }
 }

@@ -12,6 +12,7 @@ import {
   targetFlags,
   toTarget,
 } from "../../tools/cli/index.ts";
+import { AuthOperation } from "../../tools/cli/output/auth-undo-hint.ts";
 
 export default class RoleGrant extends ConnectedCommand {
   static override summary = "Grant a role access to a key or a range of keys.";
@@ -37,13 +38,17 @@ export default class RoleGrant extends ConnectedCommand {
     const parsed = await this.parse(RoleGrant);
     const { args, flags } = parsed;
     const out = this.outputFor(flags);
-    const connected = await this.connect(flags);
+    const operation = new AuthOperation();
+    const connected = await this.connect(flags, operation.options);
     const { client, library } = connected;
     const target = toTarget(library, args.key, args.rangeEnd, flags);
     const type = args.type === "readwrite" ? "readWrite" : (args.type as PermissionType);
-    await client.auth.roleGrantPermission(args.role, type, target);
-    if (out.isJson) await out.json({ role: args.role, type, granted: true });
-    else await out.line(grantedText(args, verbs[type], flags));
+    await operation.begin(client, client.auth.roleGrantPermission(args.role, type, target));
+    await operation.report(
+      out,
+      { role: args.role, type, granted: true },
+      grantedText(args, verbs[type], flags),
+    );
     const use = { name: "role grant", key: args.key, parsed, leadingArgs: [args.role, args.type] } as const;
     if (target === args.key) await noticePrefix(connected, out, use);
   }

@@ -2,14 +2,15 @@
 
 import { Args } from "@oclif/core";
 import { ConnectedCommand, noteFlag } from "../../tools/cli/index.ts";
+import { AuthOperation } from "../../tools/cli/output/auth-undo-hint.ts";
 import { permissionText } from "../../tools/cli/output/permission-text.ts";
 import { optionalYesFlag, shouldAsk } from "../../tools/cli/terminal/confirm.ts";
-import { confirmRemoval, undoRemovalText } from "../../tools/cli/terminal/confirm-removal.ts";
+import { confirmRemoval } from "../../tools/cli/terminal/confirm-removal.ts";
 
 export default class RoleRemove extends ConnectedCommand {
   static override summary = "Remove a role and revoke it from all users.";
   static override description =
-    "On a terminal, shows the role's permissions and users, and asks first. undo --auth undoes the removal.";
+    "On a terminal, shows the role's permissions and users, and asks first. The command prints how to undo the removal.";
   static override hiddenAliases = ["role:delete"];
   static override examples = ["<%= config.bin %> <%= command.id %> editor"];
   static override args = {
@@ -20,7 +21,8 @@ export default class RoleRemove extends ConnectedCommand {
   protected override async execute(): Promise<void> {
     const { args, flags } = await this.parse(RoleRemove);
     const out = this.outputFor(flags);
-    const connected = await this.connect(flags);
+    const operation = new AuthOperation();
+    const connected = await this.connect(flags, operation.options);
     const { auth } = connected.client;
     if (shouldAsk(connected, flags.yes)) {
       const permissions = (await auth.roleGet(args.role)).map(
@@ -31,9 +33,7 @@ export default class RoleRemove extends ConnectedCommand {
         if ((await auth.userGet(user)).includes(args.role)) users.push(user);
       await confirmRemoval("role", args.role, [...permissions, `Users: ${users.join(", ") || "none"}`]);
     }
-    await auth.roleDelete(args.role);
-    if (out.isJson) await out.json({ role: args.role, removed: true });
-    else await out.line(`role ${args.role} removed`);
-    out.remark(undoRemovalText("role", args.role));
+    await operation.begin(connected.client, auth.roleDelete(args.role));
+    await operation.report(out, { role: args.role, removed: true }, `role ${args.role} removed`);
   }
 }

@@ -11,6 +11,7 @@ import {
   targetFlags,
   toTarget,
 } from "../../tools/cli/index.ts";
+import { AuthOperation } from "../../tools/cli/output/auth-undo-hint.ts";
 
 export default class RoleRevoke extends ConnectedCommand {
   static override summary = "Revoke a permission from a role.";
@@ -27,14 +28,20 @@ export default class RoleRevoke extends ConnectedCommand {
   protected override async execute(): Promise<void> {
     const { args, flags } = await this.parse(RoleRevoke);
     const out = this.outputFor(flags);
-    const { client, library } = await this.connect(flags);
+    const operation = new AuthOperation();
+    const { client, library } = await this.connect(flags, operation.options);
     const target = toTarget(library, args.key, args.rangeEnd, flags);
-    await client.auth.roleRevokePermission(args.role, target).catch((error: MetaStoreError) => {
-      if (error.etcdCode !== "permissionNotGranted") throw error;
-      const hint = `name the keys as they were granted, with --prefix for a prefix; see "${commandText("role show", args.role)}"`;
-      throw new ExplainedError(error, { hint });
-    });
-    if (out.isJson) await out.json({ role: args.role, revoked: true });
-    else await out.line(`permission revoked from role ${args.role}`);
+    await operation
+      .begin(client, client.auth.roleRevokePermission(args.role, target))
+      .catch((error: MetaStoreError) => {
+        if (error.etcdCode !== "permissionNotGranted") throw error;
+        const hint = `name the keys as they were granted, with --prefix for a prefix; see "${commandText("role show", args.role)}"`;
+        throw new ExplainedError(error, { hint });
+      });
+    await operation.report(
+      out,
+      { role: args.role, revoked: true },
+      `permission revoked from role ${args.role}`,
+    );
   }
 }

@@ -11,6 +11,7 @@ import {
   newPasswordFlags,
   newPasswordOf,
 } from "../../tools/cli/index.ts";
+import { AuthOperation } from "../../tools/cli/output/auth-undo-hint.ts";
 
 export default class UserAdd extends ConnectedCommand {
   static override summary = "Add a user.";
@@ -51,7 +52,8 @@ export default class UserAdd extends ConnectedCommand {
         "--prefix is empty, which would give the user access to every key",
         `name a prefix, or grant such access with "${commandText("role grant")}"`,
       );
-    const { client, library } = await this.connect(flags);
+    const operation = new AuthOperation();
+    const { client, library } = await this.connect(flags, operation.options);
     const { "new-password-file": file, "no-password": hasNone } = flags;
     const { name, password: inline } = parseUser(args.name, hasNone || file !== undefined);
     const password = hasNone ? undefined : await newPasswordOf(name, file, inline);
@@ -61,15 +63,20 @@ export default class UserAdd extends ConnectedCommand {
         `cannot use --prefix: the role ${name} already exists`,
         `leave out --prefix and run "${commandText("user grant")}", or first run "${commandText("role remove")}"`,
       );
-    await client.auth.userAdd(name, password);
+    await operation.begin(client, client.auth.userAdd(name, password));
     if (prefix !== undefined) {
       await client.auth.roleAdd(name);
       await client.auth.roleGrantPermission(name, "readWrite", library.prefix(prefix));
       await client.auth.userGrantRole(name, name);
     }
-    if (out.isJson) return await out.json({ user: name, added: true, ...(prefix && { role: name }) });
-    await out.line(`user ${name} added`);
-    if (prefix !== undefined)
-      await out.line(`role ${name} may read and write every key that starts with ${keyText(prefix)}`);
+    const roleLines = prefix
+      ? [`role ${name} may read and write every key that starts with ${keyText(prefix)}`]
+      : [];
+    await operation.report(
+      out,
+      { user: name, added: true, ...(prefix && { role: name }) },
+      `user ${name} added`,
+      ...roleLines,
+    );
   }
 }

@@ -2,6 +2,7 @@
 
 import { Args } from "@oclif/core";
 import { ConnectedCommand } from "../../tools/cli/index.ts";
+import { AuthOperation } from "../../tools/cli/output/auth-undo-hint.ts";
 
 export default class UserGrant extends ConnectedCommand {
   static override summary = "Grant a role to a user.";
@@ -18,9 +19,13 @@ export default class UserGrant extends ConnectedCommand {
   protected override async execute(): Promise<void> {
     const { args, flags } = await this.parse(UserGrant);
     const out = this.outputFor(flags);
-    const { client } = await this.connect(flags);
-    await client.auth.userGrantRole(args.name, args.role);
-    if (out.isJson) await out.json({ user: args.name, role: args.role, granted: true });
-    else await out.line(`role ${args.role} granted to user ${args.name}`);
+    const operation = new AuthOperation();
+    const { client } = await this.connect(flags, operation.options);
+    await operation.begin(client, client.auth.userGrantRole(args.name, args.role));
+    await operation.report(
+      out,
+      { user: args.name, role: args.role, granted: true },
+      `role ${args.role} granted to user ${args.name}`,
+    );
   }
 }

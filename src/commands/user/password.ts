@@ -11,6 +11,7 @@ import {
   newPasswordOf,
   type Output,
 } from "../../tools/cli/index.ts";
+import { AuthOperation } from "../../tools/cli/output/auth-undo-hint.ts";
 
 export default class UserPassword extends ConnectedCommand {
   static override summary = "Change a user's password.";
@@ -29,13 +30,13 @@ export default class UserPassword extends ConnectedCommand {
   protected override async execute(): Promise<void> {
     const { args, flags } = await this.parse(UserPassword);
     const out = this.outputFor(flags);
-    const connected = await this.connect(flags);
+    const operation = new AuthOperation();
+    const connected = await this.connect(flags, operation.options);
     const { name } = args;
     const password = await newPasswordOf(name, flags["new-password-file"]);
-    await connected.client.auth.userChangePassword(name, password);
+    await operation.begin(connected.client, connected.client.auth.userChangePassword(name, password));
     await assertHasPassword(connected, { name, password }, out);
-    if (out.isJson) await out.json({ user: name, changed: true });
-    else await out.line(`password of ${name} changed`);
+    await operation.report(out, { user: name, changed: true }, `password of ${name} changed`);
   }
 }
 

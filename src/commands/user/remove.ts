@@ -2,13 +2,14 @@
 
 import { Args } from "@oclif/core";
 import { ConnectedCommand, noteFlag } from "../../tools/cli/index.ts";
+import { AuthOperation } from "../../tools/cli/output/auth-undo-hint.ts";
 import { optionalYesFlag, shouldAsk } from "../../tools/cli/terminal/confirm.ts";
-import { confirmRemoval, undoRemovalText } from "../../tools/cli/terminal/confirm-removal.ts";
+import { confirmRemoval } from "../../tools/cli/terminal/confirm-removal.ts";
 
 export default class UserRemove extends ConnectedCommand {
   static override summary = "Remove a user.";
   static override description =
-    "On a terminal, shows the user's roles, and asks first. undo --auth undoes the removal.";
+    "On a terminal, shows the user's roles, and asks first. The command prints how to undo the removal.";
   static override hiddenAliases = ["user:delete"];
   static override examples = ["<%= config.bin %> <%= command.id %> alice"];
   static override args = {
@@ -19,15 +20,14 @@ export default class UserRemove extends ConnectedCommand {
   protected override async execute(): Promise<void> {
     const { args, flags } = await this.parse(UserRemove);
     const out = this.outputFor(flags);
-    const connected = await this.connect(flags);
+    const operation = new AuthOperation();
+    const connected = await this.connect(flags, operation.options);
     const { auth } = connected.client;
     if (shouldAsk(connected, flags.yes)) {
       const roles = await auth.userGet(args.name);
       await confirmRemoval("user", args.name, [`Roles: ${roles.join(", ") || "none"}`]);
     }
-    await auth.userDelete(args.name);
-    if (out.isJson) await out.json({ user: args.name, removed: true });
-    else await out.line(`user ${args.name} removed`);
-    out.remark(undoRemovalText("user", args.name));
+    await operation.begin(connected.client, auth.userDelete(args.name));
+    await operation.report(out, { user: args.name, removed: true }, `user ${args.name} removed`);
   }
 }

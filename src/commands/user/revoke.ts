@@ -2,6 +2,7 @@
 
 import { Args } from "@oclif/core";
 import { ConnectedCommand } from "../../tools/cli/index.ts";
+import { AuthOperation } from "../../tools/cli/output/auth-undo-hint.ts";
 
 export default class UserRevoke extends ConnectedCommand {
   static override summary = "Revoke a role from a user.";
@@ -15,9 +16,13 @@ export default class UserRevoke extends ConnectedCommand {
   protected override async execute(): Promise<void> {
     const { args, flags } = await this.parse(UserRevoke);
     const out = this.outputFor(flags);
-    const { client } = await this.connect(flags);
-    await client.auth.userRevokeRole(args.name, args.role);
-    if (out.isJson) await out.json({ user: args.name, role: args.role, revoked: true });
-    else await out.line(`role ${args.role} revoked from user ${args.name}`);
+    const operation = new AuthOperation();
+    const { client } = await this.connect(flags, operation.options);
+    await operation.begin(client, client.auth.userRevokeRole(args.name, args.role));
+    await operation.report(
+      out,
+      { user: args.name, role: args.role, revoked: true },
+      `role ${args.role} revoked from user ${args.name}`,
+    );
   }
 }

@@ -335,7 +335,7 @@ export class AuthStore {
     this.#changed();
   }
 
-  /** Returns the grant revision for a grant that is not held yet. A grant from `undo --auth` gets back the one that it had. */
+  /** Returns the grant revision for a grant that is not held yet. A grant from an undo gets back the one that it had. */
   #grantRevisionOf(change: AuthChange, origin: ChangeOrigin | undefined): number {
     if (!origin?.hasGrantRevision) return 0;
     const isUndo = splitOperation(origin.stamp?.operation).undoes !== undefined;

@@ -1,25 +1,22 @@
 /** Prints the list of change sets that `log` shows by default. */
 
-import { Chalk } from "chalk";
 import type { Gap } from "../../history/change-files/index.ts";
 import { countText } from "../../lib/text/format.ts";
-import { type ChangeSet, type ChangeSetReader, changeCountOf } from "../../undo/index.ts";
+import {
+  type AuthSet,
+  type ChangeSet,
+  type ChangeSetReader,
+  interleave,
+  isAuthSet,
+} from "../../undo/index.ts";
 import { ListPrinter } from "../cli/output/list-printer.ts";
 import type { Output } from "../cli/output/output.ts";
-import { noteText } from "../cli/output/stamp-text.ts";
 import type { ProgressLine } from "../cli/terminal/progress.ts";
 import { omissionFields } from "../past/index.ts";
-import { LINE_COLUMNS } from "../plan-runner/index.ts";
-import {
-  busyRecord,
-  busyText,
-  changeSetRecord,
-  changeSetRow,
-  headlineOf,
-  localTimeText,
-  periodText,
-  sampleText,
-} from "./change-set-text.ts";
+import type { ListedAuthSets } from "./auth-list.ts";
+import { authSetRecord } from "./auth-text.ts";
+import { busyRecord, busyText, changeSetRecord, changeSetRow, localTimeText } from "./change-set-text.ts";
+import { authParagraphOf, paragraphOf } from "./paragraph.ts";
 
 export interface ListLimits {
   /** Maximum number of complete sets. */
@@ -31,25 +28,46 @@ export interface ListLimits {
   readonly isOneScreen: boolean;
 }
 
-/** Returns the number of listed sets and runs, and the gaps in which the list may lack some. */
+/**
+ * Returns the number of listed sets and runs, and the gaps in which the list may lack some. Only a table has the entries for users
+ * and roles among the others, because a script that undoes what it has listed means keys.
+ */
 export async function printChangeSets(
   out: Output,
   reader: ChangeSetReader,
   progress: ProgressLine,
   limits: ListLimits,
+  auth: Promise<ListedAuthSets>,
 ): Promise<{ readonly count: number; readonly gaps: readonly Gap[] }> {
   const list = new ListPrinter(out, "sets");
   let foundCount = 0;
   let printedCount = 0;
   let oldestRevision = Number.POSITIVE_INFINITY;
-  const print = async (sets: readonly ChangeSet[], countMax: number): Promise<void> => {
-    foundCount += sets.length;
-    for (const set of sets.slice(0, Math.max(0, countMax - printedCount))) {
+  /** Number of entries for users and roles whose place the list has passed. */
+  let passedCount = 0;
+  /** Those of them that lie among the listed sets, if the format keeps them apart. */
+  const apart: AuthSet[] = [];
+  const print = async (
+    sets: readonly ChangeSet[],
+    countMax: number,
+    reached = sets.at(-1)?.from,
+  ): Promise<void> => {
+    if (reached === undefined) return;
+    const authSets = (await auth).sets.slice(passedCount).filter(({ revision }) => revision >= reached);
+    passedCount += authSets.length;
+    for (const entry of interleave(sets, authSets)) {
+      if (isAuthSet(entry) && out.format !== "table") {
+        if (printedCount < limits.sets) apart.push(entry);
+        continue;
+      }
+      foundCount++;
+      if (printedCount >= (isAuthSet(entry) ? limits.sets : countMax)) continue;
       progress.clear();
-      if (out.format === "table") await out.bytes(paragraphOf(set, out));
-      else await list.add(changeSetRecord(set), changeSetRow(set));
+      if (isAuthSet(entry)) await out.bytes(authParagraphOf(entry, out));
+      else if (out.format === "table") await out.bytes(paragraphOf(entry, out));
+      else await list.add(changeSetRecord(entry), changeSetRow(entry));
       printedCount++;
-      oldestRevision = Math.min(oldestRevision, set.from);
+      oldestRevision = Math.min(oldestRevision, isAuthSet(entry) ? entry.revision : entry.from);
     }
   };
   if (limits.isOneScreen) await print(await reader.search(limits.sets), limits.sets);
@@ -57,6 +75,7 @@ export async function printChangeSets(
   const isSearchCut = !reader.isDone && foundCount < limits.sets;
   for (const set of reader.pendingSets())
     await print([set], limits.isOneScreen && set.isPartial ? Number.POSITIVE_INFINITY : limits.sets);
+  await print([], limits.sets, reachedRevisionOf(reader));
   progress.clear();
 
   const more = !reader.isDone || foundCount > printedCount;
@@ -64,7 +83,20 @@ export async function printChangeSets(
   const isFull = printedCount >= limits.sets;
   const gaps = reader.missing.gaps.filter(({ to, isStart }) => isStart || !isFull || to > oldestRevision);
   const { busy, foldedRuns: runs, leasedCount, hasLeftOutKubernetes } = reader.grouper;
-  await list.end({ more, busy: busy.runs.map(busyRecord), leased: leasedCount, ...omissionFields(gaps) });
+  const authFields = apart.length > 0 && { authSets: apart.map(authSetRecord) };
+  await list.end({
+    more,
+    busy: busy.runs.map(busyRecord),
+    leased: leasedCount,
+    ...authFields,
+    ...omissionFields(gaps),
+  });
+  const { failure } = await auth;
+  if (failure !== undefined) out.notice(failure);
+  if (apart.length > 0 && !out.isJson) {
+    const changeCount = apart.reduce((sum, { changes }) => sum + changes.length, 0);
+    out.notice(`Left out ${countText(changeCount, "change")} to users and roles; --auth lists them.`);
+  }
   const routine = hasLeftOutKubernetes ? " and to Kubernetes' pods, status and other routine data" : "";
   if (leasedCount > 0 && !out.isJson)
     out.notice(
@@ -80,22 +112,14 @@ export async function printChangeSets(
   return { count: printedCount + runs.length, gaps };
 }
 
+/** Returns the oldest revision that a search has covered. An older entry for users and roles has no place in its list yet. */
+export function reachedRevisionOf({ isDone, oldest }: ChangeSetReader): number {
+  return isDone ? 0 : (oldest?.revision ?? 0);
+}
+
 /** Returns how far back a search has come. */
 export function searchedText({ oldest, changeCount }: ChangeSetReader): string {
   return oldest?.stamp.time === undefined
     ? `the last ${countText(changeCount, "change")}`
     : localTimeText(oldest.stamp.time);
-}
-
-function paragraphOf(set: ChangeSet, { isColored }: Output): string {
-  const chalk = new Chalk({ level: isColored ? 1 : 0 });
-  const note = set.stamp.note === undefined ? "" : `note: ${noteText(set.stamp)}`;
-  const details = [
-    [periodText(set), note].filter(Boolean).join(" · "),
-    changeCountOf(set) > 1 ? chalk.dim(sampleText(set)) : "",
-  ];
-  const lines = details.filter(Boolean).map((line) => `    ${line}\n`);
-  const headline = headlineOf(set);
-  const separator = `${set.id}  ${headline}`.length <= LINE_COLUMNS ? "  " : "\n    ";
-  return `${chalk.yellow(set.id)}${separator}${chalk.bold(headline)}\n${lines.join("")}`;
 }

@@ -1,15 +1,17 @@
-/** Lets the user of `undo` choose among change sets, the runs of busy keys, or notes on a terminal. */
+/** Lets the user of `undo` choose among change sets, changes to users and roles, the runs of busy keys, or notes on a terminal. */
 
 import { gapText } from "../../history/index.ts";
 import {
+  type AuthSet,
   type BusyRun,
   type ChangeSet,
   ChangeSetReader,
-  type Choice,
   changeCountOf,
   type Filter,
   groupRuns,
   idOf,
+  interleave,
+  isAuthSet,
   selectChoice,
 } from "../../undo/index.ts";
 import { ExitWith, exitCode } from "../cli/errors/exit-codes.ts";
@@ -18,8 +20,11 @@ import { noteText } from "../cli/output/stamp-text.ts";
 import { withClusterName } from "../cli/terminal/cluster-label.ts";
 import type { ProgressLine } from "../cli/terminal/progress.ts";
 import { excludedReporter, type PastStore } from "../past/index.ts";
-import { searchedText } from "./change-set-list.ts";
+import { findAuthSets, noAuthSets } from "./auth-list.ts";
+import { authSummaryOf } from "./auth-text.ts";
+import { reachedRevisionOf, searchedText } from "./change-set-list.ts";
 import { busyText, runsText, sampleText, summaryOf } from "./change-set-text.ts";
+import { assertOneKind, type CliChoice } from "./selection-arguments.ts";
 
 /** One search ends at this number of further sets. The user can then ask for another. */
 const SEARCH_SETS = 30;
@@ -28,6 +33,7 @@ const promptOptions = { output: process.stderr, withGuide: false };
 
 /**
  * Returns the choice, or undefined if there is nothing to choose.
+ * @param isKeysOnly - Whether to leave out the changes to users and roles.
  * @throws ExitWith (exit code 130) on Ctrl-C or Escape.
  */
 export async function pickChanges(
@@ -35,15 +41,20 @@ export async function pickChanges(
   progress: ProgressLine,
   store: PastStore,
   filter: Filter,
-): Promise<Choice | undefined> {
-  const reader = new ChangeSetReader(store, await selectChoice(store, { filter }));
+  isKeysOnly: boolean,
+): Promise<CliChoice | undefined> {
+  const selection = await selectChoice(store, { filter });
+  const reader = new ChangeSetReader(store, selection);
+  const auth = isKeysOnly ? noAuthSets : findAuthSets(store, selection);
   const reportExcluded = excludedReporter(out, progress, store, filter);
   let complete: ChangeSet[] = [];
   try {
     for (;;) {
       const [knownCount, knownGapCount] = [complete.length, reader.missing.gaps.length];
       complete = complete.concat(await reader.search(SEARCH_SETS));
+      const { sets: authSets, failure } = await auth;
       progress.clear();
+      if (failure !== undefined && knownCount === 0) out.notice(failure);
       for (const prefix of reader.missing.excluded) reportExcluded(prefix);
       for (const gap of reader.missing.gaps.slice(knownGapCount))
         out.notice(`The changes ${gapText(gap)} cannot be read.`);
@@ -51,7 +62,13 @@ export async function pickChanges(
         out.notice(
           `To shorten the list, add a prefix${store.recorded ? ", --match" : ", --by, --note"} or --exclude.`,
         );
-      const choice = await pickAmong([...complete, ...reader.pendingSets()], knownCount, reader, filter);
+      const sets = [...complete, ...reader.pendingSets()];
+      const listed = interleave(
+        sets,
+        authSets.filter(({ revision }) => revision >= reachedRevisionOf(reader)),
+      );
+      // After another search, the cursor is on the first set that it has found.
+      const choice = await pickAmong(listed, knownCount === 0 ? listed[0] : sets[knownCount], reader, filter);
       if (choice !== "further") return choice;
     }
   } finally {
@@ -73,17 +90,17 @@ export async function pickNote(notes: readonly string[]): Promise<string> {
 }
 
 async function pickAmong(
-  sets: readonly ChangeSet[],
-  cursor: number,
+  sets: readonly (ChangeSet | AuthSet)[],
+  cursor: ChangeSet | AuthSet | undefined,
   reader: ChangeSetReader,
   filter: Filter,
-): Promise<Choice | "further" | undefined> {
+): Promise<CliChoice | "further" | undefined> {
   const { select } = await import("@clack/prompts");
   const { runs } = reader.grouper.busy;
   const entries = sets.map((set) => ({
     value: set.id,
-    label: summaryOf(set),
-    ...(changeCountOf(set) > 1 && { hint: sampleText(set) }),
+    label: isAuthSet(set) ? authSummaryOf(set) : summaryOf(set),
+    ...(!isAuthSet(set) && changeCountOf(set) > 1 && { hint: sampleText(set) }),
   }));
   const options = [
     ...(sets.length > 1 ? [{ value: "several", label: "Choose several changes" }] : []),
@@ -101,12 +118,11 @@ async function pickAmong(
   ];
   if (options.length === 0) return undefined;
   const message = withClusterName("Undo which change? The plan is shown first.");
-  // After another search, the cursor is on the first set that it has found.
   const picked = answered(
     await select({
       message,
       options,
-      initialValue: (entries[cursor] ?? options.at(-1))?.value ?? "",
+      initialValue: cursor?.id ?? options.at(-1)?.value ?? "",
       ...promptOptions,
     }),
   );
@@ -124,8 +140,11 @@ async function pickAmong(
     };
   }
   const ids = picked === "several" ? await pickSeveral("Undo which changes?", entries) : [picked];
+  const authIds = sets.filter((set) => isAuthSet(set) && ids.includes(set.id)).map(({ id }) => id);
+  const keyIds = ids.filter((id) => !authIds.includes(id)).map((id) => idOf({ id }));
+  assertOneKind(keyIds, authIds, "undo");
   // An ID carries what the filter has done to its set.
-  return { filter: {}, ids: ids.map((id) => idOf({ id })), isListed: true };
+  return { filter: {}, ids: keyIds, authIds, isListed: true };
 }
 
 async function pickSeveral<T>(

@@ -44,7 +44,7 @@ export function summaryOf(set: ChangeSet): string {
     .join(" · ");
 }
 
-function undoneText({ undone }: ChangeSet): string {
+export function undoneText({ undone }: Pick<ChangeSet, "undone">): string {
   return undone === undefined ? "" : ` (${undoneMarks[undone]})`;
 }
 

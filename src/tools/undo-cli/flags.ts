@@ -43,7 +43,7 @@ export const selectionFlags = {
   }),
   auth: Flags.boolean({
     description:
-      "Select changes to users and roles instead of keys. Their names are user/NAME and role/NAME. Needs the root role.",
+      "Select only changes to users and roles. Their names are user/NAME and role/NAME. Needs the root role.",
     exclusive: ["rev", "follow"],
   }),
   deleted: Flags.boolean({ description: "Select only deletions." }),

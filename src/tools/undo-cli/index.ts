@@ -1,5 +1,7 @@
 /** Finds past states, and connects `log`, `undo` and `rollback` to the undo engine. See ../DESIGN.md. */
 
+export { findAuthSets, logAuth, noAuthSets } from "./auth-list.ts";
+export { startAuthUndo, undoAuth } from "./auth-undo.ts";
 export { announceCaveats, caveatFields, caveatLines, printedCaveats } from "./caveat-output.ts";
 export { printChangeSets } from "./change-set-list.ts";
 export { pickChanges, pickNote } from "./change-set-picker.ts";
@@ -16,4 +18,4 @@ export {
   unattendedError,
 } from "./relative-time.ts";
 export { planRollback } from "./rollback.ts";
-export { parseChoice, repeatCommandOf } from "./selection-arguments.ts";
+export { assertNoKeyFlags, type CliChoice, parseChoice, repeatCommandOf } from "./selection-arguments.ts";

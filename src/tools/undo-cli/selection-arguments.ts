@@ -10,6 +10,7 @@ import {
   commandFor,
   type Filter,
   parseIds,
+  revisionInAuthId,
 } from "../../undo/index.ts";
 import { parseRevisionRange } from "../cli/input/points.ts";
 
@@ -27,6 +28,11 @@ export interface SelectionFlagValues {
   readonly follow?: boolean | undefined;
 }
 
+/** A choice that can also name changes to users and roles. It then has no other IDs. */
+export interface CliChoice extends Choice {
+  readonly authIds?: readonly string[];
+}
+
 /**
  * Separates the IDs from the prefixes, in any order. With `--rev`, a number is a prefix.
  * @throws UsageError if `--rev` or an ID is invalid, or `--note` is empty.
@@ -34,13 +40,19 @@ export interface SelectionFlagValues {
 export function parseChoice(
   words: readonly Buffer[],
   flags: SelectionFlagValues,
-): Choice & { readonly ids: readonly ChangeId[] } {
+  verb: "log" | "undo" = "undo",
+): CliChoice & { readonly ids: readonly ChangeId[]; readonly authIds: readonly string[] } {
   const { since, until, rev, by, note, match = [], exclude = [], deleted, auth, follow } = flags;
   if (note === "")
     throw new UsageError("--note is empty", "specify words of the note, such as a ticket number");
   const prefixes: ByteString[] = [];
   const ids: ChangeId[] = [];
-  for (const word of words.map((each) => fromBytes(each))) {
+  const authIds: string[] = [];
+  for (const word of words.flatMap((each) => splitAtAuthIds(fromBytes(each)))) {
+    if (isAuthId(word)) {
+      authIds.push(word);
+      continue;
+    }
     const parsed = auth || follow ? undefined : parseIds(word);
     if (parsed !== undefined && rev === undefined && prefixes.length > 0 && /^\d+$/.test(word))
       throw new UsageError(
@@ -55,6 +67,8 @@ export function parseChoice(
         `copy the whole ID from "${commandText("log")}"`,
       );
   }
+  assertOneKind(ids, authIds, verb);
+  assertNoKeyFlags(authIds, { rev, follow });
   for (const { kind, text } of ids) if (kind === "revisions") parseRevisions(text);
   const filter: Filter = {
     prefixes,
@@ -69,7 +83,39 @@ export function parseChoice(
     authors: by,
     note,
   };
-  return { filter, ids };
+  return { filter, ids, authIds };
+}
+
+/** @throws UsageError if there are IDs of both kinds, whose plans and results have nothing in common. */
+export function assertOneKind(
+  ids: readonly ChangeId[],
+  authIds: readonly string[],
+  verb: "log" | "undo",
+): void {
+  if (ids.length === 0 || authIds.length === 0) return;
+  throw new UsageError(
+    "changes to keys and changes to users and roles need separate commands",
+    `run "${commandText(verb, ...authIds)}" and "${commandText(verb, ...ids.map(({ text }) => text))}"`,
+  );
+}
+
+/** @throws UsageError if an ID names changes to users and roles, and one of the flags is set. */
+export function assertNoKeyFlags([id]: readonly string[], flags: Readonly<Record<string, unknown>>): void {
+  const name = Object.keys(flags).find((each) => flags[each]);
+  if (id === undefined || name === undefined) return;
+  throw new UsageError(
+    `--${name} applies only to keys, and ${id} names changes to users and roles`,
+    `remove --${name}`,
+  );
+}
+
+function isAuthId(word: string): boolean {
+  return revisionInAuthId(word) !== undefined;
+}
+
+function splitAtAuthIds(word: ByteString): ByteString[] {
+  const parts = word.split(",") as ByteString[];
+  return parts.some(isAuthId) ? parts.filter(Boolean) : [word];
 }
 
 /** Returns the flags for the authors and the note of a filter. */

@@ -7,7 +7,6 @@ import { join } from "node:path";
 import { promisify } from "node:util";
 import { connect } from "../../../src/client/index.ts";
 import { shellWordOn } from "../../../src/lib/text/shell-word.ts";
-import { undoRemovalText } from "../../../src/tools/cli/terminal/confirm-removal.ts";
 import { findProgram } from "../../support/harness/index.ts";
 import { skipIf } from "../../support/harness/skip.ts";
 import { buildCli } from "../support/cli-build.ts";
@@ -115,13 +114,11 @@ describe("Suggested commands", function () {
   });
 
   it("restore only the removed user if its name has a star", async () => {
-    for (const name of ["*.example", "www.example"]) {
-      await run(["user", "add", name, "--no-password"]);
-      await run(["user", "remove", name, "--yes"]);
-    }
-    // The CLI prints this advice only on a terminal.
-    const [command] = /metastore .*/.exec(undoRemovalText("user", "*.example"))!;
-    const selected = await paste("sh", `${command} --dry-run -o json`, { METASTORE_ENDPOINTS: endpoint });
+    for (const name of ["*.example", "www.example"]) await run(["user", "add", name, "--no-password"]);
+    const removed = await run(["user", "remove", "*.example", "--yes"]);
+    await run(["user", "remove", "www.example", "--yes"]);
+    const command = suggestionIn(removed.stderr, "undo");
+    const selected = await paste("sh", `${command} --dry-run -o json`);
     assert.match(selected, /\*\.example/);
     assert.doesNotMatch(selected, /www\.example/);
   });

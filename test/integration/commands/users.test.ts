@@ -90,7 +90,8 @@ describe("user, role and auth commands", function () {
   it("change a password, but fail for a user that was created without one", async () => {
     await out("user add bob:old");
     const changed = await run("user password bob --new-password-file -", "new");
-    assert.deepEqual([changed.stdout.toString(), changed.stderr], ["password of bob changed\n", ""]);
+    assert.equal(changed.stdout.toString(), "password of bob changed\n");
+    assert.match(changed.stderr, /^To undo this: metastore undo [^\n]*auth:\S+\n$/);
     await out("user remove bob");
     await out("user add bob --no-password");
     const { exitCode, stdout, stderr } = await run("user password bob --new-password-file -", "new");

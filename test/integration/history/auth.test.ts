@@ -35,10 +35,10 @@ describe("log --auth and undo --auth", function () {
     return { lines: stdout.toString().split("\n").slice(0, -1), stderr };
   }
 
-  /** Returns the lines of the log without their times. */
+  /** Returns the lines of the log without their times and IDs. */
   async function log(flags: string, expectedCode = 0): Promise<string[]> {
     const { lines } = await run(`log --auth --since 1h ${flags}`, expectedCode);
-    return lines.map((line) => line.split("\t").slice(1).join(" "));
+    return lines.map((line) => line.split("\t").slice(1, 4).join(" "));
   }
 
   const startServer = (options: { port?: number; dataDir?: string } = {}) =>
@@ -236,12 +236,18 @@ describe("log --auth and undo --auth", function () {
     await run(`snapshot save ${backup}`);
     await bob.userDelete("dave");
     assert.deepEqual(await log("--deleted user/dave"), ["bob - deleted user/dave (-role/root)"]);
+    const lostId = (await run("log --auth -n 1")).lines[0]!.split("\t")[4];
     await server.stop();
     await run(`snapshot restore ${backup} --data-dir ${join(dataDir, "data")}`);
     server = await startServer({ port: server.port, dataDir });
     await clientOf("root").auth.userDelete("carol");
     assert.deepEqual(await log("--deleted user/dave user/carol"), ["root - deleted user/carol"]);
+    assert.match((await run(`undo ${lostId} --yes`, 8)).stderr, /no longer kept/);
     assert.match((await run("log --auth")).stderr, /from before \d{4}-\S+ are no longer kept/);
+  });
+
+  it("leaves the changes out of the list of a namespace", async () => {
+    assert.equal(JSON.parse((await run("log --json")).lines.join("")).authSets, undefined);
   });
 
   it("needs the root role", async () => {

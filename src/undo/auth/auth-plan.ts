@@ -1,6 +1,6 @@
 /**
- * Plans `undo --auth`. The plan is a pure function of the recorded changes and the current users and roles. ../DESIGN.md
- * explains the rules under "Users and roles".
+ * Plans the undo of changes to users and roles. The plan is a pure function of the recorded changes and the current state.
+ * ../DESIGN.md explains the rules under "Users and roles".
  */
 
 import type { JsonStamp } from "../../lib/api/stamp.ts";
@@ -15,6 +15,7 @@ import {
   lacking,
   withGrants,
 } from "./auth-changes.ts";
+import { withoutReversals } from "./reversals.ts";
 
 export interface AuthPlanInput {
   /** All recorded changes, oldest first. The changes that are not selected decide the conflicts. */
@@ -81,7 +82,7 @@ function lastRuns({ changes, selected, note }: AuthPlanInput): Map<string, Run> 
   const runs = new Map<string, Run>();
   /** The password hash that each entry had when it was last removed. */
   const removedHashes = new Map<string, string | undefined>();
-  for (const change of changes) {
+  for (const change of withoutReversals(changes, selected)) {
     if (selected.has(change)) {
       recordRoleRemoval(runs, change, extendRun(runs, change));
     } else {

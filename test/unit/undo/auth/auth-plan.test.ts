@@ -1,39 +1,13 @@
 import assert from "node:assert/strict";
-import {
-  type AuthChange,
-  type Entry,
-  holdersOf,
-  withGrants,
-} from "../../../../src/tools/undo-cli/auth-changes.ts";
-import { planAuthUndo } from "../../../../src/tools/undo-cli/auth-plan.ts";
+import type { Entry } from "../../../../src/undo/auth/auth-changes.ts";
+import { planAuthUndo } from "../../../../src/undo/auth/auth-plan.ts";
+import { historyOf } from "./auth-history.ts";
 
-/**
- * A write has the form `WHO NAME = GRANT... #HASH`, or `WHO NAME removed`. The writes of `bad` are selected, and those of `undo`
- * have the note of the undo.
- */
+/** The writes of `bad` are selected, and those of `undo` have the note of the undo. */
 function plan(writes: readonly string[]) {
-  const current = new Map<string, Entry>();
-  const changes = writes.map((write): AuthChange => {
-    const [who = "", name = "", verb, ...words] = write.split(" ");
-    const before = current.get(name);
-    const after = verb === "removed" ? undefined : entryOf(words);
-    const holders = after === undefined ? holdersOf(current, name) : [];
-    for (const holder of holders)
-      current.set(holder, withGrants(current.get(holder), [], [name]) ?? assert.fail());
-    if (after === undefined) current.delete(name);
-    else current.set(name, after);
-    return { name, before, after, holders, stamp: { authorKind: "user", author: who, note: who } };
-  });
+  const { changes, current } = historyOf(writes);
   const selected = new Set(changes.filter(({ stamp }) => stamp.author === "bad"));
   return planAuthUndo({ changes, selected, current, note: "undo" });
-}
-
-function entryOf(words: readonly string[]): Entry {
-  const grants = words.filter((word) => !word.startsWith("#"));
-  return {
-    passwordHash: words.find((word) => word.startsWith("#")),
-    grants: new Map(grants.map((grant) => [grant, undefined])),
-  };
 }
 
 function stateText(entry: Entry | undefined): string {
@@ -113,6 +87,42 @@ const cases: readonly {
     writes: ["ok role/r = a", "ok user/u = role/r role/root", "bad user/u removed", "ok role/r removed"],
     steps: ["user/u = role/root"],
     conflicts: { "user/u": "it cannot get the removed role/r" },
+  },
+  {
+    title: "reports no conflict with a later change that has been undone",
+    writes: ["ok role/r = a b", "bad role/r = a", "ok role/r = a c", "undo1 role/r = a"],
+    steps: ["role/r = a b"],
+  },
+  {
+    title: "keeps a later change whose undo has been undone",
+    writes: [
+      "ok role/r = a b",
+      "bad role/r = a",
+      "ok role/r = a c",
+      "undo1 role/r = a",
+      "undo2 role/r = a c",
+    ],
+    steps: [],
+    conflicts: { "role/r": CHANGED_LATER },
+  },
+  {
+    title: "keeps later changes that cancel each other without an undo",
+    writes: ["ok role/r = a b", "bad role/r = a", "ok role/r = a b", "ok role/r = a"],
+    steps: [],
+    conflicts: { "role/r": CHANGED_LATER },
+  },
+  {
+    title: "revokes a role whose later removal has been undone",
+    writes: [
+      "ok role/r = a",
+      "ok user/u = #1",
+      "bad user/u = role/r #1",
+      "ok role/r removed",
+      "undo1 role/r =",
+      "undo1 role/r = a",
+      "undo1 user/u = role/r #1",
+    ],
+    steps: ["user/u = #1"],
   },
   {
     title: "makes removals last",
