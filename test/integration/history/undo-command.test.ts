@@ -239,6 +239,33 @@ describe("metastore undo", function () {
       assert.deepEqual(await contents(), { a: valueWith(30, 8), b: "good", c: "good" });
     });
 
+    it("resumes an interrupted merge, and keeps a key that has changed again meanwhile", async () => {
+      // The keys need two transactions, and the quota rejects the second, which creates config/z.
+      const keys = Array.from({ length: 140 }, (_, index) => `config/m${100 + index}`);
+      const putAll = async (value: string) => {
+        for (const part of [keys.slice(0, 70), keys.slice(70)])
+          await root.txn({ then: part.map((key) => op.put(key, value)) });
+      };
+      await putAll(valueWith(30, 1));
+      const before = await root.put("config/z", "good");
+      await putAll(valueWith(0, 1));
+      await root.delete("config/z");
+      await putAll(valueWith(0, 8));
+      const valuesOf = async () =>
+        Object.entries(await contents()).flatMap(([key, value]) => (key.startsWith("m") ? value : []));
+      await run(`quota set config/ --max-keys ${Object.keys(await contents()).length}`, { user: "root" });
+      const stopped = await run(`undo ${before.revision + 1}..${before.revision + 3} --merge --yes`, {
+        code: 7,
+      }).finally(() => run("quota remove config/", { user: "root" }));
+      assert.deepEqual(new Set(await valuesOf()), new Set([valueWith(30, 8), valueWith(0, 8)]));
+
+      await root.put("config/m239", valueWith(0, 9));
+      const { stderr } = await run(suggested(stopped.stderr, "remaining keys with"), { code: 6 });
+      assert.match(stderr, /139 keys merged with the changes by root/);
+      assert.deepEqual(await valuesOf(), [...Array(139).fill(valueWith(30, 8)), valueWith(0, 9)]);
+      assert.equal((await contents())["z"], "good");
+    });
+
     it("offers the merge on a terminal, and shows its diff before the question", async function () {
       skipIf(this, !PseudoTerminal.isPossible && "requires python3 to create a pseudo-terminal");
       const command = [process.execPath, join(await buildCli(), "bin/run.js"), "undo", String(revision)];
