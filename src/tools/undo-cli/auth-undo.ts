@@ -81,7 +81,7 @@ export async function undoAuth(
     throw new UsageError(
       "the selected changes include the setup of the user root, which authentication needs",
       isById
-        ? `leave that change out, or first run "${commandText("auth disable")}"`
+        ? "leave out the entries that add the user root or grant it the role root"
         : `select fewer changes with --since, --by, --deleted or a name; ${namesHint()}`,
     );
   }
