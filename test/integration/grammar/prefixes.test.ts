@@ -55,7 +55,7 @@ describe("A prefix in place of a key", function () {
     const ran = await attempt(name, args.replace("KEY", key) + flags);
     assert.equal(ran.exitCode, exitCode, ran.stderr);
     assert.match(ran.stdout, stdout);
-    return `${ran.stderr}${ran.hint ?? ""}\n`.replace(/--endpoints \S+/, "ENDPOINTS");
+    return `${ran.stderr}${ran.hint ?? ""}\n`.replace(/--endpoints \S+/g, "ENDPOINTS");
   }
 
   it("is covered for every command with a KEY argument", async () => {
