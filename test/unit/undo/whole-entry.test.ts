@@ -281,6 +281,11 @@ describe("the undo of a wipe", () => {
       assert.equal(steps.filter(({ action }) => action === "conflict").length, 1);
     });
 
+  it("is incomplete if a job keeps overwriting a value that it has taken from a person", async () => {
+    const store = storeWith("0 ann k=good", "20 job k", "40 bob k=good", ...repeated(12, 60, 1, "job k"));
+    assert.deepEqual((await store.undo("2")).outcomes, ["conflict"]);
+  });
+
   it("reports a conflict if the user has named the busy key", async () => {
     const store = storeWith(...before, wipe, "21 app beat=new");
     const choice = { filter: { revisions: { from: 14, to: 14 }, prefixes: bytes("beat") } };
