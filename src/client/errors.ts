@@ -269,6 +269,8 @@ export class CompactedError extends MetaStoreError {
   readonly excludedPrefix: string | undefined;
   /** @internal The key whose value the change log has thinned, if that is why the read has failed. */
   readonly thinnedKey: string | undefined;
+  /** @internal True if the value of `thinnedKey` has been erased. */
+  readonly isErased: boolean;
   readonly #details: Partial<MetaStoreErrorFields>;
 
   /**
@@ -286,6 +288,7 @@ export class CompactedError extends MetaStoreError {
       isForTime?: boolean;
       excludedPrefix?: string;
       thinnedKey?: string;
+      isErased?: boolean | undefined;
       oldestTime?: Date | undefined;
     } = {},
   ) {
@@ -296,6 +299,7 @@ export class CompactedError extends MetaStoreError {
     this.isForTime = details.isForTime ?? false;
     this.excludedPrefix = details.excludedPrefix;
     this.thinnedKey = details.thinnedKey;
+    this.isErased = details.isErased ?? false;
     this.oldestTime = details.oldestTime;
     this.#details = details;
   }

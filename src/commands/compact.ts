@@ -1,25 +1,38 @@
 /** Implements `metastore compact`, which discards the key history before a revision. */
 
 import { Args, Flags } from "@oclif/core";
-import type { MetaStoreError } from "../client/index.ts";
+import type { MetaStoreClient, MetaStoreError } from "../client/index.ts";
+import { fromBytes, toBytes } from "../lib/bytes.ts";
+import { UsageError } from "../lib/errors.ts";
 import { commandText } from "../lib/text/command-text.ts";
-import { CommandError, ConnectedCommand, exitCode, parseWholeNumber, toLine } from "../tools/cli/index.ts";
-import { confirm, optionalYesFlag, shouldAsk } from "../tools/cli/terminal/confirm.ts";
+import { countText } from "../lib/text/format.ts";
+import {
+  CommandError,
+  ConnectedCommand,
+  exitCode,
+  keyFlag,
+  parseWholeNumber,
+  toLine,
+} from "../tools/cli/index.ts";
+import { type Confirmation, confirm, optionalYesFlag, shouldAsk } from "../tools/cli/terminal/confirm.ts";
 
 /** Default timeout of --forget, for which every member writes its whole store again. */
 const FORGET_TIMEOUT_MS = 3_600_000;
+/** Maximum number of keys that are named. */
+const NAMED_KEYS_MAX = 20;
 
 export default class Compact extends ConnectedCommand {
   static override summary = "Discard the key history before a revision.";
   static override description =
     `Frees the space that old versions take in the store. Current values are not affected. Afterwards, watches and etcd clients' reads at older revisions fail, so the command asks first on a terminal.
 
-MetaStore moves the old versions to its change log, where log, history and undo still find them. To erase them, for example after a secret has leaked, add --forget. A compaction of etcd, or of a cluster without a change log, always erases them.`;
+MetaStore moves the old versions to its change log, where log, history and undo still find them. To erase them, for example after a secret has leaked, add --forget. With --match, that erases only the old values of some keys, and everything else can still be undone. A compaction of etcd, or of a cluster without a change log, always erases them.`;
   static override hiddenAliases = ["compaction"];
   static override examples = [
     "<%= config.bin %> <%= command.id %> 1200",
     "<%= config.bin %> <%= command.id %> now --physical",
     "<%= config.bin %> <%= command.id %> now --forget",
+    "<%= config.bin %> <%= command.id %> now --forget --match app/password",
   ];
   static override args = {
     revision: Args.string({
@@ -34,8 +47,15 @@ MetaStore moves the old versions to its change log, where log, history and undo 
     }),
     forget: Flags.boolean({
       description:
-        "Also erase the changes up to REVISION from the disk of every member, and delete the folder member.removed that a rejoin has left. The changes can then no longer be listed or undone, for any prefix. Waits for every running member, by default for up to an hour.",
+        "Also erase the changes up to REVISION from the disk of every member, and delete the folder member.removed that a rejoin has left. The changes can then no longer be listed or undone, for any prefix, unless you add --match. Waits for every running member, by default for up to an hour.",
       exclusive: ["physical"],
+    }),
+    match: keyFlag({
+      multiple: true,
+      multipleNonGreedy: true,
+      description:
+        "With --forget, erase only the old values of the keys that match this pattern, in which * stands for any text and \\x2a for a star. Their current values stay, and so does who changed them and when. Can be repeated.",
+      helpValue: "<pattern>",
     }),
     yes: optionalYesFlag,
   };
@@ -44,48 +64,93 @@ MetaStore moves the old versions to its change log, where log, history and undo 
     const { args, flags } = await this.parse(Compact);
     const out = this.outputFor(flags);
     const given = args.revision === "now" ? undefined : parseWholeNumber(args.revision, "REVISION");
+    const { match } = flags;
+    if (match !== undefined && !flags.forget)
+      throw new UsageError("--match needs --forget", "add --forget to erase the old values of those keys");
+    if (match?.some(({ length }) => length === 0))
+      throw new UsageError("the pattern of --match is empty", "name a key, or use * for any text");
     const connected = await this.connect(flags);
     const { client, isTimeoutSet } = connected;
     // The header of any read contains the current revision.
     const revision = given ?? (await client.kv.range("now", { countOnly: true })).header.revision;
-    if (shouldAsk(connected, flags.yes)) {
-      const [action, detail] = flags.forget
-        ? [
-            `erase the history before revision ${revision}`,
-            "The erased changes can no longer be undone, for any prefix.",
-          ]
-        : [
-            `discard the history before revision ${revision}`,
-            "Undo can then reach those changes only through a change log.",
-          ];
-      await confirm({ action, details: [detail], yes: false });
-    }
+    const keys = match && (await findKeys(client, match, revision));
+    if (shouldAsk(connected, flags.yes))
+      await confirm({ ...questionOf(revision, flags.forget, keys), yes: false });
     const header = await client.kv
       .compact(revision, {
         physical: flags.physical,
         forget: flags.forget,
+        ...(match && { match }),
         timeoutMs: flags.forget && !isTimeoutSet ? FORGET_TIMEOUT_MS : undefined,
       })
       .catch((error: MetaStoreError) => {
-        if (flags.forget && error.code === "UNIMPLEMENTED")
+        if (flags.forget && error.code === "UNIMPLEMENTED") throw etcdError();
+        // Earlier releases reject a field that they do not know.
+        if (match && error.message.includes("has the unknown field"))
           throw new CommandError(
             "UNIMPLEMENTED",
             exitCode.runtime,
-            "cannot use --forget: the server has no change log, because it is etcd; nothing was erased",
-            `compact without --forget; if "${commandText("record")}" runs, also stop it and delete its directory, which has the old values`,
+            "cannot use --match: the server runs an earlier release; nothing was erased",
+            "upgrade every member, and repeat the command",
           );
         // The leader may have compacted by itself, as it does after a large deletion. That is what "now" asks for.
         if (given !== undefined || error.etcdCode !== "compacted") throw error;
       });
     const unreachableMembers = header?.unreachableMembers;
     if (out.isJson) {
-      const result = { revision: header?.revision ?? revision, compacted: revision };
+      const result = {
+        revision: header?.revision ?? revision,
+        compacted: revision,
+        ...(keys && { matchedKeys: keys.length }),
+      };
       return await out.json({ ...result, ...(unreachableMembers && { unreachableMembers }) });
     }
-    await out.line(`${flags.forget ? "compacted and forgot up to" : "compacted"} revision ${revision}`);
+    const what = keys === undefined ? "" : ` the old values of ${countText(keys.length, "key")}`;
+    await out.line(`compacted${flags.forget ? ` and forgot${what} up to` : ""} revision ${revision}`);
     for (const name of unreachableMembers ?? [])
       await out.line(
         `member ${toLine(Buffer.from(name))} is down or unreachable; it keeps the old values until it returns, and then erases them`,
       );
   }
+}
+
+async function findKeys(
+  client: MetaStoreClient,
+  patterns: readonly Buffer[],
+  revision: number,
+): Promise<Buffer[]> {
+  const { findMatchingKeys, PastStore } = await import("../tools/past/index.ts");
+  const store = new PastStore(client);
+  const match = patterns.map((pattern) => fromBytes(pattern));
+  if (!(await store.now(match[0]!)).timelineId) throw etcdError();
+  return (await findMatchingKeys(store, match, revision)).map((key) => toBytes(key));
+}
+
+function questionOf(
+  revision: number,
+  forgets: boolean,
+  keys: readonly Buffer[] | undefined,
+): Omit<Confirmation, "yes"> {
+  if (keys !== undefined)
+    return {
+      action: `erase the old values of ${countText(keys.length, "key")} up to revision ${revision}`,
+      details: [
+        ...keys.slice(0, NAMED_KEYS_MAX).map((key) => `  ${toLine(key)}`),
+        ...(keys.length > NAMED_KEYS_MAX ? [`  and ${keys.length - NAMED_KEYS_MAX} more`] : []),
+        "Current values stay, so replace a leaked one first. No undo can restore an erased value.",
+      ],
+    };
+  const [verb, detail] = forgets
+    ? ["erase", "The erased changes can no longer be undone, for any prefix."]
+    : ["discard", "Undo can then reach those changes only through a change log."];
+  return { action: `${verb} the history before revision ${revision}`, details: [detail] };
+}
+
+function etcdError(): CommandError {
+  return new CommandError(
+    "UNIMPLEMENTED",
+    exitCode.runtime,
+    "cannot use --forget: the server has no change log, because it is etcd; nothing was erased",
+    `compact without --forget; if "${commandText("record")}" runs, also stop it and delete its directory, which has the old values`,
+  );
 }

@@ -34,7 +34,7 @@ A put that left the value and the lease as they were is marked "unchanged", in a
 
 For a Kubernetes object, VALUE is its name, and a YAML diff follows the line of each PUT. The diff leaves out the status and masks Secrets. JSON output has the stored bytes, but valueHidden for a Secret, which get --rev reads.
 
-Compacted changes are read from the change log. THINNED stands for a put of a busy key, or an unchanged put, whose value the log has dropped at its size limit. If still older changes may be missing, a message on stderr says from which revision on the history is complete. With -o json, that revision is in the field compactRevision. Exits with code 3 if no change is found, and with code 8 if the change log has a gap.`;
+Compacted changes are read from the change log. THINNED stands for a put of a busy key, or an unchanged put, whose value the log has dropped at its size limit, and ERASED for one whose value "compact --forget --match" has erased. If still older changes may be missing, a message on stderr says from which revision on the history is complete. With -o json, that revision is in the field compactRevision. Exits with code 3 if no change is found, and with code 8 if the change log has a gap.`;
   static override examples = [
     "<%= config.bin %> <%= command.id %> config/color",
     "<%= config.bin %> <%= command.id %> config/color --limit 5 -o jsonl",
@@ -107,13 +107,21 @@ Compacted changes are read from the change log. THINNED stands for a put of a bu
 
 function changeRecord(key: Buffer, entry: HistoryEntry) {
   return entry.type === "thinned"
-    ? { type: entry.type, ...toJsonField("key", key), modRevision: entry.revision }
+    ? {
+        type: entry.type,
+        ...toJsonField("key", key),
+        modRevision: entry.revision,
+        ...(entry.isErased && { isErased: true }),
+      }
     : toEventRecord({ ...entry, previous: undefined });
 }
 
 function changeLine(out: Output, entry: HistoryEntry, authorWidth: number): string {
   const { type, revision, stamp, isUnchanged } = entry;
-  const [change, value] = [type.toUpperCase(), type === "thinned" ? "" : valueText(entry.kv)];
+  const [change, value] =
+    type === "thinned"
+      ? [entry.isErased ? "ERASED" : "THINNED", ""]
+      : [type.toUpperCase(), valueText(entry.kv)];
   if (out.format === "table") {
     const marked = isUnchanged ? `${value} (unchanged)`.trimStart() : value;
     return toRow(

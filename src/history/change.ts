@@ -17,6 +17,8 @@ export interface Version {
   readonly version: number;
   /** True if the change log has dropped the value, which is then empty. */
   readonly isThinned?: boolean;
+  /** True together with `isThinned` if the value is missing because of `compact --forget --match`. */
+  readonly isErased?: boolean;
 }
 
 /** A put or a deletion of one key. */

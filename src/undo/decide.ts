@@ -49,7 +49,7 @@ export function decide(evidence: Evidence, { lists, overwrites = false }: Gather
     if (step.action !== "unchanged" && parts[0].idText === undefined)
       redone ??= past.redoneFrom(parts[0].query.from);
     if (
-      objectSteps.takes(step, past.hasLaterObjectEdit) ||
+      (!step.wanted?.isErased && objectSteps.takes(step, past.hasLaterObjectEdit)) ||
       (step.wanted?.isThinned && isUnwantedRoutine(step.key))
     )
       continue;
@@ -65,7 +65,8 @@ export function decide(evidence: Evidence, { lists, overwrites = false }: Gather
     if (step.action === "unchanged") unchangedCount += past.chosenCount;
     leavesOutKey ||= step.action === "conflict" || step.wanted?.isThinned === true;
     isPartial ||= step.keptAuthors !== undefined;
-    if (step.wanted?.isThinned) thinned = withThinnedKey(thinned, past.startOf(overwrites));
+    if (step.wanted?.isThinned && !step.wanted.isErased)
+      thinned = withThinnedKey(thinned, past.startOf(overwrites));
     else steps.add(step);
   }
   const spans = [...evidence.spans].map(([originTag, span]) => ({ ...span, originTag }));

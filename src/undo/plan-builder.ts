@@ -37,7 +37,7 @@ export class PlanBuilder {
 
   /** By default, keys are written in the order in which they were created, because whatever a key depends on is usually older. */
   add(undoStep: UndoStep, rank = undoStep.wanted?.createRevision ?? 0): void {
-    const { wanted, current, authors, ...rest } = undoStep;
+    const { wanted, current, authors, ...rest } = unlessErased(undoStep);
     this.hasSteps = true;
     if (rest.action === "unchanged") {
       this.#plan.counts.unchanged++;
@@ -64,6 +64,14 @@ export class PlanBuilder {
     const id = newOperationId(this.#plan.base);
     return { plan: this.#plan, authors: this.#authors, operation: id && `${id}:${formatUndone(undone)}` };
   }
+}
+
+/** Skips a key whose wanted value has been erased, whichever rule has chosen that version. */
+function unlessErased(step: UndoStep): UndoStep {
+  const { key, action, wanted, current } = step;
+  if (!wanted?.isErased || action === "unchanged") return step;
+  const remark = 'the earlier value has been erased with "compact --forget"';
+  return { key, action: "kept", wanted: current, current, authors: [], remark, isLoss: true };
 }
 
 /** Finds out which leases are alive, with one request for each lease. */

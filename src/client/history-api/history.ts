@@ -78,13 +78,15 @@ export interface HistoryGap {
 }
 
 /**
- * A put of a busy key, or an unchanged put, whose value the change log has dropped at its size limit.
+ * A put whose value is no longer kept. At its size limit, the change log drops the values of busy keys and of unchanged puts.
  *
  * @experimental
  */
 export interface HistoryThinned extends Omit<HistoryChange, "type" | "kv"> {
   /** Always `"thinned"`. */
   readonly type: "thinned";
+  /** True if the value is missing because {@link KvClient.compact} has erased it. */
+  readonly isErased?: boolean;
 }
 
 type HistoryItem = HistoryChange | HistoryThinned | HistoryGap | HistoryCompacted;
@@ -173,6 +175,7 @@ function toChange(record: ChangeRecord): HistoryChange | HistoryThinned {
   const { tombstone, modRevision: revision, stamp: stored } = record;
   const stamp = stored && toStamp({ ...stored, author: toUtf8(stored.author), note: toUtf8(stored.note) });
   const facts = { time: stamp?.time, stamp, ...(isUnchanged(record) && { isUnchanged: true }) };
-  if (record.isThinned) return { type: "thinned", revision, ...facts };
+  if (record.isThinned)
+    return { type: "thinned", revision, ...facts, ...(record.isErased && { isErased: true }) };
   return { type: tombstone ? "delete" : "put", revision, kv: new KeyValue(record), ...facts };
 }

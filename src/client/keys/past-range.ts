@@ -1,6 +1,6 @@
 /** Reads keys at a revision that may be compacted. MetaStore then takes the later changes back with its change log. */
 
-import { thinnedText } from "../../lib/api/change-query.ts";
+import { type DroppedVersion, thinnedText } from "../../lib/api/change-query.ts";
 import { type ByteString, EMPTY, toUtf8 } from "../../lib/bytes.ts";
 import { CompactedError, isUnimplemented, MetaStoreError } from "../errors.ts";
 import { type KeyTarget, toInterval } from "../kv/key.ts";
@@ -65,14 +65,12 @@ export async function readPastRange(
   return { header: toHeader(header), kvs: records.map((record) => new KeyValue(record)), more, count };
 }
 
-/** Returns the error for a read that needs a value which the change log has thinned. */
-export function thinnedError({
-  key,
-  modRevision,
-}: {
-  readonly key: ByteString;
-  readonly modRevision: number;
-}): CompactedError {
-  const thinnedKey = toUtf8(key);
-  return new CompactedError(0, "", { message: thinnedText(thinnedKey, modRevision), thinnedKey });
+/** Returns the error for a read that needs a value which the change log has thinned or erased. */
+export function thinnedError(version: DroppedVersion & { readonly key: ByteString }): CompactedError {
+  const thinnedKey = toUtf8(version.key);
+  return new CompactedError(0, "", {
+    message: thinnedText(thinnedKey, version),
+    thinnedKey,
+    isErased: version.isErased,
+  });
 }

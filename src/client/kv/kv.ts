@@ -1,6 +1,7 @@
 /** The client for etcd's KV service. */
 
 import type { TxnRequest } from "../../codec/index.ts";
+import { patternOf } from "../../history/index.ts";
 import { type ByteString, EMPTY } from "../../lib/bytes.ts";
 import {
   type CallOptions,
@@ -11,7 +12,7 @@ import {
 import { methods } from "../transport/methods.ts";
 import type { Caller } from "../transport/unary-caller.ts";
 import { checkArgument, checkOptions, kinds } from "../validate.ts";
-import { type Bytes, KeyRange, type KeyTarget } from "./key.ts";
+import { type Bytes, checkNotEmpty, KeyRange, type KeyTarget, toByteString } from "./key.ts";
 import type { KeyPrefix } from "./key-prefix.ts";
 import { toHeader } from "./key-value.ts";
 import {
@@ -167,15 +168,22 @@ export class KvClient {
    */
   async compact(revision: number, options: CompactOptions = {}): Promise<CompactResult> {
     checkArgument("compact", "the revision", revision, kinds.whole);
-    checkOptions("compact", options, { ...callOptionKinds, physical: kinds.flag, forget: kinds.flag });
+    checkOptions("compact", options, {
+      ...callOptionKinds,
+      physical: kinds.flag,
+      forget: kinds.flag,
+      match: kinds.list,
+    });
     if (options.forget && options.physical)
       throw new TypeError("compact: the options forget and physical cannot be combined; remove physical");
+    if (options.match !== undefined && !(options.forget && options.match.length > 0))
+      throw new TypeError("compact: the option match needs forget and at least one pattern");
     if (options.forget) {
-      const response = await this.#caller.callWithRetries(
-        methods.forget,
-        { revision, patterns: [] },
-        options,
-      );
+      const patterns = (options.match ?? []).map((pattern) => {
+        checkNotEmpty("compact", "a pattern", pattern);
+        return (patternOf(this.#prefix.bytes) + toByteString(pattern)) as ByteString;
+      });
+      const response = await this.#caller.callWithRetries(methods.forget, { revision, patterns }, options);
       return { ...toHeader(response.header), unreachableMembers: response.unreachableMembers };
     }
     const request = { revision, physical: options.physical ?? false };

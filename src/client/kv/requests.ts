@@ -115,6 +115,13 @@ export interface CompactOptions extends CallOptions {
    * @experimental
    */
   readonly forget?: boolean;
+  /**
+   * Limits `forget` to the old values of the keys that match one of these patterns, in which `*` stands for any text. Their
+   * changes stay in the change log, and those of other keys can still be undone. In a namespace, the patterns are relative to it.
+   *
+   * @experimental
+   */
+  readonly match?: readonly Bytes[];
 }
 
 /** What a put needs of a {@link Lease}. */

@@ -44,7 +44,7 @@ export interface UndoOptions extends CallOptions {
  * - `"unchanged"`: the key already has the wanted state.
  * - `"conflict"`: the key is skipped, because it has a later change.
  * - `"leased"`: the key is skipped, because the write could release a lock, or bring back a key whose lease has ended.
- * - `"kept"`: the key is skipped, because it holds a Kubernetes object that cannot be restored safely. `remark` has the reason.
+ * - `"kept"`: the key is skipped, because its earlier value has been erased, or it holds a Kubernetes object that cannot be restored safely. `remark` has the reason.
  *
  * @experimental
  */

@@ -215,7 +215,12 @@ function Diff({ change }: { readonly change: Change }) {
     <div class="field">
       <ChangedKey bytes={key} objectName={objectName} label={type} revision={revision} />
       {before?.isThinned || after?.isThinned ? (
-        <p class="small muted">The change log has thinned a value, so there is no diff.</p>
+        <p class="small muted">
+          {before?.isErased || after?.isErased
+            ? "A value has been erased"
+            : "The change log has thinned a value"}
+          , so there is no diff.
+        </p>
       ) : (
         <DiffLines path={key} label={labels[type]} before={before?.value ?? ""} after={after?.value ?? ""} />
       )}

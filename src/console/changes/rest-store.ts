@@ -252,7 +252,7 @@ function toChange(json: KeyChange): Change {
 
 function toVersion(json: JsonVersion | undefined): Version | undefined {
   if (json === undefined) return undefined;
-  const { lease = NO_LEASE, createRevision, modRevision, version, isThinned } = json;
+  const { lease = NO_LEASE, createRevision, modRevision, version, isThinned, isErased } = json;
   return {
     value: valueIn(json) as ByteString,
     lease,
@@ -260,5 +260,6 @@ function toVersion(json: JsonVersion | undefined): Version | undefined {
     modRevision,
     version,
     ...(isThinned && { isThinned }),
+    ...(isErased && { isErased }),
   };
 }

@@ -113,7 +113,11 @@ function Changes(props: KeyHistoryProps) {
       </nav>
       <div class="history-change">
         <OmissionNotices omissions={history} />
-        {place.revision !== undefined ? (
+        {changes.some(({ revision, isErased }) => revision === selected && isErased) ? (
+          <EmptyState title={`The value of revision ${selected} has been erased`} icon="clock">
+            An operator has run <code>metastore compact --forget --match</code> for this key.
+          </EmptyState>
+        ) : place.revision !== undefined ? (
           <SelectedChange
             {...props}
             revision={place.revision}
@@ -137,7 +141,8 @@ function ChangeEntry({ change }: { readonly change: HistoryChange }) {
     <>
       <span class={`dot tone-${tone}`} />
       <strong>{title}</strong> <span class="small muted">revision {revision}</span> <Time stamp={change} />{" "}
-      {change.isThinned && <Badge>Value thinned</Badge>} <Author stamp={change} /> <Note stamp={change} />
+      {change.isThinned && <Badge>Value {change.isErased ? "erased" : "thinned"}</Badge>}{" "}
+      <Author stamp={change} /> <Note stamp={change} />
     </>
   );
 }

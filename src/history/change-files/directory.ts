@@ -11,6 +11,7 @@ import type { Logger } from "../../lib/logger.ts";
 import type { ChangeDisk } from "./disk.ts";
 import { type ChangeFile, DamagedFileError, FILE_SUFFIX, fileNameOf } from "./file-format.ts";
 import { ChangeFileReader, type EarlierReaderOf } from "./file-reader.ts";
+import type { Change } from "./types.ts";
 
 const TEMPORARY_SUFFIX = ".tmp";
 
@@ -39,16 +40,21 @@ export function withSizeLimit(target: TemporaryFile, sizeBytesMax: number): Temp
   };
 }
 
+type Mask = (changes: readonly Change[]) => Promise<readonly Change[]>;
+
 export interface DirectoryOptions {
   readonly earlierReaderOf: EarlierReaderOf;
   /** If true, temporary and corrupt files are left to the process that writes the directory. */
   readonly isReadOnly?: boolean;
+  /** Drops the values that must not be copied to a new file. */
+  readonly mask?: Mask;
 }
 
 /** Methods reject with the error of the disk, unless they say otherwise. */
 export class ChangeDirectory {
   readonly path: string;
   readonly disk: ChangeDisk;
+  readonly mask: Mask;
   readonly #log: Logger;
   readonly #isReadOnly: boolean;
   #files: readonly ChangeFile[] = [];
@@ -66,12 +72,13 @@ export class ChangeDirectory {
     path: string,
     disk: ChangeDisk,
     log: Logger,
-    { earlierReaderOf, isReadOnly = false }: DirectoryOptions,
+    { earlierReaderOf, isReadOnly = false, mask = async (changes) => changes }: DirectoryOptions,
   ) {
     this.#earlierReaderOf = earlierReaderOf;
     this.#isReadOnly = isReadOnly;
     this.path = path;
     this.disk = disk;
+    this.mask = mask;
     this.#log = log;
   }
 
@@ -150,15 +157,16 @@ export class ChangeDirectory {
   }
 
   /**
-   * Deletes abandoned temporary files, and the files whose names begin before `revision`. Call this once `files` has none of those,
-   * because that list lacks the files that could not be read or deleted.
+   * Deletes abandoned temporary files, and the files that begin before `revision` and are not in `files`. That list lacks the
+   * files that could not be read or deleted.
    */
   async removeUnlisted(revision: number): Promise<void> {
     const names = await this.disk.run((fs) => fs.readDirectory(this.path)).catch(emptyIfMissing);
+    const listed = new Set(this.#files.map(fileNameOf));
     const unwanted = names.filter((name) =>
       name.endsWith(TEMPORARY_SUFFIX)
         ? !this.#temporaryNames.has(name)
-        : (this.#ignored.get(name) ?? Number.parseInt(name, 10)) < revision,
+        : !listed.has(name) && (this.#ignored.get(name) ?? Number.parseInt(name, 10)) < revision,
     );
     for (const name of unwanted) {
       await this.#unlink(name);

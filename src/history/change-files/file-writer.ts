@@ -87,7 +87,7 @@ export class ChangeFileWriter {
     this.#keys.add(record.key);
     this.#operations.add(record.stamp?.operation);
     this.#changeCount++;
-    if (record.isThinned) this.#thinnedCount++;
+    if (record.isThinned && !record.isErased) this.#thinnedCount++;
     this.#thinnable.add(change);
     return this.#main.isFull || this.#interior.isFull || this.#unchanged.isFull;
   }

@@ -105,7 +105,7 @@ export async function mergeFiles(
           rows.filter(([revision]) => revision >= firstRevision),
         );
       }
-      const batches = inKeyOrder(cursors);
+      const batches = inKeyOrder(cursors, directory);
       await writeBatches(writer, thin?.(batches) ?? batches, async () => {
         await pause();
         if (!inputs.every((file) => directory.files.includes(file))) throw new ReplacedInputError();
@@ -141,7 +141,7 @@ async function writeBatches(
 }
 
 /** A batch ends with a block of an input. */
-async function* inKeyOrder(cursors: readonly Cursor[]): Batches {
+async function* inKeyOrder(cursors: readonly Cursor[], { mask }: ChangeDirectory): Batches {
   let batch: Change[] = [];
   for (const cursor of cursors) await cursor.refill();
   for (;;) {
@@ -154,7 +154,7 @@ async function* inKeyOrder(cursors: readonly Cursor[]): Batches {
     if (lowest === undefined) return;
     batch.push(lowest.change);
     if (lowest.cursor.advance()) continue;
-    yield batch;
+    yield await mask(batch);
     batch = [];
     await lowest.cursor.refill();
   }

@@ -163,7 +163,8 @@ export class Thinner {
         const { record, previous } = change;
         if (held !== undefined && isSameVersion(held.record, previous)) {
           result.push(completed(held, record));
-          held = { record, previous: result.at(-1)?.record };
+          // An erasure can take the value from a put, and leave it to the change that has replaced it.
+          held = held.record.isErased ? change : { record, previous: result.at(-1)?.record };
           continue;
         }
         if (held !== undefined) result.push(completed(held, await successors.find(held.record, pause)));

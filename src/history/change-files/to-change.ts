@@ -29,7 +29,7 @@ export function toChanges(
 
 export function toVersion(record: Pick<ChangeRecord, keyof Version> | undefined): Version | undefined {
   if (record === undefined) return undefined;
-  const { value, lease, createRevision, modRevision, version, isThinned } = record;
+  const { value, lease, createRevision, modRevision, version, isThinned, isErased } = record;
   return {
     value,
     lease: lease === 0n ? NO_LEASE : hexId(lease),
@@ -37,6 +37,7 @@ export function toVersion(record: Pick<ChangeRecord, keyof Version> | undefined)
     modRevision,
     version,
     ...(isThinned && { isThinned }),
+    ...(isErased && { isErased }),
   };
 }
 

@@ -34,6 +34,8 @@ export interface ChangeRecord {
   readonly streak?: number | undefined;
   /** True if thinning has dropped the value, which is then empty. */
   readonly isThinned?: boolean;
+  /** True together with `isThinned` if the value is missing because of `compact --forget --match`. A file does not store this. */
+  readonly isErased?: boolean;
 }
 
 /** A record with the version that it replaced. */

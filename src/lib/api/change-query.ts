@@ -105,7 +105,14 @@ export function originTestOf(
   };
 }
 
+/** A version whose value the change log has thinned or erased. */
+export interface DroppedVersion {
+  readonly modRevision: number;
+  readonly isErased?: boolean | undefined;
+}
+
 /** Returns the message of a read that needs a dropped value. */
-export function thinnedText(key: string, revision: number): string {
-  return `the change log has thinned the value that ${JSON.stringify(key)} got in revision ${revision}`;
+export function thinnedText(key: string, { modRevision, isErased }: DroppedVersion): string {
+  const cause = isErased ? '"compact --forget" has erased' : "the change log has thinned";
+  return `${cause} the value that ${JSON.stringify(key)} got in revision ${modRevision}`;
 }

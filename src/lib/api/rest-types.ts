@@ -77,6 +77,8 @@ export interface HistoryChange extends PastValue, JsonStamp {
 export interface PastValue extends JsonValue {
   /** True instead of the value if the change log has dropped it. */
   readonly isThinned?: true;
+  /** True together with `isThinned` if the value has been erased. */
+  readonly isErased?: true;
 }
 
 /** What a page of changes could not list. */

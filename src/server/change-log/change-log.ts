@@ -29,6 +29,7 @@ import { earlierReaderOf, upgradeStart } from "../../migrations/change-log/index
 import { type ChangeSaver, FIRST_REVISION } from "../mvcc/index.ts";
 import { ambiguousTimeError, CLOCK_STEP_MS_MAX, type StateMachine } from "../state/index.ts";
 import type { MemberPaths } from "../storage/index.ts";
+import { KeyEraser } from "./key-eraser.ts";
 import { saveFile } from "./save-file.ts";
 
 /** A compaction waits this long for the log's disk, and longer by the time that its changes need at `DISK_BYTES_PER_MS_MIN`. */
@@ -66,6 +67,7 @@ export class ChangeLog implements ChangeSaver {
   readonly directory: ChangeDirectory;
   readonly start: HistoryStart;
   readonly expiry: Expiry;
+  readonly keyEraser = new KeyEraser(this);
   /** How large the files may be, as of the last look at the disk. */
   limits: SizeLimits = {
     logBytes: 0,
@@ -95,7 +97,7 @@ export class ChangeLog implements ChangeSaver {
       options.paths.changeLog,
       new ChangeDisk(options.fs, options.clock),
       options.log,
-      { earlierReaderOf },
+      { earlierReaderOf, mask: this.keyEraser.mask },
     );
     this.#epoch = state.store.epoch;
     this.#savedRevision = state.store.intactRevision;

@@ -69,7 +69,7 @@ class Search {
     const changes = page.settle();
     const next = page.next ?? (isInQuery(revision) ? { revision, sub: 0 } : undefined);
     return {
-      changes,
+      changes: await this.#changeLog.keyEraser.mask(changes),
       gap: this.#gap,
       excluded: [...page.excluded],
       hasOtherKeys: page.hasOtherKeys,

@@ -11,18 +11,19 @@ import type { ChangeLog } from "./change-log.ts";
 export interface Erasure {
   /** Identifies the Raft log. A restore begins another one, and raises the forgotten revision without a request to erase anything. */
   readonly fingerprint: string;
-  readonly revision: number;
+  /** The forgotten revision plus the count of the last erasure with a pattern, so that either kind raises it. */
+  readonly progress: number;
 }
 
 /** Deletes the data that was set aside, if that data has missed the erasure. Then records the erasure. */
 export async function completeErasure(changeLog: ChangeLog, erasure: Erasure): Promise<void> {
-  const { fingerprint, revision } = erasure;
+  const { fingerprint, progress } = erasure;
   const { member } = changeLog.options.paths;
   const own = await readRecord(changeLog, pathsIn(member).erasure, fingerprint);
-  // Data without a record of this Raft log stays until the member sees the forgotten revision rise.
+  // Data without a record of this Raft log stays until the member sees a further erasure.
   const setAside = (await readRecord(changeLog, pathsIn(setAsidePathOf(member)).erasure, fingerprint)) ?? own;
-  if (setAside !== undefined && setAside < revision) await deleteSetAsideData(changeLog);
-  if (own !== revision) await writeRecord(changeLog, pathsIn(member).erasure, fingerprint, revision);
+  if (setAside !== undefined && setAside < progress) await deleteSetAsideData(changeLog);
+  if (own !== progress) await writeRecord(changeLog, pathsIn(member).erasure, fingerprint, progress);
 }
 
 /** Returns how many erasures of the current Raft log this member has completed on its WAL, snapshots and database. */

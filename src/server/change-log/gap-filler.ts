@@ -32,6 +32,8 @@ export interface Peers {
 interface Offer {
   /** The revision after which the peer's history begins. It is absent if the peer's change log is off. */
   readonly startRevision?: number;
+  /** The count of the last erasure with a pattern that has left the peer's files. An earlier release has none. */
+  readonly erasureCount?: number;
   readonly files: readonly ChangeFile[];
 }
 
@@ -78,12 +80,14 @@ export class GapFiller {
     const [from, to, offset] = decodeNumbers(body);
     // The caller takes a list as final, so it must include the compactions that are still being saved.
     await (method === changeLogMethods.list ? changeLog.waitUntilSaved() : changeLog.open());
-    const files = changeLog.files.filter((file) => file.from >= changeLog.firstRevision);
+    const { keyEraser, firstRevision } = changeLog;
+    const files = keyEraser.isPending ? [] : changeLog.files.filter((file) => file.from >= firstRevision);
     if (method === changeLogMethods.list) {
       // Members of 0.1.0 and earlier send 0 and get no file, because format 1 stood for two layouts.
       const formatMax = offset;
       const offer: Offer = {
         ...(changeLog.isEnabled && { startRevision: changeLog.startRevision }),
+        erasureCount: keyEraser.completedCount,
         files: newestThatFit(
           files.filter((file) => file.to >= from && file.from <= to && file.format <= formatMax),
         ),
@@ -103,13 +107,14 @@ export class GapFiller {
       encodeNumbers(gap.from, gap.to, FILE_FORMAT),
     );
     const offer = JSON.parse(Buffer.from(list).toString()) as Offer;
+    this.#assertErased(offer);
     let { startRevision = 0 } = offer;
     let fetchedCount = 0;
     for (const file of offer.files) {
       if (!this.#fillsGap(file)) continue;
       if (changeLog.expiry.isExpired(endTimeMsOf(file))) startRevision = Math.max(startRevision, file.to);
       else if (await this.#makeSpaceFor(file)) {
-        await this.#download(peer, file);
+        await this.#download(peer, offer, file);
         fetchedCount++;
       } else {
         changeLog.start.noteDropped(file);
@@ -123,6 +128,11 @@ export class GapFiller {
         peer: peer.toString(16),
         files: fetchedCount,
       });
+  }
+
+  #assertErased({ erasureCount = 0 }: Offer): void {
+    if (erasureCount < this.#changeLog.keyEraser.requestedCount)
+      throw new Error("the peer's files may still have erased values");
   }
 
   #fillsGap(file: ChangeFile): boolean {
@@ -146,7 +156,7 @@ export class GapFiller {
     return !limits.isDiskFull && filesOverLimit([file, ...newer], limits).length === 0;
   }
 
-  async #download(peer: bigint, file: ChangeFile): Promise<void> {
+  async #download(peer: bigint, offer: Offer, file: ChangeFile): Promise<void> {
     const changeLog = this.#changeLog;
     if (file.sizeBytes > changeLog.limits.addedFileBytes)
       throw new Error("the disk has too little free space");
@@ -156,6 +166,7 @@ export class GapFiller {
         const part = await this.#peers.call(peer, changeLogMethods.read, request);
         if (part.length === 0) throw new Error("the peer no longer has the file");
         if (file.from < changeLog.firstRevision) throw new Error("the changes have been forgotten");
+        this.#assertErased(offer);
         await target.append([part]);
       }
     }, true);

@@ -132,7 +132,8 @@ async function readStep(context: PastRangeContext, query: PastRangeQuery, limit:
   const unchanged = recordsOf(response).filter(
     (record) => contains(firstChanges.interval, record.key) && !past.has(record.key),
   );
-  const records = [...unchanged, ...[...past.values()].flatMap(({ previous }) => previous ?? [])]
+  const changes = await context.changeLog.keyEraser.mask([...past.values()]);
+  const records = [...unchanged, ...changes.flatMap(({ previous }) => previous ?? [])]
     .sort((left, right) => compare(left.key, right.key))
     .map((record) => (keysOnly ? { ...record, value: EMPTY } : record));
   return { records, nextKey: firstChanges.nextKey };

@@ -41,8 +41,8 @@ export class Upkeep {
   /** The state of the log at the start of the last round. */
   #lastSeen: { files: readonly ChangeFile[]; from: number; to: number } | undefined;
   #lastFailure = "";
-  /** The forgotten revision whose erasure is complete or in flight. */
-  #erasedRevision: number | undefined;
+  /** The `progress` of the erasure that is complete or in flight. */
+  #erasedProgress: number | undefined;
   #forgetting: Promise<void> = Promise.resolve();
 
   constructor(changeLog: ChangeLog, peers: Peers, metrics: Metrics) {
@@ -73,19 +73,21 @@ export class Upkeep {
   /** Carries out a client's request to forget on this member's disk. Rejects if any of the files may remain. */
   async eraseForgotten(): Promise<void> {
     await this.#eraseFromAllFiles();
+    await this.#changeLog.keyEraser.run();
     await deleteSetAsideData(this.#changeLog);
   }
 
   /** Runs outside the rounds, because a long merge or download must not delay it. */
   #eraseIfDue(): void {
-    const { forgottenRevision: revision, timelines } = this.#changeLog.state;
+    const { forgottenRevision, timelines } = this.#changeLog.state;
+    const progress = forgottenRevision + this.#changeLog.keyEraser.requestedCount;
     const { fingerprint } = timelines;
-    if (revision === this.#erasedRevision || timelines.isPending) return;
-    this.#erasedRevision = revision;
+    if (progress === this.#erasedProgress || timelines.isPending) return;
+    this.#erasedProgress = progress;
     this.#eraseFromAllFiles()
-      .then(() => completeErasure(this.#changeLog, { fingerprint, revision }))
+      .then(() => completeErasure(this.#changeLog, { fingerprint, progress }))
       .catch((error: Error) => {
-        this.#erasedRevision = undefined;
+        this.#erasedProgress = undefined;
         this.#report(error);
       });
   }
@@ -173,7 +175,7 @@ export class Upkeep {
     const { clock, settings } = changeLog.options;
     const { store } = changeLog.state;
     const endMs = clock.nowMs() + ROUND_MS;
-    while (clock.nowMs() < endMs && this.#timer !== undefined) {
+    while (clock.nowMs() < endMs && this.#timer !== undefined && !changeLog.keyEraser.isPending) {
       const readable = changeLog.files.filter(changeLog.directory.isReadable);
       const inputs = chooseMerge(readable, MERGED_PERIOD_SHARE * settings.retentionMs);
       const from = inputs?.[0]?.from;
@@ -188,6 +190,7 @@ export class Upkeep {
         await changeLog.pause();
         if (from < changeLog.firstRevision)
           throw new Error("the changes that were being merged have been forgotten");
+        if (changeLog.keyEraser.isPending) throw new ReplacedInputError();
         resumedMs = clock.nowMs();
       });
     }

@@ -10,6 +10,7 @@ export {
   withLastChanges,
 } from "./differences.ts";
 export { type HistoryEntry, rangeOfKey } from "./key-history.ts";
+export { findMatchingKeys } from "./matching-keys.ts";
 export { objectChangeText, valueText } from "./object-history.ts";
 export { gapError, omissionFields, reportOmissions, reportStart } from "./omissions.ts";
 export { assertCanSplitAt, assertSupports } from "./past-checks.ts";

@@ -20,7 +20,7 @@ import type { RecordedPast } from "./recorded-past.ts";
 
 export type HistoryEntry = (
   | Pick<HistoryChange, "type" | "revision" | "kv">
-  | Pick<HistoryThinned, "type" | "revision">
+  | Pick<HistoryThinned, "type" | "revision" | "isErased">
 ) &
   Pick<HistoryChange, "isUnchanged"> & { readonly stamp: JsonStamp };
 

@@ -67,7 +67,7 @@ export function countsText(counts: Counts): string {
     `${create} created, ${overwrite} overwritten, ${deleted} deleted, ${unchanged} unchanged`,
     leased && `${leased} skipped (lease)`,
     conflict && `${conflict} skipped (conflict)`,
-    counts.kept && `${counts.kept} kept (Kubernetes)`,
+    counts.kept && `${counts.kept} kept (Kubernetes or erased)`,
     unknown && `${unknown} unknown`,
     pending && `${pending} not written yet`,
   ]

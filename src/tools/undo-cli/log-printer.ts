@@ -110,8 +110,9 @@ export class LogPrinter {
     const { type, key, before, after } = change;
     if (type !== "created" && before === undefined)
       return `${changeText(change)}, whose previous value has been compacted\n`;
-    if (before?.isThinned || after?.isThinned)
-      return `${changeText(change)}, whose ${after?.isThinned ? "" : "previous "}value has been thinned\n`;
+    const dropped = [after, before].find((version) => version?.isThinned);
+    if (dropped !== undefined)
+      return `${changeText(change)}, whose ${dropped === after ? "" : "previous "}value has been ${dropped.isErased ? "erased" : "thinned"}\n`;
     const options = { from: revision - 1, to: revision, isColored: this.#out.isColored };
     const difference = { key: toBytes(key), before: toKeyValue(key, before), after: toKeyValue(key, after) };
     return (await diffText(difference, options)) || `${changeText(change)}, with the same value\n`;
@@ -121,7 +122,12 @@ export class LogPrinter {
 function stateRecord(key: ByteString, version: Version | undefined): JsonRecord | null {
   const kv = toKeyValue(key, version);
   if (kv === undefined) return null;
-  return version?.isThinned ? { ...toPutRecord(kv, { isKeysOnly: true }), type: "thinned" } : toPutRecord(kv);
+  if (!version?.isThinned) return toPutRecord(kv);
+  return {
+    ...toPutRecord(kv, { isKeysOnly: true }),
+    type: "thinned",
+    ...(version.isErased && { isErased: true }),
+  };
 }
 
 function row({ revision, stamp }: LogEntry, text: string): string {

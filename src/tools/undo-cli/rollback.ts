@@ -121,9 +121,9 @@ function assertKept(version: KeyValue["message"], { key, rangeEnd }: KeyRange, r
     ["--all"],
     { key: prefix },
     ["--rev", `${revision + 1}..`],
-    ["--skip-gaps"],
+    ...(error.isErased ? [] : [["--skip-gaps"] as const]),
   );
   throw new ExplainedError(error, {
-    hint: `${thinnedHint(version.key)}; to restore the other keys, run "${command}"`,
+    hint: `${thinnedHint(version.key, error.isErased)}; to restore the other keys, run "${command}"`,
   });
 }

@@ -23,7 +23,7 @@ const MERGE_REMARK = "merged with the changes by ";
  * - `unchanged`: the key already has the wanted state.
  * - `leased`: the key is skipped, because the rules for leases forbid the write.
  * - `conflict`: the key is skipped, because it has a later change.
- * - `kept`: the key is skipped, because the policy for Kubernetes' objects forbids the write.
+ * - `kept`: the key is skipped, because the policy for Kubernetes' objects forbids the write, or its wanted value has been erased.
  */
 export type KeyAction = "create" | "overwrite" | "delete" | "unchanged" | "leased" | "conflict" | "kept";
 
@@ -39,7 +39,7 @@ export interface StepRemarks {
   /** True if the value to restore is itself the result of a chosen change, which can no longer be read. */
   readonly isWantedSelected?: boolean | undefined;
   /**
-   * Why a Kubernetes object is kept as it is, what to check after its write, or whose changes a merge keeps. It can contain names,
+   * Why a key is kept as it is, what to check after its write, or whose changes a merge keeps. It can contain names,
    * so escape it for display.
    */
   readonly remark?: string | undefined;

@@ -2,9 +2,10 @@
 
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
-import { readdirSync, readFileSync } from "node:fs";
+import { once } from "node:events";
+import { readdirSync, readFileSync, watch } from "node:fs";
 import { join, relative } from "node:path";
-import { connect, type MetaStoreClient, prefix } from "../../../src/client/index.ts";
+import { connect, type MetaStoreClient, op, prefix } from "../../../src/client/index.ts";
 import { NodeFs } from "../../../src/lib/fs/fs.ts";
 import { rocksSkipReason } from "../../contract/rocks-module.ts";
 import { Cluster, type Member } from "../../e2e/cluster/harness/index.ts";
@@ -126,6 +127,77 @@ for (const storage of ["memory", "rocksdb"] as const) {
 
       await cluster.heal(60_000);
       await waitUntilErased(down, secret);
+    });
+
+    describe("with --match", () => {
+      /** Puts a secret in every kind of file, and replaces it. Returns the revision that has replaced it, and has changed another key too. */
+      async function leak(name: string, secret: string): Promise<number> {
+        await client.put(`${name}/color`, "blue");
+        await client.put(`${name}/secret`, secret);
+        await client.put(`${name}/secret-copy`, secret);
+        await forget("--match", `${name}/secret`);
+        for (const member of cluster.members) {
+          const folders = (await filesWith(member, secret)).map((path) => path.split("/")[1]);
+          assert.ok(folders.includes("changes") && folders.includes(storage === "memory" ? "snap" : "db"));
+        }
+        await client.put(`${name}/secret`, secret);
+        await client.delete(`${name}/secret-copy`);
+        await client.txn({ then: [op.put(`${name}/secret`, "rotated"), op.put(`${name}/color`, "red")] });
+        return (await client.get(`${name}/color`))!.revision;
+      }
+
+      /** Checks that each member has the history of the other key, and that an undo restores that key. */
+      async function assertUndoable(name: string, revision: number): Promise<void> {
+        for (const { endpoint, name: member } of cluster.members) {
+          const url = `http://${endpoint}/v1/keys/${name}/color?revision=${revision - 1}`;
+          const hasHistory = async () => (await (await fetch(url)).text()) === "blue";
+          await until(hasHistory, `${member} has the history`, 60_000);
+        }
+        const env = { METASTORE_ENDPOINTS: cluster.members[2]!.endpoint, METASTORE_TIMEOUT: "2m" };
+        const { exitCode, stderr } = await metastore(["undo", String(revision), "--yes"], { env });
+        assert.equal(exitCode, 6, stderr);
+        assert.equal((await client.get(`${name}/color`))?.string(), "blue");
+        assert.equal((await client.get(`${name}/secret`))?.string(), "rotated");
+      }
+
+      it("has erased the old values from every file when it succeeds", async () => {
+        const secret = secretOf("matched", 150_000);
+        const revision = await leak("matched", secret);
+        assert.match(await forget("--match", "matched/secret*"), /the old values of 2 keys/);
+        for (const member of cluster.members) assert.deepEqual(await filesWith(member, secret), []);
+        await assertUndoable("matched", revision);
+      });
+
+      it("erases them on a member that was down, when that returns", async () => {
+        const secret = secretOf("absent");
+        const revision = await leak("absent", secret);
+        const down = cluster.members[2]!;
+        await down.kill();
+        await cluster.waitForLeader();
+        assert.match(await forget("--match", "absent/secret*"), /^member m3 is down or unreachable/m);
+        for (const member of cluster.upMembers) assert.deepEqual(await filesWith(member, secret), []);
+        assert.notDeepEqual(await filesWith(down, secret), []);
+        await cluster.heal(60_000);
+        await waitUntilErased(down, secret);
+        await assertUndoable("absent", revision);
+      });
+
+      it("erases them on a member that is killed during the erasure", async () => {
+        const secret = secretOf("killed");
+        const revision = await leak("killed", secret);
+        const killed = cluster.members[1]!;
+        const watcher = watch(join(killed.folder, "data/member/changes"));
+        const touched = once(watcher, "change");
+        const erasure = client.kv.compact(revision, { forget: true, match: ["killed/secret*"] });
+        await touched;
+        watcher.close();
+        await killed.kill();
+        // The call can fail if the member was the leader. Its command has been committed, because the member has acted on it.
+        await erasure.catch(() => undefined);
+        await cluster.heal(60_000);
+        for (const member of cluster.members) await waitUntilErased(member, secret);
+        await assertUndoable("killed", revision);
+      });
     });
 
     it("names a member that does not respond, which erases the value when it resumes", async () => {

@@ -149,7 +149,7 @@ async function fill(state: StateMachine, afterEach = async () => {}): Promise<St
 /** Returns a change file's summary with the decompressed parts in place of their extents, because Brotli's output may change. */
 async function changeFile(): Promise<unknown> {
   const stamp = { ...record.stamp, isTimeUpperBound: true };
-  const first: Complete<ChangeRecord> = { ...record, stamp, streak: 3, isThinned: false };
+  const first: Complete<ChangeRecord> = { ...record, stamp, streak: 3, isThinned: false, isErased: false };
   const records: ChangeRecord[] = [
     first,
     { ...first, modRevision: 10, version: 3, value: fromUtf8("x".repeat(200_000)), stamp: undefined },
@@ -266,7 +266,7 @@ export const memberFormats: Record<string, StoredFormat> = {
         const settings = { retentionMs: 5, sizeBytesMax: 6, excluded: [] };
         await (await readKeptLimits(fs, paths.changeLogLimits, settings, silentLogger)).save();
         const changeLog = { directory: { disk }, options: { paths } } as unknown as ChangeLog;
-        await completeErasure(changeLog, { fingerprint: sampleTimeline.id, revision: 7 });
+        await completeErasure(changeLog, { fingerprint: sampleTimeline.id, progress: 7 });
         return textsIn(folder);
       },
       async "exclusions-and-erasures"(folder) {

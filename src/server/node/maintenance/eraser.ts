@@ -1,5 +1,5 @@
 /**
- * Carries out `compact --forget` on a member's WAL, snapshots and database. The replicated state counts the erasures that were
+ * Carries out `compact --forget` on a member's WAL, snapshots and database, and with `--match` on its change log. The replicated state counts the erasures that were
  * asked for, and a file counts those that this member has completed. A member that was down or killed finds the difference.
  */
 
@@ -75,7 +75,9 @@ export class Eraser {
 
   async #eraseUnlessRecorded(count: number): Promise<void> {
     const { state, durable, changeLog, raftLoop, log } = this.#node;
-    const { forgottenRevision: revision, appliedIndex } = state;
+    const { appliedIndex } = state;
+    const revision = state.erasures.reduce((highest, each) => Math.max(highest, each.revision), 0);
+    await changeLog.keyEraser.run();
     if ((await readErasureCount(changeLog)) < count) {
       // A snapshot of the memory engine omits the records that a running compaction has yet to remove.
       if (durable !== undefined) await this.#waitUntil(() => state.store.finishedCompactRevision >= revision);

@@ -178,9 +178,9 @@ function knownCallReport(error: MetaStoreError): CallText {
   // The client's own messages name the timelines and say what to do.
   const own = { message: error.message, why: undefined, hint: undefined };
   if ((error as CompactedError).isNewTimeline) return { ...own, exitCode: exitCode.compacted };
-  const { thinnedKey } = error as CompactedError;
+  const { thinnedKey, isErased } = error as CompactedError;
   if (thinnedKey !== undefined)
-    return { ...own, exitCode: exitCode.compacted, hint: thinnedHint(fromUtf8(thinnedKey)) };
+    return { ...own, exitCode: exitCode.compacted, hint: thinnedHint(fromUtf8(thinnedKey), isErased) };
   if (error.reason === "mixedEndpoints") return { ...own, exitCode: exitCode.runtime };
   const code = isTooLarge(error) ? "requestTooLarge" : error.etcdCode;
   const text = code === undefined ? undefined : requestErrorTexts()[code];

@@ -84,7 +84,9 @@ export function againText(repeatCommand: string | undefined, name = "the command
   return repeatCommand === undefined ? `${name} again` : `"${repeatCommand}"`;
 }
 
-export function thinnedHint(key: ByteString): string {
+export function thinnedHint(key: ByteString, isErased = false): string {
+  if (isErased)
+    return `"${commandText("history", { key })}" shows who changed the key, and the values that are kept`;
   return `the values at every full hour (UTC) are kept, and "${commandText("history", { key })}" prints the others that are`;
 }
 

@@ -176,9 +176,12 @@ export class ChangeLogFixture {
     );
   }
 
-  async forget(revision: number): Promise<void> {
+  async forget(revision: number, patterns: readonly string[] = []): Promise<void> {
     await this.cluster.settle(
-      this.cluster.leader.node.proposer.propose({ kind: "forget", request: { revision, patterns: [] } }),
+      this.cluster.leader.node.proposer.propose({
+        kind: "forget",
+        request: { revision, patterns: patterns.map(fromUtf8) },
+      }),
     );
   }
 

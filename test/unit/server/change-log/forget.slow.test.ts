@@ -149,6 +149,12 @@ describe(`The forget command (METASTORE_SEED=${SEED})`, () => {
         assert.equal(await isKept(), false);
       });
 
+      it("deletes the data if a command with a pattern ran before the member joined again", async () => {
+        await fixture.forget(fixture.revision, ["password"]);
+        await fixture.startMember(id);
+        assert.equal(await isKept(), false);
+      });
+
       it("keeps data from before a restore until the next command", async () => {
         fsOf().place(`${SET_ASIDE}/erased`, Buffer.from("earlier-timeline 0\n"));
         await fixture.startMember(id);

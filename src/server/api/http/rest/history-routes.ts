@@ -9,7 +9,7 @@ import { limits } from "../../../../lib/limits.ts";
 import { hexId } from "../../../../lib/text/format.ts";
 import { MissingChangesError } from "../../../change-log/index.ts";
 import { readRangeAt, withHistory } from "../../services/history-reads.ts";
-import { ChangePages, isThinnedField, omissionFields, pastValue } from "./changes/change-pages.ts";
+import { ChangePages, droppedValueFields, omissionFields, pastValue } from "./changes/change-pages.ts";
 import { invalidRequest } from "./problem.ts";
 import { defineRoute, type RestRequest, type Route } from "./route.ts";
 import {
@@ -29,7 +29,7 @@ const changeSchema = z
     revision: z.int().describe("The revision of the change."),
     ...stampFields,
     ...valueFields,
-    isThinned: isThinnedField,
+    ...droppedValueFields,
     version: z
       .int()
       .optional()

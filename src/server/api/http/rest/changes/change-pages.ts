@@ -43,13 +43,18 @@ export const omissionFields = {
     ),
 };
 
-export const isThinnedField = z
-  .boolean()
-  .optional()
-  .describe("True instead of the value if the change log has dropped it at its size limit.");
+export const droppedValueFields = {
+  isThinned: z
+    .boolean()
+    .optional()
+    .describe(
+      "True instead of the value if the change log has dropped it at its size limit, or has erased it.",
+    ),
+  isErased: z.boolean().optional().describe("True if `compact --forget --match` has erased the value."),
+};
 
-export function pastValue({ value, isThinned }: ChangeRecord, keysOnly: boolean): PastValue {
-  if (isThinned) return { isThinned };
+export function pastValue({ value, isThinned, isErased }: ChangeRecord, keysOnly: boolean): PastValue {
+  if (isThinned) return { isThinned, ...(isErased && { isErased }) };
   return keysOnly ? {} : jsonValue(value);
 }
 

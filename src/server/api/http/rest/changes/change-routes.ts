@@ -25,7 +25,7 @@ import {
   stampFields,
 } from "../schemas.ts";
 import { timeMsOf, timeOption } from "../time-option.ts";
-import { ChangePages, isThinnedField, omissionFields, pastValue } from "./change-pages.ts";
+import { ChangePages, droppedValueFields, omissionFields, pastValue } from "./change-pages.ts";
 import { searchChangeSets } from "./change-set-search.ts";
 import { knownRevisionAt } from "./member-store.ts";
 
@@ -106,7 +106,7 @@ const changeListSchema = z
   })
   .meta({ id: "ChangeList", description: "One page of change sets." });
 
-const versionSchema = keyValueSchema.omit({ key: true, keyB64: true }).extend({ isThinned: isThinnedField });
+const versionSchema = keyValueSchema.omit({ key: true, keyB64: true }).extend(droppedValueFields);
 const streakSchema = z
   .int()
   .optional()

@@ -166,8 +166,8 @@ async function readBatch(
       throw new ProblemError(
         400,
         "revision-compacted",
-        thinnedText(toUtf8(thinned.key), thinned.modRevision),
-        "read at a full hour (UTC), or find a kept version with /v1/history",
+        thinnedText(toUtf8(thinned.key), thinned),
+        `${thinned.isErased ? "" : "read at a full hour (UTC), or "}find a kept version with /v1/history`,
       );
     }
     const header = headerAt(request.operations.node.kv.currentRevision, request.operations.node);
