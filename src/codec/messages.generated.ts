@@ -2665,6 +2665,8 @@ export interface StateMeta {
   readonly erasureCount: number | undefined;
   /** One for each pattern that a forget command has had, in ascending order of count. */
   readonly keyErasures: readonly KeyErasure[];
+  /** A setting of the member, and no part of the state. Only the base of an archive has it, from cluster version 10. */
+  readonly excluded: ExcludedPrefixes | undefined;
   /** Not set before a bootstrapped cluster has begun its timeline. */
   readonly timeline?: TimelineState | undefined;
   /**
@@ -2683,6 +2685,7 @@ export interface StateMeta {
 }
 
 export function writeStateMeta(writer: Writer, message: StateMeta): void {
+  writer.message(170, message.excluded, writeExcludedPrefixes);
   writer.messages(162, message.keyErasures, writeKeyErasure);
   if (message.erasureCount !== undefined) writer.presentInt64(152, message.erasureCount);
   if (message.uncomparedRevision !== undefined) writer.presentInt64(144, message.uncomparedRevision);
@@ -2720,6 +2723,7 @@ export function readStateMeta(reader: Reader): StateMeta {
   let uncomparedRevision: number | undefined;
   let erasureCount: number | undefined;
   const keyErasures: KeyErasure[] = [];
+  let excluded: ExcludedPrefixes | undefined;
   let timeline: TimelineState | undefined;
   let commitTimes = EMPTY;
   let quotas: QuotaRules | undefined;
@@ -2744,6 +2748,7 @@ export function readStateMeta(reader: Reader): StateMeta {
     else if (tag === 144) uncomparedRevision = reader.int64();
     else if (tag === 152) erasureCount = reader.int64();
     else if (tag === 162) keyErasures.push(reader.message(readKeyErasure));
+    else if (tag === 170) excluded = reader.message(readExcludedPrefixes);
     else if (tag === 82) timeline = reader.message(readTimelineState);
     else if (tag === 106) commitTimes = reader.bytes();
     else if (tag === 114) quotas = reader.message(readQuotaRules);
@@ -2773,6 +2778,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   uncomparedRevision,
                   erasureCount,
                   keyErasures,
+                  excluded,
                 }
               : {
                   currentRevision,
@@ -2789,6 +2795,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   uncomparedRevision,
                   erasureCount,
                   keyErasures,
+                  excluded,
                   forgottenRevision,
                 }
             : forgottenRevision === 0
@@ -2807,6 +2814,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   uncomparedRevision,
                   erasureCount,
                   keyErasures,
+                  excluded,
                   intactRevision,
                 }
               : {
@@ -2824,6 +2832,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   uncomparedRevision,
                   erasureCount,
                   keyErasures,
+                  excluded,
                   intactRevision,
                   forgottenRevision,
                 }
@@ -2844,6 +2853,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   uncomparedRevision,
                   erasureCount,
                   keyErasures,
+                  excluded,
                   writtenBytes,
                 }
               : {
@@ -2861,6 +2871,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   uncomparedRevision,
                   erasureCount,
                   keyErasures,
+                  excluded,
                   writtenBytes,
                   forgottenRevision,
                 }
@@ -2880,6 +2891,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   uncomparedRevision,
                   erasureCount,
                   keyErasures,
+                  excluded,
                   writtenBytes,
                   intactRevision,
                 }
@@ -2898,6 +2910,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   uncomparedRevision,
                   erasureCount,
                   keyErasures,
+                  excluded,
                   writtenBytes,
                   intactRevision,
                   forgottenRevision,
@@ -2920,6 +2933,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   uncomparedRevision,
                   erasureCount,
                   keyErasures,
+                  excluded,
                   quotas,
                 }
               : {
@@ -2937,6 +2951,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   uncomparedRevision,
                   erasureCount,
                   keyErasures,
+                  excluded,
                   quotas,
                   forgottenRevision,
                 }
@@ -2956,6 +2971,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   uncomparedRevision,
                   erasureCount,
                   keyErasures,
+                  excluded,
                   quotas,
                   intactRevision,
                 }
@@ -2974,6 +2990,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   uncomparedRevision,
                   erasureCount,
                   keyErasures,
+                  excluded,
                   quotas,
                   intactRevision,
                   forgottenRevision,
@@ -2995,6 +3012,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   uncomparedRevision,
                   erasureCount,
                   keyErasures,
+                  excluded,
                   quotas,
                   writtenBytes,
                 }
@@ -3013,6 +3031,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   uncomparedRevision,
                   erasureCount,
                   keyErasures,
+                  excluded,
                   quotas,
                   writtenBytes,
                   forgottenRevision,
@@ -3033,6 +3052,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   uncomparedRevision,
                   erasureCount,
                   keyErasures,
+                  excluded,
                   quotas,
                   writtenBytes,
                   intactRevision,
@@ -3052,6 +3072,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   uncomparedRevision,
                   erasureCount,
                   keyErasures,
+                  excluded,
                   quotas,
                   writtenBytes,
                   intactRevision,
@@ -3076,6 +3097,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   uncomparedRevision,
                   erasureCount,
                   keyErasures,
+                  excluded,
                   commitTimes,
                 }
               : {
@@ -3093,6 +3115,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   uncomparedRevision,
                   erasureCount,
                   keyErasures,
+                  excluded,
                   commitTimes,
                   forgottenRevision,
                 }
@@ -3112,6 +3135,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   uncomparedRevision,
                   erasureCount,
                   keyErasures,
+                  excluded,
                   commitTimes,
                   intactRevision,
                 }
@@ -3130,6 +3154,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   uncomparedRevision,
                   erasureCount,
                   keyErasures,
+                  excluded,
                   commitTimes,
                   intactRevision,
                   forgottenRevision,
@@ -3151,6 +3176,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   uncomparedRevision,
                   erasureCount,
                   keyErasures,
+                  excluded,
                   commitTimes,
                   writtenBytes,
                 }
@@ -3169,6 +3195,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   uncomparedRevision,
                   erasureCount,
                   keyErasures,
+                  excluded,
                   commitTimes,
                   writtenBytes,
                   forgottenRevision,
@@ -3189,6 +3216,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   uncomparedRevision,
                   erasureCount,
                   keyErasures,
+                  excluded,
                   commitTimes,
                   writtenBytes,
                   intactRevision,
@@ -3208,6 +3236,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   uncomparedRevision,
                   erasureCount,
                   keyErasures,
+                  excluded,
                   commitTimes,
                   writtenBytes,
                   intactRevision,
@@ -3231,6 +3260,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   uncomparedRevision,
                   erasureCount,
                   keyErasures,
+                  excluded,
                   commitTimes,
                   quotas,
                 }
@@ -3249,6 +3279,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   uncomparedRevision,
                   erasureCount,
                   keyErasures,
+                  excluded,
                   commitTimes,
                   quotas,
                   forgottenRevision,
@@ -3269,6 +3300,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   uncomparedRevision,
                   erasureCount,
                   keyErasures,
+                  excluded,
                   commitTimes,
                   quotas,
                   intactRevision,
@@ -3288,6 +3320,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   uncomparedRevision,
                   erasureCount,
                   keyErasures,
+                  excluded,
                   commitTimes,
                   quotas,
                   intactRevision,
@@ -3310,6 +3343,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   uncomparedRevision,
                   erasureCount,
                   keyErasures,
+                  excluded,
                   commitTimes,
                   quotas,
                   writtenBytes,
@@ -3329,6 +3363,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   uncomparedRevision,
                   erasureCount,
                   keyErasures,
+                  excluded,
                   commitTimes,
                   quotas,
                   writtenBytes,
@@ -3350,6 +3385,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   uncomparedRevision,
                   erasureCount,
                   keyErasures,
+                  excluded,
                   commitTimes,
                   quotas,
                   writtenBytes,
@@ -3370,6 +3406,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   uncomparedRevision,
                   erasureCount,
                   keyErasures,
+                  excluded,
                   commitTimes,
                   quotas,
                   writtenBytes,
@@ -3396,6 +3433,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   uncomparedRevision,
                   erasureCount,
                   keyErasures,
+                  excluded,
                   timeline,
                 }
               : {
@@ -3413,6 +3451,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   uncomparedRevision,
                   erasureCount,
                   keyErasures,
+                  excluded,
                   timeline,
                   forgottenRevision,
                 }
@@ -3432,6 +3471,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   uncomparedRevision,
                   erasureCount,
                   keyErasures,
+                  excluded,
                   timeline,
                   intactRevision,
                 }
@@ -3450,6 +3490,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   uncomparedRevision,
                   erasureCount,
                   keyErasures,
+                  excluded,
                   timeline,
                   intactRevision,
                   forgottenRevision,
@@ -3471,6 +3512,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   uncomparedRevision,
                   erasureCount,
                   keyErasures,
+                  excluded,
                   timeline,
                   writtenBytes,
                 }
@@ -3489,6 +3531,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   uncomparedRevision,
                   erasureCount,
                   keyErasures,
+                  excluded,
                   timeline,
                   writtenBytes,
                   forgottenRevision,
@@ -3509,6 +3552,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   uncomparedRevision,
                   erasureCount,
                   keyErasures,
+                  excluded,
                   timeline,
                   writtenBytes,
                   intactRevision,
@@ -3528,6 +3572,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   uncomparedRevision,
                   erasureCount,
                   keyErasures,
+                  excluded,
                   timeline,
                   writtenBytes,
                   intactRevision,
@@ -3551,6 +3596,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   uncomparedRevision,
                   erasureCount,
                   keyErasures,
+                  excluded,
                   timeline,
                   quotas,
                 }
@@ -3569,6 +3615,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   uncomparedRevision,
                   erasureCount,
                   keyErasures,
+                  excluded,
                   timeline,
                   quotas,
                   forgottenRevision,
@@ -3589,6 +3636,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   uncomparedRevision,
                   erasureCount,
                   keyErasures,
+                  excluded,
                   timeline,
                   quotas,
                   intactRevision,
@@ -3608,6 +3656,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   uncomparedRevision,
                   erasureCount,
                   keyErasures,
+                  excluded,
                   timeline,
                   quotas,
                   intactRevision,
@@ -3630,6 +3679,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   uncomparedRevision,
                   erasureCount,
                   keyErasures,
+                  excluded,
                   timeline,
                   quotas,
                   writtenBytes,
@@ -3649,6 +3699,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   uncomparedRevision,
                   erasureCount,
                   keyErasures,
+                  excluded,
                   timeline,
                   quotas,
                   writtenBytes,
@@ -3670,6 +3721,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   uncomparedRevision,
                   erasureCount,
                   keyErasures,
+                  excluded,
                   timeline,
                   quotas,
                   writtenBytes,
@@ -3690,6 +3742,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   uncomparedRevision,
                   erasureCount,
                   keyErasures,
+                  excluded,
                   timeline,
                   quotas,
                   writtenBytes,
@@ -3715,6 +3768,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   uncomparedRevision,
                   erasureCount,
                   keyErasures,
+                  excluded,
                   timeline,
                   commitTimes,
                 }
@@ -3733,6 +3787,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   uncomparedRevision,
                   erasureCount,
                   keyErasures,
+                  excluded,
                   timeline,
                   commitTimes,
                   forgottenRevision,
@@ -3753,6 +3808,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   uncomparedRevision,
                   erasureCount,
                   keyErasures,
+                  excluded,
                   timeline,
                   commitTimes,
                   intactRevision,
@@ -3772,6 +3828,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   uncomparedRevision,
                   erasureCount,
                   keyErasures,
+                  excluded,
                   timeline,
                   commitTimes,
                   intactRevision,
@@ -3794,6 +3851,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   uncomparedRevision,
                   erasureCount,
                   keyErasures,
+                  excluded,
                   timeline,
                   commitTimes,
                   writtenBytes,
@@ -3813,6 +3871,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   uncomparedRevision,
                   erasureCount,
                   keyErasures,
+                  excluded,
                   timeline,
                   commitTimes,
                   writtenBytes,
@@ -3834,6 +3893,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   uncomparedRevision,
                   erasureCount,
                   keyErasures,
+                  excluded,
                   timeline,
                   commitTimes,
                   writtenBytes,
@@ -3854,6 +3914,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   uncomparedRevision,
                   erasureCount,
                   keyErasures,
+                  excluded,
                   timeline,
                   commitTimes,
                   writtenBytes,
@@ -3878,6 +3939,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   uncomparedRevision,
                   erasureCount,
                   keyErasures,
+                  excluded,
                   timeline,
                   commitTimes,
                   quotas,
@@ -3897,6 +3959,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   uncomparedRevision,
                   erasureCount,
                   keyErasures,
+                  excluded,
                   timeline,
                   commitTimes,
                   quotas,
@@ -3918,6 +3981,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   uncomparedRevision,
                   erasureCount,
                   keyErasures,
+                  excluded,
                   timeline,
                   commitTimes,
                   quotas,
@@ -3938,6 +4002,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   uncomparedRevision,
                   erasureCount,
                   keyErasures,
+                  excluded,
                   timeline,
                   commitTimes,
                   quotas,
@@ -3961,6 +4026,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   uncomparedRevision,
                   erasureCount,
                   keyErasures,
+                  excluded,
                   timeline,
                   commitTimes,
                   quotas,
@@ -3981,6 +4047,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   uncomparedRevision,
                   erasureCount,
                   keyErasures,
+                  excluded,
                   timeline,
                   commitTimes,
                   quotas,
@@ -4003,6 +4070,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   uncomparedRevision,
                   erasureCount,
                   keyErasures,
+                  excluded,
                   timeline,
                   commitTimes,
                   quotas,
@@ -4024,6 +4092,7 @@ export function readStateMeta(reader: Reader): StateMeta {
                   uncomparedRevision,
                   erasureCount,
                   keyErasures,
+                  excluded,
                   timeline,
                   commitTimes,
                   quotas,
@@ -4035,6 +4104,71 @@ export function readStateMeta(reader: Reader): StateMeta {
 
 export const encodeStateMeta = /* @__PURE__ */ encoder(writeStateMeta);
 export const decodeStateMeta = /* @__PURE__ */ decoder(readStateMeta);
+
+/** The prefixes whose changes a member's change log does not keep. */
+export interface ExcludedPrefixes {
+  readonly prefixes: readonly ByteString[];
+}
+
+export function writeExcludedPrefixes(writer: Writer, message: ExcludedPrefixes): void {
+  writer.bytesList(10, message.prefixes);
+}
+
+export function readExcludedPrefixes(reader: Reader): ExcludedPrefixes {
+  const prefixes: ByteString[] = [];
+  while (reader.hasMore) {
+    const tag = reader.tag();
+    if (tag === 10) prefixes.push(reader.bytes());
+    else reader.skip(tag);
+  }
+  return { prefixes };
+}
+
+export const encodeExcludedPrefixes = /* @__PURE__ */ encoder(writeExcludedPrefixes);
+export const decodeExcludedPrefixes = /* @__PURE__ */ decoder(readExcludedPrefixes);
+
+/** The facts about the past that a backup has in its appendix. The fields with the names of those in StateMeta have their meaning. */
+export interface BackupHistory {
+  /** It has no token key and no revoked tokens. */
+  readonly auth: ByteString;
+  readonly commitTimes: ByteString;
+  readonly forgottenRevision: number;
+  readonly uncomparedRevision: number;
+  readonly keyErasures: readonly KeyErasure[];
+  readonly excludedPrefixes: readonly ByteString[];
+}
+
+export function writeBackupHistory(writer: Writer, message: BackupHistory): void {
+  writer.bytesList(50, message.excludedPrefixes);
+  writer.messages(42, message.keyErasures, writeKeyErasure);
+  writer.int64(32, message.uncomparedRevision);
+  writer.int64(24, message.forgottenRevision);
+  writer.bytes(18, message.commitTimes);
+  writer.bytes(10, message.auth);
+}
+
+export function readBackupHistory(reader: Reader): BackupHistory {
+  let auth = EMPTY;
+  let commitTimes = EMPTY;
+  let forgottenRevision = 0;
+  let uncomparedRevision = 0;
+  const keyErasures: KeyErasure[] = [];
+  const excludedPrefixes: ByteString[] = [];
+  while (reader.hasMore) {
+    const tag = reader.tag();
+    if (tag === 10) auth = reader.bytes();
+    else if (tag === 18) commitTimes = reader.bytes();
+    else if (tag === 24) forgottenRevision = reader.int64();
+    else if (tag === 32) uncomparedRevision = reader.int64();
+    else if (tag === 42) keyErasures.push(reader.message(readKeyErasure));
+    else if (tag === 50) excludedPrefixes.push(reader.bytes());
+    else reader.skip(tag);
+  }
+  return { auth, commitTimes, forgottenRevision, uncomparedRevision, keyErasures, excludedPrefixes };
+}
+
+export const encodeBackupHistory = /* @__PURE__ */ encoder(writeBackupHistory);
+export const decodeBackupHistory = /* @__PURE__ */ decoder(readBackupHistory);
 
 /** No change log may keep the values of the matching keys that were replaced or deleted up to the revision. */
 export interface KeyErasure {
@@ -4109,9 +4243,12 @@ export interface PendingTimeline {
   readonly forkRevision: number;
   /** The highest revision that is known to have been used, or 0 if the revisions continue without a jump. */
   readonly revisionKnown: number;
+  /** Set if the backup had its history, which the timeline then continues. */
+  readonly hasHistory?: boolean;
 }
 
 export function writePendingTimeline(writer: Writer, message: PendingTimeline): void {
+  writer.bool(32, message.hasHistory ?? false);
   writer.int64(24, message.revisionKnown);
   writer.int64(16, message.forkRevision);
   writer.text(10, message.reason);
@@ -4121,14 +4258,18 @@ export function readPendingTimeline(reader: Reader): PendingTimeline {
   let reason = "";
   let forkRevision = 0;
   let revisionKnown = 0;
+  let hasHistory = false;
   while (reader.hasMore) {
     const tag = reader.tag();
     if (tag === 10) reason = reader.text();
     else if (tag === 16) forkRevision = reader.int64();
     else if (tag === 24) revisionKnown = reader.int64();
+    else if (tag === 32) hasHistory = reader.bool();
     else reader.skip(tag);
   }
-  return { reason, forkRevision, revisionKnown };
+  return hasHistory === false
+    ? { reason, forkRevision, revisionKnown }
+    : { reason, forkRevision, revisionKnown, hasHistory };
 }
 
 export const encodePendingTimeline = /* @__PURE__ */ encoder(writePendingTimeline);
@@ -4239,7 +4380,7 @@ export interface KeyRecord {
   readonly lease: bigint;
   /** The key was deleted: version, create_revision, value and lease are unset. */
   readonly tombstone: boolean;
-  /** Not set for a change that was restored from a backup. */
+  /** Not set for a change that was restored from a backup without history. */
   readonly stamp?: StoredStamp | undefined;
   /**
    * How a put continues the puts before it (see src/history/streak.ts). It is set whenever the stamp is, so that all records
@@ -4671,7 +4812,7 @@ export interface AuthRecords {
   readonly tokenKey: ByteString;
   readonly users: readonly AuthUser[];
   readonly roles: readonly AuthRole[];
-  /** Not set if users and roles have not changed since a backup was restored. */
+  /** Not set if users and roles have not changed since a backup without history was restored. */
   readonly history?: AuthHistory | undefined;
   /** Not set if no token has been revoked. */
   readonly revoked?: RevokedTokens | undefined;

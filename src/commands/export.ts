@@ -191,7 +191,7 @@ If there is no key to export, nothing is written and the exit code is 3. If the 
   ): Promise<Iterable<Page>> {
     if (flags.at !== undefined) {
       throw new UsageError(
-        "--at cannot be used with --snapshot, because a backup has no commit times",
+        "--at cannot be used with --snapshot",
         "use --rev, or read that time from the archive with --archive instead of --snapshot",
       );
     }

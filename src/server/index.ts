@@ -15,6 +15,7 @@ export {
   checkDigest,
   describeStoppedMember,
   findBackups,
+  findErasures,
   inspectBackup,
   type ListedKey,
   listBackup,

@@ -12,10 +12,12 @@ import type { ReplayPoint } from "../../server/index.ts";
 import {
   chainSource,
   chooseChain,
+  collectErasures,
   findTimeline,
   highestRevision,
   newerDataWarnings,
   pointText,
+  type RestorableChain,
   readCatalog,
   spoolWarning,
   type Target,
@@ -67,6 +69,8 @@ export default class ArchiveRestore extends BaseCommand {
 With --data-dir, the result is the data directory of a new cluster with one member, which others can join with serve --rejoin. The member flags and their environment variables are those of serve. When the member starts, its revision jumps past every earlier one, as described in snapshot restore. Temporary files are written to TMPDIR. If the restore is interrupted, run it again before you start the member.
 
 With --at, no write is included that reached the leader after that time. Writes from the last second before it can be missing. Leases and users change without a revision, so --rev gives them as they were directly after the write that created the revision, or at the start of the chain if that is later.
+
+The result keeps every change since the base of the chain, so log and undo work after the restore. It leaves out the old values that a compact --forget in the archive covers, even a later one.
 
 The file appears only once it is complete, verified and synced to disk; an existing file is replaced then, and kept if anything fails. It is not encrypted, and only its owner can read it. More than 64 MiB of data is replayed in a temporary directory next to the file if RocksDB is installed, and otherwise in memory.`;
   static override examples = [
@@ -193,7 +197,8 @@ The file appears only once it is complete, verified and synced to disk; an exist
     const identities = await identitiesOf(flags);
     const store = await openStore(url, { access: "read" });
     const catalog = await readCatalog(store, { signal });
-    const { chain, target } = chooseChain(catalog, targetOf(flags), flags.chain);
+    const choice = chooseChain(catalog, targetOf(flags), flags.chain);
+    const { chain, target } = choice;
     const onIgnored = (revision: number, reason: string): void =>
       out.notice(`warning: ignored revision ${revision}, which only the name of an object states: ${reason}`);
     const revisionKnown =
@@ -202,12 +207,20 @@ The file appears only once it is complete, verified and synced to disk; an exist
         : await highestRevision(catalog, { store, identities, signal }, onIgnored);
     const onProgress = byteProgress(out, "replaying");
     const source = chainSource({ store, chain, identities, signal, onProgress });
-    const options = { clock: new SystemClock(), scratchParent, signal, source, target };
+    const scratch = { clock: new SystemClock(), scratchParent, signal };
+    const onWarning = (text: string): void => out.notice(`warning: ${text}`);
+    const erasuresOf = (other: RestorableChain) =>
+      server.findErasures(() => chainSource({ store, chain: other, identities, signal }), scratch);
     signal.throwIfAborted();
-    const replaying = server.replayArchive(options, async ({ point, backup }) => ({
-      point,
-      stored: await save(counted(backup(), byteProgress(out, "writing the snapshot"))),
-    }));
+    const replaying = collectErasures(catalog, choice, erasuresOf, onWarning).then((erasures) =>
+      server.replayArchive(
+        { ...scratch, source, target, history: { scratchParent, erasures, onWarning } },
+        async ({ point, backup }) => ({
+          point,
+          stored: await save(counted(backup(), byteProgress(out, "writing the snapshot"))),
+        }),
+      ),
+    );
     this.#restoring = replaying.catch(() => undefined);
     const { point, stored } = await replaying.finally(() => out.progress(undefined));
     for (const warning of newerDataWarnings(catalog, chain, point)) out.notice(`warning: ${warning}`);

@@ -38,7 +38,7 @@ const memberFlags = {
 export default class SnapshotRestore extends BaseCommand {
   static override summary = "Create a member's data directory for a new cluster from a snapshot.";
   static override description =
-    `The restored member belongs to a new cluster with new ids, and never joins the cluster that the snapshot came from. Keys and leases are restored; a lease from a MetaStore snapshot keeps the time that it had left when the snapshot was taken. Alarms are cleared.
+    `The restored member belongs to a new cluster with new ids, and never joins the cluster that the snapshot came from. Keys and leases are restored; a lease from a MetaStore snapshot keeps the time that it had left when the snapshot was taken. Alarms are cleared. The versions in a MetaStore snapshot keep their authors, times and notes, and can be listed and undone. Repeat any compact --forget from after the snapshot.
 
 To restore a cluster of several members, restore the same file once per member with the same MetaStore version. Give each member its own --name and the same --initial-cluster, then start them all. The member flags and their environment variables are those of serve. To recover a single member of a running cluster, use member remove and member add instead.
 
@@ -48,7 +48,7 @@ FILE is a snapshot from metastore snapshot save or etcdctl snapshot save. A dire
 
 A key whose lease is missing from the snapshot is restored without a lease, with a warning. Further warnings report data that exceeds the storage quota that serve would use on this host, a newer snapshot next to FILE, and a stopped member with newer data next to --data-dir or in the config file's data-dir.
 
-Clients may have seen revisions newer than the snapshot. When the restored cluster starts, its revision therefore jumps above those of all earlier clusters, and earlier revisions count as compacted. Old watches fail, and clients list their keys again. With --bump-revision 0, revisions continue from the snapshot's revision, and earlier ones stay readable.`;
+Clients may have seen revisions newer than the snapshot. When the restored cluster starts, its revision therefore jumps above those of all earlier clusters, and earlier revisions count as compacted in etcd's API. Old watches fail, and clients list their keys again. With --bump-revision 0, revisions continue from the snapshot's revision, and earlier ones stay readable.`;
   static override examples = [
     "<%= config.bin %> <%= command.id %> backup.snap --data-dir restored.metastore",
     "<%= config.bin %> <%= command.id %> backup.snap --data-dir n1.metastore --name n1 --initial-cluster n1=http://10.0.0.1:2380,n2=http://10.0.0.2:2380,n3=http://10.0.0.3:2380 --initial-advertise-peer-urls http://10.0.0.1:2380",

@@ -3,6 +3,7 @@
  * the same format as Raft snapshots. Also defines the error for a corrupt backup.
  */
 
+import type { ByteString } from "../../lib/bytes.ts";
 import { DecodeError, StorageFailure } from "../../lib/errors.ts";
 import { commandText } from "../../lib/text/command-text.ts";
 import type { Origin } from "../backup-format/index.ts";
@@ -27,6 +28,16 @@ export interface ChunkSource {
    * backup is corrupt. The caller must iterate to the end or call `return()`.
    */
   readonly chunks: AsyncGenerator<SourceChunk, BackupEnd>;
+  /** Undefined if the backup has no authors and times, so that a restore begins an empty history. */
+  readonly history?: SourceHistory | undefined;
+}
+
+/** The part of a backup's history that is not in the state. */
+export interface SourceHistory {
+  /** The prefixes that the change log of the backup's member left out. */
+  readonly excluded: readonly ByteString[];
+  /** The blocks of each change file. Read them after the chunks. Iteration throws DecodeError if the backup is corrupt. */
+  readonly files: AsyncIterable<AsyncIterable<Uint8Array>>;
 }
 
 export interface SourceChunk {

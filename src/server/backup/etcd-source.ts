@@ -9,7 +9,7 @@ import { commandText } from "../../lib/text/command-text.ts";
 import { upgradeOrigin } from "../../migrations/backup/index.ts";
 import { EtcdReader, type Origin } from "../backup-format/index.ts";
 import { type BackupMetadata, encodeStateChunk, type StateChunk } from "../state/index.ts";
-import { blocksOf, snapshotChunkBytesMax, type VersionedRecord } from "../storage/index.ts";
+import { blocksOf, labelBytesOf, snapshotChunkBytesMax, type VersionedRecord } from "../storage/index.ts";
 import { createDigest, digestBytes } from "../util/sha256.ts";
 import type { BackupFile } from "./backup-file.ts";
 import { asCorruptBackupError, type BackupEnd, type ChunkSource, type SourceChunk } from "./chunk-source.ts";
@@ -64,7 +64,9 @@ async function sourceOf(
     const reader = await EtcdReader.open(file, databaseBytes, snapshotChunkBytesMax, upgradeOrigin);
     const { header, meta, origin, lastOrigin } = reader.metadata;
     const chunks = chunksOf(reader, name, sizeBytes);
-    return { header, meta, takenAtMs: origin?.takenAtMs, lastOrigin, sha256, chunks };
+    const { appendix } = reader;
+    const history = appendix && { excluded: appendix.facts.excludedPrefixes, files: appendix.files() };
+    return { header, meta, takenAtMs: origin?.takenAtMs, lastOrigin, sha256, chunks, history };
   } catch (error) {
     throw asCorruptBackupError(name, error);
   }
@@ -104,7 +106,8 @@ async function* inChunks(pages: AsyncIterable<VersionedRecord[]>): AsyncGenerato
   for await (const page of pages) {
     for (const record of page) {
       records.push(record);
-      bytes += record.key.length + record.value.length;
+      const { key, value, stamp } = record;
+      bytes += key.length + value.length + (stamp?.author.length ?? 0) + labelBytesOf(stamp);
       if (bytes < CHUNK_BYTES) continue;
       yield records;
       records = [];

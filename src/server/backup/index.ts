@@ -6,6 +6,7 @@ export { type ListedKey, listBackup } from "./listing.ts";
 export { findBackups, newerBackupWarning } from "./newer-data.ts";
 export { backupOfStopped, describeStoppedMember, type StoppedMember } from "./offline-backup.ts";
 export { type BackupReport, inspectBackup } from "./reader.ts";
+export { findErasures } from "./replay/find-erasures.ts";
 export {
   type ArchiveRecord,
   type ReplayedState,

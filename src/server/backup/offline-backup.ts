@@ -2,6 +2,7 @@
 
 import { tmpdir } from "node:os";
 import type { Member } from "../../codec/index.ts";
+import { ChangeDirectory, ChangeDisk, readKeptLimits } from "../../history/change-files/index.ts";
 import { type Clock, SystemClock } from "../../lib/clock.ts";
 import { UsageError } from "../../lib/errors.ts";
 import type { Fs } from "../../lib/fs/fs.ts";
@@ -9,9 +10,11 @@ import { limits } from "../../lib/limits.ts";
 import { silentLogger } from "../../lib/logger.ts";
 import type { TimelineRecord } from "../../lib/timeline.ts";
 import { PRODUCT_VERSION } from "../../lib/version.ts";
+import { earlierReaderOf } from "../../migrations/change-log/index.ts";
 import { assertNotMidway, openEarlierMember } from "../../migrations/member/index.ts";
-import { encodeBackup } from "../backup-format/index.ts";
+import { type AppendixContent, encodeBackup } from "../backup-format/index.ts";
 import { createMemberState, type MemberState, recover } from "../bootstrap/index.ts";
+import { copyFiles, restoredSpanOf } from "../change-log/index.ts";
 import { replayLog } from "../node/index.ts";
 import { clusterVersionText, type StateMachine } from "../state/index.ts";
 import {
@@ -19,6 +22,7 @@ import {
   type EngineKind,
   FileSnapshotStore,
   type MemberIdentity,
+  type MemberPaths,
   makeScratchCopy,
   readWal,
   usedByEtcd,
@@ -53,23 +57,45 @@ interface StoppedMemberOptions {
  */
 export async function* readStoppedMember(options: StoppedMemberOptions): AsyncGenerator<Uint8Array> {
   const { clock } = options;
-  const { state, identity, close } = await replayStoppedMember(options);
+  const { state, identity, paths, close } = await replayStoppedMember(options);
   try {
     yield* encodeStateBackup(
       state,
       identity,
       clock,
       state.commitTimes.latestTimeMs ?? Math.floor(clock.wallMs()),
+      await historyOf(options, paths, state),
     );
   } finally {
     await close(false);
   }
 }
 
+/** Returns what a running member would add to a backup from its change log. */
+async function historyOf(
+  { fs, clock }: StoppedMemberOptions,
+  paths: MemberPaths,
+  state: StateMachine,
+): Promise<OfflineHistory> {
+  const defaults = { retentionMs: 0, sizeBytesMax: undefined, excluded: [], isExcludedDefault: true };
+  const { excluded } = (await readKeptLimits(fs, paths.changeLogLimits, defaults, silentLogger)).settings;
+  const span = restoredSpanOf(state);
+  if (span === undefined) return { excluded, files: [] };
+  const directory = new ChangeDirectory(paths.changeLog, new ChangeDisk(fs, clock), silentLogger, {
+    earlierReaderOf,
+    isReadOnly: true,
+  });
+  // A backup of the keys matters more than the history.
+  await directory.scan().catch(() => undefined);
+  return { excluded, files: copyFiles(directory, span) };
+}
+
 /** Returns the state of a stopped member after its whole log. The caller must close it. */
 async function replayStoppedMember(
   options: StoppedMemberOptions,
-): Promise<Pick<MemberState, "state" | "close"> & { readonly identity: MemberIdentity }> {
+): Promise<
+  Pick<MemberState, "state" | "close"> & { readonly identity: MemberIdentity; readonly paths: MemberPaths }
+> {
   const { fs, clock, path, openState } = options;
   const member = await DataDir.describe(fs, path);
   if (member === undefined) throw (await DataDir.holdsEtcd(fs, path)) ? usedByEtcd(path) : noMember(path);
@@ -90,19 +116,21 @@ async function replayStoppedMember(
     scratchParent: options.scratchParent ?? tmpdir(),
     openState: (database) => openState(database, engine),
   });
-  if (earlier !== undefined) return { ...earlier, identity };
+  if (earlier !== undefined) return { ...earlier, identity, paths };
   const { state, durable, close } = await openState(paths.database, engine);
   try {
     const snapshots = new FileSnapshotStore({ fs, directory: paths.snapshots, ...identity });
     await recover(state, durable, snapshots, { entries, snapshotRecord }, { log: silentLogger });
     await replayLog({ state, entries, clock, log: silentLogger });
     if (state.appliedIndex === 0) throw noMember(path);
-    return { state, identity, close };
+    return { state, identity, paths, close };
   } catch (error) {
     await close(false);
     throw error;
   }
 }
+
+export type OfflineHistory = Omit<AppendixContent, "commitTimes">;
 
 /** Yields a backup of a state machine that no member runs. The backup names `identity` as its origin. */
 export async function* encodeStateBackup(
@@ -110,6 +138,7 @@ export async function* encodeStateBackup(
   { clusterId, memberId }: Pick<MemberIdentity, "clusterId" | "memberId">,
   clock: Clock,
   takenAtMs: number,
+  { excluded, files }: OfflineHistory,
 ): AsyncGenerator<Uint8Array> {
   const view = state.openView();
   const note = {
@@ -120,7 +149,8 @@ export async function* encodeStateBackup(
   };
   try {
     const header = { clusterId, memberId, metadata: state.position };
-    yield* encodeBackup({ header, state: view, note }, () => clock.timeSlices.next()).pieces;
+    const history = { commitTimes: state.commitTimes.encode(), excluded, files };
+    yield* encodeBackup({ header, state: view, note, history }, () => clock.timeSlices.next()).pieces;
   } finally {
     view.close();
   }

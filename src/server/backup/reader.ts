@@ -12,7 +12,13 @@ import type { StateMeta } from "../state/index.ts";
 import type { SnapshotHeader, VersionedRecord } from "../storage/index.ts";
 import { crc32c } from "../util/crc32c.ts";
 import { assertBackupHeader, type BackupFile } from "./backup-file.ts";
-import { type BackupEnd, type ChunkSource, corruptBackupError } from "./chunk-source.ts";
+import {
+  asCorruptBackupError,
+  type BackupEnd,
+  type ChunkSource,
+  corruptBackupError,
+  type SourceHistory,
+} from "./chunk-source.ts";
 import { ChunkStats, type OrphanedKey } from "./chunk-stats.ts";
 import { openEarlierSource } from "./earlier-source.ts";
 import { openEtcdDatabase, openEtcdSource } from "./etcd-source.ts";
@@ -20,7 +26,7 @@ import { openEtcdDatabase, openEtcdSource } from "./etcd-source.ts";
 /** Summary of a backup that has been fully validated. */
 export interface BackupReport extends BackupEnd, Pick<ChunkSource, "sha256"> {
   /**
-   * CRC-32C of the backup's key-value records. Two backups of one cluster have the same checksum if their
+   * CRC-32C of the backup's key-value records with their stamps. Two backups of one cluster have the same checksum if their
    * revisions and compact revisions match, unless one was taken during a compaction.
    */
   readonly hash: number;
@@ -61,6 +67,8 @@ export class BackupReader {
   readonly takenAtMs: number | undefined;
   readonly lastOrigin: Origin | undefined;
   readonly sha256: Buffer;
+  /** Undefined if the backup has no history. */
+  readonly history: Pick<SourceHistory, "excluded"> | undefined;
   readonly #name: string;
   readonly #source: ChunkSource;
 
@@ -70,6 +78,7 @@ export class BackupReader {
     this.takenAtMs = source.takenAtMs;
     this.lastOrigin = source.lastOrigin;
     this.sha256 = source.sha256;
+    this.history = source.history;
     this.#name = name;
     this.#source = source;
   }
@@ -104,9 +113,13 @@ export class BackupReader {
    * returns a summary of the backup when it ends. A backup can be iterated only once.
    *
    * @param onRecord - Called with each key-value record, oldest first.
+   * @param onChangeFile - Called with the blocks of each change file, after the last chunk.
    * @throws StorageFailure if the backup is corrupt.
    */
-  async *chunks(onRecord?: (record: VersionedRecord) => void): AsyncGenerator<Uint8Array, BackupReport> {
+  async *chunks(
+    onRecord?: (record: VersionedRecord) => void,
+    onChangeFile?: (blocks: AsyncIterable<Uint8Array>) => Promise<void>,
+  ): AsyncGenerator<Uint8Array, BackupReport> {
     const stats = new ChunkStats(this.meta);
     const { chunks } = this.#source;
     let hash = 0;
@@ -127,6 +140,11 @@ export class BackupReader {
       }
     } finally {
       await chunks.return(undefined as never);
+    }
+    try {
+      for await (const blocks of this.#source.history?.files ?? []) await onChangeFile?.(blocks);
+    } catch (error) {
+      throw asCorruptBackupError(this.#name, error);
     }
     const { meta, header, sha256 } = this;
     return {

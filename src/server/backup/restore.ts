@@ -28,6 +28,7 @@ import {
   storageLimitsOf,
   withResolvedHosts,
 } from "../config/index.ts";
+import { FIRST_REVISION } from "../mvcc/index.ts";
 import { emptyConfState, type SnapshotMetadata } from "../raft/index.ts";
 import {
   assertClusterVersionKnown,
@@ -49,6 +50,7 @@ import type { BackupFile } from "./backup-file.ts";
 import type { OrphanedKey } from "./chunk-stats.ts";
 import { findStoppedMembers, highestRevisionOf, newerMemberWarnings } from "./newer-data.ts";
 import { BackupReader, type BackupReport, orphanWarning } from "./reader.ts";
+import { changeFileUnpacker, rememberExcluded } from "./restored-history.ts";
 
 /** Where a restore creates a member, and with which settings. */
 export interface RestoreDestination {
@@ -109,8 +111,8 @@ export interface RestoredMember extends MemberIdentity {
 const SEGMENT_BYTES = 65_536;
 
 /**
- * Creates the data directory for one member of a new cluster from a backup. Keys and leases are preserved.
- * Earlier revisions stay readable only with --bump-revision 0. The timeline, the members and ids are new, and alarms
+ * Creates the data directory for one member of a new cluster from a backup. Keys, leases and history are preserved.
+ * etcd's API reads earlier revisions only with --bump-revision 0. The timeline, the members and ids are new, and alarms
  * are cleared.
  *
  * The backup's SHA-256 and metadata are checked before anything is created, and its records as they are
@@ -209,7 +211,7 @@ interface RestorePlan extends NewMember {
  * ids only if they are restored from the same backup with matching flags.
  */
 function planOf(
-  { header, meta, sha256 }: BackupReader,
+  { header, meta, sha256, history }: BackupReader,
   values: FlagValues,
   named: InitialMembers,
   { bumpRevision, revisionKnown }: RestoreOptions,
@@ -231,7 +233,7 @@ function planOf(
     identity,
     self: named.self,
     members: named.members,
-    ...initialStateOf({ header, meta }, members, {
+    ...initialStateOf({ header, meta, history }, members, {
       bumpRevision,
       revisionKnown: bumpRevision === 0 ? 0 : Math.max(meta.currentRevision, revisionKnown ?? 0),
     }),
@@ -252,7 +254,7 @@ interface TimelineStart {
  * `members` as the membership, without alarms, and with a pending timeline.
  */
 export function initialStateOf(
-  { header: { clusterId, metadata }, meta }: Pick<BackupReader, "header" | "meta">,
+  { header: { clusterId, metadata }, meta, history }: Pick<BackupReader, "header" | "meta" | "history">,
   members: readonly MemberAddress[],
   { bumpRevision, revisionKnown, parent }: TimelineStart,
 ): Omit<NewMember, "identity"> {
@@ -263,6 +265,7 @@ export function initialStateOf(
     reason: records.length > 0 || clusterId !== 0n ? timelineReason.restore : timelineReason.import,
     forkRevision: parent?.revision ?? meta.currentRevision,
     revisionKnown,
+    ...(history && { hasHistory: true }),
   };
   return {
     metadata: { ...metadata, confState: { ...emptyConfState, voters: members.map(({ id }) => id) } },
@@ -270,6 +273,8 @@ export function initialStateOf(
       ...meta,
       currentRevision,
       compactRevision: bumpRevision ? currentRevision : meta.compactRevision,
+      // The change log saves the changes that the bump compacts.
+      ...(history && bumpRevision ? { intactRevision: Math.max(FIRST_REVISION, meta.compactRevision) } : {}),
       timeline: { records, pending, fingerprint: "" },
       alarms: [],
       members: members.map(memberOf),
@@ -315,21 +320,22 @@ async function makeDirectory(
 }
 
 /**
- * Validates the leases and records of a backup and writes them as the first snapshot of a restored member.
+ * Validates the leases and records of a backup and writes them as the first snapshot of a restored member, next to its history.
  * Keys whose lease is missing from the backup are detached from that lease.
  */
 export async function writeSnapshot(
   fs: Fs,
-  { snapshots }: MemberPaths,
+  paths: MemberPaths,
   { identity, metadata, meta }: NewMember,
   reader: BackupReader,
 ): Promise<BackupReport> {
   let backup: BackupReport | undefined;
   async function* restored(): AsyncGenerator<Uint8Array> {
     yield encodeStateChunk({ meta, leases: [], records: [] });
-    backup = yield* reader.chunks();
+    backup = yield* reader.chunks(undefined, changeFileUnpacker(fs, paths));
   }
-  const store = new FileSnapshotStore({ fs, directory: snapshots, ...identity });
+  if (reader.history !== undefined) await rememberExcluded(fs, paths, reader.history.excluded);
+  const store = new FileSnapshotStore({ fs, directory: paths.snapshots, ...identity });
   await store.write(metadata, restored());
   assert(
     backup !== undefined,

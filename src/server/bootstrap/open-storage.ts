@@ -41,6 +41,7 @@ import {
   WalDir,
   type WalOptions,
 } from "../storage/index.ts";
+import { adoptRestoredFiles } from "./adopt-restored-files.ts";
 
 /**
  * Interval between checks that this process still holds the lock on its data directory. If another host takes
@@ -219,6 +220,7 @@ export async function openMemberStorage(given: MemberStorageOptions): Promise<Me
     const { wal } = opened;
     resources.add(() => wal.close());
     const { state, durable, changeLog } = inMemory ?? (await openState(found));
+    await adoptRestoredFiles(changeLog, paths);
     await walDir?.beginWriting();
     await removeObsoleteSnapshots(snapshots, opened, log);
     const check = clock.every(LOCK_CHECK_MS, () => void wal.checkHeld());

@@ -195,10 +195,10 @@ export class ChangeLog implements ChangeSaver {
     return { from: FIRST_REVISION + 1, to: startRevision, fromTimeMs: 0, toTimeMs, isStart: true };
   }
 
-  /** A file of an ancestor timeline counts up to the fork. */
+  /** A file of an ancestor timeline counts up to the fork. One without a timeline is from --bump-revision, before the timeline began. */
   isOfThisPast({ timelineId, to }: ChangeFile): boolean {
     const { records } = this.state.timelines;
-    if (timelineId === records[0]?.id) return true;
+    if (timelineId === records[0]?.id || timelineId === "") return true;
     return records.some(({ parentId, forkRevision }) => parentId === timelineId && to <= forkRevision);
   }
 

@@ -462,7 +462,7 @@ export class StateMachine {
     this.#clusterVersion = Math.max(this.#clusterVersion, version);
   }
 
-  /** A restored backup has no streaks, so it names no uncompared revision. */
+  /** A restored backup without history has no streaks, so it names no uncompared revision. */
   #restoreClusterVersion({ clusterVersion, uncomparedRevision = 0 }: StateMeta): void {
     this.#clusterVersion = clusterVersion;
     this.store.uncomparedRevision =
@@ -504,6 +504,7 @@ export class StateMachine {
       uncomparedRevision: this.store.uncomparedRevision || undefined,
       erasureCount: this.erasureCount || undefined,
       keyErasures: this.#keyErasures,
+      excluded: undefined,
     };
   }
 

@@ -39,6 +39,9 @@ export const clusterVersionErasure = 9;
 /** The first cluster version whose log may erase the old values of some keys only. */
 export const clusterVersionKeyErasure = 10;
 
+/** The first cluster version whose backups have authors, times and grant revisions, and whose restores keep the history. */
+export const clusterVersionBackupHistory = 10;
+
 /** The newest cluster version that this build supports. */
 export const clusterVersionKnown = clusterVersionBaseline + clusterVersions.length - 1;
 

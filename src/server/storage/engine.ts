@@ -22,7 +22,7 @@ export interface VersionedRecord {
   readonly value: ByteString;
   readonly lease: bigint;
   readonly tombstone: boolean;
-  /** Absent if the change was made before the cluster recorded stamps, or was restored from a backup. */
+  /** Absent if the change was made before the cluster recorded stamps, or was restored from a backup without history. */
   readonly stamp?: RecordStamp | undefined;
   /** How a put continues the puts before it, from `streakAfter` in src/history/streak.ts. It is kept and omitted with the stamp. */
   readonly streak?: number | undefined;

@@ -22,6 +22,8 @@ export interface MemberPaths {
   readonly changeLog: string;
   /** Path of the file that says where the change log begins. It exists while the change log is on. */
   readonly changeLogStart: string;
+  /** The folder with the change files of a restored backup. It exists until the member's first start. */
+  readonly restoredChanges: string;
   /** The retention and the size that were last given for the change log. */
   readonly changeLogLimits: string;
   /** Path of the file that says up to which revision this member has carried out `compact --forget` on its change log. */
@@ -52,6 +54,7 @@ export function pathsIn(member: string): MemberPaths {
     database: join(member, "db"),
     changeLog: join(member, "changes"),
     changeLogStart: join(member, "changes-start"),
+    restoredChanges: join(member, "changes-restored"),
     changeLogLimits: join(member, "changes-limits"),
     erasure: join(member, "erased"),
     erasureCount: join(member, "erasures"),

@@ -47,7 +47,7 @@ export class ChainReader {
   #doneBytes = 0;
   /** The value that the first part of the base has instead of a predecessor. The log must start with it too. */
   #secret: string | undefined;
-  #manifest: Partial<Manifest> = {};
+  #manifest: Partial<Manifest> | undefined;
 
   constructor(options: ChainReaderOptions) {
     this.#options = options;
@@ -55,7 +55,7 @@ export class ChainReader {
 
   /** The content of the manifest, once `base` has ended. */
   get manifest(): Partial<Manifest> {
-    return this.#manifest;
+    return this.#manifest ?? {};
   }
 
   /** Yields the bytes of the base. */
@@ -66,10 +66,12 @@ export class ChainReader {
       else this.#manifest = decodeManifest(body);
   }
 
-  /** Yields the entries and checkpoints after the base, as far as the catalog found the chain intact. Call `base` first. */
+  /** Yields the entries and checkpoints after the base, as far as the catalog found the chain intact. Start `base` first. */
   async *log(): AsyncGenerator<LogEvent> {
     assert(this.#secret !== undefined, "the log of a chain is read before its base");
-    const { start, segments, head } = this.#options.chain.restorable;
+    const { start, segments, head, manifest } = this.#options.chain.restorable;
+    // A caller that needs only the start of the base has not reached the manifest.
+    if (this.#manifest === undefined) this.#manifest = decodeManifest((await this.#open(manifest))!.body);
     let nextIndex = start.index + 1;
     for await (const { object, body } of this.#linked(head === undefined ? segments : [...segments, head])) {
       const firstIndex = object.kind === "head" ? object.lastIndex + 1 : object.firstIndex;
@@ -100,7 +102,7 @@ export class ChainReader {
       }
       const opened = await ahead.shift();
       this.#secret ??= opened?.previous;
-      const expected = object.kind === "bridge" ? this.#manifest.timelineSecret : (previous ?? this.#secret);
+      const expected = object.kind === "bridge" ? this.manifest.timelineSecret : (previous ?? this.#secret);
       if (opened !== undefined && opened.previous !== expected)
         throw damaged(
           `${this.#locationOf(object)} does not follow the object before it, so one of them is foreign`,

@@ -27,6 +27,7 @@ export {
   pointText,
   type Target,
 } from "./choose-chain.ts";
+export { collectErasures } from "./erasures.ts";
 export type { Point } from "./format.ts";
 export { defaultSpoolPath, spoolWarning } from "./spool.ts";
 export { printStatus } from "./status.ts";

@@ -231,8 +231,9 @@ describe("log --auth and undo --auth", function () {
     assert.deepEqual(await root.roleList(), ["app"]);
   });
 
-  it("lists no changes from before a restore, and reports where the list starts", async () => {
+  it("lists the changes up to a restored backup, and rejects the ID of a later one", async () => {
     const [dataDir, backup] = [temporaryFolder(), join(temporaryFolder(), "backup.db")];
+    const before = await log("");
     await run(`snapshot save ${backup}`);
     await bob.userDelete("dave");
     assert.deepEqual(await log("--deleted user/dave"), ["bob - deleted user/dave (-role/root)"]);
@@ -240,10 +241,13 @@ describe("log --auth and undo --auth", function () {
     await server.stop();
     await run(`snapshot restore ${backup} --data-dir ${join(dataDir, "data")}`);
     server = await startServer({ port: server.port, dataDir });
+    assert.deepEqual(await log(""), before);
     await clientOf("root").auth.userDelete("carol");
-    assert.deepEqual(await log("--deleted user/dave user/carol"), ["root - deleted user/carol"]);
-    assert.match((await run(`undo ${lostId} --yes`, 8)).stderr, /no longer kept/);
-    assert.match((await run("log --auth")).stderr, /from before \d{4}-\S+ are no longer kept/);
+    assert.deepEqual(await log("--deleted user/dave user/carol"), [
+      "root - deleted user/carol",
+      "bob - deleted user/carol",
+    ]);
+    assert.match((await run(`undo ${lostId} --yes`, 3)).stderr, /matches no change/);
   });
 
   it("leaves the changes out of the list of a namespace", async () => {

@@ -327,5 +327,20 @@ export const memberFormats: Record<string, StoredFormat> = {
     },
   },
   "change-file": { number: FILE_FORMAT, samples: { file: changeFile } },
-  backup: { number: BACKUP_FORMAT, samples: { file: async () => backupOf(await fill(createState())) } },
+  backup: {
+    number: BACKUP_FORMAT,
+    samples: {
+      file: async () => backupOf(await fill(createState())),
+      "history-fields": () => fieldsOf("BackupHistory"),
+      async history() {
+        const state = await fill(createState());
+        state.apply({ kind: "forget", request: { revision: 2, patterns: [] } });
+        state.apply({ kind: "forget", request: { revision: 3, patterns: [fromUtf8("p*")] } });
+        return backupOf(state, undefined, {
+          excluded: [fromUtf8("a/")],
+          files: [[Buffer.from("change file")]],
+        });
+      },
+    },
+  },
 };

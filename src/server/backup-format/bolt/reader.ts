@@ -71,6 +71,11 @@ export class BoltReader {
     return reader;
   }
 
+  /** The offset at which the pages end. bbolt ignores the rest of its file. */
+  get sizeBytes(): number {
+    return this.#meta.pageCount * this.#meta.pageBytes;
+  }
+
   /**
    * Yields the key-value pairs of a bbolt bucket in ascending key order, as one array per leaf page. Yields
    * nothing if the bucket does not exist.

@@ -2,6 +2,7 @@
 
 import {
   type AlarmMember,
+  type BackupHistory,
   decodeAlarmMember,
   decodeKeyValue,
   decodeQuotaRules,
@@ -20,6 +21,7 @@ import {
   type StateMeta,
 } from "../../state/index.ts";
 import type { SnapshotHeader, VersionedRecord } from "../../storage/index.ts";
+import { AppendixReader } from "../appendix/index.ts";
 import { type BoltPair, BoltReader } from "../bolt/index.ts";
 import { authRecordsOf } from "./auth.ts";
 import {
@@ -66,11 +68,14 @@ export interface EtcdMetadata {
  */
 export class EtcdReader {
   readonly metadata: EtcdMetadata;
+  /** Undefined if etcd wrote the backup, or a cluster whose version keeps no history in backups. */
+  readonly appendix: AppendixReader | undefined;
   readonly #bolt: BoltReader;
 
-  private constructor(bolt: BoltReader, metadata: EtcdMetadata) {
+  private constructor(bolt: BoltReader, metadata: EtcdMetadata, appendix: AppendixReader | undefined) {
     this.#bolt = bolt;
-    this.metadata = metadata;
+    this.metadata = appendix ? { ...metadata, meta: withHistory(metadata.meta, appendix.facts) } : metadata;
+    this.appendix = appendix;
   }
 
   /**
@@ -88,7 +93,12 @@ export class EtcdReader {
     upgrade?: OriginUpgrade,
   ): Promise<EtcdReader> {
     const bolt = await BoltReader.open(file, sizeBytes, pageBytesMax);
-    return new EtcdReader(bolt, await readMetadata(bolt, upgrade));
+    const metadata = await readMetadata(bolt, upgrade);
+    const { origin, meta } = metadata;
+    // Once etcd has changed the database, it may have overwritten a part of the appendix.
+    const appendix =
+      origin && (await AppendixReader.open(file, bolt.sizeBytes, sizeBytes, meta.compactRevision));
+    return new EtcdReader(bolt, metadata, appendix);
   }
 
   async *leases(): AsyncGenerator<LeaseRecord[], void> {
@@ -106,9 +116,17 @@ export class EtcdReader {
   async *records(): AsyncGenerator<VersionedRecord[], void> {
     for await (const pairs of this.#bolt.entries(bucketName.key)) {
       // Skip the entry without a value that `etcdutl snapshot restore --bump-revision` writes.
-      yield pairs.filter(({ value }) => value.length > 0).map(decodeRecord);
+      const records = pairs.filter(({ value }) => value.length > 0).map(decodeRecord);
+      yield (await this.appendix?.withStamps(records)) ?? records;
     }
   }
+}
+
+function withHistory(meta: StateMeta, facts: BackupHistory): StateMeta {
+  const { auth, commitTimes, forgottenRevision, uncomparedRevision } = facts;
+  // The erasures are complete in a backup, and a restored cluster counts its own from 0.
+  const keyErasures = facts.keyErasures.map((erasure) => ({ ...erasure, count: 0 }));
+  return { ...meta, auth, commitTimes, forgottenRevision, uncomparedRevision, keyErasures };
 }
 
 async function readMetadata(bolt: BoltReader, upgrade: OriginUpgrade | undefined): Promise<EtcdMetadata> {
@@ -157,6 +175,7 @@ async function readMetadata(bolt: BoltReader, upgrade: OriginUpgrade | undefined
       uncomparedRevision: undefined,
       erasureCount: undefined,
       keyErasures: [],
+      excluded: undefined,
       appliedSequences: [],
       ...(origin && { timeline: { records: [...origin.timelines], pending: undefined, fingerprint: "" } }),
       ...(quotas && { quotas }),

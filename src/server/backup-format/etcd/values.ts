@@ -12,10 +12,12 @@ import type { LeaseRecord } from "../../lease/index.ts";
 import type { ConfState } from "../../raft/index.ts";
 
 /**
- * The number of the layout of everything that MetaStore adds to etcd's format: the origin, the quotas and the remaining time of
- * a lease. It is the field `format` of the origin. That field and `productVersion` keep their meaning in every format.
+ * The number of the layout of everything that MetaStore adds to etcd's format: the origin, the quotas, the remaining time of
+ * a lease and the appendix. It is the field `format` of the origin. That field and `productVersion` keep their meaning in every format.
  */
-export const BACKUP_FORMAT = 1;
+export const BACKUP_FORMAT = 2;
+/** The format of a backup without an appendix. A cluster writes it while it may still have members that read no other. */
+const FORMAT_WITHOUT_APPENDIX = 1;
 
 /** Converts the fields of an origin that an earlier release wrote. */
 export type OriginUpgrade = (fields: Readonly<Record<string, unknown>>) => Readonly<Record<string, unknown>>;
@@ -41,11 +43,11 @@ export interface Origin {
   readonly revision: number;
 }
 
-export function encodeOrigin(origin: Origin): Buffer {
+export function encodeOrigin(origin: Origin, hasAppendix = false): Buffer {
   const { clusterId, memberId, ...rest } = origin;
   return Buffer.from(
     JSON.stringify({
-      format: BACKUP_FORMAT,
+      format: hasAppendix ? BACKUP_FORMAT : FORMAT_WITHOUT_APPENDIX,
       clusterId: clusterId.toString(16),
       memberId: memberId.toString(16),
       ...rest,

@@ -8,6 +8,7 @@ import type { LeaseView } from "../../lease/index.ts";
 import { encodedBytesMax, encodeRecord, FIRST_REVISION } from "../../mvcc/index.ts";
 import {
   type BackupMetadata,
+  clusterVersionBackupHistory,
   clusterVersionText,
   type StateMeta,
   type StateView,
@@ -16,6 +17,7 @@ import { contentBytesOf, type SnapshotHeader, type VersionedRecord } from "../..
 import type { MaybeAsyncIterable } from "../../util/maybe-promise.ts";
 import { createDigest, digestBytes } from "../../util/sha256.ts";
 import { SortedMap } from "../../util/sorted-map.ts";
+import { type AppendixContent, AppendixWriter } from "../appendix/index.ts";
 import { type BoltBucket, type BoltEntry, type BoltFile, bytesEntry, encodeBolt } from "../bolt/index.ts";
 import { authBuckets } from "./auth.ts";
 import {
@@ -49,17 +51,23 @@ export interface BackupContent {
   readonly header: SnapshotHeader;
   readonly state: StateView;
   readonly note: BackupMetadata;
+  readonly history: AppendixContent;
 }
 
 /**
  * Encodes a member's state as a backup in the format of etcd 3.7's `etcdctl snapshot save`: a bbolt database
  * file followed by its SHA-256. The state is read once, while the caller consumes the output.
+ * The returned size excludes the appendix, whose size is known only at the end.
  */
 export function encodeBackup(content: BackupContent, yieldControl: () => Promise<void>): BoltFile {
   const { header, state } = content;
   const { meta, leases, pages, stats } = state;
   const version = clusterVersionText(meta.clusterVersion);
   const auth = authBuckets(meta.auth);
+  const appendix =
+    meta.clusterVersion >= clusterVersionBackupHistory
+      ? new AppendixWriter(meta, content.history)
+      : undefined;
   const memberKey = (id: bigint): Buffer => Buffer.from(id.toString(16));
   const { sizeBytes, pieces } = encodeBolt([
     bucketOf(
@@ -79,10 +87,17 @@ export function encodeBackup(content: BackupContent, yieldControl: () => Promise
       bucketName.membersRemoved,
       meta.removed.map((id) => [memberKey(id), Buffer.from(removedValue)]),
     ),
-    bucketOf(bucketName.meta, metaPairs(header, meta, content.note)),
-    keyBucket(pages, meta.currentRevision, { ...stats, contentBytes: contentBytesOf(stats) }, yieldControl),
+    bucketOf(bucketName.meta, metaPairs(header, meta, content.note, appendix !== undefined)),
+    keyBucket(pages, meta.currentRevision, { ...stats, contentBytes: contentBytesOf(stats) }, (page) => {
+      appendix?.add(page);
+      return yieldControl();
+    }),
   ]);
-  return { sizeBytes: sizeBytes + digestBytes, pieces: withDigest(pieces, yieldControl) };
+  async function* withAppendix(): AsyncGenerator<Uint8Array, void> {
+    yield* pieces;
+    yield* appendix?.pieces() ?? [];
+  }
+  return { sizeBytes: sizeBytes + digestBytes, pieces: withDigest(withAppendix(), yieldControl) };
 }
 
 const noBytes = Buffer.alloc(0);
@@ -110,6 +125,7 @@ function metaPairs(
   { clusterId, memberId, metadata }: SnapshotHeader,
   meta: StateMeta,
   note: BackupMetadata,
+  hasAppendix: boolean,
 ): Pair[] {
   const { index, term, confState } = metadata;
   const { currentRevision: revision, compactRevision, finishedCompactRevision, leaseTimeMs } = meta;
@@ -121,17 +137,20 @@ function metaPairs(
     [metaKey.storageVersion, Buffer.from(note.storageVersion)],
     [
       metaKey.origin,
-      encodeOrigin({
-        clusterId,
-        memberId,
-        memberName,
-        productVersion,
-        takenAtMs,
-        leaseTimeMs,
-        timelines: meta.timeline?.records ?? [],
-        index,
-        revision,
-      }),
+      encodeOrigin(
+        {
+          clusterId,
+          memberId,
+          memberName,
+          productVersion,
+          takenAtMs,
+          leaseTimeMs,
+          timelines: meta.timeline?.records ?? [],
+          index,
+          revision,
+        },
+        hasAppendix,
+      ),
     ],
   ];
   if (meta.quotas !== undefined) pairs.push([metaKey.quotas, encodeQuotaRules(meta.quotas)]);
@@ -196,7 +215,7 @@ function keyBucket(
   pages: MaybeAsyncIterable<readonly VersionedRecord[]>,
   currentRevision: number,
   { records, contentBytes }: RecordTotals,
-  yieldControl: () => Promise<void>,
+  afterPage: (page: readonly VersionedRecord[]) => Promise<void>,
 ): BoltBucket {
   const keyBytes = revisionBytes + 1;
   // Per record: six tags, three varints up to the revision, a lease id, and the first byte of two lengths.
@@ -206,7 +225,7 @@ function keyBucket(
   return {
     name: bucketName.key,
     sizeMax: { entries: records + 1, bytes: bytes + keyBytes, keyBytes },
-    pages: entriesOf(pages, currentRevision, yieldControl),
+    pages: entriesOf(pages, currentRevision, afterPage),
   };
 }
 
@@ -219,13 +238,13 @@ function keyBucket(
 async function* entriesOf(
   pages: MaybeAsyncIterable<readonly VersionedRecord[]>,
   currentRevision: number,
-  yieldControl: () => Promise<void>,
+  afterPage: (page: readonly VersionedRecord[]) => Promise<void>,
 ): AsyncGenerator<BoltEntry[]> {
   let lastRevision = FIRST_REVISION;
   for await (const page of pages) {
     lastRevision = page.at(-1)?.modRevision ?? lastRevision;
     yield page.map((record) => new RecordEntry(record));
-    await yieldControl();
+    await afterPage(page);
   }
   if (lastRevision < currentRevision) yield [bytesEntry(encodeRevision(currentRevision), noBytes)];
 }

@@ -4,14 +4,16 @@
  */
 
 import { type ArchivedEntry, type Checkpoint, UnknownFieldError } from "../../../codec/index.ts";
+import type { ByteString } from "../../../lib/bytes.ts";
 import { SystemClock } from "../../../lib/clock.ts";
 import { StorageFailure, UsageError } from "../../../lib/errors.ts";
 import { upgradeBase } from "../../../migrations/backup/index.ts";
 import { applyEarlierEntries } from "../../../migrations/state/index.ts";
 import type { Entry } from "../../raft/index.ts";
-import type { StateMachine } from "../../state/index.ts";
+import { decodeStateChunk, type StateMachine } from "../../state/index.ts";
 import { readSnapshot } from "../../storage/index.ts";
 import { encodeStateBackup } from "../offline-backup.ts";
+import { type HistoryOptions, ReplayedHistory } from "./replayed-history.ts";
 import { type ScratchOptions, ScratchState } from "./scratch-state.ts";
 import { commitTimeOf, mayJump, TimeCut } from "./time-cut.ts";
 
@@ -77,6 +79,8 @@ export interface ReplayedState {
 export interface ReplayOptions extends ScratchOptions {
   readonly source: ReplaySource;
   readonly target: ReplayTarget;
+  /** If set, the backup also has the changes that were compacted since the base, and no value that an erasure covers. */
+  readonly history?: HistoryOptions;
   /** Called after each batch of entries. */
   readonly onProgress?: (point: ReplayPoint) => void;
 }
@@ -92,15 +96,21 @@ export async function replayArchive<Result>(
   use: (replayed: ReplayedState) => Promise<Result>,
 ): Promise<Result> {
   const { source, clock } = options;
-  const scratch = new ScratchState(options);
+  const history = options.history && new ReplayedHistory(options.history, clock);
+  let excluded: readonly ByteString[] = [];
+  const scratch = new ScratchState(options, history && ((state) => history.attach(state, excluded)));
   const hold = clock instanceof SystemClock ? clock.holdProcess() : undefined;
   try {
     const { header, chunks } = await readSnapshot(source.base, `the base of ${source.name}`);
-    await scratch.load(upgradeBase(chunks), header.metadata).finally(() => chunks.return());
+    const base = withFirstSeen(upgradeBase(chunks), (first) => {
+      excluded = decodeStateChunk(first).meta?.excluded?.prefixes ?? [];
+    });
+    await scratch.load(base, header.metadata).finally(() => chunks.return());
     const point = await new Replay(scratch, options).run();
     const { state } = scratch;
+    const kept = (await history?.finish()) ?? { excluded, files: [] };
     async function* backup(): AsyncGenerator<Uint8Array> {
-      for await (const piece of encodeStateBackup(state, header, clock, point.timeMs)) {
+      for await (const piece of encodeStateBackup(state, header, clock, point.timeMs, kept)) {
         scratch.assertIntact();
         yield piece;
       }
@@ -123,7 +133,19 @@ export async function replayArchive<Result>(
       "Use the release that the cluster ran, or a later one.",
     );
   } finally {
-    await scratch.close().finally(() => hold?.cancel());
+    await scratch
+      .close()
+      .finally(() => history?.close())
+      .finally(() => hold?.cancel());
+  }
+}
+
+async function* withFirstSeen<T>(items: AsyncIterable<T>, onFirst: (item: T) => void): AsyncGenerator<T> {
+  let isFirst = true;
+  for await (const item of items) {
+    if (isFirst) onFirst(item);
+    isFirst = false;
+    yield item;
   }
 }
 

@@ -32,6 +32,7 @@ export interface ScratchOptions {
 /** A state machine that no member runs. Call `load` first, and `close` in any case. */
 export class ScratchState {
   readonly #options: ScratchOptions;
+  readonly #onState: ((state: StateMachine) => Promise<void>) | undefined;
   readonly #loadableBytes: number;
   readonly #memoryBytes: number;
   #opened: MemberState | undefined;
@@ -41,8 +42,10 @@ export class ScratchState {
   /** The size of the state after its old versions were last dropped. */
   #liveBytes = 0;
 
-  constructor(options: ScratchOptions) {
+  /** @param onState - Called with each state machine before anything is loaded into it. */
+  constructor(options: ScratchOptions, onState?: (state: StateMachine) => Promise<void>) {
     this.#options = options;
+    this.#onState = onState;
     const { storeBytes, loadableBytes } = memoryBudgetOf("memory", availableMemory());
     this.#loadableBytes = loadableBytes;
     this.#memoryBytes = options.memoryBytes ?? Math.min(limits.replayMemoryBytes, storeBytes / 2);
@@ -133,6 +136,7 @@ export class ScratchState {
         this.#failure ??= error;
       },
     });
+    await this.#onState?.(this.state);
     const restore = this.state.beginRestore(
       kind === "memory" ? snapshotSizeCheck((sizeBytes) => this.#assertFits(sizeBytes)) : undefined,
     );

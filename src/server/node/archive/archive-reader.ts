@@ -12,6 +12,7 @@ import { type Timer, yieldToEventLoop } from "../../../lib/clock.ts";
 import { grpcCode, RequestError, StatusError } from "../../../lib/errors.ts";
 import { limits } from "../../../lib/limits.ts";
 import type { Entry } from "../../raft/index.ts";
+import { clusterVersionBackupHistory } from "../../state/index.ts";
 import { encodeSnapshot } from "../../storage/index.ts";
 import { createDigest } from "../../util/sha256.ts";
 import type { MemberNode } from "../node.ts";
@@ -164,7 +165,7 @@ export class ArchiveReader {
   }
 
   #openBase(): ArchiveBase {
-    const { state, clusterId, memberId, archiveFeed, commitTimeProposer } = this.#node;
+    const { state, clusterId, memberId, archiveFeed, commitTimeProposer, changeLog } = this.#node;
     const metadata = state.position;
     const { chunks, close } = state.openSnapshot();
     this.sentIndex = metadata.index;
@@ -177,9 +178,12 @@ export class ArchiveReader {
       timeline: state.timelines.records[0]!,
       timelineSecret: state.timelines.secret,
     };
+    // A restore rebuilds the change log, and must leave out what this member does.
+    const { excluded: prefixes } = changeLog.options.settings;
+    const excluded = state.clusterVersion >= clusterVersionBackupHistory ? { prefixes } : undefined;
     return {
       start,
-      bytes: encodeSnapshot({ clusterId, memberId, metadata }, chunksWithoutTokenKey(chunks)),
+      bytes: encodeSnapshot({ clusterId, memberId, metadata }, chunksWithoutTokenKey(chunks, excluded)),
       close,
     };
   }

@@ -12,6 +12,7 @@ import {
   encodeProposed,
   encodeStateChunk,
   hasCommandKind,
+  type StateMeta,
 } from "../../state/index.ts";
 import type { MaybeAsyncIterable } from "../../util/maybe-promise.ts";
 
@@ -24,21 +25,23 @@ export function dataWithoutTokenKey({ type, data }: Entry): Uint8Array {
   return encodeProposed({ ...proposed, command: { kind: "auth", change } });
 }
 
-/** Yields the chunks of a snapshot, without the key in its metadata. */
+/** Yields the chunks of a snapshot, without the key in its metadata, and with the member's excluded prefixes. */
 export async function* chunksWithoutTokenKey(
   chunks: MaybeAsyncIterable<Uint8Array>,
+  excluded?: StateMeta["excluded"],
 ): AsyncGenerator<Uint8Array> {
   let isFirst = true;
   for await (const bytes of chunks) {
     const chunk = isFirst ? decodeStateChunk(bytes) : undefined;
     isFirst = false;
-    if (chunk?.meta === undefined || chunk.meta.auth === EMPTY) {
+    if (chunk?.meta === undefined) {
       yield bytes;
       continue;
     }
-    const auth = fromBytes(
-      encodeAuthRecords({ ...decodeAuthRecords(toBytes(chunk.meta.auth)), tokenKey: EMPTY }),
-    );
-    yield encodeStateChunk({ ...chunk, meta: { ...chunk.meta, auth } });
+    const auth =
+      chunk.meta.auth === EMPTY
+        ? EMPTY
+        : fromBytes(encodeAuthRecords({ ...decodeAuthRecords(toBytes(chunk.meta.auth)), tokenKey: EMPTY }));
+    yield encodeStateChunk({ ...chunk, meta: { ...chunk.meta, auth, excluded } });
   }
 }

@@ -107,15 +107,16 @@ export const beginTimeline: CommandSpec<"beginTimeline", undefined> = {
   needsSpace: () => false,
   apply: ({ record }, state) => {
     const { timelines, store, commitTimes } = state;
+    const hasHistory = timelines.stored.pending?.hasHistory === true;
     if (!timelines.begin(record)) return undefined;
     if (record.firstRevision > store.currentRevision) {
       store.bumpRevision(record.firstRevision - store.currentRevision);
       commitTimes.compact();
     }
-    if (record.reason !== timelineReason.restore) return undefined;
-    // A restore starts an empty change log, because a backup or a replay need not contain every old version.
+    if (record.reason !== timelineReason.restore || hasHistory) return undefined;
+    // The restore of a backup without history starts an empty change log.
     state.forget(store.compactRevision, record.timeMs);
-    // A backup has no grant revisions, and the old versions that it does contain reach the change log with the next compaction.
+    // Such a backup has no grant revisions, and the old versions that it does contain reach the change log with the next compaction.
     if (state.clusterVersion >= clusterVersionGrantRevisions)
       state.authorizer.users.regrantRoles(store.currentRevision);
     return undefined;

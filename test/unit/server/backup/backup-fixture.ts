@@ -5,7 +5,9 @@ import type { Member } from "../../../../src/codec/index.ts";
 import { createPrng } from "../../../../src/lib/prng.ts";
 import { type TimelineRecord, timelineReason } from "../../../../src/lib/timeline.ts";
 import { BackupFile } from "../../../../src/server/backup/backup-file.ts";
+import { MAGIC } from "../../../../src/server/backup-format/appendix/layout.ts";
 import { encodeBackup } from "../../../../src/server/backup-format/etcd/index.ts";
+import type { AppendixContent } from "../../../../src/server/backup-format/index.ts";
 import { confChangeType, emptyConfState } from "../../../../src/server/raft/index.ts";
 import {
   type BackupMetadata,
@@ -13,6 +15,7 @@ import {
   type StateMachine,
 } from "../../../../src/server/state/index.ts";
 import type { SnapshotHeader } from "../../../../src/server/storage/index.ts";
+import { digestBytes } from "../../../../src/server/util/sha256.ts";
 import { applyTo, createState } from "../../../simulation/members/state-member.ts";
 import { randomCommands } from "../../../simulation/workload/commands.ts";
 import { sourceOf } from "../backup-format/bolt/bolt-fixture.ts";
@@ -55,12 +58,18 @@ export function withTimelines(state: StateMachine, ...records: TimelineRecord[])
   return state;
 }
 
-/** Encodes a state as a backup, as a server would, and checks its announced size. */
-export async function backupOf(state: StateMachine, of: SnapshotHeader = header): Promise<Buffer> {
+/** Encodes a state as a backup, as a server would, and checks its announced size, which excludes the appendix. */
+export async function backupOf(
+  state: StateMachine,
+  of: SnapshotHeader = header,
+  kept: Partial<AppendixContent> = {},
+): Promise<Buffer> {
   const view = state.openView();
-  const { sizeBytes, pieces } = encodeBackup({ header: of, state: view, note }, async () => {});
+  const history = { commitTimes: state.commitTimes.encode(), excluded: [], files: [], ...kept };
+  const { sizeBytes, pieces } = encodeBackup({ header: of, state: view, note, history }, async () => {});
   const bytes = await joined(pieces).finally(() => view.close());
-  assert.equal(bytes.length, sizeBytes);
+  const appendixAt = bytes.lastIndexOf(MAGIC);
+  assert.equal(appendixAt < 0 ? bytes.length : appendixAt + digestBytes, sizeBytes);
   return bytes;
 }
 

@@ -199,7 +199,7 @@ describe("A server with the default change log", () => {
     assert.deepEqual((await readAt("password", leaked)).records, []);
   });
 
-  it("starts an empty change log after a restore, and then keeps new changes", async () => {
+  it("has no change from before a backup's compaction after a restore, and then keeps new changes", async () => {
     const original = await start();
     const old = await client.put("key", "old");
     await client.compact(await client.put("key", "backed up"));
@@ -212,8 +212,7 @@ describe("A server with the default change log", () => {
     const { node } = await start({ "data-dir": dataDir });
     const restored = node.kv.currentRevision;
     assert.equal((await readAt("key", old)).gap?.isStart, true);
-    assert.deepEqual(node.changeLog.gaps, []);
-    assert.equal(existsSync(node.changeLog.directory.path), false);
+    assert.deepEqual(node.changeLog.lostSpans, []);
 
     await client.compact(await client.put("key", "new"));
     assert.equal((await readAt("key", restored)).records[0]?.value, "backed up");

@@ -7,11 +7,13 @@
  */
 
 import { encodeInto, writeSnapshotResponse } from "../../../../codec/index.ts";
+import type { Span } from "../../../../history/change-files/index.ts";
 import { corruptSourceText, grpcCode, RequestError, StatusError } from "../../../../lib/errors.ts";
 import { limits } from "../../../../lib/limits.ts";
 import { PRODUCT_VERSION } from "../../../../lib/version.ts";
 import type { Caller } from "../../../auth/index.ts";
 import { encodeBackup } from "../../../backup-format/index.ts";
+import { type ChangeLog, copyFiles, restoredSpanOf } from "../../../change-log/index.ts";
 import { type BackupMetadata, clusterVersionText } from "../../../state/index.ts";
 import { allocateReusable, releaseForReuse } from "../../../util/reusable-buffers.ts";
 import { digestBytes } from "../../../util/sha256.ts";
@@ -87,8 +89,13 @@ async function sendSnapshot(stream: ServerStream, context: ServiceContext): Prom
   let sentBytes = 0;
   const header = { clusterId, memberId, metadata };
   const isUrgent = (): boolean => node.writeThrottle.isCompactionUrgent;
-  // The backup's total size is known before any data is read.
-  const { sizeBytes, pieces } = encodeBackup({ header, state, note }, () =>
+  const history = {
+    commitTimes: node.state.commitTimes.encode(),
+    excluded: node.changeLog.options.settings.excluded,
+    files: restoredFiles(node.changeLog, restoredSpanOf(node.state)),
+  };
+  // Apart from the appendix, the backup's size is known before any data is read.
+  const { sizeBytes, pieces } = encodeBackup({ header, state, note, history }, () =>
     clock.timeSlices.next(isUrgent() ? 1 : 0),
   );
   const buffer = new BackupBuffer(async () => spillFiles?.open(sizeBytes), { clock, isUrgent });
@@ -101,7 +108,8 @@ async function sendSnapshot(stream: ServerStream, context: ServiceContext): Prom
       assertNotCorrupt(context);
       const responseHeader = sentBytes === 0 ? firstHeader : undefined;
       sentBytes += blob.length;
-      const message = { header: responseHeader, remainingBytes: sizeBytes - sentBytes, blob, version };
+      const remainingBytes = isLast ? 0 : Math.max(sizeBytes - sentBytes, digestBytes);
+      const message = { header: responseHeader, remainingBytes, blob, version };
       const encoded = allocateReusable(blob.length + MESSAGE_OVERHEAD_BYTES);
       if (stream.send(encoded.subarray(0, encodeInto(encoded, 0, writeSnapshotResponse, message))) || isLast)
         continue;
@@ -120,6 +128,12 @@ async function sendSnapshot(stream: ServerStream, context: ServiceContext): Prom
     await filled;
     buffer.release();
   }
+}
+
+async function* restoredFiles(changeLog: ChangeLog, span: Span | undefined): AsyncGenerator<Uint8Array[]> {
+  if (span === undefined) return;
+  await changeLog.waitUntilSaved();
+  yield* copyFiles(changeLog.directory, span);
 }
 
 /**

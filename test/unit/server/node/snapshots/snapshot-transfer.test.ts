@@ -221,6 +221,7 @@ describe("Transfer of Raft snapshots between members", () => {
       clusterVersion: 0,
       appliedSequences: [],
       keyErasures: [],
+      excluded: undefined,
       auth: EMPTY,
       pendingVoters: [],
     };
