@@ -7,16 +7,32 @@ export type Keys = ReadonlyMap<string, string>;
 /** The prefix of the writer's keys. Each is written once, so only a recovery can remove it. */
 export const WRITTEN = "data/w/";
 
+/** A write that the operator may want to undo. Its key had the value "good" before. */
+export interface Mistake {
+  readonly key: string;
+  readonly revision: number;
+  readonly note: string;
+  /** The timeline in which it was made. */
+  readonly timeline: number;
+  /** The number of restores that it has come through. */
+  readonly restores: number;
+  /** False once a compaction has moved it to the change log, which a backup does not have. */
+  readonly isInBackups: boolean;
+}
+
 /** Bounds on the content of the cluster, a backup or a data directory. */
 export interface Point {
   readonly certain: Keys;
   /** Keys of the writer that may exist too, in the order of their writes. */
   readonly possible: ReadonlySet<string>;
+  /** The mistakes that a cluster must be able to list and undo after a recovery from this point. */
+  readonly mistakes?: readonly Mistake[];
 }
 
 export class Model {
   certain = new Map<string, string>();
   possible = new Set<string>();
+  mistakes: readonly Mistake[] = [];
   /** The number of recoveries so far, which identifies the current timeline. */
   timeline = 0;
   /** Identifies the Raft log. A forced recovery continues that of its survivor. */
@@ -41,7 +57,11 @@ export class Model {
 
   /** Returns the bounds of a copy that begins now. They include later writes until `fixed` is applied to them. */
   point(): Point {
-    return { certain: new Map(this.certain), possible: this.possible };
+    return { certain: new Map(this.certain), possible: this.possible, mistakes: this.mistakes };
+  }
+
+  compact(): void {
+    this.mistakes = this.mistakes.map((mistake) => ({ ...mistake, isInBackups: false }));
   }
 
   /** Begins a timeline. `found` is what the recovered cluster contains, and `source` is what it was recovered from. */
@@ -55,12 +75,22 @@ export class Model {
     );
     this.certain = new Map(found);
     this.possible = new Set();
+    this.mistakes = source.mistakes ?? [];
     this.timeline++;
     this.revision = 0;
   }
 }
 
 export const fixed = (point: Point): Point => ({ ...point, possible: new Set(point.possible) });
+
+/** Returns a point as a restore leaves it, which keeps only some of its mistakes. */
+export function restored(point: Point, isKept: (mistake: Mistake) => boolean): Point {
+  const kept = point.mistakes?.filter(isKept) ?? [];
+  return {
+    ...point,
+    mistakes: kept.map((each) => ({ ...each, restores: each.restores + 1, isInBackups: true })),
+  };
+}
 
 export function assertMatches(subject: string, { certain, possible }: Point, found: Keys): void {
   const differences = {

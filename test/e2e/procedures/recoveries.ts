@@ -2,11 +2,11 @@
 
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
-import { mkdirSync, renameSync, rmSync } from "node:fs";
+import { mkdirSync, readdirSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { appUser } from "./applications.ts";
-import { fixed, type Point } from "./model.ts";
+import { fixed, type Point, restored } from "./model.ts";
 import { type KeptDirectory, pick, type Scenario, type Turn } from "./scenario.ts";
 import { readKeys } from "./services.ts";
 import { copyDirectory, findingsOf, type Host, initialClusterOf } from "./site.ts";
@@ -32,7 +32,12 @@ export async function restoreBackup(scenario: Scenario, turn: Turn): Promise<voi
     if (trial.status === 0) file = "backups";
   }
   turn.say(`${file}, from timeline ${backup.timeline}`);
-  await restoreFile(scenario, turn, file, backup.point);
+  await restoreFile(
+    scenario,
+    turn,
+    file,
+    restored(backup.point, ({ isInBackups }) => isInBackups),
+  );
   if (backup.hasOtherPassword) await repairPassword(scenario);
 }
 
@@ -55,7 +60,12 @@ export async function restoreWithEtcdutl(scenario: Scenario, turn: Turn): Promis
     await promisify(execFile)("etcdutl", args);
   }
   for (const host of site.hosts) host.start();
-  await adopt(scenario, pick(turn.prng, site.hosts), backup.point);
+  // etcd's tools keep no history.
+  await adopt(
+    scenario,
+    pick(turn.prng, site.hosts),
+    restored(backup.point, () => false),
+  );
   model.log = model.timeline;
   if (backup.hasOtherPassword) await repairPassword(scenario);
 }
@@ -80,14 +90,30 @@ export async function restoreArchive(scenario: Scenario, turn: Turn): Promise<vo
   turn.say(target.length === 0 ? "the latest point" : `point ${archive.marks.indexOf(mark)} with ${target}`);
   await loseCluster(scenario, turn);
   const restore = ["archive", "restore", "archive", "--identity=key.txt", ...target];
+  const { timeline } = target.length === 0 ? archive.marks.at(-1)! : mark;
+  /** A base has the store of a member, but not its change log. */
+  const sinceBaseOf = (chain: string | undefined): Point =>
+    restored(
+      point,
+      (mistake) =>
+        mistake.timeline === timeline && mistake.revision > baseRevisionOf(site.path("archive"), chain),
+    );
   if (prng.below(3) === 0) {
     const file = scenario.newName("kept/replayed");
-    await site.expect(0, ...restore, "--output", file);
-    return await restoreFile(scenario, turn, file, point);
+    const { chain } = await site.expect<{ chain: string }>(0, ...restore, "--output", file);
+    return await restoreFile(scenario, turn, file, sinceBaseOf(chain));
   }
   const host = pick(prng, site.hosts);
-  await restoreOn(scenario, turn, host, restore);
-  await startAlone(scenario, turn, host, point);
+  const { chain } = await restoreOn(scenario, turn, host, restore);
+  await startAlone(scenario, turn, host, sinceBaseOf(chain));
+}
+
+/** The chain is unknown if a run that was to be killed has completed the restore. */
+function baseRevisionOf(archive: string, chain: string | undefined): number {
+  if (chain === undefined) return Number.POSITIVE_INFINITY;
+  const folder = readdirSync(archive).find((name) => name.endsWith(chain))!;
+  const manifest = readdirSync(join(archive, folder)).find((name) => name.startsWith("manifest-"))!;
+  return Number(/-r(\d+)-/.exec(manifest)![1]);
 }
 
 /** Continues with one member, which has sometimes missed the last writes. */
@@ -179,12 +205,13 @@ async function restoreOn(
   turn: Turn,
   host: Host,
   command: readonly string[],
-): Promise<void> {
+): Promise<{ readonly chain?: string }> {
   const args = [...command, ...host.memberArgs];
   await scenario.interruptOnce(turn, args);
   const repeat = turn.disturbance === "the command is killed" ? ["--if-empty"] : [];
-  const result = await scenario.site.expect<{ command?: string }>(0, ...args, ...repeat);
+  const result = await scenario.site.expect<{ command?: string; chain?: string }>(0, ...args, ...repeat);
   assert.doesNotMatch(result.command ?? "", /http:\/\//, "the printed start command has no TLS");
+  return result;
 }
 
 async function restoreFile(scenario: Scenario, turn: Turn, file: string, point: Point): Promise<void> {
@@ -213,6 +240,7 @@ async function force(
   const flag = site.options.isRejoining ? { "recover-from": host.name } : { "force-new-cluster": "true" };
   await startAlone(scenario, turn, host, point, flag);
   model.log = log;
+  model.compact();
   // Either flag acts again only after a start without it.
   await host.restart();
 }

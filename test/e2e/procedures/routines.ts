@@ -121,6 +121,7 @@ export async function compactAndUndo(scenario: Scenario): Promise<void> {
   await scenario.put(key, "good");
   const revision = await scenario.put(key, "bad");
   // The undo then has to read the change log.
+  scenario.model.compact();
   await site.expect(0, "compact", "now", "--yes", ...site.connection());
   await site.expect(0, "undo", String(revision), "--yes", IN_NAMESPACE);
   scenario.model.certain.set(key, "good");

@@ -12,6 +12,8 @@
  *
  * - Each member has every acknowledged write, and nothing else. After a recovery, that refers to the chosen backup, point or
  *   survivor.
+ * - Each member lists the operator's mistakes with their authors and notes, and can undo them, also after restores. It lists none
+ *   that a recovery has discarded.
  * - Revisions and fencing tokens only grow, except in a wipe. Each recovery has a new timeline ID.
  * - Watches and mirrors have the cluster's keys, and elections, sessions and locks know their state.
  * - No token works after a change of its user's password, whichever timeline issued it.

@@ -5,6 +5,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { Prng } from "../../../src/lib/prng.ts";
 import { repositoryRoot } from "../../support/harness/programs.ts";
 import { Applications, appUser } from "./applications.ts";
+import { Mistakes } from "./mistakes.ts";
 import { assertMatches, Model, type Point } from "./model.ts";
 import { PlainClient } from "./plain-client.ts";
 import { Archive, Copy, readKeys } from "./services.ts";
@@ -46,6 +47,7 @@ export class Scenario {
   readonly applications: Applications;
   readonly archive: Archive;
   readonly #copy: Copy;
+  readonly #mistakes = new Mistakes();
   readonly backups: Backup[] = [];
   readonly directories: KeptDirectory[] = [];
   readonly plans: { readonly file: string; readonly keys: Map<string, string>; readonly timeline: number }[] =
@@ -155,13 +157,14 @@ export class Scenario {
     await host.ready();
   }
 
-  /** Compares the members, the clients, the archive and the mirror with the model. The writer is stopped meanwhile. */
-  async check(): Promise<void> {
+  /** Compares the members, their history, the clients, the archive and the mirror with the model. The writer is stopped meanwhile. */
+  async check(say = (_: string) => {}): Promise<void> {
     const { site, model, applications } = this;
     await applications.stopWriter();
     applications.reconnect();
     const lastKey = await applications.writeOnce();
     await this.#checkMembers();
+    if (site.options.root === repositoryRoot) await this.#mistakes.check(this, say);
     await this.#checkTokens();
     await Promise.all([
       applications.check(lastKey),

@@ -132,7 +132,7 @@ export async function runSteps(
     const turn = { prng: own, disturbance, isDiscardedNext, say: (text: string) => print(`     ${text}`) };
     if (step.isPossible?.(scenario) === false) turn.say("the previous step has made it impossible");
     else await disturbed(scenario, turn, () => step.run(scenario, turn));
-    await scenario.check();
+    await scenario.check(turn.say);
     name = next;
   }
 }
