@@ -67,7 +67,7 @@ export class ChangeLog implements ChangeSaver {
   readonly directory: ChangeDirectory;
   readonly start: HistoryStart;
   readonly expiry: Expiry;
-  readonly keyEraser = new KeyEraser(this);
+  readonly keyEraser: KeyEraser = new KeyEraser(this);
   /** How large the files may be, as of the last look at the disk. */
   limits: SizeLimits = {
     logBytes: 0,

@@ -3,10 +3,21 @@
  * sets that aside, so it shows whether the cluster has forgotten anything since.
  */
 
+import type { ChangeDirectory } from "../../history/change-files/index.ts";
 import { errorCode } from "../../lib/errors.ts";
 import { readWhole, writeAtomically } from "../../lib/fs/file-operations.ts";
-import { dataDirOf, dataPathsIn, pathsIn, setAsidePathOf } from "../storage/index.ts";
-import type { ChangeLog } from "./change-log.ts";
+import type { Logger } from "../../lib/logger.ts";
+import type { StateMachine } from "../state/index.ts";
+import { dataDirOf, dataPathsIn, type MemberPaths, pathsIn, setAsidePathOf } from "../storage/index.ts";
+
+/** The parts of a `ChangeLog` that an erasure needs. */
+export interface ErasedLog {
+  readonly state: StateMachine;
+  readonly directory: ChangeDirectory;
+  readonly options: { readonly paths: Pick<MemberPaths, "member">; readonly log: Logger };
+  readonly pause: () => Promise<void>;
+  waitUntilSaved(): Promise<void>;
+}
 
 export interface Erasure {
   /** Identifies the Raft log. A restore begins another one, and raises the forgotten revision without a request to erase anything. */
@@ -16,7 +27,7 @@ export interface Erasure {
 }
 
 /** Deletes the data that was set aside, if that data has missed the erasure. Then records the erasure. */
-export async function completeErasure(changeLog: ChangeLog, erasure: Erasure): Promise<void> {
+export async function completeErasure(changeLog: ErasedLog, erasure: Erasure): Promise<void> {
   const { fingerprint, progress } = erasure;
   const { member } = changeLog.options.paths;
   const own = await readRecord(changeLog, pathsIn(member).erasure, fingerprint);
@@ -27,17 +38,17 @@ export async function completeErasure(changeLog: ChangeLog, erasure: Erasure): P
 }
 
 /** Returns how many erasures of the current Raft log this member has completed on its WAL, snapshots and database. */
-export async function readErasureCount(changeLog: ChangeLog): Promise<number> {
+export async function readErasureCount(changeLog: ErasedLog): Promise<number> {
   const path = pathsIn(changeLog.options.paths.member).erasureCount;
   return (await readRecord(changeLog, path, changeLog.state.timelines.fingerprint)) ?? 0;
 }
 
-export function writeErasureCount(changeLog: ChangeLog, count: number): Promise<void> {
+export function writeErasureCount(changeLog: ErasedLog, count: number): Promise<void> {
   const path = pathsIn(changeLog.options.paths.member).erasureCount;
   return writeRecord(changeLog, path, changeLog.state.timelines.fingerprint, count);
 }
 
-export async function deleteSetAsideData({ directory: { disk }, options }: ChangeLog): Promise<void> {
+export async function deleteSetAsideData({ directory: { disk }, options }: ErasedLog): Promise<void> {
   const path = setAsidePathOf(options.paths.member);
   const names = await disk.run((fs) => fs.readDirectory(path)).catch(ignoreMissing);
   if (names === undefined) return;
@@ -51,7 +62,7 @@ export async function deleteSetAsideData({ directory: { disk }, options }: Chang
 }
 
 function writeRecord(
-  { directory }: ChangeLog,
+  { directory }: ErasedLog,
   path: string,
   fingerprint: string,
   value: number,
@@ -60,7 +71,7 @@ function writeRecord(
 }
 
 async function readRecord(
-  { directory }: ChangeLog,
+  { directory }: ErasedLog,
   path: string,
   fingerprint: string,
 ): Promise<number | undefined> {

@@ -13,16 +13,15 @@ import {
 } from "../../history/change-files/index.ts";
 import { erasedRevisionsOf, keySetOf } from "../../history/index.ts";
 import { type ByteString, EMPTY } from "../../lib/bytes.ts";
-import type { ChangeLog } from "./change-log.ts";
-import { readErasureCount } from "./erasure-record.ts";
+import { type ErasedLog, readErasureCount } from "./erasure-record.ts";
 
 export class KeyEraser {
   /** The count of the last erasure that is known to have left the files. */
   completedCount = 0;
-  readonly #changeLog: ChangeLog;
+  readonly #changeLog: ErasedLog;
   #running: Promise<void> = Promise.resolve();
 
-  constructor(changeLog: ChangeLog) {
+  constructor(changeLog: ErasedLog) {
     this.#changeLog = changeLog;
   }
 
