@@ -73,6 +73,8 @@ import type {
 } from "./types.ts";
 import { type WatchSource, watchSourceOf } from "./watch-events.ts";
 
+/** The growth of a small store that a late compaction may allow. */
+const OUTRUN_BYTES_MIN = 32 * 1024 * 1024;
 const DELETES_PER_SLICE_MAX = 1_000;
 
 type Prefixes = readonly ByteString[];
@@ -137,6 +139,8 @@ export class Store implements KvReader, KvWriter {
   #currentRevision = FIRST_REVISION;
   #compactRevision = NEVER_COMPACTED;
   #droppedRevision = NEVER_COMPACTED;
+  /** The smallest size at which a compaction was requested, since all earlier ones had finished. */
+  #sizeAtCompactionBytes = Number.POSITIVE_INFINITY;
   /** True while a large write is being applied over several event-loop iterations. */
   #isWriting = false;
   /**
@@ -320,6 +324,8 @@ export class Store implements KvReader, KvWriter {
   compact(revision: number): void {
     if (revision <= this.#compactRevision) throw new RequestError("compacted");
     if (revision > this.#currentRevision) throw new RequestError("futureRevision");
+    const earlierBytes = this.isCompactionPending ? this.#sizeAtCompactionBytes : Number.POSITIVE_INFINITY;
+    this.#sizeAtCompactionBytes = Math.min(earlierBytes, this.stats().sizeBytes);
     this.#compactRevision = revision;
     if (revision > this.#droppedRevision) this.#compactor.schedule(revision);
     // Saving starts now, even if an earlier compaction is still waiting. The compactor handles a rejection.
@@ -350,6 +356,17 @@ export class Store implements KvReader, KvWriter {
   /** The revision after which every change can still be read together with the version that it replaced. */
   get intactRevision(): number {
     return Math.max(FIRST_REVISION, this.#compactor.startedRevision);
+  }
+
+  get isCompactionPending(): boolean {
+    return this.finishedCompactRevision < this.#compactRevision;
+  }
+
+  /** True if writes have added more than the size of the current keys while compactions were waiting or running. */
+  get isCompactionOutrun(): boolean {
+    if (!this.isCompactionPending) return false;
+    const { sizeBytes, sizeInUseBytes } = this.stats();
+    return sizeBytes - this.#sizeAtCompactionBytes > Math.max(OUTRUN_BYTES_MIN, sizeInUseBytes);
   }
 
   /** True while a compaction waits for `changeSaver`. */

@@ -53,13 +53,13 @@ interface WaitingWrite {
   readonly result: PromiseWithResolvers<void>;
 }
 
-/** Returns whether the store is close to its quota and a requested compaction has not finished. */
+/** Returns whether a requested compaction has not finished, although the store is close to its quota or grows quickly. */
 export function isCompactionUrgent(state: StateMachine, quotaBytes: number): boolean {
-  return isCompactionPending(state) && state.sizeBytes >= URGENT_SHARE * quotaBytes;
+  return state.store.isCompactionOutrun || isSpaceAwaited(state, quotaBytes);
 }
 
-function isCompactionPending({ store }: StateMachine): boolean {
-  return store.finishedCompactRevision < store.compactRevision;
+function isSpaceAwaited(state: StateMachine, quotaBytes: number): boolean {
+  return state.store.isCompactionPending && state.sizeBytes >= URGENT_SHARE * quotaBytes;
 }
 
 /**
@@ -86,6 +86,11 @@ export class WriteThrottle {
   /** Whether work that delays a compaction must run without pauses. */
   get isCompactionUrgent(): boolean {
     return isCompactionUrgent(this.#node.state, this.#node.quotaBytes);
+  }
+
+  /** Whether writes will soon have to wait for a compaction. */
+  get isSpaceAwaited(): boolean {
+    return isSpaceAwaited(this.#node.state, this.#node.quotaBytes);
   }
 
   /** Whether a store that exceeds its quota can wait for its compaction, instead of raising NOSPACE. */
@@ -203,7 +208,7 @@ export class WriteThrottle {
    */
   #reservedBytes(costBytes: number): number | undefined {
     const { state, quotaBytes, clock } = this.#node;
-    if (!isCompactionPending(state) && !isHistoryNearQuota(this.#node)) return undefined;
+    if (!state.store.isCompactionPending && !isHistoryNearQuota(this.#node)) return undefined;
     const freeBytes = this.#freeBytes;
     if (freeBytes - costBytes >= (1 - THROTTLED_SHARE) * quotaBytes) {
       this.#backlog = undefined;

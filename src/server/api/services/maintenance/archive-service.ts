@@ -84,9 +84,9 @@ async function sendBase(
     isDelayingCompaction = false;
     base.close();
   });
-  // Writes are throttled while a compaction is urgent, so they would wait for the reader.
+  // Writes near the quota would wait for the reader.
   const monitor = clock.every(node.settings.heartbeatIntervalMs, () => {
-    if (isDelayingCompaction && isUrgent())
+    if (isDelayingCompaction && node.writeThrottle.isSpaceAwaited)
       sender.fail(
         new StatusError(
           grpcCode.unavailable,

@@ -107,6 +107,26 @@ describe("WriteThrottle", () => {
     assert.equal(node.writeThrottle.mustWait(1_000), false);
   });
 
+  it("hurries a delayed compaction far from the quota once writes have outrun it, until it has finished", async () => {
+    const fixture = new NodeFixture(new SimFs({ seed: 1 }));
+    await fixture.start();
+    const { kv, proposer, writeThrottle } = fixture.node;
+    const write = async (megabytes: number) => {
+      for (let i = 0; i < megabytes; i++) await fixture.settle(fixture.put("key", `${i}`.padEnd(1_000_000)));
+    };
+    await write(40);
+    const snapshot = kv.openSnapshot();
+    const request = { revision: kv.currentRevision, physical: false };
+    await fixture.settle(proposer.propose({ kind: "compaction", request }));
+    await write(5);
+    assert.equal(writeThrottle.isCompactionUrgent, false);
+    await write(35);
+    assert.deepEqual([writeThrottle.isCompactionUrgent, writeThrottle.isSpaceAwaited], [true, false]);
+    snapshot.close();
+    await fixture.settle(kv.compactionFinished());
+    assert.equal(writeThrottle.isCompactionUrgent, false);
+  });
+
   it("releases the free space to the writers gradually", async () => {
     const { fixture, put } = await setUp("memory", 90);
     const writes = Array.from({ length: 8 }, () => put());
