@@ -373,3 +373,11 @@ export function isInterleaved(entries: readonly Entry[], key: string): boolean {
     .map(({ changes }) => ({ from: changes[0]!.revision, to: changes.at(-1)!.revision }));
   return spans.some((one) => spans.some((other) => one.from < other.from && other.from < one.to));
 }
+
+/** Returns true if an entry has changed `key` and changed it back. Its undo has nothing to write there, so guarantee 4 requires a conflict. */
+export function isChangedBack(entries: readonly Entry[], key: string): boolean {
+  return entries.some(({ changes }) => {
+    const own = changes.filter((change) => change.key === key);
+    return own.length > 1 && own[0]!.before === own.at(-1)!.after;
+  });
+}

@@ -6,6 +6,7 @@ import { pick } from "../undo/scenario.ts";
 import { type Adapter, Cli, clientAdapter, countIn, type Filter, type Verb, wordsOf } from "./adapters.ts";
 import {
   type Entry,
+  isChangedBack,
   isInterleaved,
   Judge,
   type ListedEntry,
@@ -147,7 +148,8 @@ export class Operator {
       const { report } = await (source === this.#console
         ? this.undoEntry(list, entry)
         : this.undoId(entry, false, this.#batch));
-      excused.push(...report.kept.filter((key) => isInterleaved(entries, key)));
+      const later = entries.slice(0, entries.indexOf(entry));
+      excused.push(...report.kept.filter((key) => isInterleaved(entries, key) || isChangedBack(later, key)));
     }
     this.judgeOf(source).checkRestored(
       "undoing every entry does not restore the initial state",
