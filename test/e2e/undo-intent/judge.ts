@@ -165,13 +165,11 @@ export class Judge {
     );
     // The client reads no recorder, so on etcd a compaction can hide that a key is a heartbeat.
     const knowsHeartbeats = this.#hasAuthors || this.#adapter !== "client";
-    // If the chosen change is a program's own write over someone else's value, its next write repeats that change.
+    // If the chosen change is the write with which a program has created or taken over a key, its next write repeats that change.
     const isRepeated = (key: string) => {
       const history = this.#ledger.historyOf(key);
       const index = history.findIndex((change) => chosen.includes(change));
-      return (
-        index > 0 && history[index]!.task.kind === "routine" && history[index - 1]!.task.kind !== "routine"
-      );
+      return history[index]?.task.kind === "routine" && history[index - 1]?.task.kind !== "routine";
     };
     const isHealed = (key: string) =>
       knowsHeartbeats &&
