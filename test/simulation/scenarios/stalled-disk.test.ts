@@ -11,6 +11,8 @@ async function begin(ids = [1n, 2n, 3n], hasDatabase = false, log: Logger = sile
   const cluster = new ScriptedCluster(ids, () => ({ hasDatabase, node: { log } }));
   cluster.stepMs = 10;
   await cluster.begin();
+  // A put reads the database only if the cache lacks some key, and this value is too large for it.
+  if (hasDatabase) await cluster.settle(put(cluster.leader, "large", "v".repeat(8_000)));
   const [near, far] = cluster.followers as [ScriptedMember, ScriptedMember];
   return { cluster, leader: cluster.leader, near, far };
 }

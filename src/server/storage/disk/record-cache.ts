@@ -309,6 +309,19 @@ export function cachedCount(cache: RecordCache, counts: KeyCounts, part: Uncount
   return cache.count(start, end) === count ? cache.count(part.start, part.end) : undefined;
 }
 
+/** Returns a test of whether the cache proves that a key does not exist. The test is valid until the store or the cache changes. */
+export function absenceTest(cache: RecordCache, counts: KeyCounts): (key: ByteString) => boolean {
+  let last: (Uncounted & { readonly isCached: boolean }) | undefined;
+  return (key) => {
+    // The keys of a transaction are usually neighbours.
+    if (last === undefined || key < last.start || (last.end !== EMPTY && key >= last.end)) {
+      const { start, end, count } = counts.bucketOf(key);
+      last = { start, end, isCached: cache.count(start, end) === count };
+    }
+    return last.isCached && cache.peek(key) === undefined;
+  };
+}
+
 /** Returns the index of the first record after `position`. `records` must be in ascending order. */
 export function firstAfter(records: readonly VersionedRecord[], position: RecordPosition): number {
   let low = 0;

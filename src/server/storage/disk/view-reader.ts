@@ -32,7 +32,7 @@ import {
 import type { LoadedReads, ReadBudget } from "./loaded-reads.ts";
 import { readDeletions } from "./packed/deletion-block.ts";
 import { readReferenced } from "./packed/large-values.ts";
-import { cachedCount, type RecordCache, visitCached } from "./record-cache.ts";
+import { absenceTest, cachedCount, type RecordCache, visitCached } from "./record-cache.ts";
 import {
   isBefore,
   newestInLayers,
@@ -258,7 +258,14 @@ export class ViewReader {
         loaded.addKey(key, prefetch.revision, record);
       else missing.push({ prefetch, index });
     });
-    return missing;
+    if (point.revision !== this.#history.totals.last.modRevision) return missing;
+    // This is a second pass, because marking a key as used can evict others.
+    const isAbsent = absenceTest(this.#cache, this.#counts);
+    return missing.filter(({ prefetch: { key, revision } }) => {
+      if (revision !== undefined || !isAbsent(key)) return true;
+      loaded.addKey(key, undefined, undefined);
+      return false;
+    });
   }
 
   /**

@@ -59,6 +59,18 @@ describe("Counting the ranges of a command", function () {
   });
 });
 
+describe("Creating keys on the disk engine", () => {
+  it("needs no lookup next to cached keys, but one next to keys that are only in the database", async () => {
+    const { database, driver } = await openFilled(100);
+    const { lookups } = database;
+    await driver.txn(putsOf(100, 200));
+    assert.equal(database.lookups, lookups);
+    const engine = await reopen(database, 8 << 20);
+    await engine.loader.load([{ kind: "key", key: bytes(keyOf(5)), revision: undefined }]);
+    assert.equal(engine.latest(bytes(keyOf(5)))?.modRevision, 2);
+  });
+});
+
 describe("Range reads from the disk engine's cache", function () {
   this.timeout(60_000);
 
