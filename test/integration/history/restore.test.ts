@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
-import { readdirSync, readFileSync, statSync } from "node:fs";
+import { globSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { connect, type MetaStoreClient, prefix } from "../../../src/client/index.ts";
@@ -236,7 +236,7 @@ describe("The history after a restore", function () {
         return { file, stderr };
       };
       await startChain();
-      return { catchUp, startChain, replay, stop: () => archiver!.kill("SIGTERM") };
+      return { url, catchUp, startChain, replay, stop: () => archiver!.kill("SIGTERM") };
     }
 
     it("has the compacted changes since the base, none after the point, and none of an excluded prefix", async () => {
@@ -298,6 +298,24 @@ describe("The history after a restore", function () {
         await second.client.undo(String(revision));
         assert.equal(await currentOf(second, "app/a"), "good");
       });
+
+    it("warns if a later chain is too damaged to show its erasures, and still restores the point", async () => {
+      const first = await serve();
+      const archive = await archived(first);
+      await first.client.put("a", "old");
+      const { revision } = await first.client.put("a", "new");
+      await archive.catchUp();
+      await archive.startChain();
+      await archive.catchUp();
+      await archive.stop();
+      const part = globSync(join(archive.url, "*", "part-*"))
+        .sort()
+        .at(-1)!;
+      writeFileSync(part, readFileSync(part).fill(0));
+      const { file, stderr } = await archive.replay(`--rev=${revision}`);
+      assert.match(stderr, /cannot check chain \w+ for a later compact --forget, so repeat/);
+      assert.deepEqual(await versionsOf((await restore(file)).client, "a"), ["new", "old"]);
+    });
 
     it("lacks all old values after a later full erasure, but not after one that the cluster rejected", async () => {
       const first = await serve();

@@ -3,9 +3,15 @@ import { mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { ArchivedEntry } from "../../../../../src/codec/index.ts";
+import {
+  decodeTrailer,
+  type FileSummary,
+  TRAILER_BYTES,
+} from "../../../../../src/history/change-files/file-format.ts";
 import { createPrng } from "../../../../../src/lib/prng.ts";
 import { authChange } from "../../../../../src/server/auth/index.ts";
 import { inspectBackup } from "../../../../../src/server/backup/index.ts";
+import { BackupReader, readToEnd } from "../../../../../src/server/backup/reader.ts";
 import type {
   ArchiveRecord,
   ReplaySource,
@@ -29,7 +35,7 @@ import {
 } from "../../../../support/archive/recording.ts";
 import { skipIf } from "../../../../support/harness/skip.ts";
 import { putRequest } from "../../api/requests.ts";
-import { fileOf } from "../backup-fixture.ts";
+import { fileOf, joined } from "../backup-fixture.ts";
 
 const latest = { kind: "latest" } as const;
 const write: Command = { kind: "put", request: putRequest("k", "v") };
@@ -252,6 +258,39 @@ describe("replayArchive", function () {
       assert.deepEqual(await outcomeWith({ memoryBytes, scratchParent: directory }), [1, ...expected]);
       assert.deepEqual(readdirSync(directory), []);
     });
+
+  it("keeps every compacted change for a restore, also across the move to RocksDB", async function () {
+    skipIf(this, rocksSkipReason);
+    const steps = Array.from({ length: 6 }, (_, i): Step[] => [
+      [{ kind: "put", request: putRequest(`large${i}`, "v".repeat(50_000)) }, i],
+      [{ kind: "compaction", request: { revision: 42 + i, physical: false } }, i],
+    ]).flat();
+    const history = { scratchParent: directory, erasures: [], onWarning: assert.fail };
+    const options = { scratchParent: directory, memoryBytes: 150_000, history };
+    const backup = await replay(
+      sourceOf(steps),
+      latest,
+      ({ state, backup }) => {
+        assert.equal(state.store.isInMemory, false);
+        return joined(backup());
+      },
+      options,
+    );
+    const files: FileSummary[] = [];
+    const reader = await BackupReader.open(fileOf(backup));
+    await readToEnd(
+      reader.chunks(undefined, async (blocks) => {
+        const bytes = await joined(blocks);
+        const [offset, length] = decodeTrailer(bytes.subarray(-TRAILER_BYTES), bytes.length).summary;
+        files.push(JSON.parse(bytes.toString("utf8", offset, offset + length)));
+      }),
+    );
+    assert.deepEqual(
+      files.map(({ from, to, changeCount }) => [from, to, changeCount]),
+      [[2, 42, 41], ...[43, 44, 45, 46, 47].map((revision) => [revision, revision, 1])],
+    );
+    assert.deepEqual(readdirSync(directory), []);
+  });
 
   it("stays in memory if RocksDB is not installed", async () => {
     const options = { memoryBytes: 1, assertRocks: () => Promise.reject(new Error("not installed")) };
