@@ -316,15 +316,8 @@ function fateOf(all: readonly Change[], { chosen, report, task }: Undo, hasAutho
     others.some(({ after, task }) => after === undefined && task.kind !== "undo") &&
     mine.some(({ after }) => after === undefined);
   // The later changes that no undo has taken back. etcd records no undos, so only the final state counts there.
-  const standing = others.filter(
-    (change) =>
-      hasAuthors &&
-      change.revision > last.revision &&
-      change.task.kind !== "undo" &&
-      !others.some(
-        ({ revision, task: { request } }) =>
-          revision > change.revision && (request?.overwrites || request?.chosen.includes(change)),
-      ),
+  const standing = inEffect(others).filter(
+    ({ revision, task }) => hasAuthors && revision > last.revision && task.kind !== "undo",
   );
   // Restoring the value of a change that has since been taken back would silently repeat that mistake.
   const preceding = all[all.indexOf(first) - 1];
@@ -351,6 +344,15 @@ function fateOf(all: readonly Change[], { chosen, report, task }: Undo, hasAutho
       ...(isWritten ? standing.slice(-1) : []),
     ],
   };
+}
+
+/** Returns the changes that no undo has taken back, or only an undo that has itself been taken back. */
+function inEffect(changes: readonly Change[]): Change[] {
+  const kept: Change[] = [];
+  for (const change of changes.toReversed())
+    if (!kept.some(({ task: { request } }) => request?.overwrites || request?.chosen.includes(change)))
+      kept.unshift(change);
+  return kept;
 }
 
 /**
