@@ -70,6 +70,7 @@ const chunks = record<StateChunk>({
       uncomparedRevision: number,
       erasureCount: number,
       keyErasures: fc.array(record({ pattern: bytes, revision: number, count: number }), { maxLength: 3 }),
+      excluded: record({ prefixes: fc.array(bytes, { maxLength: 3 }) }),
       auth: bytes,
       appliedSequences: fc.array(
         record({
@@ -190,6 +191,7 @@ function toWire({ meta, leases, records }: StateChunk): object {
               revision: String(revision),
               count: String(count),
             })),
+            excluded: { prefixes: meta.excluded.prefixes.map((prefix) => Buffer.from(prefix, "latin1")) },
             pending_voters: meta.pendingVoters.map(String),
           },
     leases: leases.map((lease) => ({

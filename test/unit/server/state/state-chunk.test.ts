@@ -35,6 +35,7 @@ const chunks: fc.Arbitrary<StateChunk> = fc.record({
       uncomparedRevision: fc.option(count, { nil: undefined }),
       erasureCount: fc.option(count, { nil: undefined }),
       keyErasures: fc.array(fc.record({ pattern: bytes, revision: count, count })),
+      excluded: fc.option(fc.record({ prefixes: fc.array(bytes) }), { nil: undefined }),
       timeline: fc.record(
         {
           records: fc.array(

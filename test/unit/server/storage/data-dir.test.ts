@@ -64,6 +64,7 @@ describe("DataDir", () => {
       changeLogLimits: join(path, "member/changes-limits"),
       erasure: join(path, "member/erased"),
       erasureCount: join(path, "member/erasures"),
+      restoredChanges: join(path, "member/changes-restored"),
       recoveryMarker: join(path, "member/recovered"),
       forcedMarker: join(path, "member/forced"),
       instance: join(path, "member/instance"),
