@@ -6,7 +6,7 @@
  * With `--write`, it also saves the results and regenerates docs/reports/benchmarks.md and the README's
  * chart. README.md in this folder describes all options.
  */
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { build, checkBuild } from "../test/support/harness/build.ts";
@@ -30,6 +30,7 @@ import {
 import { measureStore } from "./harness/store.ts";
 import { chartOf } from "./report/chart.ts";
 import { reportOf, sectionLines } from "./report/document.ts";
+import { featureSectionOf, withFeatureSection } from "./report/features.ts";
 import { progressLine, revisionTable, runtimeTable, workloadTable } from "./report/report.ts";
 import { conditionsOf, type Outcome, ResultsFile, titleOfOutcome, titleOfStore } from "./report/results.ts";
 import { etcdRowsOf, type Pairing, rowsOf } from "./report/rows.ts";
@@ -45,7 +46,8 @@ const print = (lines: readonly string[]): void => console.log(`\n${lines.join("\
 /** Regenerates the report and the chart from the saved results. */
 function render(): void {
   const run = resultsFile.read();
-  writeFileSync(join(repositoryRoot, "docs/reports/benchmarks.md"), reportOf(run));
+  const path = join(repositoryRoot, "docs/reports/benchmarks.md");
+  writeFileSync(path, withFeatureSection(reportOf(run), featureSectionOf(readFileSync(path, "utf8"))));
   writeFileSync(join(repositoryRoot, "docs/images/benchmark.svg"), chartOf(run));
   console.log("wrote docs/reports/benchmarks.md and docs/images/benchmark.svg");
 }

@@ -4,13 +4,12 @@
  */
 
 const benchmarks = new Map([
+  ["features", "./features/features.ts"],
   ["large", "./large-store.ts"],
   ["soak", "./soak.ts"],
   ["space", "./space.ts"],
   ["watchers", "./watcher-memory.ts"],
-  ["client", "./client-gets.ts"],
   ["authors", "./authors.ts"],
-  ["change-log", "./change-log.ts"],
   ["change-log-reach", "./change-log-reach.ts"],
   ["undo", "./undo.ts"],
   ["record", "./record.ts"],

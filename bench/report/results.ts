@@ -10,13 +10,17 @@ import { titleOf } from "../harness/plan.ts";
 import { chartMemoryLimitBytes } from "../harness/production.ts";
 import type { StoreResult } from "../harness/store.ts";
 
-/** The circumstances and the plan of a run. */
-export interface Conditions {
+/** When and where a run took place, and what it measured. */
+export interface Host {
   readonly date: string;
   readonly commit: string;
   readonly cores: number;
   readonly machine: string;
   readonly versions: string;
+}
+
+/** The circumstances and the plan of a run. */
+export interface Conditions extends Host {
   readonly seconds: number;
   readonly repeat: number;
   readonly groups: number;
@@ -44,11 +48,7 @@ export const titleOfOutcome = (outcome: Outcome): string =>
 const outputOf = (command: string, ...args: string[]): string =>
   spawnSync(command, args, { cwd: repositoryRoot, encoding: "utf8" }).stdout?.trim() ?? "";
 
-export function conditionsOf(
-  { seconds, repeat, groups, warmUpSeconds, generator, folder }: ComparisonSettings,
-  etcdProgram: string | undefined,
-  planned: readonly string[],
-): Conditions {
+export function hostOf(folder: string, etcdProgram: string | undefined): Host {
   const commit = outputOf("git", "rev-parse", "--short", "HEAD") || "unknown";
   const isModified = outputOf("git", "status", "--porcelain", "src") !== "";
   const fileSystem = outputOf("df", "--output=fstype", folder).split("\n").at(-1);
@@ -59,7 +59,19 @@ export function conditionsOf(
     commit: isModified ? `${commit} plus uncommitted changes` : commit,
     cores: availableParallelism(),
     machine: `${cpus()[0]?.model.trim().replaceAll("(R)", "")}, ${Math.round(totalmem() / 2 ** 30)} GiB, ${process.platform}, data on ${fileSystem}`,
-    versions: [...etcd, `Node ${process.version}`, generator.title].join(", "),
+    versions: [...etcd, `Node ${process.version}`].join(", "),
+  };
+}
+
+export function conditionsOf(
+  { seconds, repeat, groups, warmUpSeconds, generator, folder }: ComparisonSettings,
+  etcdProgram: string | undefined,
+  planned: readonly string[],
+): Conditions {
+  const host = hostOf(folder, etcdProgram);
+  return {
+    ...host,
+    versions: `${host.versions}, ${generator.title}`,
     seconds,
     repeat,
     groups,
