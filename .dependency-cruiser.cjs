@@ -75,7 +75,7 @@ const additionalEntryPoints = {
   codec: ["json/txn-document"],
   "tools/monitor": ["model/index"],
   "server/storage": ["cluster-version"],
-  "server/api": ["transport/transport", "http/index", "grpc/index", "services/index"],
+  "server/api": ["version", "transport/transport", "http/index", "grpc/index", "services/index"],
 };
 
 const entryPointRules = modules.map((folder) => ({
@@ -114,10 +114,10 @@ module.exports = {
     },
     {
       name: "server-entry-point",
-      comment: "The server may be imported only through server/index.ts.",
+      comment: "The server may be imported only through server/index.ts and server/settings.ts.",
       severity: "error",
       from: { path: applications },
-      to: { path: "^src/server/", pathNot: "^src/server/index\\.ts$" },
+      to: { path: "^src/server/", pathNot: "^src/server/(index|settings)\\.ts$" },
     },
     {
       name: "only-commands-and-past-import-server",

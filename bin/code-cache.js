@@ -16,35 +16,45 @@ const { dirname, join } = require("node:path");
 const { pathToFileURL } = require("node:url");
 const vm = require("node:vm");
 
+/** For each kind of process, the name of its second cache, and the diagnostics channel that shows it doing its real work. */
+const SECOND_CACHES = {
+  command: { name: "client", channel: "net.client.socket" },
+  server: { name: "member", channel: "tracing:net.server.listen:asyncEnd" },
+};
+
 /**
  * Loads the program like `require(path)`, reusing the code that an earlier process compiled. Each `kind`, such as
  * "server" or "command", has its own cache because they run different functions.
  *
  * A cache holds only the functions that its process ran, and the first command is often `--version` or `help`. The first
- * command that succeeds with a server therefore writes a second cache, which all later commands prefer.
+ * command that succeeds with a server therefore writes a second cache, which all later commands prefer. So does the
+ * first member that has served.
  */
 exports.loadProgram = function loadProgram(path, kind) {
   const source = readFileSync(path, "latin1");
   const cachePaths = cachePathsOf(path, source, kind);
-  const clientPaths = kind === "command" ? cachePathsOf(path, source, "client") : [];
-  const clientData = readFirst(clientPaths);
-  const cachedData = clientData ?? readFirst(cachePaths);
+  const second = SECOND_CACHES[kind];
+  const secondPaths = second === undefined ? [] : cachePathsOf(path, source, second.name);
+  const secondData = readFirst(secondPaths);
+  const cachedData = secondData ?? readFirst(cachePaths);
   const script = new vm.Script(source, { filename: path, cachedData });
   const module = { exports: {} };
   const importModule = (name) =>
     import(name.startsWith(".") ? pathToFileURL(join(dirname(path), name)) : name);
   script.runInThisContext()(module.exports, require, module, path, dirname(path), importModule);
+  let hasWorked = false;
+  if (second !== undefined && secondData === undefined) {
+    subscribe(second.channel, () => {
+      hasWorked = true;
+    });
+  }
   // Write a cache at exit, when V8 has compiled all the functions that the command used.
   const writeTo = (paths) => paths.some((cachePath) => write(cachePath, script));
-  if (cachedData === undefined || script.cachedDataRejected)
-    process.once("exit", () => writeTo(clientData === undefined ? cachePaths : clientPaths));
-  if (clientPaths.length > 0 && clientData === undefined) {
-    let hasConnected = false;
-    subscribe("net.client.socket", () => {
-      hasConnected = true;
-    });
-    process.once("exit", (code) => hasConnected && code === 0 && writeTo(clientPaths));
-  }
+  process.once("exit", (code) => {
+    if (hasWorked && code === 0) writeTo(secondPaths);
+    else if (cachedData === undefined || script.cachedDataRejected)
+      writeTo(secondData === undefined ? cachePaths : secondPaths);
+  });
   return module.exports;
 };
 

@@ -65,7 +65,8 @@ export async function buildProgram(root) {
     external: ["rocksdb-native"],
     define: {
       "import.meta.url": "moduleUrl",
-      BUNDLED_COMMAND_FILES: JSON.stringify(modulesIn(join(source, "commands"))),
+      // For an array, esbuild would create a module and make every other module initialize it.
+      BUNDLED_COMMAND_FILES: JSON.stringify(modulesIn(join(source, "commands")).join("\n")),
     },
     // The module wrapper is part of the file, because adding it at startup would copy several megabytes of
     // text.

@@ -3,13 +3,13 @@
 import { readdirSync } from "node:fs";
 import { type CommandTable, main, type PackageOptions } from "./tools/cli/main.ts";
 
-/** The entries of src/commands. Only the build defines this, because the bundle has no such folder. */
-declare const BUNDLED_COMMAND_FILES: readonly string[] | undefined;
+/** The entries of src/commands, one on each line. Only the build defines this, because the bundle has no such folder. */
+declare const BUNDLED_COMMAND_FILES: string | undefined;
 
 const files =
   typeof BUNDLED_COMMAND_FILES === "undefined"
     ? readdirSync(new URL("./commands", import.meta.url), { recursive: true, encoding: "utf8" })
-    : BUNDLED_COMMAND_FILES;
+    : BUNDLED_COMMAND_FILES.split("\n");
 
 /**
  * Maps each command name to its module, which is loaded only when the command runs. The path of a file is the name of

@@ -24,7 +24,18 @@ install deploy/docker/etcdctl.sh "$prefix/bin/etcdctl"
 install deploy/docker/entrypoint.sh "$prefix/bin/metastore-entrypoint"
 install deploy/docker/healthcheck.sh "$prefix/bin/metastore-healthcheck"
 
-# The first run writes V8's code cache, which a container with a read-only file system could not do.
-"$prefix/bin/metastore" --version
-"$prefix/bin/etcd" --version
+# The first runs write V8's code caches, which a container with a read-only file system could not do. A cache holds only
+# the functions that have run, so a member serves a write.
+work=$(mktemp -d)
+"$prefix/bin/metastore" serve --data-dir "$work/member" --listen-client-urls http://127.0.0.1:0 \
+  --listen-peer-urls http://127.0.0.1:0 2> "$work/log" &
+member=$!
+trap 'kill $member 2> /dev/null || true; rm -rf "$work"' EXIT
+until endpoint=$(grep -s '^serving the etcd API on' "$work/log"); do
+  kill -0 $member || { cat "$work/log" && exit 1; }
+  sleep 1
+done
+"$prefix/bin/metastore" put key value --endpoints "${endpoint##* }" --timeout 1m
+kill $member
+wait $member
 chmod -R a+rX "$prefix"

@@ -15,6 +15,7 @@ import {
   youngGenerationFlags,
 } from "../lib/gc-tuning.ts";
 import { userNodeOptions } from "../lib/node-options.ts";
+import type { RunningServer } from "../server/index.ts";
 import {
   type Config,
   type ConfigInput,
@@ -22,11 +23,9 @@ import {
   largerHeapBytes,
   loadConfig,
   pathsIn,
-  type RunningServer,
   readGoFlags,
   serveFlags,
-  startServer,
-} from "../server/index.ts";
+} from "../server/settings.ts";
 import {
   BaseCommand,
   notifySystemdReady,
@@ -101,6 +100,7 @@ SIGTERM and Ctrl-C shut the server down gracefully: it stops accepting requests 
     };
     const config = loadConfig(input);
     this.#restartWithServerHeap(config, input);
+    const { startServer } = await import("../server/index.ts");
     this.#isGcTuned = true;
     disableMarkingTasks(process.execArgv);
     // SIGHUP from log rotation must not kill a member that has not opened its audit log yet.

@@ -64,6 +64,16 @@ describe("V8 code cache", () => {
     }
   });
 
+  it("is extended by the first member that has served, if the first run only printed the version", async () => {
+    await metastore(["serve", "--version"]);
+    const first = cacheFiles(folder);
+    await (await startTestServer()).stop();
+    const [firstBytes, addedBytes] = [first, new Set(cacheFiles(folder).keys()).difference(first)].map(
+      (names) => statSync(join(folder, [...names.keys()][0]!)).size,
+    );
+    assert.ok(addedBytes! > firstBytes!, `${addedBytes} bytes after ${firstBytes}`);
+  });
+
   it("is rewritten if it is corrupt", async () => {
     await runs();
     const [name = ""] = readdirSync(folder);

@@ -25,9 +25,8 @@ import { createGateway, type GatewayHandler, type GatewayOptions } from "./gatew
 import { type CheckKind, createHealthChecks, isGet } from "./health.ts";
 import { parseRequestTarget } from "./io/request-target.ts";
 import { untilClosed } from "./io/stream-backpressure.ts";
+import { lazyListener } from "./lazy-listener.ts";
 import { requestMemoryOf } from "./request-limit.ts";
-import { createAliases } from "./rest/aliases.ts";
-import { createRestApi } from "./rest/rest-api.ts";
 import type { RestServices } from "./rest/route.ts";
 
 /** The registry behind `/metrics`. `render` rejects if a metric cannot be collected. */
@@ -75,6 +74,17 @@ function gatewayOf(options: HttpAppOptions): GatewayHandler | undefined {
   return options.surface === "client" && options.config.hasGateway ? createGateway(options) : undefined;
 }
 
+/** Loads the REST API. Building its schemas takes a sixth of a member's start, and a health check does not need them. */
+async function loadRestApi(options: HttpAppOptions): Promise<RequestListener> {
+  return (await import("./rest/rest-api.ts")).createRestApi(options);
+}
+
+async function loadAliases(options: HttpAppOptions): Promise<RequestListener> {
+  const aliases = (await import("./rest/aliases.ts")).createAliases(options);
+  return (req, res) =>
+    aliases(req as Request, res as Response, (error) => handleError(error, req, res, options.log));
+}
+
 /**
  * Creates the `node:http` request listener for one kind of port: the gRPC client port, `--port`
  * or a metrics port. The listener never throws; a malformed URL gets status 400.
@@ -86,8 +96,8 @@ export function createHttpApp(options: HttpAppOptions): RequestListener {
   const strictPolicy = { ...config.originPolicy, isHostAlwaysChecked: true };
   const applyCors = corsHeaders(config.originPolicy.origins);
   const gateway = gatewayOf(options);
-  const rest = surface === "metrics" ? undefined : createRestApi(options);
-  const aliases = isKeys ? createAliases(options) : undefined;
+  const rest = surface === "metrics" ? undefined : lazyListener(() => loadRestApi(options));
+  const aliases = isKeys ? lazyListener(() => loadAliases(options)) : undefined;
   const app = createExpressApp(options);
   return async (req, res) => {
     try {
@@ -103,7 +113,7 @@ export function createHttpApp(options: HttpAppOptions): RequestListener {
       if (isConsole) return app(req, res);
       const isGatewayCall = gateway !== undefined && gatewayTarget.test(url);
       if (aliases !== undefined && !isGatewayCall && !statusTarget.test(url) && !isStartPageRequest(req))
-        return aliases(req as Request, res as Response, (error) => handleError(error, req, res, options.log));
+        return aliases(req, res);
       if (!applyCors(req, res)) return;
       // The gateway has its own route table, and Express would add much to the CPU time of each call.
       if (isGatewayCall) await gateway(req, res);

@@ -8,6 +8,8 @@ import type { Fs } from "../../../../../src/lib/fs/fs.ts";
 import type { LogFields, Logger } from "../../../../../src/lib/logger.ts";
 import { createHttpApp } from "../../../../../src/server/api/http/app.ts";
 import { type HttpAppOptions, HttpServer } from "../../../../../src/server/api/http/index.ts";
+// The app loads these at the first request, which would then count against the time limit of a test.
+import "../../../../../src/server/api/http/rest/aliases.ts";
 import {
   type ClientMemory,
   createMethodTable,
