@@ -325,14 +325,21 @@ export async function printReport(
   },
 ): Promise<void> {
   const list = new ListPrinter(out, "changes");
-  for (const [step, action] of journal.results()) {
-    const isListed = isWrite(action) ? listsWrites : action !== "pending" && action !== "unchanged";
-    if (!out.isJson && (!isListed || (isPlanShown && action === step.action))) continue;
-    const key = toBytes(step.key);
-    const start = out.format === "table" ? action.padEnd(LABEL_COLUMNS) : `${action}\t`;
-    await list.add(
-      { action, ...toJsonField("key", key), ...(action === step.action && remarkFields(step)) },
-      `${start.toUpperCase()}${keyText(key)}`,
+  if (out.isJson) {
+    for (const [step, action] of journal.results()) {
+      const remarks = action === step.action && remarkFields(step);
+      await list.add({ action, ...toJsonField("key", toBytes(step.key)), ...remarks }, "");
+    }
+  } else {
+    const listed = journal.results().filter(([step, action]) => {
+      if (isPlanShown && action === step.action) return false;
+      return isWrite(action) ? listsWrites : action !== "pending" && action !== "unchanged";
+    });
+    await out.lines(
+      listed.map(([{ key }, action]) => {
+        const start = out.format === "table" ? action.padEnd(LABEL_COLUMNS) : `${action}\t`;
+        return `${start.toUpperCase()}${keyText(toBytes(key))}`;
+      }),
     );
   }
   const counts = journal.counts();

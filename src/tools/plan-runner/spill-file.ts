@@ -125,10 +125,7 @@ function explained<T>(action: () => T): T {
 export class SpilledList<T> implements Iterable<T> {
   readonly #spillFile: SpillFile;
   readonly #blocks: Extent[] = [];
-  /**
-   * The JSON text of the newest list items, which are not in the temporary file yet. A comma follows each
-   * item.
-   */
+  /** The newest list items, which are not in the temporary file yet, as a JSON array without its closing bracket. */
   #tail = "";
 
   constructor(spillFile: SpillFile) {
@@ -136,16 +133,15 @@ export class SpilledList<T> implements Iterable<T> {
   }
 
   push(item: T): void {
-    this.#tail += `${JSON.stringify(item)},`;
+    this.#tail += (this.#tail === "" ? "[" : ",") + JSON.stringify(item);
     if (this.#tail.length < BLOCK_BYTES) return;
-    this.#blocks.push(this.#spillFile.append(Buffer.from(this.#tail)));
+    this.#blocks.push(this.#spillFile.append(Buffer.from(`${this.#tail}]`)));
     this.#tail = "";
   }
 
   *[Symbol.iterator](): Generator<T> {
-    const itemsOf = (text: string): T[] => JSON.parse(`[${text.slice(0, -1)}]`);
-    for (const block of this.#blocks) yield* itemsOf(this.#spillFile.read(block).toString());
-    yield* itemsOf(this.#tail);
+    for (const block of this.#blocks) yield* JSON.parse(this.#spillFile.read(block).toString());
+    if (this.#tail !== "") yield* JSON.parse(`${this.#tail}]`);
   }
 }
 

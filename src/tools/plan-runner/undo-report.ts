@@ -50,6 +50,10 @@ interface UndoResult {
   readonly leased: KeyGroup;
   /** The restored keys whose values may be a part of the mistake. */
   readonly doubtful: KeyGroup;
+  /** The steps with a remark of the policy for Kubernetes that have their planned outcome. */
+  readonly remarked: Step[];
+  /** True if every key of the plan has its wanted state. */
+  isRestored: boolean;
 }
 
 export interface UndoReportOptions {
@@ -79,7 +83,7 @@ export async function printUndoReport(
     ...(kept.size + partial.size > 0 ? [overwriteHint] : []),
     ...leasedLines(leased),
     ...doubtfulLines(doubtful),
-    ...objectLines(journal),
+    ...objectLines(result.remarked),
   ];
   if (out.format === "table") {
     for (const line of [headline, ...writtenLines(result), ...remarks]) await out.line(line);
@@ -97,7 +101,7 @@ export async function printUndoReport(
     if (!out.isJson) for (const line of remarks) out.notice(line);
   }
   if (doubtful.count > 0) return exitCode.compacted;
-  return isComplete(journal.results(), caveats) ? undefined : exitCode.conditionFailed;
+  return result.isRestored && isComplete([], caveats) ? undefined : exitCode.conditionFailed;
 }
 
 function resultOf(journal: Journal): UndoResult {
@@ -110,8 +114,13 @@ function resultOf(journal: Journal): UndoResult {
     partial: new Map(),
     leased: new KeyGroup(),
     doubtful: new KeyGroup(),
+    remarked: [],
+    isRestored: true,
   };
+  // Each pass over a large plan reads it from disk, so this one collects everything.
   for (const [step, outcome] of journal.results()) {
+    result.isRestored &&= isComplete([[step, outcome]], []);
+    if (step.remark !== undefined && !isMerge(step) && outcome === step.action) result.remarked.push(step);
     if (isWrite(outcome)) {
       written[outcome].add(step);
       addKey(result.discarded, step, step.laterAuthors);
@@ -173,12 +182,15 @@ function leasedLines(leased: KeyGroup): string[] {
 }
 
 /** Explains each remark of the policy for Kubernetes once. It names every object, unless a controller makes up for it. */
-function objectLines(journal: Journal): string[] {
+function objectLines(remarked: readonly Step[]): string[] {
   const groups = new Map<string, Step[]>();
-  for (const [step, outcome] of journal.results()) {
-    if (step.remark === undefined || isMerge(step) || outcome !== step.action) continue;
-    const verdict = isWrite(outcome) ? "Restored, but" : step.isLoss ? "Not undone:" : "Left to Kubernetes:";
-    const sentence = `${verdict} ${toLine(Buffer.from(step.remark))}.`;
+  for (const step of remarked) {
+    const verdict = isWrite(step.action)
+      ? "Restored, but"
+      : step.isLoss
+        ? "Not undone:"
+        : "Left to Kubernetes:";
+    const sentence = `${verdict} ${toLine(Buffer.from(step.remark ?? ""))}.`;
     const steps = groups.get(sentence) ?? [];
     steps.push(step);
     groups.set(sentence, steps);

@@ -122,7 +122,7 @@ describe("printReport on a terminal", () => {
   }
 
   it("aligns the keys", async () => {
-    assert.deepEqual(await listedKeys(false), ["CREATE     a\n", "CONFLICT   b\n"]);
+    assert.equal((await listedKeys(false)).join(""), "CREATE     a\nCONFLICT   b\n");
   });
 
   it("lists only the outcomes that differ from the plan if the question has shown it", async () => {
