@@ -38,7 +38,18 @@ export function toText(bytes: Buffer): string {
 
 /** Returns the JSON field `{name: text}`, or `{nameB64: base64}` if the bytes are not valid UTF-8. */
 export function toJsonField<Name extends string>(name: Name, bytes: Buffer): Record<string, string> {
-  return isUtf8(bytes) ? { [name]: bytes.toString("utf8") } : { [`${name}B64`]: bytes.toString("base64") };
+  return addJsonField<string>({}, name, bytes);
+}
+
+/** Adds the field of {@link toJsonField} to `record`, and returns the record. */
+export function addJsonField<Value>(
+  record: Record<string, Value | string>,
+  name: string,
+  bytes: Buffer,
+): Record<string, Value | string> {
+  if (isUtf8(bytes)) record[name] = bytes.toString("utf8");
+  else record[`${name}B64`] = bytes.toString("base64");
+  return record;
 }
 
 /** Quotes text as a single word for this system's shell, if it needs quoting. */

@@ -3,7 +3,7 @@
 import type { KeyValue, WatchEvent } from "../../../client/index.ts";
 import { hexId } from "../../../lib/text/format.ts";
 import { holdsSecret } from "../../../lib/text/kubernetes-secret.ts";
-import { toJsonField } from "./escape.ts";
+import { addJsonField, toJsonField } from "./escape.ts";
 
 export type JsonRecord = Record<string, unknown>;
 
@@ -14,8 +14,12 @@ interface ValueOptions {
 
 /** Returns the JSON field for a stored value. For a Kubernetes Secret, it is `{nameHidden: true}`. */
 export function toValueField(name: string, value: Buffer, options: ValueOptions = {}): JsonRecord {
+  return addValueField({}, name, value, options);
+}
+
+function addValueField(record: JsonRecord, name: string, value: Buffer, options: ValueOptions): JsonRecord {
   const isHidden = !options.revealsSecrets && holdsSecret(value.toString("latin1"));
-  return isHidden ? { [`${name}Hidden`]: true } : toJsonField(name, value);
+  return isHidden ? Object.assign(record, { [`${name}Hidden`]: true }) : addJsonField(record, name, value);
 }
 
 /** Converts a key-value pair to its JSON record. `hasMore` adds `"more": true`, which means that further keys follow. */
@@ -23,16 +27,15 @@ export function toPutRecord(
   kv: Pick<KeyValue, "key" | "value" | "createRevision" | "revision" | "version" | "lease">,
   fields: ValueOptions & { readonly isKeysOnly?: boolean; readonly hasMore?: boolean } = {},
 ): JsonRecord {
-  return {
-    type: "put",
-    ...toJsonField("key", kv.key),
-    ...(fields.isKeysOnly ? {} : toValueField("value", kv.value, fields)),
-    createRevision: kv.createRevision,
-    modRevision: kv.revision,
-    version: kv.version,
-    lease: hexId(kv.lease),
-    ...(fields.hasMore ? { more: true } : {}),
-  };
+  // Spreading the optional fields would be several times slower, and this runs for each key of an export.
+  const record = addJsonField<unknown>({ type: "put" }, "key", kv.key);
+  if (!fields.isKeysOnly) addValueField(record, "value", kv.value, fields);
+  record["createRevision"] = kv.createRevision;
+  record["modRevision"] = kv.revision;
+  record["version"] = kv.version;
+  record["lease"] = hexId(kv.lease);
+  if (fields.hasMore) record["more"] = true;
+  return record;
 }
 
 export function toEventRecord(event: Omit<WatchEvent, "key">, options: ValueOptions = {}): JsonRecord {

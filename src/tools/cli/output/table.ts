@@ -11,9 +11,12 @@ export function formatTable(
   rows: readonly (readonly string[])[],
   widthMax?: number,
 ): string {
-  const widths = headers.map((header, column) =>
-    rows.reduce((widest, row) => Math.max(widest, textWidth(row[column] ?? "")), textWidth(header)),
-  );
+  // The last column is not padded, and often has the longest cells.
+  const widths = headers
+    .slice(0, -1)
+    .map((header, column) =>
+      rows.reduce((widest, row) => Math.max(widest, textWidth(row[column] ?? "")), textWidth(header)),
+    );
   const lines = [headers, ...rows].map((row) => {
     const line = headers
       .map((_, column) => {

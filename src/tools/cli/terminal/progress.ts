@@ -86,5 +86,6 @@ export function byteProgress(out: Output, label: string): (doneBytes: number, to
 }
 
 function grouped(count: number): string {
-  return count.toLocaleString("en-US");
+  // `toLocaleString` would load the locale's data, which takes about 20 ms.
+  return String(count).replace(/\B(?=(\d{3})+$)/g, ",");
 }

@@ -40,11 +40,11 @@ export const jsonLines: Format = {
   separator: "\n",
   closing: "\n",
   recordsLeases: true,
-  write: (kv, { point, isLast }) =>
-    toJson({
-      ...toPutRecord(kv, { revealsSecrets: true, hasMore: !isLast }),
-      source: toSourceToken(point, kv),
-    }),
+  write(kv, { point, isLast }) {
+    const record = toPutRecord(kv, { revealsSecrets: true, hasMore: !isLast });
+    record["source"] = toSourceToken(point, kv);
+    return toJson(record);
+  },
   read: readRecords,
 };
 
