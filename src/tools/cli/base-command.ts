@@ -31,7 +31,7 @@ import { escapeNotice, parseKeyInput } from "./input/keys.ts";
 import { readInput } from "./input/stdin.ts";
 import { watchForReaderGone } from "./output/broken-pipe.ts";
 import { Output, wantsColor } from "./output/output.ts";
-import { batchFlags } from "./running-batch.ts";
+import { batchFlags, commandEnvironment } from "./running-batch.ts";
 
 /**
  * Base class of every command. It provides the output flags and runs `dispose()` after the command. Unless
@@ -263,7 +263,7 @@ export abstract class ConnectedCommand extends BaseCommand {
   protected async connect(flags: ConnectionFlagValues, extra: CliConnectOptions = {}): Promise<Connected> {
     flags = withBatchFlags(flags);
     this.#flags = flags;
-    const cluster = await resolveCluster(flags, process.env);
+    const cluster = await resolveCluster(flags, commandEnvironment());
     this.#flags = { ...flags, userName: cluster.user?.name };
     this.#ignoredVariables = cluster.ignored;
     const options = { ...extra, ...(await connectOptionsOf(cluster, flags, readInput)) };

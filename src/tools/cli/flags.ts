@@ -171,6 +171,9 @@ export async function toConnectOptions(
   return connectOptionsOf(await resolveCluster(flags, variables), flags, readInput, unattended);
 }
 
+/** The result of {@link localAuthor}. Looking up the user for each line of a batch would be slow. */
+let author: string | undefined;
+
 /** Like {@link toConnectOptions}, for a caller that has resolved the flags. */
 export async function connectOptionsOf(
   cluster: ClusterSettings,
@@ -186,6 +189,7 @@ export async function connectOptionsOf(
   const tls = await toTlsOptions(cluster);
   setCurrentCluster({ name: cluster.name ?? endpoints, color: cluster.color });
   const user = await toUser(flags, cluster, readInput, unattended);
+  author ??= localAuthor();
   return {
     endpoints,
     timeoutMs,
@@ -194,7 +198,7 @@ export async function connectOptionsOf(
     lookUpHost,
     // A user or script is waiting, so fail quickly if no server responds.
     maxRetryRounds: 1,
-    author: localAuthor(),
+    author,
     ...(tls === undefined ? {} : { tls }),
     ...(user === undefined ? {} : { user }),
     ...(flags.message === undefined ? {} : { note: flags.message }),

@@ -70,7 +70,8 @@ export class PackageConfig extends Config {
     this.workerPath = options.workerPath;
     this.filesRead = options.filesRead;
     this.loadFull = () => loadFullConfig(options, commands);
-    const { version, oclif } = options.pjson ?? readPackageJson(options.root);
+    const { version, oclif } =
+      options.pjson ?? packageJsons.getOrInsertComputed(options.root, readPackageJson);
     this.root = options.root;
     this.version = version;
     this.bin = oclif.bin ?? "";
@@ -82,6 +83,9 @@ export class PackageConfig extends Config {
    */
   override runHook: Config["runHook"] = async () => ({ successes: [], failures: [] });
 }
+
+/** The package.json of each root. Each line of a batch has a configuration of its own. */
+const packageJsons = new Map<string, Interfaces.PJSON>();
 
 function readPackageJson(root: string): Interfaces.PJSON {
   return JSON.parse(readFileSync(join(root, "package.json"), "utf8")) as Interfaces.PJSON;

@@ -48,11 +48,10 @@ export function normalizeBooleanFlags(argv: readonly string[], flags: FlagKinds)
  */
 export function normalizePrefixFlag(argv: readonly string[], flags: FlagKinds): string[] {
   const at = argv.indexOf("--prefix");
+  if (flags["prefix"]?.type !== "option" || at < 0) return [...argv];
   const positions = positionalIndexes(argv, flags);
   const last = positions.at(-1);
-  if (flags["prefix"]?.type !== "option" || at < 0 || positions.includes(at) || last === undefined)
-    return [...argv];
-  if (isValue(argv[at + 1], flags)) return [...argv];
+  if (positions.includes(at) || last === undefined || isValue(argv[at + 1], flags)) return [...argv];
   return argv.flatMap((word, index) => (index === at ? [word, argv[last]!] : index === last ? [] : [word]));
 }
 
