@@ -238,7 +238,9 @@ function decodeRecord({ key: storageKey, value }: BoltPair): VersionedRecord {
       `the key-value record at revision ${modRevision} (sub-revision ${sub}) is inconsistent: it has create revision ${createRevision}, mod revision ${found.modRevision} and version ${version}`,
     );
   }
-  return putRecord({ ...found, sub });
+  // Spreading `found` would take a tenth of the time to verify a backup.
+  const { key, lease } = found;
+  return putRecord({ key, modRevision, sub, createRevision, version, value: found.value, lease });
 }
 
 function decodeRevision(key: Buffer): { modRevision: number; sub: number; isTombstone: boolean } {
