@@ -265,6 +265,8 @@ export class CompactedError extends MetaStoreError {
   readonly oldestTime: Date | undefined;
   /** @internal True if the call asked for a time instead of a revision. */
   readonly isForTime: boolean;
+  /** True if a restore has discarded the writes of the requested time. Earlier times can still be read. */
+  readonly isDiscarded: boolean;
   /** @internal The prefix that the change log leaves out, if that is why the read has failed. */
   readonly excludedPrefix: string | undefined;
   /** @internal The key whose value the change log has thinned, if that is why the read has failed. */
@@ -286,6 +288,7 @@ export class CompactedError extends MetaStoreError {
     details: Partial<MetaStoreErrorFields> & {
       isNewTimeline?: boolean;
       isForTime?: boolean;
+      isDiscarded?: boolean;
       excludedPrefix?: string;
       thinnedKey?: string;
       isErased?: boolean | undefined;
@@ -297,6 +300,7 @@ export class CompactedError extends MetaStoreError {
     this.compactRevision = compactRevision;
     this.isNewTimeline = details.isNewTimeline ?? false;
     this.isForTime = details.isForTime ?? false;
+    this.isDiscarded = details.isDiscarded ?? false;
     this.excludedPrefix = details.excludedPrefix;
     this.thinnedKey = details.thinnedKey;
     this.isErased = details.isErased ?? false;

@@ -32,12 +32,16 @@ export async function revisionAt(
   const available = oldestTime
     ? `the earliest available time is ${oldestTime.toISOString()}`
     : "the server has not recorded the time of any revision yet";
-  const message = `the history does not reach back to ${time.toISOString()}: ${available}, and the oldest available revision is ${response.earliestRevision}`;
+  const isDiscarded = oldestTime !== undefined && oldestTime < time;
+  const message = isDiscarded
+    ? `the history lacks ${time.toISOString()}, because a restore has discarded the writes of that time`
+    : `the history does not reach back to ${time.toISOString()}: ${available}, and the oldest available revision is ${response.earliestRevision}`;
   throw new CompactedError(response.earliestRevision, "", {
     message,
     operation,
     isForTime: true,
     oldestTime,
+    isDiscarded,
   });
 }
 

@@ -105,7 +105,7 @@ export async function firstChangeOf(
 }
 
 export function wrongIdError({ text }: ChangeId): UndoError {
-  const message = `the ID ${text} does not match the changes here: it is mistyped, is from another cluster or namespace, or was listed with other permissions`;
+  const message = `the ID ${text} does not match the changes here: it is mistyped, is from another cluster or namespace, was discarded by a restore, or was listed with other permissions`;
   return new UndoError({ kind: "wrongId" }, message);
 }
 

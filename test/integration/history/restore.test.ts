@@ -155,6 +155,24 @@ describe("The history after a restore", function () {
         assert.equal(await currentOf(third, "a"), "good");
       });
 
+    it("has no state for a time whose writes it has discarded, and still lists by that time", async () => {
+      const first = await serve();
+      await first.client.put("a", "saved");
+      const file = await save(first);
+      await first.client.put("a", "lost");
+      // A commit time has a precision of one second.
+      await sleep(2_100);
+      const time = new Date().toISOString();
+      const second = await restore(file);
+      await second.client.put("b", "new", { note: "after the restore" });
+      for (const command of ["get a", "export a", "rollback a --dry-run"]) {
+        const ran = await run([...command.split(" "), `--at=${time}`, ...second.connection]);
+        assert.equal(ran.exitCode, 8, `${command}: ${ran.stdout}${ran.stderr}`);
+        assert.match(ran.stderr, /restore/);
+      }
+      assert.match(await second.cli("log", `--since=${time}`), /^[^\n]*after the restore[^\n]*\n$/);
+    });
+
     it("shows a user what the grants reached before, and keeps the changes to roles", async () => {
       const first = await serve(["--bcrypt-cost=4"]);
       const { auth } = first.client;

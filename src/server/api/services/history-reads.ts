@@ -5,6 +5,7 @@ import type { Interval, PageQuery } from "../../../history/change-files/index.ts
 import { EMPTY } from "../../../lib/bytes.ts";
 import { grpcCode, RequestError, StatusError } from "../../../lib/errors.ts";
 import { limits } from "../../../lib/limits.ts";
+import { timelineReason } from "../../../lib/timeline.ts";
 import {
   type ChangeResult,
   type PastRange,
@@ -24,6 +25,7 @@ import type { ServiceContext } from "./shared/service-context.ts";
 /** Factor by which a read from disk asks for fewer keys after their values were too large. */
 const LIMIT_DIVISOR = 8;
 const KEYS_MAX = 10_000;
+const COMMIT_TIME_PRECISION_MS = 1_000;
 
 export type HistoryCall = Pick<ServiceContext, "operations" | "memory" | "config"> & {
   readonly call: CallContext;
@@ -185,6 +187,7 @@ async function pause({ memory, call }: HistoryCall): Promise<void> {
 
 /**
  * Returns the latest revision that was committed at or before a time, or undefined if the history does not reach back to it.
+ * It is undefined too between the last write that a restore has kept and that restore, because the writes of that time are lost.
  *
  * @param options - Set `hasBudget` inside {@link withHistory}.
  * @throws StatusError if the time is ambiguous.
@@ -195,9 +198,21 @@ export async function revisionAt(
   { hasBudget = false } = {},
 ): Promise<number | undefined> {
   const { node } = request.operations;
-  const read = () => node.changeLog.revisionAt(timeMs);
-  return (
-    node.commitTimes.revisionAt(timeMs, node.commitTimeProposer.clusterTimeMs()) ??
-    (await (hasBudget ? read() : withHistoryBudget(request, read)))
+  const lookUp = async (atMs: number): Promise<number | undefined> => {
+    const read = () => node.changeLog.revisionAt(atMs);
+    return (
+      node.commitTimes.revisionAt(atMs, node.commitTimeProposer.clusterTimeMs()) ??
+      (await (hasBudget ? read() : withHistoryBudget(request, read)))
+    );
+  };
+  const revision = await lookUp(timeMs);
+  const restore = node.state.timelines.records.findLast(
+    (record) => record.reason === timelineReason.restore && timeMs < record.timeMs,
   );
+  if (restore === undefined || revision === undefined) return revision;
+  if (revision < restore.forkRevision || revision > restore.firstRevision) return revision;
+  // The recorded time of the last write itself still selects that write.
+  return ((await lookUp(timeMs - COMMIT_TIME_PRECISION_MS)) ?? 0) < restore.forkRevision
+    ? revision
+    : undefined;
 }

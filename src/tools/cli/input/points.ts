@@ -106,8 +106,14 @@ export function revisionSince(store: Namespace, target: KeyTarget, time: Date): 
  */
 export async function explainCompacted(store: Namespace, error: MetaStoreError): Promise<never> {
   if (error.etcdCode !== "compacted" || ("isNewTimeline" in error && error.isNewTimeline)) throw error;
-  const { isForTime, compactRevision, oldestTime, thinnedKey } = error as CompactedError;
+  const { isForTime, isDiscarded, compactRevision, oldestTime, thinnedKey } = error as CompactedError;
   if (thinnedKey !== undefined) throw error;
+  if (isDiscarded)
+    throw new ExplainedError(error, {
+      message: "a restore has discarded the writes of that time",
+      why: "the time lies between the last restored write and the restore",
+      hint: "specify another time, or a revision",
+    });
   if (isForTime) {
     const earliest = oldestTime
       ? `the earliest available time is ${oldestTime.toISOString()}`
