@@ -11,9 +11,11 @@ import {
   ConnectedCommand,
   exitCode,
   keyFlag,
+  type Output,
   parseWholeNumber,
   toLine,
 } from "../tools/cli/index.ts";
+import { quotedKey } from "../tools/cli/output/escape.ts";
 import { type Confirmation, confirm, optionalYesFlag, shouldAsk } from "../tools/cli/terminal/confirm.ts";
 
 /** Default timeout of --forget, for which every member writes its whole store again. */
@@ -73,7 +75,7 @@ MetaStore moves the old versions to its change log, where log, history and undo 
     const { client, isTimeoutSet } = connected;
     // The header of any read contains the current revision.
     const revision = given ?? (await client.kv.range("now", { countOnly: true })).header.revision;
-    const keys = match && (await findKeys(client, match, revision));
+    const keys = match && (await findKeys(client, match, revision, out));
     if (shouldAsk(connected, flags.yes))
       await confirm({ ...questionOf(revision, flags.forget, keys), yes: false });
     const header = await client.kv
@@ -107,6 +109,8 @@ MetaStore moves the old versions to its change log, where log, history and undo 
     }
     const what = keys === undefined ? "" : ` the old values of ${countText(keys.length, "key")}`;
     await out.line(`compacted${flags.forget ? ` and forgot${what} up to` : ""} revision ${revision}`);
+    if (keys !== undefined)
+      out.notice("Current values stay. If one is the secret, replace it and repeat this command.");
     for (const name of unreachableMembers ?? [])
       await out.line(
         `member ${toLine(Buffer.from(name))} is down or unreachable; it keeps the old values until it returns, and then erases them`,
@@ -118,12 +122,18 @@ async function findKeys(
   client: MetaStoreClient,
   patterns: readonly Buffer[],
   revision: number,
+  out: Output,
 ): Promise<Buffer[]> {
   const { findMatchingKeys, PastStore } = await import("../tools/past/index.ts");
   const store = new PastStore(client);
   const match = patterns.map((pattern) => fromBytes(pattern));
   if (!(await store.now(match[0]!)).timelineId) throw etcdError();
-  return (await findMatchingKeys(store, match, revision)).map((key) => toBytes(key));
+  const { keys, unmatched } = await findMatchingKeys(store, match, revision);
+  if (unmatched !== undefined)
+    out.notice(
+      `No known key matches ${quotedKey(toBytes(unmatched))}. Check the pattern, unless its key was deleted before the history begins.`,
+    );
+  return keys.map((key) => toBytes(key));
 }
 
 function questionOf(

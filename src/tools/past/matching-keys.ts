@@ -9,14 +9,14 @@ import { readKeys } from "./past-state.ts";
 import type { PastStore } from "./past-store.ts";
 
 /**
- * Returns the matching keys that exist or have changes up to a revision, in ascending order.
- * @throws CommandError (exit code 3) if a pattern matches no key. After a typing error, the secret would otherwise seem to be gone.
+ * Returns the matching keys that exist or have changes up to a revision, in ascending order, and the first pattern that matches none.
+ * @throws CommandError (exit code 3) for such a pattern, if the history is complete. After a typing error, the secret would otherwise seem to be gone.
  */
 export async function findMatchingKeys(
   store: PastStore,
   patterns: readonly ByteString[],
   revision: number,
-): Promise<ByteString[]> {
+): Promise<{ readonly keys: ByteString[]; readonly unmatched: ByteString | undefined }> {
   const keys = keySetOf({ match: patterns });
   const found = new Set<ByteString>();
   const missing = new Missing();
@@ -28,11 +28,11 @@ export async function findMatchingKeys(
     for await (const page of pages)
       for (const { message } of page) if (keys.has(message.key)) found.add(message.key);
   }
-  // The Raft log and other members can have a deleted key that this member's change log lacks.
-  const mayLackKeys = missing.excluded.size > 0 || missing.gaps.some(({ isStart }) => !isStart);
+  // The Raft log, a restored snapshot and other members can have a deleted key that this member's change log lacks.
+  const mayLackKeys = missing.excluded.size > 0 || missing.gaps.length > 0;
   const sorted = [...found].sort();
   const unmatched = patterns.find((pattern) => !sorted.some(keySetOf({ match: [pattern] }).has));
-  if (unmatched === undefined || mayLackKeys) return sorted;
+  if (unmatched === undefined || mayLackKeys) return { keys: sorted, unmatched };
   throw new CommandError(
     "NOT_FOUND",
     exitCode.notFound,

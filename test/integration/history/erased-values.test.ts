@@ -47,7 +47,8 @@ describe("compact --forget --match", function () {
   it("keeps the list and its IDs, and undoes the other keys of a set incompletely", async () => {
     const list = await run("log app/ -o json");
     const output = await run("compact now --forget --match app/pass* --match app/token");
-    assert.equal(output, `compacted and forgot the old values of 2 keys up to revision ${rotated}\n`);
+    assert.ok(output.startsWith(`compacted and forgot the old values of 2 keys up to revision ${rotated}\n`));
+    assert.match(output, /Current values stay/);
     assert.equal(await run("log app/ -o json"), list);
     const undone = await run(`undo ${JSON.parse(list).sets[0].id} --overwrite --yes`, 6);
     assert.match(
@@ -127,6 +128,13 @@ describe("compact --forget --match", function () {
     await assert.rejects(erase(""), TypeError);
     await assert.rejects(client.kv.compact(rotated, { match: ["app/token"] }), TypeError);
     assert.equal((await client.get("app/token", { revision: leaked }))?.string(), SECRET);
+  });
+
+  it("erases a key that precedes the history, because the Raft log can still have it", async () => {
+    const server = await startTestServer({ flags: ["--listen-peer-urls=http://127.0.0.1:0"] });
+    const env = { METASTORE_ENDPOINTS: server.endpoint };
+    for (const line of ["put other 1", "compact now --forget", "put other 2"]) await run(line, 0, env);
+    assert.match(await run("compact now --forget --match gone", 0, env), /No known key matches "gone"/);
   });
 
   it("is rejected by a member without a change log, whose compaction would erase every key", async () => {
