@@ -11,7 +11,8 @@ interface Hunk {
 }
 
 /**
- * Returns undefined if both sides have changed a line in different ways, or have added different lines at one place.
+ * Returns undefined if both sides have changed a line in different ways, have added different lines at one place, or have added one
+ * setting at two places.
  * @param timeoutMs - The limit for each of the two diffs, which can take quadratic time. After it, the result is undefined too.
  */
 export function mergeLines(texts: Sides<string>, timeoutMs: number): Merged | undefined {
@@ -21,6 +22,8 @@ export function mergeLines(texts: Sides<string>, timeoutMs: number): Merged | un
   const ourHunks = hunksOf(base, ours, timeoutMs);
   const theirHunks = ourHunks && hunksOf(base, theirs, timeoutMs);
   if (ourHunks === undefined || theirHunks === undefined) return undefined;
+  const ourNames = new Set(addedNames(base, ourHunks, theirHunks));
+  if (addedNames(base, theirHunks, ourHunks).some((name) => ourNames.has(name))) return undefined;
   const hunks = [...ourHunks, ...theirHunks].sort(
     (left, right) => left.start - right.start || left.end - right.end,
   );
@@ -62,6 +65,19 @@ function byLine(hunk: Hunk): Hunk[] {
   const { start, end, lines } = hunk;
   if (lines.length !== end - start) return [hunk];
   return lines.map((line, index) => ({ start: start + index, end: start + index + 1, lines: [line] }));
+}
+
+/** Returns the settings that only one side's hunks add. A setting is named by the start of its line, up to an equals sign or a colon. */
+function addedNames(base: readonly string[], hunks: readonly Hunk[], others: readonly Hunk[]): string[] {
+  const namesIn = (lines: readonly string[]) =>
+    lines.map((line) => line.replace(/[=:].*/s, "").trim()).filter((name) => /\p{L}/u.test(name));
+  const othersAt = new Map(others.map((hunk) => [hunk.start, hunk]));
+  return hunks.flatMap((hunk) => {
+    const other = othersAt.get(hunk.start);
+    if (other && isSameHunk(hunk, other)) return [];
+    const replaced = new Set(namesIn(base.slice(hunk.start, hunk.end)));
+    return namesIn(hunk.lines).filter((name) => !replaced.has(name));
+  });
 }
 
 function isSameHunk(left: Hunk, right: Hunk): boolean {

@@ -100,6 +100,19 @@ const cases: Record<string, Value[]> = {
   "mixed line breaks": ["a\r\nb\nc", "A\r\nb\nc", "A\r\nb\nC", "a\r\nb\nC"],
   "the same line": ["a=1\nb\n", "a=2\nb\n", "a=3\nb\n", "conflict"],
   "a new line in the place of a removed one": ["a\nb=1\nc\n", "a\nc\n", "a\nb=2\nC\n", "conflict"],
+  "a removed setting that was added again elsewhere": [
+    "a=1\nb=1\nc=1\n",
+    "a=1\nc=1\n",
+    "b = 2\na=1\nc=1\n",
+    "conflict",
+  ],
+  "a removed line that was added again elsewhere": ["a\nb\nc\nd\n", "a\nc\nd\n", "a\nc\nd\nb\n", "conflict"],
+  "one name in two sections": [
+    "a:\n n: 1\nb:\n n: 1\n",
+    "a:\n n: 2\nb:\n n: 1\n",
+    "a:\n n: 2\nb:\n n: 3\n",
+    "a:\n n: 1\nb:\n n: 3\n",
+  ],
   "an emptied text": ["a\n", "", "b", "conflict"],
   "control characters": ["\n\x01a\n\x01b", "\n\x01A\n\x01b", "\n\x01A\n\x01B", "conflict"],
   "invalid UTF-8": [
