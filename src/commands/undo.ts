@@ -33,6 +33,7 @@ import {
   type CliChoice,
   caveatFields,
   caveatLines,
+  findAuthCaveats,
   findPeriodEdges,
   findRedoneOnEtcd,
   mergeFields,
@@ -258,7 +259,12 @@ The deletion of a Kubernetes object is one entry, with what it took along. To un
       const raw = [...flags.raw, { flag: "merge", input: "--merge" }];
       return this.#undo(choice, edges, { ...flags, merge: true, raw }, session);
     }
-    const caveats = [...(await findUnrecordedRedo(planned, session)), ...planned.caveats, ...edges];
+    const caveats = [
+      ...(await findUnrecordedRedo(planned, session)),
+      ...planned.caveats,
+      ...(await findAuthCaveats(store, choice)),
+      ...edges,
+    ];
     await announceCaveats(caveats, flags, session);
     assertNoRepetition(caveats, flags.raw);
     const repeatCommand = repeatCommandOf(choice, selectedSpan);

@@ -72,9 +72,11 @@ export type Caveat =
   | Kind<"neighbours", "note", { sets: readonly ChangeSet[]; haveSameNote: boolean }>
   /** The sets of other authors that have sent the ID of a chosen operation. */
   | Kind<"neighbours", "incomplete", { sets: readonly ChangeSet[] }>
+  /** The entries for the users and roles that a chosen operation has changed. */
+  | Kind<"authSets", "incomplete", { ids: readonly string[] }>
   | Kind<"busyKeys", "incomplete", { writes: readonly BusyWrites[] }>
   /** What the author of a chosen set has also written at its time, and no list shows. */
-  | Kind<"nearbyBusyKeys", "note", Keys & { stamp: JsonStamp }>
+  | Kind<"nearbyBusyKeys", "note" | "incomplete", Keys & { stamp: JsonStamp }>
   | Kind<"leasedKeys", "note", Keys>
   | Kind<"kubernetesKeys", "note", Keys>
   | Kind<"releasedKeys", "note", KeyRevisions>
@@ -128,6 +130,11 @@ export function caveatText(caveat: Caveat): CaveatText {
     }
     case "neighbours":
       return neighboursText(caveat);
+    case "authSets":
+      return {
+        sentence: "Not included: the changes to users and roles by the same operation.",
+        advice: [{ text: "To undo those too", command: commandFor({}, "undo", caveat.ids.join()) }],
+      };
     case "busyKeys":
       return {
         sentence: `Not included: ${countText(caveat.writes.length, "busy key")} that the same transactions wrote.`,

@@ -83,14 +83,34 @@ export async function readLeftKeys(
   const [stamp] = ends
     .toSorted((one, other) => one.first.revision - other.first.revision)
     .map(({ first }) => first.stamp);
-  if (nearby.size > 0 && stamp !== undefined)
-    caveats.push({ kind: "nearbyBusyKeys", effect: "note", keys: [...nearby].sort(compare), stamp });
+  if (nearby.size > 0 && stamp !== undefined) {
+    const loops = [...left.loopKeys].filter(([key]) => nearby.has(key));
+    const effect = (await hasEndedLoop(store, loops)) ? "incomplete" : "note";
+    caveats.push({ kind: "nearbyBusyKeys", effect, keys: [...nearby].sort(compare), stamp });
+  }
   for (const [kind, keys] of [
     ["leasedKeys", leased],
     ["kubernetesKeys", left.kubernetesKeys],
   ] as const)
     if (keys.size > 0) caveats.push({ kind, effect: "note", keys: [...keys].sort(compare) });
   return caveats;
+}
+
+/** Returns whether a loop began and ended within its set. Its key is then no heartbeat, and keeps what the set has left. */
+async function hasEndedLoop(store: UndoStore, loops: Iterable<[ByteString, number]>): Promise<boolean> {
+  let hasEnded = false;
+  await inBatches(
+    store.failureOf,
+    loops,
+    ([key]) => key.length,
+    async (batch) => {
+      const versions = await store.get(batch.map(([key]) => key));
+      hasEnded ||= batch.some(
+        ([, end], index) => (versions[index]?.modRevision ?? Number.POSITIVE_INFINITY) <= end,
+      );
+    },
+  );
+  return hasEnded;
 }
 
 /** Returns the busy keys that still have what the chosen transactions wrote. For the others, the user has nothing to do. */

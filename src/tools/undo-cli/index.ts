@@ -1,6 +1,6 @@
 /** Finds past states, and connects `log`, `undo` and `rollback` to the undo engine. See ../DESIGN.md. */
 
-export { findAuthSets, logAuth, noAuthSets } from "./auth-list.ts";
+export { findAuthCaveats, findAuthSets, logAuth, noAuthSets } from "./auth-list.ts";
 export { startAuthUndo, undoAuth } from "./auth-undo.ts";
 export { announceCaveats, caveatFields, caveatLines, printedCaveats } from "./caveat-output.ts";
 export { printChangeSets } from "./change-set-list.ts";

@@ -32,6 +32,8 @@ export class LeftInSpan {
   /** The sets with another note or operation. */
   readonly sets: ChangeSet[] = [];
   readonly busyKeys = new Set<ByteString>();
+  /** The keys that became busy during a set or after it, each with the end of that set. */
+  readonly loopKeys = new Map<ByteString, number>();
   /** The registrations that the author has written before the set and deleted at its time, each with the revision of its last deletion. */
   readonly releasedKeys = new Map<ByteString, number>();
   /** The other leased keys that the author has put, released or revoked. */
@@ -61,8 +63,10 @@ export class LeftInSpan {
         if (!isSameAuthor(change.stamp, first.stamp) || isUnchanged(change) || isChosen(change)) continue;
         if (this.#addNoise(change, first.revision)) continue;
         // The only other writes that a guessed set leaves out are the first ones of a key that has since become busy.
-        if (isGuessed && originOf(change.stamp) === originOf(first.stamp)) this.busyKeys.add(change.key);
-        else others.add(change);
+        if (isGuessed && originOf(change.stamp) === originOf(first.stamp)) {
+          this.busyKeys.add(change.key);
+          this.loopKeys.set(change.key, last.revision);
+        } else others.add(change);
       }
     }
     others.endRevision();

@@ -149,6 +149,17 @@ describe("entries for users and roles in log and undo", function () {
     assert.ok(![...(await root.auth.userList()), ...(await root.auth.roleList())].includes("webapp"));
   });
 
+  it("does not call the undo of an operation complete while a grant of that operation stays", async () => {
+    const operation = (await run("operation")).stdout.trim();
+    const env = { ...environment(), METASTORE_OPERATION: operation };
+    for (const line of ["put deployed 1", `user grant ${user} root`])
+      assert.equal((await metastore(line.split(" "), { env })).exitCode, 0);
+    const { stdout, stderr } = await run(`undo ${operation} --yes`, 6);
+    await run(`undo ${/undo (auth:\S+)/.exec(stdout + stderr)![1]} --yes`);
+    assert.deepEqual(await root.auth.userGet(user), [role]);
+    await run(`undo ${operation} --yes`);
+  });
+
   it("keeps a later change as a conflict until that change is undone too", async () => {
     const revocation = printedId(await run(`user revoke ${user} ${role}`));
     const grant = printedId(await run(`user grant ${user} root`));

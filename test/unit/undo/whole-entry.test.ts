@@ -47,6 +47,14 @@ describe("an entry of the list", () => {
       assert.deepEqual([isComplete, nearbyBusyKeys, a, b, c], [true, ["time"], "good", "good", "good"]);
     });
 
+    it("is incomplete if a loop within the set has made a key busy, unless that loop has continued", async () => {
+      const store = storeWith("0 ann a b n", "60 job a", ...repeated(12, 60, 0, "job n"), "61 job b");
+      const [id] = (await store.list()).ids;
+      const { isComplete, nearbyBusyKeys } = await store.undo(id);
+      assert.deepEqual([isComplete, nearbyBusyKeys], [false, ["n"]]);
+      assert.equal((await store.write("62 job n").undo(id)).isComplete, true);
+    });
+
     it("finds no conflict in repetitions that an earlier release has stored", async () => {
       const store = storeWith("0 ann k=good", "60 job k=BAD", "120 job k=BAD");
       for (const change of store.changes) Object.assign(change, { streak: 0 });
