@@ -15,7 +15,7 @@ import {
   parseWholeNumber,
   toLine,
 } from "../tools/cli/index.ts";
-import { quotedKey } from "../tools/cli/output/escape.ts";
+import { keyText, quotedKey } from "../tools/cli/output/escape.ts";
 import { type Confirmation, confirm, optionalYesFlag, shouldAsk } from "../tools/cli/terminal/confirm.ts";
 
 /** Default timeout of --forget, for which every member writes its whole store again. */
@@ -145,7 +145,7 @@ function questionOf(
     return {
       action: `erase the old values of ${countText(keys.length, "key")} up to revision ${revision}`,
       details: [
-        ...keys.slice(0, NAMED_KEYS_MAX).map((key) => `  ${toLine(key)}`),
+        ...keys.slice(0, NAMED_KEYS_MAX).map((key) => `  ${keyText(key)}`),
         ...(keys.length > NAMED_KEYS_MAX ? [`  and ${keys.length - NAMED_KEYS_MAX} more`] : []),
         "Current values stay, so replace a leaked one first. No undo can restore an erased value.",
       ],
