@@ -182,7 +182,7 @@ export const limits = {
   watchRevisionBytesMax: 134_217_728,
   /**
    * Minimum memory for the connections, requests and responses of all clients, in bytes. A member with enough memory
-   * allows more (server/api/memory/DESIGN.md).
+   * allows more ("The memory budget" in server/DESIGN.md).
    */
   clientBytesMin: 67_108_864,
   /**

@@ -61,7 +61,7 @@ const REWRITE_MIN = { records: 10_000, sizeBytes: WRITE_BUFFER_BYTES } as const;
 const REWRITE_INTERVAL_MS = 10_000;
 /**
  * If less memory than this is available for data, RocksDB is opened in a low-memory mode, because its usual
- * buffers would not fit (see config/DESIGN.md).
+ * buffers would not fit (see "The memory budget" in ../DESIGN.md).
  */
 const LOW_MEMORY_BYTES = 64 * 1024 * 1024;
 

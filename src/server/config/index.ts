@@ -1,5 +1,5 @@
 /**
- * Server configuration: reads and validates flags, environment variables and the config file. See DESIGN.md.
+ * Server configuration: reads and validates flags, environment variables and the config file. See ../DESIGN.md.
  */
 
 export {

@@ -149,7 +149,7 @@ export function oldGenerationBytes(heapLimitBytes: number, flags: string): numbe
 
 /**
  * Divides the available memory into size limits for the stored data, the Raft log and pending proposals.
- * DESIGN.md explains the proportions.
+ * ../DESIGN.md explains the main proportions.
  */
 export function memoryBudgetOf(engine: EngineKind, memory: AvailableMemory): MemoryBudget {
   const spareBytes = memory.totalBytes - PROCESS_RESERVE_BYTES;

@@ -5,7 +5,7 @@
  * Such a lease is called *fixed*. A lease whose deadline only the leader knows is called *floating*. Stored deadlines
  * are measured on the *lease clock*, a millisecond counter that the leader advances through log entries.
  *
- * See DESIGN.md for the details and the numbered invariants.
+ * See DESIGN.md for the details and the invariants.
  */
 
 import { assert } from "../../lib/assert.ts";

@@ -325,7 +325,7 @@ export interface KeptCursor {
  *   missing key.
  * - E3: Compaction at R removes exactly the records that a newer record with modRevision <= R supersedes, and
  *   the tombstones with modRevision < R. It never changes the result of a read at or above R. (In one rare
- *   case, the disk engine leaves a superseded tombstone for the next compaction; see disk/DESIGN.md.)
+ *   case, the disk engine leaves a superseded tombstone for the next compaction; see DESIGN.md.)
  * - E4: records() returns ascending (modRevision, sub) order, also during appends and compaction.
  * - E5: An engine with a loader serves only the most recently loaded read set. Any other read is a
  *   programming error.

@@ -1,6 +1,6 @@
 /**
  * Reads past revisions from the store and sends them to watchers that have fallen behind. catch-up.ts decides
- * when this runs; DESIGN.md has the overview.
+ * when this runs; ../DESIGN.md has the overview.
  */
 
 import type { Prng } from "../../lib/prng.ts";

@@ -1,6 +1,6 @@
 /**
  * The entry point of the watch subsystem. The store reports every write here, and the Watch service opens its
- * streams here. See DESIGN.md for an overview.
+ * streams here. See ../DESIGN.md for an overview.
  */
 
 import { assert } from "../../lib/assert.ts";

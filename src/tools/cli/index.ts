@@ -1,6 +1,6 @@
 /**
  * Code shared by the commands: base classes, flags, input parsing, output, errors and exit codes. See
- * DESIGN.md.
+ * ../DESIGN.md.
  */
 
 export { formatDuration, parseDuration, parseSize } from "../../lib/settings.ts";

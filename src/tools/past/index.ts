@@ -1,4 +1,4 @@
-/** Reads past changes and states for the commands. See ../DESIGN.md. */
+/** Reads past changes and states for the commands. */
 
 export {
   differenceRecord,

@@ -1,4 +1,4 @@
-/** The logic of `export` and `import`. See ../DESIGN.md. */
+/** The logic of `export` and `import`. See "Plans" in ../DESIGN.md. */
 
 export { BackupKeys, type BackupRecord } from "./backup-keys.ts";
 export { directoryTraits, readDirectory, writeDirectory } from "./formats/directory.ts";

@@ -1,4 +1,4 @@
-/** Applies the policy for Kubernetes' objects to the steps of an undo or a rollback. See DESIGN.md. */
+/** Applies the policy for Kubernetes' objects to the steps of an undo or a rollback. See ../DESIGN.md. */
 
 import { keySetOf, Missing, UNKNOWN_AUTHOR, UndoError, type UndoStore } from "../../history/index.ts";
 import type { Span } from "../../lib/api/change-query.ts";

@@ -38,7 +38,7 @@ export interface MemoryAttack {
   readonly isLeaving?: boolean;
   /**
    * True if, without authentication, the attack fills the memory with valid requests that are being handled. The member cannot tell
-   * them from those of another client on the same host, and may reject that client's large request (src/server/api/memory/DESIGN.md).
+   * them from those of another client on the same host, and may reject that client's large request (src/server/api/DESIGN.md).
    */
   readonly isIndistinguishable?: boolean;
   traffic(token: string | undefined): Buffer;

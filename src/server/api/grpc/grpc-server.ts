@@ -37,7 +37,7 @@ const LATE_FLUSH_MS = 1;
 const flush = (connection: Http2Connection): void => connection.flush();
 
 /**
- * The gRPC server, built on this project's own HTTP/2 implementation (see DESIGN.md).
+ * The gRPC server, built on this project's own HTTP/2 implementation (see ../DESIGN.md).
  *
  * It owns the listeners and connections, creates a call object for each request, and batches socket writes
  * per event-loop iteration.

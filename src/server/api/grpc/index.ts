@@ -9,5 +9,5 @@ import { GrpcServer } from "./grpc-server.ts";
 export { timeoutMsOf } from "./grpc-timeout.ts";
 export { ConnectionShare, FairScheduler } from "./http2/fair-scheduler.ts";
 
-/** Creates the gRPC server, which runs on this project's own HTTP/2 implementation (see DESIGN.md). */
+/** Creates the gRPC server, which runs on this project's own HTTP/2 implementation (see ../DESIGN.md). */
 export const createGrpcServer: TransportFactory = (methods, options) => new GrpcServer(methods, options);

@@ -1,4 +1,4 @@
-/** The account of all memory that the clients of one member can hold. See DESIGN.md. */
+/** The account of all memory that the clients of one member can hold. See ../DESIGN.md. */
 
 import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";

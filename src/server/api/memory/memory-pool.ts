@@ -1,6 +1,6 @@
 /**
  * One share of a member's memory for clients. It records who holds how much, and decides who loses its memory when
- * the share is used up. DESIGN.md explains the order.
+ * the share is used up. ../DESIGN.md explains the order.
  */
 
 import type { Clock } from "../../../lib/clock.ts";

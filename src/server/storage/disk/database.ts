@@ -1,6 +1,6 @@
 /**
  * The ordered key-value store underneath the disk engine. It covers everything that the engine needs from
- * RocksDB, so that the binding can be replaced ("The binding" in disk/DESIGN.md) and the simulator
+ * RocksDB, so that the binding can be replaced ("The binding" in storage/DESIGN.md) and the simulator
  * can supply a store that loses power (test/simulation/environment/disk-database.ts).
  *
  * Keys are compared byte by byte. Methods reject with StorageFailure, unless they document another error.

@@ -131,7 +131,7 @@ export interface DiskEngineOptions {
 
 /**
  * The storage engine that keeps key-value records on disk, and only recently used data in memory (see
- * DESIGN.md in this folder).
+ * "The disk engine" in ../DESIGN.md).
  *
  * Durability comes from the Raft write-ahead log. After a crash, the engine recovers a consistent but
  * possibly older state together with its applied index, and the member replays the log from there.

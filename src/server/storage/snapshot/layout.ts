@@ -1,6 +1,6 @@
 /**
- * Encodes and decodes the parts of a snapshot file, which holds a member's state at one Raft log index (see
- * "Snapshot file" in ../DESIGN.md). All numbers are little-endian.
+ * Encodes and decodes the parts of a snapshot file, which holds a member's state at one Raft log index.
+ * All numbers are little-endian.
  *
  * - Header: magic (8 bytes), version u32, header size u32, cluster id u64, member id u64, snapshot record,
  *   checksum u32.

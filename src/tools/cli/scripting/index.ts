@@ -1,4 +1,4 @@
-/** The logic of `lock`, `elect`, `wait` and `watch KEY -- COMMAND`. See src/tools/cli/DESIGN.md. */
+/** The logic of `lock`, `elect`, `wait` and `watch KEY -- COMMAND`. See src/tools/DESIGN.md. */
 
 export { ChangeRunner, parseDebounce } from "./change-runner.ts";
 export { HolderCommand, holderFlags, holderHelp, nameText } from "./holder-command.ts";

@@ -157,7 +157,7 @@ func (d *disk) sync(n *node, only *change) syscall.Errno {
 
 // syncName makes a file's entry in its directory durable, as a sync of a new file does on ext4, XFS and Btrfs.
 // RocksDB depends on that, because it names a new MANIFEST in CURRENT before it syncs the directory.
-// src/server/storage/disk/DESIGN.md says how to check that on a real file system.
+// src/server/storage/DESIGN.md says how to check that on a real file system.
 func (d *disk) syncName(n *node) {
 	for _, c := range n.parent.history {
 		if c.isPending && c.child == n && c.added == n.name {

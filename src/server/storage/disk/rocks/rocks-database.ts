@@ -29,7 +29,7 @@ import { RocksIterator } from "./rocks-iterator.ts";
 
 /**
  * Name and tested version of the optional npm package that provides RocksDB (see
- * "The binding" in disk/DESIGN.md).
+ * "The binding" in storage/DESIGN.md).
  */
 export const rocksPackage = { name: "rocksdb-native", version: "3.21.2" } as const;
 
