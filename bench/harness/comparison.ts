@@ -188,13 +188,14 @@ async function measureWholeRuns(
   point: Point,
   settings: ComparisonSettings,
 ): Promise<Measurement[][]> {
-  const generator =
-    workloads[point.workload].section === "etcd-tool" ? settings.etcdBenchmark : settings.generator;
+  const { section, lengthFactor = 1 } = workloads[point.workload];
+  const generator = section === "etcd-tool" ? settings.etcdBenchmark : settings.generator;
+  const run = { ...settings, seconds: lengthFactor * settings.seconds };
   const repetitions: Measurement[][] = [];
   for (let round = 0; round < settings.repeat; round++) {
     const runs: Measurement[] = [];
     for (const [index, { serverUnderTest, deployment }] of inOrderOf(round, [...servers.entries()]))
-      runs[index] = await generator.measure(deployment, loadOf(serverUnderTest, point, settings));
+      runs[index] = await generator.measure(deployment, loadOf(serverUnderTest, point, run));
     repetitions.push(runs);
   }
   return repetitions;

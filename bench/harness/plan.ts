@@ -27,6 +27,8 @@ export interface Workload {
   readonly engines?: readonly Engine[];
   /** Whether each server gets uninterrupted runs, because the work cannot be cut into slices. */
   readonly hasWholeRuns?: true;
+  /** Multiplies the length of a whole run, so that the server's memory reaches a steady state. */
+  readonly lengthFactor?: number;
   /** A fixed number of requests to a cluster that has had no warm-up, and the number in each slice. */
   readonly firstRequests?: { readonly total: number; readonly perSlice: number };
   /** Whether the workload runs only if `--only` names it. */
@@ -72,7 +74,13 @@ const large = { section: "large", clients: [10] } as const;
 const values50Kb = { ...large, keys: 1_000, valueBytes: 50_000, group: "50 KB", isOptional: true } as const;
 const values1Mb = { ...large, keys: 50, valueBytes: 1_000_000, group: "1 MB" };
 // Much of the work for large puts is deferred, and would slow down the next server's slice.
-const largePuts = { generatorName: "put-compacting", engines: BOTH_ENGINES, hasWholeRuns: true } as const;
+const largePuts = {
+  generatorName: "put-compacting",
+  engines: BOTH_ENGINES,
+  hasWholeRuns: true,
+  lengthFactor: 10,
+} as const;
+const rounds = { generatorName: "put-rounds", clients: [100], hasWholeRuns: true, lengthFactor: 3 } as const;
 const gateway = { ...small, hasOwnTransport: true, group: "gateway" } as const;
 const during = {
   section: "during",
@@ -104,6 +112,12 @@ const definitions = {
     clients: [1, 10, 1_000],
     hasWholeRuns: true,
   },
+  "production-put-rounds": {
+    ...rounds,
+    title: "put with compactions, production",
+    section: "production",
+    isRoot: true,
+  },
   "production-put-50kb": {
     ...values50Kb,
     title: "put of 50 KB, production",
@@ -133,7 +147,7 @@ const definitions = {
   },
   "keep-alive": { ...small, title: "lease keep-alive", group: "small" },
   put: { ...small, title: "put", engines: BOTH_ENGINES, group: "small" },
-  "put-rounds": { ...small, title: "put with compactions", hasWholeRuns: true, isOptional: true },
+  "put-rounds": { ...small, ...rounds, title: "put with compactions", engines: BOTH_ENGINES },
   txn: { ...small, title: "txn", isOptional: true },
   range: { ...small, title: "get", isOptional: true, group: "reads" },
   "range-serializable": { ...small, title: "serializable get", isOptional: true, group: "reads" },

@@ -35,7 +35,8 @@ its archiver, which encrypts to a directory every second. etcd has neither. Ther
 
 Each client has one request in flight. Clients are spread over all members, and a single client sends to each member in turn. Up to 20 clients
 share a connection, except in the rows of 1,000 connections. Connecting is not measured. CPU and memory exclude the archiver. Peak memory
-includes the warm-up and the rows above. Nothing compacts, so the server that completes more puts stores more history.`,
+includes the warm-up and the rows above. Without compactions, memory rises with the number of puts. The row with compactions shows the steady
+state: a new cluster compacts after every 10,000 puts, which needs the root role.`,
   ],
   zones: [
     "With 1 ms between the members",
@@ -64,9 +65,13 @@ of rounds. Throughput and latency are those of the updates, and CPU is that of t
   ],
   small: [
     "Small values",
-    `All watchers watch one key, and each delivered event counts as a request. The JSON gateway uses persistent HTTP/1.1 connections.`,
+    `All watchers watch one key, and each delivered event counts as a request. The JSON gateway uses persistent HTTP/1.1 connections.
+Only the rows with compactions, after every 10,000 puts, reach a steady state of memory.`,
   ],
-  large: ["Large values", "50 MB of incompressible values. The put workloads compact after every 64 MiB."],
+  large: [
+    "Large values",
+    "50 MB of incompressible values. The put workloads compact after every 64 MiB, and run ten times as long, so that memory reaches a steady state.",
+  ],
   during: [
     "Small reads during long operations",
     `A client sends 1,000 gets per second while another lists all 100,000 keys in one request, downloads a backup, or compacts away 30,000
