@@ -1,7 +1,7 @@
 /**
  * Measures a store under a Kubernetes control plane that creates, lists and deletes pods on simulated nodes.
  *
- * Usage: `npm test -- kubernetes-scale [--nodes N] [--pods N] [--server metastore,rocksdb,etcd] [--limit-minutes N] [--write]`
+ * Usage: `npm test -- kubernetes-scale [--nodes N] [--pods N] [--server metastore,rocksdb,etcd] [--limit-minutes N]`
  *
  * A run creates the nodes, and Deployments of 100 pods each. Once all pods are running, it lists them from the watch cache, and
  * through a second API server that has no cache. It then kills and restarts the first API server, and deletes the Deployments. The
@@ -11,12 +11,13 @@
  * To leave CPU time for the store, Kubernetes runs at `nice 5` with `GOGC=200`, and without scheduler scoring, leader election, or
  * priority and fairness. Each node writes its status only once, and holds 110 pods.
  *
- * It needs Linux, and kwok and Kubernetes' server binaries on the PATH, which .ci/install-tools installs. `--write` replaces
- * docs/reports/kubernetes.md if every store passes.
+ * It needs Linux, and kwok and Kubernetes' server binaries on the PATH, which .ci/install-tools installs.
+ *
+ * The printed latencies are kube-apiserver's `etcd_request_duration_seconds`, so they include the time that it waits for a core.
  */
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
-import { availableParallelism, tmpdir, totalmem } from "node:os";
+import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
@@ -26,20 +27,12 @@ import {
   prefixEnd,
   RawClient,
   ServerProcess,
-  versionOf,
 } from "../../../support/harness/index.ts";
 import { untilSucceeds } from "../../../support/harness/polling.ts";
 import { usageOf } from "../../../support/harness/server-process.ts";
 import type { ApiServer } from "./api-server.ts";
 import { ControlPlane, missingControlPlane, startApiServer } from "./control-plane.ts";
-import {
-  type Phase,
-  type ScaleResult,
-  type ServerName,
-  serverTitles,
-  tablesOf,
-  writeReport,
-} from "./scale-report.ts";
+import { type Phase, type ScaleResult, type ServerName, serverTitles, tablesOf } from "./scale-report.ts";
 import { StoreRequests } from "./store-requests.ts";
 import { listRows, PODS, PODS_PER_NODE_MAX, Workload } from "./workload.ts";
 
@@ -56,7 +49,6 @@ const { values: flags } = parseArgs({
     pods: { type: "string", default: "3000" },
     server: { type: "string", default: Object.keys(serverTitles).join() },
     "limit-minutes": { type: "string", default: "60" },
-    write: { type: "boolean", default: false },
   },
 });
 
@@ -139,16 +131,8 @@ class Trial {
       "the store was never compacted",
     );
 
-    const version =
-      server === "etcd"
-        ? versionOf("etcd", "--version").replace("etcd Version:", "version")
-        : `Node ${process.version}`;
     return {
       server,
-      nodes,
-      pods,
-      setting: `${versionOf("kube-apiserver", "--version")} on ${availableParallelism()} cores and ${Math.round(totalmem() / 2 ** 30)} GiB`,
-      origin: version,
       phases: this.#phases,
       kubernetesCpuMs: cpuBeforeRestartMs + plane.cpuMs(),
       residentBytesMax: usageOf(this.#store.pid).residentBytesMax,
@@ -237,7 +221,6 @@ for (const server of servers) {
   }
   results.push(result);
 }
-if (flags.write && failed === 0 && results.length > 0) writeReport(results);
 console.log(
   ["", ...tablesOf(results), `${results.length} passed, ${failed} failed, ${skipped} skipped`].join("\n"),
 );
