@@ -56,10 +56,12 @@ Exits with code 9 if some endpoints are unhealthy, with code 4 if none can serve
     const out = this.outputFor(flags);
     const connected = await this.connect(flags);
     const { members: count, wait: waitMs = 0 } = flags;
-    if (count !== undefined || flags.cluster) await assertOneCluster(connected, out);
+    // Members that are still starting are no news to someone who waits, so they are checked again afterwards.
+    if (count !== undefined || flags.cluster) await assertOneCluster(connected, waitMs > 0 ? undefined : out);
     let results: ExplainedHealth[];
     if (count !== undefined) {
       results = await retryFor(waitMs, connected, () => requireMembers(count, connected));
+      if (waitMs > 0) await assertOneCluster(connected, out);
       if (results.some(({ alarms }) => alarms.length > 0))
         out.notice(
           `the NOSPACE alarm is active, so writes fail; "${commandText("doctor")}" shows how to clear it`,
@@ -112,11 +114,11 @@ function withConflicts(healths: readonly ExplainedHealth[]): readonly ExplainedH
 }
 
 /** Throws CommandError if the endpoints from which the member list is read differ in their cluster or timeline. */
-async function assertOneCluster({ client }: Connected, out: Output): Promise<void> {
+async function assertOneCluster({ client }: Connected, out: Output | undefined): Promise<void> {
   if (client.endpoints.length === 1) return;
   const statuses = await client.maintenance.endpointStatus();
   for (const { endpoint, error } of statuses)
-    if (error !== undefined) out.notice(`the cluster of ${endpoint} was not checked: ${error.message}`);
+    if (error !== undefined) out?.notice(`could not check to which cluster ${endpoint} belongs: ${error.message}`);
   const conflict = findConflict(
     statuses.map(({ endpoint, status }) => ({ endpoint, identity: status?.header })),
   );
