@@ -118,7 +118,8 @@ async function assertOneCluster({ client }: Connected, out: Output | undefined):
   if (client.endpoints.length === 1) return;
   const statuses = await client.maintenance.endpointStatus();
   for (const { endpoint, error } of statuses)
-    if (error !== undefined) out?.notice(`could not check to which cluster ${endpoint} belongs: ${error.message}`);
+    if (error !== undefined)
+      out?.notice(`could not check to which cluster ${endpoint} belongs: ${error.message}`);
   const conflict = findConflict(
     statuses.map(({ endpoint, status }) => ({ endpoint, identity: status?.header })),
   );
