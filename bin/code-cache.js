@@ -15,6 +15,10 @@ const {
 const { dirname, join } = require("node:path");
 const { pathToFileURL } = require("node:url");
 const vm = require("node:vm");
+const { crc32 } = require("node:zlib");
+
+/** A cache ends with a checksum, because V8 does not verify it and crashes on damaged code. */
+const CHECKSUM_BYTES = 4;
 
 /** For each kind of process, the name of its second cache, and the diagnostics channel that shows it doing its real work. */
 const SECOND_CACHES = {
@@ -90,7 +94,10 @@ function read(cachePath) {
   try {
     file = openSync(cachePath);
     const { uid } = fstatSync(file);
-    return uid === process.geteuid?.() || uid === statSync(__filename).uid ? readFileSync(file) : undefined;
+    if (uid !== process.geteuid?.() && uid !== statSync(__filename).uid) return undefined;
+    const bytes = readFileSync(file);
+    const data = bytes.subarray(0, -CHECKSUM_BYTES);
+    return bytes.readUInt32LE(data.length) === crc32(data) ? data : undefined;
   } catch {
     return undefined;
   } finally {
@@ -109,7 +116,10 @@ function write(cachePath, script) {
     createDirectory(dirname(cachePath));
     // Creating the data is slow, so first find out whether the directory is writable.
     writeFileSync(tempPath, "");
-    writeFileSync(tempPath, script.createCachedData());
+    const data = script.createCachedData();
+    const checksum = Buffer.alloc(CHECKSUM_BYTES);
+    checksum.writeUInt32LE(crc32(data));
+    writeFileSync(tempPath, Buffer.concat([data, checksum]));
     renameSync(tempPath, cachePath);
     return true;
   } catch {

@@ -83,6 +83,15 @@ describe("V8 code cache", () => {
     assert.ok(statSync(join(folder, name)).size > 1000);
   });
 
+  it("is rewritten if a power failure has left a block of zeros in it", async () => {
+    await runs();
+    const path = join(folder, readdirSync(folder)[0]!);
+    const damaged = readFileSync(path).fill(0, 65_536, 131_072);
+    writeFileSync(path, damaged);
+    await runs();
+    assert.ok(!readFileSync(path).equals(damaged));
+  });
+
   it("leaves no temporary file behind if saving the cache fails", async () => {
     await runs();
     const [name = ""] = readdirSync(folder);
