@@ -15,6 +15,7 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { promisify } from "node:util";
 import { repositoryRoot } from "../support/harness/index.ts";
+import { Program } from "../support/harness/program.ts";
 import { startTestServer, type TestServer } from "./support/cli-process.ts";
 import { packInto } from "./support/packed-package.ts";
 
@@ -201,12 +202,9 @@ describe("installed npm package", function () {
     const settings = ["data-dir: by-file", ...urls.map((key) => `${key}: http://127.0.0.1:0`)];
     writeFileSync(join(folder, "n1.yaml"), settings.join("\n"));
     const metastore = join(folder, "node_modules/.bin/metastore");
-    // The server runs until the timeout stops it.
-    const { stderr } = await run(metastore, ["serve", "--config-file=n1.yaml"], {
-      cwd: folder,
-      timeout: 5_000,
-    });
-    assert.match(stderr, /serving the etcd API on/);
+    const member = new Program([metastore, "serve", "--config-file=n1.yaml"], { cwd: folder });
+    await member.prints("serving the etcd API on", "stderr").finally(() => member.kill());
+    assert.ok(readdirSync(folder).includes("by-file"));
   });
 
   it("creates certificates with an X.509 library that is not part of the main program file", async () => {
@@ -242,23 +240,18 @@ describe("installed npm package", function () {
     const { stdout } = await run(metastore, ["get", "a", "--endpoints", server.endpoint], { cwd: folder });
     assert.equal(stdout, "b");
     const ports = ["--listen-client-urls", "--advertise-client-urls", "--listen-peer-urls"];
-    const serve = () =>
-      run(
-        metastore,
-        [
-          "serve",
-          "--storage=rocksdb",
-          "--data-dir=data",
-          ...ports.map((flag) => `${flag}=http://127.0.0.1:0`),
-        ],
-        // The server runs until the timeout stops it.
-        { cwd: folder, timeout: 5_000 },
-      );
+    const words = [
+      "serve",
+      "--storage=rocksdb",
+      "--data-dir=data",
+      ...ports.map((flag) => `${flag}=http://127.0.0.1:0`),
+    ];
     await assert.rejects(
-      serve(),
+      run(metastore, words, { cwd: folder }),
       /next to MetaStore: npm install --prefix .*metastore-package-\S+ rocksdb-native@/,
     );
     symlinkSync(join(tools, "rocksdb-native"), join(folder, "node_modules/rocksdb-native"));
-    assert.match((await serve()).stderr, /serving the etcd API on/);
+    const member = new Program([metastore, ...words], { cwd: folder });
+    await member.prints("serving the etcd API on", "stderr").finally(() => member.kill());
   });
 });

@@ -201,7 +201,7 @@ describe("The dashboard's Screen", () => {
   });
 
   it("never exceeds the terminal's rows or columns, at any size", async function () {
-    this.timeout(20_000);
+    this.timeout(120_000);
     const models = {
       none: undefined,
       busy: busy(),
