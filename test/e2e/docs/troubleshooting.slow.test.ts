@@ -1,8 +1,9 @@
 import assert from "node:assert/strict";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { rocksSkipReason } from "../../contract/rocks-module.ts";
+import { until } from "../../support/harness/polling.ts";
 import { replaceOnDisk } from "../../support/harness/replace-on-disk.ts";
 import { skipIf } from "../../support/harness/skip.ts";
 import { Hosts, runbook } from "../cluster/harness/index.ts";
@@ -72,12 +73,21 @@ const flows: Record<string, (situation: FlowContext) => Promise<void>> = {
     await runNextBlock();
   },
   "The data directory belongs to another cluster": async ({ hosts, runNextBlock }) => {
+    await hosts.runBlock("metastore snapshot save backup.snap");
     await hosts.stop("n3");
     await hosts.loseDisk("n1", "n2");
-    await Promise.all([hosts.serve(first), hosts.serve(second)]);
-    assert.equal((await hosts.run("metastore put before 1")).exitCode, 0);
-    const old = await hosts.serve(third);
-    assert.match(old.output, /data directory belongs to a different cluster/);
+    for (const [name, line] of Object.entries({ n1: first, n2: second })) {
+      const member = line.replace(/^metastore serve| --listen-client-urls \S+/g, "");
+      await hosts.runBlock(`metastore snapshot restore backup.snap --data-dir ${name}.metastore${member}`);
+    }
+    await hosts.runBlock(`${first}\n${second}`);
+    const old = hosts.serve(third);
+    await until(
+      () => readFileSync(hosts.logPath("n3"), "utf8").includes("cluster ID mismatch"),
+      "n3 logs the mismatch",
+    );
+    await hosts.stop("n3");
+    await old;
     await runNextBlock();
   },
   "The data directory belongs to another member": async ({ hosts, runNextBlock }) => {
