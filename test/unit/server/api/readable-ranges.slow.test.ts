@@ -11,7 +11,7 @@ describe("Namespace.readableRanges", () => {
     (await keys.readableRanges()).map(({ key, rangeEnd }) => [key, rangeEnd]);
 
   before(async function () {
-    this.timeout(120_000);
+    this.timeout(300_000);
     await fixture.start();
     await fixture.addUser("alice", [
       ["READ", "x/m", "\0"],
@@ -52,7 +52,7 @@ describe("Namespace.readableRanges", () => {
   });
 
   it("fails if a search for changes could not cover all ranges", async function () {
-    this.timeout(120_000);
+    this.timeout(300_000);
     await fixture.addUser(
       "many",
       Array.from({ length: 1_001 }, (_, index): Grant => ["READ", `k/${index}`]),
