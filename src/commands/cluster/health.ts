@@ -56,7 +56,7 @@ Exits with code 9 if some endpoints are unhealthy, with code 4 if none can serve
     const out = this.outputFor(flags);
     const connected = await this.connect(flags);
     const { members: count, wait: waitMs = 0 } = flags;
-    // Members that are still starting are no news to someone who waits, so they are checked again afterwards.
+    // With --wait, members may still be starting, so only the check after the wait reports unreachable endpoints.
     if (count !== undefined || flags.cluster) await assertOneCluster(connected, waitMs > 0 ? undefined : out);
     let results: ExplainedHealth[];
     if (count !== undefined) {
@@ -113,7 +113,10 @@ function withConflicts(healths: readonly ExplainedHealth[]): readonly ExplainedH
   });
 }
 
-/** Throws CommandError if the endpoints from which the member list is read differ in their cluster or timeline. */
+/**
+ * Throws CommandError if the endpoints from which the member list is read differ in their cluster or timeline.
+ * @param out - If given, it receives a notice for each endpoint that does not respond.
+ */
 async function assertOneCluster({ client }: Connected, out: Output | undefined): Promise<void> {
   if (client.endpoints.length === 1) return;
   const statuses = await client.maintenance.endpointStatus();
