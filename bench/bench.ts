@@ -12,7 +12,7 @@ import { join } from "node:path";
 import { build, checkBuild } from "../test/support/harness/build.ts";
 import { repositoryRoot } from "../test/support/harness/index.ts";
 import { buildRevision } from "../test/support/harness/revision.ts";
-import { type ComparisonSettings, measureGroup, type Result } from "./harness/comparison.ts";
+import { type ComparisonSettings, measureGroup, pooled, type Result } from "./harness/comparison.ts";
 import { EtcdBenchmark } from "./harness/etcd-benchmark.ts";
 import { readFlags } from "./harness/flags.ts";
 import { LoadGenerator } from "./harness/generator.ts";
@@ -133,7 +133,11 @@ async function compareWithBase(
   const engine = flags.engines?.[0] ?? "memory";
   const subject = metaStore({ title: "working tree", engine });
   const base = metaStore({ ...options, engine });
-  const results = await measurePoints(planOf(flags), () => [subject, base], settings);
+  // Of two equal servers, the one that starts first can measure several percent slower, so each starts first once.
+  const results = pooled([
+    ...(await measurePoints(planOf(flags), () => [subject, base], settings)),
+    ...(await measurePoints(planOf(flags), () => [base, subject], settings)),
+  ]);
   const rows = rowsOf(results, [{ label: engine, subject: subject.title, base: base.title }]);
   print([`${subject.title} / ${base.title}:`, "", ...workloadTable(rows), ...revisionTable(rows)]);
 }

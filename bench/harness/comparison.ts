@@ -88,6 +88,16 @@ export async function* measureGroup(
   }
 }
 
+/** Joins the repetitions of the results that have the same point. */
+export function pooled(results: readonly Result[]): Result[] {
+  const groups = Map.groupBy(results, ({ point }) => titleOf(point));
+  return Array.from(groups.values(), (group) => {
+    const { point, runs } = group[0]!;
+    const joined = Object.keys(runs).map((title) => [title, group.flatMap((each) => each.runs[title]!)]);
+    return { point, runs: Object.fromEntries(joined) };
+  });
+}
+
 /** Starts a server or cluster with the configuration and the data that a point needs. */
 export async function deployFor(
   serverUnderTest: ServerUnderTest,

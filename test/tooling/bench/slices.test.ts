@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { interleave } from "../../../bench/harness/comparison.ts";
+import { interleave, pooled } from "../../../bench/harness/comparison.ts";
 import type { Measurement, SlicedLoad } from "../../../bench/harness/generator.ts";
 
 describe("A group of benchmark slices", () => {
@@ -19,5 +19,19 @@ describe("A group of benchmark slices", () => {
     const rounds = events.match(/.{4}/g)!;
     assert.equal(rounds.length, 100);
     assert.deepEqual(new Set(rounds), new Set(["a.b.", "b.a."]));
+  });
+});
+
+describe("Pooling the runs of both start orders", () => {
+  it("keeps each repetition of one server beside that of the other, and the points apart", () => {
+    const resultOf = (clients, runs) => ({ point: { workload: "put", clients, members: 1 }, runs });
+    assert.deepEqual(
+      pooled([
+        resultOf(1, { ours: [1, 2], base: [10, 20] }),
+        resultOf(10, { ours: [5], base: [50] }),
+        resultOf(1, { base: [30], ours: [3] }),
+      ]),
+      [resultOf(1, { ours: [1, 2, 3], base: [10, 20, 30] }), resultOf(10, { ours: [5], base: [50] })],
+    );
   });
 });
