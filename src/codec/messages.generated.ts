@@ -2020,7 +2020,12 @@ export type Command =
       readonly fullPrefixes: readonly ByteString[];
     }
   | { readonly kind: "beginTimeline"; readonly record: TimelineRecord }
-  | { readonly kind: "forget"; readonly request: ForgetRequest };
+  | { readonly kind: "forget"; readonly request: ForgetRequest }
+  | {
+      readonly kind: "hashExpiry";
+      /** A hash expires if its user last had it at or before this time, in milliseconds since the Unix epoch. */
+      readonly timeMs: number;
+    };
 
 /**
  * The data of one log entry. A reader rejects unknown fields, here and in the embedded messages other than the
@@ -2080,6 +2085,7 @@ export function writeProposedCommand(writer: Writer, message: ProposedCommand): 
     writer.message(178, message.command.record, writeTimelineRecord);
   else if (message.command.kind === "forget")
     writer.message(194, message.command.request, writeForgetRequest);
+  else if (message.command.kind === "hashExpiry") writer.message(202, message.command, writeHashExpiry);
   writer.int64(24, message.id.sequence);
   writer.int64(16, message.id.incarnationId);
   writer.bigUint64(8, message.id.proposer);
@@ -2116,6 +2122,7 @@ export function readProposedCommand(reader: Reader): ProposedCommand {
     else if (tag === 170) command = { kind: "restrictedTxn", ...reader.message(readRestrictedTxn) };
     else if (tag === 178) command = { kind: "beginTimeline", record: reader.message(readTimelineRecord) };
     else if (tag === 194) command = { kind: "forget", request: reader.message(readForgetRequest) };
+    else if (tag === 202) command = { kind: "hashExpiry", ...reader.message(readHashExpiry) };
     else if (tag === 130) caller = reader.message(readCaller);
     else if (tag === 146) origin = reader.message(readOrigin);
     else if (tag === 184) writtenBytesMax = reader.bigUint64();
@@ -2165,6 +2172,7 @@ export const proposedCommandTags = {
   restrictedTxn: 170,
   beginTimeline: 178,
   forget: 194,
+  hashExpiry: 202,
   caller: 130,
   origin: 146,
   writtenBytesMax: 184,
@@ -2525,6 +2533,29 @@ export function readCommitTime(reader: Reader): CommitTime {
 
 export const encodeCommitTime = /* @__PURE__ */ encoder(writeCommitTime);
 export const decodeCommitTime = /* @__PURE__ */ decoder(readCommitTime);
+
+/** Removes the hashes of replaced passwords and of removed users from the AuthHistory. It needs cluster version 11. */
+export interface HashExpiry {
+  /** A hash expires if its user last had it at or before this time, in milliseconds since the Unix epoch. */
+  readonly timeMs: number;
+}
+
+export function writeHashExpiry(writer: Writer, message: HashExpiry): void {
+  writer.int64(8, message.timeMs);
+}
+
+export function readHashExpiry(reader: Reader): HashExpiry {
+  let timeMs = 0;
+  while (reader.hasMore) {
+    const tag = reader.tag();
+    if (tag === 8) timeMs = reader.uint64();
+    else throw new UnknownFieldError("an expiry of password hashes", tag >>> 3);
+  }
+  return { timeMs };
+}
+
+export const encodeHashExpiry = /* @__PURE__ */ encoder(writeHashExpiry);
+export const decodeHashExpiry = /* @__PURE__ */ decoder(readHashExpiry);
 
 /** A transaction of which only some branches fit in the quotas, as counted by the proposing member. */
 export interface RestrictedTxn {
@@ -4965,7 +4996,10 @@ export const decodeAuthEntryChange = /* @__PURE__ */ decoder(readAuthEntryChange
 
 export interface AuthUser {
   readonly name: string;
-  /** The bcrypt hash of the password. Empty for a user that authenticates only with a client certificate. */
+  /**
+   * The bcrypt hash of the password. Empty for a user that authenticates only with a client certificate. In the
+   * AuthHistory, an expired hash is "expired:" and a number, which differs between the passwords of one user.
+   */
   readonly passwordHash: string;
   /** The user's role names, in ascending order. */
   readonly roles: readonly string[];

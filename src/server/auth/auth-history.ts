@@ -4,7 +4,21 @@
  */
 
 import { type AuthEntryChange, type AuthHistory, encodeAuthEntryChange } from "../../codec/index.ts";
+import { expiredHashOf, isExpiredHash } from "../../lib/api/expired-hash.ts";
 import { limits } from "../../lib/limits.ts";
+import type { User } from "./types.ts";
+
+/** The current users by name. */
+type Users = ReadonlyMap<string, User>;
+
+/** The last change that has a password hash. */
+interface LastUse {
+  readonly user: User;
+  /** 0 if the change has no time. */
+  readonly timeMs: number;
+}
+
+const hashKeyOf = ({ name, passwordHash }: User): string => JSON.stringify([name, passwordHash]);
 
 export class AuthHistoryList {
   #changes: { readonly change: AuthEntryChange; readonly sizeBytes: number }[] = [];
@@ -31,11 +45,47 @@ export class AuthHistoryList {
     this.#startTimeMs = Math.max(this.#startTimeMs, timeMs);
   }
 
+  /** Returns the earliest time at which a user lost a hash that is still kept, or Infinity if there is none. */
+  oldestReplacementMs(users: Users): number {
+    return this.#replacedHashes(users)
+      .values()
+      .reduce((oldestMs, { timeMs }) => Math.min(oldestMs, timeMs), Number.POSITIVE_INFINITY);
+  }
+
+  /** Puts a placeholder wherever a change has a hash that its user lost at or before `timeMs`. */
+  expireHashes(users: Users, timeMs: number): void {
+    const replaced = this.#replacedHashes(users);
+    const expire = (user: User | undefined): User | undefined => {
+      const lastUse = user && replaced.get(hashKeyOf(user));
+      if (user === undefined || lastUse === undefined || lastUse.timeMs > timeMs) return user;
+      return { ...user, passwordHash: expiredHashOf(lastUse.user.since) };
+    };
+    const changes = this.#changes.map(({ change }) => ({
+      ...change,
+      userBefore: expire(change.userBefore),
+      userAfter: expire(change.userAfter),
+    }));
+    this.restore({ changes, startTimeMs: this.#startTimeMs });
+  }
+
   restore(stored: AuthHistory | undefined): void {
     this.#changes = [];
     this.#sizeBytes = 0;
     this.#startTimeMs = stored?.startTimeMs ?? 0;
     for (const change of stored?.changes ?? []) this.add(change);
+  }
+
+  /** Returns the hashes that their users no longer have. Each change to a user has the hash, and an undo can have set it again. */
+  #replacedHashes(users: Users): Map<string, LastUse> {
+    const replaced = new Map<string, LastUse>();
+    for (const { change } of this.#changes) {
+      for (const user of [change.userBefore, change.userAfter]) {
+        if (user === undefined || user.passwordHash === "" || isExpiredHash(user.passwordHash)) continue;
+        if (user.passwordHash === users.get(user.name)?.passwordHash) continue;
+        replaced.set(hashKeyOf(user), { user, timeMs: change.stamp?.timeMs ?? 0 });
+      }
+    }
+    return replaced;
   }
 
   #dropOldest(): void {

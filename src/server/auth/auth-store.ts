@@ -77,6 +77,8 @@ export class AuthStore {
   #grantedCount = 0;
   /** The cached protobuf encoding of the auth state. Every change to that state clears it. */
   #encoded: ByteString | undefined;
+  /** The cached value of `oldestReplacementMs`. Every change to the auth state clears it. */
+  #oldestReplacementMs: number | undefined;
   #hasChanged = false;
   /** Called after each change to the auth state, such as adding a user or granting a permission. */
   onChange: () => void = () => {};
@@ -359,8 +361,22 @@ export class AuthStore {
     this.#changed();
   }
 
+  /** The earliest time at which a user lost a password whose hash is still in the history, or Infinity if there is none. */
+  get oldestReplacementMs(): number {
+    this.#oldestReplacementMs ??= this.#history.oldestReplacementMs(this.#users);
+    return this.#oldestReplacementMs;
+  }
+
+  /** Removes from the history the hash of each password that its user lost at or before `timeMs`. The auth revision stays. */
+  expireHashes(timeMs: number): void {
+    if (this.oldestReplacementMs > timeMs) return;
+    this.#history.expireHashes(this.#users, timeMs);
+    this.#changed();
+  }
+
   #changed(): void {
     this.#clearGrants();
+    this.#oldestReplacementMs = undefined;
     this.#encoded = undefined;
     this.#hasChanged = true;
     this.onChange();

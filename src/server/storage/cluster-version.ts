@@ -19,7 +19,7 @@ export const clusterVersionBaseline = 6;
  * Maps the internal cluster version numbers, oldest first, to the etcd release that is reported to clients.
  * Several numbers may map to the same release. state/DESIGN.md explains how to add a version.
  */
-export const clusterVersions: readonly string[] = ["3.7.0", "3.7.0", "3.7.0", "3.7.0", "3.7.0"];
+export const clusterVersions: readonly string[] = ["3.7.0", "3.7.0", "3.7.0", "3.7.0", "3.7.0", "3.7.0"];
 
 /** The first cluster version in which every member reads the operation of a write. */
 export const clusterVersionOperations = 7;
@@ -41,6 +41,12 @@ export const clusterVersionKeyErasure = 10;
 
 /** The first cluster version whose backups have authors, times and grant revisions, and whose restores keep the history. */
 export const clusterVersionBackupHistory = 10;
+
+/** The first cluster version whose log may expire the hashes of replaced passwords. */
+export const clusterVersionHashExpiry = 11;
+
+/** The first cluster version in which a transaction cannot read a revision before its user's grant. */
+export const clusterVersionGrantReach = 11;
 
 /** The newest cluster version that this build supports. */
 export const clusterVersionKnown = clusterVersionBaseline + clusterVersions.length - 1;

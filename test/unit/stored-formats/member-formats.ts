@@ -222,6 +222,12 @@ export const memberFormats: Record<string, StoredFormat> = {
         const chunks = await Array.fromAsync(state.openSnapshot().chunks, (it) => Buffer.from(it));
         return [encodeProposed({ id: commandId, command }), ...chunks];
       },
+      async "expired-hashes"() {
+        const state = await fill(createState());
+        state.apply({ kind: "auth", change: authChange("userDelete", { name: "u" }) });
+        state.apply({ kind: "hashExpiry", timeMs: TIME_MS });
+        return state.authorizer.users.encoded();
+      },
       async "unchanged-puts"() {
         const state = createState();
         state.apply({ kind: "commitTime", timeMs: TIME_MS });

@@ -37,4 +37,5 @@ export const commandSamples: { readonly [K in CommandKind]: CommandOf<K> } = {
   restrictedTxn: { kind: "restrictedTxn", request: txn, fullPrefixes: [fromUtf8("p")] },
   beginTimeline: { kind: "beginTimeline", record: sampleTimeline },
   forget: { kind: "forget", request: { revision: 1, patterns: [] } },
+  hashExpiry: { kind: "hashExpiry", timeMs: 3_000 },
 };

@@ -40,6 +40,7 @@ const encodings: Record<CommandKind, string> = {
   beginTimeline:
     "080110021803b201210a10303132333435363738396162636465661209626f6f747374726170180520078201050a01751004",
   forget: "080110021803c2010208018201050a01751004",
+  hashExpiry: "080110021803ca010308b8178201050a01751004",
 };
 
 function rejectionOf(run: () => unknown): string | undefined {
@@ -125,7 +126,15 @@ describe("The table of commands", () => {
     );
     assert.deepEqual(
       denied.map(({ kind }) => kind),
-      ["leaseTick", "leaseFloat", "memberAttributes", "clusterVersion", "commitTime", "beginTimeline"],
+      [
+        "leaseTick",
+        "leaseFloat",
+        "memberAttributes",
+        "clusterVersion",
+        "commitTime",
+        "beginTimeline",
+        "hashExpiry",
+      ],
     );
     assert.deepEqual(
       samples.filter((command) => rejectionOf(() => state.apply(command)) === undefined),
