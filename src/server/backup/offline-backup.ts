@@ -16,7 +16,7 @@ import { type AppendixContent, encodeBackup } from "../backup-format/index.ts";
 import { createMemberState, type MemberState, recover } from "../bootstrap/index.ts";
 import { copyFiles, restoredSpanOf } from "../change-log/index.ts";
 import { replayLog } from "../node/index.ts";
-import { clusterVersionText, type StateMachine } from "../state/index.ts";
+import type { StateMachine } from "../state/index.ts";
 import {
   DataDir,
   type EngineKind,
@@ -142,7 +142,6 @@ export async function* encodeStateBackup(
 ): AsyncGenerator<Uint8Array> {
   const view = state.openView();
   const note = {
-    storageVersion: clusterVersionText(state.clusterVersion),
     productVersion: PRODUCT_VERSION,
     takenAtMs,
     memberName: state.membership.get(memberId)?.name ?? "",

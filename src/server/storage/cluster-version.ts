@@ -42,7 +42,7 @@ export const clusterVersionKeyErasure = 10;
 /** The first cluster version whose backups have authors, times and grant revisions, and whose restores keep the history. */
 export const clusterVersionBackupHistory = 10;
 
-/** The first cluster version whose log may expire the hashes of replaced passwords. */
+/** The first cluster version whose log may expire the hashes of replaced passwords, and whose backups etcd 3.6 accepts. */
 export const clusterVersionHashExpiry = 11;
 
 /** The first cluster version in which a transaction cannot read a revision before its user's grant. */

@@ -99,7 +99,7 @@ describe("snapshot commands", function () {
     const [hash, ...columns] = lines[1]!.split(", ");
     assert.match(hash!, /^hash [0-9a-f]{8}$/);
     assert.deepEqual(columns.slice(0, 2), [`revision ${revision}`, "keys 25"]);
-    assert.equal(columns[3], "version 3.7.0");
+    assert.equal(columns[3], "version 3.6.0");
     assert.match(columns.at(-1)!, new RegExp(`^timeline ${timelineId} \\(bootstrap at `));
     assert.equal(await succeeds(["snapshot", "status", path]), `${lines[1]}\n`);
     const record = JSON.parse(await succeeds(["snapshot", "status", path, "-o", "json"]));
@@ -108,7 +108,7 @@ describe("snapshot commands", function () {
       [record.revision, record.totalKey, record.records, record.leases],
       [revision, 25, 42, 1],
     );
-    assert.deepEqual([record.version, record.totalSize % 512], ["3.7.0", 32]);
+    assert.deepEqual([record.version, record.totalSize % 512], ["3.6.0", 32]);
     assert.ok(Math.abs(Date.parse(record.takenAt) - Date.now()) < 60_000);
     const table = await succeeds(["snapshot", "status", path, "-o", "table"]);
     assert.match(table, new RegExp(`\\nrevision +${revision}\\n[\\s\\S]*\\nsha256 +${record.sha256}\\n`));

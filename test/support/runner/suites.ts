@@ -346,7 +346,7 @@ export const suites = {
   },
   "etcd-versions": {
     summary:
-      "History, undo, the recorder, mirrors and follow() on etcd 3.4 to 3.7, and through its gRPC proxy",
+      "History, undo, the recorder, mirrors and follow() on etcd 3.4 to 3.7 and its gRPC proxy, and backups on 3.6 and 3.7",
     ...tests(/compatibility\/etcd-versions\/.*/),
     needs: ["go"],
   },

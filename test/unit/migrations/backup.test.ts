@@ -38,7 +38,7 @@ async function withOrigin(change: (fields: Record<string, unknown>) => object): 
 }
 
 const laterBackup = (): Promise<Buffer> =>
-  withOrigin(({ timelines: _, ...rest }) => ({ ...rest, format: 3, productVersion: "9.1.0" }));
+  withOrigin(({ timelines: _, ...rest }) => ({ ...rest, format: 4, productVersion: "9.1.0" }));
 
 describe("The metadata of a backup", () => {
   it("is read without a number, whatever it calls the timelines and also if it has none", async () => {
@@ -54,7 +54,7 @@ describe("The metadata of a backup", () => {
 
   it("is rejected with its format and its release if it has a later number", async () => {
     await assert.rejects(inspectBackup(fileOf(await laterBackup())), {
-      message: /^the snapshot has backup format 3,/,
+      message: /^the snapshot has backup format 4,/,
       hint: /MetaStore 9\.1\.0/,
     });
   });

@@ -8,7 +8,7 @@ import {
   decodeQuotaRules,
   type Member,
 } from "../../../codec/index.ts";
-import { DecodeError } from "../../../lib/errors.ts";
+import { DecodeError, UsageError } from "../../../lib/errors.ts";
 import type { FsFile } from "../../../lib/fs/fs.ts";
 import type { LeaseRecord } from "../../lease/index.ts";
 import { FIRST_REVISION, NEVER_COMPACTED, putRecord, tombstoneRecord } from "../../mvcc/index.ts";
@@ -17,7 +17,6 @@ import {
   assertStorableQuotas,
   clusterVersionBaseline,
   clusterVersionKnown,
-  clusterVersions,
   type StateMeta,
 } from "../../state/index.ts";
 import type { SnapshotHeader, VersionedRecord } from "../../storage/index.ts";
@@ -63,7 +62,7 @@ export interface EtcdMetadata {
 }
 
 /**
- * Reads a backup saved by MetaStore or by etcd 3.5 to 3.7. All methods throw DecodeError for an invalid file,
+ * Reads a backup saved by MetaStore or by etcd 3.5 or later. All methods throw DecodeError for an invalid file,
  * and I/O errors propagate.
  */
 export class EtcdReader {
@@ -171,7 +170,7 @@ async function readMetadata(bolt: BoltReader, upgrade: OriginUpgrade | undefined
       members,
       removed: (await pairsIn(bolt, bucketName.membersRemoved)).map(([key]) => idOf(textOf(key))),
       pendingVoters: [],
-      clusterVersion: await clusterVersionIn(bolt),
+      clusterVersion: await clusterVersionIn(bolt, lastOrigin !== undefined),
       uncomparedRevision: undefined,
       erasureCount: undefined,
       keyErasures: [],
@@ -201,21 +200,25 @@ async function alarmsIn(bolt: BoltReader): Promise<AlarmMember[]> {
 }
 
 /**
- * Returns the cluster version recorded in the backup. An unknown older version is treated as the oldest
- * supported one. An unknown newer version yields a number above all supported ones, which makes a restore
- * reject the backup.
+ * Returns the cluster version at which a database is restored. etcd's buckets are the same from 3.6 to the alpha of 3.8, so a
+ * later minor version is read like 3.7. A missing version counts as an old one.
+ *
+ * @param isOurs - True if MetaStore has written the database. Its version then says only which etcd can read it.
+ * @throws UsageError for a later major version, which may store anything.
  */
-async function clusterVersionIn(bolt: BoltReader): Promise<number> {
+async function clusterVersionIn(bolt: BoltReader, isOurs: boolean): Promise<number> {
   const pairs = await pairsIn(bolt, bucketName.cluster);
   const version = pairs.find(([key]) => textOf(key) === clusterVersionKey)?.[1];
   const [major = 0, minor = 0] = textOf(version ?? Buffer.alloc(0))
     .split(".")
     .map(Number);
-  const known = clusterVersions.findLastIndex((each) => each.startsWith(`${major}.${minor}.`));
-  if (known >= 0) return clusterVersionBaseline + known;
-  const [newestMajor = 0, newestMinor = 0] = clusterVersions.at(-1)!.split(".").map(Number);
-  const isNewer = major > newestMajor || (major === newestMajor && minor > newestMinor);
-  return isNewer ? clusterVersionKnown + 1 : clusterVersionBaseline;
+  if (major > 3) {
+    throw new UsageError(
+      `the database is from etcd ${major}.${minor}, and this MetaStore build reads only those of etcd 3`,
+      "Use a later MetaStore release, or a snapshot from before etcd was upgraded.",
+    );
+  }
+  return isOurs || (major === 3 && minor >= 7) ? clusterVersionKnown : clusterVersionBaseline;
 }
 
 /** Reads a whole bucket into memory. Use it only for small buckets. */

@@ -10,14 +10,30 @@ import { limits } from "../../../lib/limits.ts";
 import { isTimelineId, type TimelineRecord } from "../../../lib/timeline.ts";
 import type { LeaseRecord } from "../../lease/index.ts";
 import type { ConfState } from "../../raft/index.ts";
+import { clusterVersionBackupHistory, clusterVersionHashExpiry } from "../../state/index.ts";
 
 /**
  * The number of the layout of everything that MetaStore adds to etcd's format: the origin, the quotas, the remaining time of
  * a lease and the appendix. It is the field `format` of the origin. That field and `productVersion` keep their meaning in every format.
  */
-export const BACKUP_FORMAT = 2;
-/** The format of a backup without an appendix. A cluster writes it while it may still have members that read no other. */
-const FORMAT_WITHOUT_APPENDIX = 1;
+export const BACKUP_FORMAT = 3;
+
+/** What the cluster version decides about a backup. */
+export interface BackupLayout {
+  readonly format: number;
+  readonly hasAppendix: boolean;
+  /** The storage and cluster version that etcd reads. etcd refuses a version above its own, and raises a lower one itself. */
+  readonly etcdVersion: string;
+}
+
+/** Returns the newest layout that every member of a cluster can read. */
+export function backupLayoutOf(clusterVersion: number): BackupLayout {
+  if (clusterVersion >= clusterVersionHashExpiry)
+    return { format: BACKUP_FORMAT, hasAppendix: true, etcdVersion: "3.6.0" };
+  // The releases that write these formats derive their own cluster version from etcd's, so it must stay.
+  const hasAppendix = clusterVersion >= clusterVersionBackupHistory;
+  return { format: hasAppendix ? 2 : 1, hasAppendix, etcdVersion: "3.7.0" };
+}
 
 /** Converts the fields of an origin that an earlier release wrote. */
 export type OriginUpgrade = (fields: Readonly<Record<string, unknown>>) => Readonly<Record<string, unknown>>;
@@ -43,11 +59,11 @@ export interface Origin {
   readonly revision: number;
 }
 
-export function encodeOrigin(origin: Origin, hasAppendix = false): Buffer {
+export function encodeOrigin(origin: Origin, format: number): Buffer {
   const { clusterId, memberId, ...rest } = origin;
   return Buffer.from(
     JSON.stringify({
-      format: hasAppendix ? BACKUP_FORMAT : FORMAT_WITHOUT_APPENDIX,
+      format,
       clusterId: clusterId.toString(16),
       memberId: memberId.toString(16),
       ...rest,

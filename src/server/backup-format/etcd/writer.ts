@@ -6,13 +6,7 @@
 import { encodeAlarmMember, encodeQuotaRules } from "../../../codec/index.ts";
 import type { LeaseView } from "../../lease/index.ts";
 import { encodedBytesMax, encodeRecord, FIRST_REVISION } from "../../mvcc/index.ts";
-import {
-  type BackupMetadata,
-  clusterVersionBackupHistory,
-  clusterVersionText,
-  type StateMeta,
-  type StateView,
-} from "../../state/index.ts";
+import type { BackupMetadata, StateMeta, StateView } from "../../state/index.ts";
 import { contentBytesOf, type SnapshotHeader, type VersionedRecord } from "../../storage/index.ts";
 import type { MaybeAsyncIterable } from "../../util/maybe-promise.ts";
 import { createDigest, digestBytes } from "../../util/sha256.ts";
@@ -32,6 +26,8 @@ import {
   revisionBytes,
 } from "./schema.ts";
 import {
+  type BackupLayout,
+  backupLayoutOf,
   encodeConfState,
   encodeLease,
   encodeMember,
@@ -50,24 +46,21 @@ const leaseKeyBytes = 8;
 export interface BackupContent {
   readonly header: SnapshotHeader;
   readonly state: StateView;
-  readonly note: BackupMetadata;
+  readonly note: Omit<BackupMetadata, "storageVersion">;
   readonly history: AppendixContent;
 }
 
 /**
- * Encodes a member's state as a backup in the format of etcd 3.7's `etcdctl snapshot save`: a bbolt database
+ * Encodes a member's state as a backup in the format of etcd 3.6's `etcdctl snapshot save`: a bbolt database
  * file followed by its SHA-256. The state is read once, while the caller consumes the output.
  * The returned size excludes the appendix, whose size is known only at the end.
  */
 export function encodeBackup(content: BackupContent, yieldControl: () => Promise<void>): BoltFile {
   const { header, state } = content;
   const { meta, leases, pages, stats } = state;
-  const version = clusterVersionText(meta.clusterVersion);
+  const layout = backupLayoutOf(meta.clusterVersion);
   const auth = authBuckets(meta.auth);
-  const appendix =
-    meta.clusterVersion >= clusterVersionBackupHistory
-      ? new AppendixWriter(meta, content.history)
-      : undefined;
+  const appendix = layout.hasAppendix ? new AppendixWriter(meta, content.history) : undefined;
   const memberKey = (id: bigint): Buffer => Buffer.from(id.toString(16));
   const { sizeBytes, pieces } = encodeBolt([
     bucketOf(
@@ -77,7 +70,7 @@ export function encodeBackup(content: BackupContent, yieldControl: () => Promise
     bucketOf(bucketName.auth, auth.auth),
     bucketOf(bucketName.authRoles, auth.authRoles),
     bucketOf(bucketName.authUsers, auth.authUsers),
-    bucketOf(bucketName.cluster, [[Buffer.from(clusterVersionKey), Buffer.from(version)]]),
+    bucketOf(bucketName.cluster, [[Buffer.from(clusterVersionKey), Buffer.from(layout.etcdVersion)]]),
     leaseBucket(leases, meta.leaseTimeMs, yieldControl),
     bucketOf(
       bucketName.members,
@@ -87,7 +80,7 @@ export function encodeBackup(content: BackupContent, yieldControl: () => Promise
       bucketName.membersRemoved,
       meta.removed.map((id) => [memberKey(id), Buffer.from(removedValue)]),
     ),
-    bucketOf(bucketName.meta, metaPairs(header, meta, content.note, appendix !== undefined)),
+    bucketOf(bucketName.meta, metaPairs(header, meta, content.note, layout)),
     keyBucket(pages, meta.currentRevision, { ...stats, contentBytes: contentBytesOf(stats) }, (page) => {
       appendix?.add(page);
       return yieldControl();
@@ -124,8 +117,8 @@ async function* withDigest(
 function metaPairs(
   { clusterId, memberId, metadata }: SnapshotHeader,
   meta: StateMeta,
-  note: BackupMetadata,
-  hasAppendix: boolean,
+  note: BackupContent["note"],
+  { format, etcdVersion }: BackupLayout,
 ): Pair[] {
   const { index, term, confState } = metadata;
   const { currentRevision: revision, compactRevision, finishedCompactRevision, leaseTimeMs } = meta;
@@ -134,7 +127,7 @@ function metaPairs(
     [metaKey.confState, encodeConfState(confState)],
     [metaKey.index, encodeUint64(BigInt(index))],
     [metaKey.term, encodeUint64(BigInt(term))],
-    [metaKey.storageVersion, Buffer.from(note.storageVersion)],
+    [metaKey.storageVersion, Buffer.from(etcdVersion)],
     [
       metaKey.origin,
       encodeOrigin(
@@ -149,7 +142,7 @@ function metaPairs(
           index,
           revision,
         },
-        hasAppendix,
+        format,
       ),
     ],
   ];

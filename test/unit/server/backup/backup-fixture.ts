@@ -6,14 +6,10 @@ import { createPrng } from "../../../../src/lib/prng.ts";
 import { type TimelineRecord, timelineReason } from "../../../../src/lib/timeline.ts";
 import { BackupFile } from "../../../../src/server/backup/backup-file.ts";
 import { MAGIC } from "../../../../src/server/backup-format/appendix/layout.ts";
-import { encodeBackup } from "../../../../src/server/backup-format/etcd/index.ts";
+import { type BackupContent, encodeBackup } from "../../../../src/server/backup-format/etcd/index.ts";
 import type { AppendixContent } from "../../../../src/server/backup-format/index.ts";
 import { confChangeType, emptyConfState } from "../../../../src/server/raft/index.ts";
-import {
-  type BackupMetadata,
-  encodePeerUrls,
-  type StateMachine,
-} from "../../../../src/server/state/index.ts";
+import { encodePeerUrls, type StateMachine } from "../../../../src/server/state/index.ts";
 import type { SnapshotHeader } from "../../../../src/server/storage/index.ts";
 import { digestBytes } from "../../../../src/server/util/sha256.ts";
 import { applyTo, createState } from "../../../simulation/members/state-member.ts";
@@ -26,8 +22,7 @@ export const header: SnapshotHeader = {
   metadata: { index: 77, term: 5, confState: { ...emptyConfState, voters: [0x51n] } },
 };
 
-export const note: BackupMetadata = {
-  storageVersion: "3.6.0",
+export const note: BackupContent["note"] = {
   productVersion: "0.1.0",
   takenAtMs: 1_700_000_000_000,
   memberName: "n1",

@@ -11,6 +11,7 @@ import { MAGIC } from "../../../../src/server/backup-format/appendix/layout.ts";
 import {
   authorKind,
   clusterVersionBackupHistory,
+  clusterVersionKnown,
   type StateMachine,
 } from "../../../../src/server/state/index.ts";
 import type { VersionedRecord } from "../../../../src/server/storage/index.ts";
@@ -105,6 +106,13 @@ describe(`The history in a backup (seed ${SEED})`, () => {
     assert.ok(earlier.includes('{"format":1,') && !earlier.includes(MAGIC));
     assert.equal((await BackupReader.open(fileOf(earlier))).history, undefined);
     assert.ok((await backupOf(stampedState(100))).includes('{"format":2,'));
+  });
+
+  it("is restored at the newest cluster version, although the backup names etcd 3.6", async () => {
+    const backup = await backupOf(stampedState(100, clusterVersionKnown));
+    assert.ok(backup.includes('{"format":3,') && backup.includes("clusterVersion3.6.0"));
+    const { meta, history } = await BackupReader.open(fileOf(backup));
+    assert.deepEqual([meta.clusterVersion, history?.excluded], [clusterVersionKnown, []]);
   });
 
   it("is absent, and no error, if etcd has saved only the database again", async () => {

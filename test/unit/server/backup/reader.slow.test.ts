@@ -66,7 +66,7 @@ describe("BackupReader", function () {
       report.members.map(({ id }) => id),
       [header.memberId],
     );
-    assert.deepEqual(report.note, note);
+    assert.deepEqual(report.note, { ...note, storageVersion: "3.7.0" });
   });
 
   it("rejects a member's internal snapshot file", async () => {

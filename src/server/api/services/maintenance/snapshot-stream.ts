@@ -12,9 +12,8 @@ import { corruptSourceText, grpcCode, RequestError, StatusError } from "../../..
 import { limits } from "../../../../lib/limits.ts";
 import { PRODUCT_VERSION } from "../../../../lib/version.ts";
 import type { Caller } from "../../../auth/index.ts";
-import { encodeBackup } from "../../../backup-format/index.ts";
+import { backupLayoutOf, encodeBackup } from "../../../backup-format/index.ts";
 import { type ChangeLog, copyFiles, restoredSpanOf } from "../../../change-log/index.ts";
-import { type BackupMetadata, clusterVersionText } from "../../../state/index.ts";
 import { allocateReusable, releaseForReuse } from "../../../util/reusable-buffers.ts";
 import { digestBytes } from "../../../util/sha256.ts";
 import type { Handlers } from "../../dispatch/rpc-table.ts";
@@ -75,9 +74,8 @@ async function sendSnapshot(stream: ServerStream, context: ServiceContext): Prom
   const metadata = node.state.position;
   const firstHeader = headerAt(node.kv.currentRevision, node);
   const state = node.state.openView();
-  const version = clusterVersionText(node.clusterVersion);
-  const note: BackupMetadata = {
-    storageVersion: version,
+  const version = backupLayoutOf(node.clusterVersion).etcdVersion;
+  const note = {
     productVersion: PRODUCT_VERSION,
     takenAtMs: Math.floor(clock.wallMs()),
     memberName: node.name,

@@ -8,7 +8,11 @@ import {
 } from "../../../../../src/server/backup-format/bolt/index.ts";
 import { EtcdReader } from "../../../../../src/server/backup-format/etcd/index.ts";
 import { encodeRevision, encodeUint64 } from "../../../../../src/server/backup-format/etcd/schema.ts";
-import { encodeLease, encodeOrigin } from "../../../../../src/server/backup-format/etcd/values.ts";
+import {
+  BACKUP_FORMAT,
+  encodeLease,
+  encodeOrigin,
+} from "../../../../../src/server/backup-format/etcd/values.ts";
 import { clusterVersionBaseline, clusterVersionKnown } from "../../../../../src/server/state/index.ts";
 import { joined } from "../../backup/backup-fixture.ts";
 import { sourceOf } from "../bolt/bolt-fixture.ts";
@@ -95,26 +99,31 @@ describe("The reader of etcd database files", () => {
           key: [record(revision)],
           meta: [
             ["consistent_index", encodeUint64(index)],
-            ["metastore", encodeOrigin(origin)],
+            ["metastore", encodeOrigin(origin, BACKUP_FORMAT)],
           ],
         })
       ).metadata;
     assert.deepEqual((await of(7n, 8)).origin, origin);
     for (const stale of [await of(9n, 8), await of(7n, 9)])
       assert.deepEqual([stale.origin, stale.header.clusterId, stale.meta.leaseTimeMs], [undefined, 0n, 0]);
+    // `etcdutl snapshot restore` changes the index, and the result must not fall back to older rules.
+    assert.equal((await of(9n, 8)).meta.clusterVersion, clusterVersionKnown);
   });
 
-  it("treats etcd cluster versions up to 3.6 as the oldest supported version, and those after 3.7 as unsupported", async () => {
+  it("treats etcd cluster versions up to 3.6 as the oldest supported version, and later ones of etcd 3 as the newest", async () => {
     const versionOf = async (text: string) =>
       (await open({ cluster: [["clusterVersion", text]] })).metadata.meta.clusterVersion;
-    assert.deepEqual(await Promise.all(["3.5.0", "3.6.0", "3.7.0", "3.8.0", "4.0.0", "?"].map(versionOf)), [
+    assert.deepEqual(await Promise.all(["3.5.0", "3.6.0", "3.7.0", "3.8.0", "?"].map(versionOf)), [
       clusterVersionBaseline,
       clusterVersionBaseline,
       clusterVersionKnown,
-      clusterVersionKnown + 1,
-      clusterVersionKnown + 1,
+      clusterVersionKnown,
       clusterVersionBaseline,
     ]);
+  });
+
+  it("rejects a database of etcd 4, and names that version", async () => {
+    await assert.rejects(open({ cluster: [["clusterVersion", "4.0.0"]] }), /is from etcd 4\.0, /);
   });
 
   it("rejects inconsistent records, malformed revisions and invalid numbers", async () => {

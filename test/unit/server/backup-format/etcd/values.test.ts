@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { DecodeError } from "../../../../../src/lib/errors.ts";
 import {
+  BACKUP_FORMAT,
   decodeLease,
   decodeMember,
   decodeOrigin,
@@ -79,7 +80,7 @@ describe("Encoding of values in etcd's database file", () => {
       index: 7,
       revision: 8,
     };
-    assert.deepEqual(decodeOrigin(encodeOrigin(origin)), origin);
+    assert.deepEqual(decodeOrigin(encodeOrigin(origin, BACKUP_FORMAT)), origin);
     for (const text of [
       "",
       "null",

@@ -5,17 +5,14 @@ import { createPrng } from "../../../../../src/lib/prng.ts";
 import { authChange } from "../../../../../src/server/auth/index.ts";
 import { BoltReader } from "../../../../../src/server/backup-format/bolt/index.ts";
 import { authBuckets, authRecordsOf } from "../../../../../src/server/backup-format/etcd/auth.ts";
-import { encodeBackup } from "../../../../../src/server/backup-format/etcd/index.ts";
-import type { StateMachine } from "../../../../../src/server/state/index.ts";
+import { clusterVersionKnown, type StateMachine } from "../../../../../src/server/state/index.ts";
 import { createState } from "../../../../simulation/members/state-member.ts";
 import { putRequest } from "../../api/requests.ts";
-import { backupOf, busyState, header, joined, note } from "../../backup/backup-fixture.ts";
+import { backupOf, busyState } from "../../backup/backup-fixture.ts";
 import { pairsIn, sourceOf } from "../bolt/bolt-fixture.ts";
 
 async function bucketsOf(state: StateMachine): Promise<(name: string) => Promise<[string, string][]>> {
-  const view = state.openView();
-  const bytes = await joined(encodeBackup({ header, state: view, note }, async () => {}).pieces);
-  view.close();
+  const bytes = await backupOf(state);
   const reader = await BoltReader.open(sourceOf(bytes), bytes.length - 32, 1 << 20);
   return (name) => pairsIn(reader, name);
 }
@@ -23,8 +20,9 @@ async function bucketsOf(state: StateMachine): Promise<(name: string) => Promise
 const number = (value: number): string => Buffer.from([0, 0, 0, 0, 0, 0, 0, value]).toString("latin1");
 
 describe("encodeBackup", () => {
-  it("encodes records, metadata, the cluster version and alarms as etcd 3.7.4 does", async () => {
+  it("encodes records, metadata, the cluster version and alarms as etcd 3.6 does", async () => {
     const state = createState();
+    state.apply({ kind: "clusterVersion", version: clusterVersionKnown });
     state.store.put(putRequest("a", "1"));
     state.store.put(putRequest("b", "2"));
     state.apply({
@@ -43,8 +41,8 @@ describe("encodeBackup", () => {
     assert.equal(meta.get("term"), number(5));
     assert.equal(meta.get("scheduledCompactRev"), `${number(2)}_${number(0)}`);
     assert.equal(meta.get("finishedCompactRev"), `${number(2)}_${number(0)}`);
-    assert.equal(meta.get("storageVersion"), note.storageVersion);
-    assert.deepEqual(await bucket("cluster"), [["clusterVersion", "3.7.0"]]);
+    assert.equal(meta.get("storageVersion"), "3.6.0");
+    assert.deepEqual(await bucket("cluster"), [["clusterVersion", "3.6.0"]]);
     assert.deepEqual(await bucket("alarm"), [["\x08Q\x10\x01", ""]]);
     assert.deepEqual(await bucket("auth"), []);
   });
