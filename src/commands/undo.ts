@@ -108,7 +108,7 @@ The result also names the conflicts that --merge resolves. It treats an array as
 
 ${leaseHelp}
 
-With the root role, the list also has the changes to users and roles. --all leaves them out. --auth implies --all for only those changes, and takes the names user/NAME and role/NAME. They cannot be merged or overwritten. A removed user gets its password and roles back, and a removed role its permissions and users. That is not atomic. If it is interrupted, run the command that it prints.
+With the root role, the list also has the changes to users and roles. --all leaves them out. --auth implies --all for only those changes, and takes the names user/NAME and role/NAME. They cannot be merged or overwritten. A removed user gets its password and roles back, and a removed role its permissions and users. A user whose earlier password has expired with the change log is skipped, and the exit code is 8. That is not atomic. If it is interrupted, run the command that it prints.
 
 ${planHelp}
 

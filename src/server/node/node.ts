@@ -33,6 +33,7 @@ import { PeerRpc } from "./leader/peer-rpc.ts";
 import type { AutoCompactor } from "./maintenance/auto-compactor.ts";
 import { Defragmenter } from "./maintenance/defragmenter.ts";
 import { Eraser } from "./maintenance/eraser.ts";
+import { HashExpirer } from "./maintenance/hash-expirer.ts";
 import type { QuotaMonitor } from "./maintenance/quota-monitor.ts";
 import { WriteThrottle } from "./maintenance/write-throttle.ts";
 import { ClusterVersionUpgrade } from "./membership/cluster-version-upgrade.ts";
@@ -129,6 +130,7 @@ export class MemberNode {
   readonly diskProgress: DiskProgress;
   readonly diskFailover: DiskFailover;
   readonly changeLogUpkeep: Upkeep;
+  readonly #hashExpirer: HashExpirer = new HashExpirer(this);
   readonly #autoPromotion: LearnerAutoPromotion;
   readonly #noQuorumWarning: NoQuorumWarning;
   /** Set once the member's background tasks have started. */
@@ -482,6 +484,7 @@ export class MemberNode {
     this.#noQuorumWarning.tick();
     this.#autoPromotion.promoteCaughtUp();
     this.commitTimeProposer.tick();
+    this.#hashExpirer.proposeIfDue();
     this.prefixQuotas.tick();
     if (this.proposals.hasQueued) this.raftLoop.wake();
     if (this.isEnded) return;
@@ -525,6 +528,7 @@ export class MemberNode {
       this.snapshotter.onEntriesApplied(entries);
       this.archiveFeed.onEntriesApplied(entries);
       this.commitTimeProposer.afterApply();
+      this.#hashExpirer.proposeIfDue();
       if (this.state.sizeBytes <= bytesBefore) return;
       this.autoCompactor?.compactNearQuota();
       // A replay has fitted before, and no peer may have the changes that an abandoned save would lose.

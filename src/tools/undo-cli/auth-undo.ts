@@ -12,6 +12,8 @@ import {
   type Command,
   chooseNote,
   commandFor,
+  type Entries,
+  lacking,
   planAuthUndo,
 } from "../../undo/index.ts";
 import type { Connected } from "../cli/connected.ts";
@@ -22,7 +24,7 @@ import { authorText } from "../cli/output/stamp-text.ts";
 import { confirm } from "../cli/terminal/confirm.ts";
 import { readAuthChanges } from "./auth-reader.ts";
 import { reportStart, selectAuthChanges } from "./auth-selection.ts";
-import { differenceRecord, differenceText, escaped } from "./auth-text.ts";
+import { bareName, differenceRecord, differenceText, escaped } from "./auth-text.ts";
 import { writeSteps } from "./auth-writer.ts";
 import { relativeFlagOf, sameCommandText, type Tokens, unattendedError } from "./relative-time.ts";
 import { type CliChoice, originWordsOf } from "./selection-arguments.ts";
@@ -41,7 +43,7 @@ export async function startAuthUndo(client: MetaStoreClient): Promise<string | u
  * Undoes the selected changes.
  * @param connected - A client with the operation from {@link startAuthUndo}.
  * @param defaultNote - The note of the client's writes without `--message`. The note identifies those of an interrupted run.
- * @throws CommandError (exit code 6) after the writes if an entry has a conflict.
+ * @throws CommandError (exit code 6) after the writes if an entry has a conflict, or with exit code 8 if a password has expired.
  */
 export async function undoAuth(
   { client, options }: Connected,
@@ -113,6 +115,7 @@ export async function undoAuth(
     if (undoId !== undefined) out.notice(`To undo this: ${commandText("undo", undoId)}`);
   }
   if (rejection !== undefined) throw rejection;
+  if (plan.expired.size > 0 && !isDryRun) throw expiredError(plan, current);
   if (plan.conflicts.size > 0 && !isDryRun) {
     throw conflictError(
       `skipped ${conflictTexts(plan).join("; ")}`,
@@ -201,6 +204,26 @@ function authorsOf({ undoneStamps }: AuthPlan): string[] {
 function authorsLine(plan: AuthPlan): string {
   const authors = authorsOf(plan).map((author) => (author === "-" ? "an unknown author" : author));
   return `Undoes the changes of ${authors.join(", ")}.`;
+}
+
+/** Returns the error for skipped users whose passwords have expired. Its hint has the commands that restore them by hand. */
+function expiredError(plan: AuthPlan, current: Entries): CommandError {
+  const commands = [...plan.expired].flatMap(([name, wanted]) => {
+    const [user, now] = [bareName(name), current.get(name)];
+    // Without this flag, `user add` would take the text after a colon for the password.
+    const source: Word[] = user.includes(":") ? [["--new-password-file", "-"]] : [];
+    return [
+      commandText(now === undefined ? "user add" : "user password", user, ...source),
+      ...lacking(wanted, now).map((role) => commandText("user grant", user, bareName(role))),
+      ...lacking(now, wanted).map((role) => commandText("user revoke", user, bareName(role))),
+    ];
+  });
+  return new CommandError(
+    "OUT_OF_RANGE",
+    exitCode.compacted,
+    `skipped ${conflictTexts(plan).join("; ")}`,
+    `to restore the access with a new password, run: ${commands.join(" && ")}`,
+  );
 }
 
 function conflictError(message: string, hint: string): CommandError {

@@ -3,6 +3,7 @@
  * ../DESIGN.md explains the rules under "Users and roles".
  */
 
+import { isExpiredHash } from "../../lib/api/expired-hash.ts";
 import type { JsonStamp } from "../../lib/api/stamp.ts";
 import {
   type AuthChange,
@@ -31,6 +32,8 @@ export interface AuthPlan {
   readonly steps: readonly Difference[];
   /** The reason for each entry that cannot be restored completely. */
   readonly conflicts: ReadonlyMap<string, string>;
+  /** The users among the conflicts that would need a password whose hash has expired, each with the state that it had. */
+  readonly expired: Entries;
   /** The stamps of the changes that the steps undo. */
   readonly undoneStamps: readonly JsonStamp[];
   /** True if the user root has the role root after the steps. Authentication needs that. */
@@ -54,13 +57,14 @@ interface Run {
 interface Draft {
   readonly target: Map<string, Entry>;
   readonly conflicts: Map<string, string>;
+  readonly expired: Map<string, Entry>;
 }
 
 /** Returns the steps that undo the selected changes without overwriting a later change. */
 export function planAuthUndo(input: AuthPlanInput): AuthPlan {
   const { current } = input;
   const runs = lastRuns(input);
-  const draft: Draft = { target: new Map(current), conflicts: new Map() };
+  const draft: Draft = { target: new Map(current), conflicts: new Map(), expired: new Map() };
   undoRuns(draft, runs, current);
   keepGrantedRoles(draft, current);
   dropGrantsOfRemovedRoles(draft, current);
@@ -74,7 +78,7 @@ export function planAuthUndo(input: AuthPlanInput): AuthPlan {
     .filter(([name, { holders }]) => steps.some((step) => step.name === name || holders.has(step.name)))
     .flatMap(([, run]) => run.stamps);
   const hasRootUser = draft.target.get("user/root")?.grants.has("role/root") === true;
-  return { steps, conflicts: draft.conflicts, undoneStamps, hasRootUser };
+  return { steps, conflicts: draft.conflicts, expired: draft.expired, undoneStamps, hasRootUser };
 }
 
 /** Returns the last run of each entry that has a selected change. */
@@ -163,13 +167,27 @@ function undoRuns(draft: Draft, runs: ReadonlyMap<string, Run>, current: Entries
   const regrantsOf = (user: string) => regrants.get(user) ?? [];
   for (const [name, run] of [...runs].sort(([left], [right]) => (left < right ? -1 : 1))) {
     const wanted = withGrants(run.wanted, regrantsOf(name));
-    if (isUndoable(run, current.get(name), wanted)) setTarget(draft, name, wanted);
+    if (isUndoable(run, current.get(name), wanted)) restoreEntry(draft, name, wanted);
     else if (!isSame(run.wanted, run.result)) conflicts.set(name, "it was changed again later");
     const isRestored = wanted !== undefined && target.has(name) && !conflicts.has(name);
     if (!isRestored) continue;
     for (const holder of run.holders) regrants.set(holder, [...regrantsOf(holder), name]);
   }
-  for (const [user, roles] of regrants) setTarget(draft, user, withGrants(target.get(user), roles));
+  for (const [user, roles] of regrants)
+    if (!draft.expired.has(user)) setTarget(draft, user, withGrants(target.get(user), roles));
+}
+
+/**
+ * Gives an entry its wanted state, unless the hash of its password has expired. That user gets no roles back either, because another
+ * person may know the current password.
+ */
+function restoreEntry(draft: Draft, name: string, wanted: Entry | undefined): void {
+  if (wanted === undefined || !isExpiredHash(wanted.passwordHash)) {
+    setTarget(draft, name, wanted);
+    return;
+  }
+  draft.expired.set(name, wanted);
+  draft.conflicts.set(name, "its earlier password has expired with the change log's retention");
 }
 
 /** Returns whether an entry can get its wanted state. After another client's change, it must have that state already. */

@@ -14,9 +14,10 @@ import {
   type Permission,
   permissionType,
 } from "../../../codec/index.ts";
+import { isExpiredHash } from "../../../lib/api/expired-hash.ts";
 import { localLoginHeader } from "../../../lib/api/local-login.ts";
 import { EMPTY, OPEN_END } from "../../../lib/bytes.ts";
-import { RequestError } from "../../../lib/errors.ts";
+import { grpcCode, RequestError, StatusError } from "../../../lib/errors.ts";
 import { type AuthChange, authChange, type Caller, ROOT } from "../../auth/index.ts";
 import { enableAuthChange } from "../credentials/credentials.ts";
 import type { Handlers } from "../dispatch/rpc-table.ts";
@@ -27,8 +28,13 @@ import type { ServiceContext } from "./shared/service-context.ts";
 /** The permission that RoleGet reports for the role `root`: read and write access to all keys. */
 const rootPermission: Permission = { permType: permissionType.readWrite, key: EMPTY, rangeEnd: OPEN_END };
 
-const decodeHash = (hashedPassword: string): string =>
-  Buffer.from(hashedPassword, "base64").toString("latin1");
+/** Rejects the placeholder of an expired hash. A client that copies it from the history would lock the user out. */
+function decodeHash(hashedPassword: string): string {
+  const hash = Buffer.from(hashedPassword, "base64").toString("latin1");
+  if (isExpiredHash(hash))
+    throw new StatusError(grpcCode.invalidArgument, "the password hash has expired; set a new password");
+  return hash;
+}
 
 /** Creates the handlers of etcd's Auth service, which logs users in and manages users and roles. */
 export function createAuthService(context: ServiceContext): Handlers<"etcdserverpb.Auth"> {

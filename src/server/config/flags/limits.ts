@@ -84,9 +84,9 @@ export const limitFlags = {
     parser: converted(asText, (text, { source }) => parseRetention(text, source)),
     default: DEFAULT_RETENTION,
     help:
-      "How long the change log keeps the changes that compactions remove, so that they can be listed and undone. Use a " +
-      "duration such as 12h or 90d. 0 turns the log off and deletes its files. It is the default under the name etcd, " +
-      "unless the data directory has a change log.",
+      "How long the change log keeps the changes that compactions remove, so that they can be listed and undone. The " +
+      "hashes of replaced passwords are kept as long. Use a duration such as 12h or 90d. 0 turns the log off and deletes " +
+      "its files. It is the default under the name etcd, unless the data directory has a change log.",
   }),
   changeLogBytesMax: ruleInput("change-log-max-size", "metastore", "STORAGE", {
     parser: converted(asText, (text, { source }) => (text === "" ? undefined : parseSize(text, source))),

@@ -8,7 +8,10 @@ import {
   withGrants,
 } from "../../../../src/undo/auth/auth-changes.ts";
 
-/** A write has the form `WHO NAME = GRANT... #HASH`, or `WHO NAME removed`. `undo1`, `undo2` and so on are operations that undo. */
+/**
+ * A write has the form `WHO NAME = GRANT... #HASH`, or `WHO NAME removed`. `undo1`, `undo2` and so on are operations that undo.
+ * `#expired:N` is an expired hash.
+ */
 export function historyOf(writes: readonly string[]) {
   const current = new Map<string, Entry>();
   const changes = writes.map((write): AuthChange => {
@@ -36,7 +39,7 @@ export function historyOf(writes: readonly string[]) {
 function entryOf(words: readonly string[]): Entry {
   const grants = words.filter((word) => !word.startsWith("#"));
   return {
-    passwordHash: words.find((word) => word.startsWith("#")),
+    passwordHash: words.find((word) => word.startsWith("#"))?.replace(/^#(?=expired:)/, ""),
     grants: new Map(grants.map((grant) => [grant, undefined])),
   };
 }

@@ -16,6 +16,7 @@ function stateText(entry: Entry | undefined): string {
 }
 
 const CHANGED_LATER = "it was changed again later";
+const EXPIRED = "its earlier password has expired with the change log's retention";
 
 const cases: readonly {
   title: string;
@@ -38,6 +39,28 @@ const cases: readonly {
     writes: ["ok user/u = #1", "bad user/u = #2", "ok user/u = #3"],
     steps: [],
     conflicts: { "user/u": CHANGED_LATER },
+  },
+  {
+    title: "gives no role back to a user whose earlier password has expired",
+    writes: [
+      "ok role/r = a",
+      "ok user/u = role/r role/root #expired:1",
+      "bad user/u = role/r #2",
+      "bad role/r removed",
+    ],
+    steps: ["role/r = a"],
+    conflicts: { "user/u": EXPIRED },
+  },
+  {
+    title: "does not add a removed user whose password has expired",
+    writes: ["ok user/u = #expired:1", "ok user/v = #2", "bad user/u removed", "bad user/v removed"],
+    steps: ["user/v = #2"],
+    conflicts: { "user/u": EXPIRED },
+  },
+  {
+    title: "removes an added user whose first password has expired",
+    writes: ["bad user/u = #expired:1", "bad user/u = #2"],
+    steps: ["user/u removed"],
   },
   {
     title: "reports no conflict if a later change has restored the entry",
