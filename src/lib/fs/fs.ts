@@ -230,8 +230,8 @@ export class NodeFs implements Fs {
   }
 
   async totalBytes(path: string): Promise<number> {
-    const { blocks, frsize } = await nodeFs.promises.statfs(path);
-    return blocks * frsize;
+    const stats = await nodeFs.promises.statfs(path);
+    return stats.blocks * blockBytesOf(stats);
   }
 
   async syncDirectory(path: string): Promise<void> {
@@ -384,9 +384,16 @@ export async function isOwnDirectory(path: string): Promise<boolean> {
 
 /** Returns the bytes available to this process on the file system that contains `path`. */
 export async function freeBytesAt(path: string): Promise<number> {
-  // The counts are in units of `frsize`. `bsize` is the preferred size of a transfer, which is far larger on virtiofs.
-  const { bavail, frsize } = await nodeFs.promises.statfs(path);
-  return bavail * frsize;
+  const stats = await nodeFs.promises.statfs(path);
+  return stats.bavail * blockBytesOf(stats);
+}
+
+/**
+ * Returns the unit of the counts from statfs, which is `frsize`. Node 26.0 reports only `bsize`, the preferred size of a
+ * transfer. That is the same on most file systems, but far larger on virtiofs.
+ */
+function blockBytesOf({ frsize, bsize }: { readonly frsize?: number; readonly bsize: number }): number {
+  return frsize ?? bsize;
 }
 
 /** Returns the contents of Linux's /proc/self/limits, or "" on other systems. */

@@ -136,4 +136,10 @@ describe("The space of a file system", () => {
     const fs = new NodeFs();
     assert.deepEqual([await fs.freeBytes("."), await fs.totalBytes(".")], [12_288, 40_960]);
   });
+
+  it("is counted in blocks on Node 26.0, which does not report the size of a fragment", async () => {
+    mock.method(nodeFs.promises, "statfs", async () => ({ bsize: 4_096, blocks: 10, bavail: 3 }));
+    const fs = new NodeFs();
+    assert.deepEqual([await fs.freeBytes("."), await fs.totalBytes(".")], [12_288, 40_960]);
+  });
 });
