@@ -164,6 +164,18 @@ export function describeConnections(name: string, create: TransportFactory): voi
       assert.equal(text, "over TLS");
     });
 
+    it("accepts pings at any interval, with and without an open call, as etcd does", async () => {
+      const { port } = await start({ "/t.T/Echo": echo, "/t.T/Chat": duplex(() => {}) }, { tls: open });
+      for (const hasOpenCall of [false, true]) {
+        const session = rawSession(port, cert);
+        await once(session, "connect");
+        if (hasOpenCall) session.request(grpcHeaders("/t.T/Chat")).on("error", () => {});
+        for (let i = 0; i < 20; i++) await ping(session);
+        const trailers = await rawCall(session, "/t.T/Echo", Buffer.from([0, 0, 0, 0, 0]));
+        assert.equal(trailers["grpc-status"], "0");
+      }
+    });
+
     it("accepts only a client with a certificate if client certificates are required", async () => {
       const { port } = await start(
         { "/t.T/Echo": echo },

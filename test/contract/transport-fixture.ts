@@ -72,8 +72,12 @@ export function setUpTransports(create: TransportFactory) {
     return socket;
   }
 
-  function rawSession(port: number): ClientHttp2Session {
-    const session = connectHttp2(`http://127.0.0.1:${port}`);
+  /** Opens an HTTP/2 session, which uses TLS if there is a `ca`. */
+  function rawSession(port: number, ca?: Buffer): ClientHttp2Session {
+    const session =
+      ca === undefined
+        ? connectHttp2(`http://127.0.0.1:${port}`)
+        : connectHttp2(`https://localhost:${port}`, { ca });
     session.on("error", () => {});
     sessions.push(session);
     return session;

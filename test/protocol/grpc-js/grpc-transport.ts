@@ -134,7 +134,7 @@ export class GrpcTransport implements Transport {
         this.#sessions.delete(session);
         if (this.#sessions.size === 0) this.#onSessionsGone();
       });
-      enforcePingPolicy(session, keepalive.minTimeMs, clock);
+      if (session.encrypted !== true) enforcePingPolicy(session, keepalive.minTimeMs, clock);
     });
     http2.on("sessionError", (error) => log.debug("HTTP/2 session error", { error }));
     http2.on("stream", (stream, headers) => this.#accept(stream as ServerHttp2Stream, headers));

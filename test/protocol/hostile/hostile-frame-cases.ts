@@ -87,6 +87,17 @@ export const frameCases: readonly FrameCase[] = [
   floodCase("PING flood, acknowledgements unread", 1_000_000, frame(frameType.ping, 0, 0, Buffer.alloc(8)), {
     connect: { neverReads: true },
   }),
+  floodCase("PING flood over TLS", 1_000_000, frame(frameType.ping, 0, 0, Buffer.alloc(8)), {
+    connect: { isTls: true },
+  }),
+  floodCase(
+    "PING flood over TLS, acknowledgements unread",
+    1_000_000,
+    frame(frameType.ping, 0, 0, Buffer.alloc(8)),
+    {
+      connect: { isTls: true, neverReads: true },
+    },
+  ),
   floodCase("SETTINGS flood", 1_000_000, settings([setting.initialWindowSize, DEFAULT_WINDOW])),
   floodCase("SETTINGS flood, acknowledgements unread", 1_000_000, settings(), {
     connect: { neverReads: true },

@@ -153,7 +153,7 @@ export const limitFlags = {
   keepaliveMinTimeMs: ruleInput("grpc-keepalive-min-time", "etcd", "LIMITS", {
     parser: asDurationMs({ zero: 300_000 }),
     default: "5s",
-    help: "Minimum interval between a client's keepalive pings while it has a request or stream open; otherwise the minimum is 2h. A client that keeps pinging more often is disconnected.",
+    help: "Minimum interval between a client's keepalive pings while it has a request or stream open; otherwise the minimum is 2h. A client that keeps pinging more often is disconnected. This applies only to connections without TLS.",
   }),
   keepaliveIntervalMs: ruleInput("grpc-keepalive-interval", "etcd", "LIMITS", {
     parser: asDurationMs(),

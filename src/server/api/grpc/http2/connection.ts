@@ -155,7 +155,8 @@ export class Http2Connection
       output: this.#output,
       share: this.share,
       clock: options.clock,
-      pingIntervalMsMin: options.config.keepalive.minTimeMs,
+      // With TLS, etcd serves gRPC through Go's HTTP server, which accepts pings at any interval.
+      pingIntervalMsMin: this.isTls ? undefined : options.config.keepalive.minTimeMs,
     });
     this.#liveness = new PeerLiveness(options.clock, options.config.keepalive.timeoutMs, () =>
       this.destroy(),

@@ -45,7 +45,8 @@ export interface ControlFrameOptions {
   readonly output: WriteBuffer;
   readonly share: ConnectionShare;
   readonly clock: Clock;
-  readonly pingIntervalMsMin: number;
+  /** Undefined if the client may ping at any interval. A flood is then throttled like that of any other frame. */
+  readonly pingIntervalMsMin: number | undefined;
 }
 
 /**
@@ -61,7 +62,7 @@ export class ControlFrames {
   readonly #output: WriteBuffer;
   readonly #share: ConnectionShare;
   readonly #clock: Clock;
-  readonly #pings: PingPolicy;
+  readonly #pings: PingPolicy | undefined;
 
   constructor(host: ControlFrameHost, options: ControlFrameOptions) {
     this.#host = host;
@@ -71,7 +72,8 @@ export class ControlFrames {
     this.#output = options.output;
     this.#share = options.share;
     this.#clock = options.clock;
-    this.#pings = new PingPolicy(options.pingIntervalMsMin);
+    this.#pings =
+      options.pingIntervalMsMin === undefined ? undefined : new PingPolicy(options.pingIntervalMsMin);
   }
 
   /** Validates a PRIORITY frame. Priorities are deprecated (RFC 9113 section 5.3.2) and have no effect. */
@@ -119,6 +121,7 @@ export class ControlFrames {
     // bounded by the input of one event-loop iteration.
     if (this.#output.waitingBytes > DELAYED_ACK_BYTES_MAX) this.#host.requestFlush();
     else this.#host.requestLateFlush();
+    if (this.#pings === undefined) return;
     const nowMs = this.#clock.nowMs();
     if (!this.#pings.recordPing(nowMs, this.#streams.size > 0, this.#sender.workFrames))
       this.#shutdown.closeWithError(http2Error.enhanceYourCalm, "too_many_pings");

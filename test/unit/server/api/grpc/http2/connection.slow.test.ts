@@ -4,6 +4,7 @@ import { mock } from "node:test";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import * as fc from "fast-check";
 import { limits } from "../../../../../../src/lib/limits.ts";
+import { Http2Connection } from "../../../../../../src/server/api/grpc/http2/connection.ts";
 import { frameFlag, frameType, PREFACE } from "../../../../../../src/server/api/grpc/http2/frames.ts";
 import { defaultConfig } from "../../../../../../src/server/config/index.ts";
 import { SimClock } from "../../../../../simulation/environment/clock.ts";
@@ -216,10 +217,10 @@ describe("HTTP/2 Connection", () => {
       assert.equal(peer.isOver, false);
     });
 
-    it("stops reading from a client while the control frames queued for that client exceed http2ControlBytesMax", async () => {
-      const peer = opened({
-        config: defaultConfig({ keepalive: { minTimeMs: 0, intervalMs: 7_200_000, timeoutMs: 20_000 } }),
-      });
+    it("stops reading a flood of pings over TLS while the queued acknowledgements exceed http2ControlBytesMax", async () => {
+      const isTls = mock.getter(Http2Connection.prototype, "isTls", () => true);
+      const peer = opened();
+      isTls.mock.restore();
       peer.send(callOf(1, "Never", nothing));
       peer.socket.isStuck = true;
       const batch = timesOf(10_000, pingFrame());
