@@ -5,6 +5,8 @@ import fs, { existsSync, mkdirSync, readdirSync, readFileSync, watch, writeFileS
 import { syncBuiltinESMExports } from "node:module";
 import { join } from "node:path";
 import { mock } from "node:test";
+import { gzipSync } from "node:zlib";
+import { armor, Encrypter, Stanza } from "age-encryption";
 import { type MetaStoreClient, op, prefix } from "../../../src/client/index.ts";
 import { startCluster, type TestCluster } from "../../../src/testing/index.ts";
 import { exitCode } from "../../../src/tools/cli/errors/exit-codes.ts";
@@ -91,6 +93,57 @@ describe("Encrypted backups and export --snapshot", function () {
     ] as const) {
       const { exitCode: actual, stdout } = await cli(`export --snapshot @plain.snap ${flags}`);
       assert.deepEqual([actual, stdout], [code, ""], flags);
+    }
+  });
+
+  /** The commands that read the backup @FILE without a cluster. */
+  const readersOf = (file: string): string[] => [
+    `snapshot status @${file}`,
+    `snapshot ls @${file}`,
+    `export --snapshot @${file}`,
+    `snapshot restore @${file} --data-dir @${file}.data`,
+  ];
+
+  /** Encrypts like the age command, which does not compress. */
+  function encrypted(content: Uint8Array): Promise<Uint8Array> {
+    const encrypter = new Encrypter();
+    encrypter.addRecipient(recipient);
+    return encrypter.encrypt(content);
+  }
+
+  it("reads a backup that was encrypted without compression", async () => {
+    writeFileSync(join(folder, "raw.age"), await encrypted(readFileSync(join(folder, "plain.snap"))));
+    for (const line of readersOf("raw.age")) {
+      assert.match((await cli(line)).stderr, /raw.age is encrypted$/, line);
+      await ok(`${line} --identity @key.txt`);
+    }
+    assert.equal(
+      await ok("export --snapshot @raw.age --identity @key.txt"),
+      await ok("export --snapshot @plain.snap"),
+    );
+  });
+
+  it("names the form of encryption that it cannot read, with and without --identity", async () => {
+    const plain = readFileSync(join(folder, "plain.snap"));
+    const [withPassphrase, withSshKey] = [new Encrypter(), new Encrypter()];
+    withPassphrase.setScryptWorkFactor(1);
+    withPassphrase.setPassphrase("secret");
+    withSshKey.addRecipient({
+      wrapFileKey: () => [new Stanza(["ssh-ed25519", "tag", "share"], new Uint8Array(32))],
+    });
+    for (const [bytes, reason] of [
+      [armor.encode(await encrypted(plain)), /form is in the ASCII armor of age/],
+      [await withPassphrase.encrypt(plain), /form is encrypted with a passphrase/],
+      [await withSshKey.encrypt(gzipSync(plain)), /form is encrypted to an SSH key/],
+      [gzipSync(await encrypted(plain)), /form was compressed or encrypted again after its encryption/],
+    ] as const) {
+      writeFileSync(join(folder, "form"), bytes);
+      const lines = [...readersOf("form"), "doctor --snapshot @form LIVE"];
+      for (const line of lines.flatMap((each) => [each, `${each} --identity @key.txt`])) {
+        const { exitCode: code, stderr } = await cli(line);
+        assert.equal(code, exitCode.usage, `${line}: ${stderr}`);
+        assert.match(stderr, reason, line);
+      }
     }
   });
 

@@ -6,13 +6,13 @@
 import { pipeline, Readable, type Transform } from "node:stream";
 import { constants, createGunzip, createGzip } from "node:zlib";
 import { StorageFailure, UsageError } from "../../../lib/errors.ts";
+import { AGE_MAGIC_BYTES, assertSupportedForm, isAgeFile } from "./age-forms.ts";
 import { collect, peek } from "./byte-streams.ts";
 import type { Encryption } from "./keys.ts";
 
-const AGE_MAGIC = Buffer.from("age-encryption.org/");
 const GZIP_MAGIC = Buffer.from([0x1f, 0x8b]);
 /** Number of bytes that `encodingOf` needs. */
-export const MAGIC_BYTES = AGE_MAGIC.length;
+export const MAGIC_BYTES = AGE_MAGIC_BYTES;
 /** Maximum size of an age header, which the library holds in memory. One recipient takes between 100 and 1,600 bytes. */
 const AGE_HEADER_BYTES_MAX = 128 * 1024;
 const ZLIB_CHUNK_BYTES = 64 * 1024;
@@ -33,7 +33,7 @@ export function extensionOf(encryption: Pick<Encryption, "kind">): ".gz.age" | "
 
 /** Returns the outermost encoding of the bytes that begin with `start`, or undefined if there is none. */
 export function encodingOf(start: Buffer): "age" | "gzip" | undefined {
-  if (start.subarray(0, AGE_MAGIC.length).equals(AGE_MAGIC)) return "age";
+  if (isAgeFile(start)) return "age";
   return start.subarray(0, GZIP_MAGIC.length).equals(GZIP_MAGIC) ? "gzip" : undefined;
 }
 
@@ -81,23 +81,20 @@ export async function* decodeStream(
   try {
     const encoding = encodingOf(start);
     if (encoding === undefined) throw new Error("it starts with neither an age nor a gzip header");
+    const decrypted = encoding === "age" ? await decrypt(start, blocks, options) : blocks;
+    const content = await peek(gunzipIfCompressed(decrypted), MAGIC_BYTES);
+    if (isAgeFile(content.start))
+      throw new UsageError(
+        `${name} was compressed or encrypted again after its encryption`,
+        "Remove the outer layer with `gunzip` or `age -d`, and pass the result.",
+      );
     if (encoding !== "age" && identities.length > 0) throw notEncryptedError(name);
-    let compressedBytes = 0;
-    async function* compressed(): AsyncGenerator<Uint8Array> {
-      for await (const block of encoding === "age" ? await decrypt(start, blocks, options) : blocks) {
-        compressedBytes += block.length;
-        yield block;
-      }
-    }
-    const gunzip = createGunzip({ chunkSize: ZLIB_CHUNK_BYTES });
     let sizeBytes = 0;
-    for await (const block of through(compressed(), gunzip)) {
+    for await (const block of content.blocks) {
       sizeBytes += block.length;
       if (sizeBytes > sizeBytesMax) throw new Error(`its content is larger than ${sizeBytesMax} bytes`);
       yield block;
     }
-    // zlib ends without an error if zeros follow the compressed data.
-    if (gunzip.bytesWritten !== compressedBytes) throw new Error("there are bytes after its end");
   } catch (error) {
     if (error === sourceError || error instanceof UsageError || error instanceof StorageFailure) throw error;
     throw new StorageFailure(
@@ -130,13 +127,12 @@ async function decrypt(
   blocks: AsyncIterable<Uint8Array>,
   { name, identities }: DecodeOptions,
 ): Promise<AsyncIterable<Uint8Array>> {
+  assertSupportedForm(start.subarray(0, AGE_HEADER_BYTES_MAX), name);
   if (identities.length === 0)
     throw new UsageError(
       `${name} is encrypted`,
       "Pass --identity with the file that contains the secret key.",
     );
-  if (!start.subarray(0, AGE_HEADER_BYTES_MAX).includes("\n--- "))
-    throw new Error("its age header has no end");
   const age = await import("./libraries.ts");
   const decrypter = new age.Decrypter();
   for (const identity of identities) decrypter.addIdentity(identity);
@@ -148,6 +144,23 @@ async function decrypt(
       "Pass --identity with the secret key whose public key was given to --encrypt-to.",
     );
   });
+}
+
+/** Decompresses a stream if it starts with a gzip header. A file from the age command may have no gzip inside. */
+async function* gunzipIfCompressed(source: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+  const { start, blocks } = await peek(source, MAGIC_BYTES);
+  if (encodingOf(start) !== "gzip") return yield* blocks;
+  let compressedBytes = 0;
+  async function* counted(): AsyncGenerator<Uint8Array> {
+    for await (const block of blocks) {
+      compressedBytes += block.length;
+      yield block;
+    }
+  }
+  const gunzip = createGunzip({ chunkSize: ZLIB_CHUNK_BYTES });
+  yield* through(counted(), gunzip);
+  // zlib ends without an error if zeros follow the compressed data.
+  if (gunzip.bytesWritten !== compressedBytes) throw new Error("there are bytes after its end");
 }
 
 /** Passes a stream through zlib. An error on either side ends both, and reaches the reader of the result. */

@@ -4,6 +4,7 @@ import { readFile } from "node:fs/promises";
 import { UsageError } from "../../../lib/errors.ts";
 import { commandText } from "../../../lib/text/command-text.ts";
 import { decodeText } from "../../../lib/text/decode-text.ts";
+import { isAgeFile, unsupportedFormError } from "./age-forms.ts";
 
 /** How objects are written. There is no default, so that every writer must choose. */
 export type Encryption =
@@ -18,6 +19,7 @@ export interface KeyPair {
 }
 
 const SECRET_KEY = /AGE-SECRET-KEY-/i;
+const SSH_KEY = /^-----BEGIN (OPENSSH|RSA) PRIVATE KEY-----/;
 
 export async function generateKeyPair(): Promise<KeyPair> {
   const age = await import("./libraries.ts");
@@ -84,6 +86,8 @@ export async function identitiesOf(flags: {
     const contents = await readFile(path).catch((error: Error) => {
       throw new UsageError(`cannot read the identity file ${path}: ${error.message}`, hint);
     });
+    if (isAgeFile(contents)) throw unsupportedFormError(`the identity file ${path} is itself encrypted`);
+    if (SSH_KEY.test(contents.toString("latin1"))) throw unsupportedFormError(`${path} is an SSH key`);
     const lines = decodeText(contents, path)
       .split("\n")
       .map((line) => line.trim());

@@ -133,6 +133,19 @@ describe("The encoding of objects, and its keys", () => {
     }
   });
 
+  it("names the kind of an identity file that only the age command can use", async () => {
+    for (const [contents, message] of [
+      ["-----BEGIN OPENSSH PRIVATE KEY-----\nb3BlbnNzaC1rZXktdjE=\n", /is an SSH key/],
+      [await encodeObject(Buffer.from(key.identity), age), /is itself encrypted/],
+    ] as const) {
+      writeFileSync(join(folder, "foreign"), contents);
+      await assert.rejects(identitiesOf({ identity: [join(folder, "foreign")] }), {
+        message,
+        hint: /age -d/,
+      });
+    }
+  });
+
   it("rejects an identity file without a key, which would otherwise allow plaintext", async () => {
     writeFileSync(join(folder, "empty.txt"), "# comment\n");
     await assert.rejects(identitiesOf({ identity: [join(folder, "empty.txt")] }), /contains no secret key/);
@@ -156,9 +169,18 @@ describe("The encoding of objects, and its keys", () => {
       const recipient = execFileSync("age-keygen", ["-y", path], { encoding: "utf8" });
       const input = await encodeObject(content, await encryptionOf({ "encrypt-to": [recipient] }));
       assert.ok(content.equals(gunzipSync(execFileSync("age", ["-d", "-i", path], { input }))));
-      const object = execFileSync("age", ["-r", recipient.trim()], { input: gzipSync(content) });
-      const identities = await identitiesOf({ identity: [path] });
-      assert.ok(content.equals(await decodeObject(object, { name: "o", identities, sizeBytesMax: 1 << 20 })));
+      const options = {
+        name: "o",
+        identities: await identitiesOf({ identity: [path] }),
+        sizeBytesMax: 1 << 20,
+      };
+      const text = Buffer.from(content.toString("hex"));
+      for (const inner of [text, gzipSync(text)]) {
+        const encrypt = (...flags: string[]) =>
+          execFileSync("age", ["-r", recipient.trim(), ...flags], { input: inner });
+        assert.ok(text.equals(await decodeObject(encrypt(), options)));
+        await assert.rejects(decodeObject(encrypt("-a"), options), /ASCII armor/);
+      }
     }
   });
 });
