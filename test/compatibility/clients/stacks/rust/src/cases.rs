@@ -503,12 +503,14 @@ async fn deadline(target: &Target) -> Outcome {
         let mut request = Request::new(target.big_request(BIG_VALUES));
         request.set_timeout(Duration::from_millis(1 + round / 2));
         // Either timer may fire first: tonic's (CANCELLED, "Timeout expired") or the server's (DEADLINE_EXCEEDED).
-        let ended = target.shared.kv.clone().range(request).await;
-        match &ended {
+        // tonic's timer stops at the response headers, and a server finishes a response that it has begun, as etcd does.
+        // The call can therefore succeed after its deadline, but only with the whole response.
+        match target.shared.kv.clone().range(request).await {
+            Ok(found) => check_big(&found.into_inner().kvs, BIG_VALUES)?,
             Err(status) if status.code() == Code::Cancelled => {
-                expect_status(ended, Code::Cancelled, "Timeout expired")?
+                expect_status(Err::<(), _>(status), Code::Cancelled, "Timeout expired")?
             }
-            _ => expect_status(ended, Code::DeadlineExceeded, "")?,
+            ended => expect_status(ended, Code::DeadlineExceeded, "")?,
         }
     }
     target.still_serves().await
