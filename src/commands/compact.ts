@@ -28,7 +28,7 @@ export default class Compact extends ConnectedCommand {
   static override description =
     `Frees the space that old versions take in the store. Current values are not affected. Afterwards, watches and etcd clients' reads at older revisions fail, so the command asks first on a terminal.
 
-MetaStore moves the old versions to its change log, where log, history and undo still find them. To erase them, for example after a secret has leaked, add --forget. With --match, that erases only the old values of some keys, and everything else can still be undone. A compaction of etcd, or of a cluster without a change log, always erases them.`;
+MetaStore moves the old versions to its change log, where log, history and undo still find them. To erase them, for example after a secret has leaked, add --forget. With --match, that erases only the old values of some keys, and everything else can still be undone. Backups, the archive and saved plans keep their copies, and the command lists your plans on this host. A compaction of etcd, or of a cluster without a change log, always erases them.`;
   static override hiddenAliases = ["compaction"];
   static override examples = [
     "<%= config.bin %> <%= command.id %> 1200",
@@ -99,11 +99,13 @@ MetaStore moves the old versions to its change log, where log, history and undo 
         if (given !== undefined || error.etcdCode !== "compacted") throw error;
       });
     const unreachableMembers = header?.unreachableMembers;
+    const savedPlans = flags.forget ? await findSavedPlans() : undefined;
     if (out.isJson) {
       const result = {
         revision: header?.revision ?? revision,
         compacted: revision,
         ...(keys && { matchedKeys: keys.length }),
+        ...(savedPlans && { notErased: ["backups", "archive", "savedPlans"], savedPlans }),
       };
       return await out.json({ ...result, ...(unreachableMembers && { unreachableMembers }) });
     }
@@ -115,7 +117,22 @@ MetaStore moves the old versions to its change log, where log, history and undo 
       await out.line(
         `member ${toLine(Buffer.from(name))} is down or unreachable; it keeps the old values until it returns, and then erases them`,
       );
+    if (savedPlans !== undefined) printOtherCopies(out, savedPlans);
   }
+}
+
+async function findSavedPlans(): Promise<string[]> {
+  const { planPaths } = await import("../tools/plan-runner/index.ts");
+  return planPaths();
+}
+
+function printOtherCopies(out: Output, savedPlans: readonly string[]): void {
+  out.notice("Not erased: the copies in backups, in the archive, and in saved plans on any host.");
+  if (savedPlans.length === 0) return;
+  out.notice(
+    "These saved plans on this host may have the old values. Delete those that you will not resume:",
+  );
+  for (const path of savedPlans) out.notice(`  ${path}`);
 }
 
 async function findKeys(

@@ -5,7 +5,7 @@ export { controllerFlags } from "./controller-manager.ts";
 export { HeldSignals } from "./held-signals.ts";
 export { inputError, type Origin, originText } from "./origin.ts";
 export { namespaceOf, PlanCommand, planFlags, planHelp } from "./plan-command.ts";
-export { listPlans, PlanFile, type PrintedCaveat } from "./plan-file.ts";
+export { listPlans, PlanFile, type PrintedCaveat, planPaths } from "./plan-file.ts";
 export { readBase, readKeys } from "./reads.ts";
 export { countsText, keysWith, LINE_COLUMNS, printPlan, questionFor, stoppedError } from "./report.ts";
 export { type Extent, merged, SortedList, SpilledList, SpillFile } from "./spill-file.ts";

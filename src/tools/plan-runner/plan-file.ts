@@ -211,18 +211,24 @@ export async function listPlans(
   onLaterFormat: (error: LaterFormatError) => void,
 ): Promise<(Header & { readonly path: string })[]> {
   const plans = [];
-  for (const directory of planDirectories()) {
-    for (const name of namesIn(directory).filter((each) => fileName.test(each))) {
-      const path = join(directory, name);
-      const lines = linesOf(path);
-      const header = await headerOf(path, lines).catch((error: unknown) => {
-        if (error instanceof LaterFormatError) onLaterFormat(error);
-      });
-      await lines.return();
-      if (header !== undefined) plans.push({ ...header, path });
-    }
+  for (const path of planPaths()) {
+    const lines = linesOf(path);
+    const header = await headerOf(path, lines).catch((error: unknown) => {
+      if (error instanceof LaterFormatError) onLaterFormat(error);
+    });
+    await lines.return();
+    if (header !== undefined) plans.push({ ...header, path });
   }
   return plans.sort((left, right) => left.time.localeCompare(right.time));
+}
+
+/** Returns the paths of the plans in this user's directories, including those that cannot be resumed. */
+export function planPaths(): string[] {
+  return planDirectories().flatMap((directory) =>
+    namesIn(directory)
+      .filter((name) => fileName.test(name))
+      .map((name) => join(directory, name)),
+  );
 }
 
 function planDirectories(): string[] {

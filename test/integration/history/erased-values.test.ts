@@ -1,8 +1,10 @@
 /** Tests what the commands, the client and the REST API make of the values that `compact --forget --match` has erased. */
 
 import assert from "node:assert/strict";
+import { readdirSync } from "node:fs";
+import { join } from "node:path";
 import { connect, type MetaStoreClient, op, prefix } from "../../../src/index.ts";
-import { cleanUp, metastore, startTestServer } from "../support/cli-process.ts";
+import { cleanUp, metastore, startTestServer, temporaryFolder } from "../support/cli-process.ts";
 
 const SECRET = "hunter2";
 
@@ -115,6 +117,23 @@ describe("compact --forget --match", function () {
     await erase("/registry/*");
     assert.match(await run(`undo ${revision} --overwrite --yes`, 6), /has been erased/);
     assert.equal((await client.get(key))?.string(), objectWith("new"));
+  });
+
+  it("names the copies that it cannot erase, with the path of each saved plan", async () => {
+    const env = { XDG_STATE_HOME: temporaryFolder(), TMPDIR: temporaryFolder() };
+    await client.quotas.set("app/", { maxKeys: 1 });
+    const stopped = await metastore(["undo", String(rotated), "--yes"], {
+      env: { METASTORE_ENDPOINTS: endpoint, ...env },
+    });
+    assert.match(stopped.stderr, /quota/);
+    await client.quotas.remove("app/");
+    const [name = ""] = readdirSync(join(env.XDG_STATE_HOME, "metastore", "plans"));
+    const path = join(env.XDG_STATE_HOME, "metastore", "plans", name);
+    const output = await run("compact now --forget --match app/password", 0, env);
+    assert.match(output, /Not erased: .*backups.*archive.*saved plans/);
+    assert.ok(output.includes(`  ${path}\n`), output);
+    const { notErased, savedPlans } = JSON.parse(await run("compact now --forget -o json", 0, env));
+    assert.deepEqual([notErased, savedPlans], [["backups", "archive", "savedPlans"], [path]]);
   });
 
   it("erases nothing without a pattern that matches, or without --forget", async () => {
