@@ -19,12 +19,17 @@ export function environmentSetting(
 }
 
 /**
- * Parses NAME or NAME:PASSWORD. As in etcdctl, the whole text is the name if the password has another source, because a
- * name such as system:apiserver contains a colon itself.
+ * Parses NAME or NAME:PASSWORD. The whole text is the name if a flag gives the password too, because a name such as
+ * system:apiserver contains a colon itself. A variable does not count, since it may be left over from another user.
  */
-export function parseUser(text: string, hasOtherPassword: boolean): { name: string; password?: string } {
-  const colon = hasOtherPassword ? -1 : text.indexOf(":");
+export function parseUser(text: string, hasPasswordFlag: boolean): { name: string; password?: string } {
+  const colon = hasPasswordFlag ? -1 : text.indexOf(":");
   return colon < 0 ? { name: text } : { name: text.slice(0, colon), password: text.slice(colon + 1) };
+}
+
+/** Hides what follows the first colon of a text that names no user, because it may be NAME:PASSWORD. */
+export function withoutPassword(text: string): string {
+  return text.replace(/:.*/s, ":REDACTED");
 }
 
 /** Parses 1, t, true, 0, f or false as a boolean, ignoring case. Returns undefined for any other text. */

@@ -82,6 +82,8 @@ export class AuthStore {
   #hasChanged = false;
   /** Called after each change to the auth state, such as adding a user or granting a permission. */
   onChange: () => void = () => {};
+  /** Called when `isTokenRevoked` may have become true for a token. */
+  onRevocation: () => void = () => {};
 
   get isEnabled(): boolean {
     return this.#isEnabled;
@@ -401,6 +403,7 @@ export class AuthStore {
   #revokeToken(token: RevokedToken | undefined): void {
     if (token?.caller === undefined) throw new RequestError("authTokenInvalid");
     this.#revokedTokens.set(token.id, token);
+    this.onRevocation();
     if (this.#revokedTokens.size <= limits.revokedTokensMax) return;
     const { id, caller } = this.#revokedTokens.values().next().value!;
     this.#revokedTokens.delete(id);
@@ -571,6 +574,7 @@ export class AuthStore {
     this.#revision = records?.revision ?? FIRST_REVISION;
     this.#tokenKey = records?.tokenKey ?? EMPTY;
     this.#changed();
+    this.onRevocation();
   }
 }
 

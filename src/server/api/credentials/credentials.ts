@@ -6,6 +6,7 @@
 import { EMPTY, fromBytes } from "../../../lib/bytes.ts";
 import { grpcCode, RequestError, StatusError } from "../../../lib/errors.ts";
 import { secretBytes } from "../../../lib/secure-random.ts";
+import { withoutPassword } from "../../../lib/settings.ts";
 import { type AuthChange, authChange, type Caller, memberItself } from "../../auth/index.ts";
 import type { Config } from "../../config/index.ts";
 import type { MemberNode } from "../../node/index.ts";
@@ -15,6 +16,7 @@ import type { CallContext } from "../transport/transport.ts";
 import { type JwtSettings, JwtTokens } from "./jwt-tokens.ts";
 import { LocalTokens } from "./local-tokens.ts";
 import { type PasswordCall, Passwords } from "./passwords.ts";
+import { RevocationMonitor } from "./revocation-monitor.ts";
 import { SimpleTokens } from "./simple-tokens.ts";
 import { type Tokens, tokenIdOf } from "./tokens.ts";
 
@@ -37,9 +39,11 @@ export class Credentials {
   readonly #localCalls = new WeakSet<object>();
   /** The id of each cached token by its caller, so that a request need not hash its token. */
   readonly #tokenIds = new WeakMap<Caller, string>();
+  readonly #revocations: RevocationMonitor;
 
   constructor(options: CredentialsOptions) {
     this.#options = options;
+    this.#revocations = new RevocationMonitor(options.node.authorizer.users);
   }
 
   /**
@@ -155,6 +159,19 @@ export class Credentials {
   }
 
   /**
+   * Ends a stream or a waiting call when its token is revoked. Call this before a check of the call's credentials, which
+   * reports an earlier revocation.
+   *
+   * @param end - Ends the call with the error. By default, the transport does that.
+   */
+  endOnRevocation(call: CallContext, end = (error: Error): void => call.terminate?.(error)): void {
+    const token = tokenOf(call.metadata);
+    if (token === undefined) return;
+    const stop = this.#revocations.watch(tokenIdOf(token), () => end(new RequestError("authTokenInvalid")));
+    call.afterClose?.(stop);
+  }
+
+  /**
    * Authenticates the client, checks its permissions with `check`, and then returns the result of the
    * operation `next`. If authentication is disabled, only `next` runs.
    *
@@ -250,6 +267,11 @@ export class Credentials {
       // If the password changed during the comparison, the loop compares again.
       if (users.user(name)?.since === user.since) return await issue({ user: name, checkedAt });
     }
+  }
+
+  /** Returns the form in which a log may show a user name from a request. */
+  nameToLog(name: string): string {
+    return this.#options.node.authorizer.users.user(name) === undefined ? withoutPassword(name) : name;
   }
 
   /**

@@ -7,7 +7,6 @@
 import type { DecodeLimits } from "../../../codec/index.ts";
 import { limits } from "../../../lib/limits.ts";
 import type { Operations } from "../operations.ts";
-import type { RequestGuard } from "../request-guard.ts";
 import { createAuthService } from "../services/auth-service.ts";
 import { createClusterService } from "../services/cluster-service.ts";
 import { createElectionService } from "../services/concurrency/election-service.ts";
@@ -76,7 +75,7 @@ export function createMethodTable(operations: Operations, options: MethodTableOp
   return new Map(
     rpcTable.map((row) => {
       const serve = (services[row.service] as Record<string, unknown>)[row.method];
-      const handler = guarded(row, serve, operations.guard, decodeLimits);
+      const handler = guarded(row, serve, operations, decodeLimits);
       // Health checks would flood the audit log.
       const isAudited = auditLog !== undefined && row.servedBy !== "always";
       const withAudit = isAudited ? audited(row.path, handler, auditLog, options.clock) : handler;
@@ -92,19 +91,25 @@ type AnyHandler = HandlerKinds<object | undefined>;
  * record.
  *
  * A call with a single request is admitted again when that request arrives, which costs a lookup in the token cache.
- * Otherwise a client could open the call, and send the request after it has lost its access.
+ * Otherwise a client could open the call, and send the request after it has lost its access. A stream ends when its
+ * token is revoked.
  */
 function guarded(
   row: RpcRow,
   serve: unknown,
-  guard: RequestGuard,
+  { guard, credentials }: Operations,
   decodeLimits: DecodeLimits,
 ): MethodHandler {
   const admit = (call: CallContext) => guard.admit(row, call);
   const decode = (bytes: Buffer) => row.decode(bytes, decodeLimits);
+  const loggable = (request: object): object => {
+    const { userField } = row;
+    if (userField === undefined) return request;
+    return { ...request, [userField]: credentials.nameToLog(Reflect.get(request, userField)) };
+  };
   const requestOf = (bytes: Buffer, call: CallContext) => {
     const request = decode(bytes);
-    if (request !== undefined) call.audit?.setRequest(request);
+    if (request !== undefined) call.audit?.setRequest(loggable(request));
     return request;
   };
   switch (row.kind) {
@@ -127,6 +132,7 @@ function guarded(
         kind: "serverStream",
         admit,
         handle: (bytes, stream) => {
+          credentials.endOnRevocation(stream.context);
           const admitted = admit(stream.context);
           const start = () => handle(requestOf(bytes, stream.context), stream);
           if (!(admitted instanceof Promise)) return start();
@@ -136,6 +142,13 @@ function guarded(
       };
     }
     case "duplex":
-      return { kind: "duplex", admit, handle: (stream) => (serve as AnyHandler["duplex"])(stream, decode) };
+      return {
+        kind: "duplex",
+        admit,
+        handle: (stream) => {
+          credentials.endOnRevocation(stream.context);
+          (serve as AnyHandler["duplex"])(stream, decode);
+        },
+      };
   }
 }

@@ -15,6 +15,8 @@ type Decode<Request> = (bytes: Buffer, limits: codec.DecodeLimits) => Request;
 export interface Rpc<Kind extends MethodKind = MethodKind, Request = object | undefined> extends CallPolicy {
   readonly kind: Kind;
   readonly decode: Decode<Request>;
+  /** The field of the request that should name an existing user. The audit log hides a password in it. */
+  readonly userField?: string;
 }
 
 /** The decoder of a request that has no fields. */
@@ -43,6 +45,13 @@ function duplex<Request>(decode: Decode<Request>): Rpc<"duplex", Request> {
 /** Marks an RPC that an operator needs after the loss of the quorum. It must not change anything. */
 function withLocalLogin<Row extends Rpc>(row: Row): Row {
   return { ...row, acceptsLocalLogin: true };
+}
+
+function namingUser<Request>(
+  userField: keyof Request & string,
+  row: Rpc<"unary", Request>,
+): Rpc<"unary", Request> {
+  return { ...row, userField };
 }
 
 /** Every service and method in proto/. A test compares this table with the proto files. */
@@ -85,14 +94,14 @@ const services = {
     AuthEnable: unary("root", noFields),
     AuthDisable: unary("root", noFields),
     AuthStatus: unary("anyone", noFields),
-    Authenticate: withLocalLogin(unary("anyone", codec.decodeAuthenticateRequest)),
+    Authenticate: namingUser("name", withLocalLogin(unary("anyone", codec.decodeAuthenticateRequest))),
     UserAdd: unary("root", codec.decodeAuthUserAddRequest),
-    UserGet: unary("user", codec.decodeAuthUserGetRequest),
+    UserGet: namingUser("name", unary("user", codec.decodeAuthUserGetRequest)),
     UserList: unary("root", noFields),
-    UserDelete: unary("root", codec.decodeAuthUserDeleteRequest),
-    UserChangePassword: unary("root", codec.decodeAuthUserChangePasswordRequest),
-    UserGrantRole: unary("root", codec.decodeAuthUserGrantRoleRequest),
-    UserRevokeRole: unary("root", codec.decodeAuthUserRevokeRoleRequest),
+    UserDelete: namingUser("name", unary("root", codec.decodeAuthUserDeleteRequest)),
+    UserChangePassword: namingUser("name", unary("root", codec.decodeAuthUserChangePasswordRequest)),
+    UserGrantRole: namingUser("user", unary("root", codec.decodeAuthUserGrantRoleRequest)),
+    UserRevokeRole: namingUser("name", unary("root", codec.decodeAuthUserRevokeRoleRequest)),
     RoleAdd: unary("root", codec.decodeAuthRoleAddRequest),
     RoleGet: unary("user", codec.decodeAuthRoleGetRequest),
     RoleList: unary("root", noFields),

@@ -49,6 +49,8 @@ export abstract class GrpcCall extends Http2Stream implements CallContext, Messa
   #deadline: Timer | undefined;
   #deadlineMs = Number.POSITIVE_INFINITY;
   #cancelListeners: (() => void)[] | undefined;
+  /** Null once the stream has closed. */
+  #closeListeners: (() => void)[] | undefined | null;
   #reader: MessageReader | undefined;
   #isPausedByHandler = false;
   /** True while the call waits for its credentials to be verified, or for processing time. */
@@ -145,6 +147,15 @@ export abstract class GrpcCall extends Http2Stream implements CallContext, Messa
     if (this.isCancelled) fn();
     else if (this.#cancelListeners === undefined) this.#cancelListeners = [fn];
     else this.#cancelListeners.push(fn);
+  }
+
+  afterClose(fn: () => void): void {
+    if (this.#closeListeners === null) fn();
+    else this.#closeListeners = [...(this.#closeListeners ?? []), fn];
+  }
+
+  terminate(error: Error): void {
+    this.endByTransport(toStatus(error, this.options.log));
   }
 
   override onOpen(): void {
@@ -267,6 +278,9 @@ export abstract class GrpcCall extends Http2Stream implements CallContext, Messa
     // window outlives the stream.
     if (this.#withheldCreditBytes > 0) this.#returnCredit(0);
     this.#cancel();
+    const listeners = this.#closeListeners;
+    this.#closeListeners = null;
+    if (listeners) for (const listener of listeners) listener();
   }
 
   override onWritable(): void {

@@ -58,6 +58,10 @@ export interface CallContext {
    * cancels, the deadline passes or the connection is lost.
    */
   onCancel(fn: () => void): void;
+  /** Runs `fn` once when the call has closed, however it has ended. */
+  afterClose?(fn: () => void): void;
+  /** Ends the call with the status of `error`. To the handler, the call appears cancelled. */
+  terminate?(error: Error): void;
   readonly isCancelled: boolean;
   /**
    * True once the call is cancelled or its deadline has passed. Unlike `isCancelled` this reads the clock, so it is also correct

@@ -7,7 +7,7 @@ import type { Socket } from "node:net";
 import type { Clock } from "../../../../lib/clock.ts";
 import { DecodeError, type GrpcCode, grpcCode } from "../../../../lib/errors.ts";
 import { limits } from "../../../../lib/limits.ts";
-import type { Logger } from "../../../../lib/logger.ts";
+import { type Logger, silentLogger } from "../../../../lib/logger.ts";
 import { remoteAddressOf } from "../../../../lib/remote-address.ts";
 import type { ClientAccount } from "../../memory/client-account.ts";
 import type { ClientMemory } from "../../memory/client-memory.ts";
@@ -55,10 +55,11 @@ export class GatewayCall implements CallContext {
   readonly account: ClientAccount;
   isCancelled = false;
   /**
-   * Called when the client's deadline (`grpc-timeout`) passes, to send the "deadline exceeded" error.
+   * Sends an error that does not come from the handler, for example when the client's deadline (`grpc-timeout`) passes.
    * Streaming calls set their own callback.
    */
-  onTimeout: () => void;
+  sendError: (status: CallStatus) => void;
+  readonly #res: ServerResponse;
   #isFinished = false;
   readonly #request: ReturnType<typeof requestMemoryOf>;
   readonly #path: string;
@@ -80,7 +81,8 @@ export class GatewayCall implements CallContext {
     this.commonName = options.commonName;
     this.#path = path;
     this.#observer = observer;
-    this.onTimeout = () => sendStatus(res, deadlineExceeded);
+    this.#res = res;
+    this.sendError = (status) => sendStatus(res, status);
     observer.started(path, this.metadata);
     this.peer = `${remoteAddressOf(req.socket) ?? "unknown"}:${req.socket.remotePort ?? 0}`;
     const { socket } = req;
@@ -100,12 +102,7 @@ export class GatewayCall implements CallContext {
     const timer =
       this.timeoutMs === undefined
         ? undefined
-        : clock.after(this.timeoutMs, () => {
-            // Report the timeout first, or the handler would respond with "cancelled".
-            this.finish(grpcCode.deadlineExceeded);
-            this.onTimeout();
-            this.#cancel();
-          });
+        : clock.after(this.timeoutMs, () => this.#endWith(deadlineExceeded));
     res.once("close", () => {
       timer?.cancel();
       socket.off("end", onHalfClose);
@@ -131,6 +128,22 @@ export class GatewayCall implements CallContext {
     if (this.#socket.readableEnded) this.#cancel();
     if (this.isCancelled) fn();
     else this.#listeners.push(fn);
+  }
+
+  afterClose(fn: () => void): void {
+    if (this.isCancelled) fn();
+    else this.#res.once("close", fn);
+  }
+
+  terminate(error: Error): void {
+    this.#endWith(toStatus(error, silentLogger));
+  }
+
+  #endWith(status: CallStatus): void {
+    // Report the status first, or the handler would respond with "cancelled".
+    this.finish(status.code);
+    this.sendError(status);
+    this.#cancel();
   }
 
   holdUntil(work: Promise<unknown>): void {

@@ -13,7 +13,6 @@ import type { Config } from "../../../config/index.ts";
 import { timeoutMsOf } from "../../grpc/index.ts";
 import type { ClientMemory } from "../../memory/client-memory.ts";
 import type { Operations } from "../../operations.ts";
-import { deadlineExceeded } from "../../transport/status.ts";
 import type { MethodHandler, MethodTable, TransportObserver } from "../../transport/transport.ts";
 import { sendBody, sendPlainError } from "../errors.ts";
 import { readBodyForParsing } from "../io/body.ts";
@@ -200,7 +199,7 @@ async function serveWebSocket(routed: RoutedRequest, method: StreamingMethod): P
 
 function openStream(options: GatewayStreamOptions): GatewayStream {
   const stream = new GatewayStream(options);
-  options.context.onTimeout = () => stream.end(new StatusError(deadlineExceeded.code, deadlineExceeded.text));
+  options.context.sendError = ({ code, text }) => stream.end(new StatusError(code, text));
   return stream;
 }
 

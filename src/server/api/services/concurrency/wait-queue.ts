@@ -95,6 +95,7 @@ export class WaitQueue {
     // The wait continues even if the client's auth token expires. On failure, this tries to delete the
     // client's key, unless another call with the same lease may be using it.
     const { name, value } = request;
+    this.#context.credentials.endOnRevocation(call);
     const caller = await this.#context.credentials.identifyCaller(call);
     const isOwnLease = request.lease === 0n;
     const lease = isOwnLease ? await this.#grant(call) : request.lease;

@@ -44,7 +44,7 @@ const revokeToken = defineRoute({
   tag: "Authentication",
   summary: "Revoke a token",
   description:
-    "Invalidates the token in the request's `Authorization` header on all members. The user's other tokens stay valid.",
+    "Invalidates the token in the request's `Authorization` header on all members, and ends its streams and its waits for a lock or an election. The user's other tokens stay valid.",
   policy: { access: "user", servedBy: "voters" },
   responses: { 204: { description: "The token is revoked." } },
   errors: { 409: "Authentication is disabled, or the cluster has members of an earlier release." },

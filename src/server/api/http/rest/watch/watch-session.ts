@@ -93,6 +93,7 @@ export class WatchSession {
       this.#fail(new RequestError("watchCanceled"));
       if (!res.writableEnded) res.destroy();
     });
+    operations.credentials.endOnRevocation(call, (error) => this.#fail(error));
     onShutdown(res, () => {
       if (this.#queue.acceptsRequests) this.#requestProgress();
       this.#fail(new RequestError("stopped"));
