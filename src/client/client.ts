@@ -341,7 +341,7 @@ function userFrom(environment: Environment): User | undefined {
   const user = environmentSetting(environment, "USER");
   if (user === undefined) return undefined;
   const variable = environmentSetting(environment, "PASSWORD");
-  const { name, password = variable } = parseUser(user, variable !== undefined);
+  const { name, password = variable } = parseUser(user, false);
   if (password !== undefined) return { name, password };
   const message = `${variables("USER")} names the user ${JSON.stringify(name)}, but no password is set`;
   throw new UsageError(message, "set METASTORE_PASSWORD");

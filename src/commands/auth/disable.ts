@@ -1,6 +1,7 @@
 /** Implements `metastore auth disable`, which turns authentication off for the cluster. */
 
 import { ConnectedCommand } from "../../tools/cli/index.ts";
+import { leaveOutOfBatch } from "../../tools/cli/output/undo-hint.ts";
 
 export default class AuthDisable extends ConnectedCommand {
   static override summary = "Disable authentication.";
@@ -13,6 +14,7 @@ export default class AuthDisable extends ConnectedCommand {
     const out = this.outputFor(flags);
     const { client } = await this.connect(flags);
     await client.auth.disable();
+    leaveOutOfBatch("the disabling of authentication");
     if (out.isJson) await out.json({ enabled: false });
     else await out.line("authentication is disabled");
   }

@@ -5,6 +5,7 @@ import type { MetaStoreError } from "../../client/index.ts";
 import { UsageError } from "../../lib/errors.ts";
 import { commandText } from "../../lib/text/command-text.ts";
 import { type Connected, ConnectedCommand, ExplainedError, type Output } from "../../tools/cli/index.ts";
+import { leaveOutOfBatch } from "../../tools/cli/output/undo-hint.ts";
 
 export default class AuthEnable extends ConnectedCommand {
   static override summary = "Enable authentication.";
@@ -29,6 +30,7 @@ With --create-root, the command can be run any number of times. If authenticatio
     const connected = await this.connect(flags);
     if (flags["create-root"]) await enableWithRoot(connected, out);
     else await connected.client.auth.enable();
+    leaveOutOfBatch("the enabling of authentication");
     if (out.isJson) await out.json({ enabled: true });
     else await out.line("authentication is enabled");
   }

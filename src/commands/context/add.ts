@@ -9,7 +9,7 @@ import { parseUser } from "../../lib/settings.ts";
 import { commandText } from "../../lib/text/command-text.ts";
 import { type Context, contextColors, contextProblem } from "../../tools/cli/contexts/context.ts";
 import { configFlags, configPath, contextRecord, updateConfig } from "../../tools/cli/contexts/index.ts";
-import { hasPasswordVariable, resolveCluster } from "../../tools/cli/contexts/selection.ts";
+import { resolveCluster } from "../../tools/cli/contexts/selection.ts";
 import { toTlsOptions } from "../../tools/cli/flags.ts";
 import { BaseCommand } from "../../tools/cli/index.ts";
 
@@ -84,11 +84,10 @@ async function toContext(
   if (endpoints === undefined) throw new UsageError("a context needs endpoints", "add --endpoints HOST:PORT");
   parseEndpoints(endpoints);
   await toTlsOptions(cluster);
-  const hasOtherPassword = flags["password-command"] !== undefined || hasPasswordVariable(variables);
-  if (parseUser(flags.user ?? "", hasOtherPassword).password !== undefined)
+  if (parseUser(flags.user ?? "", flags["password-command"] !== undefined).password !== undefined)
     throw new UsageError(
       "--user must be a user name without a password, because a context stores none",
-      "if the colon is part of the name, add --password-command or set METASTORE_PASSWORD",
+      "if the colon is part of the name, add --password-command",
     );
   const absolute = (path: string | undefined) => path && resolve(path);
   const [archive, identity] = [cluster.archive?.url, cluster.archive?.identity[0]];

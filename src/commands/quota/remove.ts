@@ -7,6 +7,7 @@ import {
   keyText,
   toJsonField,
 } from "../../tools/cli/index.ts";
+import { leaveOutOfBatch } from "../../tools/cli/output/undo-hint.ts";
 
 export default class QuotaRemove extends ConnectedCommand {
   static override summary = "Remove the quota of a prefix.";
@@ -23,6 +24,7 @@ export default class QuotaRemove extends ConnectedCommand {
     const out = this.outputFor(flags);
     const { client } = await this.connect(flags);
     await client.quotas.remove(Buffer.concat([Buffer.from(client.prefix), args.prefix]));
+    leaveOutOfBatch("the changes to quotas");
     if (out.isJson) await out.json({ ...toJsonField("prefix", args.prefix), removed: true });
     else await out.line(`removed the quota of ${keyText(args.prefix)}`);
   }

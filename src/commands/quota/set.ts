@@ -13,6 +13,7 @@ import {
   toJsonField,
   wholeNumberFlag,
 } from "../../tools/cli/index.ts";
+import { leaveOutOfBatch } from "../../tools/cli/output/undo-hint.ts";
 
 const sizeFlag = Flags.custom<number>({
   helpValue: "<size>",
@@ -64,6 +65,7 @@ Each version of a key counts as the size of its key, value and note, plus 256 by
     const texts = limited.map(
       (resource) => `${resource.flag} ${amountText(resource, limits[resource.max]!)}`,
     );
+    leaveOutOfBatch("the changes to quotas");
     if (out.isJson) await out.json({ ...toJsonField("prefix", args.prefix), ...limits });
     else await out.line(`set the quota of ${keyText(args.prefix)}: ${texts.join(", ")}`);
     for (const { max, flag } of quotaResources)

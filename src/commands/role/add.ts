@@ -15,9 +15,10 @@ export default class RoleAdd extends ConnectedCommand {
   protected override async execute(): Promise<void> {
     const { args, flags } = await this.parse(RoleAdd);
     const out = this.outputFor(flags);
-    const operation = new AuthOperation();
-    const { client } = await this.connect(flags, operation.options);
-    await operation.begin(client, client.auth.roleAdd(args.role));
-    await operation.report(out, { role: args.role, added: true }, `role ${args.role} added`);
+    const operation = new AuthOperation(this, out);
+    const connected = await this.connectToWrite(flags, operation.options);
+    const { client } = connected;
+    await operation.begin(connected, client.auth.roleAdd(args.role));
+    await operation.report({ role: args.role, added: true }, `role ${args.role} added`);
   }
 }

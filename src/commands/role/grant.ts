@@ -38,17 +38,13 @@ export default class RoleGrant extends ConnectedCommand {
     const parsed = await this.parse(RoleGrant);
     const { args, flags } = parsed;
     const out = this.outputFor(flags);
-    const operation = new AuthOperation();
-    const connected = await this.connect(flags, operation.options);
+    const operation = new AuthOperation(this, out);
+    const connected = await this.connectToWrite(flags, operation.options);
     const { client, library } = connected;
     const target = toTarget(library, args.key, args.rangeEnd, flags);
     const type = args.type === "readwrite" ? "readWrite" : (args.type as PermissionType);
-    await operation.begin(client, client.auth.roleGrantPermission(args.role, type, target));
-    await operation.report(
-      out,
-      { role: args.role, type, granted: true },
-      grantedText(args, verbs[type], flags),
-    );
+    await operation.begin(connected, client.auth.roleGrantPermission(args.role, type, target));
+    await operation.report({ role: args.role, type, granted: true }, grantedText(args, verbs[type], flags));
     const use = { name: "role grant", key: args.key, parsed, leadingArgs: [args.role, args.type] } as const;
     if (target === args.key) await noticePrefix(connected, out, use);
   }

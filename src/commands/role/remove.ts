@@ -21,8 +21,8 @@ export default class RoleRemove extends ConnectedCommand {
   protected override async execute(): Promise<void> {
     const { args, flags } = await this.parse(RoleRemove);
     const out = this.outputFor(flags);
-    const operation = new AuthOperation();
-    const connected = await this.connect(flags, operation.options);
+    const operation = new AuthOperation(this, out);
+    const connected = await this.connectToWrite(flags, operation.options);
     const { auth } = connected.client;
     if (shouldAsk(connected, flags.yes)) {
       const permissions = (await auth.roleGet(args.role)).map(
@@ -33,7 +33,7 @@ export default class RoleRemove extends ConnectedCommand {
         if ((await auth.userGet(user)).includes(args.role)) users.push(user);
       await confirmRemoval("role", args.role, [...permissions, `Users: ${users.join(", ") || "none"}`]);
     }
-    await operation.begin(connected.client, auth.roleDelete(args.role));
-    await operation.report(out, { role: args.role, removed: true }, `role ${args.role} removed`);
+    await operation.begin(connected, auth.roleDelete(args.role));
+    await operation.report({ role: args.role, removed: true }, `role ${args.role} removed`);
   }
 }

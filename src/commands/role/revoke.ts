@@ -28,20 +28,17 @@ export default class RoleRevoke extends ConnectedCommand {
   protected override async execute(): Promise<void> {
     const { args, flags } = await this.parse(RoleRevoke);
     const out = this.outputFor(flags);
-    const operation = new AuthOperation();
-    const { client, library } = await this.connect(flags, operation.options);
+    const operation = new AuthOperation(this, out);
+    const connected = await this.connectToWrite(flags, operation.options);
+    const { client, library } = connected;
     const target = toTarget(library, args.key, args.rangeEnd, flags);
     await operation
-      .begin(client, client.auth.roleRevokePermission(args.role, target))
+      .begin(connected, client.auth.roleRevokePermission(args.role, target))
       .catch((error: MetaStoreError) => {
         if (error.etcdCode !== "permissionNotGranted") throw error;
         const hint = `name the keys as they were granted, with --prefix for a prefix; see "${commandText("role show", args.role)}"`;
         throw new ExplainedError(error, { hint });
       });
-    await operation.report(
-      out,
-      { role: args.role, revoked: true },
-      `permission revoked from role ${args.role}`,
-    );
+    await operation.report({ role: args.role, revoked: true }, `permission revoked from role ${args.role}`);
   }
 }

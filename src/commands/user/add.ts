@@ -52,8 +52,9 @@ export default class UserAdd extends ConnectedCommand {
         "--prefix is empty, which would give the user access to every key",
         `name a prefix, or grant such access with "${commandText("role grant")}"`,
       );
-    const operation = new AuthOperation();
-    const { client, library } = await this.connect(flags, operation.options);
+    const operation = new AuthOperation(this, out);
+    const connected = await this.connectToWrite(flags, operation.options);
+    const { client, library } = connected;
     const { "new-password-file": file, "no-password": hasNone } = flags;
     const { name, password: inline } = parseUser(args.name, hasNone || file !== undefined);
     const password = hasNone ? undefined : await newPasswordOf(name, file, inline);
@@ -63,7 +64,7 @@ export default class UserAdd extends ConnectedCommand {
         `cannot use --prefix: the role ${name} already exists`,
         `leave out --prefix and run "${commandText("user grant")}", or first run "${commandText("role remove")}"`,
       );
-    await operation.begin(client, client.auth.userAdd(name, password));
+    await operation.begin(connected, client.auth.userAdd(name, password));
     if (prefix !== undefined) {
       await client.auth.roleAdd(name);
       await client.auth.roleGrantPermission(name, "readWrite", library.prefix(prefix));
@@ -73,7 +74,6 @@ export default class UserAdd extends ConnectedCommand {
       ? [`role ${name} may read and write every key that starts with ${keyText(prefix)}`]
       : [];
     await operation.report(
-      out,
       { user: name, added: true, ...(prefix && { role: name }) },
       `user ${name} added`,
       ...roleLines,

@@ -11,6 +11,7 @@ import {
   newPasswordOf,
   type Output,
 } from "../../tools/cli/index.ts";
+import { assertNoPasswordIn } from "../../tools/cli/input/user-name.ts";
 import { AuthOperation } from "../../tools/cli/output/auth-undo-hint.ts";
 
 export default class UserPassword extends ConnectedCommand {
@@ -30,13 +31,14 @@ export default class UserPassword extends ConnectedCommand {
   protected override async execute(): Promise<void> {
     const { args, flags } = await this.parse(UserPassword);
     const out = this.outputFor(flags);
-    const operation = new AuthOperation();
-    const connected = await this.connect(flags, operation.options);
+    const operation = new AuthOperation(this, out);
+    const connected = await this.connectToWrite(flags, operation.options);
+    await assertNoPasswordIn(args.name, connected);
     const { name } = args;
     const password = await newPasswordOf(name, flags["new-password-file"]);
-    await operation.begin(connected.client, connected.client.auth.userChangePassword(name, password));
+    await operation.begin(connected, connected.client.auth.userChangePassword(name, password));
     await assertHasPassword(connected, { name, password }, out);
-    await operation.report(out, { user: name, changed: true }, `password of ${name} changed`);
+    await operation.report({ user: name, changed: true }, `password of ${name} changed`);
   }
 }
 

@@ -2,6 +2,7 @@
 
 import { Args } from "@oclif/core";
 import { ConnectedCommand, noteFlag } from "../../tools/cli/index.ts";
+import { assertNoPasswordIn } from "../../tools/cli/input/user-name.ts";
 import { AuthOperation } from "../../tools/cli/output/auth-undo-hint.ts";
 import { optionalYesFlag, shouldAsk } from "../../tools/cli/terminal/confirm.ts";
 import { confirmRemoval } from "../../tools/cli/terminal/confirm-removal.ts";
@@ -20,14 +21,15 @@ export default class UserRemove extends ConnectedCommand {
   protected override async execute(): Promise<void> {
     const { args, flags } = await this.parse(UserRemove);
     const out = this.outputFor(flags);
-    const operation = new AuthOperation();
-    const connected = await this.connect(flags, operation.options);
+    const operation = new AuthOperation(this, out);
+    const connected = await this.connectToWrite(flags, operation.options);
+    await assertNoPasswordIn(args.name, connected);
     const { auth } = connected.client;
     if (shouldAsk(connected, flags.yes)) {
       const roles = await auth.userGet(args.name);
       await confirmRemoval("user", args.name, [`Roles: ${roles.join(", ") || "none"}`]);
     }
-    await operation.begin(connected.client, auth.userDelete(args.name));
-    await operation.report(out, { user: args.name, removed: true }, `user ${args.name} removed`);
+    await operation.begin(connected, auth.userDelete(args.name));
+    await operation.report({ user: args.name, removed: true }, `user ${args.name} removed`);
   }
 }

@@ -2,6 +2,7 @@
 
 import { Args } from "@oclif/core";
 import { ConnectedCommand } from "../../tools/cli/index.ts";
+import { assertNoPasswordIn } from "../../tools/cli/input/user-name.ts";
 import { AuthOperation } from "../../tools/cli/output/auth-undo-hint.ts";
 
 export default class UserRevoke extends ConnectedCommand {
@@ -16,11 +17,12 @@ export default class UserRevoke extends ConnectedCommand {
   protected override async execute(): Promise<void> {
     const { args, flags } = await this.parse(UserRevoke);
     const out = this.outputFor(flags);
-    const operation = new AuthOperation();
-    const { client } = await this.connect(flags, operation.options);
-    await operation.begin(client, client.auth.userRevokeRole(args.name, args.role));
+    const operation = new AuthOperation(this, out);
+    const connected = await this.connectToWrite(flags, operation.options);
+    await assertNoPasswordIn(args.name, connected);
+    const { client } = connected;
+    await operation.begin(connected, client.auth.userRevokeRole(args.name, args.role));
     await operation.report(
-      out,
       { user: args.name, role: args.role, revoked: true },
       `role ${args.role} revoked from user ${args.name}`,
     );

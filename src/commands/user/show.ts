@@ -2,6 +2,7 @@
 
 import { Args } from "@oclif/core";
 import { ConnectedCommand, toLine } from "../../tools/cli/index.ts";
+import { assertNoPasswordIn } from "../../tools/cli/input/user-name.ts";
 
 export default class UserShow extends ConnectedCommand {
   static override summary = "List the roles of a user.";
@@ -15,7 +16,9 @@ export default class UserShow extends ConnectedCommand {
   protected override async execute(): Promise<void> {
     const { args, flags } = await this.parse(UserShow);
     const out = this.outputFor(flags);
-    const { client } = await this.connect(flags);
+    const connected = await this.connect(flags);
+    await assertNoPasswordIn(args.name, connected);
+    const { client } = connected;
     const roles = await client.auth.userGet(args.name);
     if (out.isJson) await out.json({ user: args.name, roles });
     else for (const role of roles) await out.line(toLine(Buffer.from(role)));

@@ -282,8 +282,8 @@ export abstract class ConnectedCommand extends BaseCommand {
   }
 
   /**
-   * Connects like {@link connect}, for a command that writes keys. If METASTORE_OPERATION is set or a batch is running, the client's
-   * writes are a part of that operation, whose ID is `options.operation`.
+   * Connects like {@link connect}, for a command that writes keys, users or roles. If METASTORE_OPERATION is set or a batch is
+   * running, the client's writes are a part of that operation, whose ID is `options.operation`. It replaces `extra.operation`.
    * @throws UsageError if the variable does not name an operation of this cluster.
    */
   protected async connectToWrite(
@@ -294,7 +294,10 @@ export abstract class ConnectedCommand extends BaseCommand {
     const { joinBatch } = await import("./output/undo-hint.ts");
     const batch = joinBatch(this);
     const operation = batch?.operation ?? scriptOperation();
-    const connected = await this.connect(flags, { ...extra, operation });
+    const connected = await this.connect(flags, {
+      ...extra,
+      operation: batch === undefined ? (operation ?? extra.operation) : operation,
+    });
     if (batch?.isStarted) return connected;
     if (operation !== undefined) await assertOperationOf(connected.client, operation);
     if (batch === undefined) return connected;

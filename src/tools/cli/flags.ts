@@ -102,7 +102,7 @@ export const connectionFlags = {
   }),
   user: Flags.string({
     description:
-      "User to authenticate as: name, or name:password if the password has no other source. Env: METASTORE_USER, ETCDCTL_USER.",
+      "User to authenticate as: name or name:password. With --password-file, a colon is part of the name. Env: METASTORE_USER, ETCDCTL_USER.",
     helpValue: "<name>",
     helpGroup,
   }),

@@ -1,6 +1,8 @@
 import assert from "node:assert/strict";
+import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { connect } from "../../../src/client/index.ts";
+import { until } from "../../support/harness/polling.ts";
 import { skipIf } from "../../support/harness/skip.ts";
 import { PseudoTerminal } from "../../unit/tools/tui/pty.ts";
 import { buildCli } from "../support/cli-build.ts";
@@ -10,6 +12,7 @@ import {
   metastore,
   startTestServer,
   type TestServer,
+  temporaryFolder,
 } from "../support/cli-process.ts";
 
 describe("user, role and auth commands", function () {
@@ -100,19 +103,70 @@ describe("user, role and auth commands", function () {
     await out("user remove bob");
   });
 
-  it("take a colon as a part of the name if the password has another source, also in a batch", async () => {
+  it("take a colon as a part of the name if a flag gives the password, also in a batch", async () => {
     await out("user add system:node --no-password");
     await out("user add alice:reader --new-password-file -", "old");
     await out("user password alice:reader --new-password-file -", "new");
     await out("user grant alice:reader root");
-    const env = { METASTORE_ENDPOINTS: server.endpoint, METASTORE_PASSWORD: "new" };
-    const { stdout, stderr } = await metastore(["batch", "--user", "alice:reader"], {
-      env,
-      stdin: "user list\n",
-    });
+    const file = join(temporaryFolder(), "password");
+    writeFileSync(file, "new");
+    const { stdout, stderr } = await run(`batch --user alice:reader --password-file ${file}`, "user list\n");
     assert.equal(stdout.toString(), "alice\nalice:reader\nroot\nsystem:node\n", stderr);
     await out("user remove system:node");
     await out("user remove alice:reader");
+  });
+
+  it("never send, print or save a password as a part of a name", async () => {
+    const folder = temporaryFolder();
+    const [auditLog, config] = [join(folder, "audit.log"), join(folder, "config.yaml")];
+    const { endpoint } = await startTestServer({ flags: [`--audit-log=${auditLog}`, "--bcrypt-cost=4"] });
+    const env = {
+      METASTORE_ENDPOINTS: endpoint,
+      METASTORE_USER: "root",
+      METASTORE_PASSWORD: "pw",
+      METASTORE_CONFIG: config,
+    };
+    const lines = [
+      "auth enable --create-root",
+      "user add bob:hunter2",
+      "user grant bob root",
+      "del a/ --prefix --user bob:hunter2",
+      ...["password", "show", "remove"].map((verb) => `user ${verb} bob:hunter2`),
+      ...["grant", "revoke"].map((verb) => `user ${verb} bob:hunter2 root`),
+      "put last line",
+    ];
+    const batch = await metastore(["batch", "--keep-going"], { env, stdin: lines.join("\n") });
+    assert.deepEqual(
+      batch.stderr.match(/(?<=line )\d+(?= failed)/g),
+      ["5", "6", "7", "8", "9"],
+      batch.stderr,
+    );
+    const context = await metastore(`context add c --endpoints ${endpoint} --user bob:hunter2`.split(" "), {
+      env,
+    });
+    assert.equal(context.exitCode, 2);
+    assert.doesNotMatch(`${batch.stdout}${batch.stderr}${context.stderr}`, /hunter2/);
+    await until(() => readFileSync(auditLog, "utf8").includes('"last"'));
+    // The server would have hidden a password that it had received.
+    assert.doesNotMatch(readFileSync(auditLog, "utf8"), /bob:/);
+  });
+
+  it("belong to the operation of their batch, whose undo names them", async () => {
+    await out("role add admins");
+    await out("user add bob:pw");
+    const undoIdIn = (stderr: string) => /metastore undo .*?(\S+)\n/.exec(stderr)?.[1] ?? assert.fail(stderr);
+    for (const lines of [
+      "put cfg/x 1\nuser grant bob admins\nput cfg/y 2",
+      "user grant bob admins",
+      "put cfg/x 1\nuser grant bob admins --user root:of-all",
+    ]) {
+      const undone = await run(`undo ${undoIdIn((await run("batch", lines)).stderr)} --yes`);
+      assert.equal(undone.exitCode, 6, `${lines}: ${undone.stderr}`);
+      await out(`undo ${/auth:\S+/.exec(undone.stderr)?.[0]} --yes`);
+      assert.equal(await out("batch", "user show bob\nls cfg/"), "");
+    }
+    const { stderr } = await run("batch", "user remove bob\nrole remove admins\nquota set q/ --max-keys 1");
+    assert.match(stderr, /^No undo takes back the changes to quotas.\nTo undo this: /);
   });
 
   it("give a new user a prefix through a role of its own, but never through an existing role", async () => {

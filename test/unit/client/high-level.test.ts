@@ -179,9 +179,9 @@ describe("The client's settings from environment variables", () => {
     assert.deepEqual(withEnvironment({ timeoutMs: 9 }, environment), { ...expected, timeoutMs: 9 });
   });
 
-  it("takes a colon as a part of the user's name if a variable has the password", () => {
-    const { user } = withEnvironment({}, { METASTORE_USER: "system:api", METASTORE_PASSWORD: "pw" });
-    assert.deepEqual(user, { name: "system:api", password: "pw" });
+  it("splits NAME:PASSWORD although another variable has a password", () => {
+    const { user } = withEnvironment({}, { METASTORE_USER: "alice:hers", METASTORE_PASSWORD: "pw" });
+    assert.deepEqual(user, { name: "alice", password: "hers" });
   });
 
   it("ignores the environment if the options include endpoints", () => {

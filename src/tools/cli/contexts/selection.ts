@@ -133,8 +133,8 @@ function userOf(flags: ClusterFlags, { environment, context }: Sources): Cluster
   if (text === flags.batchUser?.name) return flags.batchUser;
   const variable = environmentSetting(environment, "PASSWORD");
   // A context never stores a password.
-  const hasOtherPassword = (flags["password-file"] ?? variable) !== undefined || text === context.user;
-  const { name, password = variable } = parseUser(text, hasOtherPassword);
+  const isWholeName = flags["password-file"] !== undefined || text === context.user;
+  const { name, password = variable } = parseUser(text, isWholeName);
   return { name, password };
 }
 
@@ -226,11 +226,6 @@ async function variablesForAddresses(
 /** Returns whether a variable supplies the user of a command that has these `--endpoints`. */
 export function hasUserVariableFor(endpoints: readonly string[], variables: Environment): boolean {
   return environmentSetting(variablesFor(endpoints.join(","), variables), "USER") !== undefined;
-}
-
-/** Returns whether a variable supplies a password, for whichever cluster. */
-export function hasPasswordVariable(variables: Environment): boolean {
-  return environmentSetting(variables, "PASSWORD") !== undefined;
 }
 
 function tlsOf(flags: ClusterFlags, { environment, context }: Sources): ClusterSettings["tls"] {

@@ -8,12 +8,14 @@ import type { Output } from "./output.ts";
 
 export type { Writes };
 
-interface Hinting {
+export interface Hinting {
   invocation(): Invocation;
 }
 
-/** The flags with which a line of a batch writes to another cluster, or as another author, than the batch does. */
-const connectionFlag = /^(-C|--(context|config|endpoints|user|cert)\b)/;
+/** The flags with which a line of a batch chooses its own cluster. */
+const clusterFlag = /^(-C|--(context|config|endpoints)\b)/;
+/** The flags with which a line of a batch writes as another author than the batch does. */
+const authorFlag = /^--(user|cert)\b/;
 
 /** What the lines of a batch have written. */
 interface Batch {
@@ -23,22 +25,38 @@ interface Batch {
   readonly revisions: Span[];
   keyCount: number;
   isOpen: boolean;
-  /** The latest line that has joined. Its hints have the connection flags of the batch. */
+  /** The latest line that has joined. */
   line?: Hinting;
+  /** The line whose connection flags the hint has. If possible, they are those of the batch. */
+  hinting?: Hinting;
+  /** Descriptions of the changes that belong to no operation. */
+  readonly leftOut: Set<string>;
   /** Number of lines that have joined but not reported their writes, for example because they have failed. */
   unreportedCount: number;
 }
 
 let batch: Batch | undefined;
 
-/** Makes a command's writes a part of the running batch. Returns undefined outside a batch, and for a line with its own connection. */
+/** Makes a command's writes a part of the running batch. Returns undefined outside a batch, and for a line that chooses its own cluster. */
 export function joinBatch(
   command: Hinting & { readonly argv: readonly string[] },
 ): Pick<Batch, "isStarted" | "operation"> | undefined {
-  if (batch === undefined || command.argv.some((word) => connectionFlag.test(word))) return undefined;
+  if (batch === undefined || command.argv.some((word) => clusterFlag.test(word))) return undefined;
   batch.line = command;
+  if (batch.hinting === undefined || !command.argv.some((word) => authorFlag.test(word)))
+    batch.hinting = command;
   batch.unreportedCount++;
   return batch;
+}
+
+/** Returns whether a command is a line that has joined the running batch. */
+export function hasJoinedBatch(command: Hinting): boolean {
+  return batch?.line === command;
+}
+
+/** Makes the running batch, if there is one, name a change that its undo cannot take back. */
+export function leaveOutOfBatch(change: string): void {
+  batch?.leftOut.add(change);
 }
 
 /** Describes one transaction that has written `keyCount` keys. */
@@ -89,6 +107,7 @@ export async function withBatchHint(out: Output, runLines: () => Promise<void>):
     keyCount: 0,
     isOpen: false,
     unreportedCount: 0,
+    leftOut: new Set(),
   };
   batch = running;
   try {
@@ -96,6 +115,8 @@ export async function withBatchHint(out: Output, runLines: () => Promise<void>):
   } finally {
     batch = undefined;
     running.isOpen ||= running.keyCount > 0 && running.unreportedCount > 0;
-    if (running.line !== undefined) reportWrites(running.line, out, running);
+    if (running.leftOut.size > 0 && undoIdOf(running) !== undefined && !out.isJson)
+      out.notice(`No undo takes back ${new Intl.ListFormat("en").format(running.leftOut)}.`);
+    if (running.hinting !== undefined) reportWrites(running.hinting, out, running);
   }
 }

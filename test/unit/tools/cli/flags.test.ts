@@ -90,11 +90,16 @@ describe("The CLI's handling of its command line and environment", () => {
     assert.deepEqual(await user({ "password-file": "f" }, withOld), { name: "a", password: "secret" });
     for (const [flags, environment] of [
       [{ user: "system:api", "password-file": "f" }, {}],
-      [{ user: "system:api" }, { METASTORE_PASSWORD: "secret" }],
       [{ "password-file": "f" }, { METASTORE_USER: "system:api" }],
-      [{}, { ETCDCTL_USER: "system:api", ETCDCTL_PASSWORD: "secret" }],
     ] as const)
       assert.deepEqual(await user(flags, environment), { name: "system:api", password: "secret" });
+    for (const [flags, environment] of [
+      [{ user: "alice:hers" }, withOld],
+      [{ user: "alice:hers" }, { ETCDCTL_PASSWORD: "old" }],
+      [{}, { ...withOld, METASTORE_USER: "alice:hers" }],
+      [{}, { ETCDCTL_USER: "alice:hers", ETCDCTL_PASSWORD: "old" }],
+    ] as const)
+      assert.deepEqual(await user(flags, environment), { name: "alice", password: "hers" });
     await assert.rejects(user({ "password-file": "f" }), /requires --user/);
     await assert.rejects(toConnectOptions({ ...noFlags, cert: "x" }, {}, noInput), /must be used together/);
   });

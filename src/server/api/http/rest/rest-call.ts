@@ -131,7 +131,7 @@ export async function logIn(
   try {
     return await operations.credentials.authenticate(name, password, call, isUnique);
   } catch (error) {
-    call.audit?.setRequest({ name });
+    call.audit?.setRequest({ name: operations.credentials.nameToLog(name) });
     if (
       error instanceof RequestError &&
       error.kind === "unavailable" &&

@@ -126,6 +126,20 @@ describe("The routes under /v1/auth", function () {
       assert.ok(!`${audit()}${JSON.stringify(failures)}`.includes(secret), secret);
   });
 
+  it("records a name only up to its first colon, unless a user has it", async () => {
+    await fixture.addUser("system:api", []);
+    const name = "ann:hunter3";
+    await logIn(name, "wrong");
+    await assert.rejects(fixture.authenticate(name));
+    for (const rpc of ["UserGet", "UserDelete", "UserChangePassword", "UserRevokeRole", "UserGrantRole"])
+      await assert.rejects(fixture.root(`Auth/${rpc}`, { name, user: name, role: "root", password: "x" }));
+    await logIn("system:api", "wrong");
+    const audit = () => readFileSync(join(folder, "audit.log"), "utf8");
+    await until(() => /POST \/v1\/auth\/token.*"name":"system:api"/.test(audit()));
+    assert.equal(audit().match(/"ann:REDACTED"/g)?.length, 7);
+    assert.doesNotMatch(audit(), /hunter3/);
+  });
+
   it("reports full access and issues no token while authentication is disabled", async () => {
     await fixture.root("Auth/AuthDisable");
     assert.deepEqual((await identify("stale")).json, {
