@@ -9,12 +9,11 @@ import {
   type WatchCreateRequest,
   type WatchId,
   type WatchResponse,
-  watchFilter,
 } from "../../codec/index.ts";
 import { type CompactedError, discontinuityError } from "../errors.ts";
 import type { KeyPrefix } from "../kv/key-prefix.ts";
 import { type Header, toHeader } from "../kv/key-value.ts";
-import type { ProgressGoal, Watcher } from "./watcher.ts";
+import type { ProgressGoal, Watcher, WatchOptions } from "./watcher.ts";
 
 /** A check of a watch's progress with reads. */
 export interface ProgressCheck {
@@ -40,8 +39,11 @@ export class Subscription {
   /** The check of the watch's progress with reads, while one is running. */
   check: ProgressCheck | undefined;
   readonly #request: WatchCreateRequest;
-  /** True if the server sends events of both types, although the request has a filter. */
-  #isFilteredLocally = false;
+  /**
+   * The only type of event that the watcher gets, if it has a filter. The server sends both types, because the number of events in a
+   * response shows whether etcd has more history to send, and a check of the progress waits for every event that it finds.
+   */
+  readonly #only: Event["type"] | undefined;
   readonly #prefix: KeyPrefix;
   /**
    * The first revision whose events the watcher has not received yet. For a watch without a start revision,
@@ -61,8 +63,14 @@ export class Subscription {
   /** The timeline that the application has named for the start revision, if any. */
   readonly #timelineId: string | undefined;
 
-  constructor(watcher: Watcher, request: WatchCreateRequest, prefix: KeyPrefix, timelineId?: string) {
+  constructor(
+    watcher: Watcher,
+    request: WatchCreateRequest,
+    prefix: KeyPrefix,
+    { timelineId, only }: Pick<WatchOptions, "timelineId" | "only"> = {},
+  ) {
     this.#timelineId = timelineId;
+    this.#only = only && eventType[only];
     this.#prefix = prefix;
     this.watcher = watcher;
     this.#request = request;
@@ -71,20 +79,12 @@ export class Subscription {
 
   /** The request that creates the watch, or recreates it at its resume revision. */
   get request(): WatchCreateRequest {
-    const filters = this.#isFilteredLocally ? [] : this.#request.filters;
-    return { ...this.#request, filters, startRevision: this.#nextRevision };
+    return { ...this.#request, startRevision: this.#nextRevision };
   }
 
   /** The revision up to which the watcher has received all events. */
   get reachedRevision(): number {
     return this.#nextRevision - 1;
-  }
-
-  /** Moves the filtering of events to the client. Returns true if the watch must be created again for that. */
-  filterLocally(): boolean {
-    if (this.request.filters.length === 0) return false;
-    this.#isFilteredLocally = true;
-    return true;
   }
 
   get seenRevision(): number {
@@ -137,10 +137,7 @@ export class Subscription {
     events = events.slice(0, wholeCount);
     if (events.length === 0) return;
     this.reach(events.at(-1)!.kv.modRevision);
-    if (this.#isFilteredLocally) {
-      const unwanted = this.#request.filters.includes(watchFilter.noPut) ? eventType.put : eventType.delete;
-      events = events.filter(({ type }) => type !== unwanted);
-    }
+    if (this.#only !== undefined) events = events.filter(({ type }) => type === this.#only);
     for (const event of events) this.#prefix.removeFrom(event);
     this.watcher.deliver(events);
   }

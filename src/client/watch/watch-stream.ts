@@ -6,7 +6,6 @@ import {
   type WatchCreateRequest,
   type WatchId,
   type WatchResponse,
-  watchFilter,
 } from "../../codec/index.ts";
 import { EMPTY } from "../../lib/bytes.ts";
 import { DecodeError, errorTable, grpcCode } from "../../lib/errors.ts";
@@ -129,7 +128,7 @@ export class WatchStream {
       pause: () => this.#pause(subscription),
       resume: () => this.#create(subscription),
     });
-    const subscription = new Subscription(watcher, request, prefix, options.timelineId);
+    const subscription = new Subscription(watcher, request, prefix, options);
     // Cancel on the next tick, so that the caller can still attach an "end" listener.
     if (options.signal?.aborted) process.nextTick(() => watcher.cancel());
     else {
@@ -310,9 +309,7 @@ export class WatchStream {
     for (const subscription of this.#byWatchId.values()) {
       const { goal, check } = subscription;
       if (goal === undefined || check !== undefined || (traits.hasProgress && !goal.isOverdue)) continue;
-      // The check waits for every event that it finds, so the watch must receive those that the filter drops.
-      if (subscription.filterLocally()) this.#recreate(subscription);
-      else void this.#checkProgress(subscription);
+      void this.#checkProgress(subscription);
     }
   }
 
@@ -456,15 +453,13 @@ function toCreateRequest(target: KeyTarget, options: WatchOptions): WatchCreateR
   // Servers reject an empty key in other requests, but a watch takes it as "\0", which is outside any namespace.
   checkNotEmpty("watch", "the key", target instanceof KeyRange ? target.key : target);
   checkOptions("watch", options, watchOptionKinds);
-  const filters =
-    options.only === "put" ? [watchFilter.noDelete] : options.only === "delete" ? [watchFilter.noPut] : [];
   return {
     ...toInterval(target),
     startRevision: options.startRevision ?? 0,
     // Progress notifications advance the resume revision of an idle watch, so that a compaction does not
     // invalidate it.
     progressNotify: true,
-    filters,
+    filters: [],
     prevKv: options.previous ?? false,
     watchId: 0,
     // Without fragmentation, the server may send a thousand revisions of history in one message.

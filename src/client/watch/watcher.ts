@@ -35,7 +35,7 @@ export interface WatchOptions extends RetryOptions {
    */
   readonly previous?: boolean;
   /**
-   * Reports only events of this type. The server does the filtering.
+   * Reports only events of this type. The client does the filtering, so the other events still cross the network.
    *
    * @defaultValue Both types
    */

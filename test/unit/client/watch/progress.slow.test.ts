@@ -153,6 +153,25 @@ describe("Progress notifications", function () {
 describe("MetaStoreClient.watch through etcd's gRPC proxy", () => {
   const open = openClients();
 
+  for (const only of ["put", "delete"] as const)
+    it(`delivers every ${only} of a long history to a watch that has this filter`, async () => {
+      const etcd = new FakeEtcd({ version: "3.7.4", progress: "dropped", isProxy: true });
+      const expected: number[] = [];
+      for (let count = 0; count < 1_500; count++)
+        expected.push({ put: etcd.write("job"), delete: etcd.write("-job") }[only]);
+      const client = open({ endpoints: await etcd.start(), ...timeouts });
+      const watcher = client.watch("job", { startRevision: 2, only });
+      await once(watcher, "created");
+      // A live event ends the loop, also if some of the history is lost.
+      expected.push({ put: etcd.write("job"), delete: etcd.write("-job") }[only]);
+      const revisions: number[] = [];
+      for await (const { revision } of watcher) {
+        revisions.push(revision);
+        if (revision === expected.at(-1)) break;
+      }
+      assert.deepEqual(revisions, expected);
+    });
+
   it("gives each watch its own events if the confirmations are out of order", async () => {
     const calls: (() => void)[][] = [];
     const watch = scripted((request, call, callNumber) => {
