@@ -6,6 +6,7 @@
 import { isIP } from "node:net";
 import {
   alarmAction,
+  createRangeRequest,
   type DeleteRangeRequest,
   type DeleteRangeResponse,
   type LeaseGrantRequest,
@@ -23,7 +24,7 @@ import {
   type TxnRequest,
   type TxnResponse,
 } from "../../codec/index.ts";
-import { type ByteString, EMPTY } from "../../lib/bytes.ts";
+import type { ByteString } from "../../lib/bytes.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { RequestError } from "../../lib/errors.ts";
 import { limits } from "../../lib/limits.ts";
@@ -142,7 +143,7 @@ export class Operations {
   range<T>(request: RangeRequest, call: CallContext, read: () => MaybePromise<T>): MaybePromise<T> {
     if (this.node.isLearner && !request.serializable) throw new RequestError("learner");
     assertValidRange(request);
-    const authorizedRead = () => this.authorizeRead(request, call, read);
+    const authorizedRead = () => this.authorizeReadAt(request, call, read);
     return request.serializable
       ? this.#readSerializable(authorizedRead)
       : this.node.reads.waitForReadIndex().then(authorizedRead);
@@ -154,14 +155,24 @@ export class Operations {
    * member tries to catch up and retries once.
    */
   readPart<T>(request: RangeRequest, call: CallContext, read: () => MaybePromise<T>): MaybePromise<T> {
-    const authorizedRead = () => this.authorizeRead(request, call, read);
+    const authorizedRead = () => this.authorizeReadAt(request, call, read);
     return request.serializable ? this.#readSerializable(authorizedRead) : authorizedRead();
   }
 
-  /** Calls `read` if the caller has permission to read the range. */
-  authorizeRead<T>(range: KeyRange, call: CallContext, read: () => MaybePromise<T>): MaybePromise<T> {
+  /** Calls `read` if the caller has permission to read the range, and had it at the request's revision. */
+  authorizeReadAt<T>(request: RangeRequest, call: CallContext, read: () => MaybePromise<T>): MaybePromise<T> {
     const { authorizer } = this.node;
-    return this.credentials.authorize(call, (caller) => authorizer.assertRead(range, caller), read);
+    return this.credentials.authorize(call, (caller) => authorizer.assertReadAt(request, caller), read);
+  }
+
+  /** Returns the revision since which the caller may read the range. Throws RequestError if the caller may not read it now. */
+  grantRevisionOf(range: KeyRange, call: CallContext): MaybePromise<number> {
+    const { authorizer } = this.node;
+    return this.credentials.authorize(
+      call,
+      (caller) => authorizer.assertRead(range, caller),
+      (caller) => authorizer.grantRevisionOf(range, caller),
+    );
   }
 
   /** Checks a Put request and proposes it. */
@@ -206,13 +217,13 @@ export class Operations {
   }
 
   /**
-   * Validates, authorizes and executes a transaction. A read-only transaction is served locally by calling
-   * `read`. A transaction that can write is proposed to Raft, and its response is passed through `convert`.
+   * Validates, authorizes and executes a transaction. A read-only transaction is served locally by `read`, which
+   * must execute the request that it is given. A transaction that can write is proposed to Raft, and its response is passed through `convert`.
    */
   txn<T>(
     request: TxnRequest,
     call: CallContext,
-    read: () => MaybePromise<T>,
+    read: (request: TxnRequest) => MaybePromise<T>,
     convert: (response: TxnResponse) => MaybePromise<T>,
   ): Pending<MaybePromise<T>> | MaybePromise<T> {
     const command = { kind: "txn", request } as const;
@@ -224,7 +235,7 @@ export class Operations {
   #txn<T>(
     command: Extract<Command, { kind: "txn" }>,
     call: CallContext,
-    read: () => MaybePromise<T>,
+    read: (request: TxnRequest) => MaybePromise<T>,
     convert: (response: TxnResponse) => MaybePromise<T>,
   ): Pending<MaybePromise<T>> | MaybePromise<T> {
     const { request } = command;
@@ -247,9 +258,9 @@ export class Operations {
       this.credentials.authorize(
         call,
         (caller) => authorizer.assertReadTxn(request, caller),
-        () => {
+        (caller) => {
           call.audit?.setExecuted();
-          return read();
+          return read(authorizer.txnWithinReach(request, caller));
         },
       );
     return isSerializableTxn(request)
@@ -271,7 +282,7 @@ export class Operations {
     return this.txn<T | Buffer>(
       request,
       call,
-      () => this.reads.txn(request, call, form),
+      (permitted) => this.reads.txn(permitted, call, form),
       (response) => this.encoder.encodeTxn(completeHeader(response, this.node), call, form),
     );
   }
@@ -304,10 +315,16 @@ export class Operations {
       (caller) => authorizer.assertCommand(command, proposerOf(caller)),
       (caller): MaybePromise<ApplyResults[K]> => {
         assertPossible();
-        const proposal = this.#submit<K>(command, proposerOf(caller), call);
+        const proposal = this.#submit<K>(this.#withinReach(command, caller), proposerOf(caller), call);
         return call.audit?.track(proposal) ?? proposal.promise();
       },
     ) as ProposalResult<ApplyResults[K]>;
+  }
+
+  /** The proposer limits the reads of a transaction, so that members of any release apply its log entry alike. */
+  #withinReach<C extends Command>(command: C, caller: Caller | undefined): C {
+    if (command.kind !== "txn") return command;
+    return { ...command, request: this.node.authorizer.txnWithinReach(command.request, caller) };
   }
 
   #submit<K extends Command["kind"]>(
@@ -417,7 +434,7 @@ export class Operations {
   /** Returns the most recent change to a key that is still in the history. The read is linearizable. */
   async lastChange(key: ByteString, call: CallContext): Promise<LastChange | undefined> {
     await this.node.reads.waitForReadIndex();
-    return await this.authorizeRead({ key, rangeEnd: EMPTY }, call, () => this.node.kv.lastChange(key));
+    return await this.authorizeReadAt(createRangeRequest({ key }), call, () => this.node.kv.lastChange(key));
   }
 
   /** Adds a member to the cluster. If authentication is enabled, the caller must have the root role. */

@@ -72,7 +72,7 @@ export class AuthStore {
    */
   readonly #grants = new Map<string, Grants>();
   readonly #grantsByRoles = new Map<string, Grants>();
-  /** Since when each user may read which keys. Only reads of the history fill this cache. */
+  /** Since when each user may read which keys. Only watches and reads of the past fill this cache. */
   readonly #readGrants = new Map<string, ReadGrants>();
   #grantedCount = 0;
   /** The cached protobuf encoding of the auth state. Every change to that state clears it. */

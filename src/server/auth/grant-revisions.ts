@@ -1,6 +1,6 @@
 /**
  * Keeps the grant revisions of users and roles aligned with their lists of roles and permissions. A grant revision is the store's
- * revision at the time of a grant. DESIGN.md explains it under "The reach into compacted history".
+ * revision at the time of a grant. DESIGN.md explains it under "The reach into history".
  */
 
 import { type AuthEntryChange, type Permission, permissionType } from "../../codec/index.ts";

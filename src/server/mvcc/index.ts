@@ -16,7 +16,7 @@ export { PageReader, type PageView, type RecordPage, viewOf } from "./range/pagi
 export { isPage } from "./range/remaining-counts.ts";
 export { putRecord, tombstoneRecord } from "./record.ts";
 export * from "./request-validation.ts";
-export { assertReadable, FIRST_REVISION, NEVER_COMPACTED } from "./revision.ts";
+export { ALWAYS_COMPACTED, assertReadable, FIRST_REVISION, NEVER_COMPACTED } from "./revision.ts";
 export { encodedBytesMax, encodeRecord } from "./storage-encoding.ts";
 export * from "./store.ts";
 export type { StoreRestore, StoreSnapshot, StoreState } from "./store-snapshot.ts";

@@ -7,6 +7,8 @@ import { RequestError } from "../../lib/errors.ts";
 export const FIRST_REVISION = 1;
 /** The compact revision of a store that was never compacted. */
 export const NEVER_COMPACTED = -1;
+/** A revision that a read in a transaction finds compacted in every store. */
+export const ALWAYS_COMPACTED = NEVER_COMPACTED - 1;
 
 /** The range of revisions that can be read. */
 export interface RevisionWindow {

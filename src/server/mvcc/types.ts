@@ -193,8 +193,12 @@ export interface WatchEvent {
  * acknowledgements and progress notifications.
  */
 export interface WatchStream {
-  /** Creates a watcher on this stream. Success or failure is reported to the client in a watch response. */
-  create(request: WatchCreateRequest): void;
+  /**
+   * Creates a watcher on this stream. Success or failure is reported to the client in a watch response.
+   *
+   * @param grantRevision - The revision since which the user may read the range. For this watcher, the history looks compacted there.
+   */
+  create(request: WatchCreateRequest, grantRevision?: number): void;
   cancel(watchId: WatchId): void;
   /** Handles a client's request for a progress notification on this watch stream. */
   requestProgress(): void;

@@ -3,7 +3,7 @@
  * when a write is applied and before a read is served.
  */
 
-import type { PutRequest, RequestOp, TxnRequest } from "../../codec/index.ts";
+import type { PutRequest, RangeRequest, RequestOp, TxnRequest } from "../../codec/index.ts";
 import { unreachable } from "../../lib/assert.ts";
 import { type ByteString, EMPTY } from "../../lib/bytes.ts";
 import { RequestError } from "../../lib/errors.ts";
@@ -12,6 +12,7 @@ import type { Lessor } from "../lease/index.ts";
 import type { Steps } from "../util/time-slicing.ts";
 import type { Command } from "./command.ts";
 import { specOf } from "./commands/command-table.ts";
+import { withholdReads } from "./txn-reach.ts";
 
 /** Maximum number of leases in the permission cache. The cache is cleared when it is full. */
 const CACHED_LEASES_MAX = 10_000;
@@ -25,6 +26,9 @@ const WRITERS_PER_LEASE_MAX = 100;
  * takes one or two milliseconds.
  */
 const KEYS_PER_SLICE = 5_000;
+
+/** A key range and the revision at which it is read. A revision of 0 or less is the current one. */
+type RangeAt = Pick<RangeRequest, "key" | "rangeEnd" | "revision">;
 
 /**
  * Caches the result of checking whether a user may write all keys attached to one lease. The check is
@@ -134,6 +138,27 @@ export class Authorizer {
   /** Divides a range into parts, each with the revision since which the caller may read it. Throws as `assertRead` does. */
   readGrantsIn(range: KeyRange, caller: Caller | undefined): ReadGrant[] {
     return this.users.isEnabled ? this.users.readGrantsIn(caller, range) : [{ ...range, revision: 0 }];
+  }
+
+  /** Returns the revision since which the caller may read all of a range, or 0 for all history. Throws as `assertRead` does. */
+  grantRevisionOf(range: KeyRange, caller: Caller | undefined): number {
+    return this.readGrantsIn(range, caller).reduce((latest, { revision }) => Math.max(latest, revision), 0);
+  }
+
+  /** Checks the permission for a read at a revision. Throws RequestError `compacted` if that revision precedes the caller's grant. */
+  assertReadAt(range: RangeAt, caller: Caller | undefined): void {
+    this.assertRead(range, caller);
+    if (this.#isBeforeGrant(range, caller)) throw new RequestError("compacted");
+  }
+
+  /** Returns the form of an authorized transaction in which every read from before the caller's grant fails as compacted. */
+  txnWithinReach(request: TxnRequest, caller: Caller | undefined): TxnRequest {
+    if (!this.users.isEnabled || this.users.isRoot(caller)) return request;
+    return withholdReads(request, (range) => this.#isBeforeGrant(range, caller));
+  }
+
+  #isBeforeGrant(range: RangeAt, caller: Caller | undefined): boolean {
+    return range.revision > 0 && range.revision < this.grantRevisionOf(range, caller);
   }
 
   /** Checks read permission for each key. Yields periodically, because there may be a million keys. */

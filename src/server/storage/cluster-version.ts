@@ -45,9 +45,6 @@ export const clusterVersionBackupHistory = 10;
 /** The first cluster version whose log may expire the hashes of replaced passwords, and whose backups etcd 3.6 accepts. */
 export const clusterVersionHashExpiry = 11;
 
-/** The first cluster version in which a transaction cannot read a revision before its user's grant. */
-export const clusterVersionGrantReach = 11;
-
 /** The newest cluster version that this build supports. */
 export const clusterVersionKnown = clusterVersionBaseline + clusterVersions.length - 1;
 

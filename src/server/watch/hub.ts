@@ -127,6 +127,7 @@ export class WatchHub {
       },
       enter: (watcher) => this.#enter(watcher),
       leave: (watcher) => this.#leave(watcher),
+      cancelCompacted: (watcher) => this.#cancelCompacted(watcher),
       delivered: (eventCount) => {
         this.eventsSent.value += eventCount;
       },
@@ -179,6 +180,14 @@ export class WatchHub {
   /** Cancels the watchers that precede a bump of the store's revision, because it has compacted their next revision. */
   revisionBumped(): void {
     this.#restartWatchers();
+  }
+
+  /**
+   * Reports the progress of idle watchers after a compaction. Their clients would otherwise resume them at a compacted revision,
+   * although they have missed nothing.
+   */
+  compacted(): void {
+    for (const stream of this.#streams) stream.notifyProgress();
   }
 
   #restartWatchers(): void {
@@ -362,7 +371,7 @@ export class WatchHub {
    * the compact revision and gives no cancel reason.
    */
   #cancelCompacted(watcher: Watcher): void {
-    this.#cancel(watcher, { compactRevision: this.#source.compactRevision });
+    this.#cancel(watcher, { compactRevision: Math.max(this.#source.compactRevision, watcher.grantRevision) });
   }
 
   #cancel(

@@ -43,6 +43,8 @@ export interface StreamHost {
   enter(watcher: Watcher): void;
   /** Stops delivering events to a watcher, whatever its state. */
   leave(watcher: Watcher): void;
+  /** Cancels a watcher that needs revisions which are compacted, or which precede its user's grant. */
+  cancelCompacted(watcher: Watcher): void;
   delivered(eventCount: number): void;
   closed(stream: HubStream): void;
 }
@@ -101,7 +103,7 @@ export class HubStream implements WatchStream, WatcherStream {
     return this.#watchers.values();
   }
 
-  create(request: WatchCreateRequest): void {
+  create(request: WatchCreateRequest, grantRevision = 0): void {
     if (this.#isClosed) return;
     const reason = this.#findRejectionReason(request);
     if (reason !== undefined) {
@@ -120,6 +122,7 @@ export class HubStream implements WatchStream, WatcherStream {
         fragment: request.fragment,
       }),
       startRevision,
+      grantRevision,
       progressNotify,
       state: "synced",
       nextRevision: startRevision === 0 ? this.#host.currentRevision + 1 : startRevision,
@@ -129,10 +132,12 @@ export class HubStream implements WatchStream, WatcherStream {
     };
     this.#watchers.set(watcher.id, watcher);
     this.#host.freeBytes -= bytesOf(watcher.range);
-    this.#host.enter(watcher);
+    const isBeforeGrant = watcher.nextRevision < grantRevision;
+    if (!isBeforeGrant) this.#host.enter(watcher);
     if (progressNotify) this.#startProgressTimer();
     this.#respond({ watchId: watcher.id, created: true, canceled: false, cancelReason: "" });
-    if (startRevision > this.#host.currentRevision + limits.watchRevisionsAheadMax)
+    if (isBeforeGrant) this.#host.cancelCompacted(watcher);
+    else if (startRevision > this.#host.currentRevision + limits.watchRevisionsAheadMax)
       this.#cancelUnreachable(watcher);
   }
 
@@ -190,6 +195,13 @@ export class HubStream implements WatchStream, WatcherStream {
   reportProgress(): void {
     for (const watcher of this.#watchers.values())
       if (this.#hasProgress(watcher)) this.#sendProgress(watcher.id);
+  }
+
+  /** Sends a progress notification to each watcher that has asked for them and has received all events. */
+  notifyProgress(): void {
+    for (const watcher of this.#watchers.values())
+      if (watcher.progressNotify && !this.#isFull && this.#hasProgress(watcher))
+        this.#sendProgress(watcher.id);
   }
 
   resume(): void {

@@ -61,6 +61,8 @@ export interface Watcher {
    * after it was created.
    */
   readonly startRevision: number;
+  /** The revision since which the watcher's user may read the range. The history looks compacted there. */
+  readonly grantRevision: number;
   readonly progressNotify: boolean;
   state: WatcherState;
   /**
@@ -116,7 +118,17 @@ export function deliverEvents(watcher: Watcher, revision: number, events: readon
     canceled: false,
     compactRevision: 0,
     cancelReason: "",
-    events,
+    events: withinReach(watcher, events),
     fragment: watcher.options.fragment,
   });
+}
+
+/** Removes the previous values from the events of the grant's revision, because those values were gone before the grant. */
+function withinReach({ grantRevision }: Watcher, events: readonly WatchEvent[]): readonly WatchEvent[] {
+  const isOfGrant = ({ event }: WatchEvent): boolean => event.kv.modRevision <= grantRevision;
+  if (!isOfGrant(events[0] as WatchEvent)) return events;
+  // Other watchers share the events, so they are copied.
+  return events.map((each) =>
+    isOfGrant(each) ? { event: { ...each.event, prevKv: undefined }, encoded: undefined } : each,
+  );
 }

@@ -14,7 +14,7 @@ import {
 const SECRET = "hunter2";
 const flags = ["--listen-peer-urls=http://127.0.0.1:0", "--bcrypt-cost=4"];
 
-describe("The compacted history from before a grant", function () {
+describe("The history from before a grant", function () {
   this.timeout(240_000);
   let server: TestServer;
   let root: MetaStoreClient;
@@ -54,20 +54,29 @@ describe("The compacted history from before a grant", function () {
     secretRevision = await put("shop/password", SECRET);
     grantRevision = await put("shop/password", "rotated");
     await run("root", "user add alice:pw --prefix shop/");
-    await compact();
   });
   after(async () => {
     await root.close();
     cleanUp();
   });
 
-  it("is a gap for every command that reads, and complete for root", async () => {
+  async function assertGap(): Promise<void> {
     assert.match(await run("alice", "log shop/ --patch"), /of the keys that you were given later/);
     assert.match(await run("alice", "history shop/password"), /rotated.*needs root or an earlier grant/s);
     await run("alice", `get shop/password --rev ${secretRevision}`, 8);
     await run("alice", `export shop/ --rev ${secretRevision}`, 8);
     await run("alice", `diff shop/ --rev ${secretRevision}`, 8);
     assert.match(await run("root", "log shop/ --patch"), new RegExp(SECRET));
+  }
+
+  it("is a gap for every command that reads, and complete for root, before any compaction", async () => {
+    await assertGap();
+    await run("alice", `watch shop/ --prefix --rev ${secretRevision}`, 8);
+  });
+
+  it("is the same after a compaction", async () => {
+    await compact();
+    await assertGap();
   });
 
   it("stops an undo or a rollback that needs it", async () => {

@@ -1,6 +1,6 @@
 /**
- * Limits a read of compacted history to the time since the caller was given each key. ../../auth/DESIGN.md has the rules under
- * "The reach into compacted history".
+ * Limits a read of the history to the time since the caller was given each key. ../../auth/DESIGN.md has the rules under
+ * "The reach into history".
  */
 
 import {
@@ -37,15 +37,11 @@ export class HistoryReach {
   /** @throws RequestError if the caller may not read all of the ranges. */
   constructor(node: Node, ranges: readonly Interval[], caller: Caller | undefined) {
     this.#node = node;
-    // etcd's API shows the revisions that are not compacted to everyone who may read a key.
-    const { compactRevision } = node.kv;
-    this.#parts = ranges
-      .flatMap((range) => node.authorizer.readGrantsIn(range, caller))
-      .map((part) => ({ ...part, revision: Math.min(part.revision, compactRevision) }));
+    this.#parts = ranges.flatMap((range) => node.authorizer.readGrantsIn(range, caller));
     this.#revision = this.#parts.reduce((latest, { revision }) => Math.max(latest, revision), 0);
   }
 
-  /** @throws MissingChangesError if the caller was given some of the keys after a compacted revision. */
+  /** @throws MissingChangesError if the caller was given some of the keys after `revision`. */
   async assertReaches(revision: number): Promise<void> {
     if (revision < this.#revision) throw new MissingChangesError(await this.#gap());
   }

@@ -127,11 +127,12 @@ async function reachOf(
  * Returns the first keys of a range at any revision, with their stamps. Revision 0 is the current one. Call this inside
  * {@link withHistory}.
  *
- * @throws MissingChangesError if the revision is compacted, and the change log or the caller's grants do not reach back to it.
+ * @throws MissingChangesError if the caller's grants do not reach back to the revision, or if neither the store nor the change log does.
  */
 export async function readRangeAt(request: HistoryCall, query: PastRangeQuery): Promise<PastRange> {
   const { changeLog, kv } = request.operations.node;
   const { key, rangeEnd, revision, keysOnly } = query;
+  if (revision > 0) await (await reachOf(request, [{ key, rangeEnd }])).assertReaches(revision);
   if (revision === 0 || revision >= kv.compactRevision) {
     // A read of only the keys would drop their stamps.
     const range = createRangeRequest({ key, rangeEnd, revision, limit: query.limit || KEYS_MAX });
@@ -144,7 +145,6 @@ export async function readRangeAt(request: HistoryCall, query: PastRangeQuery): 
       return { records, more: response.more, count: response.count };
     }
   }
-  await (await reachOf(request, [{ key, rangeEnd }])).assertReaches(revision);
   const readOldest = async (range: RangeRequest) => {
     for (;;) {
       const { compactRevision } = kv;

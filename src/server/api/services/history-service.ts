@@ -220,17 +220,21 @@ async function respondToStamps(
   // A stamp never changes, so the leader is needed only for a revision that this member has not applied.
   if (versions.some(({ revision }) => revision > kv.currentRevision)) await node.reads.waitForReadIndex();
   if (versions.length > FEW_VERSIONS) await waitForResponseTurn({ call, memory });
-  await credentials.authorize(
+  const grantRevisions = await credentials.authorize(
     call,
     (caller) => {
       for (const { key } of versions) authorizer.assertRead({ key, rangeEnd: EMPTY }, caller);
     },
-    () => undefined,
+    (caller) => versions.map(({ key }) => authorizer.grantRevisionOf({ key, rangeEnd: EMPTY }, caller)),
   );
   const stamps: Stamp[] = [];
-  for (const version of versions) {
+  for (const [index, version] of versions.entries()) {
     if (call.isCancelled) throw new StatusError(grpcCode.canceled, "context canceled");
-    const record = await recordOf({ operations, memory, config, call }, version);
+    const record = await recordOf(
+      { operations, memory, config, call },
+      version,
+      grantRevisions[index] as number,
+    );
     stamps.push(record?.modRevision === version.revision ? stampOf(record) : noStamp);
   }
   return encodeStampsResponse({ header: headerAt(kv.currentRevision, node), stamps });
@@ -240,16 +244,18 @@ async function respondToStamps(
 async function recordOf(
   history: HistoryCall,
   { key, revision }: KeyVersion,
+  grantRevision: number,
 ): Promise<VersionedRecord | undefined> {
   const { operations, memory, config, call } = history;
   const { kv } = operations.node;
   if (revision < FIRST_REVISION || revision > kv.currentRevision) return undefined;
-  // A version from before the compact revision is kept if it was still the key's newest at that revision.
-  const read = async () => await kv.changeAt(key, Math.max(revision, kv.compactRevision));
+  // A version from before the compaction or the grant can be read if it was still the key's newest at that revision.
+  const read = async () => await kv.changeAt(key, Math.max(revision, kv.compactRevision, grantRevision));
   // The disk engine loads the value with the stamp, so it looks up one version at a time.
   const record = await (kv.isInMemory
     ? read()
     : withDiskReadBudget(memory.diskReads.lists, call, config.requestSizeBytesMax, read));
+  if (revision <= grantRevision) return record?.tombstone ? undefined : record;
   if (record?.modRevision === revision || revision > kv.compactRevision) return record;
   const query = { ranges: [{ key, rangeEnd: EMPTY }], from: revision, to: revision, keysOnly: true };
   const { changes } = await withHistoryBudget(history, () =>

@@ -13,10 +13,15 @@ function assertNothingHidden(value: unknown): void {
 }
 
 describe("The history of a user who was given a/ at revision 4 and b/ at revision 8", () => {
+  describe("in a store that was never compacted", () => testReach(0));
+  describe("after a compaction between the grants", () => testReach(6));
+  describe("after a compaction of all revisions", () => testReach(10));
+});
+
+function testReach(compactRevision: number): void {
   const fixture = new AuthFixture();
   const [a, b] = [spanOf("a/", "a0"), spanOf("b/", "b0")];
   let alice: Headers;
-  let beforeCompaction: string[];
 
   const put = (key: string, value: string) => ({ request_put: { key: base64(key), value: base64(value) } });
   const remove = (key: string) => ({ request_delete_range: spanOf(key) });
@@ -29,7 +34,7 @@ describe("The history of a user who was given a/ at revision 4 and b/ at revisio
 
   async function call(rpc: string, request: Json, headers = alice): Promise<Json> {
     const response = await fixture.clients.gRPC.invoke(rpc, request, headers);
-    if (headers === alice && beforeCompaction !== undefined) assertNothingHidden(response);
+    if (headers === alice) assertNothingHidden(response);
     return response;
   }
 
@@ -78,17 +83,11 @@ describe("The history of a user who was given a/ at revision 4 and b/ at revisio
     await fixture.root("Auth/RoleGrantPermission", { name: "alice0", perm: { permType: "READ", ...b } });
     await write([remove("b/old")]);
     await write([put("other", "")]);
-    beforeCompaction = await read({ ranges: [a] });
-    await fixture.root("KV/Compact", { revision: 10, physical: true });
+    if (compactRevision > 0) await fixture.root("KV/Compact", { revision: compactRevision, physical: true });
   });
   after(() => fixture.end());
 
-  it("has all changes that are not compacted, as etcd's API does", () => {
-    const earlier = ["3 a/old", `3 a/${HIDDEN}`, "2 a/old", `2 a/${HIDDEN}`];
-    assert.deepEqual(beforeCompaction, ["6 a/new", "5 a/old", ...earlier]);
-  });
-
-  it("has the compacted changes of each prefix from its grant on, and a gap before", async () => {
+  it("has the changes of each prefix from its grant on, and a gap before", async () => {
     for (const limit of [0, 1]) {
       assert.deepEqual(await read({ ranges: [a], limit }), ["6 a/new", "5 a/old", "gap to 4"]);
       assert.deepEqual(await read({ ranges: [b], limit }), ["9 b/old", "gap to 8"]);
@@ -155,10 +154,11 @@ describe("The history of a user who was given a/ at revision 4 and b/ at revisio
 
   it("has no stamp of an earlier version", async () => {
     const versions = [2, 5].map((revision) => ({ key: base64("a/old"), revision }));
+    versions.push({ key: base64(`a/${HIDDEN}`), revision: 3 });
     const { stamps } = await call("History/Stamps", { versions });
     assert.deepEqual(
       stamps.map(({ author }: Json) => author ?? ""),
-      ["", "root"],
+      ["", "root", ""],
     );
   });
 
@@ -196,4 +196,4 @@ describe("The history of a user who was given a/ at revision 4 and b/ at revisio
       "9 b/old",
     ]);
   });
-});
+}

@@ -23,6 +23,7 @@ function createWatcher(start: string, end: string): Watcher {
     nextRevision: 1,
     pin: undefined,
     batch: undefined,
+    grantRevision: 0,
     hadEvents: false,
   };
 }

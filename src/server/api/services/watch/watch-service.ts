@@ -216,7 +216,7 @@ export class WatchCall implements WatchSink, PermittedCall {
           (caller) => node.authorizer.assertRead(range, caller),
           (caller) => {
             this.#caller = caller;
-            this.#watchers?.create(request);
+            this.#watchers?.create(request, node.authorizer.grantRevisionOf(range, caller));
           },
           this.#caller,
         ),

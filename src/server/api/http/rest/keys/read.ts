@@ -63,7 +63,11 @@ export async function readKey(request: RestRequest<ReadOptions>) {
   const range = rangeRequest({ key, rangeEnd: EMPTY }, query);
   return await operations.range(range, call, async () => {
     const selected = await selectedRevision(request, query);
-    const { header, kvs } = await readBatch(request, { ...range, revision: selected, limit: 1 }, true);
+    const rangeAt = { ...range, revision: selected, limit: 1 };
+    // A time selects its revision only now.
+    const { header, kvs } = await operations.authorizeReadAt(rangeAt, call, () =>
+      readBatch(request, rangeAt, true),
+    );
     // A value from disk must not wait, because no budget would count it. The reads from disk are limited instead.
     if (operations.node.kv.isInMemory && (kvs[0]?.value.length ?? 0) >= LARGE_BYTES)
       await waitForResponseTurn(request);
@@ -84,8 +88,7 @@ export async function listKeys(request: RestRequest<ListOptions>): Promise<KeyLi
     return at < 0 ? undefined : (key.slice(0, at + delimiter.length) as ByteString);
   };
   const range = { ...rangeRequest(whole, query), limit, keysOnly: query.keysOnly };
-  const read = async (): Promise<KeyList> => {
-    const first = { ...range, revision: await selectedRevision(request, query) };
+  const read = (first: RangeRequest): Promise<KeyList> => {
     if (query.after === undefined || query.after < whole.key) return readPage(request, first, groupOf);
     const group = groupOf(query.after);
     const key = group === undefined ? keyAfter(query.after) : prefixEnd(group);
@@ -94,8 +97,9 @@ export async function listKeys(request: RestRequest<ListOptions>): Promise<KeyLi
   };
   return await operations.range(range, call, async () => {
     await waitForResponseTurn(request);
-    // The user may have lost the permission while the request waited.
-    return await operations.authorizeRead(whole, call, read);
+    const first = { ...range, revision: await selectedRevision(request, query) };
+    // The user may have lost the permission while the request waited, and a time selects its revision only now.
+    return await operations.authorizeReadAt(first, call, () => read(first));
   });
 }
 

@@ -1,6 +1,6 @@
 /** Executes `PUT` and `DELETE` on `/v1/keys`. */
 
-import type { Compare, PutRequest, RequestOp } from "../../../../../codec/index.ts";
+import type { Compare, PutRequest, RequestOp, TxnRequest } from "../../../../../codec/index.ts";
 import type { DeleteResult } from "../../../../../lib/api/rest-types.ts";
 import { type ByteString, EMPTY, fromBytes, toUtf8 } from "../../../../../lib/bytes.ts";
 import { RequestError } from "../../../../../lib/errors.ts";
@@ -165,7 +165,7 @@ async function writeIf(
   operation: RequestOp,
 ): Promise<number> {
   const txn = { compare, success: [operation], failure: [] };
-  const read = () => operations.node.kv.readTxn(txn);
+  const read = (request: TxnRequest) => operations.node.kv.readTxn(request);
   const { header, succeeded, responses } = await operations.txn(txn, call, read, (response) => response);
   const [result] = responses;
   if (!succeeded || (result?.case === "deleteRange" && result.response.deleted === 0))

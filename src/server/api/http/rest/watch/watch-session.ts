@@ -72,6 +72,8 @@ export class WatchSession {
   /** The revision of the latest change. `#count` is the number of changes received for that revision. */
   #revision = 0;
   #count = 0;
+  /** The revision since which the user may read the range, as of the last check of the permission. */
+  #grantRevision = 0;
 
   constructor(request: RestRequest<WatchQuery>) {
     const { key, query, res, call, memory } = request;
@@ -87,7 +89,7 @@ export class WatchSession {
    * the response.
    */
   async run(resumeAt: Position | undefined): Promise<void> {
-    const { req, res, call, clock, operations } = this.#request;
+    const { req, res, call, clock } = this.#request;
     const heartbeat = clock.every(HEARTBEAT_MS, () => this.#heartbeat());
     call.onCancel(() => {
       this.#fail(new RequestError("watchCanceled"));
@@ -107,8 +109,8 @@ export class WatchSession {
     } catch (error) {
       if (res.destroyed && error instanceof RequestError) return;
       if (!(error instanceof RequestError && error.code === "compacted")) throw error;
-      const compactRevision = Math.max(0, operations.node.kv.compactRevision);
-      endEventStream(res, { id: ENDED_ID, event: "compacted", data: { compactRevision } });
+      const data = { compactRevision: this.#compactRevision };
+      endEventStream(res, { id: ENDED_ID, event: "compacted", data });
     } finally {
       heartbeat.cancel();
     }
@@ -124,7 +126,7 @@ export class WatchSession {
     // After the barrier, this member has every revision that the client can have seen on another member.
     await node.reads.waitForReadIndex();
     await this.#authorize();
-    const { currentRevision, compactRevision } = node.kv;
+    const { currentRevision } = node.kv;
     const revision = query.revision === undefined ? currentRevision : query.revision - 1;
     const position: Position =
       resumeAt ??
@@ -138,13 +140,18 @@ export class WatchSession {
     const isForeign = findDiscontinuity(seen, now) !== undefined;
     // A count is reliable only in a revision from which no compaction has removed anything.
     const isCounted = position.phase === "initial" || position.count > 0;
-    if (isForeign || position.revision + (isCounted ? 0 : 1) < compactRevision)
+    if (isForeign || position.revision + (isCounted ? 0 : 1) < this.#compactRevision)
       throw new RequestError("compacted");
     return position;
   }
 
   async #authorize(): Promise<void> {
-    await this.#request.operations.authorizeRead(this.#range, this.#request.call, () => undefined);
+    this.#grantRevision = await this.#request.operations.grantRevisionOf(this.#range, this.#request.call);
+  }
+
+  /** The revision at which the range is compacted, or looks compacted to the user. */
+  get #compactRevision(): number {
+    return Math.max(this.#grantRevision, this.#request.operations.node.kv.compactRevision);
   }
 
   async #sendInitialValues(start: InitialPosition): Promise<ChangePosition> {
@@ -215,7 +222,8 @@ export class WatchSession {
       startRevision: start.revision + 1,
       prevKv: query.previous,
       fragment: true,
-      progressNotify: false,
+      // The notification at a compaction advances the event id, so that an idle stream can still resume.
+      progressNotify: true,
       filters: [],
       watchId: 0,
     };
