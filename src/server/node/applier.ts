@@ -361,6 +361,7 @@ export class Applier {
     if (command.kind === "leaseRevoke") this.#node?.leases.revokeApplied(command.request.id);
     else if (command.kind === "leaseGrant") this.#node?.leases.grantApplied(command.ttl);
     else if (command.kind === "beginTimeline") this.#node?.watchHub.revisionBumped();
+    else if (command.kind === "compaction" || command.kind === "forget") this.#node?.watchHub.compacted();
     if (sequence > 0) this.#node?.proposals.resolve(sequence, result);
     return true;
   }

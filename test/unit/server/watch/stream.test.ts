@@ -388,6 +388,18 @@ describe("Progress notifications on a watch stream", () => {
     assert.deepEqual(sink.take(), [deliveryOf({ watchId: 1 }), deliveryOf({ watchId: 2 })]);
   });
 
+  it("are sent at a compaction to the watchers that set progress_notify and have received all events", () => {
+    const fixture = new WatchFixture();
+    const { stream, sink } = fixture.open();
+    stream.create(createRequest({ key: bytes("a") }));
+    stream.create(createRequest({ key: bytes("a"), progressNotify: true }));
+    fixture.put("b");
+    stream.create(createRequest({ key: bytes("b"), startRevision: 2, progressNotify: true }));
+    sink.take();
+    fixture.hub.compacted();
+    assert.deepEqual(sink.take(), [deliveryOf({ watchId: 1, revision: 2 })]);
+  });
+
   it("are skipped for one interval if the watcher received events during that interval", () => {
     const fixture = new WatchFixture();
     const { stream, sink } = fixture.open();

@@ -126,6 +126,13 @@ describe("GET /v1/watch", () => {
   });
 
   describe("compaction", () => {
+    it("advances the id of an idle stream at a compaction, without waiting for a heartbeat", async () => {
+      const client = await (await watch("a")).received(1);
+      for (let i = 0; i < 3; i++) await put("other");
+      await compact(4);
+      await until(() => client.lastEventId === idAt("4"));
+    });
+
     it("advances the id of an idle stream with each heartbeat, so that it can resume after a compaction", async () => {
       const client = await watch("a");
       for (let i = 0; i < 3; i++) await put("other");
