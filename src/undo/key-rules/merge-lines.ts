@@ -1,6 +1,8 @@
 /** The three-way merge of text by line. Unlike diff3, it also merges changes to adjacent lines, which are common in settings. */
 
 import { diffArrays } from "diff";
+import { settingNameOf } from "./block-parser.ts";
+import { keepsBlocks } from "./keeps-blocks.ts";
 import { type Merged, mapSides, type Sides } from "./mergeable-text.ts";
 
 /** Replaces the lines of the base from `start` to before `end`. */
@@ -11,8 +13,8 @@ interface Hunk {
 }
 
 /**
- * Returns undefined if both sides have changed a line in different ways, have added different lines at one place, or have added one
- * setting at two places.
+ * Returns undefined if both sides have changed a line in different ways, have changed the number of lines at one place, or disagree
+ * about the place of a setting. It is also undefined if a line would get into another block.
  * @param timeoutMs - The limit for each of the two diffs, which can take quadratic time. After it, the result is undefined too.
  */
 export function mergeLines(texts: Sides<string>, timeoutMs: number): Merged | undefined {
@@ -22,8 +24,7 @@ export function mergeLines(texts: Sides<string>, timeoutMs: number): Merged | un
   const ourHunks = hunksOf(base, ours, timeoutMs);
   const theirHunks = ourHunks && hunksOf(base, theirs, timeoutMs);
   if (ourHunks === undefined || theirHunks === undefined) return undefined;
-  const ourNames = new Set(addedNames(base, ourHunks, theirHunks));
-  if (addedNames(base, theirHunks, ourHunks).some((name) => ourNames.has(name))) return undefined;
+  if (disagreeOnPlace(base, ourHunks, theirHunks)) return undefined;
   const hunks = [...ourHunks, ...theirHunks].sort(
     (left, right) => left.start - right.start || left.end - right.end,
   );
@@ -40,7 +41,9 @@ export function mergeLines(texts: Sides<string>, timeoutMs: number): Merged | un
     last = hunk;
   }
   parts.push(base.slice(last?.end ?? 0));
-  return { text: parts.flat().join(lineBreak), isOverlapping };
+  const merged = parts.flat();
+  if (!keepsBlocks({ base, ours, theirs, merged })) return undefined;
+  return { text: merged.join(lineBreak), isOverlapping };
 }
 
 function hunksOf(base: string[], changed: string[], timeout: number): Hunk[] | undefined {
@@ -57,7 +60,21 @@ function hunksOf(base: string[], changed: string[], timeout: number): Hunk[] | u
     }
     start = end;
   }
-  return hunks.flatMap(byLine);
+  return replacementsInPlace(base, changed, hunks) ?? hunks.flatMap(byLine);
+}
+
+/** Returns the lines that differ at equal positions, unless the diff is shorter. Next to an equal line, a diff can show a replacement as a move. */
+function replacementsInPlace(
+  base: readonly string[],
+  changed: readonly string[],
+  diff: readonly Hunk[],
+): Hunk[] | undefined {
+  if (changed.length !== base.length) return undefined;
+  const hunks = byLine({ start: 0, end: base.length, lines: changed }).filter(
+    ({ start }) => changed[start] !== base[start],
+  );
+  const removedCount = diff.reduce((sum, { start, end }) => sum + end - start, 0);
+  return hunks.length <= removedCount ? hunks : undefined;
 }
 
 /** Divides a hunk that keeps the number of lines, so that the other side can have made a part of it. */
@@ -67,17 +84,40 @@ function byLine(hunk: Hunk): Hunk[] {
   return lines.map((line, index) => ({ start: start + index, end: start + index + 1, lines: [line] }));
 }
 
-/** Returns the settings that only one side's hunks add. A setting is named by the start of its line, up to an equals sign or a colon. */
-function addedNames(base: readonly string[], hunks: readonly Hunk[], others: readonly Hunk[]): string[] {
+/** Returns whether the sides add one setting at different places, or one side moves a setting that the other removes. */
+function disagreeOnPlace(
+  base: readonly string[],
+  ourHunks: readonly Hunk[],
+  theirHunks: readonly Hunk[],
+): boolean {
+  const [ours, theirs] = [
+    namesChangedBy(base, ourHunks, theirHunks),
+    namesChangedBy(base, theirHunks, ourHunks),
+  ];
+  const removedByBoth = ours.removed.intersection(theirs.removed);
+  return (
+    !ours.added.isDisjointFrom(theirs.added) || !removedByBoth.isDisjointFrom(ours.added.union(theirs.added))
+  );
+}
+
+/** Returns the settings that one side's hunks remove, and those that they add without the other side adding them there too. */
+function namesChangedBy(
+  base: readonly string[],
+  hunks: readonly Hunk[],
+  others: readonly Hunk[],
+): { readonly added: Set<string>; readonly removed: Set<string> } {
   const namesIn = (lines: readonly string[]) =>
-    lines.map((line) => line.replace(/[=:].*/s, "").trim()).filter((name) => /\p{L}/u.test(name));
+    new Set(lines.map(settingNameOf).filter((name) => /\p{L}/u.test(name)));
   const othersAt = new Map(others.map((hunk) => [hunk.start, hunk]));
-  return hunks.flatMap((hunk) => {
+  const [added, removed] = [new Set<string>(), new Set<string>()];
+  for (const hunk of hunks) {
+    const [before, after] = [namesIn(base.slice(hunk.start, hunk.end)), namesIn(hunk.lines)];
+    for (const name of before.difference(after)) removed.add(name);
     const other = othersAt.get(hunk.start);
-    if (other && isSameHunk(hunk, other)) return [];
-    const replaced = new Set(namesIn(base.slice(hunk.start, hunk.end)));
-    return namesIn(hunk.lines).filter((name) => !replaced.has(name));
-  });
+    if (other && isSameHunk(hunk, other)) continue;
+    for (const name of after.difference(before)) added.add(name);
+  }
+  return { added, removed };
 }
 
 function isSameHunk(left: Hunk, right: Hunk): boolean {
@@ -89,8 +129,8 @@ function isSameHunk(left: Hunk, right: Hunk): boolean {
   );
 }
 
-/** Adjacent hunks collide if both add lines, because those have no order and may be two versions of one line. */
+/** Adjacent hunks collide if both change the number of lines. Added lines have no order, and may belong to the removed ones. */
 function collide(first: Hunk, second: Hunk): boolean {
-  const grows = ({ start, end, lines }: Hunk) => lines.length > end - start;
-  return second.start < first.end || (second.start === first.end && grows(first) && grows(second));
+  const resizes = ({ start, end, lines }: Hunk) => lines.length !== end - start;
+  return second.start < first.end || (second.start === first.end && resizes(first) && resizes(second));
 }
