@@ -35,9 +35,6 @@ import {
   unattendedError,
 } from "../tools/undo-cli/index.ts";
 
-/** How far the clock of a member, whose times the user may have copied, can be ahead of this host's. */
-const CLOCK_SKEW_MS_MAX = 5 * 60_000;
-
 export default class Rollback extends PlanCommand {
   static override summary = "Restore a key or a prefix to an earlier state.";
   static override description =
@@ -82,12 +79,6 @@ ${kubernetesHelp}`;
       throw new UsageError(
         "the revision or time to roll back to is missing",
         "add --rev 100 or --at 10m; revisions start at 1, which is the empty store",
-      );
-    }
-    if (flags.at !== undefined && flags.at.getTime() > Date.now() + CLOCK_SKEW_MS_MAX) {
-      throw new UsageError(
-        `--at is ${flags.at.toISOString()}, which is later than now`,
-        "a time without a zone is in the zone of this host; for UTC, end it with Z",
       );
     }
     const connected = await this.connect(flags, { maxResponseBytes: limits.bulkResponseBytesMax });

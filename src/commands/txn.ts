@@ -18,7 +18,7 @@ import {
   noteFlag,
   type Output,
   parseKey,
-  parseTime,
+  parsePastTime,
   readInputText,
   resolveRevision,
   toLine,
@@ -100,7 +100,7 @@ Exits with code 6 if the conditions fail and there are no else operations. If th
     const times = new Map<string, Date>();
     let request = await parseTxn(source, format, isConfirmed, {
       revisionAt: (text) => {
-        times.set(text, parseTime(text, "--at"));
+        times.set(text, parsePastTime(text, "--at"));
         return 0;
       },
       onKey: (text) => this.noticeEscapes(text, flags),

@@ -11,6 +11,8 @@ import { offsetsOfZone } from "./time-zones.ts";
 
 /** The age from which a time such as `10m` starts at a whole second, for which commit times are exact. */
 const WHOLE_SECOND_AGE_MS_MIN = 60_000;
+/** How far the clock from which a user has taken a time can be ahead of the clock that checks it. */
+const CLOCK_SKEW_MS_MAX = 5 * 60_000;
 const DAY_MS = 86_400_000;
 const MONTHS = "january february march april may june july august september october november december";
 const dayPattern = /^(today|yesterday|\d{4}-\d\d-\d\d)(?:(?:t|,? (?:at )?)(.+))?$/;
@@ -53,6 +55,11 @@ export function parseTimeUnit(given: string, name: string, nowMs: number): TimeU
   if (dayText === undefined && unit.firstMs > nowMs)
     throw new UsageError(`${subject} is later than now`, `write 'yesterday ${given}' or 'today ${given}'`);
   return unit;
+}
+
+/** Returns whether a time is too late to be meant as a past one. A read at that time would return the present. */
+export function isInFuture(timeMs: number, nowMs: number): boolean {
+  return timeMs > nowMs + CLOCK_SKEW_MS_MAX;
 }
 
 /** Returns whether the meaning of a valid time depends on the present, as that of "10m", "now", "yesterday" or "2pm" does. */

@@ -73,9 +73,17 @@ export class RestStore implements UndoStore {
     return this.#readable;
   }
 
+  /** Returns undefined for a time in the future, which the route rejects. A period may end then, and the member rejects one that starts then. */
   async revisionAt(timeMs: number): Promise<number | undefined> {
+    if (timeMs > Date.now()) return undefined;
     const url = withOptions("/v1/changes/revision", { at: timeOption(timeMs) });
-    return (await this.#request<{ revision?: number }>(url)).revision;
+    try {
+      return (await this.#request<{ revision?: number }>(url)).revision;
+    } catch (error) {
+      // The browser's clock can be ahead of the cluster's.
+      if (hasCode(error, "future-time")) return undefined;
+      throw error;
+    }
   }
 
   async *changePages(query: ChangeQuery): AsyncGenerator<ChangePage<Change>, void> {

@@ -60,7 +60,7 @@ export { parseLeaseId } from "./input/lease-id.ts";
 export { newPasswordFlags, newPasswordOf } from "./input/new-password.ts";
 export { pointFlags, resolveRevision, timeFlag, timeHelp, untilFlag } from "./input/points.ts";
 export { linesOfStdin, readInput, readInputText, takeStdin } from "./input/stdin.ts";
-export { parseTime } from "./input/times.ts";
+export { parsePastTime } from "./input/times.ts";
 export { splitWords, withLineNumber } from "./input/txn-text.ts";
 export { MemberChangeCommand, memberArg } from "./member-command.ts";
 export { printAlarms } from "./output/alarm-printer.ts";

@@ -75,14 +75,38 @@ for (const kind of ["metastore", "etcd"] as const) {
       assert.match(stdout, new RegExp(`^5\t${time}\tDELETE\t\t.*\n3\t${time}\tPUT\t2\t.*\n$`));
     });
 
-    it("rollback rejects a time in the future, which would restore nothing", async () => {
-      const { stderr } = await run("metastore rollback /cfg/b --at '2999-01-01 09:00' --yes", 2);
-      assert.match(stderr, /later than now/);
-    });
+    // The flags are parsed before a command connects, so one kind of server is enough.
+    if (hasTimes) {
+      for (const command of [
+        "get /cfg/b --at",
+        "ls /cfg/ --at",
+        "du /cfg/ --at",
+        "blame /cfg/ --at",
+        "export /cfg/ --at",
+        "watch /cfg/b --at",
+        "rollback /cfg/b --yes --at",
+        "diff /cfg/ --since",
+        "log /cfg/ --since",
+        "undo --all /cfg/ --yes --since",
+      ])
+        it(`${command} rejects a time in the future`, async () => {
+          const { stderr } = await run(`metastore ${command} '2999-01-01 09:00'`, 2);
+          assert.match(stderr, /later than now.*for UTC, end it with Z/s);
+        });
+
+      it("txn rejects a get at a time in the future", async () => {
+        const { stderr } = await run("metastore txn --then 'get /cfg/b --at 2999-01-01'", 2);
+        assert.match(stderr, /later than now/);
+      });
+
+      it("log accepts an --until in the future", async () => {
+        assert.match((await run("metastore log /cfg/ --until 2999-01-01")).stdout, /\/cfg\//);
+      });
+    }
 
     it(`get --at ${hasTimes ? "reads as of a time, and exits with 8 if it is too early" : "says that etcd has no commit times"}`, async () => {
       const { stdout, stderr } = await run(
-        "metastore get /cfg/b --at 2999-01-01T00:00:00+01:00 && metastore get /cfg/b --at '1d ago'",
+        "metastore get /cfg/b --at now && metastore get /cfg/b --at '1d ago'",
         hasTimes ? 8 : 1,
       );
       assert.equal(stdout, hasTimes ? "x" : "");

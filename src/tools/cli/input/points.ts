@@ -11,12 +11,12 @@ import type {
 import { UsageError } from "../../../lib/errors.ts";
 import { ExplainedError } from "../errors/explained-error.ts";
 import { parseWholeNumber, wholeNumberFlag } from "./key-range-flags.ts";
-import { parseEndTime, parseTime } from "./times.ts";
+import { parseEndTime, parsePastTime } from "./times.ts";
 
-/** Defines a flag whose value is a time in any notation of {@link parseTime}. */
+/** Defines a flag whose value is a time that {@link parsePastTime} accepts. */
 export const timeFlag = Flags.custom<Date>({
   helpValue: "<time>",
-  parse: async (text, _context, { name }) => parseTime(text, `--${name}`),
+  parse: async (text, _context, { name }) => parsePastTime(text, `--${name}`),
 });
 
 /** Defines `--until`, whose value is the last millisecond of a period. A date thus includes that day, and a printed time that second. */

@@ -138,7 +138,9 @@ describe("archive restore", function () {
     writeFileSync(join(directory, "key.txt"), (await generateKeyPair()).identity);
     await assertFails(restore([], join(directory, "key.txt")), exitCode.usage, /cannot decrypt/);
     await assertFails(restore(["--rev", "2"]), exitCode.notFound, /before the start/);
-    await assertFails(restore(["--at", "2999-12-24 09:30"]), exitCode.notFound, /after the end/);
+    const soon = new Date(Date.now() + 240_000).toISOString();
+    await assertFails(restore(["--at", soon]), exitCode.notFound, /after the end/);
+    await assertFails(restore(["--at", "2999-12-24 09:30"]), exitCode.usage, /later than now/);
   });
 
   it("rejects an output that is a format, a directory or in a missing directory before it reads the archive", async () => {

@@ -1,7 +1,12 @@
 import assert from "node:assert/strict";
 import { formatLocalTime } from "../../../../../src/lib/text/format.ts";
 import { formatTimestamp } from "../../../../../src/server/logging/timestamp.ts";
-import { isRelativeTime, parseEndTime, parseTime } from "../../../../../src/tools/cli/input/times.ts";
+import {
+  isRelativeTime,
+  parseEndTime,
+  parsePastTime,
+  parseTime,
+} from "../../../../../src/tools/cli/input/times.ts";
 import { timeText } from "../../../../../src/tools/cli/output/stamp-text.ts";
 import { formatAge, formatClock } from "../../../../../src/tools/monitor/model/format.ts";
 
@@ -163,6 +168,14 @@ describe("Times as arguments", () => {
   it("rejects a local time that daylight saving time skips or repeats", () => {
     assert.throws(() => start("2026-03-29 02:30"), /does not exist/);
     assert.throws(() => start("2026-10-25 02:30"), /occurs twice/);
+  });
+
+  it("rejects a time of the past that is more than five minutes in the future", () => {
+    assert.equal(parsePastTime("today 00:35", "--at", nowMs).toISOString(), "2026-01-31T23:35:00.000Z");
+    assert.throws(() => parsePastTime("today 00:35:01", "--at", nowMs), {
+      name: "UsageError",
+      message: "--at is 2026-01-31T23:35:01.000Z, which is later than now",
+    });
   });
 
   it("asks for the day if a time of day has not come yet", () => {

@@ -24,7 +24,7 @@ import {
   revisionSchema,
   stampFields,
 } from "../schemas.ts";
-import { timeMsOf, timeOption } from "../time-option.ts";
+import { pastTimeMsOf, pastTimeOption, timeMsOf, timeOption } from "../time-option.ts";
 import { ChangePages, droppedValueFields, omissionFields, pastValue } from "./change-pages.ts";
 import { searchChangeSets } from "./change-set-search.ts";
 import { knownRevisionAt } from "./member-store.ts";
@@ -218,7 +218,7 @@ const listChanges = defineRoute({
   description:
     "Returns the change sets among the keys that the user may read, newest first. One request searches for about a second, so a page can be short or empty. Use `next` to detect the last page. A set can be divided between pages. Its newer part then has `isPartial`, and an ID that selects the whole set. The options narrow the changes, so a set and its ID cover only the changes that pass them.",
   query: selectionSchema.extend({
-    since: timeOption("Leave out the changes before this time."),
+    since: pastTimeOption("Leave out the changes before this time."),
     until: timeOption("Leave out the changes after this time."),
     filter: filterOption.describe("`deletions` leaves out the puts."),
     limit: z
@@ -239,7 +239,7 @@ const listChanges = defineRoute({
         prefixes: [prefix],
         authors: authors.length > 0 ? authors : undefined,
         note: note || undefined,
-        since: since === undefined ? undefined : new Date(timeMsOf(since, "since", request.clock)),
+        since: since === undefined ? undefined : new Date(pastTimeMsOf(since, "since", request)),
         until: until === undefined ? undefined : new Date(timeMsOf(until, "until", request.clock)),
         revisions: before === undefined ? undefined : { from: 1, to: before - 1 },
         isDeletionsOnly: filter === "deletions",
@@ -269,7 +269,7 @@ const findRevision = defineRoute({
   id: "findRevision",
   summary: "Find the revision of a time",
   description: "Returns the last revision up to a time. The user needs no permission for any key.",
-  query: z.object({ at: timeOption("The time. The default is the present.") }),
+  query: z.object({ at: pastTimeOption("The time. The default is the present.") }),
   responses: { 200: { description: "The revision.", schema: foundRevisionSchema } },
   async handle(request) {
     const { at } = request.query;
@@ -279,7 +279,7 @@ const findRevision = defineRoute({
     const revision =
       at === undefined
         ? kv.currentRevision
-        : await withHistoryBudget(request, () => knownRevisionAt(request, timeMsOf(at, "at", request.clock)));
+        : await withHistoryBudget(request, () => knownRevisionAt(request, pastTimeMsOf(at, "at", request)));
     return { status: 200, json: { revision } };
   },
 });
@@ -299,7 +299,7 @@ const listKeyChanges = defineRoute({
       .describe(
         `Up to ${RANGES_MAX} keys or ranges instead of \`prefix\`, separated by commas. Each is \`KEY\` or \`KEY.END\` in base64url without padding. The end is exclusive, and a zero byte means no end.`,
       ),
-    since: timeOption("Leave out the changes before this time."),
+    since: pastTimeOption("Leave out the changes before this time."),
     until: timeOption("Leave out the changes after this time."),
     operation: z
       .string()
@@ -339,7 +339,7 @@ const listKeyChanges = defineRoute({
         ...selection,
         from,
         to: to ?? revision,
-        sinceMs: since === undefined ? 0 : timeMsOf(since, "since", request.clock),
+        sinceMs: since === undefined ? 0 : pastTimeMsOf(since, "since", request),
         untilMs: until === undefined ? 0 : timeMsOf(until, "until", request.clock),
         operation,
         only: filteredTypes[filter],

@@ -16,7 +16,7 @@ import {
   revisionSchema,
   stampHeaders,
 } from "../schemas.ts";
-import { timeOption } from "../time-option.ts";
+import { pastTimeOption } from "../time-option.ts";
 import { entityTag, isMatched, isUnchanged, preconditionFailed } from "./preconditions.ts";
 import { cursorPattern, type ListOptions, listKeys, readKey } from "./read.ts";
 import { deleteKeys, keyNotFound, putKey, requireKey } from "./write.ts";
@@ -76,7 +76,7 @@ export const getKeyRoute = defineRoute({
     "Returns the value of a key as raw bytes. With `prefix`, returns one page of the keys that start with the given key.",
   query: z.object({
     revision: revisionSchema.optional().describe("Read the store as it was at this revision."),
-    at: timeOption("Read the store as it was at this time."),
+    at: pastTimeOption("Read the store as it was at this time."),
     serializable: flagOption("Read this member's state without contacting the leader. It may be stale."),
     prefix: flagOption("List the keys that start with the given key. The following options need this one."),
     delimiter: bytesOption.optional().describe("Group the keys that contain this text after the prefix."),

@@ -20,7 +20,7 @@ import { LARGE_BYTES } from "../../io/chunked-json.ts";
 import { invalidRequest, ProblemError } from "../problem.ts";
 import type { RestRequest } from "../route.ts";
 import { jsonKey, jsonKeyValue } from "../schemas.ts";
-import { timeMsOf } from "../time-option.ts";
+import { pastTimeMsOf } from "../time-option.ts";
 
 /** The query options that select the revision and the consistency of a read. */
 export interface ReadOptions {
@@ -215,7 +215,7 @@ function rangeRequest(range: Pick<RangeRequest, "key" | "rangeEnd">, options: Re
 async function selectedRevision(request: RestRequest, { revision = 0, at }: ReadOptions): Promise<number> {
   if (at === undefined) return revision;
   try {
-    const found = await revisionAt(request, timeMsOf(at, "at", request.clock));
+    const found = await revisionAt(request, pastTimeMsOf(at, "at", request));
     if (found !== undefined) return found;
   } catch (error) {
     if (!(error instanceof StatusError) || request.call.isCancelled) throw error;

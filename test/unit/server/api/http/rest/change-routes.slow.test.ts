@@ -1,10 +1,13 @@
 import assert from "node:assert/strict";
+import { ApiError } from "../../../../../../src/console/api-errors.ts";
+import { RestStore } from "../../../../../../src/console/changes/rest-store.ts";
 import type { KeyChangeList, Problem } from "../../../../../../src/lib/api/rest-types.ts";
 import { EMPTY, fromUtf8, prefixEnd } from "../../../../../../src/lib/bytes.ts";
 import { limits } from "../../../../../../src/lib/limits.ts";
 import type { ChangeList } from "../../../../../../src/server/api/http/rest/changes/change-routes.ts";
 import { Operations } from "../../../../../../src/server/api/index.ts";
 import { MemoryEngine } from "../../../../../../src/server/storage/index.ts";
+import { type Filter, selectAll } from "../../../../../../src/undo/change-sets/selection.ts";
 import { SAMPLE_KEYS_MAX } from "../../../../../../src/undo/index.ts";
 import { SimFs } from "../../../../../simulation/environment/disk.ts";
 import { LoadingEngine } from "../../../mvcc/loading-engine.ts";
@@ -248,6 +251,34 @@ describe("The routes under /v1/changes", () => {
       assert.deepEqual(await get("/revision"), { revision: 8 });
       assert.deepEqual(await get(`/revision?at=${timeAt(100)}`), { revision: 5 });
       assert.deepEqual(await get(`/revision?at=${timeAt(-100)}`), {});
+    });
+
+    const future = "2999-01-01T00:00:00Z";
+
+    it("reject a time in the future, unless it ends a period", async () => {
+      for (const target of ["?since", "/keys?from=1&since", "/revision?at"]) {
+        const { status, code } = await get<Problem>(`${target}=${future}`);
+        assert.deepEqual([status, code], [400, "future-time"], target);
+      }
+      assert.deepEqual(await ids(`until=${future}`), await ids(""));
+      assert.deepEqual(await read(`from=1&until=${future}`), await read("from=1"));
+    });
+
+    it("let the console end a period in the future, but not start one then", async () => {
+      const store = new RestStore(async (path) => {
+        const { status, text } = await fixture.call("GET", path);
+        if (status !== 200) throw new ApiError(JSON.parse(text));
+        return new Response(text);
+      });
+      const search = async (filter: Filter) => {
+        const selection = await selectAll(store, filter);
+        const pages = await Array.fromAsync(
+          store.changePages({ ...selection.query, ranges: selection.query.keys.ranges }),
+        );
+        return pages.flatMap(({ changes }) => changes.map(({ revision }) => revision));
+      };
+      assert.deepEqual(await search({ until: new Date(future) }), await search({}));
+      await assert.rejects(search({ since: new Date(future) }), /later than now/);
     });
   });
 

@@ -184,6 +184,8 @@ describe("Reading keys over REST", () => {
     assert.equal(await codeAt("2030-01-01T01:30:00"), "invalid-request");
     assert.equal((await list("?prefix&at=2030-01-01T00:30:00Z")).revision, 2);
     assert.equal(await codeAt("2020-01-01T00:00:00Z"), "revision-compacted");
+    assert.equal((await get("k?at=2030-01-01T02:05:00Z")).text, "01");
+    assert.equal(await codeAt("2030-01-01T02:05:01Z"), "future-time");
     assert.equal(await codeAt("2030-02-30T00:00:00Z"), "invalid-request");
     assert.equal(await codeAt("2030-01-01T00:30:00Z&revision=2"), "invalid-request");
     node.commitTimeProposer.clusterTimeMs = () => Date.parse("2030-01-01T00:40:00Z");
