@@ -48,7 +48,8 @@ export class BlockParser {
 
   #close({ kind, column, text, children }: OpenBlock): Block {
     const content = `${column} ${children.map(({ contentId }) => contentId)} ${text}`;
-    const contentId = this.#contentIds.getOrInsert(content, this.#contentIds.size);
+    const contentId = this.#contentIds.get(content) ?? this.#contentIds.size;
+    this.#contentIds.set(content, contentId);
     const size = children.reduce((sum, child) => sum + 1 + child.size, 0);
     return { kind, column, text, children, size, contentId };
   }

@@ -108,10 +108,13 @@ function groupVersions<Key>(
   keyOf: (block: Block) => Key,
 ): Versions<readonly Block[]>[] {
   const groups = new Map<Key, Versions<Block[]>>();
-  const emptyGroup = (): Versions<Block[]> => ({ base: [], ours: [], theirs: [], merged: [] });
   for (const version of ["base", "ours", "theirs", "merged"] as const)
-    for (const block of blocks[version])
-      groups.getOrInsertComputed(keyOf(block), emptyGroup)[version].push(block);
+    for (const block of blocks[version]) {
+      const key = keyOf(block);
+      const group = groups.get(key) ?? { base: [], ours: [], theirs: [], merged: [] };
+      group[version].push(block);
+      groups.set(key, group);
+    }
   return [...groups.values()];
 }
 

@@ -94,10 +94,9 @@ function disagreeOnPlace(
     namesChangedBy(base, ourHunks, theirHunks),
     namesChangedBy(base, theirHunks, ourHunks),
   ];
-  const removedByBoth = ours.removed.intersection(theirs.removed);
-  return (
-    !ours.added.isDisjointFrom(theirs.added) || !removedByBoth.isDisjointFrom(ours.added.union(theirs.added))
-  );
+  const isAddedTwice = (name: string) => ours.added.has(name) && theirs.added.has(name);
+  const isRemovedByBoth = (name: string) => ours.removed.has(name) && theirs.removed.has(name);
+  return [...ours.added, ...theirs.added].some((name) => isAddedTwice(name) || isRemovedByBoth(name));
 }
 
 /** Returns the settings that one side's hunks remove, and those that they add without the other side adding them there too. */
@@ -112,10 +111,10 @@ function namesChangedBy(
   const [added, removed] = [new Set<string>(), new Set<string>()];
   for (const hunk of hunks) {
     const [before, after] = [namesIn(base.slice(hunk.start, hunk.end)), namesIn(hunk.lines)];
-    for (const name of before.difference(after)) removed.add(name);
+    for (const name of before) if (!after.has(name)) removed.add(name);
     const other = othersAt.get(hunk.start);
     if (other && isSameHunk(hunk, other)) continue;
-    for (const name of after.difference(before)) added.add(name);
+    for (const name of after) if (!before.has(name)) added.add(name);
   }
   return { added, removed };
 }
