@@ -95,7 +95,7 @@ for (const kind of ["metastore", "etcd"] as const) {
         });
 
       it("txn rejects a get at a time in the future", async () => {
-        const { stderr } = await run("metastore txn --then 'get /cfg/b --at 2999-01-01'", 2);
+        const { stderr } = await run("printf '\\nget /cfg/b --at 2999-01-01\\n' | metastore txn", 2);
         assert.match(stderr, /later than now/);
       });
 
