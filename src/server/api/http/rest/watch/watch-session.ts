@@ -89,7 +89,7 @@ export class WatchSession {
    * the response.
    */
   async run(resumeAt: Position | undefined): Promise<void> {
-    const { req, res, call, clock } = this.#request;
+    const { req, res, call, clock, operations } = this.#request;
     const heartbeat = clock.every(HEARTBEAT_MS, () => this.#heartbeat());
     call.onCancel(() => {
       this.#fail(new RequestError("watchCanceled"));
