@@ -16,7 +16,6 @@ import { openMemberStorage } from "../../../../src/server/bootstrap/open-storage
 import type { ConfigInput } from "../../../../src/server/config/index.ts";
 import {
   clusterVersionKnown,
-  clusterVersionText,
   type StateMachine,
 } from "../../../../src/server/state/index.ts";
 import { DataDir } from "../../../../src/server/storage/index.ts";
@@ -279,16 +278,15 @@ describe("Restoring a backup into a data directory", function () {
     await storage.close();
   });
 
-  it("rejects a backup whose cluster version is newer than this build supports", async () => {
+  it("rejects a backup of a later major version of etcd", async () => {
     const newer = await backupOf(source);
-    const current = clusterVersionText(source.clusterVersion);
-    newer.write("9.9.9", newer.indexOf(`clusterVersion${current}`) + "clusterVersion".length);
+    newer.write("9.9.9", newer.indexOf("clusterVersion3.") + "clusterVersion".length);
     createHash("sha256")
       .update(newer.subarray(0, -32))
       .digest()
       .copy(newer, newer.length - 32);
     const fs = new SimFs({ seed: 1 });
-    await assert.rejects(restore(fs, newer), usage(/the cluster version is too new/));
+    await assert.rejects(restore(fs, newer), usage(/the database is from etcd 9\.9,/));
     assert.equal(await fs.stat(path), undefined);
   });
 
