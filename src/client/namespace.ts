@@ -1,6 +1,6 @@
 /** The main API of the client, such as `get`, `put`, `watch` and `lock`, applied to the keys under one prefix. */
 
-import type { Change } from "../history/change-files/index.ts";
+import type { StoredChange } from "../history/change-files/index.ts";
 import type { ChangePage, ChangeQuery } from "../lib/api/change-query.ts";
 import { toUtf8 } from "../lib/bytes.ts";
 import type { LockOptions } from "./concurrency/acquire.ts";
@@ -379,7 +379,7 @@ export class Namespace {
   }
 
   /** @internal Runs the query behind the commands that list and undo changes. */
-  changePages(query: ChangeQuery, options: CallOptions = {}): AsyncIterable<ChangePage<Change>> {
+  changePages(query: ChangeQuery, options: CallOptions = {}): AsyncIterable<ChangePage<StoredChange>> {
     return readChangePages(this.#scope, "changes", query, options);
   }
 

@@ -16,7 +16,7 @@ import {
 import { ListPrinter } from "../tools/cli/output/list-printer.ts";
 import { authorText, noteText, timeField, timeText } from "../tools/cli/output/stamp-text.ts";
 import {
-  gapError,
+  gapCommandError,
   type HistoryEntry,
   objectChangeText,
   PastStore,
@@ -101,7 +101,7 @@ Compacted changes are read from the change log. THINNED stands for a put of a bu
     }
     await printer.end({ more, compactRevision });
     if (more) out.remark("older changes exist; raise --limit to see them");
-    if (hasGap) throw gapError(gaps);
+    if (hasGap) throw gapCommandError(gaps);
   }
 }
 

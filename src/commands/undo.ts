@@ -12,7 +12,7 @@ import { ProgressLine } from "../tools/cli/terminal/progress.ts";
 import {
   assertCanSplitAt,
   assertSupports,
-  gapError,
+  gapCommandError,
   PastStore,
   reportLatePeriod,
   reportRecorder,
@@ -60,9 +60,9 @@ import {
   type Filter,
   gapsIn,
   ofKind,
+  type PlannedUndo,
   planUndo,
   selectChoice,
-  type UndoPlan,
 } from "../undo/index.ts";
 
 /** The default note of changes to users and roles. That of a plan also names its revisions. */
@@ -320,7 +320,7 @@ function printCaveats(caveats: readonly Caveat[], { out }: Session): void {
 }
 
 /** The engine finds only the undos that the cluster has recorded, and etcd records none. */
-async function findUnrecordedRedo(planned: UndoPlan, { store, progress }: Session): Promise<Caveat[]> {
+async function findUnrecordedRedo(planned: PlannedUndo, { store, progress }: Session): Promise<Caveat[]> {
   if (!planned.isOpenEnded || ofKind(planned.caveats, "redone").length > 0) return [];
   return findRedoneOnEtcd(store, planned.plan, planned.selectedSpan).finally(() => progress.clear());
 }
@@ -329,7 +329,7 @@ async function findUnrecordedRedo(planned: UndoPlan, { store, progress }: Sessio
 function withoutWiderAdvice(error: unknown): never {
   if (!(error instanceof UndoError) || error.problem.kind !== "gap") throw error;
   const { gaps } = error.problem;
-  throw gapError(
+  throw gapCommandError(
     gaps,
     gaps[0]?.isBeforeGrant
       ? "ask a user with the root role"

@@ -9,7 +9,7 @@ import { hullOf, type Undone } from "./change-sets/undone.ts";
 import type { Evidence, GatherOptions } from "./gather.ts";
 import type { Merge } from "./gather-merges.ts";
 import type { KeyEvent, KeyPast } from "./key-rules/key-past.ts";
-import { isLeftToOwner, type UndoStep, undoStepFor } from "./key-rules/planner.ts";
+import { isLeftToOwner, type KeyStep, undoStepFor } from "./key-rules/planner.ts";
 import { isUnwantedRoutine } from "./kube-objects/key.ts";
 import { ObjectSteps } from "./kube-policy/object-steps.ts";
 import { mergeRemark } from "./plan/plan.ts";
@@ -98,7 +98,7 @@ function* withMerges(
   }
 }
 
-function mergedStep(past: KeyPast, current: Version, value: ByteString, others: readonly string[]): UndoStep {
+function mergedStep(past: KeyPast, current: Version, value: ByteString, others: readonly string[]): KeyStep {
   return {
     key: past.key,
     action: value === current.value ? "unchanged" : "overwrite",
@@ -120,7 +120,7 @@ function stepFor(
   current: Version | undefined,
   { leases, olderSets }: Evidence,
   overwrites: boolean,
-): UndoStep {
+): KeyStep {
   const step = undoStepFor(past, current, leases, overwrites);
   const reversal = past.reversalAt(current);
   const set = reversal && olderSets.get(reversal.originTag);

@@ -90,5 +90,5 @@ export { findDeletions } from "./plan/reads.ts";
 export { OversizedStepError, type WriterOptions } from "./plan/writer.ts";
 export { undoIdOf, type Writes, withRevision } from "./plan/writes.ts";
 export { LeaseReader, PlanBuilder } from "./plan-builder.ts";
-export { type PlanOptions, planUndo, type UndoPlan } from "./plan-undo.ts";
+export { type PlannedUndo, type PlanOptions, planUndo } from "./plan-undo.ts";
 export { type ReviewedPlan, review } from "./review.ts";

@@ -10,7 +10,7 @@ import {
 } from "../history/index.ts";
 import type { ByteString } from "../lib/text/byte-string.ts";
 import { formatUndone, type Undone } from "./change-sets/undone.ts";
-import type { Leases, UndoStep } from "./key-rules/planner.ts";
+import type { KeyStep, Leases } from "./key-rules/planner.ts";
 import type { List, Lists } from "./plan/lists.ts";
 import { isWrite, Plan, type Step } from "./plan/plan.ts";
 
@@ -36,7 +36,7 @@ export class PlanBuilder {
   }
 
   /** By default, keys are written in the order in which they were created, because whatever a key depends on is usually older. */
-  add(undoStep: UndoStep, rank = undoStep.wanted?.createRevision ?? 0): void {
+  add(undoStep: KeyStep, rank = undoStep.wanted?.createRevision ?? 0): void {
     const { wanted, current, authors, ...rest } = unlessErased(undoStep);
     this.hasSteps = true;
     if (rest.action === "unchanged") {
@@ -67,7 +67,7 @@ export class PlanBuilder {
 }
 
 /** Skips a key whose wanted value has been erased, whichever rule has chosen that version. */
-function unlessErased(step: UndoStep): UndoStep {
+function unlessErased(step: KeyStep): KeyStep {
   const { key, action, wanted, current } = step;
   if (!wanted?.isErased || action === "unchanged") return step;
   const remark = 'the earlier value has been erased with "compact --forget"';

@@ -12,7 +12,7 @@ import { type Selected, select } from "./select.ts";
 
 export type PlanOptions = GatherOptions & PolicyOptions;
 
-export interface UndoPlan extends ReviewedPlan, Pick<Selected, "isOpenEnded"> {
+export interface PlannedUndo extends ReviewedPlan, Pick<Selected, "isOpenEnded"> {
   /** Like `span`, but without the changes that the policy for Kubernetes has added. */
   readonly selectedSpan: Span | undefined;
   /** The keys that this plan does not take back completely, and that one with the option `merges` would. */
@@ -20,7 +20,7 @@ export interface UndoPlan extends ReviewedPlan, Pick<Selected, "isOpenEnded"> {
 }
 
 /** @throws UndoError if nothing readable is chosen, an ID is wrong, several notes match, or the lists are full. */
-export async function planUndo(store: UndoStore, choice: Choice, options: PlanOptions): Promise<UndoPlan> {
+export async function planUndo(store: UndoStore, choice: Choice, options: PlanOptions): Promise<PlannedUndo> {
   const selected = await select(store, choice);
   const evidence = await gather(store, selected, options);
   const draft = decide(evidence, options);

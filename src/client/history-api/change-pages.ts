@@ -1,7 +1,7 @@
 /** Runs a query for past changes. MetaStore searches its store and its change log, and etcd is read with a watch. */
 
 import type { ChangePosition, ChangesRequest } from "../../codec/index.ts";
-import type { Change } from "../../history/change-files/index.ts";
+import type { StoredChange } from "../../history/change-files/index.ts";
 import type { ChangePage, ChangeQuery } from "../../lib/api/change-query.ts";
 import { type ByteString, OPEN_END } from "../../lib/bytes.ts";
 import { grpcCode } from "../../lib/errors.ts";
@@ -23,7 +23,7 @@ export async function* readChangePages(
   query: ChangeQuery,
   options: CallOptions,
   { needsStreaks = true } = {},
-): AsyncGenerator<ChangePage<Change>, void> {
+): AsyncGenerator<ChangePage<StoredChange>, void> {
   const pinned = scope.inOneTimeline();
   try {
     yield* requestPages(pinned, operation, query, options);
@@ -43,7 +43,7 @@ export async function* requestPages(
   operation: string,
   query: ChangeQuery,
   options: CallOptions,
-): AsyncGenerator<ChangePage<Change>, void> {
+): AsyncGenerator<ChangePage<StoredChange>, void> {
   if (query.from > query.to) return;
   const { prefix, parts } = scope;
   let limit = query.expectedCount ?? 0;

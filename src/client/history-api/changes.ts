@@ -1,6 +1,6 @@
 /** Implements `changes()`, which reads the events of a range of past revisions. */
 
-import type { Change } from "../../history/change-files/index.ts";
+import type { StoredChange } from "../../history/change-files/index.ts";
 import { CompactedError } from "../errors.ts";
 import { oldest } from "../keys/commit-times.ts";
 import { thinnedError } from "../keys/past-range.ts";
@@ -77,7 +77,7 @@ async function* readEvents(
   }
 }
 
-function toEvent({ record, previous }: Change): WatchEvent {
+function toEvent({ record, previous }: StoredChange): WatchEvent {
   for (const version of [record, previous]) if (version?.isThinned) throw thinnedError(version);
   const kv = new KeyValue(record);
   const type = record.tombstone ? "delete" : "put";

@@ -10,7 +10,7 @@
  * creation, and the key's version stands for its overwrites.
  */
 
-import type { Change, ChangeRecord } from "../../history/change-files/index.ts";
+import type { ChangeRecord, StoredChange } from "../../history/change-files/index.ts";
 import {
   isKubernetesObject,
   isRoutine,
@@ -54,8 +54,10 @@ export class EtcdStreaks {
   }
 
   /** Yields revisions with the streaks of their puts. They must come oldest first, with their values and previous versions. */
-  async *addTo(revisions: AsyncIterable<readonly Change[]>): AsyncGenerator<readonly Change[], void> {
-    let batch: (readonly Change[])[] = [];
+  async *addTo(
+    revisions: AsyncIterable<readonly StoredChange[]>,
+  ): AsyncGenerator<readonly StoredChange[], void> {
+    let batch: (readonly StoredChange[])[] = [];
     let [count, sizeBytes] = [0, 0];
     for await (const changes of revisions) {
       batch.push(changes);
@@ -68,7 +70,7 @@ export class EtcdStreaks {
     yield* await this.#completeAll(batch);
   }
 
-  async #completeAll(batch: readonly (readonly Change[])[]): Promise<Change[][]> {
+  async #completeAll(batch: readonly (readonly StoredChange[])[]): Promise<StoredChange[][]> {
     const completed = await Promise.all(batch.map((changes) => this.#complete(changes)));
     for (const { record } of batch.flat()) {
       const recent = this.#recent.get(record.key) ?? [];
@@ -78,7 +80,7 @@ export class EtcdStreaks {
   }
 
   /** The real changes of a revision are routine only together, so that its entry is the same with and without a recorder. */
-  async #complete(changes: readonly Change[]): Promise<Change[]> {
+  async #complete(changes: readonly StoredChange[]): Promise<StoredChange[]> {
     const puts = changes.map((change) => this.#link(change));
     const streaks = changes.map(localStreakOf);
     const real = [...streaks.keys()].filter((index) => !isUnchanged({ streak: streaks[index] }));
@@ -102,7 +104,7 @@ export class EtcdStreaks {
   }
 
   /** Remembers a put, unless it creates its key. */
-  #link({ record, previous }: Change): Put | undefined {
+  #link({ record, previous }: StoredChange): Put | undefined {
     if (record.tombstone || record.version === 1) return undefined;
     let recent = this.#recent.get(record.key);
     if (recent === undefined || recent.at(-1)?.modRevision !== previous?.modRevision) {
@@ -147,7 +149,7 @@ export class EtcdStreaks {
 type Verdict = "busy" | "quiet" | "unknown";
 
 /** Returns the streak that a change has by itself. A routine one still has to be confirmed. */
-function localStreakOf({ record, previous }: Change): number {
+function localStreakOf({ record, previous }: StoredChange): number {
   const { key, value, lease, version, tombstone } = record;
   if (tombstone || (previous !== undefined && previous.lease !== lease)) return 0;
   if (previous?.value === value) return UNCHANGED_STREAK;

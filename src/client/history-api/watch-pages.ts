@@ -1,6 +1,6 @@
 /** Runs a query for past changes against etcd, whose watches can read only forwards and only one range each. */
 
-import type { Change, ChangeRecord, Span } from "../../history/change-files/index.ts";
+import type { ChangeRecord, Span, StoredChange } from "../../history/change-files/index.ts";
 import { isUnchanged } from "../../history/index.ts";
 import type { ChangePage, ChangeQuery } from "../../lib/api/change-query.ts";
 import { EMPTY } from "../../lib/bytes.ts";
@@ -33,8 +33,8 @@ export function watchPages(
   query: ChangeQuery,
   options: CallOptions,
   hasStreaks: boolean,
-): AsyncGenerator<ChangePage<Change>, void> {
-  async function* read(span: Span): AsyncGenerator<readonly Change[]> {
+): AsyncGenerator<ChangePage<StoredChange>, void> {
+  async function* read(span: Span): AsyncGenerator<readonly StoredChange[]> {
     const needsStreaks = hasStreaks && query.only !== "delete";
     const revisions = readRevisions(scope, { ...query, ...span }, options, needsStreaks);
     for await (const changes of needsStreaks ? new EtcdStreaks(scope, options).addTo(revisions) : revisions) {
@@ -45,9 +45,9 @@ export function watchPages(
   return query.isOldestFirst ? oldestFirst(read, query) : newestFirst(read, query);
 }
 
-type Read = (span: Span) => AsyncIterable<readonly Change[]>;
+type Read = (span: Span) => AsyncIterable<readonly StoredChange[]>;
 
-async function* oldestFirst(read: Read, { from, to }: Span): AsyncGenerator<ChangePage<Change>, void> {
+async function* oldestFirst(read: Read, { from, to }: Span): AsyncGenerator<ChangePage<StoredChange>, void> {
   for (let next = from; ;) {
     try {
       for await (const changes of read({ from: next, to })) {
@@ -63,7 +63,7 @@ async function* oldestFirst(read: Read, { from, to }: Span): AsyncGenerator<Chan
   }
 }
 
-async function* newestFirst(read: Read, query: Span): AsyncGenerator<ChangePage<Change>, void> {
+async function* newestFirst(read: Read, query: Span): AsyncGenerator<ChangePage<StoredChange>, void> {
   let oldest = query.from;
   let to = query.to;
   for (let size = FIRST_WINDOW_REVISIONS; to >= oldest;) {
@@ -81,7 +81,7 @@ async function* newestFirst(read: Read, query: Span): AsyncGenerator<ChangePage<
 
 /** Returns the newest revisions of a span that fit in memory, and the revision from which on they are complete. */
 async function readWindow(read: Read, span: Span) {
-  const revisions: (readonly Change[])[] = [];
+  const revisions: (readonly StoredChange[])[] = [];
   let { from } = span;
   let sizeBytes = 0;
   for await (const changes of read(span)) {
@@ -102,7 +102,7 @@ async function* readRevisions(
   query: ChangeQuery,
   options: CallOptions,
   needsPrevious: boolean,
-): AsyncGenerator<Change[]> {
+): AsyncGenerator<StoredChange[]> {
   const { from, to, only } = query;
   const previous = needsPrevious || query.hasPrevious === true;
   const stop = new AbortController();
@@ -124,7 +124,7 @@ async function* readRevisions(
   }
 }
 
-function toChange({ type, kv, previous, revision }: WatchEvent, query: ChangeQuery): Change {
+function toChange({ type, kv, previous, revision }: WatchEvent, query: ChangeQuery): StoredChange {
   // etcd silently leaves out the previous versions of the compaction revision, and an update would then look like a creation.
   const lacksPrevious = previous === undefined && (type === "delete" || kv.version > 1);
   if (lacksPrevious && query.hasPrevious && !query.isPreviousOptional)
@@ -138,7 +138,7 @@ function toChange({ type, kv, previous, revision }: WatchEvent, query: ChangeQue
 }
 
 /** Removes what only the streaks needed. */
-function reduced({ record, previous }: Change, { keysOnly, hasPrevious }: ChangeQuery): Change {
+function reduced({ record, previous }: StoredChange, { keysOnly, hasPrevious }: ChangeQuery): StoredChange {
   const shown = (full: ChangeRecord) => (keysOnly ? { ...full, value: EMPTY } : full);
   return { record: shown(record), previous: hasPrevious && previous ? shown(previous) : undefined };
 }
@@ -149,20 +149,20 @@ function oldestAfter(error: unknown, from: number): number {
   return error.compactRevision;
 }
 
-function pageOf(changes: readonly Change[]): ChangePage<Change> {
+function pageOf(changes: readonly StoredChange[]): ChangePage<StoredChange> {
   return { changes, endsWithinRevision: false, gap: undefined, excluded: [] };
 }
 
-function* gapPage({ from, to }: Span, isStart: boolean): Generator<ChangePage<Change>> {
+function* gapPage({ from, to }: Span, isStart: boolean): Generator<ChangePage<StoredChange>> {
   if (to < Math.max(from, FIRST_CHANGE)) return;
   yield { ...pageOf([]), gap: { from, to, fromTimeMs: 0, toTimeMs: 0, isStart } };
 }
 
-function revisionOf(changes: readonly Change[]): number {
+function revisionOf(changes: readonly StoredChange[]): number {
   return changes[0]!.record.modRevision;
 }
 
-function sizeOf(changes: readonly Change[]): number {
+function sizeOf(changes: readonly StoredChange[]): number {
   return changes.reduce(
     (sum, { record, previous }) =>
       sum + CHANGE_BYTES + record.key.length + record.value.length + (previous?.value.length ?? 0),

@@ -1,6 +1,6 @@
 /** Lets the undo engine reach a cluster through the client, with MetaStore and with etcd. */
 
-import type { Change as StoredChange } from "../../history/change-files/index.ts";
+import type { StoredChange } from "../../history/change-files/index.ts";
 import { toChanges, toVersion } from "../../history/change-files/to-change.ts";
 import {
   type Change,

@@ -18,7 +18,7 @@ import {
   managerAdvice,
   OversizedStepError,
   ofKind,
-  type UndoPlan as Planned,
+  type PlannedUndo,
   parseIds,
   planUndo,
   type Step,
@@ -125,7 +125,7 @@ export function caveatLine(caveat: Caveat): string {
   return keys.length === 0 ? sentence : `${sentence} They include ${examples}.`;
 }
 
-function toPlan(keys: StoreCalls, scope: Scope, planned: Planned): UndoPlan {
+function toPlan(keys: StoreCalls, scope: Scope, planned: PlannedUndo): UndoPlan {
   const journal = new Journal(planned.plan);
   const mergeable = new Set(planned.mergeableKeys);
   const steps = Array.from(planned.plan, (step) => toStep(step, mergeable));
@@ -188,7 +188,7 @@ function toStep(step: Step, mergeableKeys: ReadonlySet<string>): UndoStep {
 async function write(
   keys: StoreCalls,
   scope: Scope,
-  { operation, note: defaultNote, caveats }: Planned,
+  { operation, note: defaultNote, caveats }: PlannedUndo,
   journal: Journal,
   { note = defaultNote, timeoutMs = scope.parts.timeoutMs, signal }: WriteCallOptions,
 ): Promise<void> {

@@ -7,10 +7,10 @@ import {
   isWrite,
   Journal,
   listsInMemory,
+  type PlannedUndo,
   type PlanOptions,
   planUndo,
   type Step,
-  type UndoPlan,
 } from "../../undo/index.ts";
 import { request } from "../api.ts";
 import { RestStore } from "./rest-store.ts";
@@ -22,7 +22,7 @@ const PLAN_CHANGES_MAX = 50_000;
 /** How long a transaction is retried. That is enough for an election. */
 const RETRY_MS = 10_000;
 
-export interface Preview extends UndoPlan {
+export interface Preview extends PlannedUndo {
   readonly steps: readonly Step[];
 }
 

@@ -1,7 +1,7 @@
 /** What the undo dialog is opened for: an entry of the list, runs of busy keys, or the undo that has just been made. */
 
 import type { ComponentChildren } from "preact";
-import { type ChangeSet, type Choice, changeCountOf, type UndoPlan } from "../../undo/index.ts";
+import { type ChangeSet, type Choice, changeCountOf, type PlannedUndo } from "../../undo/index.ts";
 import { KeyText } from "../keys/display.tsx";
 import { Author, Note } from "../keys/stamp.tsx";
 import { type RunGroup, RunsHeading } from "./busy-keys.tsx";
@@ -16,12 +16,12 @@ export interface Subject {
   /** The plan has to hold at least this many changes. */
   readonly changeCount: number;
   /** Describes the changes. It gets their plan as soon as that has been read. */
-  readonly heading: (planned?: UndoPlan) => ComponentChildren;
+  readonly heading: (planned?: PlannedUndo) => ComponentChildren;
 }
 
 /** @param filters - The filters of the list. They are only described, because the ID carries what they have done to the set. */
 export function subjectOfSet(set: ChangeSet, filters?: Filters): Subject {
-  const heading = (planned?: UndoPlan) => (
+  const heading = (planned?: PlannedUndo) => (
     <>
       {set.isPartial ? <PlannedHeading set={set} planned={planned} /> : <ChangeSetHeading set={set} />}
       {filters && set.deletedObject === undefined && <Scope filters={filters} />}
@@ -63,7 +63,7 @@ function PlannedHeading({
   planned,
 }: {
   readonly set: ChangeSet;
-  readonly planned: UndoPlan | undefined;
+  readonly planned: PlannedUndo | undefined;
 }) {
   const keyCount = planned && Object.values(planned.plan.counts).reduce((sum, count) => sum + count);
   return (

@@ -12,7 +12,7 @@
  */
 
 import { type ByteString, EMPTY, sliceOf, writeInto } from "../../lib/bytes.ts";
-import type { Change, ChangeRecord, ChangeStamp } from "./types.ts";
+import type { ChangeRecord, ChangeStamp, StoredChange } from "./types.ts";
 
 const flag = {
   isChange: 1,
@@ -52,7 +52,7 @@ export class BlockEncoder {
     return this.#length + this.#largeBytes;
   }
 
-  add({ record, previous }: Change): void {
+  add({ record, previous }: StoredChange): void {
     if (previous === undefined) {
       this.#addEntry(record, flag.isChange);
       return;
@@ -194,9 +194,9 @@ export function decodeBlock(
   bytes: Buffer,
   selection: BlockSelection,
   large: ({ value: ByteString } | undefined)[],
-): Change[] {
+): StoredChange[] {
   const entry = new EntryReader(bytes, selection);
-  const changes: Change[] = [];
+  const changes: StoredChange[] = [];
   let last: ChangeRecord | undefined;
   while (entry.advance()) {
     const record = entry.isSelected ? entry.toRecord() : undefined;

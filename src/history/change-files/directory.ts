@@ -11,7 +11,7 @@ import type { Logger } from "../../lib/logger.ts";
 import type { ChangeDisk } from "./disk.ts";
 import { type ChangeFile, DamagedFileError, FILE_SUFFIX, fileNameOf } from "./file-format.ts";
 import { ChangeFileReader, type EarlierReaderOf } from "./file-reader.ts";
-import type { Change } from "./types.ts";
+import type { StoredChange } from "./types.ts";
 
 const TEMPORARY_SUFFIX = ".tmp";
 
@@ -40,7 +40,7 @@ export function withSizeLimit(target: TemporaryFile, sizeBytesMax: number): Temp
   };
 }
 
-type Mask = (changes: readonly Change[]) => Promise<readonly Change[]>;
+type Mask = (changes: readonly StoredChange[]) => Promise<readonly StoredChange[]>;
 
 export interface DirectoryOptions {
   readonly earlierReaderOf: EarlierReaderOf;

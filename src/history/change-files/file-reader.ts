@@ -19,7 +19,7 @@ import {
   TRAILER_BYTES,
 } from "./file-format.ts";
 import { isBelowEnd } from "./intervals.ts";
-import type { Change, Interval, Loss, TimeRow } from "./types.ts";
+import type { Interval, Loss, StoredChange, TimeRow } from "./types.ts";
 
 /** An open file with its summary as it is stored. */
 export interface OpenFile {
@@ -88,7 +88,10 @@ export class ChangeFileReader {
     });
   }
 
-  async block({ extent, isRaw, values = [] }: BlockEntry, selection: BlockSelection): Promise<Change[]> {
+  async block(
+    { extent, isRaw, values = [] }: BlockEntry,
+    selection: BlockSelection,
+  ): Promise<StoredChange[]> {
     const records: ({ value: ByteString } | undefined)[] = [];
     const changes = decodeBlock(await this.readPart(extent, isRaw), selection, records);
     for (const [index, part] of values.entries()) {

@@ -18,7 +18,7 @@ import {
 import { KeyOutline, OperationOutline } from "./outline.ts";
 import { isInRunUpTo, isRepeatedRoutine } from "./run-ends.ts";
 import { ThinnableCounter } from "./thinning-rule.ts";
-import type { Change, ChangeRecord, Loss, Span, TimeRow } from "./types.ts";
+import type { ChangeRecord, Loss, Span, StoredChange, TimeRow } from "./types.ts";
 
 /**
  * A block ends once it has both `BLOCK_BYTES_MIN` and `BLOCK_CHANGES_MIN`, or at `BLOCK_BYTES_MAX`. A query for one key
@@ -59,7 +59,7 @@ export class ChangeFileWriter {
   readonly #keys = new KeyOutline();
   readonly #operations = new OperationOutline();
   /** A routine write whose block depends on whether the next real change continues its run. */
-  #held: Change | undefined;
+  #held: StoredChange | undefined;
   /** The last stored large values. A block begins with the version that another one ends with. */
   #large: { readonly record: ChangeRecord; readonly part: Part }[] = [];
   #changeCount = 0;
@@ -80,7 +80,7 @@ export class ChangeFileWriter {
    *
    * @returns True if a block is full. The caller must then await `endBlock`.
    */
-  add(change: Change): boolean {
+  add(change: StoredChange): boolean {
     const { record } = change;
     if (isUnchanged(record)) this.#unchanged.add(change);
     else this.#addRealChange(change);
@@ -92,7 +92,7 @@ export class ChangeFileWriter {
     return this.#main.isFull || this.#interior.isFull || this.#unchanged.isFull;
   }
 
-  #addRealChange(change: Change): void {
+  #addRealChange(change: StoredChange): void {
     const { record } = change;
     const held = this.#held;
     if (held !== undefined) {
@@ -253,7 +253,7 @@ class OpenBlock {
     );
   }
 
-  add(change: Change): void {
+  add(change: StoredChange): void {
     const { key, modRevision: revision, sub } = change.record;
     this.#bounds ??= {
       keyMin: key,

@@ -28,5 +28,5 @@ export {
 export { isInRunUpTo, isRepeatedRoutine, RunEnds } from "./run-ends.ts";
 export { Thinner } from "./thinner.ts";
 export { newThinnable } from "./thinning-rule.ts";
-export type { Change, ChangeRecord, ChangeStamp, Gap, Interval, Loss, Span, TimeRow } from "./types.ts";
+export type { ChangeRecord, ChangeStamp, Gap, Interval, Loss, Span, StoredChange, TimeRow } from "./types.ts";
 export { largestPrefixes } from "./usage.ts";

@@ -8,7 +8,7 @@ import type { ChangeDirectory } from "./directory.ts";
 import { type BlockEntry, type ChangeFile, FILE_FORMAT } from "./file-format.ts";
 import type { ChangeFileReader } from "./file-reader.ts";
 import { ChangeFileWriter } from "./file-writer.ts";
-import type { Change, Loss, TimeRow } from "./types.ts";
+import type { Loss, StoredChange, TimeRow } from "./types.ts";
 
 /** Limits on a merged file. A page of a query without a prefix has to decode a whole file. */
 const MERGED_CHANGES_MAX = 48_000;
@@ -21,7 +21,7 @@ export const MERGED_PERIOD_SHARE = 1 / 30;
 
 const everything = { hasKey: () => true, keysOnly: false };
 
-type Batches = AsyncIterable<readonly Change[]>;
+type Batches = AsyncIterable<readonly StoredChange[]>;
 
 /** A merge was abandoned, because one of its inputs has been thinned, merged, deleted or forgotten meanwhile. */
 export class ReplacedInputError extends Error {}
@@ -142,10 +142,10 @@ async function writeBatches(
 
 /** A batch ends with a block of an input. */
 async function* inKeyOrder(cursors: readonly Cursor[], { mask }: ChangeDirectory): Batches {
-  let batch: Change[] = [];
+  let batch: StoredChange[] = [];
   for (const cursor of cursors) await cursor.refill();
   for (;;) {
-    let lowest: { cursor: Cursor; change: Change } | undefined;
+    let lowest: { cursor: Cursor; change: StoredChange } | undefined;
     for (const cursor of cursors) {
       const change = cursor.current;
       if (change !== undefined && (lowest === undefined || precedes(change, lowest.change)))
@@ -160,7 +160,7 @@ async function* inKeyOrder(cursors: readonly Cursor[], { mask }: ChangeDirectory
   }
 }
 
-function precedes({ record }: Change, { record: other }: Change): boolean {
+function precedes({ record }: StoredChange, { record: other }: StoredChange): boolean {
   return record.key === other.key ? record.modRevision < other.modRevision : record.key < other.key;
 }
 
@@ -175,7 +175,7 @@ async function* changesOf(
   reader: ChangeFileReader,
   entries: readonly BlockEntry[],
   from: number,
-): AsyncGenerator<readonly Change[], void> {
+): AsyncGenerator<readonly StoredChange[], void> {
   for (const entry of entries) {
     yield (await reader.block(entry, everything)).filter(({ record }) => record.modRevision >= from);
   }
@@ -183,15 +183,15 @@ async function* changesOf(
 
 /** A position in a file. It needs an `await` only at the end of a block. */
 class Cursor {
-  readonly #blocks: AsyncGenerator<readonly Change[], void>;
-  #block: readonly Change[] = [];
+  readonly #blocks: AsyncGenerator<readonly StoredChange[], void>;
+  #block: readonly StoredChange[] = [];
   #index = 0;
 
-  constructor(blocks: AsyncGenerator<readonly Change[], void>) {
+  constructor(blocks: AsyncGenerator<readonly StoredChange[], void>) {
     this.#blocks = blocks;
   }
 
-  get current(): Change | undefined {
+  get current(): StoredChange | undefined {
     return this.#block[this.#index];
   }
 

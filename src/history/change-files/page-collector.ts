@@ -15,7 +15,7 @@ import type { BlockEntry, ChangeFile } from "./file-format.ts";
 import { type ChangeFileReader, mayHaveKeysIn } from "./file-reader.ts";
 import { keyTestOf, overlapsPrefix } from "./intervals.ts";
 import { RunEnds } from "./run-ends.ts";
-import type { Change, ChangeRecord, ChangeStamp, Span } from "./types.ts";
+import type { ChangeRecord, ChangeStamp, Span, StoredChange } from "./types.ts";
 
 /** The place of a change in a result. Revisions are ordered as the query asks, and the changes within one by ascending `sub`. */
 export interface Position {
@@ -52,7 +52,7 @@ export class PageCollector {
   readonly #hasOrigin: (stamp: ChangeStamp | undefined) => boolean;
   /** Ignores the query's authors and note, with which a user could guess those of keys that it may not read. */
   readonly #hasOperation: (stamp: ChangeStamp | undefined) => boolean;
-  #changes: Change[] = [];
+  #changes: StoredChange[] = [];
   #sizeBytes = 0;
 
   constructor(query: PageQuery) {
@@ -83,7 +83,7 @@ export class PageCollector {
   }
 
   /** Adds a selected change, if it can still be on this page. */
-  add({ record, previous }: Change): void {
+  add({ record, previous }: StoredChange): void {
     if (!this.#isWithinPage(record.modRevision, record.sub)) return;
     const { keysOnly, hasPrevious, sizeBytesMax } = this.#query;
     const shown = (full: ChangeRecord) =>
@@ -140,7 +140,7 @@ export class PageCollector {
     }
   }
 
-  #addBlock(changes: readonly Change[], span: Span): void {
+  #addBlock(changes: readonly StoredChange[], span: Span): void {
     const { to, skipsRoutine } = this.#query;
     // The changes after the span are on other pages, but they show which runs continue.
     const last = skipsRoutine ? to : span.to;
@@ -179,7 +179,7 @@ export class PageCollector {
   }
 
   /** Sorts the changes, drops those that do not fit, and returns the rest. */
-  settle(): readonly Change[] {
+  settle(): readonly StoredChange[] {
     const changes = this.#changes.sort(({ record: left }, { record: right }) =>
       this.#compare(left.modRevision, left.sub, { revision: right.modRevision, sub: right.sub }),
     );
@@ -198,7 +198,7 @@ export class PageCollector {
    * A revision is divided only if it fills a page by itself. The `sub` in the next position would otherwise tell any user how
    * many other keys a transaction has changed.
    */
-  #fittingCount(sorted: readonly Change[]): number {
+  #fittingCount(sorted: readonly StoredChange[]): number {
     let revisionStart = 0;
     let sizeBytes = 0;
     for (const [index, change] of sorted.entries()) {
@@ -275,7 +275,7 @@ export function mayBeInPeriod(
   return !(sinceMs && lastMs && lastMs < sinceMs) && !(untilMs && firstMs > untilMs);
 }
 
-function sizeOf({ record, previous }: Change): number {
+function sizeOf({ record, previous }: StoredChange): number {
   return CHANGE_BYTES + textBytesOf(record) + (previous === undefined ? 0 : textBytesOf(previous));
 }
 

@@ -20,7 +20,7 @@ import {
   ThinningPass,
   type Threshold,
 } from "./thinning-rule.ts";
-import type { Change, ChangeRecord, TimeRow } from "./types.ts";
+import type { ChangeRecord, StoredChange, TimeRow } from "./types.ts";
 
 /** The share of a file's size on disk that a rewrite must be able to save, if the dropped values do not compress. */
 const GAIN_SHARE_MIN = 0.1;
@@ -146,19 +146,22 @@ export class Thinner {
 
   /** Each change is held back until the next one shows what has replaced its version. */
   async *#thinned(
-    batches: AsyncIterable<readonly Change[]>,
+    batches: AsyncIterable<readonly StoredChange[]>,
     pass: ThinningPass,
     pause: Pause,
-  ): AsyncGenerator<Change[]> {
+  ): AsyncGenerator<StoredChange[]> {
     const times = new CommitTimes(this.#directory);
-    const completed = ({ record, previous }: Change, successor: Successor | undefined): Change => ({
+    const completed = (
+      { record, previous }: StoredChange,
+      successor: Successor | undefined,
+    ): StoredChange => ({
       record: pass.thin(record, successor),
       previous,
     });
     const successors = this.#successors;
-    let held: Change | undefined;
+    let held: StoredChange | undefined;
     for await (const changes of batches) {
-      const result: Change[] = [];
+      const result: StoredChange[] = [];
       for (const change of changes) {
         const { record, previous } = change;
         if (held !== undefined && isSameVersion(held.record, previous)) {
@@ -176,7 +179,11 @@ export class Thinner {
   }
 }
 
-async function withThinnedPrevious(change: Change, pass: ThinningPass, times: CommitTimes): Promise<Change> {
+async function withThinnedPrevious(
+  change: StoredChange,
+  pass: ThinningPass,
+  times: CommitTimes,
+): Promise<StoredChange> {
   const { record, previous } = change;
   if (!previous?.value || !followsInnerVersion(record)) return change;
   return { record, previous: pass.thin(previous, record, await times.of(previous)) };
@@ -262,7 +269,7 @@ class Successors {
     });
   }
 
-  #add({ record, previous }: Change, firstRevision: number): void {
+  #add({ record, previous }: StoredChange, firstRevision: number): void {
     const replacedRevision = previous?.modRevision ?? 0;
     if (replacedRevision < this.#from || replacedRevision >= firstRevision || !followsInnerVersion(record))
       return;

@@ -11,7 +11,7 @@
 import { EMPTY } from "../../lib/bytes.ts";
 import { earlierPutCountOf, isUnchanged, overwriteCountOf, ROUTINE_OVERWRITES } from "../index.ts";
 import { isSameVersion } from "./block.ts";
-import type { Change, ChangeRecord } from "./types.ts";
+import type { ChangeRecord, StoredChange } from "./types.ts";
 
 /** Each is a multiple of the one before. A version that was current at a multiple of the last one is never dropped. */
 const SAMPLE_INTERVALS_MS = [1_000, 10_000, 60_000, 600_000, 3_600_000];
@@ -127,7 +127,7 @@ export class ThinnableCounter {
   readonly #sizes = newThinnable();
   #last: ChangeRecord | undefined;
 
-  add({ record, previous }: Change): void {
+  add({ record, previous }: StoredChange): void {
     const last = this.#last;
     const isAdjacent = isSameVersion(last, previous);
     if (!isAdjacent) this.#endKey();

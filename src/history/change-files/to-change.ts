@@ -4,13 +4,13 @@ import type { ChangeQuery } from "../../lib/api/change-query.ts";
 import { authorKinds, type JsonStamp, toJsonStamp } from "../../lib/api/stamp.ts";
 import { toUtf8 } from "../../lib/bytes.ts";
 import { hexId } from "../../lib/text/format.ts";
-import { NO_LEASE, type Change as UndoChange, type Version } from "../index.ts";
-import type { Change, ChangeRecord, ChangeStamp } from "./types.ts";
+import { type Change, NO_LEASE, type Version } from "../index.ts";
+import type { ChangeRecord, ChangeStamp, StoredChange } from "./types.ts";
 
 export function toChanges(
-  changes: readonly Change[],
+  changes: readonly StoredChange[],
   { keysOnly }: Pick<ChangeQuery, "keysOnly">,
-): UndoChange[] {
+): Change[] {
   const [ownStampOf, previousStampOf] = [stampConverter(), stampConverter()];
   return changes.map(({ record, previous }) => ({
     key: record.key,

@@ -39,7 +39,7 @@ export interface ChangeRecord {
 }
 
 /** A record with the version that it replaced. */
-export interface Change {
+export interface StoredChange {
   readonly record: ChangeRecord;
   /** The key in the preceding revision. It is undefined for a creation, and if the reader did not ask for it. */
   readonly previous: ChangeRecord | undefined;

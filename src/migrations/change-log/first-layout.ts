@@ -6,7 +6,6 @@
 import {
   type BlockEntry,
   type BlockSelection,
-  type Change,
   type ChangeFile,
   ChangeFileReader,
   type ChangeRecord,
@@ -14,6 +13,7 @@ import {
   type Loss,
   newThinnable,
   type OpenFile,
+  type StoredChange,
 } from "../../history/change-files/index.ts";
 import { EMPTY } from "../../lib/bytes.ts";
 
@@ -55,14 +55,14 @@ export class FirstLayoutReader extends ChangeFileReader {
     return excluded.map((prefix) => ({ from, to, prefix, operation: "" }));
   }
 
-  override async block({ extent, isRaw }: BlockEntry, selection: BlockSelection): Promise<Change[]> {
+  override async block({ extent, isRaw }: BlockEntry, selection: BlockSelection): Promise<StoredChange[]> {
     return decodeBlock(await this.readPart(extent, isRaw), selection);
   }
 }
 
-function decodeBlock(bytes: Buffer, selection: BlockSelection): Change[] {
+function decodeBlock(bytes: Buffer, selection: BlockSelection): StoredChange[] {
   const fields = new FieldReader(bytes);
-  const changes: Change[] = [];
+  const changes: StoredChange[] = [];
   let key = EMPTY;
   let isSelected = false;
   let origin = { authorKind: 0, author: EMPTY, note: EMPTY };

@@ -1,7 +1,6 @@
 /** The query behind every command and route that lists changes. It reads the store and the files as one sequence of revisions. */
 
 import {
-  type Change,
   type ChangeFile,
   fileCovering,
   type Gap,
@@ -10,6 +9,7 @@ import {
   type PageQuery,
   type Position,
   type Span,
+  type StoredChange,
 } from "../../history/change-files/index.ts";
 import type { ChangePage } from "../../lib/api/change-query.ts";
 import { limits } from "../../lib/limits.ts";
@@ -18,7 +18,7 @@ import type { ChangeLog } from "./change-log.ts";
 import { StoreSearch } from "./store-search.ts";
 
 /** One page of a query's result. */
-export interface ChangeResult extends ChangePage<Change> {
+export interface ChangeResult extends ChangePage<StoredChange> {
   readonly hasOtherKeys: boolean;
   /** Undefined on the last page. */
   readonly next: Position | undefined;

@@ -5,11 +5,11 @@
 
 import type { KeyErasure } from "../../codec/index.ts";
 import {
-  type Change,
   type ChangeFile,
   type ChangeRecord,
   mayHaveKeysIn,
   mergeFiles,
+  type StoredChange,
 } from "../../history/change-files/index.ts";
 import { erasedRevisionsOf, keySetOf } from "../../history/index.ts";
 import { type ByteString, EMPTY } from "../../lib/bytes.ts";
@@ -40,7 +40,7 @@ export class KeyEraser {
   }
 
   /** Returns changes without their erased values. */
-  readonly mask = async (changes: readonly Change[]): Promise<readonly Change[]> => {
+  readonly mask = async (changes: readonly StoredChange[]): Promise<readonly StoredChange[]> => {
     const { keyErasures } = this.#changeLog.state;
     const lastRevision = lastRevisionOf(keyErasures);
     if (changes.every(({ record }) => record.modRevision > lastRevision)) return changes;

@@ -10,7 +10,6 @@ import {
   type RangeResponse,
 } from "../../codec/index.ts";
 import {
-  type Change,
   type ChangeFile,
   type ChangeRecord,
   contains,
@@ -20,6 +19,7 @@ import {
   isSingleKey,
   mayHaveKeysIn,
   overlapsPrefix,
+  type StoredChange,
 } from "../../history/change-files/index.ts";
 import { type ByteString, compare, EMPTY, keyAfter, OPEN_END } from "../../lib/bytes.ts";
 import { limits } from "../../lib/limits.ts";
@@ -166,7 +166,7 @@ interface ChangeVisitor {
   readonly interval: Interval;
   /** True once later changes cannot affect the result. */
   readonly isComplete: boolean;
-  add(change: Change): void;
+  add(change: StoredChange): void;
   /** If `isRead` is false, the changes of the file so far may be visited again. */
   endFile?(isRead: boolean): void;
 }
@@ -232,7 +232,7 @@ class FirstChanges implements ChangeVisitor {
   isComplete = false;
   readonly #isSingleKey: boolean;
   readonly #keysMax: number;
-  #changes = new Map<ByteString, Change>();
+  #changes = new Map<ByteString, StoredChange>();
   #sizeBytes = 0;
 
   constructor(range: Interval, nextKey: ByteString | undefined, keysMax: number) {
@@ -242,7 +242,7 @@ class FirstChanges implements ChangeVisitor {
     this.#isSingleKey = isSingleKey(range);
   }
 
-  add(change: Change): void {
+  add(change: StoredChange): void {
     const { key, modRevision, sub } = change.record;
     const known = this.#changes.get(key)?.record;
     if (known !== undefined && (known.modRevision - modRevision || known.sub - sub) <= 0) return;
@@ -259,8 +259,8 @@ class FirstChanges implements ChangeVisitor {
   }
 
   /** Shrinks the interval to the keys that fit in a page, and returns their changes. */
-  settle(): ReadonlyMap<ByteString, Change> {
-    const kept = new Map<ByteString, Change>();
+  settle(): ReadonlyMap<ByteString, StoredChange> {
+    const kept = new Map<ByteString, StoredChange>();
     this.#sizeBytes = 0;
     for (const [key, change] of [...this.#changes].sort(([left], [right]) => compare(left, right))) {
       if (kept.size === this.#keysMax || this.#sizeBytes >= limits.changePageBytesMax) {
@@ -276,6 +276,6 @@ class FirstChanges implements ChangeVisitor {
   }
 }
 
-function sizeOf({ record, previous }: Change): number {
+function sizeOf({ record, previous }: StoredChange): number {
   return record.key.length + (previous?.value.length ?? 0);
 }

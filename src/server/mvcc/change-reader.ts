@@ -1,6 +1,11 @@
 /** Reads changes with the versions that they replaced, for the change log and its queries. */
 
-import { type Change, type Interval, isSingleKey, type Span } from "../../history/change-files/index.ts";
+import {
+  type Interval,
+  isSingleKey,
+  type Span,
+  type StoredChange,
+} from "../../history/change-files/index.ts";
 import type { ByteString } from "../../lib/bytes.ts";
 import type { Engine, VersionedRecord } from "../storage/index.ts";
 import { prefetchAtRevision } from "./prefetch.ts";
@@ -75,7 +80,7 @@ export class ChangeReader {
   }
 
   /** Yields the records in their order, each with its previous version. The batches are limited by memory. */
-  async *withPrevious(records: RecordPage): AsyncGenerator<Change[], void> {
+  async *withPrevious(records: RecordPage): AsyncGenerator<StoredChange[], void> {
     const { loader } = this.#engine;
     for (let start = 0; start < records.length;) {
       const page = records.slice(start, start + PAGE_RECORDS);

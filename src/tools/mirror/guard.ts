@@ -17,7 +17,7 @@ import { type ByteString, toBytes } from "../../lib/bytes.ts";
 import type { Step } from "../../undo/index.ts";
 import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
 import { quotedKey } from "../cli/output/escape.ts";
-import { readKeys } from "../plan-runner/index.ts";
+import { readKeyValues } from "../plan-runner/index.ts";
 import type { Continuity } from "./continuity.ts";
 
 /** A change that a mirror makes at its destination: a put of `after`, or a deletion if that is undefined. */
@@ -133,7 +133,7 @@ export class DestinationGuard {
   async #endsLeases(events: readonly WatchEvent[]): Promise<boolean> {
     if (events.some(({ type }) => type === "put")) return false;
     const unlisted = events.map(({ kv }) => kv.message).filter(({ key }) => !this.leased.has(key));
-    const states = await readKeys(this.#destination, unlisted, { revision: events[0]!.revision - 1 });
+    const states = await readKeyValues(this.#destination, unlisted, { revision: events[0]!.revision - 1 });
     return states.every((kv) => kv?.lease);
   }
 }

@@ -12,7 +12,7 @@ export {
 export { type HistoryEntry, rangeOfKey } from "./key-history.ts";
 export { findMatchingKeys } from "./matching-keys.ts";
 export { objectChangeText, valueText } from "./object-history.ts";
-export { gapError, omissionFields, reportOmissions, reportStart } from "./omissions.ts";
+export { gapCommandError, omissionFields, reportOmissions, reportStart } from "./omissions.ts";
 export { assertCanSplitAt, assertSupports } from "./past-checks.ts";
 export { excludedReporter, reportLatePeriod, reportLateTimes, reportRecorder } from "./past-notices.ts";
 export { isCompacted, type PastKeys, type Point, readHistory, readKeys, stampsOf } from "./past-state.ts";

@@ -15,7 +15,7 @@ import { stampOf } from "../../history/change-files/to-change.ts";
 import { isUnchanged } from "../../history/index.ts";
 import { type JsonStamp, toJsonStamp } from "../../lib/api/stamp.ts";
 import { fromBytes, keyAfter, toBytes } from "../../lib/bytes.ts";
-import { excludedError, WITHOUT_FILES_HINT } from "./omissions.ts";
+import { excludedCommandError, WITHOUT_FILES_HINT } from "./omissions.ts";
 import type { RecordedPast } from "./recorded-past.ts";
 
 export type HistoryEntry = (
@@ -56,7 +56,7 @@ export async function* recordedHistory(
   let earlier = kvs[0]?.message as ChangeRecord | undefined;
   const query = { ranges: [rangeOfKey(key)], from: 1, to: header.revision, hasPrevious: true };
   for await (const { changes, gap, excluded } of recorded.changePages(query)) {
-    for (const prefix of excluded) throw excludedError(prefix, WITHOUT_FILES_HINT);
+    for (const prefix of excluded) throw excludedCommandError(prefix, WITHOUT_FILES_HINT);
     for (const { record, previous } of changes) {
       yield toEntry(record);
       earlier = previous;

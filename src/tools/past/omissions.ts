@@ -1,6 +1,6 @@
 /** The messages about changes that cannot be read. */
 
-import { excludedError as excludedProblem, gapError as gapProblem, gapText } from "../../history/index.ts";
+import { excludedError, gapError, gapText } from "../../history/index.ts";
 import type { Gap } from "../../lib/api/change-query.ts";
 import type { ByteString } from "../../lib/bytes.ts";
 import { caveatText } from "../../undo/index.ts";
@@ -15,12 +15,12 @@ export const WITHOUT_FILES_HINT = 'to read only what etcd still has, add --chang
  * Returns the error for gaps that make a result incomplete. They must be ordered newest first.
  * @param remedy - What the command offers instead of selecting other revisions.
  */
-export function gapError(gaps: readonly Gap[], remedy?: string): CommandError {
-  return toCommandError(gapProblem(gaps), remedy);
+export function gapCommandError(gaps: readonly Gap[], remedy?: string): CommandError {
+  return toCommandError(gapError(gaps), remedy);
 }
 
-export function excludedError(prefix: ByteString, remedy: string): CommandError {
-  return toCommandError(excludedProblem(prefix), remedy);
+export function excludedCommandError(prefix: ByteString, remedy: string): CommandError {
+  return toCommandError(excludedError(prefix), remedy);
 }
 
 /** Says where the readable history starts. */
@@ -43,7 +43,7 @@ export function reportOmissions(
 ): void {
   if (unstampedCount > 0)
     out.notice(caveatText({ kind: "unstamped", effect: "note", count: unstampedCount }).sentence);
-  if (gaps.some(({ isStart }) => !isStart || isStartNeeded)) throw gapError(gaps);
+  if (gaps.some(({ isStart }) => !isStart || isStartNeeded)) throw gapCommandError(gaps);
   if (out.format !== "json") for (const start of gaps) reportStart(out, start);
 }
 

@@ -6,7 +6,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { type KeyRange, KeyValue, type Namespace, thinnedError } from "../../client/index.ts";
 import {
-  type Change,
   ChangeDisk,
   type ChangeFile,
   type ChangeRecord,
@@ -19,6 +18,7 @@ import {
   type Position,
   RunEnds,
   type Span,
+  type StoredChange,
 } from "../../history/change-files/index.ts";
 import type { ChangePage, ChangeQuery } from "../../lib/api/change-query.ts";
 import { type ByteString, EMPTY, fromUtf8, OPEN_END, prefixEnd } from "../../lib/bytes.ts";
@@ -29,7 +29,7 @@ import { commandText } from "../../lib/text/command-text.ts";
 import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
 import { SortedList, SpillFile } from "../plan-runner/index.ts";
 import { isRecording, readHeader, Streaks, stampAt, Timeline } from "../record/index.ts";
-import { excludedError, gapError, WITHOUT_FILES_HINT } from "./omissions.ts";
+import { excludedCommandError, gapCommandError, WITHOUT_FILES_HINT } from "./omissions.ts";
 
 /** Each page decodes a file again, so pages are large. */
 const PAGE = { limit: 50_000, sizeBytesMax: 32 * 1024 * 1024 };
@@ -109,7 +109,7 @@ export class RecordedPast {
   }
 
   /** Yields the pages of a query, as `Namespace.changePages` does. */
-  async *changePages(query: ChangeQuery): AsyncGenerator<ChangePage<Change>, void> {
+  async *changePages(query: ChangeQuery): AsyncGenerator<ChangePage<StoredChange>, void> {
     if (!query.skipsRoutine) return yield* this.#readPages(query);
     // Each file has its own last write of a run.
     const runEnds = new RunEnds();
@@ -117,7 +117,7 @@ export class RecordedPast {
       yield { ...page, changes: page.changes.filter(({ record }) => !runEnds.skips(record)) };
   }
 
-  async *#readPages(query: ChangeQuery): AsyncGenerator<ChangePage<Change>, void> {
+  async *#readPages(query: ChangeQuery): AsyncGenerator<ChangePage<StoredChange>, void> {
     // Revision 1 is the empty store.
     let rest: Span = { from: Math.max(query.from, 2), to: query.to };
     let start: Position | undefined;
@@ -193,9 +193,9 @@ export class RecordedPast {
       }
       const query = { ranges: [range], from: revision + 1, to, hasPrevious: true, keysOnly };
       for await (const { changes, gap, excluded } of this.changePages(query)) {
-        if (gap !== undefined) throw gapError([gap], `specify revision ${gap.to} or a later one`);
+        if (gap !== undefined) throw gapCommandError([gap], `specify revision ${gap.to} or a later one`);
         for (const prefix of excluded)
-          throw excludedError(prefix, `select other keys; ${WITHOUT_FILES_HINT}`);
+          throw excludedCommandError(prefix, `select other keys; ${WITHOUT_FILES_HINT}`);
         for (const { previous } of changes) keep(previous);
       }
       const page = {
@@ -257,7 +257,7 @@ export class RecordedPast {
     if (changes === undefined) return undefined;
     const relative = (key: ByteString) => key.slice(namespace.length) as ByteString;
     const strip = (record: ChangeRecord) => ({ ...record, key: relative(record.key) });
-    const stripped = ({ record, previous }: Change) => ({
+    const stripped = ({ record, previous }: StoredChange) => ({
       record: strip(record),
       previous: previous && strip(previous),
     });
@@ -271,14 +271,14 @@ export class RecordedPast {
   }
 
   /** Asks etcd for revisions that no file covers. Usually those are the last seconds, which are known only to precede the present. */
-  async *#readUnrecorded(query: ChangeQuery): AsyncGenerator<ChangePage<Change>, void> {
+  async *#readUnrecorded(query: ChangeQuery): AsyncGenerator<ChangePage<StoredChange>, void> {
     const { directory, start, origin } = this.#timeline;
     const around = gapAround(this.#files, query.to, { from: 1, to: Number.MAX_SAFE_INTEGER }, Date.now());
     const stamp = stampAt(around.toTimeMs, true);
     if (!mayBeInPeriod(query, around.fromTimeMs, start.timeOf(query.to) || around.toTimeMs)) return;
     let streaks: Streaks | undefined;
     // A page from etcd has one revision.
-    const stamped = (changes: readonly Change[]): Change[] => {
+    const stamped = (changes: readonly StoredChange[]): StoredChange[] => {
       const found = streaks?.streaksOf(
         changes.map(({ record }) => ({
           ...record,

@@ -6,7 +6,7 @@ export { HeldSignals } from "./held-signals.ts";
 export { inputError, type Origin, originText } from "./origin.ts";
 export { namespaceOf, PlanCommand, planFlags, planHelp } from "./plan-command.ts";
 export { listPlans, PlanFile, type PrintedCaveat, planPaths } from "./plan-file.ts";
-export { readBase, readKeys } from "./reads.ts";
+export { readBase, readKeyValues } from "./reads.ts";
 export { countsText, keysWith, LINE_COLUMNS, printPlan, questionFor, stoppedError } from "./report.ts";
 export { type Extent, merged, SortedList, SpilledList, SpillFile } from "./spill-file.ts";
 export { writePlan } from "./write-plan.ts";

@@ -23,7 +23,7 @@ export async function readBase(
 }
 
 /** Returns the state of each key, now or at `revision`. The result is undefined for a key that does not exist. */
-export async function readKeys(
+export async function readKeyValues(
   store: Namespace,
   items: readonly Keyed[],
   { revision = 0, ...options }: { readonly revision?: number } & CallOptions = {},

@@ -3,10 +3,10 @@
 import type { RawWatch } from "../../client/index.ts";
 import { type Event, eventType, type WatchResponse } from "../../codec/index.ts";
 import type {
-  Change,
   ChangeFileWriter,
   ChangeRecord,
   ChangeStamp,
+  StoredChange,
 } from "../../history/change-files/index.ts";
 import { UNCHANGED_STREAK } from "../../history/index.ts";
 import { compare, EMPTY } from "../../lib/bytes.ts";
@@ -56,7 +56,7 @@ function sizeOf({ kv, prevKv }: Event): number {
 }
 
 /** The streak of the result says only whether the put is unchanged. `Streaks` derives the rest. */
-export function toChange({ type, kv, prevKv }: Event, sub: number, stamp: ChangeStamp): Change {
+export function toChange({ type, kv, prevKv }: Event, sub: number, stamp: ChangeStamp): StoredChange {
   const toRecord = (
     { key, modRevision, createRevision, version, value, lease }: Event["kv"],
     sub: number,
@@ -88,7 +88,7 @@ export function stampAt(timeMs: number, isTimeUpperBound: boolean): ChangeStamp 
 }
 
 /** Writes changes by key. The sort is stable, so the changes of one key keep the order of their revisions. */
-export async function writeSorted(writer: ChangeFileWriter, changes: Change[]): Promise<void> {
+export async function writeSorted(writer: ChangeFileWriter, changes: StoredChange[]): Promise<void> {
   changes.sort((left, right) => compare(left.record.key, right.record.key));
   for (const change of changes) if (writer.add(change)) await writer.endBlock();
   await writer.endSequence();

@@ -1,12 +1,12 @@
 /** Turns the runs of a watch into the files of one timeline. A file has only whole and consecutive revisions. */
 
 import {
-  type Change,
   ChangeFileWriter,
   type ChangeStamp,
   Exclusions,
   NoSpaceError,
   type Span,
+  type StoredChange,
   type TimeRow,
   withSizeLimit,
 } from "../../history/change-files/index.ts";
@@ -35,7 +35,7 @@ export class TimelineWriter {
   readonly #options: RecordingOptions;
   readonly #streaks: Streaks;
   #exclusions: Exclusions;
-  #changes: Change[] = [];
+  #changes: StoredChange[] = [];
   #times: TimeRow[] = [];
   #sizeBytes = 0;
   #flushAtMs = 0;
@@ -141,11 +141,11 @@ export class TimelineWriter {
     }
   }
 
-  #changesOf({ events, firstSub }: Run, stamp: ChangeStamp): Change[] {
+  #changesOf({ events, firstSub }: Run, stamp: ChangeStamp): StoredChange[] {
     const changes = events
       .map((event, index) => toChange(event, firstSub + index, stamp))
       .filter(({ record }) => !this.#exclusions.drops(record));
-    const isComplete = ({ record, previous }: Change) =>
+    const isComplete = ({ record, previous }: StoredChange) =>
       previous !== undefined || record.createRevision === record.modRevision;
     // etcd leaves out a previous value that it has compacted. An update would then look like a creation.
     if (!changes.every(isComplete)) throw new RevisionLost("etcd has compacted the previous values");

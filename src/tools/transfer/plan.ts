@@ -23,7 +23,7 @@ import {
   contentOf,
   inputError,
   readBase,
-  readKeys,
+  readKeyValues,
 } from "../plan-runner/index.ts";
 import {
   isBackup,
@@ -102,7 +102,7 @@ export async function planImport(
   let blocked = 0;
   const add = async (batch: readonly InputKey[]): Promise<void> => {
     if (options.leases === "keep") await assertLeasesExist(client, batch, knownLeases);
-    const states = await readKeys(client, batch);
+    const states = await readKeyValues(client, batch);
     const absent = batch.filter(
       (entry, index) => states[index] === undefined && isExported(entry, undefined),
     );
@@ -248,7 +248,7 @@ async function absentAt(
   revision: number,
 ): Promise<InputKey[]> {
   try {
-    const states = await readKeys(client, entries, { revision });
+    const states = await readKeyValues(client, entries, { revision });
     return entries.filter((_, index) => states[index] === undefined);
   } catch (error) {
     const { etcdCode } = error as MetaStoreError;

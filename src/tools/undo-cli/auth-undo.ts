@@ -25,7 +25,7 @@ import { confirm } from "../cli/terminal/confirm.ts";
 import { readAuthChanges } from "./auth-reader.ts";
 import { reportStart, selectAuthChanges } from "./auth-selection.ts";
 import { bareName, differenceRecord, differenceText, escaped } from "./auth-text.ts";
-import { writeSteps } from "./auth-writer.ts";
+import { writeAuthSteps } from "./auth-writer.ts";
 import { relativeFlagOf, sameCommandText, type Tokens, unattendedError } from "./relative-time.ts";
 import { type CliChoice, originWordsOf } from "./selection-arguments.ts";
 
@@ -103,7 +103,7 @@ export async function undoAuth(
   if (plan.steps.length > 0 && !isDryRun) {
     await confirmPlan(plan, flags.yes);
     await assertUnchanged(client.auth, status.revision, again);
-    const revision = await writeSteps(client.auth, plan.steps, (name) =>
+    const revision = await writeAuthSteps(client.auth, plan.steps, (name) =>
       out.notice(`Stopped at ${name}. To finish the undo, run: ${again}`),
     );
     const { operation } = splitOperation(options.operation);

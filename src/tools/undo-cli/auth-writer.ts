@@ -12,7 +12,7 @@ type Writes = Generator<Promise<Header>, void>;
  * Returns the store's revision at the first write, or undefined if there are no steps.
  * @param onStop - Receives the name of the step that has failed, before the error is thrown.
  */
-export async function writeSteps(
+export async function writeAuthSteps(
   auth: AuthClient,
   steps: readonly Difference[],
   onStop: (name: string) => void,

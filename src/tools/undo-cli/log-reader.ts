@@ -14,7 +14,7 @@ import {
 import type { JsonStamp } from "../../lib/api/stamp.ts";
 import { isFoldedWrite, lacksStamp, SAMPLE_KEYS_MAX, type Selection, testOf } from "../../undo/index.ts";
 import { currentRevision } from "../cli/input/points.ts";
-import { gapError, isCompacted, type PastStore } from "../past/index.ts";
+import { gapCommandError, isCompacted, type PastStore } from "../past/index.ts";
 import { type Extent, SpillFile } from "../plan-runner/index.ts";
 
 /** How much of each revision `log` prints: a summary, every key, or every key with its values. */
@@ -136,7 +136,7 @@ export class LogReader {
             next = entry.revision + 1;
             yield entry;
           }
-          if (this.gaps.length > 0) throw gapError(this.gaps);
+          if (this.gaps.length > 0) throw gapCommandError(this.gaps);
           next = to + 1;
         }
       } catch (error) {

@@ -28,7 +28,7 @@ export interface Restoration {
 }
 
 /** One key of a plan. A put writes the value and the lease of `wanted`. */
-export interface UndoStep extends Restoration, StepRemarks {
+export interface KeyStep extends Restoration, StepRemarks {
   readonly action: KeyAction;
   /** The authors of the changes that the step undoes. */
   readonly authors: readonly string[];
@@ -43,7 +43,7 @@ export function undoStepFor(
   current: Version | undefined,
   leases: Leases,
   overwrites: boolean,
-): UndoStep {
+): KeyStep {
   const { before: wanted, isBeforeSelected } = past.startOf(overwrites);
   const step = { key: past.key, wanted, current, authors: past.authorsOf(overwrites) };
   const action = undoActionFor(past, step, leases, overwrites);
@@ -94,7 +94,7 @@ function undoActionFor(
  */
 export function isLeftToOwner(
   past: KeyPast,
-  { key, action, wanted, current }: UndoStep,
+  { key, action, wanted, current }: KeyStep,
   leases: Leases,
   wasBusy: boolean,
 ): boolean {

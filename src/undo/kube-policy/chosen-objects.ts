@@ -27,7 +27,7 @@ import {
   stateOf,
   versionOf,
 } from "../change-sets/state.ts";
-import type { UndoStep } from "../key-rules/planner.ts";
+import type { KeyStep } from "../key-rules/planner.ts";
 import { containerKeysOf, keyOf, locate, routineNameOf } from "../kube-objects/key.ts";
 import { type Decoder, loadDecoder } from "../kube-objects/object.ts";
 import {
@@ -56,7 +56,7 @@ export class ChosenObjects {
   /** The last removal of each object, which may follow the chosen changes. */
   readonly #removals = new Map<ByteString, Pick<Change, "revision" | "stamp">>();
   readonly #unmarked = new Map<ObjectChange, ReturnType<typeof unmarkedVersionOf>>();
-  readonly #possiblyMarked = new Map<ByteString, UndoStep>();
+  readonly #possiblyMarked = new Map<ByteString, KeyStep>();
   #decoder: Decoder | undefined;
 
   constructor(store: HistoryStore) {
@@ -64,7 +64,7 @@ export class ChosenObjects {
   }
 
   /** The `kept` steps of the Secrets that a selection of deletions may have missed. */
-  get possiblyMarked(): UndoStep[] {
+  get possiblyMarked(): KeyStep[] {
     return [...this.#possiblyMarked.values()].filter(({ key }) => !this.#changes.has(key));
   }
 
@@ -212,7 +212,7 @@ export class ChosenObjects {
   }
 
   /** Returns undefined for another program's key, and if only the status of an object has changed. */
-  #intentOf(step: UndoStep, overwrites: boolean): Intent | undefined {
+  #intentOf(step: KeyStep, overwrites: boolean): Intent | undefined {
     const changes = this.#changes.get(step.key) ?? [];
     const last = changes.at(-1);
     if (last === undefined || this.#decoder === undefined) return undefined;

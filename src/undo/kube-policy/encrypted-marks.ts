@@ -14,7 +14,7 @@ import {
   objectChanges,
   type State,
 } from "../change-sets/state.ts";
-import type { UndoStep } from "../key-rules/planner.ts";
+import type { KeyStep } from "../key-rules/planner.ts";
 import { CBC_BLOCK_BYTES } from "../kube-objects/encryption.ts";
 import { isSameNamespace, releaseRecordOf } from "../kube-objects/key.ts";
 
@@ -29,7 +29,7 @@ const FOREGROUND_BYTES = { min: 32, max: 34 };
 /** Helm writes a record when an installation begins and when it ends. */
 const INSTALL_WRITES = 2;
 
-export interface Evidence {
+export interface MarkClues {
   /** The updates that preceded the removal, newest first. */
   readonly updates: readonly ObjectChange[];
   /** From {@link readForegroundMarks}. */
@@ -50,7 +50,7 @@ export function nextReleaseKeyOf(key: ByteString): ByteString | undefined {
 
 export function unmarkedVersionOf(
   removal: ObjectChange,
-  { updates, foregroundMarks, cascadeFrom, isLatestRelease, prefersEarlier }: Evidence,
+  { updates, foregroundMarks, cascadeFrom, isLatestRelease, prefersEarlier }: MarkClues,
 ): { readonly wanted: State | undefined; readonly remark?: string; readonly isLoss?: boolean } {
   const [last] = updates;
   if (cascadeFrom !== undefined)
@@ -107,9 +107,9 @@ export async function readPossiblyMarked(
   store: HistoryStore,
   query: Span & { readonly keys: KeySet },
   isChosen: (change: ObjectChange) => boolean,
-): Promise<UndoStep[]> {
+): Promise<KeyStep[]> {
   const seen = new Set<ByteString>();
-  const steps: UndoStep[] = [];
+  const steps: KeyStep[] = [];
   for await (const change of objectChanges(store, query, new Missing())) {
     const { key, revision, before, after } = change;
     if (seen.has(key)) continue;

@@ -17,7 +17,7 @@ import {
   uidOf,
   valuesAt,
 } from "../change-sets/state.ts";
-import type { UndoStep } from "../key-rules/planner.ts";
+import type { KeyStep } from "../key-rules/planner.ts";
 import {
   DEFINITIONS,
   holdsObject,
@@ -45,7 +45,7 @@ export interface Intent extends Pick<StepRemarks, "remark" | "isLoss" | "keptAut
 
 export interface Candidate extends Intent {
   /** The step that another program's key would get. */
-  readonly step: UndoStep;
+  readonly step: KeyStep;
   readonly location: Location;
   readonly current: State | undefined;
   /** The last version of a deleted object, whether or not its change is chosen. */

@@ -14,7 +14,7 @@ import {
   stateOf,
   uidOf,
 } from "../change-sets/state.ts";
-import type { UndoStep } from "../key-rules/planner.ts";
+import type { KeyStep } from "../key-rules/planner.ts";
 import { DEFINITIONS, type Location, locate } from "../kube-objects/key.ts";
 import { type Decoder, loadDecoder } from "../kube-objects/object.ts";
 import type { ControllerManagerNeed } from "../plan/plan.ts";
@@ -38,7 +38,7 @@ export interface PolicyOptions extends Pick<RelationOptions, "overwrites"> {
 }
 
 export interface PolicyResult {
-  readonly steps: readonly { readonly step: UndoStep; readonly rank?: number | undefined }[];
+  readonly steps: readonly { readonly step: KeyStep; readonly rank?: number | undefined }[];
   readonly controllerManager?: ControllerManagerNeed | undefined;
 }
 
@@ -46,7 +46,7 @@ export class KubernetesPolicy {
   readonly #store: UndoStore;
   readonly #objects: ObjectSteps;
   readonly #options: PolicyOptions & RelationOptions;
-  #ignored: UndoStep | undefined;
+  #ignored: KeyStep | undefined;
 
   constructor(store: UndoStore, objects: ObjectSteps, options: PolicyOptions) {
     this.#store = store;
@@ -81,7 +81,7 @@ export class KubernetesPolicy {
     const { overwrites = false, isExplicit = false } = this.#options;
     const keys = this.#objects.taken.map(({ step }) => step.key);
     const areManifests = await readManifestTest(this.#store, keys);
-    const isManifest = ({ key, wanted, current }: UndoStep) =>
+    const isManifest = ({ key, wanted, current }: KeyStep) =>
       areManifests(key, wanted?.value, current?.value);
     const manifests = this.#objects.taken.filter(({ step }) => isManifest(step));
     const candidates = this.#objects.taken

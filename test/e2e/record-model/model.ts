@@ -3,11 +3,11 @@
 import assert from "node:assert/strict";
 import { allKeys, type MetaStoreClient } from "../../../src/client/index.ts";
 import {
-  type Change,
   ChangeDisk,
   type ChangeRecord,
   redundantFiles,
   type Span,
+  type StoredChange,
 } from "../../../src/history/change-files/index.ts";
 import { SystemClock } from "../../../src/lib/clock.ts";
 import { NodeFs } from "../../../src/lib/fs/fs.ts";
@@ -116,13 +116,13 @@ export class Model {
     }
   }
 
-  #addTo(found: Map<number, string[]>, change: Change): void {
+  #addTo(found: Map<number, string[]>, change: StoredChange): void {
     const texts = found.get(change.record.modRevision) ?? [];
     texts.push(this.#textOf(change));
     found.set(change.record.modRevision, texts);
   }
 
-  #textOf({ record, previous }: Change): string {
+  #textOf({ record, previous }: StoredChange): string {
     assert.ok(
       !(record.tombstone && previous?.isThinned),
       `the value that revision ${record.modRevision} deleted is thinned`,

@@ -1,6 +1,6 @@
 /** Compares what a member's query for changes returns, from its store and its change log, with the committed history. */
 
-import type { Change, Gap, PageQuery } from "../../../src/history/change-files/index.ts";
+import type { Gap, PageQuery, StoredChange } from "../../../src/history/change-files/index.ts";
 import { OPEN_END, toUtf8 } from "../../../src/lib/bytes.ts";
 import { type ChangeLog, queryChanges } from "../../../src/server/change-log/index.ts";
 import type { Observers } from "../members/observers.ts";
@@ -36,7 +36,7 @@ export async function checkChangeQuery(
     limit: random.pick([50, 1_000]),
     sizeBytesMax: random.pick([20_000, 4_000_000]),
   };
-  const changesAt = new Map<number, Change[]>();
+  const changesAt = new Map<number, StoredChange[]>();
   const gaps: Gap[] = [];
   let compactedChanges = 0;
   let start: PageQuery["start"];
@@ -59,7 +59,7 @@ export async function checkChangeQuery(
   return { compactedChanges, gaps: gaps.length };
 }
 
-type ChangesByRevision = ReadonlyMap<number, readonly Change[]>;
+type ChangesByRevision = ReadonlyMap<number, readonly StoredChange[]>;
 
 function wrongRecords(
   golden: GoldenHistory,

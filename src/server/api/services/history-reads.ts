@@ -105,7 +105,7 @@ export async function readableRanges(
  * Returns one page of the changes within the caller's reach. Call this inside {@link withHistory}.
  * @throws RequestError if the query's last revision is in the future.
  */
-export async function readChanges(request: HistoryCall, query: PageQuery): Promise<ChangeResult> {
+export async function readChangePage(request: HistoryCall, query: PageQuery): Promise<ChangeResult> {
   const { changeLog, kv, authorizer } = request.operations.node;
   if (query.to > kv.currentRevision) throw new RequestError("futureRevision");
   // A caller with a verified identity expects "alice" to mean the verified alice, and not a client that only claimed that name.

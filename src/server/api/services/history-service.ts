@@ -30,7 +30,7 @@ import { respondToForget } from "./forget.ts";
 import {
   type HistoryCall,
   readableRanges,
-  readChanges,
+  readChangePage,
   readRangeAt,
   revisionAt,
   withHistory,
@@ -81,7 +81,7 @@ async function respondToChanges(
   const history = { ...context, call };
   const { revision, ...page } = await withHistory(history, request.ranges, async () => {
     const revision = node.kv.currentRevision;
-    const result = await readChanges(history, {
+    const result = await readChangePage(history, {
       ...request,
       from: request.fromRevision,
       to: request.toRevision || revision,
@@ -259,7 +259,7 @@ async function recordOf(
   if (record?.modRevision === revision || revision > kv.compactRevision) return record;
   const query = { ranges: [{ key, rangeEnd: EMPTY }], from: revision, to: revision, keysOnly: true };
   const { changes } = await withHistoryBudget(history, () =>
-    readChanges(history, { ...query, limit: 1, sizeBytesMax: limits.changePageBytesMax }),
+    readChangePage(history, { ...query, limit: 1, sizeBytesMax: limits.changePageBytesMax }),
   );
   return changes.at(-1)?.record;
 }

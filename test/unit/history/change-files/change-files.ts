@@ -2,12 +2,12 @@
 
 import { ChangeFileReader } from "../../../../src/history/change-files/file-reader.ts";
 import {
-  type Change,
   type ChangeDirectory,
   ChangeDisk,
   type ChangeFile,
   ChangeFileWriter,
   type Span,
+  type StoredChange,
 } from "../../../../src/history/change-files/index.ts";
 import type { Fs } from "../../../../src/lib/fs/fs.ts";
 import { earlierReaderOf } from "../../../../src/migrations/change-log/index.ts";
@@ -17,7 +17,7 @@ import { SimClock } from "../../../simulation/environment/clock.ts";
 export function addChangeFile(
   directory: ChangeDirectory,
   span: Span,
-  changes: readonly Change[],
+  changes: readonly StoredChange[],
 ): Promise<ChangeFile> {
   return directory.add(async (target) => {
     const writer = new ChangeFileWriter(target);
@@ -33,9 +33,9 @@ export function addChangeFile(
 }
 
 /** Returns every change in a file, in the file's order. */
-export async function readChangeFile(fs: Fs, path: string): Promise<Change[]> {
+export async function readChangeFile(fs: Fs, path: string): Promise<StoredChange[]> {
   const reader = await ChangeFileReader.open(new ChangeDisk(fs, new SimClock()), path, earlierReaderOf);
-  const changes: Change[] = [];
+  const changes: StoredChange[] = [];
   await reader.verify();
   for (const entry of await reader.index())
     changes.push(...(await reader.block(entry, { hasKey: () => true, keysOnly: false })));

@@ -1,7 +1,6 @@
 import assert from "node:assert/strict";
 import { DamagedFileError } from "../../../../src/history/change-files/file-format.ts";
 import {
-  type Change,
   ChangeDirectory,
   ChangeDisk,
   type ChangeFile,
@@ -9,6 +8,7 @@ import {
   fileNameOf,
   gapsIn,
   mergeFiles,
+  type StoredChange,
   sizeLimitsOf,
 } from "../../../../src/history/change-files/index.ts";
 import { type ByteString, EMPTY, fromUtf8 } from "../../../../src/lib/bytes.ts";
@@ -21,7 +21,7 @@ import { addChangeFile, readChangeFile } from "./change-files.ts";
 const GIB = 1024 ** 3;
 
 /** Returns the changes of a history in which each revision overwrites one of seven keys, sorted by key. */
-function changesIn(from: number, to: number, valueBytes = 10): Change[] {
+function changesIn(from: number, to: number, valueBytes = 10): StoredChange[] {
   const recordAt = (modRevision: number) => ({
     key: fromUtf8(`key ${modRevision % 7}`),
     modRevision,

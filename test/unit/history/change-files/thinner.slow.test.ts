@@ -1,13 +1,13 @@
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import {
-  type Change,
   ChangeDirectory,
   ChangeDisk,
   ChangeFileWriter,
   type ChangeRecord,
   fileNameOf,
   redundantFiles,
+  type StoredChange,
   Thinner,
 } from "../../../../src/history/change-files/index.ts";
 import { isUnchanged, type LastChange, lastChangeOf, streakAfter } from "../../../../src/history/index.ts";
@@ -30,7 +30,7 @@ class LogFixture {
     { earlierReaderOf },
   );
   readonly thinner = new Thinner(this.directory, silentLogger);
-  readonly changes: Change[] = [];
+  readonly changes: StoredChange[] = [];
   timeMs = Date.UTC(2026, 0, 1) + 1_000;
   /** If true, previous versions have no stamps. */
   isRecorder = false;
@@ -94,7 +94,7 @@ class LogFixture {
 
   /** Checks that every change is there, exactly or with a mark, and returns the revisions whose values are kept everywhere. */
   async kept(key: string): Promise<number[]> {
-    const stored: Change[] = [];
+    const stored: StoredChange[] = [];
     for (const file of this.directory.files)
       stored.push(...(await readChangeFile(this.fs, `/changes/${fileNameOf(file)}`)));
     assert.equal(stored.length, this.changes.length);

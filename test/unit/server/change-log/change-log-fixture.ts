@@ -3,13 +3,13 @@
 import assert from "node:assert/strict";
 import { createRangeRequest, type RequestOp } from "../../../../src/codec/index.ts";
 import type {
-  Change,
   ChangeLogSettings,
   ChangeRecord,
   Gap,
   Interval,
   PageQuery,
   Position,
+  StoredChange,
 } from "../../../../src/history/change-files/index.ts";
 import { isUnchanged } from "../../../../src/history/index.ts";
 import {
@@ -232,7 +232,7 @@ export class ChangeLogFixture {
   async query({ node }: ScriptedMember, given: Partial<PageQuery> = {}) {
     const defaults = { ranges: [allKeys], from: 1, to: this.revision, limit: 50, sizeBytesMax: 1e6 };
     const query: PageQuery = { ...defaults, hasPrevious: true, ...given };
-    const changes: Change[] = [];
+    const changes: StoredChange[] = [];
     const gaps: Gap[] = [];
     const excluded = new Set<ByteString>();
     let hasOtherKeys = false;

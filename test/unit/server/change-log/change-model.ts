@@ -1,10 +1,10 @@
 /** A key-value store that forgets nothing. It is the reference for the change log, and shares only the definition of a streak with it. */
 
 import type {
-  Change,
   ChangeRecord,
   Interval,
   PageQuery,
+  StoredChange,
 } from "../../../../src/history/change-files/index.ts";
 import {
   deletionCauses,
@@ -21,7 +21,7 @@ export type Write =
 
 export class ChangeModel {
   /** Every change, oldest first. */
-  readonly changes: Change[] = [];
+  readonly changes: StoredChange[] = [];
   readonly #current = new Map<ByteString, ChangeRecord>();
 
   /** Applies the writes of one transaction, which have the revision `modRevision` if they change anything. */
@@ -55,7 +55,7 @@ export class ChangeModel {
   }
 
   /** Returns all pages of a query's result. The notes must be single words. */
-  select(query: PageQuery): Change[] {
+  select(query: PageQuery): StoredChange[] {
     const { from, to, ranges, only, authors, note, operation, sinceMs, untilMs } = query;
     const shown = (record: ChangeRecord) => (query.keysOnly ? { ...record, value: EMPTY } : record);
     const direction = query.isOldestFirst ? 1 : -1;
@@ -81,7 +81,7 @@ export class ChangeModel {
 
   /** Returns whether a put is unchanged, or lies between two routine writes of its key, the later of which is within a query. */
   isInterior(
-    { record: { key, modRevision, streak } }: Change,
+    { record: { key, modRevision, streak } }: StoredChange,
     { to, untilMs = Number.POSITIVE_INFINITY }: PageQuery,
   ): boolean {
     if (isUnchanged({ streak })) return true;
@@ -131,6 +131,6 @@ export function describeRecord(record: ChangeRecord): string {
   ].join(" ");
 }
 
-export function describeChange({ record, previous }: Change): string {
+export function describeChange({ record, previous }: StoredChange): string {
   return `${describeRecord(record)} after ${previous && describeRecord(previous)}`;
 }

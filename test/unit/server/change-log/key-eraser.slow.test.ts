@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
-import type { Change, ChangeRecord } from "../../../../src/history/change-files/index.ts";
+import type { ChangeRecord, StoredChange } from "../../../../src/history/change-files/index.ts";
 import type { ScriptedMember } from "../../../simulation/members/scripted-cluster.ts";
 import { readChangeFile } from "../../history/change-files/change-files.ts";
 import { ChangeLogFixture, DIRECTORY, SEED } from "./change-log-fixture.ts";
@@ -8,14 +8,14 @@ import { LogFaults } from "./log-faults.ts";
 
 const SECRET = "hunter2";
 
-async function storedChanges({ fs }: ScriptedMember): Promise<Change[]> {
-  const changes: Change[] = [];
+async function storedChanges({ fs }: ScriptedMember): Promise<StoredChange[]> {
+  const changes: StoredChange[] = [];
   for (const name of await fs.readDirectory(DIRECTORY))
     changes.push(...(await readChangeFile(fs, join(DIRECTORY, name))));
   return changes;
 }
 
-const hasSecret = (changes: readonly Change[]) =>
+const hasSecret = (changes: readonly StoredChange[]) =>
   changes.some(({ record, previous }) => record.value === SECRET || previous?.value === SECRET);
 
 async function leakSecret(fixture: ChangeLogFixture): Promise<void> {
@@ -36,7 +36,10 @@ async function assertErased(
   const replaced = all.filter(({ record }) => matches(record.key) && record.modRevision <= revision);
   const erased = new Set(replaced.flatMap(({ previous }) => (previous ? idOf(previous) : [])));
   assert.ok(erased.size > 0);
-  const textsOf = (changes: readonly Change[], isErased: (record: ChangeRecord) => boolean | undefined) =>
+  const textsOf = (
+    changes: readonly StoredChange[],
+    isErased: (record: ChangeRecord) => boolean | undefined,
+  ) =>
     changes.map(({ record, previous }) =>
       [record, previous].map(
         (each) => each && [idOf(each), each.stamp?.author, isErased(each) || each.value],

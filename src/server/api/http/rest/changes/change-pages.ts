@@ -6,7 +6,7 @@ import type { Omissions, PastValue } from "../../../../../lib/api/rest-types.ts"
 import type { ByteString } from "../../../../../lib/bytes.ts";
 import { limits } from "../../../../../lib/limits.ts";
 import type { ChangeResult } from "../../../../change-log/index.ts";
-import { readChanges } from "../../../services/history-reads.ts";
+import { readChangePage } from "../../../services/history-reads.ts";
 import type { RestRequest } from "../route.ts";
 import { jsonKey, jsonValue, keyFields } from "../schemas.ts";
 
@@ -76,7 +76,7 @@ export class ChangePages {
   }
 
   async read(start: PageQuery["start"], limit = this.#query.limit): Promise<ChangeResult> {
-    const page = await readChanges(this.#request, { ...this.#query, start, limit });
+    const page = await readChangePage(this.#request, { ...this.#query, start, limit });
     const { gap } = page;
     if (gap && !this.gaps.some(({ from, to }) => from === gap.from && to === gap.to)) this.gaps.push(gap);
     for (const prefix of page.excluded) this.excluded.add(prefix);
