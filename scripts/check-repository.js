@@ -1,4 +1,5 @@
-// Checks that the files which comments and documents cite exist, that Markdown links are not broken, and that commands can be pasted.
+// Checks that the files which comments and documents cite exist, that Markdown links are not broken, that commands can be pasted,
+// and that no gap in the history is ignored without a reason.
 // `npm run check` runs it. It prints one line per problem and exits with 1 if there are any.
 import { execFileSync } from "node:child_process";
 import { existsSync, readFileSync } from "node:fs";
@@ -79,6 +80,13 @@ function checkCommands(path, text) {
   });
 }
 
+/** Checks that no read of history discards its gaps without a reason. A `Missing` that has no name can never be examined. */
+function checkIgnoredGaps(path, text) {
+  if (!path.startsWith("src/") || path === "src/history/read-changes.ts") return [];
+  const discards = /(?<!= )new Missing\(\)|onGap: \(\) => (undefined|\{\})|ignoringGaps\(""\)/.test(text);
+  return discards ? [`${path}: examine the gaps, or state with ignoringGaps why they do not matter`] : [];
+}
+
 /** Returns the problems in `files`, which maps each path in the repository to the file's text. */
 export function findProblems(files) {
   const knownPaths = new Set();
@@ -92,6 +100,7 @@ export function findProblems(files) {
     ...checkCitations(path, text, knownPaths),
     ...checkLinks(path, text, files),
     ...checkCommands(path, text),
+    ...checkIgnoredGaps(path, text),
   ]);
 }
 

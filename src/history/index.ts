@@ -44,7 +44,13 @@ export {
   randomText,
   startRevisionOf,
 } from "./operation-id.ts";
-export { type KeySetQuery, Missing, type MissingHandlers, readChanges } from "./read-changes.ts";
+export {
+  ignoringGaps,
+  type KeySetQuery,
+  Missing,
+  type MissingHandlers,
+  readChanges,
+} from "./read-changes.ts";
 export type {
   ClusterPoint,
   Committed,

@@ -20,7 +20,7 @@ export interface MissingHandlers {
   onExcluded?(prefix: ByteString): void;
 }
 
-/** Collects what a read lacks, for a caller that decides afterwards whether that matters. */
+/** Collects what a read lacks, for a caller that decides afterwards whether that matters. Other callers use {@link ignoringGaps}. */
 export class Missing implements MissingHandlers {
   /** Newest first. */
   readonly gaps: Gap[] = [];
@@ -41,6 +41,14 @@ export class Missing implements MissingHandlers {
     if (this.gaps.length > 0) return gapError(this.gaps);
     return prefix === undefined ? undefined : excludedError(prefix);
   }
+}
+
+/**
+ * Returns the handlers for a read that passes over gaps and excluded prefixes, and reports neither.
+ * @param _reason - Why that is safe, for whoever reads the call. Say who else reports the gap, or what the result is without its changes.
+ */
+export function ignoringGaps(_reason: string): MissingHandlers {
+  return { onGap: () => undefined, onExcluded: () => undefined };
 }
 
 /**

@@ -3,6 +3,7 @@
 import {
   type Change,
   coverOf,
+  ignoringGaps,
   isRoutine,
   isSameState,
   isUnchanged,
@@ -235,11 +236,11 @@ async function readBusyBefore(
     parts[0].query.keys.ranges,
   );
   const span = hullOf(Array.from(revisions.values(), (revision) => ({ from: revision, to: revision })));
-  // Without that history, the key is a conflict.
+  const onMissing = ignoringGaps("a key that is not known to be busy stays a conflict");
   for await (const { changes } of readChanges(
     store,
     { keys: cover, ...span, keysOnly: true, skipsRoutine: true },
-    new Missing(),
+    onMissing,
   ))
     for (const change of changes)
       if (change.revision === revisions.get(change.key) && isRoutine(change)) busy.add(change.key);

@@ -6,8 +6,8 @@
 import {
   type Change,
   type HistoryStore,
+  ignoringGaps,
   type KeySetQuery,
-  Missing,
   type MissingHandlers,
   overwriteCountOf,
   readChanges,
@@ -68,8 +68,8 @@ async function findInnerSpans(
   /** The oldest chosen change so far of each key, if it continues a run. */
   const open = new Map<ByteString, Place>();
   let index = 0;
-  // The caller reads the same revisions, and reports what is missing from them.
-  for await (const { changes } of readChanges(store, { ...query, keysOnly: true }, new Missing())) {
+  const onMissing = ignoringGaps("the caller reads the same revisions, and reports their gaps");
+  for await (const { changes } of readChanges(store, { ...query, keysOnly: true }, onMissing)) {
     for (const change of changes.filter(isChosen)) {
       const place = { index: index++, revision: change.revision, previous: change.before?.modRevision };
       const later = open.get(change.key);

@@ -1,6 +1,12 @@
 /** Stage 1 of an undo resolves what the user has chosen. No later stage looks at an ID, or at the words of a note. */
 
-import { type Change, type ClusterPoint, type HistoryStore, Missing, readChanges } from "../history/index.ts";
+import {
+  type Change,
+  type ClusterPoint,
+  type HistoryStore,
+  ignoringGaps,
+  readChanges,
+} from "../history/index.ts";
 import type { Caveat } from "./caveats.ts";
 import { type Choice, chooseNote, type Part, type Parts, resolveChoice } from "./change-sets/choice.ts";
 
@@ -42,11 +48,11 @@ async function notesOf(store: HistoryStore, parts: Parts, words: string | undefi
   if (words === undefined) return [];
   const [notes, ordinaryNotes] = [new Set<string>(), new Set<string>()];
   for (const { query, includes } of parts) {
-    // The plan reads the same revisions, and reports what is missing from them.
+    const onMissing = ignoringGaps("the plan reads the same revisions, and reports their gaps");
     for await (const { changes } of readChanges(
       store,
       { ...query, keysOnly: true, skipsRoutine: true },
-      new Missing(),
+      onMissing,
     ))
       for (const { stamp } of changes.filter(includes)) {
         notes.add(stamp.note ?? "");

@@ -33,4 +33,12 @@ describe("The repository check", () => {
     assert.match(await inBlock("until false; do :; done"), /loop with a limit/);
     assert.match(await inBlock("cd a; while true; do :; done"), /loop with a limit/);
   });
+
+  it("reports a read of history that discards its gaps without a reason", async () => {
+    const withRead = (line: string) => problemsIn({ "src/a.ts": line });
+    assert.equal(await withRead("const missing = new Missing();"), "");
+    assert.equal(await withRead('read(query, ignoringGaps("the plan reports them"));'), "");
+    assert.match(await withRead("read(query, new Missing());"), /state with ignoringGaps/);
+    assert.match(await withRead("read(query, { onGap: () => undefined });"), /state with ignoringGaps/);
+  });
 });

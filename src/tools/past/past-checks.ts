@@ -1,7 +1,7 @@
 /** Rejects a filter or a time that the history of a store cannot answer. */
 
 import { allKeys } from "../../client/index.ts";
-import { type KeySet, keysIn, Missing } from "../../history/index.ts";
+import { ignoringGaps, type KeySet, keysIn } from "../../history/index.ts";
 import { UsageError } from "../../lib/errors.ts";
 import { commandText } from "../../lib/text/command-text.ts";
 import { type Filter, firstChangeOf } from "../../undo/index.ts";
@@ -48,7 +48,10 @@ export async function assertCanSplitAt(
     const revision = await recorded.revisionAt(time.getTime());
     if (revision === undefined) return undefined;
     const lateIn = async (keys: KeySet) => {
-      const next = await firstChangeOf(store, { keys, from: revision + 1, to: latest }, new Missing());
+      const onMissing = ignoringGaps(
+        "a change in a gap cannot be undone, whichever side of the time it is on",
+      );
+      const next = await firstChangeOf(store, { keys, from: revision + 1, to: latest }, onMissing);
       return next?.stamp.isTimeUpperBound && next;
     };
     // The exact time of any key's change proves that all further changes are later too.

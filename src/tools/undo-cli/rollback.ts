@@ -2,7 +2,7 @@
 
 import { type KeyRange, type KeyValue, thinnedError } from "../../client/index.ts";
 import { toVersion } from "../../history/change-files/to-change.ts";
-import { authorOf, keysIn, Missing, readChanges } from "../../history/index.ts";
+import { authorOf, ignoringGaps, keysIn, Missing, readChanges } from "../../history/index.ts";
 import { ANY_UNDO, type Span } from "../../lib/api/change-query.ts";
 import { EMPTY, fromBytes, OPEN_END, prefixEnd } from "../../lib/bytes.ts";
 import { UsageError } from "../../lib/errors.ts";
@@ -103,7 +103,8 @@ async function fromFirstChange(store: PastStore, range: KeyRange, span: Span): P
 /** Returns a caveat with what an undo in a span took back, if that began before the span. etcd records no undos. */
 async function findRedone(store: PastStore, range: KeyRange, span: Span): Promise<Caveat[]> {
   const query = { keys: keysIn(range), ...span, operation: ANY_UNDO, keysOnly: true, skipsRoutine: true };
-  for await (const { changes } of readChanges(store, query, new Missing())) {
+  const onMissing = ignoringGaps("an undo in a gap changes no step, and would only add a note");
+  for await (const { changes } of readChanges(store, query, onMissing)) {
     const redone = changes.map(({ stamp }) => undoneBefore(stamp.undoes, span.from)).find(Boolean);
     if (redone !== undefined) return [{ kind: "redone", effect: "note", span: redone }];
   }

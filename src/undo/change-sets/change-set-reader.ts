@@ -4,6 +4,7 @@ import {
   type Change,
   type HistoryStore,
   hasLease,
+  ignoringGaps,
   Missing,
   namesIn,
   readChanges,
@@ -167,8 +168,8 @@ export class ChangeSetReader {
       skipsRoutine: true,
     };
     this.#undosTo = this.oldest.revision;
-    // An undo that cannot be read only leaves a set unmarked.
-    for await (const { changes } of readChanges(this.#store, query, new Missing()))
+    const onMissing = ignoringGaps("an undo in a gap only leaves a set unmarked");
+    for await (const { changes } of readChanges(this.#store, query, onMissing))
       for (const change of changes) this.grouper.undone.add(change);
   }
 

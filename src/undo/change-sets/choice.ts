@@ -4,6 +4,7 @@ import {
   type Change,
   coverOf,
   type HistoryStore,
+  ignoringGaps,
   isOperationOf,
   Missing,
   namesIn,
@@ -194,8 +195,8 @@ async function resolveRuns(store: HistoryStore, all: Selection, runs: readonly B
     keysOnly: true,
     skipsRoutine: true,
   });
-  // The plan reads the same revisions, and reports what is missing from them.
-  for await (const { changes } of readChanges(store, query, new Missing())) {
+  const onMissing = ignoringGaps("the plan reads the same revisions, and reports their gaps");
+  for await (const { changes } of readChanges(store, query, onMissing)) {
     for (const change of changes)
       if (overwriteCountOf(change.streak) === 0 && partial.delete(runIdOf(change)))
         from = Math.min(from, change.revision);

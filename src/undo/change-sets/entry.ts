@@ -6,10 +6,12 @@
 import {
   type Change,
   type HistoryStore,
+  ignoringGaps,
   isRoutine,
   isUnchanged,
   type KeySetQuery,
   Missing,
+  type MissingHandlers,
   ROUTINE_OVERWRITES,
   RUN_PAUSE_MS_MAX,
   readChanges,
@@ -93,7 +95,7 @@ export function originFilterOf({ authorKind, author = "server", operation = NO_O
 export async function firstChangeOf(
   store: HistoryStore,
   query: KeySetQuery,
-  missing: Missing,
+  missing: MissingHandlers,
 ): Promise<Change | undefined> {
   for await (const { changes } of readChanges(
     store,
@@ -124,11 +126,11 @@ async function findFoldedRuns(
   const folded = new Set<string>();
   let difference = 0;
   let endMs = 0;
-  // A gap can only make the check fail.
+  const onMissing = ignoringGaps("a gap can only make the check fail");
   for await (const { changes } of readChanges(
     store,
     { ...query, ...detail, skipsRoutine: true, expectedCount: 100 },
-    new Missing(),
+    onMissing,
   )) {
     for (const change of changes) {
       const [run, timeMs] = [runIdOf(change), Date.parse(change.stamp.time ?? "")];

@@ -7,9 +7,9 @@ import {
   type Change,
   deletionCauses,
   type HistoryStore,
+  ignoringGaps,
   isRoutine,
   isUnchanged,
-  Missing,
   readChanges,
 } from "../../history/index.ts";
 import type { ByteString } from "../../lib/text/byte-string.ts";
@@ -53,11 +53,11 @@ export class LeftInSpan {
     const query = { keys, only, from: first.revision, to: last.revision, authors: [author] };
     const isGuessed = first.stamp.operation === undefined;
     const others = new ChangeSetGrouper({ ...set, query });
-    // The plan has read the same revisions, and reports what is missing from them.
+    const onMissing = ignoringGaps("the plan reads the same revisions, and reports their gaps");
     for await (const { changes } of readChanges(
       store,
       { ...query, ...listDetail, skipsRoutine: true },
-      new Missing(),
+      onMissing,
     )) {
       for (const change of changes) {
         if (!isSameAuthor(change.stamp, first.stamp) || isUnchanged(change) || isChosen(change)) continue;
@@ -83,7 +83,8 @@ export class LeftInSpan {
     const period = await periodAround(store, first, last, point.revision, PAUSE_MS_MAX);
     const query = { keys, ...period, ...originFilterOf(first.stamp), ...listDetail, only: "delete" as const };
     for (const edge of [{ from: last.revision + 1 }, { to: first.revision - 1 }]) {
-      for await (const { changes } of readChanges(store, { ...query, ...edge }, new Missing())) {
+      const onMissing = ignoringGaps("a release outside the set changes no step, and would only add a note");
+      for await (const { changes } of readChanges(store, { ...query, ...edge }, onMissing)) {
         for (const change of changes.filter(testOf(query))) {
           const isRelease = isLeaseTraffic(change) && change.streak !== deletionCauses.leaseEnd;
           if (!isRelease || isNamedAfterLease(change.key, change.before) || isChosen(change)) continue;

@@ -6,10 +6,10 @@
 import {
   type Change,
   type HistoryStore,
+  ignoringGaps,
   isRoutine,
   isUnchanged,
   type KeySetQuery,
-  Missing,
   readChanges,
   startRevisionOf,
 } from "../../history/index.ts";
@@ -116,7 +116,8 @@ export async function findNearbyBusyKeys(
   const query = { keys, ...period, ...originFilterOf(stamp), keysOnly: true, expectedCount: 100 };
   const found = new Set<ByteString>();
   let count = 0;
-  for await (const { changes } of readChanges(store, query, new Missing())) {
+  const onMissing = ignoringGaps("a busy key near the set changes no step, and would only add a note");
+  for await (const { changes } of readChanges(store, query, onMissing)) {
     for (const change of changes.filter(isRoutine).filter(testOf(query)))
       if (joinsSet(change) && originOf(change.stamp) === originOf(stamp)) found.add(change.key);
     count += changes.filter((change) => !includes(change)).length;
@@ -160,7 +161,10 @@ export async function findSetInProgress(
   const origin = originOf(stamp);
   let span: Span | undefined;
   let lastMs = 0;
-  for await (const { changes } of readChanges(store, { ...query, ...detail }, new Missing())) {
+  const onMissing = ignoringGaps(
+    "the caller asks only about keys that have their wanted state, and writes none of them",
+  );
+  for await (const { changes } of readChanges(store, { ...query, ...detail }, onMissing)) {
     for (const change of changes) {
       if (originOf(change.stamp) !== origin || isRoutine(change) || isUnchanged(change) || !joinsSet(change))
         continue;

@@ -7,7 +7,7 @@ import {
   type Change,
   commonFolderOf,
   type HistoryStore,
-  Missing,
+  ignoringGaps,
   namesIn,
   readChanges,
   UndoError,
@@ -126,8 +126,8 @@ export class ObjectEntries {
     const detail = { ...objectDetail, isPreviousOptional: true };
     const end = new BatchEnd();
     let decoder: Decoder | undefined;
-    // The list reports what is missing when it reaches these revisions.
-    for await (const { changes } of readChanges(this.#store, { ...query, ...detail }, new Missing())) {
+    const onMissing = ignoringGaps("the list reports the gaps when it reaches these revisions");
+    for await (const { changes } of readChanges(this.#store, { ...query, ...detail }, onMissing)) {
       for (const change of changes) {
         if (end.isBefore(change)) return change.revision + 1;
         if (!keys.has(change.key) || !isObjectChange(change)) continue;

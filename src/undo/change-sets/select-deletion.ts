@@ -5,6 +5,7 @@ import {
   gapText,
   type HistoryStore,
   hashOf,
+  ignoringGaps,
   intersection,
   type KeySet,
   keySetOf,
@@ -174,8 +175,8 @@ export async function findEarlierDeletions(
   const query = { keys: keysInNamespace(prefix, name), from, to: revision - 1, sinceMs };
   const existing = new Set<string>();
   const starts: number[] = [];
-  // What cannot be read cannot be restored either.
-  for await (const change of objectChanges(store, query, new Missing())) {
+  const onMissing = ignoringGaps("a deletion in a gap cannot be undone, so the user could not act on it");
+  for await (const change of objectChanges(store, query, onMissing)) {
     const { location, before, after } = change;
     if (isLive(after) || isTransient(location.resource) || isDerived(location, before))
       existing.add(change.key);

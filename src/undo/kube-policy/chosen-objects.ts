@@ -4,6 +4,7 @@ import {
   type Change,
   coverOf,
   type HistoryStore,
+  ignoringGaps,
   intersection,
   keySetOf,
   Missing,
@@ -265,7 +266,10 @@ export class ChosenObjects {
       from,
       to: removals.at(-1)?.revision ?? 0,
     };
-    for await (const change of objectChanges(this.#store, query, new Missing()))
+    const onMissing = ignoringGaps(
+      "an object without a known mark gets its last version, which deletes nothing",
+    );
+    for await (const change of objectChanges(this.#store, query, onMissing))
       if (change.before && change.after)
         updates.set(change.key, [...(updates.get(change.key) ?? []), change]);
     return updates;

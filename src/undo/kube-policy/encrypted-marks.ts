@@ -3,7 +3,7 @@
  * rotated password. The last version is restored, unless there is evidence of a mark.
  */
 
-import { type HistoryStore, type KeySet, Missing, onlyKey } from "../../history/index.ts";
+import { type HistoryStore, ignoringGaps, type KeySet, onlyKey } from "../../history/index.ts";
 import type { Span } from "../../lib/api/change-query.ts";
 import type { ByteString } from "../../lib/text/byte-string.ts";
 import { msBetween, readableKeysAround } from "../change-sets/cascades.ts";
@@ -98,7 +98,8 @@ export async function readLastUpdate(
 ): Promise<ObjectChange[]> {
   const revision = before?.modRevision ?? 0;
   const query = { keys: onlyKey(key), from: revision, to: revision };
-  for await (const change of objectChanges(store, query, new Missing())) return [change];
+  const onMissing = ignoringGaps("the update would only add a warning, and the step is the same without it");
+  for await (const change of objectChanges(store, query, onMissing)) return [change];
   return [];
 }
 
@@ -110,7 +111,10 @@ export async function readPossiblyMarked(
 ): Promise<KeyStep[]> {
   const seen = new Set<ByteString>();
   const steps: KeyStep[] = [];
-  for await (const change of objectChanges(store, query, new Missing())) {
+  const onMissing = ignoringGaps(
+    "the plan reports the gaps in the period, and a later gap can only add a warning",
+  );
+  for await (const change of objectChanges(store, query, onMissing)) {
     const { key, revision, before, after } = change;
     if (seen.has(key)) continue;
     seen.add(key);
@@ -156,7 +160,8 @@ export async function readForegroundMarks(
   const from = (await store.revisionAt(Date.parse(first.stamp.time) - MARK_MS_MAX)) || 1;
   const keys = await readableKeysAround(store, suspects);
   const marks: ObjectChange[] = [];
-  for await (const change of objectChanges(store, { keys, from, to, isOldestFirst: true }, new Missing())) {
+  const onMissing = ignoringGaps("without such a mark, the step warns that its version may be marked");
+  for await (const change of objectChanges(store, { keys, from, to, isOldestFirst: true }, onMissing)) {
     if (msBetween(last, change) > MARK_MS_MAX) break;
     if (beginsDeletion(change) && hasFinalizer(change.after, "foregroundDeletion")) marks.push(change);
   }

@@ -4,7 +4,7 @@
  * like any key.
  */
 
-import { type HistoryStore, keySetOf, limitedTo, Missing, readChanges } from "../../history/index.ts";
+import { type HistoryStore, ignoringGaps, keySetOf, limitedTo, readChanges } from "../../history/index.ts";
 import type { Span } from "../../lib/api/change-query.ts";
 import type { ByteString } from "../../lib/text/byte-string.ts";
 import { stateOf } from "../change-sets/state.ts";
@@ -29,8 +29,10 @@ export async function readStaleObjects(
   const prefixes = [...open.keys()].filter((folder) => folder !== undefined);
   const keys = limitedTo(keySetOf({ prefixes }), await store.readableRanges());
   const query = { keys, ...since, only: "put", acceptsThinned: true } as const;
-  // The plan reports the later revisions that cannot be read.
-  for await (const { changes } of readChanges(store, query, new Missing())) {
+  const onMissing = ignoringGaps(
+    "the plan reports later gaps, unless the object still has its chosen write, which is read here",
+  );
+  for await (const { changes } of readChanges(store, query, onMissing)) {
     for (const { key, after } of changes) {
       const folder = folderOfKey(key);
       if (!open.has(folder) || !holdsObject(key, after?.value)) continue;

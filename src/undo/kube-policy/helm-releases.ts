@@ -3,7 +3,7 @@
  * of the last record has and the new one lacks. An old record among those of a new installation can therefore delete its claims.
  */
 
-import { coverOf, Missing, type UndoStore } from "../../history/index.ts";
+import { coverOf, ignoringGaps, type UndoStore } from "../../history/index.ts";
 import type { Span } from "../../lib/api/change-query.ts";
 import { type ByteString, compare } from "../../lib/text/byte-string.ts";
 import { objectChanges } from "../change-sets/state.ts";
@@ -50,10 +50,13 @@ export async function readNewRecords(
     // A record that an earlier undo has restored is not new. Its key had the same bytes before it was created again.
     const from = Math.min(...writes.map(({ wanted }) => wanted?.createRevision || since.from));
     const keys = coverOf([...created.keys()].sort(compare).map((key) => ({ key })));
+    const onMissing = ignoringGaps(
+      "a record whose past is unknown counts as new, which is the cautious result",
+    );
     for await (const { key, revision, before } of objectChanges(
       store,
       { keys, from, to: since.to },
-      new Missing(),
+      onMissing,
     )) {
       const version = created.get(key);
       if (version && revision < version.createRevision && before?.value === version.value)

@@ -1,6 +1,6 @@
 /** Finds the removed objects that may own an encrypted one. If such an owner stays deleted, the garbage collector deletes its dependents. */
 
-import { type HistoryStore, Missing } from "../../history/index.ts";
+import { type HistoryStore, ignoringGaps } from "../../history/index.ts";
 import type { Span } from "../../lib/api/change-query.ts";
 import type { ByteString } from "../../lib/text/byte-string.ts";
 import { msBetween, readableKeysAround } from "../change-sets/cascades.ts";
@@ -37,7 +37,10 @@ export async function readHiddenOwners(
   const keys = await readableKeysAround(store, encrypted);
   const query = { keys, from: Math.min(start, since.from), to: since.to, only: "delete" } as const;
   const removals: ObjectChange[] = [];
-  for await (const change of objectChanges(store, query, new Missing())) {
+  const onMissing = ignoringGaps(
+    "the owners are an estimate, and a missed one can only have the restored object deleted again",
+  );
+  for await (const change of objectChanges(store, query, onMissing)) {
     const { location, before, revision } = change;
     // A foreground or an orphaning deletion has dealt with the dependents by the time of the removal.
     const isSettled =

@@ -1,6 +1,6 @@
 /** Reads the versions with which deleted objects ended. A rollback does not see them, and they can follow the changes of an undo. */
 
-import { coverOf, type HistoryStore, limitedTo, Missing } from "../../history/index.ts";
+import { coverOf, type HistoryStore, ignoringGaps, limitedTo } from "../../history/index.ts";
 import type { Span } from "../../lib/api/change-query.ts";
 import { compare } from "../../lib/text/byte-string.ts";
 import { beginsDeletion, isLive, objectChanges, uidOf } from "../change-sets/state.ts";
@@ -22,8 +22,10 @@ export async function readLastVersions(
   if (open.size === 0) return;
   const cover = coverOf([...open.keys()].sort(compare).map((key) => ({ key })));
   const keys = limitedTo(cover, await store.readableRanges());
-  // The plan reports the later revisions that cannot be read.
-  for await (const change of objectChanges(store, { keys, ...since }, new Missing())) {
+  const onMissing = ignoringGaps(
+    "the plan reports the later gaps of an object that is removed or has changed since",
+  );
+  for await (const change of objectChanges(store, { keys, ...since }, onMissing)) {
     const candidate = open.get(change.key);
     if (candidate === undefined || uidOf(change.before) !== uidOf(candidate.wanted)) continue;
     const isEncrypted = candidate.wanted?.encryptionKey !== undefined;

@@ -1,6 +1,6 @@
 /** Applies the policy for Kubernetes' objects to the steps of an undo or a rollback. See ../DESIGN.md. */
 
-import { keySetOf, Missing, UNKNOWN_AUTHOR, UndoError, type UndoStore } from "../../history/index.ts";
+import { ignoringGaps, keySetOf, UNKNOWN_AUTHOR, UndoError, type UndoStore } from "../../history/index.ts";
 import type { Span } from "../../lib/api/change-query.ts";
 import {
   beginsDeletion,
@@ -131,7 +131,10 @@ export class KubernetesPolicy {
     if (prefixes[0] === undefined) return;
     const { revision } = await this.#store.now(prefixes[0]);
     const query = { keys: keySetOf({ prefixes }), from: since.to + 1, to: revision };
-    for await (const change of objectChanges(this.#store, query, new Missing()))
+    const onMissing = ignoringGaps(
+      "these revisions were written during the planning, and are too new to be compacted",
+    );
+    for await (const change of objectChanges(this.#store, query, onMissing))
       if (beginsDeletion(change))
         throw new UndoError(
           { kind: "stillDeleting" },

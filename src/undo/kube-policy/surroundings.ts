@@ -3,9 +3,9 @@
 import {
   coverOf,
   type HistoryStore,
+  ignoringGaps,
   keySetOf,
   limitedTo,
-  Missing,
   readChanges,
   type UndoStore,
 } from "../../history/index.ts";
@@ -81,7 +81,10 @@ async function readUnusedClaims(
   const cover = coverOf([...unused].sort(compare).map((key) => ({ key })));
   const keys = limitedTo(cover, await store.readableRanges());
   const query = { keys, from, to, only: "delete", keysOnly: true } as const;
-  for await (const { changes } of readChanges(store, query, new Missing())) {
+  const onMissing = ignoringGaps(
+    "the plan reports the later gaps of a removed StatefulSet, and an earlier removal is no part of the mistake",
+  );
+  for await (const { changes } of readChanges(store, query, onMissing)) {
     for (const { key } of changes) unused.delete(key);
     if (unused.size === 0) break;
   }
@@ -132,11 +135,11 @@ export async function readSurroundings(
   const surroundings = { states, hiddenOwners, ownerKeysOf, newRecords, unusedClaims, holders };
   if (prefixes.length === 0) return surroundings;
   const seen = new Set<ByteString>();
-  // The plan reports the later revisions that cannot be read.
+  const onMissing = ignoringGaps("the plan reports the later gaps of a removed Service");
   for await (const { key, location, after } of objectChanges(
     store,
     { keys: keySetOf({ prefixes }), ...since },
-    new Missing(),
+    onMissing,
   )) {
     if (!seen.has(key))
       for (const each of allocationsOf(location, after)) holders.set(location.prefix + each, key);

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { keySetOf, Missing, readChanges } from "../../../src/history/index.ts";
+import { ignoringGaps, keySetOf, readChanges } from "../../../src/history/index.ts";
 import { MemoryStore } from "./fixture.ts";
 
 describe("readChanges with a thinned version", () => {
@@ -7,8 +7,9 @@ describe("readChanges with a thinned version", () => {
     const store = new MemoryStore().write("0 job k", "1 job k other", "2 job k");
     Object.assign(store.changes[1]!.after!, { value: "", isThinned: true });
     const query = { keys: keySetOf({}), from: revision, to: revision, hasPrevious: true, ...options };
+    const onMissing = ignoringGaps("a thinned value must fail whatever the handlers are");
     let count = 0;
-    for await (const { changes } of readChanges(store, query, new Missing())) count += changes.length;
+    for await (const { changes } of readChanges(store, query, onMissing)) count += changes.length;
     return count;
   }
 
