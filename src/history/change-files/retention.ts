@@ -36,10 +36,10 @@ export function parseRetention(text: string, source: string): number {
 
 const GIB = 1024 ** 3;
 export const DEFAULT_BYTES_MAX = 4 * GIB;
-/** The share of the file system that the log may take by default, and also the share that it leaves free. */
+/** The share of the file system that the log may take by default, and also the margin that it leaves free. */
 const FILE_SYSTEM_SHARE = 0.1;
-const SPARE_BYTES_MAX = GIB;
-/** The size up to which the log may use that free share, because deleting it would not relieve the disk. */
+const MARGIN_BYTES_MAX = GIB;
+/** The size up to which the log may use the margin, because deleting it would not relieve the disk. */
 const SMALL_LOG_BYTES = 64 * 1024 ** 2;
 /** The summaries of all files are in memory, and a thinned file can be tiny. This admits about a billion changes. */
 const FILES_MAX = 20_000;
@@ -74,36 +74,74 @@ export function defaultBytesMaxOf(fileSystemBytes: number): number {
 }
 
 /**
- * Applies the rule of members and recorders for low disk space. The log shrinks as the disk fills, but keeps every file that has a part
- * of its last 64 MiB, or of a tenth of a small disk, unless its configured size is lower. Deleting those would free too little.
+ * Applies the rules of members and recorders for the size of the log. They are numbered as in "When the disk runs low" in
+ * docs/operations/undo-changes.md.
  */
 export function sizeLimitsOf(
   { sizeBytesMax }: ChangeLogSettings,
   space: DiskSpace,
   files: readonly ChangeFile[],
 ): SizeLimits {
-  const unneededBytes = space.logBytes + space.freeBytes - space.neededBytes;
-  const availableBytes = Math.max(
-    0,
-    unneededBytes - Math.min(FILE_SYSTEM_SHARE * space.totalBytes, SPARE_BYTES_MAX),
-    Math.min(SMALL_LOG_BYTES, unneededBytes - space.reservedBytes),
-  );
-  const urgentBytes = Math.max(availableBytes, unneededBytes - space.reservedBytes);
-  const defaultBytes = defaultBytesMaxOf(space.totalBytes);
-  const configuredBytes = sizeBytesMax ?? defaultBytes;
-  const smallBytes = Math.floor(Math.min(SMALL_LOG_BYTES, defaultBytes, configuredBytes));
-  const lastBytes = files.reduceRight((sum, file) => (sum < smallBytes ? sum + file.sizeBytes : sum), 0);
-  const keptBytes = Math.max(smallBytes, lastBytes);
-  const isDiskFull = urgentBytes < keptBytes && urgentBytes <= space.logBytes;
+  // Rule 1: the configured size.
+  const configuredBytes = sizeBytesMax ?? defaultBytesMaxOf(space.totalBytes);
+  // Rules 2 and 3: what the disk has room for.
+  const { affordableBytes, tolerableBytes } = roomOnDisk(space);
+  // Rule 4: the newest files, which no lack of space deletes.
+  const protectedBytes = protectedBytesOf(files, space, configuredBytes);
+  const diskLimitBytes = Math.max(affordableBytes, protectedBytes);
+
+  const hasNoRoomToGrow = space.logBytes >= tolerableBytes;
+  const isDiskFull = hasNoRoomToGrow && protectedBytes > tolerableBytes;
   return {
-    logBytes: Math.floor(Math.min(configuredBytes, Math.max(availableBytes, keptBytes))),
-    newestFileBytes: Math.max(availableBytes, keptBytes),
-    urgentBytes: Math.max(urgentBytes, keptBytes),
-    addedFileBytes: isDiskFull
-      ? Math.max(0, space.freeBytes - space.reservedBytes / 2) / 2
-      : Math.max(space.freeBytes - space.reservedBytes, space.freeBytes / 2),
+    logBytes: Math.floor(Math.min(configuredBytes, diskLimitBytes)),
+    newestFileBytes: diskLimitBytes,
+    urgentBytes: Math.max(tolerableBytes, protectedBytes),
+    addedFileBytes: addedFileBytesOf(space, isDiskFull),
     isDiskFull,
   };
+}
+
+/** The sizes of the log that a disk has room for. */
+interface Room {
+  /** The size above which the log shrinks, by thinning first. */
+  readonly affordableBytes: number;
+  /** The size above which the log deletes files without thinning. It is never below `affordableBytes`. */
+  readonly tolerableBytes: number;
+}
+
+function roomOnDisk({ totalBytes, freeBytes, logBytes, neededBytes, reservedBytes }: DiskSpace): Room {
+  const usableBytes = logBytes + freeBytes - neededBytes;
+  const marginBytes = Math.min(FILE_SYSTEM_SHARE * totalBytes, MARGIN_BYTES_MAX);
+  const bytesLeavingMargin = Math.max(0, usableBytes - marginBytes);
+  const bytesLeavingReserve = usableBytes - reservedBytes;
+  // Rule 2: the log leaves the margin free. A small log only has to leave the reserve.
+  const smallLogBytes = Math.min(SMALL_LOG_BYTES, bytesLeavingReserve);
+  const affordableBytes = Math.max(bytesLeavingMargin, smallLogBytes);
+  // Rule 3: shrinking can wait for thinning while the reserve is free.
+  return { affordableBytes, tolerableBytes: Math.max(affordableBytes, bytesLeavingReserve) };
+}
+
+/** Returns the size of a small log, rounded up to whole files from the newest one back. Deleting those would free too little. */
+function protectedBytesOf(files: readonly ChangeFile[], space: DiskSpace, configuredBytes: number): number {
+  const smallLogBytes = Math.floor(
+    Math.min(SMALL_LOG_BYTES, FILE_SYSTEM_SHARE * space.totalBytes, configuredBytes),
+  );
+  let newestBytes = 0;
+  for (const file of files.toReversed()) {
+    if (newestBytes >= smallLogBytes) break;
+    newestBytes += file.sizeBytes;
+  }
+  return Math.max(smallLogBytes, newestBytes);
+}
+
+function addedFileBytesOf({ freeBytes, reservedBytes }: DiskSpace, isDiskFull: boolean): number {
+  if (isDiskFull) {
+    // Nothing can be deleted afterwards, so a file takes half of what exceeds half of the reserve.
+    const spareBytes = Math.max(0, freeBytes - reservedBytes / 2);
+    return spareBytes / 2;
+  }
+  // A file may take all but the reserve, and in any case half of the free space.
+  return Math.max(freeBytes - reservedBytes, freeBytes / 2);
 }
 
 /** Returns the oldest files, without which the others are within the limits. */

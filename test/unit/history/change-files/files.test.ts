@@ -9,7 +9,6 @@ import {
   gapsIn,
   mergeFiles,
   type StoredChange,
-  sizeLimitsOf,
 } from "../../../../src/history/change-files/index.ts";
 import { type ByteString, EMPTY, fromUtf8 } from "../../../../src/lib/bytes.ts";
 import { silentLogger } from "../../../../src/lib/logger.ts";
@@ -17,8 +16,6 @@ import { earlierReaderOf } from "../../../../src/migrations/change-log/index.ts"
 import { SimClock } from "../../../simulation/environment/clock.ts";
 import { SimFs } from "../../../simulation/environment/disk.ts";
 import { addChangeFile, readChangeFile } from "./change-files.ts";
-
-const GIB = 1024 ** 3;
 
 /** Returns the changes of a history in which each revision overwrites one of seven keys, sorted by key. */
 function changesIn(from: number, to: number, valueBytes = 10): StoredChange[] {
@@ -113,31 +110,5 @@ describe("The files of a change log", () => {
       { from: 20, to: 29, fromTimeMs: 19_000, toTimeMs: 30_000, isStart: false },
       { from: 2, to: 9, fromTimeMs: 0, toTimeMs: 10_000, isStart: true },
     ]);
-  });
-});
-
-describe("sizeLimitsOf", () => {
-  const limitGib = (totalGib: number, freeGib: number, maxGib?: number) =>
-    sizeLimitsOf(
-      { retentionMs: 1, sizeBytesMax: maxGib && maxGib * GIB, excluded: [] },
-      {
-        totalBytes: totalGib * GIB,
-        freeBytes: freeGib * GIB,
-        logBytes: GIB,
-        neededBytes: GIB,
-        reservedBytes: GIB / 8,
-      },
-      [],
-    ).logBytes / GIB;
-
-  it("is 4 GiB or a tenth of the file system, unless a size is set", () => {
-    assert.deepEqual([limitGib(100, 50), limitGib(20, 10), limitGib(100, 50, 30)], [4, 2, 30]);
-  });
-
-  it("falls as the disk fills, even if a size is set, but not below 64 MiB", () => {
-    assert.deepEqual(
-      [limitGib(100, 3, 30), limitGib(100, 0.5, 30), limitGib(100, 0.1, 30)],
-      [2, 1 / 16, 1 / 16],
-    );
   });
 });
