@@ -1,5 +1,6 @@
 /** Compares a range of keys at two revisions, by merging two listings that are read one page at a time. */
 
+import { pairByKey } from "../../lib/collections/pair-by-key.ts";
 import { revisionAt } from "../keys/commit-times.ts";
 import { readPages } from "../keys/list.ts";
 import { checkTarget, type KeyTarget } from "../kv/key.ts";
@@ -78,22 +79,8 @@ export function diffKeys(scope: Scope, target: KeyTarget, options: DiffOptions):
 async function* differences(
   scope: Scope,
   target: KeyTarget,
-  options: DiffOptions,
-): AsyncGenerator<Difference, void, undefined> {
-  for await (const { before, after } of pairKeys(scope, target, options)) {
-    if (!after) yield { type: "removed", key: before!.keyString(), before, after };
-    else if (!before) yield { type: "added", key: after.keyString(), before, after };
-    else if (before.message.value !== after.message.value || before.lease !== after.lease)
-      yield { type: "changed", key: after.keyString(), before, after };
-  }
-}
-
-/** Yields the two states of each key that exists at one or both of two revisions or times, in key order. */
-async function* pairKeys(
-  scope: Scope,
-  target: KeyTarget,
   { from, to = 0, onProgress, ...options }: DiffOptions,
-): AsyncGenerator<Pick<Difference, "before" | "after">, void, undefined> {
+): AsyncGenerator<Difference, void, undefined> {
   async function* listAt(point: number | Date): AsyncGenerator<KeyValue, undefined, undefined> {
     const revision =
       typeof point === "number"
@@ -108,14 +95,11 @@ async function* pairKeys(
       yield* kvs;
     }
   }
-  const [first, second] = [listAt(from), listAt(to)];
-  let before = (await first.next()).value;
-  let after = (await second.next()).value;
-  while (before || after) {
-    const isBefore = before && (!after || before.message.key <= after.message.key);
-    const isAfter = after && (!before || after.message.key <= before.message.key);
-    yield { before: isBefore ? before : undefined, after: isAfter ? after : undefined };
-    if (isBefore) before = (await first.next()).value;
-    if (isAfter) after = (await second.next()).value;
+  const pairs = pairByKey(listAt(from), listAt(to), (kv) => kv.message.key);
+  for await (const { left: before, right: after } of pairs) {
+    if (!after) yield { type: "removed", key: before!.keyString(), before, after };
+    else if (!before) yield { type: "added", key: after.keyString(), before, after };
+    else if (before.message.value !== after.message.value || before.lease !== after.lease)
+      yield { type: "changed", key: after.keyString(), before, after };
   }
 }

@@ -2,6 +2,7 @@
 
 import type { KeyRange, KeyValue, MetaStoreClient, MetaStoreError } from "../../client/index.ts";
 import type { ByteString } from "../../lib/bytes.ts";
+import { pairByKey } from "../../lib/collections/pair-by-key.ts";
 import { UsageError } from "../../lib/errors.ts";
 import { secretBytes } from "../../lib/secure-random.ts";
 import { findDiscontinuity } from "../../lib/timeline.ts";
@@ -99,18 +100,9 @@ export class ClusterComparison {
 
   /** Yields every key of either cluster, in key order. */
   async *pairs(): AsyncGenerator<Pair> {
-    const sourceKeys = this.#sourceKeys();
-    const destinationKeys = this.#clusters.destination.list(this.#clusters.range)[Symbol.asyncIterator]();
-    let original = (await sourceKeys.next()).value;
-    let found: KeyValue | undefined = (await destinationKeys.next()).value;
-    while (original || found) {
-      const { key } = (original && (!found || original.message.key < found.message.key) ? original : found!)
-        .message;
-      const [isAtSource, isAtDestination] = [original?.message.key === key, found?.message.key === key];
-      yield { key, original: isAtSource ? original : undefined, found: isAtDestination ? found : undefined };
-      if (isAtSource) original = (await sourceKeys.next()).value;
-      if (isAtDestination) found = (await destinationKeys.next()).value;
-    }
+    const { destination, range } = this.#clusters;
+    const pairs = pairByKey(this.#sourceKeys(), destination.list(range), (kv) => kv.message.key);
+    for await (const { key, left, right } of pairs) yield { key, original: left, found: right };
   }
 
   async *#sourceKeys(): AsyncGenerator<KeyValue, undefined> {

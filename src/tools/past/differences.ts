@@ -3,7 +3,8 @@
 import { type Difference, type KeyRange, KeyValue } from "../../client/index.ts";
 import { keysIn, Missing, readChanges, type Version } from "../../history/index.ts";
 import type { JsonStamp } from "../../lib/api/stamp.ts";
-import { type ByteString, fromBytes } from "../../lib/bytes.ts";
+import { type ByteString, fromBytes, toBytes } from "../../lib/bytes.ts";
+import { pairByKey } from "../../lib/collections/pair-by-key.ts";
 import { hexId } from "../../lib/text/format.ts";
 import { viewObject } from "../../undo/index.ts";
 import { parseLeaseId } from "../cli/input/lease-id.ts";
@@ -33,29 +34,14 @@ export interface Comparison {
 
 /** Yields the keys whose value, lease or existence differs, in ascending order. */
 export async function* differencesOf({ before, after }: Comparison): AsyncGenerator<KeyDifference, void> {
-  const beforeKeys = keysOf(before);
-  const afterKeys = keysOf(after);
-  let left = (await beforeKeys.next()).value;
-  let right = (await afterKeys.next()).value;
-  for (let kv = lowerOf(left, right); kv !== undefined; kv = lowerOf(left, right)) {
-    // Both states are sorted, so a state whose next key is a higher one does not have this key.
-    const old = left?.message.key === kv.message.key ? left : undefined;
-    const now = right?.message.key === kv.message.key ? right : undefined;
-    const type = differenceTypeOf(old, now);
-    if (type !== undefined) yield { type, key: kv.key, before: old, after: now };
-    if (old !== undefined) left = (await beforeKeys.next()).value;
-    if (now !== undefined) right = (await afterKeys.next()).value;
+  for await (const { key, left, right } of pairByKey(keysOf(before), keysOf(after), (kv) => kv.message.key)) {
+    const type = differenceTypeOf(left, right);
+    if (type !== undefined) yield { type, key: toBytes(key), before: left, after: right };
   }
 }
 
 async function* keysOf({ pages }: PastKeys): AsyncGenerator<KeyValue, undefined> {
   for await (const page of pages) yield* page;
-}
-
-/** Returns the argument with the lower key, or undefined if both are undefined. */
-function lowerOf(left: KeyValue | undefined, right: KeyValue | undefined): KeyValue | undefined {
-  if (left === undefined || right === undefined) return left ?? right;
-  return left.message.key <= right.message.key ? left : right;
 }
 
 /** Returns how a key that exists in at least one state differs. A put of the same value and lease is no difference. */
