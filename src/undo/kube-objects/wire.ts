@@ -1,5 +1,5 @@
 /**
- * Reads and edits the fields of a protobuf message without its schema. Unlike src/codec, this also runs in a browser.
+ * Reads the fields of a protobuf message without its schema. Unlike src/codec, this also runs in a browser.
  * The format is described at https://protobuf.dev/programming-guides/encoding/.
  */
 
@@ -91,23 +91,4 @@ export function asBytes(value: WireField["value"] = EMPTY): ByteString {
 export function asNumber(value: WireField["value"] = 0n): number {
   if (typeof value !== "bigint") throw new DamagedValueError("a field has bytes in place of a number");
   return Number(value);
-}
-
-/** Returns the message with one field set. All other fields keep their bytes. @throws DamagedValueError */
-export function withField(message: ByteString, number: number, value: WireField["value"]): ByteString {
-  const encoded =
-    typeof value === "bigint"
-      ? encodeVarint(number * 8 + VARINT) + encodeVarint(value)
-      : encodeVarint(number * 8 + LENGTH_DELIMITED) + encodeVarint(value.length) + value;
-  return [...readFields(message).filter((field) => field.number !== number), { number, encoded }]
-    .sort((left, right) => left.number - right.number)
-    .map((field) => field.encoded)
-    .join("") as ByteString;
-}
-
-function encodeVarint(value: number | bigint): string {
-  const bytes: number[] = [];
-  let rest = BigInt.asUintN(64, BigInt(value));
-  for (; rest >= 0x80n; rest >>= 7n) bytes.push(Number(rest & 0x7fn) | 0x80);
-  return String.fromCharCode(...bytes, Number(rest));
 }

@@ -1,16 +1,6 @@
 import assert from "node:assert/strict";
 import type { ByteString } from "../../../../src/lib/bytes.ts";
-import { DamagedValueError, readFields, withField } from "../../../../src/undo/kube-objects/wire.ts";
-import { encoded } from "../../../support/kubernetes-protobuf.ts";
-
-describe("withField", () => {
-  it("replaces or adds one field, and keeps the others", () => {
-    const fields = { 1: "holder", 2: 15, 99: ["a", "b"] };
-    const long = "x".repeat(300) as ByteString;
-    assert.equal(withField(encoded(fields), 1, long), encoded({ ...fields, 1: long }));
-    assert.equal(withField(encoded(fields), 20, -1n), encoded({ ...fields, 20: -1 }));
-  });
-});
+import { DamagedValueError, readFields } from "../../../../src/undo/kube-objects/wire.ts";
 
 describe("readFields", () => {
   it("reads fields of a fixed size", () => {

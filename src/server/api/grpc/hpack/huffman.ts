@@ -9,7 +9,7 @@ import { latin1Of } from "./latin1.ts";
  * The lengths determine the codes because the code is canonical: shorter codes come first, and codes of equal
  * length are consecutive in symbol order.
  */
-const lengths = Uint8Array.from(
+export const lengths = Uint8Array.from(
   "dnsssssssoussussssssssusssssssss6aacd68baa8b8666555666666678f6cad67777777777777777777777878djde6" +
     "f56565666577666567655677777fbedskmkkmmmnmnnnnnonoomnonnnnlmnmnnomlkmmnnlnmmolmnnllmlnmnnkmmmnmmn" +
     "qqkjmnmpqqqrrqopjlqrrqrollqqsrrrkoklmllnmmppooqnqrqqrrrrrsrrrrrqu",
@@ -17,7 +17,7 @@ const lengths = Uint8Array.from(
 );
 const EOS = 256;
 
-const codes = codesOf(lengths);
+export const codes = codesOf(lengths);
 
 /** Maximum number of padding bits at the end of a Huffman-coded HPACK string. Padding bits are all ones. */
 const PADDING_BITS_MAX = 7;
@@ -55,26 +55,6 @@ export function huffmanDecodedLength(source: Buffer, start: number, end: number)
   const lengthMax = lengthMaxOf(start, end);
   const target = lengthMax <= scratch.length ? scratch : Buffer.allocUnsafe(lengthMax);
   return decodeInto(target, source, start, end);
-}
-
-/** Encodes a latin1 string with HPACK's Huffman code. Not optimized for speed. */
-export function huffmanEncode(text: string): Buffer {
-  const bytes: number[] = [];
-  let byte = 0;
-  let bits = 0;
-  const put = (bit: number): void => {
-    byte = (byte << 1) | bit;
-    if (++bits < 8) return;
-    bytes.push(byte);
-    byte = 0;
-    bits = 0;
-  };
-  for (let i = 0; i < text.length; i++) {
-    const symbol = text.charCodeAt(i) & 0xff;
-    for (let shift = lengths[symbol]! - 1; shift >= 0; shift--) put((codes[symbol]! >>> shift) & 1);
-  }
-  while (bits > 0) put(1);
-  return Buffer.from(bytes);
 }
 
 function lengthMaxOf(start: number, end: number): number {

@@ -1,7 +1,7 @@
 /** A simple HPACK encoder that produces input for the decoder's tests. */
 
-import { huffmanEncode } from "../../../../../src/server/api/grpc/hpack/huffman.ts";
 import { staticNames, staticValues } from "../../../../../src/server/api/grpc/hpack/static-table.ts";
+import { huffmanEncode } from "./hpack/huffman-encoder.ts";
 
 export type Field = readonly [name: string, value: string];
 

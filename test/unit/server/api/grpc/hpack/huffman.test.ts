@@ -1,11 +1,8 @@
 import assert from "node:assert/strict";
 import * as fc from "fast-check";
 import { HpackError } from "../../../../../../src/server/api/grpc/hpack/hpack-error.ts";
-import {
-  huffmanDecode,
-  huffmanDecodedLength,
-  huffmanEncode,
-} from "../../../../../../src/server/api/grpc/hpack/huffman.ts";
+import { huffmanDecode, huffmanDecodedLength } from "../../../../../../src/server/api/grpc/hpack/huffman.ts";
+import { huffmanEncode } from "./huffman-encoder.ts";
 
 const hex = (text: string): Buffer => Buffer.from(text.replaceAll(" ", ""), "hex");
 const decode = (bytes: Buffer): string => huffmanDecode(bytes, 0, bytes.length);
