@@ -3,9 +3,9 @@
 import { Flags } from "@oclif/core";
 import * as library from "../client/index.ts";
 import { commandTextFor, type Invocation } from "../lib/text/command-text.ts";
-import { securedLibrary } from "../tools/cli/cluster/further-clients.ts";
 import { diagnoseConnection } from "../tools/cli/errors/connection-diagnosis.ts";
 import { type ConnectionFlagValues, connectionFlags, flagsForCluster, noteFlag } from "../tools/cli/flags.ts";
+import { securedLibrary } from "../tools/cli/further-clients.ts";
 import {
   BaseCommand,
   CommandError,

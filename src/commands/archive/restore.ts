@@ -23,6 +23,7 @@ import {
   type Target,
 } from "../../tools/archive/index.ts";
 import { identitiesOf, identityFlags, openStore } from "../../tools/archive/store/index.ts";
+import { snapshotLine, snapshotRecord, snapshotRows } from "../../tools/cli/cluster/index.ts";
 import {
   ifEmptyFlag,
   printNotRestored,
@@ -31,15 +32,7 @@ import {
   serveInputOf,
 } from "../../tools/cli/cluster/restored-member.ts";
 import { outputFlags } from "../../tools/cli/flags.ts";
-import {
-  BaseCommand,
-  restartWithHeap,
-  snapshotLine,
-  snapshotRecord,
-  snapshotRows,
-  timeFlag,
-  wholeNumberFlag,
-} from "../../tools/cli/index.ts";
+import { BaseCommand, restartWithHeap, timeFlag, wholeNumberFlag } from "../../tools/cli/index.ts";
 import { type Output, outputFormats } from "../../tools/cli/output/output.ts";
 import { byteProgress } from "../../tools/cli/terminal/progress.ts";
 import { formatAge } from "../../tools/monitor/index.ts";

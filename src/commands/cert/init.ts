@@ -4,7 +4,8 @@
  */
 
 import { Args, Flags } from "@oclif/core";
-import { BaseCommand, makeCertificates, parseOwner } from "../../tools/cli/index.ts";
+import { makeCertificates } from "../../tools/cli/certs/index.ts";
+import { BaseCommand, parseOwner } from "../../tools/cli/index.ts";
 
 export default class CertInit extends BaseCommand {
   static override strict = false;

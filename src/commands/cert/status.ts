@@ -2,16 +2,13 @@
 
 import { Args, Flags } from "@oclif/core";
 import {
-  BaseCommand,
   certificateHeaders,
   certificateProblems,
   certificateRecord,
   certificateRow,
   certificatesAt,
-  ExitWith,
-  exitCode,
-  parseDuration,
-} from "../../tools/cli/index.ts";
+} from "../../tools/cli/certs/index.ts";
+import { BaseCommand, ExitWith, exitCode, parseDuration } from "../../tools/cli/index.ts";
 
 export default class CertStatus extends BaseCommand {
   static override strict = false;

@@ -4,19 +4,16 @@ import { Flags } from "@oclif/core";
 import type { EndpointHealth, Member, MetaStoreClient, MetaStoreError } from "../../client/index.ts";
 import { commandText } from "../../lib/text/command-text.ts";
 import { hexId } from "../../lib/text/format.ts";
+import { checkMembers, memberLabel, retryFor, waitFlag } from "../../tools/cli/cluster/index.ts";
 import {
   CommandError,
   type Connected,
   ConnectedCommand,
-  checkMembers,
   ExitWith,
   exitCode,
   isForbidden,
   type JsonRecord,
-  memberLabel,
   type Output,
-  retryFor,
-  waitFlag,
   withNewClient,
 } from "../../tools/cli/index.ts";
 import { conflictText, findConflict, identityText } from "../../tools/monitor/index.ts";

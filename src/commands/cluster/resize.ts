@@ -6,21 +6,23 @@ import { UsageError } from "../../lib/errors.ts";
 import { commandText } from "../../lib/text/command-text.ts";
 import { waitForHandover } from "../../tools/cli/cluster/history-handover.ts";
 import {
-  CommandError,
-  type Connected,
-  ConnectedCommand,
   checkMembers,
-  ExplainedError,
-  exitCode,
   hasStarted,
-  hexId,
   type MemberHealth,
   memberLabel,
-  type Output,
   requireSteady,
   retryFor,
   toMemberRecord,
   waitFlag,
+} from "../../tools/cli/cluster/index.ts";
+import {
+  CommandError,
+  type Connected,
+  ConnectedCommand,
+  ExplainedError,
+  exitCode,
+  hexId,
+  type Output,
   withNewClient,
 } from "../../tools/cli/index.ts";
 

@@ -2,18 +2,14 @@
 
 import type { Member } from "../../client/index.ts";
 import {
-  CommandError,
-  type Connected,
-  ConnectedCommand,
-  exitCode,
   type FoundLeader,
   findLeader,
   findMember,
-  hexId,
   memberArg,
   memberLabel,
   toMemberRecord,
-} from "../../tools/cli/index.ts";
+} from "../../tools/cli/cluster/index.ts";
+import { CommandError, type Connected, ConnectedCommand, exitCode, hexId } from "../../tools/cli/index.ts";
 
 export default class LeaderMove extends ConnectedCommand {
   static override summary = "Transfer leadership to another voting member.";

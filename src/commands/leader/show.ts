@@ -1,6 +1,7 @@
 /** Implements `metastore leader show`, which shows the cluster's current leader. */
 
-import { ConnectedCommand, findLeader, hexId, memberLabel, toMemberRecord } from "../../tools/cli/index.ts";
+import { findLeader, memberLabel, toMemberRecord } from "../../tools/cli/cluster/index.ts";
+import { ConnectedCommand, hexId } from "../../tools/cli/index.ts";
 
 export default class LeaderShow extends ConnectedCommand {
   static override summary = "Show the current leader.";

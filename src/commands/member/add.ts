@@ -2,14 +2,13 @@
 
 import { Args, Flags } from "@oclif/core";
 import { UsageError } from "../../lib/errors.ts";
-import { assertUnusedName } from "../../tools/cli/cluster/members.ts";
 import {
-  ConnectedCommand,
-  hexId,
+  assertUnusedName,
   joinInstructions,
   parsePeerUrls,
   toMemberRecord,
-} from "../../tools/cli/index.ts";
+} from "../../tools/cli/cluster/index.ts";
+import { ConnectedCommand, hexId } from "../../tools/cli/index.ts";
 
 export default class MemberAdd extends ConnectedCommand {
   static override summary = "Add a member to the cluster.";

@@ -2,14 +2,8 @@
 
 import { Flags } from "@oclif/core";
 import type { Member } from "../../client/index.ts";
-import {
-  ConnectedCommand,
-  countText,
-  hasStarted,
-  hexId,
-  toLine,
-  toMemberRecord,
-} from "../../tools/cli/index.ts";
+import { hasStarted, toMemberRecord } from "../../tools/cli/cluster/index.ts";
+import { ConnectedCommand, countText, hexId, toLine } from "../../tools/cli/index.ts";
 
 export default class MemberList extends ConnectedCommand {
   static override summary = "List the members of the cluster.";

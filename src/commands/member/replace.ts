@@ -13,18 +13,17 @@ import { docsPointer } from "../../lib/docs-pointer.ts";
 import { UsageError } from "../../lib/errors.ts";
 import { commandText } from "../../lib/text/command-text.ts";
 import { confirmHandover, dropHistoryFlag } from "../../tools/cli/cluster/history-handover.ts";
-import { assertUnusedName, memberLabel } from "../../tools/cli/cluster/members.ts";
-import { CommandError, exitCode } from "../../tools/cli/errors/exit-codes.ts";
 import {
-  type Connected,
-  ConnectedCommand,
+  assertUnusedName,
   findMember,
-  hexId,
   joinInstructions,
   memberArg,
+  memberLabel,
   parsePeerUrls,
   toMemberRecord,
-} from "../../tools/cli/index.ts";
+} from "../../tools/cli/cluster/index.ts";
+import { CommandError, exitCode } from "../../tools/cli/errors/exit-codes.ts";
+import { type Connected, ConnectedCommand, hexId } from "../../tools/cli/index.ts";
 
 const retryMs = 500;
 /**

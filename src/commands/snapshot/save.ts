@@ -18,15 +18,8 @@ import {
   StoredBackups,
   splitLocation,
 } from "../../tools/archive/store/index.ts";
-import {
-  ConnectedCommand,
-  formatSize,
-  type Output,
-  restartWithHeap,
-  snapshotLine,
-  snapshotRecord,
-  snapshotRows,
-} from "../../tools/cli/index.ts";
+import { snapshotLine, snapshotRecord, snapshotRows } from "../../tools/cli/cluster/index.ts";
+import { ConnectedCommand, formatSize, type Output, restartWithHeap } from "../../tools/cli/index.ts";
 
 const progressIntervalMs = 200;
 

@@ -2,7 +2,8 @@
 
 import { Args } from "@oclif/core";
 import { identityFlags, openBackup } from "../../tools/archive/store/index.ts";
-import { BaseCommand, snapshotLine, snapshotRecord, snapshotRows } from "../../tools/cli/index.ts";
+import { snapshotLine, snapshotRecord, snapshotRows } from "../../tools/cli/cluster/index.ts";
+import { BaseCommand } from "../../tools/cli/index.ts";
 
 export default class SnapshotStatus extends BaseCommand {
   static override summary = "Verify a snapshot file and show its summary.";

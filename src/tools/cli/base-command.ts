@@ -7,7 +7,6 @@ import { setImmediate as nextLoopIteration } from "node:timers/promises";
 import { Command, type Interfaces } from "@oclif/core";
 import type { MetaStoreError } from "../../client/index.ts";
 import type { Invocation } from "../../lib/text/command-text.ts";
-import { securedLibrary } from "./cluster/further-clients.ts";
 import type { Connected } from "./connected.ts";
 import { connectedInvocation } from "./contexts/forwarding.ts";
 import { resolveCluster } from "./contexts/selection.ts";
@@ -25,6 +24,7 @@ import {
   type OutputFlagValues,
   outputFlags,
 } from "./flags.ts";
+import { securedLibrary } from "./further-clients.ts";
 import { destroyIdleClients, keepClient, takeClient } from "./idle-clients.ts";
 import { normalizeBooleanFlags, normalizePrefixFlag } from "./input/boolean-flags.ts";
 import { escapeNotice, parseKeyInput } from "./input/keys.ts";
@@ -247,7 +247,7 @@ export abstract class ConnectedCommand extends BaseCommand {
   protected override async explain(error: unknown): Promise<never> {
     if (this.#connected === undefined) throw error;
     if (this.readsChangeLog && toErrorReport(error).exitCode === exitCode.compacted) {
-      const { longerHistoryAdvice } = await import("./cluster/longer-history.ts");
+      const { longerHistoryAdvice } = await import("./longer-history.ts");
       this.#historyAdvice = await longerHistoryAdvice(this.#connected);
     }
     if (!this.readsPastRevisions || (error as MetaStoreError).etcdCode !== "compacted") throw error;

@@ -1,8 +1,8 @@
-/** What a command has once it has connected. */
+/** What a command has once it has connected, and how it creates another client from that. */
 
 import type { MetaStoreClient } from "../../client/index.ts";
-import type { ClientLibrary } from "./cluster/further-clients.ts";
 import type { CliConnectOptions } from "./flags.ts";
+import type { ClientLibrary } from "./further-clients.ts";
 
 /**
  * A client that is connected to the cluster, together with the module of the client library. CLI commands
@@ -18,4 +18,21 @@ export interface Connected {
   readonly options: CliConnectOptions;
   /** The directory of a recorder, from `--changes` or the context. */
   readonly changesPath?: string | undefined;
+}
+
+/**
+ * Runs `work` with a client of its own. A new client has no reconnection backoff and no old token, and a load balancer
+ * may send it to another member.
+ */
+export async function withNewClient<T>(
+  { library, options }: Connected,
+  work: (client: MetaStoreClient) => Promise<T>,
+  endpoints?: readonly string[],
+): Promise<T> {
+  const client = library.connect(endpoints === undefined ? options : { ...options, endpoints });
+  try {
+    return await work(client);
+  } finally {
+    client.destroy();
+  }
 }

@@ -6,30 +6,7 @@
 export { formatDuration, parseDuration, parseSize } from "../../lib/settings.ts";
 export { countText, formatSize, hexId } from "../../lib/text/format.ts";
 export { BaseCommand, ConnectedCommand } from "./base-command.ts";
-export { makeCertificates, parseOwner } from "./certs/certificate-directory.ts";
-export {
-  certificateHeaders,
-  certificateProblems,
-  certificateRecord,
-  certificateRow,
-  certificatesAt,
-} from "./certs/certificate-info.ts";
-export { exportCertificate } from "./certs/export-certificate.ts";
-export { revokeCertificates } from "./certs/revocation.ts";
-export { joinInstructions } from "./cluster/join-instructions.ts";
-export { type FoundLeader, findLeader } from "./cluster/leader.ts";
-export { checkMembers, type MemberHealth } from "./cluster/member-health.ts";
-export { findMember, hasStarted, memberLabel, parsePeerUrls, toMemberRecord } from "./cluster/members.ts";
-export {
-  alarmRecord,
-  alarmText,
-  type SnapshotSummary,
-  snapshotLine,
-  snapshotRecord,
-  snapshotRows,
-} from "./cluster/snapshot-summary.ts";
-export { requireSteady, retryFor, waitFlag, withNewClient } from "./cluster/waiting.ts";
-export type { Connected } from "./connected.ts";
+export { type Connected, withNewClient } from "./connected.ts";
 export { commandNotFound } from "./dispatch/command-not-found.ts";
 export type { PackageConfig } from "./dispatch/package-config.ts";
 export { showHelp } from "./dispatch/top-level-args.ts";
@@ -40,6 +17,7 @@ export { type KeyUse, keyNotFound, looksLikePrefix, noticePrefix } from "./error
 export { tooLargeHint } from "./errors/request-errors.ts";
 export { changesFlag, noteFlag, toConnectOptionsFor } from "./flags.ts";
 export { readFileOnce, replaceProcess, restartInWorker, restartWithHeap } from "./heap-limit.ts";
+export { parseOwner } from "./input/certificate-owner.ts";
 export {
   parseWholeNumber,
   type TargetFlags,
@@ -62,7 +40,6 @@ export { pointFlags, resolveRevision, timeFlag, timeHelp, untilFlag } from "./in
 export { linesOfStdin, readInput, readInputText, takeStdin } from "./input/stdin.ts";
 export { parsePastTime } from "./input/times.ts";
 export { splitWords, withLineNumber } from "./input/txn-text.ts";
-export { MemberChangeCommand, memberArg } from "./member-command.ts";
 export { printAlarms } from "./output/alarm-printer.ts";
 export {
   escapeControls,

@@ -13,9 +13,9 @@ import {
   NAMED_MAX,
   ofKind,
 } from "../../undo/index.ts";
-import { longerHistoryAdvice } from "../cli/cluster/longer-history.ts";
 import type { Connected } from "../cli/connected.ts";
 import { toCommandError } from "../cli/errors/undo-problems.ts";
+import { longerHistoryAdvice } from "../cli/longer-history.ts";
 import { keyText, toJsonField } from "../cli/output/escape.ts";
 import type { JsonRecord } from "../cli/output/json-records.ts";
 import type { Output } from "../cli/output/output.ts";

@@ -18,7 +18,8 @@ import { join } from "node:path";
 import type { TLSSocket } from "node:tls";
 import type { Command } from "@oclif/core";
 import { commands } from "../../../src/program.ts";
-import { makeCertificates, parseOwner } from "../../../src/tools/cli/certs/certificate-directory.ts";
+import { makeCertificates } from "../../../src/tools/cli/certs/certificate-directory.ts";
+import { parseOwner } from "../../../src/tools/cli/input/certificate-owner.ts";
 import { cleanUp, temporaryFolder } from "../support/cli-process.ts";
 import { run } from "./in-process.ts";
 

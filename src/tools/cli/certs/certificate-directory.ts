@@ -5,7 +5,6 @@
 
 import { createPrivateKey, X509Certificate } from "node:crypto";
 import { appendFile, link, lstat, readFile, rename, rm, writeFile } from "node:fs/promises";
-import { isIP } from "node:net";
 import { join } from "node:path";
 import { UsageError } from "../../../lib/errors.ts";
 import { createDirectoryDurably } from "../../../lib/fs/file-operations.ts";
@@ -18,6 +17,7 @@ import {
   generateCertificate,
   generateRevocationList,
 } from "../../../tls/index.ts";
+import type { CertificateOwner } from "../input/certificate-owner.ts";
 import { CRL_FILE } from "./certificate-info.ts";
 
 /** The number of the directory's layout, in the line "format=N" of `ISSUED_FILE`. A directory without that line has format 1. */
@@ -30,15 +30,6 @@ const DAY_MS = 86_400_000;
 const CA_VALIDITY_DAYS = 3_650;
 /** How far a new certificate's start time is backdated, in case the clocks of other hosts are behind. */
 const BACKDATED_MS = 3_600_000;
-const HOST_PATTERN = /^(\*\.)?[a-z\d]([-a-z\d]*[a-z\d])?(\.[a-z\d]([-a-z\d]*[a-z\d])?)*$/i;
-
-/** The member or client that a certificate is issued to. */
-export interface CertificateOwner {
-  /** The certificate's common name, also used as the base name of its files. */
-  readonly name: string;
-  /** Host names and IP addresses of a member. Empty for a client. */
-  readonly hosts: readonly string[];
-}
 
 export interface IssuedCertificate extends CertificateOwner {
   readonly certPath: string;
@@ -51,32 +42,6 @@ export interface CertificateDirectoryOptions {
   readonly days: number;
   /** Whether existing member and client certificates may be replaced. A CA is never replaced. */
   readonly isOverwriting: boolean;
-}
-
-/**
- * Parses "NAME=HOST,HOST" (a member) or "NAME" (a client).
- * @throws UsageError if the name or a host is invalid.
- */
-export function parseOwner(text: string): CertificateOwner {
-  const [name = "", ...rest] = text.split("=");
-  const hosts = rest
-    .join("=")
-    .split(",")
-    .filter((host) => host !== "");
-  if (!/^[\w][\w.@-]*$/.test(name) || name === "ca" || name === "peer-ca") {
-    throw new UsageError(
-      `invalid certificate name ${JSON.stringify(name)}`,
-      "use NAME=HOST, where NAME consists of letters, digits, dots and dashes; ca and peer-ca are reserved",
-    );
-  }
-  const invalid = hosts.find((host) => isIP(host) === 0 && !HOST_PATTERN.test(host));
-  if (invalid !== undefined) {
-    throw new UsageError(
-      `${JSON.stringify(invalid)} is not a valid IP address or host name`,
-      `omit the scheme and port: ${name}=10.0.0.1,host.example`,
-    );
-  }
-  return { name, hosts };
 }
 
 export interface IssuedCa extends IssuedCertificate {

@@ -7,6 +7,7 @@ import { UsageError } from "../../../lib/errors.ts";
 import { toUtf8Pem } from "../../../lib/text/decode-text.ts";
 import { countText } from "../../../lib/text/format.ts";
 import { certificatesIn, incompatibilitiesOf, readRevocationList } from "../../../tls/index.ts";
+import { type CertificateSummary, summarize } from "../output/certificate-summary.ts";
 import type { JsonRecord } from "../output/json-records.ts";
 
 const DAY_MS = 86_400_000;
@@ -16,12 +17,8 @@ export const CRL_FILE = "ca.crl";
 const SELF_SIGNED_PATHS = ["fixtures/client/cert.pem", "fixtures/peer/cert.pem"];
 
 /** Summary of one certificate in a PEM file. */
-export interface CertificateInfo {
+export interface CertificateInfo extends CertificateSummary {
   readonly path: string;
-  /** The common name, or the whole subject if there is no common name. */
-  readonly name: string;
-  readonly hosts: readonly string[];
-  readonly expiresWallMs: number;
   readonly certificate: X509Certificate;
   /** Whether the revocation list in the directory of the file lists the certificate. */
   readonly isRevoked: boolean;
@@ -93,21 +90,6 @@ async function readCertificates(path: string, revoked?: ReadonlySet<string>): Pr
     const isRevoked = revoked?.has(certificate.serialNumber) ?? false;
     return { path, certificate, isRevoked, ...summarize(certificate) };
   });
-}
-
-/** Returns the name, the hosts and the expiry time of a certificate. */
-export function summarize({
-  subject,
-  subjectAltName,
-  validTo,
-}: X509Certificate): Omit<CertificateInfo, "path" | "certificate" | "isRevoked"> {
-  return {
-    name: /^CN=(.*)$/m.exec(subject)?.[1] ?? subject.replaceAll("\n", ", "),
-    hosts: (subjectAltName ?? "")
-      .split(", ")
-      .flatMap((name) => name.match(/(?<=^(DNS|IP Address):).+/)?.[0] ?? []),
-    expiresWallMs: Date.parse(validTo),
-  };
 }
 
 function parse(pem: string, path: string): X509Certificate {

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { UsageError } from "../../../lib/errors.ts";
 import { secretBytes } from "../../../lib/secure-random.ts";
 import { commandText } from "../../../lib/text/command-text.ts";
-import { parseOwner } from "./certificate-directory.ts";
+import { parseOwner } from "../input/certificate-owner.ts";
 import { certificatesAt } from "./certificate-info.ts";
 
 /** Entropy of a password. The format's key derivation is fast, so only a random password protects the key. */

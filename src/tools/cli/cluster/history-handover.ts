@@ -4,9 +4,9 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { Flags } from "@oclif/core";
 import type { Member } from "../../../client/index.ts";
 import type { Connected } from "../connected.ts";
+import { givenEndpoints, type Reach, readReach } from "../longer-history.ts";
 import type { Output } from "../output/output.ts";
 import { confirm } from "../terminal/confirm.ts";
-import { givenEndpoints, type Reach, readReach } from "./longer-history.ts";
 import { urlsOf } from "./member-health.ts";
 import { memberLabel } from "./members.ts";
 

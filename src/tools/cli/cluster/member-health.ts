@@ -1,8 +1,7 @@
 /** Checks the health of every member in the member list, for `cluster resize` and `cluster health --members`. */
 
 import type { EndpointHealth, Member } from "../../../client/index.ts";
-import type { Connected } from "../connected.ts";
-import { withNewClient } from "./waiting.ts";
+import { type Connected, withNewClient } from "../connected.ts";
 
 export interface MemberHealth {
   readonly member: Member;

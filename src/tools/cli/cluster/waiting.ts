@@ -2,7 +2,6 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 import { Flags } from "@oclif/core";
-import type { MetaStoreClient } from "../../../client/index.ts";
 import { parseDuration } from "../../../lib/settings.ts";
 import type { Connected } from "../connected.ts";
 import { isForbidden } from "../errors/error-report.ts";
@@ -53,22 +52,5 @@ export async function requireSteady(steadyMs: number, observe: () => Promise<str
       `the members are not steady: the state changed from [${first}] to [${current}]`,
       "wait until the rolling restart has finished, and retry",
     );
-  }
-}
-
-/**
- * Runs `work` with a client of its own. A new client has no reconnection backoff and no old token, and a load balancer
- * may send it to another member.
- */
-export async function withNewClient<T>(
-  { library, options }: Connected,
-  work: (client: MetaStoreClient) => Promise<T>,
-  endpoints?: readonly string[],
-): Promise<T> {
-  const client = library.connect(endpoints === undefined ? options : { ...options, endpoints });
-  try {
-    return await work(client);
-  } finally {
-    client.destroy();
   }
 }

@@ -7,7 +7,7 @@ import { between, CompactedError, fromKey, MetaStoreError, prefix } from "../../
 import { AssertionError } from "../../../../src/lib/assert.ts";
 import { grpcCode, StorageFailure, UsageError } from "../../../../src/lib/errors.ts";
 import { formatDuration, parseDuration } from "../../../../src/lib/settings.ts";
-import { makeCertificates, parseOwner } from "../../../../src/tools/cli/certs/certificate-directory.ts";
+import { makeCertificates } from "../../../../src/tools/cli/certs/certificate-directory.ts";
 import {
   formatErrorReport,
   toErrorJson,
@@ -22,6 +22,7 @@ import {
   withTlsRenewal,
 } from "../../../../src/tools/cli/flags.ts";
 import { normalizeBooleanFlags } from "../../../../src/tools/cli/input/boolean-flags.ts";
+import { parseOwner } from "../../../../src/tools/cli/input/certificate-owner.ts";
 import { parseWholeNumber, targetFlags, toTarget } from "../../../../src/tools/cli/input/key-range-flags.ts";
 import { parseLeaseId } from "../../../../src/tools/cli/input/lease-id.ts";
 import { linesOf, readAll, readInput } from "../../../../src/tools/cli/input/stdin.ts";

@@ -16,8 +16,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { UsageError } from "../../../../../src/lib/errors.ts";
 import { certificatesIn } from "../../../../../src/tls/index.ts";
-import { makeCertificates, parseOwner } from "../../../../../src/tools/cli/certs/certificate-directory.ts";
+import { makeCertificates } from "../../../../../src/tools/cli/certs/certificate-directory.ts";
 import { certificatesAt } from "../../../../../src/tools/cli/certs/certificate-info.ts";
+import { parseOwner } from "../../../../../src/tools/cli/input/certificate-owner.ts";
 
 const usageError = (message: RegExp) => (error: unknown) =>
   error instanceof UsageError && message.test(error.message);

@@ -14,9 +14,10 @@ import {
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { readRevocationList } from "../../../../../src/tls/index.ts";
-import { makeCertificates, parseOwner } from "../../../../../src/tools/cli/certs/certificate-directory.ts";
+import { makeCertificates } from "../../../../../src/tools/cli/certs/certificate-directory.ts";
 import { exportCertificate } from "../../../../../src/tools/cli/certs/export-certificate.ts";
 import { revokeCertificates } from "../../../../../src/tools/cli/certs/revocation.ts";
+import { parseOwner } from "../../../../../src/tools/cli/input/certificate-owner.ts";
 import { requireOpenssl } from "../../../tls/tls-fixture.ts";
 
 describe("Certificate revocation", () => {

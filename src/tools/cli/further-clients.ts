@@ -1,9 +1,9 @@
 /** Applies the security of a command's own connection to the further clients that it creates for single members. */
 
-import type { ConnectOptions } from "../../../client/index.ts";
-import { type CliConnectOptions, withTlsRenewal } from "../flags.ts";
+import type { ConnectOptions } from "../../client/index.ts";
+import { type CliConnectOptions, withTlsRenewal } from "./flags.ts";
 
-export type ClientLibrary = typeof import("../../../client/index.ts");
+export type ClientLibrary = typeof import("../../client/index.ts");
 
 /** Returns the client library with a `connect` that renews certificates and does not fall back from TLS to plain text. */
 export function securedLibrary(library: ClientLibrary, given: CliConnectOptions): ClientLibrary {

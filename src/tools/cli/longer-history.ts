@@ -1,9 +1,8 @@
 /** Compares how far back undo reaches at several endpoints. Each member has its own change log, so one can have what another lacks. */
 
-import type { MetaStoreClient } from "../../../client/index.ts";
-import type { Connected } from "../connected.ts";
-import { shellWord } from "../output/escape.ts";
-import { withNewClient } from "./waiting.ts";
+import type { MetaStoreClient } from "../../client/index.ts";
+import { type Connected, withNewClient } from "./connected.ts";
+import { shellWord } from "./output/escape.ts";
 
 /** Time after which a silent member counts as down. */
 const RESPONSE_MS_MAX = 3_000;

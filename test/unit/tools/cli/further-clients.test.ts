@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import { parseEndpoints } from "../../../../../src/client/index.ts";
-import { securedEndpoints } from "../../../../../src/tools/cli/cluster/further-clients.ts";
+import { parseEndpoints } from "../../../../src/client/index.ts";
+import { securedEndpoints } from "../../../../src/tools/cli/further-clients.ts";
 
 describe("The further clients that a command creates for single members", () => {
   const user = { name: "root", password: "secret" };

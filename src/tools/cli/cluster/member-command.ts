@@ -1,13 +1,13 @@
 /** Shared code of `member remove`, `member promote` and `member update`. */
 
 import { Args } from "@oclif/core";
-import type { Member, MemberList } from "../../client/index.ts";
-import { hexId } from "../../lib/text/format.ts";
-import { ConnectedCommand } from "./base-command.ts";
-import { findMember, toMemberRecord } from "./cluster/members.ts";
-import type { Connected } from "./connected.ts";
-import type { ConnectionFlagValues, OutputFlagValues } from "./flags.ts";
-import type { Output } from "./output/output.ts";
+import type { Member, MemberList } from "../../../client/index.ts";
+import { hexId } from "../../../lib/text/format.ts";
+import { ConnectedCommand } from "../base-command.ts";
+import type { Connected } from "../connected.ts";
+import type { ConnectionFlagValues, OutputFlagValues } from "../flags.ts";
+import type { Output } from "../output/output.ts";
+import { findMember, toMemberRecord } from "./members.ts";
 
 export const memberArg = Args.string({
   required: true,
