@@ -9,7 +9,8 @@ import type { HistoryEntry } from "./key-history.ts";
 
 /** Returns the name of an object, or any other value, on one line. */
 export function valueText({ message: { key, value } }: KeyValue): string {
-  return toLine(toBytes(hasObjectView(key, value) ? (objectNameOf(key, value) ?? key) : value));
+  const shown = hasObjectView(key, value) ? (objectNameOf(key, value) ?? key) : value;
+  return toLine(toBytes(shown));
 }
 
 /** Returns the diff that follows the line of a change, or "" if the change did not write an object. */
