@@ -1,4 +1,4 @@
-/** Stage 5 of an undo writes a plan that the user has confirmed, and says whether the result is complete. */
+/** Stage 6 of an undo writes a plan that the user has confirmed, and says whether the result is complete. */
 
 import { gapError, type UndoStore } from "../history/index.ts";
 import type { Caveat, Effect } from "./caveats.ts";

@@ -1,101 +1,145 @@
-/** Stage 3 of an undo applies the rules for keys to the evidence. It has no store, so equal evidence gives an equal draft. */
+/**
+ * Stage 4 of an undo gives each key one verdict, which `DraftBuilder` folds into a draft. It has no store and no clock, so equal
+ * evidence gives an equal draft. A comment that starts with "Row" marks the branch for a row of the table in DESIGN.md.
+ */
 
-import { type ClusterPoint, namesIn, type Version } from "../history/index.ts";
-import type { Gap, Span } from "../lib/api/change-query.ts";
+import { hasLease, isSameState, namesIn, type Version } from "../history/index.ts";
 import type { ByteString } from "../lib/text/byte-string.ts";
-import type { Caveat } from "./caveats.ts";
-import { SAMPLE_KEYS_MAX } from "./change-sets/change-set.ts";
-import { hullOf, type Undone } from "./change-sets/undone.ts";
-import type { Evidence, GatherOptions } from "./gather.ts";
-import type { Merge } from "./gather-merges.ts";
-import type { KeyEvent, KeyPast } from "./key-rules/key-past.ts";
-import { isLeftToOwner, type KeyStep, undoStepFor } from "./key-rules/planner.ts";
+import { type Draft, DraftBuilder, type Verdict } from "./draft-builder.ts";
+import type { Evidence, GatherOptions, KeyState } from "./gather.ts";
+import type { KeyPast } from "./key-rules/key-past.ts";
+import {
+  isClaimedSince,
+  isLeftToOwner,
+  type KeyStep,
+  type Leases,
+  restoreActionFor,
+} from "./key-rules/planner.ts";
 import { isUnwantedRoutine } from "./kube-objects/key.ts";
-import { ObjectSteps } from "./kube-policy/object-steps.ts";
-import { mergeRemark } from "./plan/plan.ts";
-import { PlanBuilder } from "./plan-builder.ts";
+import { objectStepOf } from "./kube-policy/object-steps.ts";
+import { isWrite, mergeRemark } from "./plan/plan.ts";
+import type { Selected } from "./select.ts";
 
-export interface Draft {
-  /** The point at which the planning began. */
-  readonly point: ClusterPoint;
-  /** The first and the last revision to take back. It is undefined for an operation that wrote nothing. */
-  readonly span: Span | undefined;
-  /** The steps of plain keys, which are final. */
-  readonly steps: PlanBuilder;
-  readonly objectSteps: ObjectSteps;
-  /** What the writes will record. */
-  readonly undone: Undone;
-  readonly caveats: readonly Caveat[];
-  /** The keys that the plan does not take back completely, and that one with `merges` would. */
-  readonly mergeableKeys?: readonly ByteString[];
+/** A key whose chosen changes can be taken back completely, although others have changed it. */
+export interface Merge {
+  readonly key: ByteString;
+  /** The value without the chosen changes. It is undefined if the user has not asked for merges. */
+  readonly value: ByteString | undefined;
+  /** The authors of the changes that the value keeps. */
+  readonly authors: readonly string[];
 }
 
-export function decide(evidence: Evidence, { lists, overwrites = false }: GatherOptions): Draft {
-  const { point, parts } = evidence.selected;
-  const steps = new PlanBuilder(lists, point);
-  const objectSteps = new ObjectSteps(evidence.objects);
-  let redone: Span | undefined;
-  let thinned: Gap | undefined;
-  let unchangedCount = 0;
-  let isPartial = false;
-  let leavesOutKey = false;
-  const ownersKeys: ByteString[] = [];
-  // A user who chooses a busy key itself wants its earlier value, whatever its owner has done.
-  const isSingledOut = (key: ByteString) =>
-    parts.some((part) => part.kind === "runs" || namesIn(part.scope).includes(key));
-  const mergeableKeys: ByteString[] = [];
-  for (const { past, current, merge } of withMerges(evidence)) {
-    let step = stepFor(past, current, evidence, overwrites);
-    if (step.action !== "unchanged" && parts[0].idText === undefined)
-      redone ??= past.redoneFrom(parts[0].query.from);
-    if (
-      (!step.wanted?.isErased && objectSteps.takes(step, past.hasLaterObjectEdit)) ||
-      (step.wanted?.isThinned && isUnwantedRoutine(step.key))
-    )
-      continue;
-    if (
-      isLeftToOwner(past, step, evidence.leases, evidence.busyBefore.has(step.key)) &&
-      !isSingledOut(step.key)
-    ) {
-      if (current !== undefined) ownersKeys.push(step.key);
-      step = { key: step.key, action: "unchanged", wanted: current, current, authors: [] };
-    } else if (merge?.value !== undefined && current !== undefined)
-      step = mergedStep(past, current, merge.value, merge.authors);
-    else if (merge !== undefined) mergeableKeys.push(step.key);
-    if (step.action === "unchanged") unchangedCount += past.chosenCount;
-    leavesOutKey ||= step.action === "conflict" || step.wanted?.isThinned === true;
-    isPartial ||= step.keptAuthors !== undefined;
-    if (step.wanted?.isThinned && !step.wanted.isErased)
-      thinned = withThinnedKey(thinned, past.startOf(overwrites));
-    else steps.add(step);
+/** @param merges - In ascending order of their keys. */
+export function decide(
+  evidence: Evidence,
+  merges: Iterable<Merge>,
+  { lists, overwrites = false }: GatherOptions,
+): Draft {
+  const draft = new DraftBuilder(evidence, lists, overwrites);
+  for (const [state, merge] of withMerges(evidence.keys(), merges)) {
+    const step = plainStepFor(state, evidence, overwrites);
+    if (step.action !== "unchanged") draft.noteEarlierUndo(state.past);
+    draft.add(state.past, verdictFor(state, step, merge, evidence));
   }
-  const spans = [...evidence.spans].map(([originTag, span]) => ({ ...span, originTag }));
-  const caveats = [...evidence.caveats];
-  if (redone) caveats.unshift({ kind: "redone", effect: "note", span: redone });
-  if (ownersKeys.length > 0) caveats.push({ kind: "rewritten", effect: "note", keys: ownersKeys });
-  if (thinned) caveats.push({ kind: "gap", effect: "needsConsent", gap: thinned });
+  return draft.finish();
+}
+
+/** Returns the first verdict that applies to a key. Most keys get the last one, which is their plain step. */
+function verdictFor(
+  { past, current }: KeyState,
+  step: KeyStep,
+  merge: Merge | undefined,
+  { objects, leases, busyBefore, selected }: Evidence,
+): Verdict {
+  const { key, wanted } = step;
+  // No rule can restore an erased value, so such a key is reported as a plain one, even if it is an object.
+  const isErased = wanted?.isErased === true;
+  const isThinned = wanted?.isThinned === true;
+
+  const object = isErased ? undefined : objectStepOf(step, objects, past.hasLaterObjectEdit);
+  if (object !== undefined) return { kind: "object", object };
+  // Kubernetes' leases and events are never restored, so their lost values are not reported.
+  if (isThinned && isUnwantedRoutine(key)) return { kind: "ignored" };
+
+  // Row "Written by its owner": a skipped heartbeat or registration stays, with a note. If the user has named the key, it remains a
+  // conflict. With `overwrites`, its step is a write, to which this rule does not apply.
+  if (isLeftToOwner(past, step, leases, busyBefore.has(key)) && !isNamedByUser(key, selected))
+    return { kind: "leftToOwner", current };
+
+  // Row "Mergeable": the key gets the merged value. If the user has not asked for merges, it keeps its step, and one is offered.
+  if (merge?.value !== undefined && current !== undefined)
+    return { kind: "merged", step: mergedStep(past, current, merge.value, merge.authors) };
+  const isMergeable = merge !== undefined;
+
+  if (isThinned && !isErased) return { kind: "thinned", step, isMergeable };
+  return { kind: "plain", step, isMergeable };
+}
+
+/** Returns the step that a key gets unless another verdict applies. */
+function plainStepFor(state: KeyState, { leases, olderSets }: Evidence, overwrites: boolean): KeyStep {
+  const { past, current } = state;
+  const step = undoStepFor(state, leases, overwrites);
+  // Row "Reversed by an older set": a conflict, although the key has its wanted state. This undo has nothing to write, and so leaves
+  // no record that could keep the undo of that set from bringing the mistake back. With `overwrites`, the key is unchanged.
+  if (!overwrites && isReversedByOlderSet(state, olderSets))
+    return conflictStep(step, past.laterAuthorsAt(current));
+  return step;
+}
+
+/**
+ * Returns the step that takes back the chosen changes of a key, as far as its own past and the leases decide that.
+ * @param overwrites - If true, the changes of others do not protect the key. A later owner of a lease still does.
+ */
+export function undoStepFor({ past, current }: KeyState, leases: Leases, overwrites: boolean): KeyStep {
+  // Row "Interleaved": if others changed the state between two chosen changes, the key gets their state, and the undo is incomplete.
+  // Otherwise, and with `overwrites`, it gets the state from before the first chosen change.
+  const wanted = past.startOf(overwrites).before;
+  const restoration = { key: past.key, wanted, current };
+  const action = haveCancelledOut(past, overwrites) ? "unchanged" : restoreActionFor(restoration, leases);
+  const step: KeyStep = { ...restoration, authors: past.authorsOf(overwrites), action };
+
+  // Nothing needs to be written, or the rules for leases forbid it.
+  if (!isWrite(action)) return stepWithoutWrite(step, past);
+
+  // Row "Untouched": the key is restored, because others have done nothing since the mistake, or all of it has been undone.
+  // Row "Repeated on etcd": the key is restored if it has the state of the mistake again, and the step names the others.
+  if (past.isUnchangedAt(current)) return writeStep(step, past, overwrites);
+
+  // Row "Changed": a change of others is in effect. The key is a conflict, or with `overwrites` is restored, and the step names them.
+  // Row "Wanted state undone": the same. An undo that has also taken back the write of the wanted state counts as such a change.
+  if (overwrites) {
+    if (isClaimedSince(restoration, past.result)) return { ...step, action: "leased" };
+    return writeStep(step, past, overwrites);
+  }
+  if (isAsBeforeMistake(past, current) && !past.isOutdated(current)) return { ...step, action: "unchanged" };
+  return conflictStep(step, past.laterAuthorsAt(current));
+}
+
+/** Completes a step whose action is `unchanged` or `leased`. */
+function stepWithoutWrite(step: KeyStep, past: KeyPast): KeyStep {
+  if (isAsBeforeMistake(past, step.current)) return { ...step, action: "unchanged" };
+  // Row "Interleaved": if there is nothing to write, only a conflict can report that the earlier chosen changes stay.
+  const keepsEarlierChanges = !isAsBeforeMistake(past, step.wanted);
+  if (step.action === "unchanged" && keepsEarlierChanges && !hasLease(step.current))
+    return conflictStep(step, [...past.keptAuthors]);
+  return step;
+}
+
+/** Completes a step that writes its key, with the authors whose changes the write discards or keeps. */
+function writeStep(step: KeyStep, past: KeyPast, overwrites: boolean): KeyStep {
+  const interleaved = [...past.keptAuthors];
+  const overwritten = overwrites ? interleaved : [];
+  const discarded = new Set([...overwritten, ...past.passedAuthors, ...past.laterAuthorsAt(step.current)]);
   return {
-    point,
-    span: spans.length > 0 ? hullOf(spans) : undefined,
-    steps,
-    objectSteps,
-    // A list credits the count to each chosen set, where it could make up for a key that was left out.
-    undone: { parts: spans, unchangedCount: leavesOutKey ? 0 : unchangedCount, isPartial },
-    caveats,
-    mergeableKeys,
+    ...step,
+    laterAuthors: discarded.size > 0 ? [...discarded] : undefined,
+    keptAuthors: isAsBeforeMistake(past, step.wanted) ? undefined : interleaved,
+    isWantedSelected: past.startOf(overwrites).isBeforeSelected,
   };
 }
 
-function* withMerges(
-  evidence: Evidence,
-): Generator<{ past: KeyPast; current: Version | undefined; merge: Merge | undefined }> {
-  const merges = evidence.merges[Symbol.iterator]();
-  let next: Merge | undefined = merges.next().value;
-  for (const state of evidence.keys()) {
-    const merge = next?.key === state.past.key ? next : undefined;
-    if (merge) next = merges.next().value;
-    yield { ...state, merge };
-  }
+function conflictStep(step: KeyStep, others: readonly string[]): KeyStep {
+  return { ...step, action: "conflict", laterAuthors: others };
 }
 
 function mergedStep(past: KeyPast, current: Version, value: ByteString, others: readonly string[]): KeyStep {
@@ -105,38 +149,47 @@ function mergedStep(past: KeyPast, current: Version, value: ByteString, others: 
     wanted: { ...current, value },
     current,
     authors: past.authorsOf(true),
-    ...(others.length > 0 && { remark: mergeRemark(others) }),
-    ...(past.first.isBeforeSelected && { isWantedSelected: true }),
+    remark: others.length > 0 ? mergeRemark(others) : undefined,
+    isWantedSelected: past.first.isBeforeSelected,
   };
 }
 
-/**
- * A key that an older set has since given its wanted state is a conflict. This undo has nothing to write, and so leaves no record
- * that could keep the undo of that set from bringing the chosen change back. That undo notices the overlap itself only if its set
- * has also written the key before.
- */
-function stepFor(
-  past: KeyPast,
-  current: Version | undefined,
-  { leases, olderSets }: Evidence,
-  overwrites: boolean,
-): KeyStep {
-  const step = undoStepFor(past, current, leases, overwrites);
-  const reversal = past.reversalAt(current);
-  const set = reversal && olderSets.get(reversal.originTag);
-  const isInterleaved =
-    set && reversal.revision <= set.to && (past.first.before?.modRevision ?? 0) < set.from;
-  return isInterleaved ? { ...step, action: "conflict", laterAuthors: past.laterAuthorsAt(current) } : step;
+function isAsBeforeMistake(past: KeyPast, state: Version | undefined): boolean {
+  return isSameState(state, past.first.before);
 }
 
-/** Extends the gap of the keys that the plan leaves out, because their wanted values have been thinned. */
-function withThinnedKey(gap: Gap | undefined, { key, revision }: KeyEvent): Gap {
-  const {
-    from = revision,
-    to = revision,
-    thinned: { keys, keyCount } = { keys: [], keyCount: 0 },
-  } = gap ?? {};
-  const thinned = { keys: [...keys, key].slice(0, SAMPLE_KEYS_MAX), keyCount: keyCount + 1 };
-  const span = { from: Math.min(from, revision), to: Math.max(to, revision) };
-  return { ...span, fromTimeMs: 0, toTimeMs: 0, isStart: false, thinned };
+/** Returns whether the chosen changes have undone themselves, as when a lock was taken and released. Any later change is unrelated. */
+function haveCancelledOut(past: KeyPast, overwrites: boolean): boolean {
+  const overwritesOthers = overwrites && past.keptAuthors.size > 0;
+  return isSameState(past.startOf(overwrites).before, past.result) && !overwritesOthers;
+}
+
+/** Returns whether a set that began before the chosen entry has since given a key its wanted state. */
+function isReversedByOlderSet({ past, current }: KeyState, olderSets: Evidence["olderSets"]): boolean {
+  const reversal = past.reversalAt(current);
+  if (reversal === undefined) return false;
+  const set = olderSets.get(reversal.originTag);
+  if (set === undefined || reversal.revision > set.to) return false;
+  // If that set also wrote the key before the mistake, its own undo notices the overlap.
+  const lastWriteBefore = past.first.before?.modRevision ?? 0;
+  return lastWriteBefore < set.from;
+}
+
+/** A user who chooses a busy key itself wants its earlier value, whatever its owner has done. */
+function isNamedByUser(key: ByteString, { parts }: Selected): boolean {
+  return parts.some((part) => part.kind === "runs" || namesIn(part.scope).includes(key));
+}
+
+/** Pairs each key with its merge, if it has one. Both can be on disk, and are in the same order. */
+function* withMerges(
+  states: Iterable<KeyState>,
+  merges: Iterable<Merge>,
+): Generator<[KeyState, Merge | undefined]> {
+  const remaining = merges[Symbol.iterator]();
+  let next: Merge | undefined = remaining.next().value;
+  for (const state of states) {
+    const merge = next?.key === state.past.key ? next : undefined;
+    if (merge !== undefined) next = remaining.next().value;
+    yield [state, merge];
+  }
 }

@@ -19,9 +19,9 @@ import type { ByteString } from "../lib/text/byte-string.ts";
 import type { BusyWrites, Caveat } from "./caveats.ts";
 import type { Part } from "./change-sets/choice.ts";
 import { lacksStamp } from "./change-sets/selection.ts";
-import { KeyEvents } from "./key-events.ts";
+import { type ChosenEvents, ChosenEventsBuilder } from "./key-events.ts";
 import { isUnwantedRoutinePrefix } from "./kube-objects/key.ts";
-import { ChosenObjects } from "./kube-policy/chosen-objects.ts";
+import { ChosenObjects, type CollectedObjects } from "./kube-policy/chosen-objects.ts";
 import type { Lists } from "./plan/lists.ts";
 import { readChosen } from "./read-chosen.ts";
 import { partOf, type Selected } from "./select.ts";
@@ -39,8 +39,8 @@ export interface PartEnds {
 export type BusyKey = BusyWrites & { readonly result: Version | undefined };
 
 export interface ChosenChanges {
-  readonly events: KeyEvents;
-  readonly objects: ChosenObjects;
+  readonly events: ChosenEvents;
+  readonly objects: CollectedObjects;
   /** The parts that have a change. */
   readonly ends: readonly PartEnds[];
   /** The span of the chosen changes of each origin, by its tag. */
@@ -58,7 +58,7 @@ export function gatherChosen(store: HistoryStore, selected: Selected, lists: Lis
 class ChosenReader {
   readonly #store: HistoryStore;
   readonly #selected: Selected;
-  readonly #events: KeyEvents;
+  readonly #events: ChosenEventsBuilder;
   readonly #objects: ChosenObjects;
   readonly #missing = new Missing();
   readonly #spans = new Map<string, Span>();
@@ -73,7 +73,7 @@ class ChosenReader {
   constructor(store: HistoryStore, selected: Selected, lists: Lists) {
     this.#store = store;
     this.#selected = selected;
-    this.#events = new KeyEvents(lists);
+    this.#events = new ChosenEventsBuilder(lists);
     this.#objects = new ChosenObjects(store);
   }
 
@@ -90,7 +90,7 @@ class ChosenReader {
     this.#assertSelectsChanges(unusedId);
     return {
       events: this.#events,
-      objects: this.#objects,
+      objects: await this.#objects.finish(),
       ends,
       spans: this.#spans,
       busyKeys: this.#busyKeys,
@@ -178,7 +178,7 @@ class ChosenReader {
         after: before,
         stamp: beforeStamp,
       };
-    const { originTag } = this.#events.addChosen(change, {
+    const { originTag } = this.#events.add(change, {
       ...(part?.kind === "runs" && part.isWhole && overwriteCountOf(streak) > 0 && { isContinuation: true }),
       ...(previous &&
         partOf(this.#selected, previous) &&

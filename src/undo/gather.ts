@@ -1,4 +1,4 @@
-/** Stage 2 of an undo reads everything that the rules for keys depend on. */
+/** Stage 2 of an undo reads everything that the rules for keys depend on. Each read returns a new value, and changes no earlier one. */
 
 import {
   type Change,
@@ -23,11 +23,17 @@ import { findEarlierDeletions } from "./change-sets/select-deletion.ts";
 import { hullOf } from "./change-sets/undone.ts";
 import { isAuthorsSet, readAround, readLeftKeys } from "./gather-around.ts";
 import { type ChosenChanges, gatherChosen, type PartEnds } from "./gather-chosen.ts";
-import { type Merge, readMerges } from "./gather-merges.ts";
+import {
+  type ChosenPast,
+  chosenPastsOf,
+  type OthersEvents,
+  OthersEventsBuilder,
+  wholePastsOf,
+} from "./key-events.ts";
 import type { KeyPast } from "./key-rules/key-past.ts";
 import type { Leases } from "./key-rules/planner.ts";
 import { holdsObject } from "./kube-objects/key.ts";
-import type { IntentOptions } from "./kube-policy/chosen-objects.ts";
+import type { IntentOptions, Removals } from "./kube-policy/chosen-objects.ts";
 import type { ObjectIntents } from "./kube-policy/object-steps.ts";
 import { inBatches } from "./plan/batches.ts";
 import { filter, type List, type Lists } from "./plan/lists.ts";
@@ -42,17 +48,21 @@ export interface GatherOptions extends IntentOptions {
   readonly merges?: boolean | undefined;
 }
 
+/** A key with a chosen change. Its past includes the changes of others. */
+export interface KeyState {
+  readonly past: KeyPast;
+  readonly current: Version | undefined;
+}
+
 export interface Evidence extends Pick<ChosenChanges, "spans"> {
   readonly selected: Selected;
   /** Yields each key with a chosen change, in ascending order. The keys can be on disk. */
-  readonly keys: () => Iterable<{ readonly past: KeyPast; readonly current: Version | undefined }>;
+  readonly keys: () => Iterable<KeyState>;
   readonly leases: Leases;
   /** The sets of others that were in progress when the chosen entry began, by the tags of their origins. */
   readonly olderSets: ReadonlyMap<string, Span | undefined>;
   /** The keys that were busy before the chosen changes, if only their earlier changes show that. */
   readonly busyBefore: ReadonlySet<ByteString>;
-  /** The keys that can be merged, in ascending order. */
-  readonly merges: Iterable<Merge>;
   readonly objects: ObjectIntents;
   readonly selectedSpan: Span | undefined;
   readonly caveats: readonly Caveat[];
@@ -72,6 +82,15 @@ interface Present {
   readonly mayHaveRepeats: boolean;
 }
 
+/** What others have done to the chosen keys since their first chosen changes. */
+interface Others {
+  readonly events: OthersEvents;
+  readonly removals: Removals;
+  /** A stamp for each origin, by its tag. It is empty unless the choice is one entry of a list. */
+  readonly stamps: ReadonlyMap<string, JsonStamp>;
+  readonly gaps: readonly Gap[];
+}
+
 /** @throws UndoError if no chosen change can be read, an ID selects none, or the lists are full. */
 export async function gather(
   store: UndoStore,
@@ -81,20 +100,24 @@ export async function gather(
   const { lists, overwrites } = options;
   const chosen = await gatherChosen(store, selected, lists);
   const around = await readAround(store, selected, chosen.ends);
-  const pasts = () => chosen.events.pasts(around.precedingGap?.to ?? 0);
+  const unreadTo = around.precedingGap?.to ?? 0;
   const entry = overwrites ? undefined : onlyEntryOf(selected, chosen);
-  const present = await readPresent(store, pasts(), lists, entry !== undefined);
+  const present = await readPresent(
+    store,
+    chosenPastsOf(chosen.events, unreadTo),
+    lists,
+    entry !== undefined,
+  );
   // The changes of others are read after the keys, because a missing key may have been deleted in the meantime.
-  const others = await readOthers(store, selected, chosen, present, entry !== undefined);
-  const keys = () => withStates(pasts(), present);
+  const others = await readOthers(store, selected, chosen, present, lists, entry !== undefined);
+  const keys = () => withStates(wholePastsOf(chosen.events, others.events, unreadTo), present);
   return {
     selected,
     keys,
     leases: present.leases,
     olderSets: await readOlderSets(store, entry, keys(), others.stamps),
     busyBefore: await readBusyBefore(store, selected, keys()),
-    merges: await readMerges(store, selected, keys, present.leases, options),
-    objects: await chosen.objects.readIntents(selected.parts, options),
+    objects: await chosen.objects.readIntents(selected.parts, others.removals, options),
     spans: chosen.spans,
     selectedSpan: chosen.ends.length > 0 ? hullOf(chosen.ends.map(spanOf)) : undefined,
     caveats: [
@@ -120,7 +143,7 @@ function onlyEntryOf({ parts }: Selected, { ends: [ends] }: ChosenChanges): Part
 /** @param isEntry - If true, it also matters who has given a key its wanted state. */
 async function readPresent(
   store: UndoStore,
-  pasts: Iterable<KeyPast>,
+  pasts: Iterable<ChosenPast>,
   lists: Lists,
   isEntry: boolean,
 ): Promise<Present> {
@@ -128,7 +151,7 @@ async function readPresent(
   const leases = new LeaseReader(store);
   let othersFrom = Number.POSITIVE_INFINITY;
   let mayHaveRepeats = false;
-  const sizeBytesOf = ({ key, first, result }: KeyPast) =>
+  const sizeBytesOf = ({ key, first, result }: ChosenPast) =>
     key.length + Math.max(first.before?.value.length ?? 0, result?.value.length ?? 0);
   await inBatches(store.failureOf, pasts, sizeBytesOf, async (batch) => {
     const versions = await store.get(batch.map(({ key }) => key));
@@ -153,20 +176,23 @@ async function readPresent(
 }
 
 /**
- * Adds the changes of others to the events. The keys are still in the state that the plan shows, so a gap does not prevent the undo.
+ * Reads the changes of others. The keys are still in the state that the plan shows, so a gap does not prevent the undo.
  * @param isEntry - If true, the result has a stamp for each origin, by its tag.
  */
 async function readOthers(
   store: UndoStore,
   selected: Selected,
-  { events, objects }: ChosenChanges,
+  { objects }: ChosenChanges,
   { states, othersFrom, mayHaveRepeats }: Present,
+  lists: Lists,
   isEntry: boolean,
-): Promise<{ readonly stamps: ReadonlyMap<string, JsonStamp>; readonly gaps: readonly Gap[] }> {
+): Promise<Others> {
+  const events = new OthersEventsBuilder(lists);
+  const removals = new Map<ByteString, Pick<Change, "revision" | "stamp">>();
   const stamps = new Map<string, JsonStamp>();
   const cover = coverOf(filter(states, ({ mayHaveOthers }) => mayHaveOthers));
   const [range] = cover.ranges;
-  if (range === undefined) return { stamps, gaps: [] };
+  if (range === undefined) return { events, removals, stamps, gaps: [] };
   const { parts } = selected;
   const keys = limitedTo(
     cover,
@@ -184,15 +210,18 @@ async function readOthers(
   const missing = new Missing();
   for await (const { changes } of readChanges(store, query, missing)) {
     for (const change of changes.filter((each) => partOf(selected, each) === undefined && !isRepeat(each))) {
-      const { originTag } = events.addOther(change, objects.isEdit(change));
-      if (isEntry) stamps.set(originTag, change.stamp);
-      objects.addRemoval(change);
+      const { key, revision, stamp, after } = change;
+      const { originTag } = events.add(change, objects.isEdit(change));
+      if (isEntry) stamps.set(originTag, stamp);
+      // The changes arrive newest first.
+      if (after === undefined && objects.has(key) && !removals.has(key))
+        removals.set(key, { revision, stamp });
     }
   }
-  return { stamps, gaps: missing.gaps };
+  return { events, removals, stamps, gaps: missing.gaps };
 }
 
-function* withStates(pasts: Iterable<KeyPast>, present: Present): ReturnType<Evidence["keys"]> {
+function* withStates(pasts: Iterable<KeyPast>, present: Present): Iterable<KeyState> {
   const states = present.states[Symbol.iterator]();
   for (const past of pasts) yield { past, current: states.next().value?.current };
 }
@@ -200,7 +229,7 @@ function* withStates(pasts: Iterable<KeyPast>, present: Present): ReturnType<Evi
 async function readOlderSets(
   store: UndoStore,
   entry: PartEnds | undefined,
-  keys: ReturnType<Evidence["keys"]>,
+  keys: Iterable<KeyState>,
   stamps: ReadonlyMap<string, JsonStamp>,
 ): Promise<Evidence["olderSets"]> {
   const sets = new Map<string, Span | undefined>();
@@ -218,7 +247,7 @@ async function readOlderSets(
 async function readBusyBefore(
   store: UndoStore,
   { point, parts }: Selected,
-  keys: ReturnType<Evidence["keys"]>,
+  keys: Iterable<KeyState>,
 ): Promise<Set<ByteString>> {
   const busy = new Set<ByteString>();
   if (point.timelineId) return busy;

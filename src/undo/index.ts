@@ -75,7 +75,7 @@ export {
   unknownOutcomeText,
   writesOf,
 } from "./plan/journal.ts";
-export { filter, type Keyed, type Lists, listsInMemory } from "./plan/lists.ts";
+export { filter, type Keyed, type Lists, listsInMemory, mergeSorted } from "./plan/lists.ts";
 export {
   type ControllerManagerNeed,
   isHarmful,

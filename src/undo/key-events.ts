@@ -1,4 +1,7 @@
-/** Collects the changes that a plan depends on in any order, and yields them as the past of each key. */
+/**
+ * Collects the changes that a plan depends on in any order, and yields them as the past of each key. The chosen changes and those of
+ * others are in separate lists, and a `KeyPast` can be had only from both.
+ */
 
 import { authorOf, type Change, isRoutine } from "../history/index.ts";
 import type { JsonStamp } from "../lib/api/stamp.ts";
@@ -6,20 +9,58 @@ import type { ByteString } from "../lib/text/byte-string.ts";
 import { originOf, PAUSE_MS_MAX } from "./change-sets/change-set.ts";
 import { originTagOf } from "./change-sets/undone.ts";
 import { type KeyEvent, type KeyPast, keyPastsOf } from "./key-rules/key-past.ts";
-import type { List, Lists } from "./plan/lists.ts";
+import { type List, type Lists, mergeSorted } from "./plan/lists.ts";
 
-export class KeyEvents {
-  readonly #events: List<{
-    readonly key: ByteString;
-    readonly event: KeyEvent;
-    readonly followsOwnWrite?: boolean;
-  }>;
+/** What the chosen changes alone show about a key. The rules do not accept it, because it would hide every conflict. */
+export type ChosenPast = Pick<KeyPast, "key" | "first" | "result" | "mayBeInterleaved" | "startOf">;
+
+/** An event with the text by which its list sorts it. */
+interface Item {
+  readonly key: ByteString;
+  readonly event: KeyEvent;
+  readonly followsOwnWrite?: boolean;
+}
+
+export interface ChosenEvents {
+  readonly chosenItems: Iterable<Item>;
+}
+
+export interface OthersEvents {
+  readonly othersItems: Iterable<Item>;
+}
+
+/**
+ * Yields each key with only its chosen changes, in ascending order.
+ * @param unreadTo - The end of a gap in which the chosen work may have begun, or 0.
+ */
+export function chosenPastsOf({ chosenItems }: ChosenEvents, unreadTo: number): Iterable<ChosenPast> {
+  return keyPastsOf(eventsIn(chosenItems, unreadTo));
+}
+
+/** Yields the same keys as {@link chosenPastsOf}, with the changes of others too. */
+export function wholePastsOf(
+  { chosenItems }: ChosenEvents,
+  { othersItems }: OthersEvents,
+  unreadTo: number,
+): Iterable<KeyPast> {
+  return keyPastsOf(eventsIn(mergeSorted([chosenItems, othersItems]), unreadTo));
+}
+
+function* eventsIn(items: Iterable<Item>, unreadTo: number): Generator<KeyEvent> {
+  for (const { event, followsOwnWrite } of items) {
+    const mayContinueUnreadWork = followsOwnWrite && (event.before?.modRevision ?? 0) <= unreadTo;
+    yield mayContinueUnreadWork ? { ...event, isBeforeSelected: true } : event;
+  }
+}
+
+export class ChosenEventsBuilder implements ChosenEvents {
+  readonly chosenItems: List<Item>;
 
   constructor(lists: Lists) {
-    this.#events = lists.sortedList();
+    this.chosenItems = lists.sortedList();
   }
 
-  addChosen(change: Change, marks: Pick<KeyEvent, "isContinuation" | "isBeforeSelected">): KeyEvent {
+  add(change: Change, marks: Pick<KeyEvent, "isContinuation" | "isBeforeSelected">): KeyEvent {
     const { before, after, stamp, beforeStamp, beforeStreak } = change;
     const owner = beforeStamp && {
       author: authorOf(beforeStamp),
@@ -28,34 +69,27 @@ export class KeyEvents {
     };
     const event = { ...eventOf(change, "chosen"), before, after, owner, ...marks };
     const followsOwnWrite = beforeStamp !== undefined && isSameWork(beforeStamp, stamp);
-    this.#events.push(
+    this.chosenItems.push(
       { key: sortKeyOf(change), event, followsOwnWrite },
       (before?.value.length ?? 0) + (after?.value.length ?? 0),
     );
     return event;
   }
+}
 
-  addOther(change: Change, editsObject: boolean): KeyEvent {
+export class OthersEventsBuilder implements OthersEvents {
+  readonly othersItems: List<Item>;
+
+  constructor(lists: Lists) {
+    this.othersItems = lists.sortedList();
+  }
+
+  add(change: Change, editsObject: boolean): KeyEvent {
     const kind = change.stamp.authorKind === "server" ? "expiry" : "other";
     const isPut = change.after !== undefined;
     const event = { ...eventOf(change, kind), isPut, ...(editsObject && { editsObject }) };
-    this.#events.push({ key: sortKeyOf(change), event });
+    this.othersItems.push({ key: sortKeyOf(change), event });
     return event;
-  }
-
-  /**
-   * Yields the keys in ascending order.
-   * @param unreadTo - The end of a gap in which the chosen work may have begun, or 0.
-   */
-  pasts(unreadTo: number): Generator<KeyPast> {
-    return keyPastsOf(this.#sorted(unreadTo));
-  }
-
-  *#sorted(unreadTo: number): Generator<KeyEvent> {
-    for (const { event, followsOwnWrite } of this.#events)
-      yield followsOwnWrite && (event.before?.modRevision ?? 0) <= unreadTo
-        ? { ...event, isBeforeSelected: true }
-        : event;
   }
 }
 

@@ -1,4 +1,4 @@
-/** Plans an undo in four stages. The adapter then shows the plan, asks, and passes it to the fifth stage, `apply`. */
+/** Plans an undo in five stages. The adapter then shows the plan, asks, and passes it to the sixth stage, `apply`. */
 
 import type { UndoStore } from "../history/index.ts";
 import type { Span } from "../lib/api/change-query.ts";
@@ -7,6 +7,7 @@ import type { Choice } from "./change-sets/choice.ts";
 import { decide } from "./decide.ts";
 import { type GatherOptions, gather } from "./gather.ts";
 import type { PolicyOptions } from "./kube-policy/policy.ts";
+import { findMerges } from "./merge.ts";
 import { type ReviewedPlan, review } from "./review.ts";
 import { type Selected, select } from "./select.ts";
 
@@ -23,7 +24,8 @@ export interface PlannedUndo extends ReviewedPlan, Pick<Selected, "isOpenEnded">
 export async function planUndo(store: UndoStore, choice: Choice, options: PlanOptions): Promise<PlannedUndo> {
   const selected = await select(store, choice);
   const evidence = await gather(store, selected, options);
-  const draft = decide(evidence, options);
+  const merges = await findMerges(store, evidence, options);
+  const draft = decide(evidence, merges, options);
   const reviewed = await review(store, draft, options);
   const { mergeableKeys = [] } = draft;
   return {

@@ -1,11 +1,11 @@
 /**
- * Stage 4 of an undo applies the policy for Kubernetes, whose reads depend on the steps, and orders the writes. A rollback makes its
+ * Stage 5 of an undo applies the policy for Kubernetes, whose reads depend on the steps, and orders the writes. A rollback makes its
  * own draft, and joins here.
  */
 
 import type { UndoStore } from "../history/index.ts";
 import { type Caveat, gapsIn } from "./caveats.ts";
-import type { Draft } from "./decide.ts";
+import type { Draft } from "./draft-builder.ts";
 import { KubernetesPolicy, type PolicyOptions } from "./kube-policy/policy.ts";
 import type { BuiltPlan } from "./plan-builder.ts";
 

@@ -8,5 +8,5 @@ export { namespaceOf, PlanCommand, planFlags, planHelp } from "./plan-command.ts
 export { listPlans, PlanFile, type PrintedCaveat, planPaths } from "./plan-file.ts";
 export { readBase, readKeyValues } from "./reads.ts";
 export { countsText, keysWith, LINE_COLUMNS, printPlan, questionFor, stoppedError } from "./report.ts";
-export { type Extent, merged, SortedList, SpilledList, SpillFile } from "./spill-file.ts";
+export { type Extent, SortedList, SpilledList, SpillFile } from "./spill-file.ts";
 export { writePlan } from "./write-plan.ts";

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { compare } from "../../lib/bytes.ts";
 import { type FileCipher, newFileCipher } from "../../lib/fs/file-cipher.ts";
 import { secretBytes } from "../../lib/secure-random.ts";
-import type { Keyed, Lists } from "../../undo/index.ts";
+import { type Keyed, type Lists, mergeSorted } from "../../undo/index.ts";
 import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
 
 /**
@@ -171,7 +171,7 @@ export class SortedList<T extends Keyed> implements Iterable<T> {
 
   [Symbol.iterator](): Generator<T> {
     this.#endRun();
-    return merged(this.#runs);
+    return mergeSorted(this.#runs);
   }
 
   #endRun(): void {
@@ -182,19 +182,4 @@ export class SortedList<T extends Keyed> implements Iterable<T> {
     this.#unsorted = [];
     this.#unsortedBytes = 0;
   }
-}
-
-/**
- * Merges lists that are each sorted by key into one sorted sequence. Among equal keys, those of earlier lists
- * come first.
- */
-export function* merged<T extends Keyed>(runs: readonly Iterable<T>[]): Generator<T> {
-  if (runs.length <= 1) return yield* runs[0] ?? [];
-  const left = merged(runs.slice(0, runs.length >> 1));
-  let head = left.next();
-  for (const each of merged(runs.slice(runs.length >> 1))) {
-    for (; !head.done && head.value.key <= each.key; head = left.next()) yield head.value;
-    yield each;
-  }
-  for (; !head.done; head = left.next()) yield head.value;
 }

@@ -1,18 +1,12 @@
 /**
- * Decides what an undo does to each key. The functions are pure: the caller reads the changes and the current keys, and writes
- * the plan.
- *
- * Two rules keep an undo from doing harm of its own:
- *
- * - **Conflicts.** A key that someone has changed since the mistake is kept, unless that change has been undone.
- * - **Leases.** A key with a lease belongs to a running process. It is written only if that cannot release a lock, take one over,
- *   or bring back a registration whose owner is gone.
+ * The rules for leases, which `decide` and a rollback share. A key with a lease belongs to a running process. It is written only if
+ * that cannot release a lock, take one over, or bring back a registration whose owner is gone.
  */
 
 import { hasLease, isSameState, NO_LEASE, type Version } from "../../history/index.ts";
 import type { ByteString } from "../../lib/text/byte-string.ts";
 import { isNamedAfterLease } from "../change-sets/change-set.ts";
-import { isWrite, type KeyAction, type StepRemarks } from "../plan/plan.ts";
+import type { KeyAction, StepRemarks } from "../plan/plan.ts";
 import type { KeyPast } from "./key-past.ts";
 
 export interface Leases {
@@ -35,57 +29,11 @@ export interface KeyStep extends Restoration, StepRemarks {
 }
 
 /**
- * Returns the step that takes back the chosen changes of one key.
- * @param overwrites - If true, the changes of others do not protect the key. A later owner of a lease still does.
+ * Returns whether a process has claimed a key since the mistake, with a lease that the key had neither before nor after it.
+ * @param result - The state that the mistake left.
  */
-export function undoStepFor(
-  past: KeyPast,
-  current: Version | undefined,
-  leases: Leases,
-  overwrites: boolean,
-): KeyStep {
-  const { before: wanted, isBeforeSelected } = past.startOf(overwrites);
-  const step = { key: past.key, wanted, current, authors: past.authorsOf(overwrites) };
-  const action = undoActionFor(past, step, leases, overwrites);
-  const later = past.laterAuthorsAt(current);
-  const isPartial = !isSameState(wanted, past.first.before);
-  if (isWrite(action)) {
-    const discarded = [
-      ...new Set([...(overwrites ? past.keptAuthors : []), ...past.passedAuthors, ...later]),
-    ];
-    return {
-      ...step,
-      action,
-      ...(discarded.length > 0 && { laterAuthors: discarded }),
-      ...(isPartial && { keptAuthors: [...past.keptAuthors] }),
-      ...(isBeforeSelected && { isWantedSelected: true }),
-    };
-  }
-  const isOvertaken = action === "conflict" && past.isOutdated(current);
-  if (isSameState(current, past.first.before) && !isOvertaken) return { ...step, action: "unchanged" };
-  if (action === "conflict") return { ...step, action, laterAuthors: later };
-  const isKept = action === "unchanged" && isPartial && !hasLease(current);
-  return isKept ? { ...step, action: "conflict", laterAuthors: [...past.keptAuthors] } : { ...step, action };
-}
-
-function undoActionFor(
-  past: KeyPast,
-  restoration: Restoration,
-  leases: Leases,
-  overwrites: boolean,
-): KeyAction {
-  const { wanted, current } = restoration;
-  const { result } = past;
-  // The chosen changes have undone themselves, as when a lock was taken and released. Any later change is unrelated.
-  const passesOthers = overwrites && past.keptAuthors.size > 0;
-  if (isSameState(wanted, result) && !passesOthers) return "unchanged";
-
-  const action = restoreActionFor(restoration, leases);
-  if (!isWrite(action) || past.isUnchangedAt(current)) return action;
-  if (!overwrites) return "conflict";
-  // A lease that the mistake did not attach belongs to a process that has claimed the key since.
-  const isClaimed = hasLease(current) && current?.lease !== result?.lease && current?.lease !== wanted?.lease;
-  return isClaimed ? "leased" : action;
+export function isClaimedSince({ wanted, current }: Restoration, result: Version | undefined): boolean {
+  return hasLease(current) && current?.lease !== result?.lease && current?.lease !== wanted?.lease;
 }
 
 /**

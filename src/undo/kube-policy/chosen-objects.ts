@@ -48,15 +48,23 @@ export interface IntentOptions {
   readonly prefersEarlierEncrypted?: boolean | undefined;
 }
 
+/** The last removal of each of some objects. */
+export type Removals = ReadonlyMap<ByteString, Pick<Change, "revision" | "stamp">>;
+
+/** The version to restore for each removal of an encrypted object. */
+type UnmarkedVersions = ReadonlyMap<ObjectChange, ReturnType<typeof unmarkedVersionOf>>;
+
+/** The chosen objects once all their changes are known. None of these methods changes them. */
+export type CollectedObjects = Pick<ChosenObjects, "has" | "isEdit" | "readIntents">;
+
 export class ChosenObjects {
   readonly #store: HistoryStore;
   /** The chosen changes that have not been decoded yet. */
   readonly #added: Change[] = [];
   /** The chosen changes of each object, without those of its status alone. `#sort` orders them oldest first. */
   readonly #changes = new Map<ByteString, ObjectChange[]>();
-  /** The last removal of each object, which may follow the chosen changes. */
+  /** The last chosen removal of each object. */
   readonly #removals = new Map<ByteString, Pick<Change, "revision" | "stamp">>();
-  readonly #unmarked = new Map<ObjectChange, ReturnType<typeof unmarkedVersionOf>>();
   readonly #possiblyMarked = new Map<ByteString, KeyStep>();
   #decoder: Decoder | undefined;
 
@@ -74,10 +82,9 @@ export class ChosenObjects {
     if (isObjectChange(change) && routineNameOf(change.key) === undefined) this.#added.push(change);
   }
 
-  /** Takes any change of a chosen key. It needs no values. */
-  addRemoval({ key, revision, stamp, after }: Change): void {
-    if (after === undefined && this.#changes.has(key) && revision > (this.#removals.get(key)?.revision ?? 0))
-      this.#removals.set(key, { revision, stamp });
+  /** Returns whether a key is an object with a chosen change. */
+  has(key: ByteString): boolean {
+    return this.#changes.has(key);
   }
 
   /**
@@ -99,7 +106,9 @@ export class ChosenObjects {
       const changes = this.#changes.get(change.key) ?? [];
       if (!isSameContent(change.before, change.after)) changes.push(change);
       this.#changes.set(change.key, changes);
-      this.addRemoval(change);
+      const { key, revision, stamp, after } = change;
+      if (after === undefined && revision > (this.#removals.get(key)?.revision ?? 0))
+        this.#removals.set(key, { revision, stamp });
     }
   }
 
@@ -169,20 +178,31 @@ export class ChosenObjects {
   }
 
   /** Ends the collection. */
-  async readIntents(parts: readonly Part[], options: IntentOptions): Promise<ObjectIntents> {
+  async finish(): Promise<CollectedObjects> {
     await this.#sort();
-    await this.#findUnmarked(options.prefersEarlierEncrypted === true, parts[0]?.point.revision ?? 0);
+    return this;
+  }
+
+  /** @param othersRemovals - The removals that are not chosen. */
+  async readIntents(
+    parts: readonly Part[],
+    othersRemovals: Removals,
+    options: IntentOptions,
+  ): Promise<ObjectIntents> {
+    const present = parts[0]?.point.revision ?? 0;
+    const unmarked = await this.#readUnmarked(options.prefersEarlierEncrypted === true, present);
     return {
       isExplicit: parts.every((part) =>
         part.kind === "revisions" ? part.isSingle : part.idText !== undefined,
       ),
       possiblyMarked: this.possiblyMarked,
-      intentOf: (step) => this.#intentOf(step, options.overwrites === true),
+      intentOf: (step) => this.#intentOf(step, unmarked, othersRemovals, options.overwrites === true),
     };
   }
 
   /** Reads what preceded the removals of encrypted objects. */
-  async #findUnmarked(prefersEarlier: boolean, present: number): Promise<void> {
+  async #readUnmarked(prefersEarlier: boolean, present: number): Promise<UnmarkedVersions> {
+    const unmarked = new Map<ObjectChange, ReturnType<typeof unmarkedVersionOf>>();
     const removals = [...this.#changes.values()]
       .flat()
       .filter(({ before, after }) => !after && before?.encryptionKey !== undefined && before.version > 1)
@@ -200,7 +220,7 @@ export class ChosenObjects {
         )
         .find((change) => change && beginsDeletion(change));
       const known = updates.get(key) ?? (cascade || next ? [] : await readLastUpdate(this.#store, removal));
-      const evidence = {
+      const clues = {
         updates: known.filter((update) => update.before?.createRevision === before?.createRevision),
         foregroundMarks,
         cascadeFrom: cascade?.revision,
@@ -208,12 +228,18 @@ export class ChosenObjects {
           next !== undefined && !this.#changes.has(next) && !(await this.#store.get([next]))[0],
         prefersEarlier,
       };
-      this.#unmarked.set(removal, unmarkedVersionOf(removal, evidence));
+      unmarked.set(removal, unmarkedVersionOf(removal, clues));
     }
+    return unmarked;
   }
 
   /** Returns undefined for another program's key, and if only the status of an object has changed. */
-  #intentOf(step: KeyStep, overwrites: boolean): Intent | undefined {
+  #intentOf(
+    step: KeyStep,
+    unmarked: UnmarkedVersions,
+    othersRemovals: Removals,
+    overwrites: boolean,
+  ): Intent | undefined {
     const changes = this.#changes.get(step.key) ?? [];
     const last = changes.at(-1);
     if (last === undefined || this.#decoder === undefined) return undefined;
@@ -223,7 +249,7 @@ export class ChosenObjects {
     );
     const first = changes[0] as ObjectChange;
     const start = overwrites ? first : (resumed ?? first);
-    const { wanted, remark, isLoss } = this.#unmarked.get(start) ?? { wanted: start.before };
+    const { wanted, remark, isLoss } = unmarked.get(start) ?? { wanted: start.before };
     const deletion = changes.findLast(
       (change) => wanted && change.before && beginsDeletion(change) && isSameObject(wanted, change.before),
     );
@@ -237,15 +263,23 @@ export class ChosenObjects {
       isDeletion: deletion !== undefined || !isLive(last.after),
       isOnlyDeletion: isRestored === true && deletion === start,
       deleted: deletion?.before,
-      removal: this.#removals.get(step.key),
+      removal: this.#lastRemovalOf(step.key, othersRemovals),
       hasLaterChange: isLive(current) && !isSameContent(current, isRestored ? deletion.before : last.after),
-      keptAuthors: this.#isPartial(first, wanted) ? (step.keptAuthors ?? [UNKNOWN_AUTHOR]) : undefined,
+      keptAuthors: this.#isPartial(first, wanted, unmarked)
+        ? (step.keptAuthors ?? [UNKNOWN_AUTHOR])
+        : undefined,
     };
   }
 
+  #lastRemovalOf(key: ByteString, othersRemovals: Removals): Intent["removal"] {
+    const chosen = this.#removals.get(key);
+    const other = othersRemovals.get(key);
+    return (other?.revision ?? 0) > (chosen?.revision ?? 0) ? other : chosen;
+  }
+
   /** Returns whether a state leaves the first chosen change in effect. Any version of the same object takes back a deletion. */
-  #isPartial(first: ObjectChange, wanted: State | undefined): boolean {
-    const original = this.#unmarked.get(first)?.wanted ?? first.before;
+  #isPartial(first: ObjectChange, wanted: State | undefined, unmarked: UnmarkedVersions): boolean {
+    const original = unmarked.get(first)?.wanted ?? first.before;
     if (original && wanted && beginsDeletion(first)) return !isSameObject(original, wanted);
     return !isSameContent(original, wanted);
   }

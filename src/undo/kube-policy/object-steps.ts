@@ -14,9 +14,37 @@ export interface ObjectIntents {
   readonly possiblyMarked?: readonly KeyStep[];
 }
 
+/** The step that the rules for plain keys give one of Kubernetes' keys. */
+export interface ObjectStep {
+  readonly step: KeyStep;
+  readonly intent: Intent | undefined;
+  /** True if Kubernetes maintains the key by itself, or if the chosen changes concern only its status. */
+  readonly isIgnored: boolean;
+}
+
+/**
+ * Returns undefined if a key is not Kubernetes'.
+ * @param hasLaterEdit - Whether an edit since the chosen changes is in effect, although the content may not show it.
+ */
+export function objectStepOf(
+  step: KeyStep,
+  { intentOf }: ObjectIntents,
+  hasLaterEdit: boolean,
+): ObjectStep | undefined {
+  const { key, wanted, current } = step;
+  const intent = intentOf?.(step);
+  const isObject =
+    intent !== undefined || holdsObject(key, wanted?.value) || holdsObject(key, current?.value);
+  if (!isObject && key !== COMPACTION_KEY) return undefined;
+  const isIgnored = routineNameOf(key) !== undefined || (intentOf !== undefined && intent === undefined);
+  if (hasLaterEdit && intent?.isDeletion === false)
+    return { step, intent: { ...intent, hasLaterChange: true }, isIgnored };
+  return { step, intent, isIgnored };
+}
+
 export class ObjectSteps {
   readonly intents: ObjectIntents;
-  readonly taken: { readonly step: KeyStep; readonly intent: Intent | undefined }[] = [];
+  readonly taken: Pick<ObjectStep, "step" | "intent">[] = [];
   /** One of the steps that the plan does not name. */
   ignored: KeyStep | undefined;
 
@@ -24,21 +52,15 @@ export class ObjectSteps {
     this.intents = intents;
   }
 
-  /**
-   * Returns true if a key is Kubernetes'. The policy then decides its step.
-   * @param hasLaterEdit - Whether an edit since the chosen changes is in effect, although the content may not show it.
-   */
-  takes(step: KeyStep, hasLaterEdit = false): boolean {
-    const { key, wanted, current } = step;
-    const { intentOf } = this.intents;
-    const intent = intentOf?.(step);
-    const isObject =
-      intent !== undefined || holdsObject(key, wanted?.value) || holdsObject(key, current?.value);
-    if (!isObject && key !== COMPACTION_KEY) return false;
-    if (routineNameOf(key) !== undefined || (intentOf && !intent)) this.ignored = step;
-    else if (hasLaterEdit && intent?.isDeletion === false)
-      this.taken.push({ step, intent: { ...intent, hasLaterChange: true } });
+  add({ step, intent, isIgnored }: ObjectStep): void {
+    if (isIgnored) this.ignored = step;
     else this.taken.push({ step, intent });
-    return true;
+  }
+
+  /** Adds a step and returns true if its key is Kubernetes'. The policy then decides it. */
+  takes(step: KeyStep): boolean {
+    const object = objectStepOf(step, this.intents, false);
+    if (object !== undefined) this.add(object);
+    return object !== undefined;
   }
 }

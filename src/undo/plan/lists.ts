@@ -49,3 +49,18 @@ export function listsInMemory(sizeBytesMax: number): Lists {
 export function* filter<T>(items: Iterable<T>, isKept: (item: T) => boolean): Generator<T> {
   for (const item of items) if (isKept(item)) yield item;
 }
+
+/**
+ * Merges lists that are each sorted by key into one sorted sequence. Among equal keys, those of earlier lists
+ * come first.
+ */
+export function* mergeSorted<T extends Keyed>(runs: readonly Iterable<T>[]): Generator<T> {
+  if (runs.length <= 1) return yield* runs[0] ?? [];
+  const left = mergeSorted(runs.slice(0, runs.length >> 1));
+  let head = left.next();
+  for (const each of mergeSorted(runs.slice(runs.length >> 1))) {
+    for (; !head.done && head.value.key <= each.key; head = left.next()) yield head.value;
+    yield each;
+  }
+  for (; !head.done; head = left.next()) yield head.value;
+}

@@ -28,9 +28,9 @@ interface Detection {
 export const undoBugs: readonly (Mutant & Partial<Record<Suite, Detection>>)[] = [
   {
     rule: "a later edit is not overwritten",
-    file: "src/undo/key-rules/planner.ts",
-    from: 'if (!overwrites) return "conflict";',
-    to: "",
+    file: "src/undo/decide.ts",
+    from: "if (overwrites) {",
+    to: "if (true) {",
     "undo-model": { options: ["--seed=2", "--rounds=1"], failure: /protected\/later is reported as/ },
     "undo-intent": {
       options: ["--seed=1", "--storage=memory", "--stories=edits around a job"],

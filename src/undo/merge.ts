@@ -1,4 +1,7 @@
-/** The last read of `gather`: the values that conflicting keys have had since their chosen changes, and what merging those gives. */
+/**
+ * Stage 3 of an undo tries to merge the keys that would be conflicts or be undone only in part. It reads the values that they have
+ * had since their chosen changes, a batch at a time, and limits each merge by the clock.
+ */
 
 import {
   authorOf,
@@ -14,12 +17,14 @@ import {
 } from "../history/index.ts";
 import type { ByteString } from "../lib/text/byte-string.ts";
 import { hullOf, originTagOf } from "./change-sets/undone.ts";
+import { type Merge, undoStepFor } from "./decide.ts";
+import type { Evidence, GatherOptions, KeyState } from "./gather.ts";
 import type { KeyPast } from "./key-rules/key-past.ts";
 import type { Edit } from "./key-rules/merge-edits.ts";
 import { hasParts, isMergeableText } from "./key-rules/mergeable-text.ts";
-import { type Leases, restoreActionFor, undoStepFor } from "./key-rules/planner.ts";
+import { type Leases, restoreActionFor } from "./key-rules/planner.ts";
 import { holdsObject } from "./kube-objects/key.ts";
-import type { List, Lists } from "./plan/lists.ts";
+import type { List } from "./plan/lists.ts";
 import { partOf, type Selected } from "./select.ts";
 
 /** Maximum size of the versions of one key that is merged, and the usual size of those that are in memory together. */
@@ -28,19 +33,6 @@ const VERSIONS_BYTES_MAX = 64 * 1024 * 1024;
 const VERSION_BYTES = 200;
 /** Maximum time for merging one key. An undo that does not merge spends this at most once, to find out what it could offer. */
 const MERGE_MS_MAX = 5_000;
-
-export interface Merge {
-  readonly key: ByteString;
-  /** The value without the chosen changes. It is set only if the undo merges. */
-  readonly value: ByteString | undefined;
-  /** The authors of the changes that the value keeps. */
-  readonly authors: readonly string[];
-}
-
-interface KeyState {
-  readonly past: KeyPast;
-  readonly current: Version | undefined;
-}
 
 interface Candidate {
   readonly key: ByteString;
@@ -54,19 +46,11 @@ interface Candidate {
   sizeBytes: number;
 }
 
-interface MergeOptions {
-  readonly lists: Lists;
-  readonly merges?: boolean | undefined;
-  readonly overwrites?: boolean | undefined;
-}
-
 /** Returns the keys that a merge would take back completely although others have changed them, in ascending order. */
-export async function readMerges(
+export async function findMerges(
   store: UndoStore,
-  selected: Selected,
-  keys: () => Iterable<KeyState>,
-  leases: Leases,
-  { lists, merges = false, overwrites = false }: MergeOptions,
+  { selected, keys, leases }: Evidence,
+  { lists, merges = false, overwrites = false }: GatherOptions,
 ): Promise<List<Merge>> {
   const found = lists.list<Merge>();
   if (overwrites && !merges) return found;
@@ -110,7 +94,7 @@ function* candidateBatches(keys: Iterable<KeyState>, leases: Leases): Generator<
 /** A merge changes only the value, so it cannot take back a change of the lease. */
 function mayMerge(past: KeyPast, start: Version, current: Version, leases: Leases): boolean {
   const { key, result } = past;
-  const { action, keptAuthors } = undoStepFor(past, current, leases, false);
+  const { action, keptAuthors } = undoStepFor({ past, current }, leases, false);
   return (
     (action === "conflict" || keptAuthors !== undefined) &&
     start.lease === result?.lease &&
