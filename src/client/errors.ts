@@ -273,6 +273,8 @@ export class CompactedError extends MetaStoreError {
   readonly thinnedKey: string | undefined;
   /** @internal True if the value of `thinnedKey` has been erased. */
   readonly isErased: boolean;
+  /** @internal True if the read has failed because the user was given the keys only at `compactRevision`. */
+  readonly isBeforeGrant: boolean;
   readonly #details: Partial<MetaStoreErrorFields>;
 
   /**
@@ -292,6 +294,8 @@ export class CompactedError extends MetaStoreError {
       excludedPrefix?: string;
       thinnedKey?: string;
       isErased?: boolean | undefined;
+      /** @internal */
+      isBeforeGrant?: boolean | undefined;
       oldestTime?: Date | undefined;
     } = {},
   ) {
@@ -304,6 +308,7 @@ export class CompactedError extends MetaStoreError {
     this.excludedPrefix = details.excludedPrefix;
     this.thinnedKey = details.thinnedKey;
     this.isErased = details.isErased ?? false;
+    this.isBeforeGrant = details.isBeforeGrant ?? false;
     this.oldestTime = details.oldestTime;
     this.#details = details;
   }

@@ -60,7 +60,8 @@ In a pipe, each line is BYTES<tab>COUNT<tab>PREFIX.`;
     };
     const { client, library } = await this.connect(flags, { maxResponseBytes: limits.bulkResponseBytesMax });
     if (flags.history) return printHistory({ client, library }, levels, out);
-    const listing = client.list(library.prefix(args.prefix ?? ""), {
+    this.pastRange = library.prefix(args.prefix ?? "");
+    const listing = client.list(this.pastRange, {
       revision: (await resolveRevision(client, flags)) ?? 0,
     });
     const list = new ListPrinter(out, "prefixes");

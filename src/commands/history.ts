@@ -92,10 +92,11 @@ Compacted changes are read from the change log. THINNED stands for a put of a bu
     const hasGap = gaps.some((gap) => gap !== start);
     if (start !== undefined && out.format !== "json") reportStart(out, start);
     if (count === 0 && !hasGap) {
+      const earlier = start?.isBeforeGrant ? "need root or an earlier grant" : "have been compacted";
       const reason =
         compactRevision === null
           ? "has never existed"
-          : `did not exist at any revision from ${compactRevision} on; earlier revisions have been compacted`;
+          : `did not exist at any revision from ${compactRevision} on; earlier revisions ${earlier}`;
       const message = `key ${quotedKey(args.key)} ${reason}`;
       throw await keyNotFound(connected, { name: "history", key: args.key, parsed }, message);
     }

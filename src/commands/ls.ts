@@ -63,6 +63,7 @@ Every command accepts a key as it is printed here. Control characters and the by
       depth: flags.depth ?? (flags.tree ? Number.POSITIVE_INFINITY : 1),
     };
     const connected = await this.connect(flags);
+    this.pastRange = connected.library.prefix(args.prefix ?? "");
     const hierarchy = new Hierarchy(connected, levels, await resolveRevision(connected.client, flags));
     const limit = flags.limit ?? (flags.tree ? TREE_ENTRIES_MAX : undefined);
     const list = new ListPrinter(out, "entries");

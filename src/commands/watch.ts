@@ -1,7 +1,14 @@
 /** Implements `metastore watch`, which prints changes to a key or a range of keys, and can run a command for them. */
 
 import { Flags, type Interfaces } from "@oclif/core";
-import type { KeyTarget, MetaStoreError, WatchEvent, Watcher, WatchOptions } from "../client/index.ts";
+import type {
+  KeyRange,
+  KeyTarget,
+  MetaStoreError,
+  WatchEvent,
+  Watcher,
+  WatchOptions,
+} from "../client/index.ts";
 import type { JsonStamp } from "../lib/api/stamp.ts";
 import { UsageError } from "../lib/errors.ts";
 import { commandText } from "../lib/text/command-text.ts";
@@ -29,7 +36,7 @@ import { type JsonRecord, toEventRecord } from "../tools/cli/output/json-records
 import type { Output } from "../tools/cli/output/output.ts";
 import { byText } from "../tools/cli/output/stamp-text.ts";
 import { ChangeRunner, parseDebounce, splitCommand } from "../tools/cli/scripting/index.ts";
-import { StampReader } from "../tools/past/index.ts";
+import { rangeOfKey, StampReader } from "../tools/past/index.ts";
 
 /** How often a watch with --until-rev requests a progress notification. */
 const progressIntervalMs = 200;
@@ -119,6 +126,7 @@ A failed run is reported, and the watch continues. With --once or --until-rev, t
     const connected = await this.connect(flags);
     await this.exitWhenPipeCloses();
     const target = toTarget(connected.library, args.key, args.rangeEnd, flags);
+    this.pastRange = Buffer.isBuffer(target) ? rangeOfKey(target) : (target as KeyRange);
     const printer = new WatchPrinter(out, connected, flags.control, async (change) =>
       this.#runner?.add(change),
     );

@@ -50,9 +50,9 @@ export const THINNED_TEXT = "cannot be undone, because the change log has thinne
 
 export function gapError(gaps: readonly Gap[]): UndoError {
   const reason = gaps.every(({ isBeforeGrant }) => isBeforeGrant)
-    ? "only root or a user with an earlier grant can read them"
-    : "are not in a change log";
-  const problem = gaps[0]?.thinned ? THINNED_TEXT : `have been compacted, and ${reason}`;
+    ? "precede your grant, and only root or a user with an earlier grant can read them"
+    : "have been compacted, and are not in a change log";
+  const problem = gaps[0]?.thinned ? THINNED_TEXT : reason;
   const message = `the changes ${gaps.map(gapText).join(" and ")} ${problem}`;
   return new UndoError({ kind: "gap", gaps }, message);
 }

@@ -54,7 +54,7 @@ export async function readPastRange(
   const response = await parts.innerCaller.callWithRetries(methods.pastRange, request, options);
   const { header, records, more, count, gap, excluded } = response;
   if (gap !== undefined) {
-    if (excluded === EMPTY) throw new CompactedError(gap.to, "");
+    if (excluded === EMPTY) throw new CompactedError(gap.to, "", { isBeforeGrant: gap.isBeforeGrant });
     const excludedPrefix = toUtf8(excluded);
     const message = `revision ${revision} has been compacted, and the change log leaves out the prefix ${JSON.stringify(excludedPrefix)}`;
     throw new CompactedError(gap.to, "", { message, excludedPrefix });

@@ -5,12 +5,13 @@
 
 import { setImmediate as nextLoopIteration } from "node:timers/promises";
 import { Command, type Interfaces } from "@oclif/core";
-import type { MetaStoreError } from "../../client/index.ts";
+import type { KeyRange, MetaStoreError } from "../../client/index.ts";
 import type { Invocation } from "../../lib/text/command-text.ts";
 import type { Connected } from "./connected.ts";
 import { connectedInvocation } from "./contexts/forwarding.ts";
 import { resolveCluster } from "./contexts/selection.ts";
 import { givenValue, hideDashValues } from "./dash-values.ts";
+import { throwIfGrantedLater } from "./errors/before-grant.ts";
 import { toErrorReport } from "./errors/error-report.ts";
 import { type ExitCode, ExitWith, exitCode, exitSignals, outputError } from "./errors/exit-codes.ts";
 import { ExplainedError } from "./errors/explained-error.ts";
@@ -221,6 +222,8 @@ export abstract class ConnectedCommand extends BaseCommand {
    * names the oldest revision that is still available.
    */
   protected readsPastRevisions = false;
+  /** The keys whose past the command reads through etcd's API. An error then says if the user's grant of them is in the way. */
+  protected pastRange: KeyRange | undefined;
   /** Set by commands that read the change log. An error about missing history then names an endpoint that has more of it. */
   protected readsChangeLog = false;
   /**
@@ -250,7 +253,9 @@ export abstract class ConnectedCommand extends BaseCommand {
       const { longerHistoryAdvice } = await import("./longer-history.ts");
       this.#historyAdvice = await longerHistoryAdvice(this.#connected);
     }
-    if (!this.readsPastRevisions || (error as MetaStoreError).etcdCode !== "compacted") throw error;
+    if ((error as MetaStoreError).etcdCode !== "compacted") throw error;
+    if (this.pastRange !== undefined) await throwIfGrantedLater(this.#connected.client, this.pastRange);
+    if (!this.readsPastRevisions) throw error;
     const { explainCompacted } = await import("./input/points.ts");
     return explainCompacted(this.#connected.client, error as MetaStoreError);
   }

@@ -5,6 +5,7 @@ import type { ChangeRecord, Gap } from "../../history/change-files/index.ts";
 import { stampOf } from "../../history/change-files/to-change.ts";
 import type { JsonStamp } from "../../lib/api/stamp.ts";
 import { assert } from "../../lib/assert.ts";
+import { beforeGrantError, isBeforeGrant } from "../cli/errors/before-grant.ts";
 import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
 import { ExplainedError } from "../cli/errors/explained-error.ts";
 import { olderStateHint } from "../cli/errors/undo-problems.ts";
@@ -101,6 +102,7 @@ async function explain(store: PastStore, caught: MetaStoreError | ExplainedError
   const error = caught instanceof ExplainedError ? caught.cause : caught;
   const { excludedPrefix, thinnedKey } = error as CompactedError;
   if (thinnedKey !== undefined) throw error;
+  if (isBeforeGrant(error)) throw beforeGrantError(error as CompactedError);
   if (excludedPrefix !== undefined) {
     throw new ExplainedError(error, {
       why: `the server's --change-log-exclude leaves ${JSON.stringify(excludedPrefix)} out of the change log`,

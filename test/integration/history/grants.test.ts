@@ -71,7 +71,15 @@ describe("The history from before a grant", function () {
 
   it("is a gap for every command that reads, and complete for root, before any compaction", async () => {
     await assertGap();
-    await run("alice", `watch shop/ --prefix --rev ${secretRevision}`, 8);
+  });
+
+  it("is explained by the grant and its revision, and not by a compaction", async () => {
+    const reads = ["get shop/password", "export shop/", "diff shop/", "blame shop/", "ls shop/", "du shop/"];
+    for (const command of [...reads, "watch shop/ --prefix", "watch shop/password"]) {
+      const text = await run("alice", `${command} --rev ${secretRevision}`, 8);
+      assert.match(text, new RegExp(`was given them at revision ${grantRevision}`), command);
+      assert.doesNotMatch(text, /compacted/, command);
+    }
   });
 
   it("is the same after a compaction", async () => {

@@ -9,6 +9,7 @@ import type {
   OldestRevision,
 } from "../../../client/index.ts";
 import { UsageError } from "../../../lib/errors.ts";
+import { beforeGrantError, isBeforeGrant } from "../errors/before-grant.ts";
 import { ExplainedError } from "../errors/explained-error.ts";
 import { parseWholeNumber, wholeNumberFlag } from "./key-range-flags.ts";
 import { parseEndTime, parsePastTime } from "./times.ts";
@@ -108,6 +109,7 @@ export async function explainCompacted(store: Namespace, error: MetaStoreError):
   if (error.etcdCode !== "compacted" || ("isNewTimeline" in error && error.isNewTimeline)) throw error;
   const { isForTime, isDiscarded, compactRevision, oldestTime, thinnedKey } = error as CompactedError;
   if (thinnedKey !== undefined) throw error;
+  if (isBeforeGrant(error)) throw beforeGrantError(error as CompactedError);
   if (isDiscarded)
     throw new ExplainedError(error, {
       message: "a restore has discarded the writes of that time",

@@ -14,10 +14,7 @@ import { BoltReader } from "../../../../src/server/backup-format/bolt/index.ts";
 import { newClusterOf } from "../../../../src/server/bootstrap/cluster-bootstrap.ts";
 import { openMemberStorage } from "../../../../src/server/bootstrap/open-storage.ts";
 import type { ConfigInput } from "../../../../src/server/config/index.ts";
-import {
-  clusterVersionKnown,
-  type StateMachine,
-} from "../../../../src/server/state/index.ts";
+import { clusterVersionKnown, type StateMachine } from "../../../../src/server/state/index.ts";
 import { DataDir } from "../../../../src/server/storage/index.ts";
 import { SimClock } from "../../../simulation/environment/clock.ts";
 import { SimFs } from "../../../simulation/environment/disk.ts";
