@@ -9,7 +9,7 @@ const TAB_COLUMNS = 8;
 interface Head {
   readonly kind: "document" | "section" | "item" | "line";
   readonly column: number;
-  /** The text without indentation and without a trailing comment. */
+  /** The text without indentation and without a trailing comment. A list item has the text of its first line. */
   readonly text: string;
 }
 
@@ -20,6 +20,9 @@ export interface Block extends Head {
   /** A number that is equal for two blocks of one parser if they have equal contents. */
   readonly contentId: number;
 }
+
+/** The start of a YAML document. The first document of a text can omit it. */
+const DOCUMENT_START: Head = { kind: "document", column: 0, text: "---" };
 
 interface OpenBlock extends Head {
   readonly children: Block[];
@@ -32,8 +35,10 @@ export class BlockParser {
   /** Returns a block that contains the whole text. */
   parse(lines: readonly string[]): Block {
     const root: OpenBlock = { kind: "document", column: -1, text: "", children: [] };
+    const heads = lines.flatMap(headsOf);
+    if (heads[0]?.kind !== "document") heads.unshift(DOCUMENT_START);
     let open = root;
-    for (const head of lines.flatMap(headsOf)) {
+    for (const head of heads) {
       while (open.parent && !contains(open, head)) open = this.#closeInto(open.parent, open);
       open = { ...head, children: [], parent: open };
     }
@@ -51,7 +56,8 @@ export class BlockParser {
     const contentId = this.#contentIds.get(content) ?? this.#contentIds.size;
     this.#contentIds.set(content, contentId);
     const size = children.reduce((sum, child) => sum + 1 + child.size, 0);
-    return { kind, column, text, children, size, contentId };
+    const firstLine = kind === "item" ? children[0] : undefined;
+    return { kind, column, text: firstLine?.text ?? text, children, size, contentId };
   }
 }
 
@@ -81,7 +87,7 @@ function headsOf(line: string): Head[] {
 }
 
 function kindOf(text: string): Head["kind"] {
-  if (text === "---") return "document";
+  if (text === DOCUMENT_START.text) return "document";
   return text.startsWith("[") && text.endsWith("]") ? "section" : "line";
 }
 
@@ -95,6 +101,8 @@ function contains(parent: Head, next: Head): boolean {
     case "section":
       return next.kind !== "section" || isSubtable(parent.text, next.text);
     case "line":
+      // A brace on its own line opens the block that the line above names.
+      if (next.text === "{") return /\p{L}/u.test(parent.text);
       // YAML permits a list that is not indented under its key. The key can have an anchor or a tag.
       return next.kind === "item" && /:(?: [&!]\S+)?$/.test(parent.text);
     case "item":

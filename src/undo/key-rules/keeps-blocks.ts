@@ -15,9 +15,9 @@ export function keepsBlocks(lines: Versions<readonly string[]>): boolean {
   // A list replaces recursion, because the text decides how deep its blocks are.
   const pending = [mapVersions(lines, (text) => parser.parse(text))];
   for (const parent of pending) {
-    if (!hasSameHead(parent) || hasMixedIndentation(parent)) return false;
+    if (!hasSameHead(parent) || repeatsName(parent) || hasMixedIndentation(parent)) return false;
     for (const namesakes of childrenByName(parent)) {
-      if (isAddedByBoth(namesakes) || isReorderedByBoth(namesakes)) return false;
+      if (hasAmbiguousOrder(namesakes)) return false;
       if (consistsOfWholeBlocks(namesakes)) continue;
       // Both sides have edited one of these blocks, and only its position shows which one.
       if (!hasSamePositions(namesakes)) return false;
@@ -28,14 +28,21 @@ export function keepsBlocks(lines: Versions<readonly string[]>): boolean {
   return true;
 }
 
-/** Returns whether a block that both sides have edited starts in the same way in all versions. */
+/** Returns whether a block that both sides have edited keeps its first line. `theirs` is the later edit, and `ours` is the undo. */
 function hasSameHead({ base, ours, theirs, merged }: Versions<Block>): boolean {
-  if ([ours, theirs, merged].some(({ text }) => text !== base.text)) return false;
-  if (base.kind !== "item") return true;
-  // The first line of a list item is a setting, but often also its name. A line that is added under one name may not suit another.
-  const isRenamed = (side: Block) => side.children[0]?.text !== base.children[0]?.text;
-  const grows = (side: Block) => side.size > base.size;
-  return !(isRenamed(ours) && grows(theirs)) && !(isRenamed(theirs) && grows(ours));
+  if (merged.text !== theirs.text) return false;
+  if (ours.text === base.text && theirs.text === base.text) return true;
+  // The first line of a list item is also a setting, so the later edit may change it. A restored line may not suit the changed item.
+  return base.kind === "item" && ours.size <= base.size;
+}
+
+/** Returns whether both sides have added a child with one name, so that the result has that name more often than either side. */
+function repeatsName(parent: Versions<Block>): boolean {
+  const isClosingBracket = ({ text }: Block) => /^[)\]}]/.test(text);
+  const named = mapVersions(parent, ({ children }) => children.filter((child) => !isClosingBracket(child)));
+  return groupVersions(named, ({ text }) => settingNameOf(text)).some(
+    ({ ours, theirs, merged }) => merged.length > Math.max(ours.length, theirs.length),
+  );
 }
 
 /** Returns whether the result combines children that the two sides indent differently, which is invalid in YAML. */
@@ -46,7 +53,10 @@ function hasMixedIndentation(parent: Versions<Block>): boolean {
 
 /** Groups the children. A group has several blocks if they look alike, as the items of a list and the `[[tables]]` of TOML do. */
 function childrenByName(parent: Versions<Block>): Versions<readonly Block[]>[] {
-  const nameOf = ({ kind, text }: Block) => (kind === "line" ? settingNameOf(text) : text);
+  const nameOf = ({ kind, text }: Block) => {
+    if (kind === "item") return "-";
+    return kind === "line" ? settingNameOf(text) : text;
+  };
   return groupVersions(
     mapVersions(parent, ({ children }) => children),
     nameOf,
@@ -64,20 +74,18 @@ function consistsOfWholeBlocks(blocks: Versions<readonly Block[]>): boolean {
   });
 }
 
-/** Returns whether each side has added its own block with a new name, so that the result has that name twice. */
-function isAddedByBoth({ base, ours, theirs, merged }: Versions<readonly Block[]>): boolean {
-  return base.length === 0 && merged.length > Math.max(ours.length, theirs.length);
-}
-
-function isReorderedByBoth({ base, ours, theirs }: Sides<readonly Block[]>): boolean {
-  return isReordered(base, ours) && isReordered(base, theirs);
+/** Returns whether one side has reordered the blocks, and the other has reordered them too or has changed their number. */
+function hasAmbiguousOrder({ base, ours, theirs }: Sides<readonly Block[]>): boolean {
+  const sides = [ours, theirs];
+  return sides.some((side) => isReordered(base, side)) && !sides.some((side) => keepsPositions(base, side));
 }
 
 function hasSamePositions({ base, ours, theirs, merged }: Versions<readonly Block[]>): boolean {
-  return (
-    merged.length === base.length &&
-    [ours, theirs].every((side) => side.length === base.length && !isReordered(base, side))
-  );
+  return merged.length === base.length && keepsPositions(base, ours) && keepsPositions(base, theirs);
+}
+
+function keepsPositions(base: readonly Block[], side: readonly Block[]): boolean {
+  return side.length === base.length && !isReordered(base, side);
 }
 
 /** Returns whether a side has as many blocks as the base, and has one of them at another position. */

@@ -13,8 +13,8 @@ interface Hunk {
 }
 
 /**
- * Returns undefined if both sides have changed a line in different ways, have changed the number of lines at one place, or disagree
- * about the place of a setting. It is also undefined if a line would get into another block.
+ * Returns undefined if both sides have changed a line in different ways, have changed the number of lines at one place, or if one moves
+ * a setting that the other removes. It is also undefined if a line would get into another block.
  * @param timeoutMs - The limit for each of the two diffs, which can take quadratic time. After it, the result is undefined too.
  */
 export function mergeLines(texts: Sides<string>, timeoutMs: number): Merged | undefined {
@@ -24,7 +24,7 @@ export function mergeLines(texts: Sides<string>, timeoutMs: number): Merged | un
   const ourHunks = hunksOf(base, ours, timeoutMs);
   const theirHunks = ourHunks && hunksOf(base, theirs, timeoutMs);
   if (ourHunks === undefined || theirHunks === undefined) return undefined;
-  if (disagreeOnPlace(base, ourHunks, theirHunks)) return undefined;
+  if (movesRemovedSetting(base, ourHunks, theirHunks)) return undefined;
   const hunks = [...ourHunks, ...theirHunks].sort(
     (left, right) => left.start - right.start || left.end - right.end,
   );
@@ -84,8 +84,8 @@ function byLine(hunk: Hunk): Hunk[] {
   return lines.map((line, index) => ({ start: start + index, end: start + index + 1, lines: [line] }));
 }
 
-/** Returns whether the sides add one setting at different places, or one side moves a setting that the other removes. */
-function disagreeOnPlace(
+/** Returns whether one side moves a setting that the other removes or moves elsewhere. */
+function movesRemovedSetting(
   base: readonly string[],
   ourHunks: readonly Hunk[],
   theirHunks: readonly Hunk[],
@@ -94,9 +94,8 @@ function disagreeOnPlace(
     namesChangedBy(base, ourHunks, theirHunks),
     namesChangedBy(base, theirHunks, ourHunks),
   ];
-  const isAddedTwice = (name: string) => ours.added.has(name) && theirs.added.has(name);
   const isRemovedByBoth = (name: string) => ours.removed.has(name) && theirs.removed.has(name);
-  return [...ours.added, ...theirs.added].some((name) => isAddedTwice(name) || isRemovedByBoth(name));
+  return [...ours.added, ...theirs.added].some(isRemovedByBoth);
 }
 
 /** Returns the settings that one side's hunks remove, and those that they add without the other side adding them there too. */

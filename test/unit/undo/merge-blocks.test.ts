@@ -69,11 +69,78 @@ const cases: Record<string, [good: string, mistake: string, later: string, resul
     "q:|- a|- b|p:|- b|- a",
   ],
   "a line that is added next to an added one": ["a|d", "a|b|d", "a|b|c|d"],
-  "the first and another setting of a list item": [
+  "a changed line in the document after a removed first one": [
+    "v: 1|n: a|---|v: 1|n: b",
+    "v: 1|n: b",
+    "v: 2|n: b",
+  ],
+  "a changed line in an added first document": [
+    "v: 1|n: b",
+    "v: 1|n: a|---|v: 1|n: b",
+    "v: 2|n: a|---|v: 1|n: b",
+  ],
+  "a changed line in an added part before the first section": ["[b]|v=1", "v=1|[b]|v=1", "v=2|[b]|v=1"],
+  "a document that is added between two swapped ones": [
+    "a: 1|b: 1|---|a: 1",
+    "a: 1|---|a: 1|b: 1",
+    "a: 1|---|b: 1|---|a: 1|b: 1",
+  ],
+  "a changed line that has lost the first section's header": ["[a]|v=1", "v=1", "v=2"],
+  "a changed line in a list item whose first line was changed": [
+    "users:|  - name: alice|    role: read|  - name: carol|    role: read",
+    "users:|  - name: bob|    role: read|  - name: carol|    role: read",
+    "users:|  - name: bob|    role: admin|  - name: carol|    role: read",
+  ],
+  "a restored line in a list item that was replaced later": [
+    "- h: a|  p: 1|  q: 1",
     "- h: a|  p: 1",
     "- h: b|  p: 1",
-    "- h: b|  p: 2",
+  ],
+  "a line that is added to a renamed block whose brace has its own line": [
+    "location /a|{|  root /a;|}",
+    "location /b|{|  root /a;|}",
+    "location /b|{|  root /a;|  deny all;|}",
+  ],
+  "a removed list item that was added again elsewhere": [
+    "- h: a|  p: 1|- h: b",
+    "- h: b",
+    "- h: b|- h: a|  p: 2",
+  ],
+  "a removed table that was added again elsewhere": [
+    "[[s]]|n=1|p=1|[[s]]|n=2",
+    "[[s]]|n=2",
+    "[[s]]|n=2|[[s]]|n=1|p=2",
+  ],
+  "a setting that is removed from one section and added to another": [
+    "[web]|p=1|[db]|h=1|t=3",
+    "[web]|p=1|[db]|h=1",
+    "[web]|p=1|t=9|[db]|h=1",
+    "[web]|p=1|t=9|[db]|h=1|t=3",
+  ],
+  "a setting that is removed from one mapping and added to another": [
+    "web:|  p: 1|db:|  h: 1|  t: 3",
+    "web:|  p: 1|db:|  h: 1",
+    "web:|  p: 1|  t: 9|db:|  h: 1",
+    "web:|  p: 1|  t: 9|db:|  h: 1|  t: 3",
+  ],
+  "a removed and an added block in braces": [
+    "a {|  p;|}|b {|  p;|}",
+    "b {|  p;|}",
+    "b {|  p;|}|c {|  q;|}",
+    "a {|  p;|}|b {|  p;|}|c {|  q;|}",
+  ],
+  "a removed marker of the only document": ["---|a: 1|b: 1", "a: 1|b: 1", "a: 1|b: 2", "---|a: 1|b: 2"],
+  "a changed name and another setting of a table": [
+    "[[s]]|n=a|p=1",
+    "[[s]]|n=b|p=1",
+    "[[s]]|n=b|p=2",
+    "[[s]]|n=a|p=2",
+  ],
+  "a setting of a list item whose first line was changed later": [
+    "- h: a|  p: 1",
     "- h: a|  p: 2",
+    "- h: b|  p: 2",
+    "- h: b|  p: 1",
   ],
   "a changed and an added setting of a list item": [
     "- h: a|  p: 1",
@@ -121,6 +188,8 @@ type EditKind = (typeof EDIT_KINDS)[number];
 type Draw = (count: number) => number;
 
 interface Format {
+  /** The kind of the whole text. The default is a block. */
+  readonly rootKind?: Entry["kind"];
   /** The kinds that the children of an entry can have. The root has depth 0. */
   childKinds(depth: number, parent: Entry["kind"]): readonly Entry["kind"][];
   readonly editKinds: readonly EditKind[];
@@ -145,9 +214,18 @@ const formats: Record<string, Format> = {
       return parent === "list" ? ["block", "block", "value"] : ["value", "value", "list"];
     },
   },
+  "YAML documents": {
+    rootKind: "list",
+    editKinds: EDIT_KINDS,
+    childKinds: (depth) => (depth === 0 ? ["block"] : ["value"]),
+    print: (data, style) =>
+      (style === 0 ? "---\n" : "") +
+      (data as unknown[]).map((document) => yaml.stringify(document)).join("---\n"),
+    parse: (text) => yaml.parseAllDocuments(text).map((document) => document.errors[0] ?? document.toJS()),
+  },
   "INI sections": {
     editKinds: EDIT_KINDS.filter((kind) => kind !== "nest"),
-    childKinds: (depth) => (depth === 0 ? ["block"] : ["value"]),
+    childKinds: (depth) => (depth === 0 ? ["block", "block", "value"] : ["value"]),
     print: (data, style) =>
       ini.stringify(data, { whitespace: style < 2, platform: style % 2 ? "win32" : "linux" }),
     parse: (text) => JSON.parse(JSON.stringify(ini.parse(text))),
@@ -298,14 +376,27 @@ class Author {
   }
 }
 
+/** Returns the less indented lines above the first line that contains a word. */
+function parentsOf(word: string, text: string): string[] {
+  const lines = text.split("\n");
+  const index = lines.findIndex((line) => line.includes(word));
+  const parents: string[] = [];
+  for (const line of lines.slice(0, Math.max(index, 0)).reverse())
+    if (line.search(/\S|$/) < (parents.at(-1) ?? lines[index]!).search(/\S|$/)) parents.push(line);
+  return parents;
+}
+
+/** The kinds that the first and the second edit can have. */
+type Kinds = readonly [first: readonly EditKind[], second: readonly EditKind[]];
+
 /** Draws a document and two edits, undoes the first, and checks the result. Returns whether it is a merge. */
-async function runTrial(format: Format, draw: Draw, kinds: readonly EditKind[]): Promise<boolean> {
+async function runTrial(format: Format, draw: Draw, kinds: Kinds): Promise<boolean> {
   const author = new Author(format, draw);
   const style = draw(4);
-  const good = author.entry("block", 0, "");
-  const mistake = applied(author.edit(author.pick(kinds), good, "first")[0]!, good)!;
+  const good = author.entry(format.rootKind ?? "block", 0, "");
+  const mistake = applied(author.edit(author.pick(kinds[0]), good, "first")[0]!, good)!;
   fc.pre(isUnambiguous(mistake));
-  const readings = author.edit(author.pick(kinds), mistake, "second");
+  const readings = author.edit(author.pick(kinds[1]), mistake, "second");
   const later = applied(readings[0]!, mistake)!;
   fc.pre(isUnambiguous(later));
   const texts = [good, mistake, later].map((root) => format.print(dataOf(root), style)) as [
@@ -317,14 +408,17 @@ async function runTrial(format: Format, draw: Draw, kinds: readonly EditKind[]):
 
   const result = await undoMistake(...texts);
   const report = [...texts, result ?? "conflict"].join("\n=====\n");
+  const parents = parentsOf("second", texts[2]);
   if (result === undefined) {
-    const isTwoSettings = kinds.length === 1 && texts[2].includes("first");
-    assert.ok(!isTwoSettings, `changes to different settings must merge:\n${report}`);
+    const isTwoSettings = kinds.flat().every((kind) => kind === "change") && texts[2].includes("first");
+    const isParentUndone = parents.some((line) => line.includes("first"));
+    assert.ok(!isTwoSettings || isParentUndone, `changes to different settings must merge:\n${report}`);
     return false;
   }
   const expected = readings.map((edit) => applied(edit, good)).filter((root) => root !== undefined);
   // If the second edit adds an item that the first has removed, the texts cannot tell that from a repair.
   fc.pre(expected.flatMap(entriesIn).every(hasDistinctItems));
+  assert.deepEqual(parentsOf("second", result), parents, `the second edit has other parents:\n${report}`);
   const parsed = await Promise.try(format.parse, result).catch((error: Error) => error);
   assert.ok(
     expected.some((root) => isDeepStrictEqual(parsed, dataOf(root))),
@@ -344,12 +438,12 @@ describe("planUndo with merges of text that has blocks", () => {
 
   it("merges inside lists that are nested deeper than the call stack", async () => {
     const text = (a: number, b: number) => `${"- ".repeat(20_000)}a: ${a}\n${"  ".repeat(20_000)}b: ${b}\n`;
-    assert.equal(await undoMistake(text(1, 1), text(2, 1), text(2, 2)), text(1, 2));
+    assert.equal(await undoMistake(text(1, 1), text(1, 2), text(2, 2)), text(2, 1));
   });
 
   for (const [name, format] of Object.entries(formats)) {
     /** Returns the number of trials that ended with a merge. */
-    const countMerges = async (kinds: readonly EditKind[]) => {
+    const countMerges = async (...kinds: Kinds) => {
       let count = 0;
       await fc.assert(
         fc.asyncProperty(fc.noShrink(fc.noBias(fc.gen())), async (generate) => {
@@ -361,11 +455,15 @@ describe("planUndo with merges of text that has blocks", () => {
     };
 
     it(`undoes the first of two random edits to ${name}, and gets exactly the second or a conflict`, async () => {
-      assert.ok((await countMerges(format.editKinds)) > RUNS / 10);
+      assert.ok((await countMerges(format.editKinds, format.editKinds)) > RUNS / 10);
+    });
+
+    it(`undoes a random addition to or removal from ${name}, and keeps a later change in its block`, async () => {
+      assert.ok((await countMerges(["add", "remove"], ["change"])) > RUNS / 10);
     });
 
     it(`merges random changes to different settings of ${name}`, async () => {
-      assert.ok((await countMerges(["change"])) > RUNS / 2);
+      assert.ok((await countMerges(["change"], ["change"])) > RUNS / 2);
     });
   }
 });
