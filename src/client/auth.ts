@@ -10,7 +10,7 @@ import { checkDeliberate, type KeyTarget, toInterval } from "./kv/key.ts";
 import { type Header, toHeader } from "./kv/key-value.ts";
 import { type CallOptions, callOptionKinds } from "./options.ts";
 import { methods, type UnaryMethod } from "./transport/methods.ts";
-import type { UnaryCaller } from "./transport/unary-caller.ts";
+import type { Caller } from "./transport/unary-caller.ts";
 import { checkArgument, checkOptions, checkText, oneOf } from "./validate.ts";
 
 /**
@@ -58,10 +58,10 @@ export interface AuthStatus {
  * @experimental
  */
 export class AuthClient {
-  readonly #caller: UnaryCaller;
+  readonly #caller: Caller;
 
   /** @internal Creates the client for the Auth service. Applications use `client.auth` instead. */
-  constructor(caller: UnaryCaller) {
+  constructor(caller: Caller) {
     this.#caller = caller;
   }
 
@@ -78,8 +78,8 @@ export class AuthClient {
   }
 
   /** @internal Returns the users and roles with their recent changes. It requires the root role. */
-  async records(): Promise<AuthRecords> {
-    return (await this.#call(methods.authChanges, {}, {})).records;
+  async records(options: CallOptions = {}): Promise<AuthRecords> {
+    return (await this.#call(methods.authChanges, {}, options)).records;
   }
 
   /**

@@ -1,8 +1,10 @@
 /** The main API of the client, such as `get`, `put`, `watch` and `lock`, applied to the keys under one prefix. */
 
+import type { AuthRecords } from "../codec/index.ts";
 import type { StoredChange } from "../history/change-files/index.ts";
 import type { ChangePage, ChangeQuery } from "../lib/api/change-query.ts";
 import { toUtf8 } from "../lib/bytes.ts";
+import { AuthClient } from "./auth.ts";
 import type { LockOptions } from "./concurrency/acquire.ts";
 import { type AtomicOptions, runAtomic } from "./concurrency/atomic.ts";
 import { Election } from "./concurrency/election.ts";
@@ -386,6 +388,11 @@ export class Namespace {
   /** @internal Returns the ranges that the user may read, in ascending order. A single key is the range up to its successor. */
   readableRanges(options: CallOptions = {}): Promise<KeyRange[]> {
     return readReadableRanges(this.#scope, options);
+  }
+
+  /** @internal Returns the users and roles with their recent changes, which are in no namespace. It requires the root role. */
+  authRecords(options: CallOptions = {}): Promise<AuthRecords> {
+    return new AuthClient(this.#scope.parts.innerCaller).records(options);
   }
 
   /** @internal Lists a range at a revision that may be compacted. The count of the pages is then -1. */

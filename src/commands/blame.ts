@@ -13,7 +13,7 @@ import {
 } from "../tools/cli/index.ts";
 import { ListPrinter } from "../tools/cli/output/list-printer.ts";
 import { authorText, noteText, timeText } from "../tools/cli/output/stamp-text.ts";
-import { PastStore, readKeys, stampsOf } from "../tools/past/index.ts";
+import { PastStore, readKeys, reportLateTimes, stampsOf } from "../tools/past/index.ts";
 
 const headers = ["KEY", "REV", "TIME", "AUTHOR", "NOTE"];
 /** Maximum width of a column. A longer cell shifts only the rest of its own row. */
@@ -43,7 +43,9 @@ In a pipe, prints one KEY<TAB>REVISION<TAB>TIME<TAB>AUTHOR<TAB>NOTE line per key
     const { args, flags } = await this.parse(Blame);
     const out = this.outputFor(flags);
     const connected = await this.connect(flags, { maxResponseBytes: limits.bulkResponseBytesMax });
-    const store = new PastStore(connected.client);
+    // The present needs no recorder, whose directory this user may not be able to read.
+    const store = await PastStore.open(flags.rev || flags.at ? connected : { client: connected.client });
+    await reportLateTimes(out, store, flags.at);
     const range = connected.library.prefix(args.prefix ?? "");
     const { revision, pages } = await readKeys(store, range, flags, { keysOnly: true });
     const printer = new ListPrinter(out, "keys");

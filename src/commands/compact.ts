@@ -142,7 +142,8 @@ async function findKeys(
   out: Output,
 ): Promise<Buffer[]> {
   const { findMatchingKeys, PastStore } = await import("../tools/past/index.ts");
-  const store = new PastStore(client);
+  // Only MetaStore erases values, and a recorder has the changes of etcd.
+  const store = await PastStore.open({ client });
   const match = patterns.map((pattern) => fromBytes(pattern));
   if (!(await store.now(match[0]!)).timelineId) throw etcdError();
   const { keys, unmatched } = await findMatchingKeys(store, match, revision);

@@ -15,6 +15,7 @@ import type { ConnectionFlagValues, OutputFlagValues } from "../tools/cli/flags.
 import {
   CommandError,
   ConnectedCommand,
+  changesFlag,
   countText,
   exitCode,
   impliedPrefixFlag,
@@ -24,7 +25,7 @@ import {
 import { escapeControls, quotedKey } from "../tools/cli/output/escape.ts";
 import type { Output } from "../tools/cli/output/output.ts";
 import { withProgress } from "../tools/cli/terminal/progress.ts";
-import { isCompacted, PastStore, readKeys } from "../tools/past/index.ts";
+import { isCompacted, PastStore, readKeys, reportLateTimes } from "../tools/past/index.ts";
 import { namespaceOf, SpillFile } from "../tools/plan-runner/index.ts";
 import {
   BACKUP_ID,
@@ -48,7 +49,7 @@ export default class Export extends ConnectedCommand {
 
 All formats record the cluster, its timeline and the revision, so that an import into the same cluster skips the keys that have changed since. Only jsonl records leases, so the other formats leave out the keys that have one.
 
-With --rev or --at, a compacted state is read from the change log. A still older one is read from the archive of the context, and is imported like a backup. With --archive, no server is contacted. With --snapshot, the keys come from a backup of MetaStore or etcd, and no server is contacted. The whole backup is verified before anything is written, and the selected keys are sorted in TMPDIR. Importing the result creates the missing keys, and skips those that differ unless you add --force.
+With --rev or --at, a compacted state is read from the change log, or on etcd from a recorder's directory. A still older one is read from the archive of the context, and is imported like a backup. With --archive, no server is contacted. With --snapshot, the keys come from a backup of MetaStore or etcd, and no server is contacted. The whole backup is verified before anything is written, and the selected keys are sorted in TMPDIR. Importing the result creates the missing keys, and skips those that differ unless you add --force.
 
 If there is no key to export, nothing is written and the exit code is 3. If the export fails, stdout is empty or ends with a syntax error, --file is left unchanged, and --dir is unchanged or contains a file named %incomplete. Import also detects an export that was cut off. An export has no history, leases or users; for a backup, use snapshot save.`;
   static override examples = [
@@ -80,6 +81,7 @@ If there is no key to export, nothing is written and the exit code is 3. If the 
       exclusive: ["file", "format"],
     }),
     ...pointFlags("Export the keys as they were"),
+    changes: { ...changesFlag, exclusive: ["snapshot", "archive"] },
     snapshot: Flags.string({
       description: "Read from this backup instead of a server: a file, an s3:// URL, or - for stdin.",
       helpValue: "<file>",
@@ -170,7 +172,10 @@ If there is no key to export, nothing is written and the exit code is 3. If the 
     if (flags.archive !== undefined) return await readArchive();
     const connected = await this.connect(flags, { maxResponseBytes: limits.bulkResponseBytesMax });
     const { client, library } = connected;
-    const keys = await readKeys(new PastStore(client), library.prefix(prefix), flags).catch((error) => {
+    // The present needs no recorder, whose directory this user may not be able to read.
+    const store = await PastStore.open(flags.rev || flags.at ? connected : { client });
+    await reportLateTimes(out, store, flags.at);
+    const keys = await readKeys(store, library.prefix(prefix), flags).catch((error) => {
       if (location === undefined || !isCompacted(error)) throw error;
     });
     if (keys === undefined) return await readArchive(await client.maintenance.timelines());

@@ -23,7 +23,6 @@ import { selectionFlags } from "../tools/undo-cli/flags.ts";
 import {
   caveatLines,
   findAuthSets,
-  findPeriodEdges,
   LogPrinter,
   LogReader,
   logAuth,
@@ -35,6 +34,7 @@ import {
   ChangeSetReader,
   commandFor,
   type Filter,
+  findPeriodEdges,
   type Selection,
   selectAll,
   selectChoice,

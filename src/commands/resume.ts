@@ -58,11 +58,12 @@ Plans are saved in $XDG_STATE_HOME/metastore/plans, by default under ~/.local/st
     if (namespace !== namespaceOf(connected))
       throw otherClusterError(`it was made in the namespace ${JSON.stringify(namespace)}`);
     await assertSameCluster(connected.client, journal);
-    const history = connected.changesPath === undefined ? undefined : await PastStore.open(connected);
+    const store = await PastStore.open(connected);
     const file = open();
-    const run = { connected, out, command, note, operation, caveats, overwriteCommand };
+    const storeWith = (cancel: AbortSignal) => store.withSignal(cancel);
+    const run = { connected, out, command, note, operation, caveats, overwriteCommand, storeWith };
     await this.clearControllers(journal.plan, false, flags, run);
-    await this.write(journal, file, run, { isStale: true, repeatsUnknown: flags.force, history });
+    await this.write(journal, file, run, { isStale: true, repeatsUnknown: flags.force });
   }
 }
 

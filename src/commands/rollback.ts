@@ -15,7 +15,13 @@ import {
   quotedKey,
 } from "../tools/cli/index.ts";
 import { ProgressLine } from "../tools/cli/terminal/progress.ts";
-import { assertCanSplitAt, PastStore, rangeOfKey, reportLateTimes } from "../tools/past/index.ts";
+import {
+  assertCanSplitAt,
+  PastStore,
+  rangeOfKey,
+  recordUndoOnEtcd,
+  reportLateTimes,
+} from "../tools/past/index.ts";
 import { controllerFlags, PlanCommand, planFlags, planHelp } from "../tools/plan-runner/index.ts";
 import {
   inHelpGroup,
@@ -29,7 +35,6 @@ import {
   caveatFields,
   planRollback,
   printedCaveats,
-  recordUndoOnEtcd,
   relativeFlagOf,
   sameCommandText,
   unattendedError,

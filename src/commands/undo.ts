@@ -14,10 +14,17 @@ import {
   assertSupports,
   gapCommandError,
   PastStore,
+  recordUndoOnEtcd,
   reportLatePeriod,
   reportRecorder,
 } from "../tools/past/index.ts";
-import { controllerFlags, PlanCommand, planFlags, planHelp } from "../tools/plan-runner/index.ts";
+import {
+  controllerFlags,
+  PlanCommand,
+  type PlanRun,
+  planFlags,
+  planHelp,
+} from "../tools/plan-runner/index.ts";
 import {
   inHelpGroup,
   kubernetesHelp,
@@ -33,9 +40,6 @@ import {
   type CliChoice,
   caveatFields,
   caveatLines,
-  findAuthCaveats,
-  findPeriodEdges,
-  findRedoneOnEtcd,
   mergeFields,
   mergeHints,
   offerMerge,
@@ -43,7 +47,6 @@ import {
   pickChanges,
   pickNote,
   printedCaveats,
-  recordUndoOnEtcd,
   relativeFlagOf,
   repeatCommandOf,
   sameCommandText,
@@ -53,13 +56,11 @@ import {
   undoAuth,
 } from "../tools/undo-cli/index.ts";
 import {
-  assertNeedsNoConsent,
-  type Caveat,
   type Choice,
+  type Command,
   commandFor,
   type Filter,
-  gapsIn,
-  ofKind,
+  findPeriodEdges,
   type PlannedUndo,
   planUndo,
   selectChoice,
@@ -75,6 +76,7 @@ type UndoFlags = Readonly<
   Record<"dry-run" | "yes" | "overwrite" | (typeof REPEATED_FLAGS)[number], boolean>
 > & {
   readonly message: string | undefined;
+  readonly raw: Tokens;
 };
 
 /** What an undo reads from, and prints to. */
@@ -83,7 +85,6 @@ interface Session {
   readonly out: Output;
   readonly store: PastStore;
   readonly progress: ProgressLine;
-  /** Adapts a command to the program's name and the connection flags. */
 }
 
 /** Returns a shared flag with another description. That of a main flag must fit on one line. */
@@ -183,7 +184,8 @@ The deletion of a Kubernetes object is one entry, with what it took along. To un
   protected override readsChangeLog = true;
 
   protected override async execute(): Promise<void> {
-    const { args, flags, raw } = await this.parse(Undo);
+    const { args, flags: parsedFlags, raw } = await this.parse(Undo);
+    const flags = { ...parsedFlags, raw };
     const out = this.outputFor(flags);
     const { authIds, ...parsed } = parseChoice(args.target ?? [], flags);
     const { merge, overwrite, "kubernetes-namespace": namespace } = flags;
@@ -197,117 +199,113 @@ The deletion of a Kubernetes object is one entry, with what it took along. To un
       maxResponseBytes: limits.bulkResponseBytesMax,
       note: AUTH_NOTE,
     });
-    if (flags.auth || authIds.length > 0)
-      return this.#undoAuth({ ...given, authIds }, { ...flags, raw }, connected, out);
+    if (flags.auth || authIds.length > 0) return this.#undoAuth({ ...given, authIds }, flags, connected, out);
     const progress = new ProgressLine(out, "reading");
     const store = await PastStore.open(connected, progress);
     const session = { connected, out, store, progress };
     await assertSupports(store, given.filter);
     await reportRecorder(out, store);
-    const edges = await findPeriodEdges(store, given, "undo").finally(() => progress.clear());
     const isPicked = !isNamed && !isAll;
     const isKeysOnly = merge || overwrite || Boolean(connected.options.namespace);
-    const choice: CliChoice = isPicked ? await pick(given.filter, edges, session, isKeysOnly) : given;
-    if (choice.authIds?.length) return this.#undoAuth(choice, { ...flags, raw }, connected, out);
+    const choice: CliChoice = isPicked ? await pick(given.filter, session, isKeysOnly) : given;
+    if (choice.authIds?.length) return this.#undoAuth(choice, flags, connected, out);
     if (!isNamed && !choice.ids?.length)
       for (const time of [given.filter.since, given.filter.until])
         await assertCanSplitAt(store, time, keySetOf(given.filter)).finally(() => progress.clear());
     if (!isPicked) await reportLatePeriod(out, store, given.filter);
-    await withOneNote(choice, flags, (each) =>
-      this.#undo(each, isPicked ? [] : edges, { ...flags, raw }, session),
-    );
+    await withOneNote(choice, flags, (each) => this.#undo(each, flags, session));
   }
 
-  async #undoAuth(
-    choice: CliChoice,
-    flags: UndoFlags & { readonly raw: Tokens },
-    connected: Connected,
-    out: Output,
-  ): Promise<void> {
+  async #undoAuth(choice: CliChoice, flags: UndoFlags, connected: Connected, out: Output): Promise<void> {
     const marked = this.reconnectWithOperation(connected, await startAuthUndo(connected.client));
     await withOneNote(choice, flags, (each) => undoAuth(marked, each, out, flags, AUTH_NOTE));
   }
 
-  async #undo(
+  async #undo(choice: Choice, givenFlags: UndoFlags, session: Session): Promise<void> {
+    const { planned, flags } = await this.#planWithMergeOffer(choice, givenFlags, session);
+    this.repeatCommand = await fixedCommandFor(choice, flags.raw, session);
+    const accepted = await announceCaveats(planned, flags, session);
+    assertNoRepetition(planned.caveats, flags.raw);
+    const repeatCommand = repeatCommandOf(choice, planned.selectedSpan);
+    const rejection = unattendedError(flags.raw, repeatCommand);
+    const { connected, out, store } = session;
+    await this.carryOut(planned.plan, rejection ? { ...flags, "dry-run": true } : flags, {
+      ...reportOf(planned, flags, repeatCommand),
+      connected,
+      out,
+      accepted,
+      beforeWrite: (final) => recordUndoOnEtcd(store, out, final, planned.selectedSpan),
+      replan: async () => {
+        const { plan, caveats } = await this.#plan(choice, flags, session);
+        return { plan, caveats: printedCaveats(caveats) };
+      },
+    });
+    if (rejection !== undefined) throw rejection;
+  }
+
+  /** Returns the plan, and the flags that describe it. They include --merge if the user has accepted that offer. */
+  async #planWithMergeOffer(
     choice: Choice,
-    edges: readonly Caveat[],
-    flags: UndoFlags & { readonly raw: Tokens },
+    flags: UndoFlags,
     session: Session,
-  ): Promise<void> {
-    const { connected, out, store, progress } = session;
-    const options = {
+  ): Promise<{ readonly planned: PlannedUndo; readonly flags: UndoFlags }> {
+    const planned = await this.#plan(choice, flags, session).catch((error) =>
+      explainFailedPlan(error, choice, session),
+    );
+    if (!(await offerMerge(planned.mergeableKeys, flags))) return { planned, flags };
+    const raw = [...flags.raw, { flag: "merge", input: "--merge" }];
+    return this.#planWithMergeOffer(choice, { ...flags, merge: true, raw }, session);
+  }
+
+  #plan(choice: Choice, flags: UndoFlags, { store, progress }: Session): Promise<PlannedUndo> {
+    return planUndo(store, choice, {
       lists: this.spillFile,
       overwrites: flags.overwrite,
       merges: flags.merge,
       prefersEarlierEncrypted: flags["earlier-encrypted"],
       acceptsOldEncryptionKey: flags["old-encryption-key"],
-    };
-    if (relativeFlagOf(flags.raw) !== undefined) {
-      // Without --until, a repetition must also select the rest of a deletion that is still in progress.
-      const { from, to } = (await selectChoice(store, { filter: choice.filter })).query;
-      const repeated = repeatCommandOf(choice, { from, to: choice.filter.until && to });
-      this.repeatCommand = repeated && sameCommandText(repeated, flags.raw);
-    }
-    const makePlan = () => planUndo(store, choice, options).finally(() => progress.clear());
-    const planned = await makePlan().catch((error) => {
-      if (error instanceof UndoError && error.problem.kind === "nothingSelected")
-        printCaveats(edges, session);
-      return withoutWiderAdvice(error);
-    });
-    const { plan, span, authors, operation, selectedSpan, mergeableKeys } = planned;
-    if (await offerMerge(mergeableKeys, flags)) {
-      const raw = [...flags.raw, { flag: "merge", input: "--merge" }];
-      return this.#undo(choice, edges, { ...flags, merge: true, raw }, session);
-    }
-    const caveats = [
-      ...(await findUnrecordedRedo(planned, session)),
-      ...planned.caveats,
-      ...(await findAuthCaveats(store, choice)),
-      ...edges,
-    ];
-    await announceCaveats(caveats, flags, session);
-    assertNoRepetition(caveats, flags.raw);
-    const repeatCommand = repeatCommandOf(choice, selectedSpan);
-    const rejection = unattendedError(flags.raw, repeatCommand);
-    const repeatedFlags = REPEATED_FLAGS.filter((name) => flags[name]).map((name): Word => [`--${name}`]);
-    const commandWith = (flag: Word) =>
-      repeatCommand && commandText(...repeatCommand, ...repeatedFlags, flag);
-    await this.carryOut(plan, rejection ? { ...flags, "dry-run": true } : flags, {
-      connected,
-      out,
-      command: "undo",
-      note: flags.message ?? planned.note,
-      operation,
-      fields: {
-        fromRevision: span?.from ?? null,
-        toRevision: span?.to ?? null,
-        neighbours: [],
-        ...caveatFields(caveats),
-        ...mergeFields(mergeableKeys),
-      },
-      authors,
-      caveats: [...printedCaveats(caveats), ...mergeHints(mergeableKeys, commandWith(["--merge"]))],
-      overwriteCommand: commandWith(["--overwrite"]),
-      beforeWrite: (final) => recordUndoOnEtcd(store, out, final, selectedSpan),
-      async replan() {
-        const fresh = await makePlan();
-        if (gapsIn(caveats).length === 0) assertNeedsNoConsent(fresh.caveats);
-        return { plan: fresh.plan, caveats: printedCaveats(fresh.caveats) };
-      },
-    });
-    if (rejection !== undefined) throw rejection;
+    }).finally(() => progress.clear());
   }
 }
 
+/** Returns the command line with revisions that hints suggest instead of repeating one with a relative time. */
+async function fixedCommandFor(choice: Choice, raw: Tokens, { store }: Session): Promise<string | undefined> {
+  if (relativeFlagOf(raw) === undefined) return undefined;
+  // Without --until, a repetition must also select the rest of a deletion that is still in progress.
+  const { from, to } = (await selectChoice(store, { filter: choice.filter })).query;
+  const repeated = repeatCommandOf(choice, { from, to: choice.filter.until && to });
+  return repeated && sameCommandText(repeated, raw);
+}
+
+/** Returns what accompanies the steps of a plan when it is shown, written and reported. */
+function reportOf(
+  { span, authors, operation, note, caveats, mergeableKeys }: PlannedUndo,
+  flags: UndoFlags,
+  repeatCommand: Command | undefined,
+): Omit<PlanRun, "connected" | "out"> {
+  const repeatedFlags = REPEATED_FLAGS.filter((name) => flags[name]).map((name): Word => [`--${name}`]);
+  const commandWith = (flag: Word) => repeatCommand && commandText(...repeatCommand, ...repeatedFlags, flag);
+  return {
+    command: "undo",
+    note: flags.message ?? note,
+    operation,
+    fields: {
+      fromRevision: span?.from ?? null,
+      toRevision: span?.to ?? null,
+      neighbours: [],
+      ...caveatFields(caveats),
+      ...mergeFields(mergeableKeys),
+    },
+    authors,
+    caveats: [...printedCaveats(caveats), ...mergeHints(mergeableKeys, commandWith(["--merge"]))],
+    overwriteCommand: commandWith(["--overwrite"]),
+  };
+}
+
 /** @throws CommandError (exit code 3) if there is nothing to choose. */
-async function pick(
-  filter: Filter,
-  edges: readonly Caveat[],
-  session: Session,
-  isKeysOnly: boolean,
-): Promise<CliChoice> {
+async function pick(filter: Filter, session: Session, isKeysOnly: boolean): Promise<CliChoice> {
   const { out, store, progress } = session;
-  printCaveats(edges, session);
+  await printPeriodEdges({ filter }, session);
   await reportLatePeriod(out, store, filter);
   const choice = await pickChanges(out, progress, store, filter, isKeysOnly);
   if (choice !== undefined) return choice;
@@ -315,14 +313,16 @@ async function pick(
   throw new CommandError("NOT_FOUND", exitCode.notFound, "found no change set to undo", hint);
 }
 
-function printCaveats(caveats: readonly Caveat[], { out }: Session): void {
-  for (const line of caveats.flatMap(caveatLines)) out.notice(line);
+/** Names the changes just outside a period, where there is no plan whose caveats would. */
+async function printPeriodEdges(choice: Choice, { out, store, progress }: Session): Promise<void> {
+  const edges = await findPeriodEdges(store, choice, "undo").finally(() => progress.clear());
+  for (const line of edges.flatMap(caveatLines)) out.notice(line);
 }
 
-/** The engine finds only the undos that the cluster has recorded, and etcd records none. */
-async function findUnrecordedRedo(planned: PlannedUndo, { store, progress }: Session): Promise<Caveat[]> {
-  if (!planned.isOpenEnded || ofKind(planned.caveats, "redone").length > 0) return [];
-  return findRedoneOnEtcd(store, planned.plan, planned.selectedSpan).finally(() => progress.clear());
+async function explainFailedPlan(error: unknown, choice: Choice, session: Session): Promise<never> {
+  if (error instanceof UndoError && error.problem.kind === "nothingSelected")
+    await printPeriodEdges(choice, session);
+  return withoutWiderAdvice(error);
 }
 
 /** The usual advice at a gap is to select the later revisions. Here that would undo everything except the mistake. */

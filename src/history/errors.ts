@@ -28,6 +28,7 @@ export type UndoProblem =
   | { readonly kind: "carriedOut"; readonly key: ByteString }
   | {
       readonly kind:
+        | "unaccepted"
         | "wrongId"
         | "nothingSelected"
         | "otherKeys"

@@ -1,5 +1,6 @@
 /** The facts that a cluster records about its past, and the interface through which they are read. See DESIGN.md. */
 
+export type { AuthChange, AuthHistory, Difference, Entries, Entry, Permission } from "./auth-history.ts";
 export {
   authorOf,
   type Change,
@@ -55,10 +56,13 @@ export type {
   ClusterPoint,
   Committed,
   ConditionalWrite,
+  EarlierUndo,
+  EarlierUndos,
   Failure,
   FailureKind,
   HistoryStore,
   KeyCondition,
+  TimePrecision,
   UndoStore,
   WriteLabel,
 } from "./store.ts";

@@ -1,6 +1,7 @@
 /** What the engine needs from a cluster. The client, the CLI, the console and the REST API each supply an adapter. */
 
-import type { ChangePage, ChangeQuery, Interval } from "../lib/api/change-query.ts";
+import type { AuthSetList } from "../lib/api/auth-sets.ts";
+import type { ChangePage, ChangeQuery, Interval, Span } from "../lib/api/change-query.ts";
 import type { JsonStamp } from "../lib/api/stamp.ts";
 import type { ByteString } from "../lib/text/byte-string.ts";
 import type { TimelinePoint } from "../lib/timeline.ts";
@@ -69,7 +70,37 @@ export interface HistoryStore {
   readonly failureOf: (error: unknown) => Failure;
 }
 
+/** How the recorded time of a change can differ from the true one. */
+export type TimePrecision =
+  /** MetaStore gives all changes of a second the time of the first one. */
+  | { readonly kind: "second" }
+  /** A recorder gives a change the time at which it was received. */
+  | { readonly kind: "received"; readonly delayMsMax: number };
+
+/** An undo on etcd, which an adapter has remembered because etcd records none. */
+export interface EarlierUndo {
+  readonly undone: Span;
+  readonly plannedRevision: number;
+  /** An evenly spaced sample of the keys to write. */
+  readonly keyHashes: readonly number[];
+}
+
+export interface EarlierUndos {
+  readonly undos: readonly EarlierUndo[];
+  /** Returns the hash that `keyHashes` has for a key. */
+  keyHashOf(key: ByteString): number;
+  /** Where to look for the writes of those undos. Each store is asked for the keys that the previous one excludes. */
+  readonly stores: readonly HistoryStore[];
+}
+
+/** The optional members supply facts for caveats. The engine decides what follows from them. */
 export interface UndoStore extends HistoryStore {
+  /** The default is that of MetaStore. */
+  readonly timePrecision?: TimePrecision | undefined;
+  /** Returns what some operations have done to users and roles, or undefined if the server does not record that. It needs the root role. */
+  authChanges?(operations: readonly string[]): Promise<AuthSetList | undefined>;
+  /** Returns the undos that the cluster at `point` has not recorded itself, if any are known. */
+  earlierUndos?(point: ClusterPoint): EarlierUndos | undefined;
   /** Returns the keys that start with a prefix now. It makes one request, so use it only for small ranges. */
   listKeys(prefix: ByteString): Promise<ByteString[]>;
   /** Returns the stamp of a version that still exists, or undefined if none is recorded. */

@@ -215,6 +215,31 @@ export function gapsIn(caveats: readonly Caveat[]): Gap[] {
   return ofKind(caveats, "gap", "historyStart").map(({ gap }) => gap);
 }
 
+/** Returns whether a caveat names changes that the choice may cover, but that the plan could not include. */
+export function omitsChosen({ kind }: Caveat): boolean {
+  return kind === "gap" || kind === "unstamped";
+}
+
+/** Returns whether the user has to read a caveat before the plan, because it limits what was selected or needs consent. */
+export function precedesPlan(caveat: Caveat): boolean {
+  return omitsChosen(caveat) || caveat.kind === "historyStart" || caveat.effect === "needsConsent";
+}
+
+/** Returns whether revisions around the chosen ones cannot be read. */
+export function hasGapsAround(caveats: readonly Caveat[]): boolean {
+  return ofKind(caveats, "laterGap", "precedingGap").length > 0;
+}
+
+/** Returns the change sets that may belong to the same work as the chosen ones. */
+export function neighboursIn(caveats: readonly Caveat[]): ChangeSet[] {
+  return ofKind(caveats, "neighbours").flatMap(({ sets }) => sets);
+}
+
+/** Returns the revisions that an earlier undo took back, if the plan can bring them back. */
+export function redoneIn(caveats: readonly Caveat[]): Span | undefined {
+  return ofKind(caveats, "redone")[0]?.span;
+}
+
 function unreadText(gap: Gap, isChosen: boolean): CaveatText {
   if (gap.thinned) return { sentence: `The changes ${gapText(gap)} ${THINNED_TEXT}.` };
   if (gap.isBeforeGrant)

@@ -18,3 +18,8 @@ export function commandFor(
     ...(isDeletionsOnly ? [["--deleted"] as const] : []),
   ];
 }
+
+/** Returns the flags for the authors and the note of a filter. */
+export function originWordsOf({ authors = [], note }: Filter): Word[] {
+  return [...authors.map((author): Word => ["--by", author]), ...(note ? [["--note", note] as const] : [])];
+}

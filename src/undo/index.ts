@@ -1,36 +1,32 @@
 /** The engine of undo, which lists, selects, plans and writes for the CLI, the web console and the client. See DESIGN.md. */
 
-export { type ApplyOptions, apply, assertNeedsNoConsent, isComplete } from "./apply.ts";
-export {
-  type AuthChange,
-  type AuthHistory,
-  type Difference,
-  type Entries,
-  type Entry,
-  isSame,
-  lacking,
-  type Permission,
-} from "./auth/auth-changes.ts";
+export { type ApplyOptions, apply, isComplete } from "./apply.ts";
+export { isSame, lacking, withoutRepeats } from "./auth/auth-changes.ts";
 export { authIdOf, revisionInAuthId } from "./auth/auth-id.ts";
 export { type AuthPlan, planAuthUndo } from "./auth/auth-plan.ts";
 export {
   type AuthSet,
   authSetsOf,
+  authSetsOfOperations,
   filterAuthChanges,
   interleave,
   isAuthSet,
   mayListAuthSets,
   setsWith,
 } from "./auth/auth-sets.ts";
+export { caveatRecord } from "./caveat-record.ts";
 export {
   type Caveat,
   type CaveatText,
   caveatText,
   type Effect,
-  gapsIn,
+  hasGapsAround,
   NAMED_MAX,
+  neighboursIn,
   ofKind,
-  type PeriodEdge,
+  omitsChosen,
+  precedesPlan,
+  redoneIn,
 } from "./caveats.ts";
 export { type BusyRun, groupRuns } from "./change-sets/busy-runs.ts";
 export {
@@ -49,7 +45,8 @@ export { isFoldedWrite } from "./change-sets/object-entries.ts";
 export { type Filter, lacksStamp, type Selection, selectAll, testOf } from "./change-sets/selection.ts";
 export { classifyValue } from "./change-sets/state.ts";
 export { hullOf, undoneBefore } from "./change-sets/undone.ts";
-export { type Command, commandFor, type Word } from "./command.ts";
+export { type Command, commandFor, originWordsOf, type Word } from "./command.ts";
+export { assertAccepted, consentText, needsConsent } from "./consent.ts";
 export { restoreActionFor } from "./key-rules/planner.ts";
 export {
   isKubernetesObject,
@@ -65,6 +62,7 @@ export { type Clearance, checkControllerManager, managerAdvice } from "./kube-po
 export { ControllerPause } from "./kube-policy/controller-manager-pause.ts";
 export { ObjectSteps } from "./kube-policy/object-steps.ts";
 export type { PolicyOptions } from "./kube-policy/policy.ts";
+export { findPeriodEdges } from "./period-edges.ts";
 export { BATCH_BYTES, inBatches } from "./plan/batches.ts";
 export { describeDiscontinuity } from "./plan/discontinuity.ts";
 export {
@@ -91,4 +89,5 @@ export { OversizedStepError, type WriterOptions } from "./plan/writer.ts";
 export { undoIdOf, type Writes, withRevision } from "./plan/writes.ts";
 export { LeaseReader, PlanBuilder } from "./plan-builder.ts";
 export { type PlannedUndo, type PlanOptions, planUndo } from "./plan-undo.ts";
-export { type ReviewedPlan, review } from "./review.ts";
+export { findRedoneByRollback } from "./redone.ts";
+export { type ReviewedPlan, review, withCaveats } from "./review.ts";

@@ -5,6 +5,7 @@
 
 import type { UndoStore } from "../history/index.ts";
 import { type Caveat, gapsIn } from "./caveats.ts";
+import { consentNeedsOf } from "./consent.ts";
 import type { Draft } from "./draft-builder.ts";
 import { KubernetesPolicy, type PolicyOptions } from "./kube-policy/policy.ts";
 import type { BuiltPlan } from "./plan-builder.ts";
@@ -27,10 +28,15 @@ export async function review(store: UndoStore, draft: Draft, options: PolicyOpti
   const gaps = gapsIn(draft.caveats);
   const applies = (caveat: Caveat) =>
     caveat.kind !== "laterGap" || (mayDiscard && !gaps.some(({ to }) => to === caveat.gap.to));
-  return {
-    ...built,
-    span,
-    note: span === undefined ? "undo" : `undo ${[...new Set([span.from, span.to])].join("..")}`,
-    caveats: draft.caveats.filter(applies),
-  };
+  const note = span === undefined ? "undo" : `undo ${[...new Set([span.from, span.to])].join("..")}`;
+  return withCaveats({ ...built, span, note }, draft.caveats.filter(applies));
+}
+
+/** Sets the caveats of a plan, and with them the consent that `apply` demands. */
+export function withCaveats(
+  planned: Omit<ReviewedPlan, "caveats">,
+  caveats: readonly Caveat[],
+): ReviewedPlan {
+  planned.plan.consentNeeds = consentNeedsOf(caveats);
+  return { ...planned, caveats };
 }

@@ -1,5 +1,6 @@
 /** Lets the undo engine reach a cluster through the client, with MetaStore and with etcd. */
 
+import { type AuthRecords, toAuthHistory } from "../../codec/index.ts";
 import type { StoredChange } from "../../history/change-files/index.ts";
 import { toChanges, toVersion } from "../../history/change-files/to-change.ts";
 import {
@@ -15,11 +16,13 @@ import {
   type Version,
   type WriteLabel,
 } from "../../history/index.ts";
+import type { AuthSetList } from "../../lib/api/auth-sets.ts";
 import type { ChangePage, ChangeQuery, Interval } from "../../lib/api/change-query.ts";
 import { type JsonStamp, toJsonStamp } from "../../lib/api/stamp.ts";
 import { type ByteString, toBytes } from "../../lib/bytes.ts";
 import { hexId } from "../../lib/text/format.ts";
-import { type CompactedError, MetaStoreError } from "../errors.ts";
+import { authSetsOfOperations } from "../../undo/index.ts";
+import { type CompactedError, isUnimplemented, MetaStoreError } from "../errors.ts";
 import type { Stamp } from "../history-api/stamps.ts";
 import { prefix } from "../kv/key.ts";
 import type { Header } from "../kv/key-value.ts";
@@ -35,6 +38,7 @@ export interface StoreCalls {
   txn(txn: Txn, options: WriteCallOptions): Promise<TxnResult>;
   changePages(query: ChangeQuery, options: CallOptions): AsyncIterable<ChangePage<StoredChange>>;
   readableRanges(options: CallOptions): Promise<readonly Interval[]>;
+  authRecords(options: CallOptions): Promise<AuthRecords>;
   revisionAt(time: Date, options: CallOptions): Promise<number>;
   stamps(versions: { key: Buffer; revision: number }[], options: CallOptions): Promise<(Stamp | undefined)[]>;
 }
@@ -107,6 +111,15 @@ export class ClientStore implements UndoStore {
   async stampOf(key: ByteString, revision: number): Promise<JsonStamp | undefined> {
     const [stamp] = await this.#keys.stamps([{ key: toBytes(key), revision }], this.#options);
     return stamp && toJsonStamp(stamp);
+  }
+
+  async authChanges(operations: readonly string[]): Promise<AuthSetList | undefined> {
+    try {
+      return authSetsOfOperations(toAuthHistory(await this.#keys.authRecords(this.#options)), operations);
+    } catch (error) {
+      if (isUnimplemented(error)) return undefined;
+      throw error;
+    }
   }
 
   async commit(

@@ -83,8 +83,8 @@ export interface UndoStep {
  */
 export interface UndoSummary {
   /**
-   * True if every selected change is taken back. It is false if another author has written with the ID of the operation, or if the
-   * transactions of a listed set also gave busy keys their current values, because those are left.
+   * True if every selected change is taken back. It is false if related changes are left, and `caveats` then names them. Examples
+   * are the writes of another author with the ID of the operation, and its changes to users and roles, which only root can see.
    */
   readonly isComplete: boolean;
   /** What else a person should know about the plan, in the sentences of `metastore undo`. Their wording can change in any release. */

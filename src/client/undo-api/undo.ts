@@ -7,17 +7,18 @@ import { limits } from "../../lib/limits.ts";
 import { countText } from "../../lib/text/format.ts";
 import {
   apply,
-  assertNeedsNoConsent,
+  assertAccepted,
   type Caveat,
   caveatText,
+  hasGapsAround,
   isComplete,
   isMerge,
   isRestored,
   Journal,
   listsInMemory,
   managerAdvice,
+  neighboursIn,
   OversizedStepError,
-  ofKind,
   type PlannedUndo,
   parseIds,
   planUndo,
@@ -52,6 +53,7 @@ const problems: Record<UndoProblem["kind"], readonly [UndoRejectedError["problem
   noNamespaceDeletion: ["noChanges"],
   severalNotes: ["noChanges"],
   gap: ["missingHistory", 'to undo the rest, run "metastore undo" with --skip-gaps'],
+  unaccepted: ["missingHistory", 'to undo anyway, run "metastore undo" with --skip-gaps'],
   excluded: ["missingHistory", "to undo other keys, set the option prefix"],
   unreadableNamespace: ["missingHistory"],
   otherKeys: ["otherKeys", "to undo only a part, set the option prefix"],
@@ -109,7 +111,7 @@ async function makePlan(
         { lists: listsInMemory(maxBytes), overwrites: overwrite, merges: merge },
       );
       // A program cannot be asked.
-      assertNeedsNoConsent(made.caveats);
+      assertAccepted(made.plan);
       return made;
     } catch (error) {
       throw toClientError(error, signal);
@@ -132,8 +134,8 @@ function toPlan(keys: StoreCalls, scope: Scope, planned: PlannedUndo): UndoPlan 
   const { caveats } = planned;
   const summary = {
     caveats: caveats.map(caveatLine),
-    neighbourIds: ofKind(caveats, "neighbours").flatMap(({ sets }) => sets.map(({ id }) => id)),
-    hasGaps: ofKind(caveats, "laterGap", "precedingGap").length > 0,
+    neighbourIds: neighboursIn(caveats).map(({ id }) => id),
+    hasGaps: hasGapsAround(caveats),
   };
   let isApplying = false;
   const applyPlan = async (options: WriteCallOptions = {}): Promise<UndoResult> => {
@@ -188,7 +190,7 @@ function toStep(step: Step, mergeableKeys: ReadonlySet<string>): UndoStep {
 async function write(
   keys: StoreCalls,
   scope: Scope,
-  { operation, note: defaultNote, caveats }: PlannedUndo,
+  { operation, note: defaultNote }: PlannedUndo,
   journal: Journal,
   { note = defaultNote, timeoutMs = scope.parts.timeoutMs, signal }: WriteCallOptions,
 ): Promise<void> {
@@ -197,7 +199,6 @@ async function write(
   try {
     await scope.run("undo", allKeys, () =>
       apply(store, journal, {
-        unaccepted: caveats,
         note,
         operation,
         retryMs: timeoutMs,

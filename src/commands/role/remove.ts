@@ -1,9 +1,9 @@
 /** Implements `metastore role remove`, which deletes a role and revokes it from all users. */
 
 import { Args } from "@oclif/core";
+import { permissionText } from "../../codec/index.ts";
 import { ConnectedCommand, noteFlag } from "../../tools/cli/index.ts";
 import { AuthOperation } from "../../tools/cli/output/auth-undo-hint.ts";
-import { permissionText } from "../../tools/cli/output/permission-text.ts";
 import { optionalYesFlag, shouldAsk } from "../../tools/cli/terminal/confirm.ts";
 import { confirmRemoval } from "../../tools/cli/terminal/confirm-removal.ts";
 

@@ -15,6 +15,7 @@ import {
   type Version,
   type WriteLabel,
 } from "../../history/index.ts";
+import type { AuthSetList } from "../../lib/api/auth-sets.ts";
 import type { ChangePage, ChangeQuery, Interval } from "../../lib/api/change-query.ts";
 import type {
   History,
@@ -132,6 +133,10 @@ export class RestStore implements UndoStore {
   async stampOf(key: ByteString, revision: number): Promise<JsonStamp | undefined> {
     const url = `/v1/history/?key=${percentEncode(key)}&keysOnly&limit=1&before=${revision + 1}`;
     return (await this.#request<History>(url)).changes.find((change) => change.revision === revision);
+  }
+
+  authChanges(operations: readonly string[]): Promise<AuthSetList> {
+    return this.#request<AuthSetList>(withOptions("/v1/changes/auth", { operations: operations.join() }));
   }
 
   async commit(

@@ -2,7 +2,7 @@
 
 import { useMemo } from "preact/hooks";
 import { UndoError } from "../../history/index.ts";
-import { isComplete, managerAdvice, ofKind, undoIdOf, writesOf } from "../../undo/index.ts";
+import { isComplete, managerAdvice, omitsChosen, undoIdOf, writesOf } from "../../undo/index.ts";
 import { Button, Dialog, ErrorNotice, Notice } from "../components/index.ts";
 import { capitalized } from "./change-set.tsx";
 import { Caveats } from "./plan-notices.tsx";
@@ -57,7 +57,8 @@ export function Summary({ run: { subject, preview }, result: { journal, leftOut,
   const isAll =
     error === undefined &&
     isComplete(journal.results(), preview.caveats) &&
-    leftOut.length + ofKind(preview.caveats, "gap", "unstamped").length === 0;
+    leftOut.length === 0 &&
+    !preview.caveats.some(omitsChosen);
   const isFull = failureOf(error).kind === "quota";
   return (
     <>

@@ -49,7 +49,7 @@ export async function previewUndo(
 export async function writeUndo(
   preview: Preview,
   leftOutKeys: ReadonlySet<string>,
-  options: Pick<ApplyOptions, "unaccepted" | "note" | "stop" | "onProgress">,
+  options: Pick<ApplyOptions, "accepted" | "note" | "stop" | "onProgress">,
 ): Promise<Result> {
   const isLeftOut = ({ action, key }: Step) => isWrite(action) && leftOutKeys.has(key);
   const leftOut = preview.steps.filter(isLeftOut);

@@ -4,7 +4,7 @@ import type { ComponentChildren } from "preact";
 import { useMemo, useRef, useState } from "preact/hooks";
 import { UndoError } from "../../history/index.ts";
 import { noteProblemOf } from "../../lib/api/stamp.ts";
-import { isHarmful, isWrite, type Step } from "../../undo/index.ts";
+import { consentText, isHarmful, isWrite, needsConsent, type Step } from "../../undo/index.ts";
 import { Button, Dialog, ErrorNotice, ErrorState, LoadingState, Notice } from "../components/index.ts";
 import { KeyText } from "../keys/display.tsx";
 import { isAllowed } from "../keys/model/access.ts";
@@ -101,7 +101,7 @@ function PlanDialog({ subject, preview, isOutdated, children }: PlanProps) {
   const session = useSession();
   const [note, setNote] = useState(preview.note);
   const [leftOutKeys, setLeftOutKeys] = useState<ReadonlySet<string>>(new Set());
-  const [acceptsGaps, setAcceptsGaps] = useState(false);
+  const [hasConsent, setHasConsent] = useState(false);
   const rows = useMemo(() => steps.map((step): Row => [step, step.action]), [steps]);
   const writes = useMemo(
     () => steps.filter(({ key, action }) => isWrite(action) && !leftOutKeys.has(key)),
@@ -112,15 +112,14 @@ function PlanDialog({ subject, preview, isOutdated, children }: PlanProps) {
     [writes, session.identity],
   );
   const isValid = writes.length > 0 && !forbidden && noteProblemOf(note) === undefined;
-  const gaps = caveats.filter(({ effect }) => effect === "needsConsent");
-  const unaccepted = acceptsGaps ? [] : gaps;
-  const canWrite = session.isEditing && isValid && unaccepted.length === 0;
+  const toAccept = caveats.filter(needsConsent);
+  const canWrite = session.isEditing && isValid && (hasConsent || toAccept.length === 0);
   const confirm = () =>
     startUndo({
       user: session.identity.user,
       subject,
       preview,
-      unaccepted,
+      accepted: hasConsent ? toAccept : [],
       leftOutKeys,
       writeCount: writes.length,
       note,
@@ -148,9 +147,9 @@ function PlanDialog({ subject, preview, isOutdated, children }: PlanProps) {
         </Notice>
       )}
       <Caveats caveats={caveats} />
-      {gaps.length > 0 && (
-        <Option isChecked={acceptsGaps} onChange={setAcceptsGaps}>
-          Undo only the changes that can be read
+      {toAccept.length > 0 && (
+        <Option isChecked={hasConsent} onChange={setHasConsent}>
+          {consentText(toAccept).label}
         </Option>
       )}
       {children}

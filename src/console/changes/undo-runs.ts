@@ -12,7 +12,7 @@ export interface Confirmed {
   readonly user: string | undefined;
   readonly subject: Subject;
   readonly preview: Preview;
-  readonly unaccepted: readonly Caveat[];
+  readonly accepted: readonly Caveat[];
   readonly leftOutKeys: ReadonlySet<string>;
   readonly writeCount: number;
   readonly note: string;
@@ -46,7 +46,7 @@ export function closeUndoDialog(): void {
 
 /** Starts to write an undo, and shows its dialog. */
 export async function startUndo(confirmed: Confirmed): Promise<void> {
-  const { preview, leftOutKeys, unaccepted, note } = confirmed;
+  const { preview, leftOutKeys, accepted, note } = confirmed;
   const controller = new AbortController();
   const run: UndoRun = {
     ...confirmed,
@@ -63,7 +63,7 @@ export async function startUndo(confirmed: Confirmed): Promise<void> {
   addEventListener("beforeunload", confirmLeaving);
   const onProgress = (count: number) => run.writtenCount.set(run.writtenCount.value + count);
   run.result.set(
-    await writeUndo(preview, leftOutKeys, { unaccepted, note, stop: controller.signal, onProgress }),
+    await writeUndo(preview, leftOutKeys, { accepted, note, stop: controller.signal, onProgress }),
   );
   removeEventListener("beforeunload", confirmLeaving);
   unsubscribe();

@@ -1,6 +1,7 @@
 /** Makes the destination of a mirror equal to its source at one revision, with the shared planner and writer. */
 
 import type { KeyValue } from "../../client/index.ts";
+import { ClientStore } from "../../client/index.ts";
 import { countText } from "../../lib/text/format.ts";
 import { findDiscontinuity } from "../../lib/timeline.ts";
 import { type Journal, Plan } from "../../undo/index.ts";
@@ -97,14 +98,16 @@ export async function writeCopy(
 ): Promise<unknown> {
   const signals = holdSignals?.();
   let done = 0;
+  const { destination } = clusters;
+  const signal = signals ? AbortSignal.any([attempt, signals.cancel]) : attempt;
+  const store = new ClientStore(destination, destination.leases, { signal });
+  store.onSend = (steps, result) => guard.track(steps, result);
   try {
-    await writePlan(clusters.destination, journal, {
+    await writePlan(store, journal, {
       note,
       operation,
       retryMs: RETRY_MS,
       stop: signals ? AbortSignal.any([attempt, signals.stop]) : attempt,
-      cancel: signals ? AbortSignal.any([attempt, signals.cancel]) : attempt,
-      onSend: (steps, result) => guard.track(steps, result),
       onProgress: (count) => {
         done += count;
         onProgress(done, journal.plan.writeCount);

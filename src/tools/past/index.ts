@@ -9,6 +9,7 @@ export {
   toKeyValue,
   withLastChanges,
 } from "./differences.ts";
+export { recordUndoOnEtcd } from "./etcd-undos.ts";
 export { type HistoryEntry, rangeOfKey } from "./key-history.ts";
 export { findMatchingKeys } from "./matching-keys.ts";
 export { objectChangeText, valueText } from "./object-history.ts";

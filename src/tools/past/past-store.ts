@@ -2,10 +2,12 @@
 
 import { allKeys, ClientStore, type MetaStoreClient } from "../../client/index.ts";
 import { toChanges } from "../../history/change-files/to-change.ts";
-import type { Change } from "../../history/index.ts";
+import type { Change, ClusterPoint, EarlierUndos, TimePrecision } from "../../history/index.ts";
 import type { ChangePage, ChangeQuery } from "../../lib/api/change-query.ts";
 import type { Connected } from "../cli/connected.ts";
 import { currentRevision } from "../cli/input/points.ts";
+import { DELAY_MS_MAX } from "../record/index.ts";
+import { readEarlierUndos } from "./etcd-undos.ts";
 import { RecordedPast } from "./recorded-past.ts";
 import { StampReader } from "./stamp-reader.ts";
 
@@ -20,19 +22,38 @@ export class PastStore extends ClientStore {
   /** The files of a recorder, which then take the place of the server's change log. They have no authors or notes. */
   readonly recorded: RecordedPast | undefined;
   readonly counter: ReadCounter | undefined;
+  readonly timePrecision: TimePrecision;
 
   /** Returns a store that also uses the directory of a recorder, if the command or its context names one. */
-  static async open({ client, changesPath }: Connected, counter?: ReadCounter): Promise<PastStore> {
+  static async open(
+    { client, changesPath }: Pick<Connected, "client" | "changesPath">,
+    counter?: ReadCounter,
+  ): Promise<PastStore> {
     const recorded = changesPath === undefined ? undefined : await RecordedPast.open(changesPath, client);
     return new PastStore(client, recorded, counter);
   }
 
-  constructor(client: MetaStoreClient, recorded?: RecordedPast, counter?: ReadCounter) {
-    super(client, client.leases);
+  private constructor(
+    client: MetaStoreClient,
+    recorded: RecordedPast | undefined,
+    counter?: ReadCounter,
+    signal?: AbortSignal,
+  ) {
+    super(client, client.leases, { signal });
     this.client = client;
     this.stamps = new StampReader(client);
     this.recorded = recorded;
     this.counter = counter;
+    this.timePrecision = recorded ? { kind: "received", delayMsMax: DELAY_MS_MAX } : { kind: "second" };
+  }
+
+  /** Returns a store with the same sources, whose transactions a signal cancels. */
+  withSignal(signal: AbortSignal): PastStore {
+    return new PastStore(this.client, this.recorded, this.counter, signal);
+  }
+
+  earlierUndos(point: ClusterPoint): EarlierUndos | undefined {
+    return readEarlierUndos(this, point);
   }
 
   override async revisionAt(timeMs: number): Promise<number | undefined> {

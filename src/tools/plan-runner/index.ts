@@ -4,7 +4,7 @@ export { addCandidate, type Candidate, contentOf, type KeyContent } from "./cand
 export { controllerFlags } from "./controller-manager.ts";
 export { HeldSignals } from "./held-signals.ts";
 export { inputError, type Origin, originText } from "./origin.ts";
-export { namespaceOf, PlanCommand, planFlags, planHelp } from "./plan-command.ts";
+export { namespaceOf, PlanCommand, type PlanRun, planFlags, planHelp } from "./plan-command.ts";
 export { listPlans, PlanFile, type PrintedCaveat, planPaths } from "./plan-file.ts";
 export { readBase, readKeyValues } from "./reads.ts";
 export { countsText, keysWith, LINE_COLUMNS, printPlan, questionFor, stoppedError } from "./report.ts";

@@ -1,13 +1,20 @@
 /** The base class of the commands that show, confirm, save, write and report a plan. */
 
 import { Flags } from "@oclif/core";
-import { failureOf, type MetaStoreError } from "../../client/index.ts";
-import { newOperationId, UndoError } from "../../history/index.ts";
+import { ClientStore, failureOf, type MetaStoreError } from "../../client/index.ts";
+import { newOperationId, UndoError, type UndoStore } from "../../history/index.ts";
 import { toBytes } from "../../lib/bytes.ts";
 import { commandText, type Word } from "../../lib/text/command-text.ts";
 import { countText } from "../../lib/text/format.ts";
-import type { Plan } from "../../undo/index.ts";
-import { Journal, limitToConfirmed, unknownOutcomeText, writesOf } from "../../undo/index.ts";
+import {
+  assertAccepted,
+  type Caveat,
+  Journal,
+  limitToConfirmed,
+  type Plan,
+  unknownOutcomeText,
+  writesOf,
+} from "../../undo/index.ts";
 import { ConnectedCommand } from "../cli/base-command.ts";
 import type { Connected } from "../cli/connected.ts";
 import { toErrorReport } from "../cli/errors/error-report.ts";
@@ -61,6 +68,10 @@ export interface PlanRun {
   readonly wasAsked?: boolean;
   /** What the user should read before confirming. It also follows the result. */
   readonly caveats?: readonly PrintedCaveat[];
+  /** The caveats that need consent, if the user has given it. */
+  readonly accepted?: readonly Caveat[];
+  /** Returns the store to write to, whose requests `cancel` aborts. The default reads past changes only from the cluster. */
+  readonly storeWith?: (cancel: AbortSignal) => UndoStore;
   /** The command line that also restores the keys with later changes, if it is known. */
   readonly overwriteCommand?: string | undefined;
   /** Makes the plan again, once Kubernetes' controllers have stopped changing its objects. */
@@ -117,6 +128,8 @@ export abstract class PlanCommand extends ConnectedCommand {
 
     const isPlanShown = !flags.yes && (await ask(plan, authors, run)) && out.isTerminal;
     const { plan: settled, caveats = [] } = await this.#settled({ ...run, plan }, flags, run);
+    // `apply` would reject the plan only after it has been saved, and `resume` takes a saved plan as accepted.
+    assertAccepted(settled, run.accepted);
     const journal = new Journal(settled);
     await run.beforeWrite?.(journal.plan);
     const file = PlanFile.create(
@@ -168,15 +181,17 @@ export abstract class PlanCommand extends ConnectedCommand {
     journal: Journal,
     file: PlanFile | undefined,
     run: PlanRun,
-    mode: Pick<WriteOptions, "isStale" | "repeatsUnknown" | "history">,
+    mode: Pick<WriteOptions, "isStale" | "repeatsUnknown">,
   ): Promise<void> {
     const signals = new HeldSignals((isHeld) => {
       this.handlesSignals = isHeld;
     });
-    const failure = await writeWithProgress(journal, run, {
+    const { client } = run.connected;
+    const store =
+      run.storeWith?.(signals.cancel) ?? new ClientStore(client, client.leases, { signal: signals.cancel });
+    const failure = await writeWithProgress(store, journal, run, {
       ...mode,
       stop: signals.stop,
-      cancel: signals.cancel,
       controllerManager: this.#manager?.clearance,
       repeatCommand: this.repeatCommand,
     });
@@ -319,17 +334,16 @@ function authorLines(authors: Authors): string[] {
 
 /** Returns the reason why the writer has stopped early, or undefined. */
 function writeWithProgress(
+  store: UndoStore,
   journal: Journal,
-  { connected, out, command, note, operation }: PlanRun,
-  mode: Pick<
-    WriteOptions,
-    "isStale" | "repeatsUnknown" | "history" | "stop" | "cancel" | "controllerManager" | "repeatCommand"
-  >,
+  { connected, out, command, note, operation, accepted }: PlanRun,
+  mode: Pick<WriteOptions, "isStale" | "repeatsUnknown" | "stop" | "controllerManager" | "repeatCommand">,
 ): Promise<Error | undefined> {
   return withProgress(out, "writing", (progress) => {
     progress.total = journal.counts().pending;
-    return writePlan(connected.client, journal, {
+    return writePlan(store, journal, {
       ...mode,
+      accepted,
       note,
       operation,
       retryMs: connected.timeoutMs,

@@ -1,7 +1,7 @@
-/** Writes a plan through the client, and words the failures for the commands. */
+/** Writes a plan, and words the failures for the commands. */
 
-import { ClientStore, type MetaStoreClient, MetaStoreError } from "../../client/index.ts";
-import { UndoError } from "../../history/index.ts";
+import { MetaStoreError } from "../../client/index.ts";
+import { UndoError, type UndoStore } from "../../history/index.ts";
 import { toBytes } from "../../lib/bytes.ts";
 import { type ApplyOptions, apply, type Journal, OversizedStepError } from "../../undo/index.ts";
 import { ExplainedError } from "../cli/errors/explained-error.ts";
@@ -9,27 +9,14 @@ import { toCommandError } from "../cli/errors/undo-problems.ts";
 import { quotedKey } from "../cli/output/escape.ts";
 import { inputError } from "./origin.ts";
 
-export interface WriteOptions extends Omit<ApplyOptions, "unaccepted"> {
-  /** Cancels the requests in flight. */
-  readonly cancel: AbortSignal;
-  /** The source of past changes, if that is not the cluster alone. */
-  readonly history?: Pick<ClientStore, "changePages"> | undefined;
-  readonly onSend?: ClientStore["onSend"];
+export interface WriteOptions extends ApplyOptions {
   /** The command line that a hint suggests instead of a repetition. */
   readonly repeatCommand?: string | undefined;
 }
 
-/** Writes a plan whose caveats the user has accepted. Throws like {@link apply}. */
-export async function writePlan(
-  client: MetaStoreClient,
-  journal: Journal,
-  options: WriteOptions,
-): Promise<void> {
-  const store = new ClientStore(client, client.leases, { signal: options.cancel });
-  store.onSend = options.onSend;
-  const { history } = options;
-  if (history) store.changePages = (query) => history.changePages(query);
-  await apply(store, journal, { ...options, unaccepted: [] }).catch((error) => {
+/** Writes the open steps of a plan. Throws like {@link apply}. */
+export async function writePlan(store: UndoStore, journal: Journal, options: WriteOptions): Promise<void> {
+  await apply(store, journal, options).catch((error) => {
     if (error instanceof OversizedStepError) throw explainSize(error);
     // The command advises resuming the plan, which checks the controller manager again.
     if (error instanceof UndoError)

@@ -1,17 +1,13 @@
 /** Lists the changes to users and roles, alone or for the list of change sets. */
 
 import type { MetaStoreClient } from "../../client/index.ts";
-import { namesIn } from "../../history/index.ts";
 import { commandText } from "../../lib/text/command-text.ts";
 import {
   type AuthSet,
   authSetsOf,
-  type Caveat,
-  type Choice,
   filterAuthChanges,
   mayListAuthSets,
   type Selection,
-  selectAll,
   setsWith,
 } from "../../undo/index.ts";
 import { ListPrinter } from "../cli/output/list-printer.ts";
@@ -48,19 +44,6 @@ export async function findAuthSets(store: PastStore, selection: Selection): Prom
       failure: `The list lacks the changes to users and roles, which could not be read: ${message}`,
     };
   }
-}
-
-/** Returns the caveat about the users and roles that the chosen operations have changed, unless that has been undone. */
-export async function findAuthCaveats(store: PastStore, { ids = [], filter }: Choice): Promise<Caveat[]> {
-  const operations = ids.flatMap((id) =>
-    id.kind === "operation" && namesIn(id.scope).length === 0 ? [id.operation] : [],
-  );
-  if (operations.length === 0) return [];
-  const { sets } = await findAuthSets(store, await selectAll(store, filter));
-  const left = sets.filter(
-    ({ stamp, undone }) => undone !== "all" && operations.includes(stamp.operation ?? ""),
-  );
-  return left.length > 0 ? [{ kind: "authSets", effect: "incomplete", ids: left.map(({ id }) => id) }] : [];
 }
 
 /** Prints the selected changes, newest first. Without an ID, a script gets one record for each change instead of each set. */

@@ -1,14 +1,9 @@
 /** Selects changes to users and roles by the arguments of `log` and `undo`, and says which changes are no longer kept. */
 
+import type { AuthChange, AuthHistory } from "../../history/index.ts";
 import { UndoError } from "../../history/index.ts";
 import { commandText } from "../../lib/text/command-text.ts";
-import {
-  type AuthChange,
-  type AuthHistory,
-  authSetsOf,
-  filterAuthChanges,
-  revisionInAuthId,
-} from "../../undo/index.ts";
+import { authSetsOf, filterAuthChanges, revisionInAuthId } from "../../undo/index.ts";
 import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
 import type { Output } from "../cli/output/output.ts";
 import type { CliChoice } from "./selection-arguments.ts";

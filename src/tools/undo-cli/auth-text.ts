@@ -1,7 +1,8 @@
 /** Formats changes to users and roles for `log` and `undo`. No text or record has a password hash. */
 
+import type { Difference } from "../../history/index.ts";
 import { countText } from "../../lib/text/format.ts";
-import { type AuthSet, type Difference, isSame, lacking } from "../../undo/index.ts";
+import { type AuthSet, isSame, lacking } from "../../undo/index.ts";
 import { escapeControls, toLine } from "../cli/output/escape.ts";
 import type { JsonRecord } from "../cli/output/json-records.ts";
 import { authorText, noteText, timeField } from "../cli/output/stamp-text.ts";

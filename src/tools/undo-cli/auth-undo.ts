@@ -1,19 +1,19 @@
 /** Undoes changes to users and roles. This file prints and asks, and the engine makes the plan. */
 
 import type { AuthClient, MetaStoreClient } from "../../client/index.ts";
+import type { AuthChange, Entries } from "../../history/index.ts";
 import { splitOperation } from "../../lib/api/stamp.ts";
 import { UsageError } from "../../lib/errors.ts";
 import { commandText, type Word } from "../../lib/text/command-text.ts";
 import { countText } from "../../lib/text/format.ts";
 import {
-  type AuthChange,
   type AuthPlan,
   authIdOf,
   type Command,
   chooseNote,
   commandFor,
-  type Entries,
   lacking,
+  originWordsOf,
   planAuthUndo,
 } from "../../undo/index.ts";
 import type { Connected } from "../cli/connected.ts";
@@ -27,7 +27,7 @@ import { reportStart, selectAuthChanges } from "./auth-selection.ts";
 import { bareName, differenceRecord, differenceText, escaped } from "./auth-text.ts";
 import { writeAuthSteps } from "./auth-writer.ts";
 import { relativeFlagOf, sameCommandText, type Tokens, unattendedError } from "./relative-time.ts";
-import { type CliChoice, originWordsOf } from "./selection-arguments.ts";
+import type { CliChoice } from "./selection-arguments.ts";
 
 const namesHint = (): string =>
   `names have the form user/NAME or role/NAME; "${commandText("log", ["--auth"])}" lists the changes`;

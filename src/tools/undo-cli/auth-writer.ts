@@ -1,8 +1,9 @@
 /** Writes the steps of a plan for users and roles. */
 
 import { type AuthClient, type Header, KeyRange } from "../../client/index.ts";
+import type { Difference, Entry, Permission } from "../../history/index.ts";
 import { fromBytes } from "../../lib/bytes.ts";
-import { type Difference, type Entry, lacking, type Permission } from "../../undo/index.ts";
+import { lacking } from "../../undo/index.ts";
 import { bareName } from "./auth-text.ts";
 
 /** Sends each request when it is iterated. */

@@ -1,17 +1,21 @@
 /** Lays out the caveats of a plan for a terminal and as JSON, and asks for the consent that they need. */
 
 import { UndoError } from "../../history/index.ts";
-import { type ByteString, toBytes } from "../../lib/bytes.ts";
+import { toBytes } from "../../lib/bytes.ts";
 import { commandText } from "../../lib/text/command-text.ts";
 import { wrap } from "../../lib/text/format.ts";
 import {
-  assertNeedsNoConsent,
+  assertAccepted,
   type Caveat,
   type CaveatText,
+  caveatRecord,
   caveatText,
-  gapsIn,
+  consentText,
   NAMED_MAX,
-  ofKind,
+  needsConsent,
+  type Plan,
+  precedesPlan,
+  type ReviewedPlan,
 } from "../../undo/index.ts";
 import type { Connected } from "../cli/connected.ts";
 import { toCommandError } from "../cli/errors/undo-problems.ts";
@@ -24,9 +28,6 @@ import { canPrompt, confirm } from "../cli/terminal/confirm.ts";
 import { omissionFields } from "../past/index.ts";
 import { LINE_COLUMNS, type PrintedCaveat } from "../plan-runner/index.ts";
 import { busyText, changeSetRecord, headlineOf, periodText } from "./change-set-text.ts";
-
-/** The caveats about what could not be selected. They precede the plan, in every format. */
-const announcedKinds: readonly Caveat["kind"][] = ["gap", "historyStart", "unstamped"];
 
 export function caveatLines(caveat: Caveat): string[] {
   const text = caveatText(caveat);
@@ -59,32 +60,38 @@ function setLines({ sets = [], foldsSets }: CaveatText): string[] {
 export function printedCaveats(caveats: readonly Caveat[]): PrintedCaveat[] {
   return caveats.map((caveat) => ({
     effect: caveat.effect,
-    lines: announcedKinds.includes(caveat.kind) ? [] : caveatLines(caveat),
+    lines: precedesPlan(caveat) ? [] : caveatLines(caveat),
   }));
 }
 
 /**
- * Says what could not be selected, and returns once the user has accepted that.
+ * Prints the caveats that precede a plan, and asks for the consent that they need.
+ * @returns The caveats that the user has accepted.
  * @throws CommandError (exit code 8) if the user cannot be asked, and has not agreed with --skip-gaps.
  */
 export async function announceCaveats(
-  caveats: readonly Caveat[],
+  { plan, caveats }: ReviewedPlan,
   flags: { readonly yes: boolean; readonly "skip-gaps": boolean },
   { connected, out }: { readonly connected: Connected; readonly out: Output },
-): Promise<void> {
-  const unaccepted = flags["skip-gaps"] ? [] : caveats.filter(({ effect }) => effect === "needsConsent");
-  if (flags.yes || !canPrompt()) rejectUnaccepted(unaccepted);
-  const linesOf = (some: readonly Caveat[]) => some.flatMap(caveatLines);
-  const announced = ofKind(caveats, ...announcedKinds).filter((caveat) => !unaccepted.includes(caveat));
-  for (const line of linesOf(announced)) out.notice(line);
+): Promise<Caveat[]> {
+  const toAccept = caveats.filter(needsConsent);
+  const toAsk = flags["skip-gaps"] ? [] : toAccept;
+  if (toAsk.length > 0 && (flags.yes || !canPrompt())) rejectUnaccepted(plan);
+  const announced = caveats.filter((caveat) => precedesPlan(caveat) && !toAsk.includes(caveat));
+  for (const line of announced.flatMap(caveatLines)) out.notice(line);
   const advice = caveats.some((caveat) => "gap" in caveat) ? await longerHistoryAdvice(connected) : undefined;
   if (advice !== undefined) out.notice(`To examine more changes, ${advice}.`);
-  await confirm({ action: "leave those out", details: linesOf(unaccepted), yes: unaccepted.length === 0 });
+  await confirm({
+    action: consentText(toAsk).action,
+    details: toAsk.flatMap(caveatLines),
+    yes: toAsk.length === 0,
+  });
+  return toAccept;
 }
 
-function rejectUnaccepted(caveats: readonly Caveat[]): void {
+function rejectUnaccepted(plan: Plan): void {
   try {
-    assertNeedsNoConsent(caveats);
+    assertAccepted(plan);
   } catch (error) {
     throw error instanceof UndoError
       ? toCommandError(error, "to undo the changes that can be read, add --skip-gaps")
@@ -92,39 +99,11 @@ function rejectUnaccepted(caveats: readonly Caveat[]): void {
   }
 }
 
-/** Returns the fields of the JSON output. A kind without a caveat has no field. */
+/** Returns the fields of the JSON output. */
 export function caveatFields(caveats: readonly Caveat[]): JsonRecord {
-  const gaps = gapsIn(caveats);
-  const [redone] = ofKind(caveats, "redone");
-  const keyField = (key: ByteString) => toJsonField("key", toBytes(key));
-  const keysOf = (kind: "nearbyBusyKeys" | "leasedKeys" | "kubernetesKeys" | "rewritten") =>
-    ofKind(caveats, kind).flatMap(({ keys }) => keys.map(keyField));
-  const revisionsOf = (kind: "releasedKeys" | "runCreations") =>
-    ofKind(caveats, kind).flatMap(({ revisions }) =>
-      Array.from(revisions, ([key, revision]) => ({ ...keyField(key), revision })),
-    );
-  const lists = {
-    laterGaps: ofKind(caveats, "laterGap").map(({ gap: { from, to } }) => ({ from, to })),
-    busyKeys: ofKind(caveats, "busyKeys")
-      .flatMap(({ writes }) => writes)
-      .map(({ key, spans }) => ({ ...keyField(key), spans })),
-    nearbyBusyKeys: keysOf("nearbyBusyKeys"),
-    leasedKeys: keysOf("leasedKeys"),
-    kubernetesKeys: keysOf("kubernetesKeys"),
-    rewrittenKeys: keysOf("rewritten"),
-    releasedKeys: revisionsOf("releasedKeys"),
-    createdKeys: revisionsOf("runCreations"),
-    periodEdges: ofKind(caveats, "periodEdge").map(({ flag, isIncluded, from, to }) => ({
-      flag,
-      included: isIncluded,
-      from,
-      to,
-    })),
-    neighbours: ofKind(caveats, "neighbours").flatMap(({ sets }) => sets.map(changeSetRecord)),
-  };
-  return {
-    ...(redone && { redone: redone.span }),
-    ...(gaps.length > 0 && omissionFields(gaps)),
-    ...Object.fromEntries(Object.entries(lists).filter(([, items]) => items.length > 0)),
-  };
+  return caveatRecord(caveats, {
+    key: (key) => toJsonField("key", toBytes(key)),
+    set: changeSetRecord,
+    gaps: omissionFields,
+  });
 }

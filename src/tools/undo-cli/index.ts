@@ -1,15 +1,13 @@
 /** Finds past states, and connects `log`, `undo` and `rollback` to the undo engine. See ../DESIGN.md. */
 
-export { findAuthCaveats, findAuthSets, logAuth, noAuthSets } from "./auth-list.ts";
+export { findAuthSets, logAuth, noAuthSets } from "./auth-list.ts";
 export { startAuthUndo, undoAuth } from "./auth-undo.ts";
 export { announceCaveats, caveatFields, caveatLines, printedCaveats } from "./caveat-output.ts";
 export { printChangeSets } from "./change-set-list.ts";
 export { pickChanges, pickNote } from "./change-set-picker.ts";
-export { findRedoneOnEtcd, recordUndoOnEtcd } from "./etcd-undos.ts";
 export { LogPrinter } from "./log-printer.ts";
 export { LogReader } from "./log-reader.ts";
 export { mergeFields, mergeHints, offerMerge } from "./merge-offer.ts";
-export { findPeriodEdges } from "./period-edges.ts";
 export {
   assertNoRepetition,
   relativeFlagOf,

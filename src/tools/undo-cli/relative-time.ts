@@ -6,7 +6,7 @@
 
 import { UsageError } from "../../lib/errors.ts";
 import { commandText, flagText, type Word } from "../../lib/text/command-text.ts";
-import { type Caveat, type Command, ofKind } from "../../undo/index.ts";
+import { type Caveat, type Command, redoneIn } from "../../undo/index.ts";
 import { isRelativeTime } from "../cli/input/times.ts";
 import { batchFlags } from "../cli/running-batch.ts";
 import { canPrompt } from "../cli/terminal/confirm.ts";
@@ -68,7 +68,7 @@ export function unattendedError(tokens: Tokens, fixed: Command | undefined): Usa
 
 /** @throws UsageError if a relative time has selected a plan that can bring undone changes back. */
 export function assertNoRepetition(caveats: readonly Caveat[], tokens: Tokens): void {
-  const redone = ofKind(caveats, "redone")[0]?.span;
+  const redone = redoneIn(caveats);
   const relativeFlag = relativeFlagOf(tokens);
   if (redone === undefined || relativeFlag === undefined) return;
   throw new UsageError(

@@ -2,13 +2,13 @@
 
 import { type KeyRange, type KeyValue, thinnedError } from "../../client/index.ts";
 import { toVersion } from "../../history/change-files/to-change.ts";
-import { authorOf, ignoringGaps, keysIn, Missing, readChanges } from "../../history/index.ts";
-import { ANY_UNDO, type Span } from "../../lib/api/change-query.ts";
+import { authorOf, keysIn, Missing } from "../../history/index.ts";
+import type { Span } from "../../lib/api/change-query.ts";
 import { EMPTY, fromBytes, OPEN_END, prefixEnd } from "../../lib/bytes.ts";
 import { UsageError } from "../../lib/errors.ts";
 import { commandText } from "../../lib/text/command-text.ts";
 import {
-  type Caveat,
+  findRedoneByRollback,
   firstChangeOf,
   isUnwantedRoutine,
   LeaseReader,
@@ -18,14 +18,13 @@ import {
   type ReviewedPlan,
   restoreActionFor,
   review,
-  undoneBefore,
+  withCaveats,
 } from "../../undo/index.ts";
 import { ExplainedError } from "../cli/errors/explained-error.ts";
 import { thinnedHint } from "../cli/errors/undo-problems.ts";
 import { type PastStore, type Point, readKeys, withLastChanges } from "../past/index.ts";
 import type { SpillFile } from "../plan-runner/index.ts";
 import { readBase } from "../plan-runner/index.ts";
-import { findRedoneOnEtcd } from "./etcd-undos.ts";
 
 /**
  * Returns the plan, the revision of the point, and the revisions that it takes back. The authors are those of the last change of each key.
@@ -86,11 +85,13 @@ export async function planRollback(
     options,
   );
   planned.plan.counts.unchanged += unchanged;
-  const caveats =
-    start.timelineId && planned.plan.writeCount > 0
-      ? await findRedone(store, range, period)
-      : await findRedoneOnEtcd(store, planned.plan, period);
-  return { ...planned, note: `rollback to ${after.revision}`, to: after.revision, span, caveats };
+  const caveats = await findRedoneByRollback(store, planned.plan, keysIn(range), period);
+  return {
+    ...withCaveats(planned, caveats),
+    note: `rollback to ${after.revision}`,
+    to: after.revision,
+    span,
+  };
 }
 
 /** Starts a span at the first change in a range, so that the writes to other keys do not count as taken back. */
@@ -98,17 +99,6 @@ async function fromFirstChange(store: PastStore, range: KeyRange, span: Span): P
   const missing = new Missing();
   const first = await firstChangeOf(store, { keys: keysIn(range), ...span }, missing);
   return first === undefined || missing.error ? span : { ...span, from: first.revision };
-}
-
-/** Returns a caveat with what an undo in a span took back, if that began before the span. etcd records no undos. */
-async function findRedone(store: PastStore, range: KeyRange, span: Span): Promise<Caveat[]> {
-  const query = { keys: keysIn(range), ...span, operation: ANY_UNDO, keysOnly: true, skipsRoutine: true };
-  const onMissing = ignoringGaps("an undo in a gap changes no step, and would only add a note");
-  for await (const { changes } of readChanges(store, query, onMissing)) {
-    const redone = changes.map(({ stamp }) => undoneBefore(stamp.undoes, span.from)).find(Boolean);
-    if (redone !== undefined) return [{ kind: "redone", effect: "note", span: redone }];
-  }
-  return [];
 }
 
 /** Kubernetes' leases are the first values that a full log drops, and a rollback never writes them. */

@@ -9,6 +9,7 @@ import {
   type Command,
   commandFor,
   type Filter,
+  originWordsOf,
   parseIds,
   revisionInAuthId,
 } from "../../undo/index.ts";
@@ -116,11 +117,6 @@ function isAuthId(word: string): boolean {
 function splitAtAuthIds(word: ByteString): ByteString[] {
   const parts = word.split(",") as ByteString[];
   return parts.some(isAuthId) ? parts.filter(Boolean) : [word];
-}
-
-/** Returns the flags for the authors and the note of a filter. */
-export function originWordsOf({ authors = [], note }: Filter): Word[] {
-  return [...authors.map((author): Word => ["--by", author]), ...(note ? [["--note", note] as const] : [])];
 }
 
 /**

@@ -3,19 +3,10 @@
  * ../DESIGN.md explains the rules under "Users and roles".
  */
 
+import type { AuthChange, Difference, Entries, Entry } from "../../history/index.ts";
 import { isExpiredHash } from "../../lib/api/expired-hash.ts";
 import type { JsonStamp } from "../../lib/api/stamp.ts";
-import {
-  type AuthChange,
-  type Difference,
-  differencesOf,
-  type Entries,
-  type Entry,
-  holdersOf,
-  isSame,
-  lacking,
-  withGrants,
-} from "./auth-changes.ts";
+import { differencesOf, holdersOf, isSame, lacking, withGrants } from "./auth-changes.ts";
 import { withoutReversals } from "./reversals.ts";
 
 export interface AuthPlanInput {

@@ -1,11 +1,18 @@
 /** Divides the changes to users and roles into the entries of a list, and selects among them. */
 
-import { type HistoryStore, keySetOf, namesIn } from "../../history/index.ts";
+import {
+  type AuthChange,
+  type AuthHistory,
+  type HistoryStore,
+  keySetOf,
+  namesIn,
+} from "../../history/index.ts";
+import type { AuthChangeOutline, AuthSetList } from "../../lib/api/auth-sets.ts";
 import type { JsonStamp } from "../../lib/api/stamp.ts";
 import { type ByteString, isEveryKey } from "../../lib/text/byte-string.ts";
 import { type ChangeSet, originOf } from "../change-sets/change-set.ts";
 import { type Filter, type Selection, testOf } from "../change-sets/selection.ts";
-import { type AuthChange, type AuthHistory, lacking } from "./auth-changes.ts";
+import { lacking, withoutRepeats } from "./auth-changes.ts";
 import { authIdOf } from "./auth-id.ts";
 import { undoneAmong } from "./reversals.ts";
 
@@ -41,14 +48,32 @@ export function authSetsOf(changes: readonly AuthChange[]): AuthSet[] {
   return sets.reverse();
 }
 
+/** Returns the sets of some operations, without the states of their users and roles. */
+export function authSetsOfOperations(history: AuthHistory, operations: readonly string[]): AuthSetList {
+  const sets = authSetsOf(withoutRepeats(history).changes)
+    .filter(({ stamp }) => stamp.operation !== undefined && operations.includes(stamp.operation))
+    .map(({ id, undone, changes }) => ({ id, undone, changes: changes.map(outlineOf) }));
+  return { authEnabled: history.status.isEnabled, sets };
+}
+
+function outlineOf({ name, after, stamp }: AuthChange): AuthChangeOutline {
+  return { name, isRemoval: after === undefined, stamp };
+}
+
 /** Leaves out the password hashes, because IDs end up in tickets and logs. */
 function identityOf({ name, before, after, stamp }: AuthChange): string {
   const effect = [before === undefined, after === undefined, lacking(after, before), lacking(before, after)];
   return JSON.stringify([originOf(stamp), stamp.time, name, effect]);
 }
 
-/** Returns the changes that pass a filter, oldest first. Its prefixes and patterns apply to the names `user/NAME` and `role/NAME`. */
+/** Returns the changes that pass a filter, oldest first. */
 export function filterAuthChanges({ changes, status }: AuthHistory, filter: Filter): AuthChange[] {
+  const passes = authTestOf(filter, status.isEnabled);
+  return changes.filter((change) => passes(outlineOf(change)));
+}
+
+/** Returns the test of a filter. Its prefixes and patterns apply to the names `user/NAME` and `role/NAME`. */
+export function authTestOf(filter: Filter, isAuthEnabled: boolean): (change: AuthChangeOutline) => boolean {
   const { prefixes = [], since, until, isDeletionsOnly } = filter;
   const period = { from: 0, to: 0, sinceMs: since?.getTime(), untilMs: until?.getTime() };
   const includes = testOf({
@@ -62,14 +87,15 @@ export function filterAuthChanges({ changes, status }: AuthHistory, filter: Filt
     prefixes.length === 0 ||
     prefixes.some((name) => key === name || (name.endsWith("/") && key.startsWith(name)));
   const encoder = new TextEncoder();
-  return changes.filter(({ name, after, stamp }) => {
+  return ({ name, isRemoval, stamp }) => {
     // The server does not filter these changes. With authentication, --by must not select a name that a client only claimed.
     const { unverifiedName: _, ...verifiedStamp } = stamp;
     const key = Array.from(encoder.encode(name), (byte) => String.fromCharCode(byte)).join("") as ByteString;
+    const after = isRemoval ? undefined : name;
     return (
-      isNamed(key) && includes({ key, revision: 0, after, stamp: status.isEnabled ? verifiedStamp : stamp })
+      isNamed(key) && includes({ key, revision: 0, after, stamp: isAuthEnabled ? verifiedStamp : stamp })
     );
-  });
+  };
 }
 
 /** Returns the sets that have one of some changes. They stay whole, so that a list shows all that an ID selects. */
@@ -82,7 +108,10 @@ export function setsWith(sets: readonly AuthSet[], changes: readonly AuthChange[
  * Returns whether a list of change sets also has the entries for users and roles. A user who cannot read every key lacks the root
  * role, so a request for them would only add a denial to the audit log.
  */
-export async function mayListAuthSets(store: HistoryStore, { filter, point }: Selection): Promise<boolean> {
+export async function mayListAuthSets(
+  store: HistoryStore,
+  { filter, point }: Pick<Selection, "filter" | "point">,
+): Promise<boolean> {
   const isEtcd = !point.timelineId;
   if (isEtcd || namesIn(filter).length > 0 || filter.revisions !== undefined) return false;
   return (await store.readableRanges()).some(({ key, rangeEnd }) => isEveryKey(key, rangeEnd));

@@ -3,7 +3,8 @@
  * the changes since the state that the undo has restored.
  */
 
-import { type AuthChange, type Entry, isSame, withGrants } from "./auth-changes.ts";
+import type { AuthChange, Entry } from "../../history/index.ts";
+import { isSame, withGrants } from "./auth-changes.ts";
 
 /** One change of a user or role, or all that one undo has made to it. */
 interface Transition {

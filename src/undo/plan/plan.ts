@@ -4,6 +4,7 @@
  */
 
 import type { ClusterPoint, ConditionalWrite } from "../../history/index.ts";
+import type { Gap } from "../../lib/api/change-query.ts";
 import { limits } from "../../lib/limits.ts";
 import type { ByteString } from "../../lib/text/byte-string.ts";
 import { holdsObject } from "../kube-objects/key.ts";
@@ -68,6 +69,14 @@ export interface ControllerManagerNeed {
   readonly deletionEndRevision?: number | undefined;
 }
 
+/** A caveat that the user has to accept before the plan is written. */
+export interface ConsentNeed {
+  readonly kind: string;
+  readonly sentence: string;
+  /** The changes that cannot be read, if that is the reason. */
+  readonly gap?: Gap | undefined;
+}
+
 export class Plan implements Iterable<NumberedStep> {
   readonly lists: Lists;
   /** The point at which the planning began. */
@@ -87,6 +96,8 @@ export class Plan implements Iterable<NumberedStep> {
   controllerManager: ControllerManagerNeed | undefined;
   /** True for an undo and a rollback, to which the policy for Kubernetes applies. */
   isUndo = false;
+  /** A saved plan has none, because it is saved only once it has been accepted. */
+  consentNeeds: readonly ConsentNeed[] = [];
   readonly #puts: List<Step>;
   readonly #deletions: List<Step>;
   #writeBytes = 0;
@@ -130,6 +141,7 @@ export class Plan implements Iterable<NumberedStep> {
     plan.counts.unchanged = this.counts.unchanged;
     plan.controllerManager = this.controllerManager;
     plan.isUndo = this.isUndo;
+    plan.consentNeeds = this.consentNeeds;
     for (const step of steps) plan.addStep(step);
     return plan;
   }

@@ -1,6 +1,6 @@
 /** Writes plans inside the test process, and returns what happened to their keys. */
 
-import { type MetaStoreClient, OutcomeUnknownError } from "../../../src/client/index.ts";
+import { ClientStore, type MetaStoreClient, OutcomeUnknownError } from "../../../src/client/index.ts";
 import { type WriteOptions, writePlan } from "../../../src/tools/plan-runner/write-plan.ts";
 import { Journal } from "../../../src/undo/plan/journal.ts";
 import type { Plan } from "../../../src/undo/plan/plan.ts";
@@ -13,11 +13,10 @@ export async function write(
 ): Promise<string[]> {
   const journal = planned instanceof Journal ? planned : new Journal(planned!);
   const { signal } = new AbortController();
-  await writePlan(client, journal, {
+  await writePlan(new ClientStore(client, client.leases), journal, {
     note: "test",
     retryMs: 60_000,
     stop: signal,
-    cancel: signal,
     ...options,
   });
   return outcomesOf(journal);

@@ -39,7 +39,6 @@ describe("an undo whose Kubernetes objects change after its plan was made", func
       );
       const options = {
         ...planned,
-        unaccepted: [],
         retryMs: 0,
         isStale: true,
         stop: new AbortController().signal,

@@ -26,7 +26,7 @@ describe("LogReader", function () {
     options: { rev?: string; prefixes?: string[]; detail?: Detail } = {},
   ): Promise<LogReader> {
     const { prefixes = [], detail = "summary" } = options;
-    const pastStore = new PastStore(store);
+    const pastStore = await PastStore.open({ client: store });
     const choice = parseChoice(
       prefixes.map((each) => Buffer.from(each)),
       options,

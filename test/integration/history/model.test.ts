@@ -153,7 +153,7 @@ async function checkRollback(client: MetaStoreClient, model: Model, to: number):
     if (after ? isAlive && !hasNewOwner : !before?.lease) writes.push(difference);
   }
   const spillFile = new SpillFile();
-  const { plan } = await planRollback(new PastStore(client), prefix("p/"), { rev: to }, spillFile);
+  const { plan } = await planRollback(await PastStore.open({ client }), prefix("p/"), { rev: to }, spillFile);
   const outcomes = await write(client, plan);
   spillFile.close();
   assert.equal(outcomes.filter((outcome) => !outcome.startsWith("leased")).length, writes.length);

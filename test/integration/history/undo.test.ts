@@ -35,13 +35,13 @@ forEachServer("The plans of rollback and undo", (server) => {
   const contents = async () => Object.fromEntries(await readAll(store));
   const currentRevision = async () => (await store.kv.range("a")).header.revision;
   const rollback = async (rev: number) =>
-    (await planRollback(new PastStore(store), allKeys, { rev }, spillFile)).plan;
-  const select = (flags: SelectionFlagValues, ...prefixes: string[]) => {
+    (await planRollback(await PastStore.open({ client: store }), allKeys, { rev }, spillFile)).plan;
+  const select = async (flags: SelectionFlagValues, ...prefixes: string[]) => {
     const choice = parseChoice(
       prefixes.map((each) => Buffer.from(each)),
       flags,
     );
-    return planUndo(new PastStore(store), choice, { lists: spillFile });
+    return planUndo(await PastStore.open({ client: store }), choice, { lists: spillFile });
   };
   const undo = async (from: number, to = from) => (await select({ rev: `${from}..${to}` })).plan;
   /** Erases the history, as every compaction of etcd does. */
@@ -272,7 +272,7 @@ forEachServer("The plans of rollback and undo", (server) => {
     await putAll("ab", "old");
     const { revision } = await store.delete(allKeys);
     await store.put("a", "theirs");
-    const pastStore = new PastStore(store);
+    const pastStore = await PastStore.open({ client: store });
     const changePages = pastStore.changePages.bind(pastStore);
     pastStore.changePages = async function* (query) {
       yield* changePages(query);

@@ -129,6 +129,22 @@ describe("metastore record against etcd", function () {
     assert.equal(await recorder.program.kill("SIGTERM"), 0);
   });
 
+  it("lets export and blame read a compacted state, and needs no directory for the present", async () => {
+    await startRecorder();
+    const good = await put("app/a", "good");
+    await put("app/a", "bad");
+    await recordAndCompact();
+    assert.match((await run(`export app/ --rev ${good} --format env`)).stdout, /^a=good$/m);
+
+    const env = { XDG_CONFIG_HOME: temporaryFolder() };
+    await metastore(["context", "add", "etcd", "--endpoints", etcd.endpoint, "--changes", path], { env });
+    const { stdout, stderr } = await metastore(["blame", "--rev", `${good}`, "--context", "etcd"], { env });
+    assert.match(stdout.toString(), new RegExp(`^app/a\\t${good}\\t`), stderr);
+
+    const elsewhere = ["--endpoints", etcd.endpoint, "--changes", join(path, "missing")];
+    assert.match((await run("export app/ --format env", 0, elsewhere)).stdout, /^a=bad$/m);
+  });
+
   it("does not bring a mistake back if a command is repeated after its relative period has moved", async () => {
     await startRecorder();
     const good = [await put("a", "good"), await put("b", "good")].at(-1);

@@ -4,7 +4,6 @@ import { allKeys, connect, type MetaStoreClient, op } from "../../../src/client/
 import { type Change, isRoutine, isUnchanged, runIdOf } from "../../../src/history/index.ts";
 import type { ChangeQuery } from "../../../src/lib/api/change-query.ts";
 import { PastStore } from "../../../src/tools/past/index.ts";
-import { RecordedPast } from "../../../src/tools/past/recorded-past.ts";
 import { findProgram, ServerProcess } from "../../support/harness/index.ts";
 import { RecorderProcess } from "../../support/harness/recorder-process.ts";
 import { skipIf } from "../../support/harness/skip.ts";
@@ -51,7 +50,7 @@ for (const source of ["etcd", "a recorder"])
         to = (await client.txn({ then: [op.put("job/round", `${round}`), setting] })).header.revision;
       }
       await recorder?.caughtUp();
-      store = new PastStore(client, recorder && (await RecordedPast.open(path, client)));
+      store = await PastStore.open({ client, changesPath: recorder && path });
       if (recorder) flags = [...flags, "--changes", path];
     });
 

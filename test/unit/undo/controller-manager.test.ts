@@ -139,7 +139,6 @@ describe("undo under Kubernetes' controller manager", () => {
   }
   const write = (steps: readonly Step[], controllerManager?: Clearance) =>
     apply(cluster, new Journal(planOf(steps)), {
-      unaccepted: [],
       note: "",
       retryMs: 0,
       stop,

@@ -112,7 +112,7 @@ export class MemoryStore implements UndoStore {
     const { caveats } = planned;
     await apply(this, journal, {
       ...planned,
-      unaccepted: options.acceptsGaps ? [] : caveats,
+      accepted: options.acceptsGaps ? caveats : [],
       controllerManager: "confirmed",
       retryMs: 0,
       time: this.time,

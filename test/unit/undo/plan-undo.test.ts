@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { keySetOf, type UndoError } from "../../../src/history/index.ts";
+import { type FailureKind, keySetOf, type UndoError } from "../../../src/history/index.ts";
 import { groupRuns, listsInMemory, parseIds, planUndo } from "../../../src/undo/index.ts";
 import { bytes, MemoryStore, repeated, timeAt } from "./fixture.ts";
 
@@ -8,6 +8,24 @@ const failsWith = (kind: string, undo: Promise<unknown>) =>
   assert.rejects(undo, (error: UndoError) => error.problem.kind === kind);
 
 describe("planUndo", () => {
+  describe("with an operation whose changes to users and roles cannot be read", () => {
+    function undoIf(kind: FailureKind) {
+      const store = storeWith("0 ci a=good");
+      const id = store.newOperation();
+      store.write(`1 ci#${id} a=bad`);
+      const authChanges = () => Promise.reject(new Error(kind));
+      return Object.assign(store, { authChanges, failureOf: () => ({ kind, isUnknown: false }) }).undo(id);
+    }
+
+    it("has no caveat if the user may not read them", async () => {
+      assert.deepEqual((await undoIf("forbidden")).caveats, []);
+    });
+
+    it("fails for any other reason, instead of reporting a complete undo", async () => {
+      await assert.rejects(undoIf("temporary"), /temporary/);
+    });
+  });
+
   describe("with the ID of a list", () => {
     const filters = {
       prefix: { prefixes: bytes("a/") },

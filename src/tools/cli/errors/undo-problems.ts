@@ -29,6 +29,8 @@ export function toCommandError(
   switch (problem.kind) {
     case "gap":
       return missing(gapHint(problem.gaps, remedy));
+    case "unaccepted":
+      return missing("to undo anyway, add --skip-gaps");
     case "excluded":
       return missing(
         remedy ??

@@ -347,6 +347,7 @@ export const restCasesOf: Readonly<Record<string, (cluster: ClusterState) => Res
     restCase(`changes/keys?from=${revision}&prefix=c/`, { readsAnyOf: ["c/key"], returnsData: true }),
     restCase(`changes/keys?from=${revision}`, { readsAnyOf: keys, returnsData: true }),
   ],
+  "GET /v1/changes/auth": () => [restCase("changes/auth?operations=1-k3j9x2ab7q", { access: "root" })],
   "GET /v1/changes/revision": () => [
     restCase("changes/revision"),
     restCase("changes/revision?at=2020-01-01T00:00:00Z"),

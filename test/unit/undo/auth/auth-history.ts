@@ -1,12 +1,8 @@
 /** Builds a history of changes to users and roles from a short notation. */
 
 import assert from "node:assert/strict";
-import {
-  type AuthChange,
-  type Entry,
-  holdersOf,
-  withGrants,
-} from "../../../../src/undo/auth/auth-changes.ts";
+import type { AuthChange, Entry } from "../../../../src/history/index.ts";
+import { holdersOf, withGrants } from "../../../../src/undo/auth/auth-changes.ts";
 
 /**
  * A write has the form `WHO NAME = GRANT... #HASH`, or `WHO NAME removed`. `undo1`, `undo2` and so on are operations that undo.

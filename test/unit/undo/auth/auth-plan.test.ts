@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import type { Entry } from "../../../../src/undo/auth/auth-changes.ts";
+import type { Entry } from "../../../../src/history/index.ts";
 import { planAuthUndo } from "../../../../src/undo/auth/auth-plan.ts";
 import { historyOf } from "./auth-history.ts";
 

@@ -57,7 +57,6 @@ async function write(
   const options = { note: "", retryMs: 0, isStale: true, stop: new AbortController().signal };
   const journal = await apply(cluster, new Journal(plan), {
     ...options,
-    unaccepted: [],
     controllerManager: "confirmed",
   });
   const results = new Map(

@@ -1,6 +1,7 @@
 /** The routes under `/v1/changes`, which list change sets and the changes of single keys. Both cover only what the user may read. */
 
 import { z } from "zod";
+import { toAuthHistory } from "../../../../../codec/index.ts";
 import type { ChangeRecord, Interval } from "../../../../../history/change-files/index.ts";
 import { changeTypes, commonFolderOf } from "../../../../../history/index.ts";
 import { isOperationFilter } from "../../../../../lib/api/change-query.ts";
@@ -9,7 +10,12 @@ import { type ByteString, EMPTY, fromBytes, toUtf8 } from "../../../../../lib/by
 import { RequestError } from "../../../../../lib/errors.ts";
 import { limits } from "../../../../../lib/limits.ts";
 import { hexId } from "../../../../../lib/text/format.ts";
-import { type BusyRun, type ChangeSet, SAMPLE_KEYS_MAX } from "../../../../../undo/index.ts";
+import {
+  authSetsOfOperations,
+  type BusyRun,
+  type ChangeSet,
+  SAMPLE_KEYS_MAX,
+} from "../../../../../undo/index.ts";
 import { readableRanges, withHistory, withHistoryBudget } from "../../../services/history-reads.ts";
 import { prefixRange } from "../keys/read.ts";
 import { invalidRequest } from "../problem.ts";
@@ -284,6 +290,50 @@ const findRevision = defineRoute({
   },
 });
 
+const authSetListSchema = z
+  .object({
+    authEnabled: z.boolean(),
+    sets: z
+      .array(
+        z.object({
+          id: changeSetSchema.shape.id,
+          undone: changeSetSchema.shape.undone,
+          changes: z
+            .array(
+              z.object({
+                name: z.string().describe("`user/NAME` or `role/NAME`."),
+                isRemoval: z.boolean().describe("True if the user or role was removed."),
+                stamp: stampSchema,
+              }),
+            )
+            .describe("The changes, oldest first."),
+        }),
+      )
+      .describe("One entry for each operation and author, newest first."),
+  })
+  .meta({ id: "AuthSetList", description: "What some operations have done to users and roles." });
+
+const listAuthChanges = defineRoute({
+  method: "GET",
+  tag: "History",
+  rpc: "/metastorepb.History/AuthChanges",
+  path: "/v1/changes/auth",
+  id: "listAuthChanges",
+  summary: "List an operation's changes to users and roles",
+  description:
+    "Returns the users and roles that some operations have changed, without their passwords or permissions. It needs the root role.",
+  query: z.object({
+    operations: z.string().describe("The values of the field `operation` of stamps, separated by commas."),
+  }),
+  responses: { 200: { description: "The changes.", schema: authSetListSchema } },
+  async handle({ operations, call, query }) {
+    const { reads, authorizer } = operations.node;
+    await reads.waitForReadIndex();
+    const history = await operations.asRoot(call, () => toAuthHistory(authorizer.users.records()));
+    return { status: 200, json: authSetsOfOperations(history, query.operations.split(",")) };
+  },
+});
+
 const listKeyChanges = defineRoute({
   ...shared,
   path: "/v1/changes/keys",
@@ -422,4 +472,4 @@ function jsonVersion(record: ChangeRecord, keysOnly: boolean): JsonVersion {
   };
 }
 
-export const changeRoutes: readonly Route[] = [listChanges, listKeyChanges, findRevision];
+export const changeRoutes: readonly Route[] = [listChanges, listKeyChanges, listAuthChanges, findRevision];

@@ -1,54 +1,65 @@
-/**
- * Names the changes whose recorded times do not show on which side of `--since` or `--until` they were made. MetaStore gives all
- * changes of a second the time of the first one. A recorder gives a change the time at which it was received.
- */
+/** Names the changes whose recorded times do not show on which side of `--since` or `--until` they were made. */
 
-import {
-  type Caveat,
-  type ChangeSet,
-  ChangeSetReader,
-  type Choice,
-  commandFor,
-  hullOf,
-  type PeriodEdge,
-  selectChoice,
-} from "../../undo/index.ts";
-import type { PastStore } from "../past/index.ts";
-import { DELAY_MS_MAX } from "../record/index.ts";
-import { originWordsOf } from "./selection-arguments.ts";
+import type { HistoryStore, TimePrecision, UndoStore } from "../history/index.ts";
+import type { Caveat, PeriodEdge } from "./caveats.ts";
+import type { ChangeSet } from "./change-sets/change-set.ts";
+import { ChangeSetReader } from "./change-sets/change-set-reader.ts";
+import { type Choice, selectChoice } from "./change-sets/choice.ts";
+import type { Filter } from "./change-sets/selection.ts";
+import { hullOf } from "./change-sets/undone.ts";
+import { commandFor, originWordsOf } from "./command.ts";
 
 const SECOND_MS = 1_000;
+
+/** The recorded times with which a change may be on the other side of one end of a period. */
+interface Margin extends Pick<PeriodEdge, "flag" | "isIncluded"> {
+  readonly firstMs: number;
+  readonly lastMs: number;
+}
 
 /**
  * Returns the ends of the period that have such changes. The changes that a list leaves out, such as locks, do not count.
  * @param verb - The command to suggest for those changes.
  */
 export async function findPeriodEdges(
-  store: PastStore,
+  store: UndoStore,
   choice: Choice,
   verb: "undo" | "log",
 ): Promise<(Caveat & PeriodEdge)[]> {
-  const [sinceMs, untilMs] = [choice.filter.since?.getTime(), choice.filter.until?.getTime()];
+  // The user has picked runs from a list, and so does not mean all changes of the period.
+  if (choice.runs?.length) return [];
   const edges: (Caveat & PeriodEdge)[] = [];
-  const add = async (side: Pick<PeriodEdge, "flag" | "isIncluded">, firstMs: number, lastMs: number) => {
+  for (const { firstMs, lastMs, ...side } of marginsOf(choice.filter, store.timePrecision)) {
     const found = firstMs <= lastMs && (await changesBetween(store, choice, firstMs, lastMs));
-    if (!found) return;
+    if (!found) continue;
     // A recorder is usually late by milliseconds, so the changes after --until are only named.
     const effect = side.flag === "since" ? "incomplete" : "note";
     edges.push({ kind: "periodEdge", effect, ...side, ...found, command: commandOf(found, choice, verb) });
-  };
-  const isRecorded = store.recorded !== undefined;
-  if (sinceMs !== undefined && !isRecorded)
-    await add({ flag: "since", isIncluded: false }, startOfSecond(sinceMs), sinceMs - 1);
-  if (untilMs === undefined) return edges;
-  if (isRecorded) await add({ flag: "until", isIncluded: false }, untilMs + 1, untilMs + DELAY_MS_MAX);
-  else
-    await add(
-      { flag: "until", isIncluded: true },
-      Math.max(startOfSecond(untilMs + 1), sinceMs ?? 0),
-      untilMs,
-    );
+  }
   return edges;
+}
+
+function* marginsOf(
+  { since, until }: Filter,
+  precision: TimePrecision = { kind: "second" },
+): Generator<Margin> {
+  const [sinceMs, untilMs] = [since?.getTime(), until?.getTime()];
+  if (precision.kind === "received") {
+    if (untilMs !== undefined)
+      yield {
+        flag: "until",
+        isIncluded: false,
+        firstMs: untilMs + 1,
+        lastMs: untilMs + precision.delayMsMax,
+      };
+    return;
+  }
+  if (sinceMs !== undefined)
+    yield { flag: "since", isIncluded: false, firstMs: startOfSecond(sinceMs), lastMs: sinceMs - 1 };
+  if (untilMs !== undefined) {
+    const firstMs = Math.max(startOfSecond(untilMs + 1), sinceMs ?? 0);
+    yield { flag: "until", isIncluded: true, firstMs, lastMs: untilMs };
+  }
 }
 
 /** The command has no times, because a longer period could include the writes of the first undo. */
@@ -62,7 +73,7 @@ function commandOf(
 }
 
 async function changesBetween(
-  store: PastStore,
+  store: HistoryStore,
   { filter, ids = [] }: Choice,
   firstMs: number,
   lastMs: number,

@@ -13,15 +13,21 @@ import {
   writeFileSync,
 } from "node:fs";
 import { join } from "node:path";
-import { ClientStore, type Namespace } from "../../client/index.ts";
-import { type Change, coverOf, hashOf, limitedTo, Missing, readChanges } from "../../history/index.ts";
+import { ClientStore, type MetaStoreClient, type Namespace } from "../../client/index.ts";
+import {
+  type ClusterPoint,
+  type EarlierUndo,
+  type EarlierUndos,
+  type HistoryStore,
+  hashOf,
+} from "../../history/index.ts";
 import type { Span } from "../../lib/api/change-query.ts";
 import { type ByteString, fromUtf8 } from "../../lib/bytes.ts";
 import { secretBytes } from "../../lib/secure-random.ts";
-import { type Caveat, isWrite, type Plan } from "../../undo/index.ts";
+import { isWrite, type Plan } from "../../undo/index.ts";
 import type { Output } from "../cli/output/output.ts";
 import { createPrivateDirectory, stateDirectory } from "../cli/state-directory.ts";
-import type { PastStore } from "../past/index.ts";
+import type { RecordedPast } from "./recorded-past.ts";
 
 const RECORD_SUFFIX = ".undo";
 /** A script can run one command for each of many prefixes. */
@@ -34,80 +40,40 @@ const KEY_HASHES_MAX = 1_000;
  * A record is saved before the first write, because the command that a user is most likely to repeat is one that did not finish.
  * Each record is a file, so that concurrent commands need no lock.
  */
-interface UndoRecord {
+interface UndoRecord extends EarlierUndo {
   readonly timeMs: number;
-  readonly undone: Span;
-  readonly plannedRevision: number;
-  /** An evenly spaced sample of the keys to write. */
-  readonly keyHashes: readonly number[];
 }
 
-/**
- * Returns a caveat with what an earlier undo on etcd took back, if a plan for some of its keys includes that undo but not all that it took back.
- * @param span - The revisions that the plan takes back.
- */
-export async function findRedoneOnEtcd(
-  store: PastStore,
-  plan: Plan,
-  span: Span | undefined,
-): Promise<Caveat[]> {
+interface EtcdSources {
+  readonly client: MetaStoreClient;
+  readonly recorded: RecordedPast | undefined;
+}
+
+/** Without a recorder, nothing shows whether a record is from the present timeline, so none is used. */
+export function readEarlierUndos(
+  store: EtcdSources & HistoryStore,
+  point: ClusterPoint,
+): EarlierUndos | undefined {
   const { recorded, client } = store;
-  if (recorded === undefined || span === undefined) return [];
+  if (recorded === undefined) return undefined;
   // A restored etcd can have the same cluster ID, so the user's older records may be from another timeline.
-  const own = readRecords(userFolderOf(plan)).filter(({ timeMs }) => timeMs >= recorded.startTimeMs);
-  const records = [...readRecords(recorded.path), ...own]
-    .filter(({ undone }) => undone.from < span.from && span.to > undone.to)
-    .sort((left, right) => left.plannedRevision - right.plannedRevision);
-  if (records.length === 0) return [];
-  const hashes = new Set(records.flatMap(({ keyHashes }) => keyHashes));
-  const keysByHash = new Map<number, ByteString>();
-  for (const { key, action } of plan)
-    if (isWrite(action) && hashes.has(keyHashOf(client, key))) keysByHash.set(keyHashOf(client, key), key);
-  // Until a compaction, rollback also restores the keys that the recorder excludes.
-  const stores = [store, new ClientStore(client, client.leases)];
-  for (const { undone, plannedRevision, keyHashes } of records.reverse()) {
-    const keys = keyHashes.flatMap((hash) => keysByHash.get(hash) ?? []);
-    // An undo writes a key only if it is unchanged since the plan. Only its next change can be the undo's, even if `resume` made it.
-    const later = { from: plannedRevision + 1, to: plan.base.revision };
-    for await (const { key, revision } of readFirstChanges(stores, keys, later)) {
-      if (revision >= span.from) return [{ kind: "redone", effect: "note", span: undone }];
-      // The writes of older undos to this key precede the span too.
-      keysByHash.delete(keyHashOf(client, key));
-    }
-  }
-  return [];
-}
-
-/** Yields the first known change of each key in a span. Each store is asked for the keys that the previous one excludes. */
-async function* readFirstChanges(
-  [store, ...others]: readonly ClientStore[],
-  keys: readonly ByteString[],
-  span: Span,
-): AsyncGenerator<Change, void> {
-  if (store === undefined || keys.length === 0) return;
-  const unchanged = new Set(keys);
-  const cover = coverOf([...unchanged].sort().map((key) => ({ key })));
-  const query = { keys: limitedTo(cover, await store.readableRanges()), ...span };
-  const missing = new Missing();
-  const isExcluded = (key: ByteString) => [...missing.excluded].some((prefix) => key.startsWith(prefix));
-  const pages = readChanges(store, { ...query, keysOnly: true, isOldestFirst: true }, missing);
-  for await (const { changes } of pages) {
-    // A record outlives the history that has its writes. After any other gap, a change can still be the undo's.
-    if (missing.gaps.some(({ isStart }) => isStart)) return;
-    for (const change of changes) if (!isExcluded(change.key) && unchanged.delete(change.key)) yield change;
-    if (unchanged.size === 0) return;
-  }
-  yield* readFirstChanges(others, keys.filter(isExcluded), span);
+  const own = readRecords(userFolderOf(point)).filter(({ timeMs }) => timeMs >= recorded.startTimeMs);
+  return {
+    undos: [...readRecords(recorded.path), ...own],
+    keyHashOf: (key) => keyHashOf(client, key),
+    // Until a compaction, rollback also restores the keys that the recorder excludes.
+    stores: [store, new ClientStore(client, client.leases)],
+  };
 }
 
 /** Saves the record of a plan. A failure is only reported, because the record serves only a warning and the check for a repetition. */
 export async function recordUndoOnEtcd(
-  { recorded, client }: PastStore,
+  { recorded, client }: EtcdSources,
   out: Output,
   plan: Plan,
   undone: Span | undefined,
 ): Promise<void> {
-  const folder = recorded?.path ?? userFolderOf(plan);
+  const folder = recorded?.path ?? userFolderOf(plan.base);
   if (folder === undefined || undone === undefined) return;
   const stride = Math.ceil(plan.writeCount / KEY_HASHES_MAX);
   const keyHashes: number[] = [];
@@ -133,9 +99,9 @@ function keyHashOf({ prefix }: Namespace, key: ByteString): number {
 }
 
 /** Returns undefined for MetaStore, which records undos itself, and for a user without a home directory. */
-function userFolderOf({ base }: Plan): string | undefined {
+function userFolderOf({ clusterId, timelineId }: ClusterPoint): string | undefined {
   const state = stateDirectory(process.env);
-  return state === undefined || base.timelineId ? undefined : join(state, "undos", base.clusterId);
+  return state === undefined || timelineId ? undefined : join(state, "undos", clusterId);
 }
 
 /** Root and the owner of the private folder read each other's files, whatever the umask. */
