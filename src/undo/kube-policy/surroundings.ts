@@ -6,13 +6,14 @@ import {
   ignoringGaps,
   keySetOf,
   limitedTo,
+  Missing,
   readChanges,
   type UndoStore,
 } from "../../history/index.ts";
 import type { Span } from "../../lib/api/change-query.ts";
 import { type ByteString, compare } from "../../lib/text/byte-string.ts";
 import { objectChanges, ownersOf, type State, stateOf, valuesAt } from "../change-sets/state.ts";
-import { containerKeysOf, keyOf, keyOfNamespace, type Location } from "../kube-objects/key.ts";
+import { containerKeysOf, keyOf, keyOfNamespace, type Location, locate } from "../kube-objects/key.ts";
 import type { Decoder } from "../kube-objects/object.ts";
 import { isWrite } from "../plan/plan.ts";
 import { readVersions } from "../plan/reads.ts";
@@ -82,7 +83,7 @@ async function readUnusedClaims(
   const keys = limitedTo(cover, await store.readableRanges());
   const query = { keys, from, to, only: "delete", keysOnly: true } as const;
   const onMissing = ignoringGaps(
-    "the plan reports the later gaps of a removed StatefulSet, and an earlier removal is no part of the mistake",
+    "a claim that was removed in a gap cannot be restored, so holding back its StatefulSet would not save it",
   );
   for await (const { changes } of readChanges(store, query, onMissing)) {
     for (const { key } of changes) unused.delete(key);
@@ -127,23 +128,49 @@ export async function readSurroundings(
   await read(claims.map((key) => volumeKeyOf(key, states.get(key))));
   const newRecords = await readNewRecords(store, decisions, since);
   const unusedClaims = await readUnusedClaims(store, writes, states, since.to);
+  const holders = await readHolders(store, decoder, writes, since);
+  return { states, hiddenOwners, ownerKeysOf, newRecords, unusedClaims, holders };
+}
 
+/** Reads who has the allocations of the resources to write. Only the objects that have changed since can have taken one. */
+async function readHolders(
+  store: UndoStore,
+  decoder: Decoder,
+  writes: readonly Candidate[],
+  since: Span,
+): Promise<Surroundings["holders"]> {
   const holders = new Map<string, ByteString>();
   const prefixes = writes
     .filter(({ location, wanted }) => allocationsOf(location, wanted).length > 0)
     .map(({ location }) => folderOf(location));
-  const surroundings = { states, hiddenOwners, ownerKeysOf, newRecords, unusedClaims, holders };
-  if (prefixes.length === 0) return surroundings;
+  if (prefixes.length === 0) return holders;
   const seen = new Set<ByteString>();
-  const onMissing = ignoringGaps("the plan reports the later gaps of a removed Service");
-  for await (const { key, location, after } of objectChanges(
-    store,
-    { keys: keySetOf({ prefixes }), ...since },
-    onMissing,
-  )) {
+  const missing = new Missing();
+  const query = { keys: keySetOf({ prefixes }), ...since };
+  for await (const { key, location, after } of objectChanges(store, query, missing)) {
     if (!seen.has(key))
       for (const each of allocationsOf(location, after)) holders.set(location.prefix + each, key);
     seen.add(key);
   }
-  return surroundings;
+  // Any object may have changed in a gap.
+  return missing.error === undefined ? holders : readAllHolders(store, decoder, new Set(prefixes));
+}
+
+async function readAllHolders(
+  store: UndoStore,
+  decoder: Decoder,
+  prefixes: ReadonlySet<ByteString>,
+): Promise<Surroundings["holders"]> {
+  const holders = new Map<string, ByteString>();
+  for (const prefix of prefixes) {
+    const items = (await store.listKeys(prefix)).map((key) => ({ key }));
+    const versions = await readVersions(store, items);
+    for (const [index, { key }] of items.entries()) {
+      const location = locate(key);
+      if (location === undefined) continue;
+      for (const each of allocationsOf(location, stateOf(decoder, versions[index])))
+        holders.set(location.prefix + each, key);
+    }
+  }
+  return holders;
 }

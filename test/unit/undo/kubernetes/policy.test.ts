@@ -754,6 +754,17 @@ describe("the policy for Kubernetes", () => {
       assert.deepEqual([(await undo(...deleted)).isComplete, cluster.state()], [true, cluster.good]);
     });
 
+  it("gives a Service no node port that another one took in a gap of the history", async () => {
+    const withPort = (nodePort: number) => ({ spec: { ports: [{ nodePort }] } });
+    const cluster = new Cluster().create(SERVICE, withPort(30080)).beginMistake();
+    const [id] = (await cluster.update(SERVICE, withPort(30081)).entries()).ids;
+    cluster.wait(3_600).create("services/specs/default/new", withPort(30080));
+    cluster.gap = { from: cluster.revision, to: cluster.revision };
+    const result = await cluster.undo(id);
+    assert.deepEqual([result.isComplete, result.plan.writeCount], [false, 0]);
+    assert.match(remarkOf(result, SERVICE), /node port 30080 now belongs to default\/new/);
+  });
+
   it("restores a StatefulSet without the claims that only an earlier set of its name had", async () => {
     const [first, second] = [
       "persistentvolumeclaims/shop/data-db-0",
