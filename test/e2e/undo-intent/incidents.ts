@@ -9,7 +9,7 @@ import { pick } from "../undo/scenario.ts";
 import type { Edit } from "./actors.ts";
 import { HEARTBEAT_WRITES, type Undo } from "./judge.ts";
 import { keysOf, type Task, type Value } from "./ledger.ts";
-import { NO_RECORDER } from "./site.ts";
+import { NO_RECORDER, OPERATOR } from "./site.ts";
 import { isHeads, passTime, type Scene, type SlowStory, type Story } from "./stories.ts";
 
 /** The value and the lease of each key. */
@@ -160,6 +160,36 @@ export const slowIncidents: Record<string, SlowStory> = {
       operator.judgeOf().forbid("intent", "a key of the job is deleted", missing, []);
     };
   },
+};
+
+/**
+ * Takes a bad field out of a JSON document that others have edited since. It runs after the stories that undo every entry, because the
+ * judge treats a value as a whole and would reject a merged one.
+ */
+export const sharedDocument: Story = async (scene) => {
+  const { site, prng, actors, operator, area } = scene;
+  const key = `${area}settings`;
+  const read = () => JSON.parse(site.ledger.currentValue(key) ?? "{}");
+  const edit = (author: string, fields: object) =>
+    actors.write({ kind: "plain", author }, [[key, JSON.stringify({ ...read(), ...fields })]]);
+  await edit("installer", { timeout: 30, replicas: 2, debug: true });
+  await edit("deploy", { timeout: 0 });
+  const mistake = `${site.ledger.revision}`;
+  const laterEdits = [
+    ["alice", { replicas: 3 }],
+    ["alice", { debug: undefined }],
+    ["bob", { region: "eu" }],
+  ] as const;
+  for (const [author, fields] of shuffled(prng, laterEdits)) await edit(author, fields);
+  await passTime(scene);
+
+  const { exitCode } = await site.operate(["undo", mistake, "--merge", "--yes"], { isProcess: true });
+  await site.ledger.claim(() => ({ kind: "undo", author: OPERATOR }));
+  const wanted = { timeout: 30, replicas: 3, region: "eu" };
+  const wrong = isDeepStrictEqual(read(), wanted) ? [] : [key];
+  const judge = operator.judgeOf();
+  judge.forbid("intent", `the document should be ${JSON.stringify(wanted)}`, wrong, []);
+  judge.forbid("intent", `the merge exits with ${exitCode}`, exitCode === 0 ? [] : [key], []);
 };
 
 /** Returns the keys that exist under a prefix. */

@@ -4,7 +4,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { crc32 } from "../../../src/lib/hash/crc32.ts";
 import { createPrng } from "../../../src/lib/prng.ts";
 import { Actors } from "./actors.ts";
-import { incidents, slowIncidents } from "./incidents.ts";
+import { incidents, sharedDocument, slowIncidents } from "./incidents.ts";
 import { Operator } from "./operator.ts";
 import type { Site } from "./site.ts";
 import {
@@ -55,6 +55,7 @@ export class Trial {
     await actors.warmUp();
     for (const [name, ending] of endings) await this.#attempt(name, ending);
     await this.#begin("unwinding", unwinding);
+    await this.#begin("shared document", sharedDocument);
     if (site.isEtcd) await this.#begin("missing history", missingHistory);
     return this.#hasPassed;
   }

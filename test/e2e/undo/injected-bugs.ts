@@ -17,9 +17,13 @@ const BUILD_PROGRAM = `
   await buildProgram(process.cwd());
   writeBuildStamp(".", hashSources("."), new Date());`;
 
+const MOCHA = "node_modules/mocha/bin/mocha.js";
+
 type Suite = "undo-model" | "undo-intent";
 
 interface Detection {
+  /** A pattern for the file of a unit test that runs in place of the suite, for a rule that the suite cannot reach. */
+  readonly unitTest?: string;
   readonly options: readonly string[];
   /** The output of the check that must fail. A run that fails for another reason has not detected the bug. */
   readonly failure: RegExp;
@@ -75,6 +79,37 @@ export const undoBugs: readonly (Mutant & Partial<Record<Suite, Detection>>)[] =
       failure: /BREACH.*No more than was chosen/,
     },
   },
+  {
+    rule: "a merge keeps a field that another author has added",
+    file: "src/undo/key-rules/merge-fields.ts",
+    from: "for (const field of inMergedOrder(objects)) {",
+    to: "for (const field of inMergedOrder(objects).filter(({ name }) => ours.fields.has(name))) {",
+    "undo-intent": {
+      options: ["--seed=1", "--storage=memory", "--stories=shared document"],
+      failure: /BREACH.*the other work stays.*the document should be/,
+    },
+  },
+  {
+    rule: "a plan names a key that the author has released during the chosen set",
+    file: "src/undo/change-sets/left-in-span.ts",
+    from: "else if (!this.releasedKeys.has(key)) this.releasedKeys.set(key, revision);",
+    to: "",
+    "undo-intent": {
+      options: ["--seed=1", "--storage=memory", "--stories=cleanup with leases"],
+      failure: /BREACH.*the plan does not say that an unlisted change stays/,
+    },
+  },
+  {
+    rule: "a StatefulSet is not restored without its claims",
+    file: "src/undo/kube-policy/relations.ts",
+    from: "this.#missingReplicaClaim(decision) ??",
+    to: "",
+    "undo-model": {
+      unitTest: "test/unit/undo/**/policy.test.ts",
+      options: ["--fgrep=only together with the claims"],
+      failure: /^\s*1\) scales a StatefulSet up again only together with the claims/,
+    },
+  },
 ];
 
 /** Returns the exit code of the run. */
@@ -83,7 +118,7 @@ export async function runInjectedBugs(suite: Suite): Promise<number> {
   for (const bug of undoBugs) {
     const detection = bug[suite];
     if (detection === undefined) continue;
-    const output = await runWith(bug, suite, detection.options);
+    const output = await runWith(bug, suite, detection);
     const evidence = output.split("\n").find((line) => detection.failure.test(line));
     console.log(`${evidence ? "detected" : "MISSED"}: ${bug.rule} (${detection.options.join(" ")})`);
     console.log(`    ${(evidence ?? output).trim().replaceAll("\n", "\n    ")}`);
@@ -93,20 +128,20 @@ export async function runInjectedBugs(suite: Suite): Promise<number> {
 }
 
 /** Returns the suite's output. The tests run in the copy, so that their client has the bug too. */
-async function runWith(bug: Mutant, suite: Suite, options: readonly string[]): Promise<string> {
+async function runWith(bug: Mutant, suite: Suite, { unitTest, options }: Detection): Promise<string> {
   const root = mkdtempSync(join(tmpdir(), "metastore-bug-"));
   try {
     copySources(root);
-    for (const name of ["test", "docs"])
+    for (const name of ["test", "docs", ".mocharc.json"])
       cpSync(join(repositoryRoot, name), join(root, name), { recursive: true });
     writeFileSync(join(root, bug.file), applyMutant(bug, readFileSync(join(root, bug.file), "utf8")));
-    execFileSync(process.execPath, ["--input-type=module", "--eval", BUILD_PROGRAM], { cwd: root });
+    if (unitTest === undefined)
+      execFileSync(process.execPath, ["--input-type=module", "--eval", BUILD_PROGRAM], { cwd: root });
     // A failed seed keeps its files in the temporary directory.
     const env = { ...process.env, TMPDIR: root };
-    const program = new Program([process.execPath, `test/e2e/${suite}/run.ts`, ...options], {
-      cwd: root,
-      env,
-    });
+    const entry =
+      unitTest === undefined ? [`test/e2e/${suite}/run.ts`] : [MOCHA, "--reporter=spec", unitTest];
+    const program = new Program([process.execPath, ...entry, ...options], { cwd: root, env });
     await program.exited;
     return program.output;
   } finally {
