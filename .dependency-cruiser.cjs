@@ -6,8 +6,8 @@ const layers = [
   ["basic-migrations", "^src/migrations/[^/]+\\.ts$"],
   ["change-files", "^src/history/change-files/"],
   ["change-file-migrations", "^src/migrations/change-log/"],
-  ["kube-objects", "^src/undo/kube-objects/"],
-  ["plan", "^src/undo/plan/"],
+  ["kube-objects", "^src/kubernetes/"],
+  ["plan", "^src/plan/"],
   ["change-sets", "^src/undo/change-sets/"],
   ["undo-auth", "^src/undo/auth/"],
   ["key-rules", "^src/undo/key-rules/"],
@@ -41,7 +41,7 @@ const layers = [
 ];
 
 /** The modules above the server's layers: the client library and the command-line program. */
-const applications = "^src/(client|tools|testing|commands|index\\.ts)";
+const applications = "^src/(client|monitor|recorder|cli|testing|commands|index\\.ts)";
 
 const layerRules = layers.map(([name, path], position) => ({
   name: `${name}-imports-lower-layers`,
@@ -52,10 +52,10 @@ const layerRules = layers.map(([name, path], position) => ({
 }));
 
 const modules = [
-  ...["tls", "codec", "client", "testing", "history", "history/change-files", "undo"],
+  ...["tls", "codec", "client", "testing", "monitor", "recorder", "history", "history/change-files", "undo"],
   ...["change-log", "state", "backup", "member"].map((name) => `migrations/${name}`),
-  ...["archive", "archive/store", "doctor", "mirror", "monitor", "past", "plan-runner", "playground", "record", "transfer", "tui", "undo-cli"].map(
-    (name) => `tools/${name}`,
+  ...["archive", "archive/store", "doctor", "mirror", "past", "plans", "playground", "transfer", "tui", "undo"].map(
+    (name) => `cli/${name}`,
   ),
   ...[
     ...["raft", "storage", "storage/disk", "storage/snapshot", "storage/wal", "auth", "mvcc", "lease", "watch"],
@@ -66,14 +66,15 @@ const modules = [
 
 /** Files other than index.ts through which a module may be imported. */
 const additionalEntryPoints = {
-  "tools/archive": ["store/index", "store/flags"],
-  "tools/archive/store": ["flags"],
-  "tools/past": ["archived-keys"],
-  "tools/undo-cli": ["flags"],
+  "cli/archive": ["store/index", "store/flags"],
+  "cli/archive/store": ["flags"],
+  "cli/past": ["omissions", "past-state"],
+  "cli/transfer": ["archived-keys"],
+  "cli/undo": ["flags"],
   history: ["change-files/index", "change-files/to-change"],
   "history/change-files": ["to-change"],
   codec: ["json/txn-document"],
-  "tools/monitor": ["model/index"],
+  "monitor": ["model/index"],
   "server/storage": ["cluster-version"],
   "server/api": ["version", "transport/transport", "http/index", "grpc/index", "services/index"],
 };
@@ -122,26 +123,26 @@ module.exports = {
     {
       name: "only-commands-and-past-import-server",
       severity: "error",
-      from: { path: "^src/(client|tools)/", pathNot: "^src/tools/past/" },
+      from: { path: "^src/(client|monitor|recorder|cli)/", pathNot: "^src/cli/transfer/" },
       to: { path: "^src/server/" },
     },
     {
       name: "only-commands-and-past-import-archive",
       severity: "error",
-      from: { path: "^src/", pathNot: "^src/(tools/(archive|past)|commands)/" },
-      to: { path: "^src/tools/archive/" },
+      from: { path: "^src/", pathNot: "^src/(cli/(archive|transfer)|commands)/" },
+      to: { path: "^src/cli/archive/" },
     },
     {
       name: "only-commands-import-undo-cli",
       severity: "error",
-      from: { path: "^src/", pathNot: "^src/(tools/undo-cli|commands)/" },
-      to: { path: "^src/tools/undo-cli/" },
+      from: { path: "^src/", pathNot: "^src/(cli/undo|commands)/" },
+      to: { path: "^src/cli/undo/" },
     },
     {
       name: "only-commands-and-undo-cli-import-past",
       severity: "error",
-      from: { path: "^src/", pathNot: "^src/(tools/(past|undo-cli)|commands)/" },
-      to: { path: "^src/tools/past/" },
+      from: { path: "^src/", pathNot: "^src/(cli/(past|transfer|undo)|commands)/" },
+      to: { path: "^src/cli/past/" },
     },
     {
       name: "stored-state-is-independent-of-undo",
@@ -159,15 +160,15 @@ module.exports = {
     {
       name: "only-commands-import-mirror-and-transfer",
       severity: "error",
-      from: { path: "^src/(tools/[^/]+|[^/]+)", pathNot: "^src/commands/" },
-      to: { path: "^src/tools/(mirror|transfer)/", pathNot: "^src/$1/" },
+      from: { path: "^src/(cli/[^/]+|[^/]+)", pathNot: "^src/commands/" },
+      to: { path: "^src/cli/(mirror|transfer)/", pathNot: "^src/$1/" },
     },
     {
       name: "only-commands-and-archive-import-doctor",
       comment: "The archive reports its check as findings of doctor.",
       severity: "error",
-      from: { path: "^src/", pathNot: "^src/(tools/(doctor|archive)|commands)/" },
-      to: { path: "^src/tools/doctor/" },
+      from: { path: "^src/", pathNot: "^src/(cli/(doctor|archive)|commands)/" },
+      to: { path: "^src/cli/doctor/" },
     },
     {
       name: "testing-is-a-separate-entry-point",
@@ -181,66 +182,66 @@ module.exports = {
       comment: "The build shares src/index.ts with the client library. Any other path would bundle a second client.",
       severity: "error",
       from: { path: "^src/testing/" },
-      to: { path: "^src/(client|tools|commands)/" },
+      to: { path: "^src/(client|monitor|recorder|cli|commands)/" },
     },
     {
       name: "client-below-tools",
       severity: "error",
       from: { path: "^src/client/" },
-      to: { path: "^src/(tools|commands)/" },
+      to: { path: "^src/(monitor|recorder|cli|commands)/" },
     },
     {
       name: "monitor-below-cli-and-tui",
       severity: "error",
-      from: { path: "^src/tools/monitor/" },
-      to: { path: "^src/tools/(cli|tui)/" },
+      from: { path: "^src/monitor/" },
+      to: { path: "^src/cli/(cli|tui)/" },
     },
     {
       name: "cli-below-plan-runner",
       severity: "error",
-      from: { path: "^src/tools/cli/" },
-      to: { path: "^src/tools/plan-runner/" },
+      from: { path: "^src/cli/framework/" },
+      to: { path: "^src/cli/plans/" },
     },
     {
       name: "tools-below-commands",
       severity: "error",
-      from: { path: "^src/tools/" },
+      from: { path: "^src/cli/" },
       to: { path: "^src/commands/" },
     },
     {
       name: "console-runs-in-a-browser",
       comment: "The web console shares only the API's definitions, text formatting, the rules of undo and the monitor's model.",
       severity: "error",
-      from: { path: "^src/console/" },
-      to: { path: "^src/", pathNot: "^src/(console/|history/[^/]+$|undo/|lib/(api|text)/|lib/timeline\\.ts|tools/monitor/model/index\\.ts)" },
+      from: { path: "^src/web-console/" },
+      to: { path: "^src/", pathNot: "^src/(web-console/|history/[^/]+$|kubernetes/|plan/|undo/|lib/(api|text)/|lib/timeline\\.ts|cli/monitor/model/index\\.ts)" },
     },
     {
       name: "no-node-in-the-browser",
       comment: "The web console and the code that it shares may not import Node modules.",
       severity: "error",
-      from: { path: "^src/(console/|history/[^/]+$|undo/|lib/(api|text)/|tools/monitor/model/)" },
+      from: { path: "^src/(web-console/|history/[^/]+$|kubernetes/|plan/|undo/|lib/(api|text)/|monitor/model/)" },
       to: { dependencyTypes: ["core"] },
     },
     {
       name: "console-is-a-separate-bundle",
       comment: "The server sends the console's built files and never imports its code.",
       severity: "error",
-      from: { path: "^src/", pathNot: "^src/console/" },
-      to: { path: "^src/console/|^node_modules/(preact|uplot)/" },
+      from: { path: "^src/", pathNot: "^src/web-console/" },
+      to: { path: "^src/web-console/|^node_modules/(preact|uplot)/" },
     },
     {
       name: "ink-only-in-dashboard",
       comment: "Loading Ink and React takes half a second, so only the dashboard may import them.",
       severity: "error",
-      from: { path: "^src/", pathNot: "^src/tools/tui/screen/" },
+      from: { path: "^src/", pathNot: "^src/cli/tui/screen/" },
       to: { path: "^(node_modules/)?(ink|react)(/|$)" },
     },
     {
       name: "dashboard-on-demand",
       comment: "The dashboard is imported when it is opened, not at startup.",
       severity: "error",
-      from: { path: "^src/", pathNot: "^src/tools/tui/screen/" },
-      to: { path: "^src/tools/tui/screen/", dynamic: false, dependencyTypesNot: ["type-only"] },
+      from: { path: "^src/", pathNot: "^src/cli/tui/screen/" },
+      to: { path: "^src/cli/tui/screen/", dynamic: false, dependencyTypesNot: ["type-only"] },
     },
     {
       name: "x509-on-demand",
@@ -253,16 +254,16 @@ module.exports = {
       name: "pkcs12-on-demand",
       comment: "The library that writes PKCS#12 files is imported when it is needed, not at startup.",
       severity: "error",
-      from: { path: "^src/", pathNot: "^src/tools/cli/certs/pkcs12\\.ts$" },
-      to: { path: "^src/tools/cli/certs/pkcs12\\.ts$|node-forge", dynamic: false },
+      from: { path: "^src/", pathNot: "^src/cli/certs/pkcs12\\.ts$" },
+      to: { path: "^src/cli/certs/pkcs12\\.ts$|node-forge", dynamic: false },
     },
     {
       name: "archive-libraries-on-demand",
       comment: "The libraries for age and S3 are imported when they are needed, not at startup.",
       severity: "error",
-      from: { path: "^src/", pathNot: "^src/tools/archive/store/libraries\\.ts$" },
+      from: { path: "^src/", pathNot: "^src/cli/archive/store/libraries\\.ts$" },
       to: {
-        path: "^src/tools/archive/store/libraries\\.ts$|age-encryption|aws4fetch|@aws-sdk/|@smithy/|agent-base|proxy-agent|proxy-from-env",
+        path: "^src/cli/archive/store/libraries\\.ts$|age-encryption|aws4fetch|@aws-sdk/|@smithy/|agent-base|proxy-agent|proxy-from-env",
         dynamic: false,
       },
     },

@@ -13,8 +13,8 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs, promisify } from "node:util";
 import { connect } from "../src/client/index.ts";
-import type { Histogram } from "../src/tools/monitor/cluster-sample.ts";
-import { observedSince, quantileOf } from "../src/tools/monitor/model/histogram.ts";
+import type { Histogram } from "../src/monitor/model/cluster-sample.ts";
+import { observedSince, quantileOf } from "../src/monitor/model/histogram.ts";
 import { RawClient, repositoryRoot, ServerProcess } from "../test/support/harness/index.ts";
 import {
   loadKeys,

@@ -17,7 +17,7 @@ import { parseArgs } from "node:util";
 import type { MetaStoreClient } from "../src/index.ts";
 import type { ServerProcess } from "../test/support/harness/index.ts";
 import { repositoryRoot } from "../test/support/harness/programs.ts";
-import { PseudoTerminal } from "../test/unit/tools/tui/pty.ts";
+import { PseudoTerminal } from "../test/unit/cli/tui/pty.ts";
 import {
   commandFor,
   compareQueries,

@@ -1,5 +1,5 @@
 /**
- * Runs a command line in a worker thread that has a larger heap than the main thread (see src/tools/cli/heap-limit.ts). Node
+ * Runs a command line in a worker thread that has a larger heap than the main thread (see src/cli/framework/heap-limit.ts). Node
  * gives a worker neither signals nor the real standard streams, so this module provides both.
  */
 

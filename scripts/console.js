@@ -7,7 +7,7 @@ import { brotliCompressSync, gzipSync } from "node:zlib";
 import { withBuildLock } from "./build-lock.js";
 import { build } from "./bundling.js";
 
-const source = fileURLToPath(new URL("../src/console", import.meta.url));
+const source = fileURLToPath(new URL("../src/web-console", import.meta.url));
 
 /**
  * Writes index.html and the files that it loads to `dist`/console, each also compressed with gzip and Brotli.

@@ -6,7 +6,7 @@ import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import protobuf from "protobufjs";
 
-const OUTPUT = new URL("../src/undo/kube-objects/schema.generated.ts", import.meta.url);
+const OUTPUT = new URL("../src/kubernetes/schema.generated.ts", import.meta.url);
 const SCALARS = new Set(["bool", "int32", "int64", "string", "bytes"]);
 
 /** Shortens `.k8s.io.api.apps.v1.Deployment` to `apps.v1.Deployment`. */
@@ -19,7 +19,7 @@ function readGoPackage(folder) {
     .join("\n");
 }
 
-/** Returns a `FieldSchema` of src/undo/kube-objects/message.ts. */
+/** Returns a `FieldSchema` of src/kubernetes/message.ts. */
 function schemaOf(field, goSource) {
   const type = field.resolve().resolvedType ? shortNameOf(field.resolvedType) : field.type;
   if (!field.resolvedType && !SCALARS.has(type))

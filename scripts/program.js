@@ -89,12 +89,12 @@ const moduleUrl = require("node:url").pathToFileURL(__filename).href;`,
   await build({
     ...commonOptions,
     entryPoints: {
-      "render-app": join(source, "tools/tui/screen/render-app.tsx"),
-      pkcs12: join(source, "tools/cli/certs/pkcs12.ts"),
+      "render-app": join(source, "cli/tui/screen/render-app.tsx"),
+      pkcs12: join(source, "cli/certs/pkcs12.ts"),
       x509: join(source, "tls/x509.ts"),
-      "archive-libraries": join(source, "tools/archive/store/libraries.ts"),
-      "kubernetes-schema": join(source, "undo/kube-objects/schema.generated.ts"),
-      "tools/playground/lifeline": join(source, "tools/playground/lifeline.ts"),
+      "archive-libraries": join(source, "cli/archive/store/libraries.ts"),
+      "kubernetes-schema": join(source, "kubernetes/schema.generated.ts"),
+      "cli/playground/lifeline": join(source, "cli/playground/lifeline.ts"),
       "password-worker": join(source, "server/api/credentials/password-worker.js"),
     },
     outdir: dist,
@@ -130,7 +130,7 @@ async function writeManifest(root) {
     ...commonOptions,
     entryPoints: [
       ...modulesIn(join(source, "commands")).map((path) => join(source, "commands", path)),
-      join(source, "tools/cli/dispatch/manifest.ts"),
+      join(source, "cli/framework/dispatch/manifest.ts"),
     ],
     outbase: source,
     outdir: listed,
@@ -138,7 +138,7 @@ async function writeManifest(root) {
     format: "esm",
     packages: "external",
   });
-  const manifest = await import(pathToFileURL(join(listed, "tools/cli/dispatch/manifest.js")).href);
+  const manifest = await import(pathToFileURL(join(listed, "cli/framework/dispatch/manifest.js")).href);
   await manifest.writeManifest(root);
   rmSync(listed, { recursive: true });
 }

@@ -1,7 +1,7 @@
 /** Finds the commands in src/commands, and exports the function that bin/run.js and bin/dev.mjs call to run one. */
 
 import { readdirSync } from "node:fs";
-import { type CommandTable, main, type PackageOptions } from "./tools/cli/main.ts";
+import { type CommandTable, main, type PackageOptions } from "./cli/framework/main.ts";
 
 /** The entries of src/commands, one on each line. Only the build defines this, because the bundle has no such folder. */
 declare const BUNDLED_COMMAND_FILES: string | undefined;

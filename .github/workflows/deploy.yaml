@@ -8,7 +8,7 @@ on:
     paths:
       - deploy/**
       - docs/operations/kubernetes.md
-      - src/tools/cli/cluster/**
+      - src/cli/cluster/**
       - src/server/bootstrap/**
       - test/e2e/deploy/**
   workflow_dispatch:

@@ -1,8 +1,8 @@
 /** Implements `metastore batch`, which reads commands from stdin and runs them in one process. */
 
 import { Flags } from "@oclif/core";
-import { childEnvironment } from "../tools/cli/contexts/forwarding.ts";
-import { connectionFlags, toConnectOptions } from "../tools/cli/flags.ts";
+import { childEnvironment } from "../cli/framework/contexts/forwarding.ts";
+import { connectionFlags, toConnectOptions } from "../cli/framework/flags.ts";
 import {
   BaseCommand,
   ExitWith,
@@ -14,9 +14,9 @@ import {
   readInput,
   splitWords,
   withLineNumber,
-} from "../tools/cli/index.ts";
-import { withBatchHint } from "../tools/cli/output/undo-hint.ts";
-import { enterBatch } from "../tools/cli/running-batch.ts";
+} from "../cli/framework/index.ts";
+import { withBatchHint } from "../cli/framework/output/undo-hint.ts";
+import { enterBatch } from "../cli/framework/running-batch.ts";
 
 export default class Batch extends BaseCommand {
   static override summary = "Run commands from stdin, one per line, in a single process.";

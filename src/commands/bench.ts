@@ -4,10 +4,6 @@ import { once } from "node:events";
 import { createHistogram, type Histogram } from "node:perf_hooks";
 import { setImmediate as nextLoopIteration, setTimeout as sleep } from "node:timers/promises";
 import { Args, Flags } from "@oclif/core";
-import type { Namespace } from "../client/index.ts";
-import { UsageError } from "../lib/errors.ts";
-import { secretBytes } from "../lib/secure-random.ts";
-import { countText } from "../lib/text/format.ts";
 import {
   CommandError,
   ConnectedCommand,
@@ -18,8 +14,12 @@ import {
   parseSize,
   prefixFlag,
   wholeNumberFlag,
-} from "../tools/cli/index.ts";
-import { ProgressLine } from "../tools/cli/terminal/progress.ts";
+} from "../cli/framework/index.ts";
+import { ProgressLine } from "../cli/framework/terminal/progress.ts";
+import type { Namespace } from "../client/index.ts";
+import { UsageError } from "../lib/errors.ts";
+import { secretBytes } from "../lib/secure-random.ts";
+import { countText } from "../lib/text/format.ts";
 
 const LEASE_TTL_SECONDS = 30;
 const CLIENTS_MAX = 10_000;

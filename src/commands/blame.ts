@@ -1,7 +1,5 @@
 /** Implements `metastore blame`, which shows the last change of each key under a prefix. */
 
-import { limits } from "../lib/limits.ts";
-import { commandText } from "../lib/text/command-text.ts";
 import {
   ConnectedCommand,
   countText,
@@ -10,10 +8,12 @@ import {
   pointFlags,
   prefixArg,
   toJsonField,
-} from "../tools/cli/index.ts";
-import { ListPrinter } from "../tools/cli/output/list-printer.ts";
-import { authorText, noteText, timeText } from "../tools/cli/output/stamp-text.ts";
-import { PastStore, readKeys, reportLateTimes, stampsOf } from "../tools/past/index.ts";
+} from "../cli/framework/index.ts";
+import { ListPrinter } from "../cli/framework/output/list-printer.ts";
+import { authorText, noteText, timeText } from "../cli/framework/output/stamp-text.ts";
+import { PastStore, readKeys, reportLateTimes, stampsOf } from "../cli/past/index.ts";
+import { limits } from "../lib/limits.ts";
+import { commandText } from "../lib/text/command-text.ts";
 
 const headers = ["KEY", "REV", "TIME", "AUTHOR", "NOTE"];
 /** Maximum width of a column. A longer cell shifts only the rest of its own row. */

@@ -1,12 +1,18 @@
 /** Implements `metastore browse`, which opens the dashboard's key browser. */
 
 import { Flags } from "@oclif/core";
+import { separatorFlag } from "../cli/browse/index.ts";
+import {
+  ConnectedCommand,
+  impliedPrefixFlag,
+  noteFlag,
+  prefixArg,
+  wantsColor,
+} from "../cli/framework/index.ts";
+import { canShowDashboard, showDashboard } from "../cli/tui/index.ts";
 import { fromBytes } from "../lib/bytes.ts";
 import { UsageError } from "../lib/errors.ts";
 import { commandText } from "../lib/text/command-text.ts";
-import { separatorFlag } from "../tools/cli/browse/index.ts";
-import { ConnectedCommand, impliedPrefixFlag, noteFlag, prefixArg, wantsColor } from "../tools/cli/index.ts";
-import { canShowDashboard, showDashboard } from "../tools/tui/index.ts";
 
 export default class Browse extends ConnectedCommand {
   static override summary = "Explore keys, values and their history on a terminal.";

@@ -1,11 +1,6 @@
 /** Implements `metastore compact`, which discards the key history before a revision. */
 
 import { Args, Flags } from "@oclif/core";
-import type { MetaStoreClient, MetaStoreError } from "../client/index.ts";
-import { fromBytes, toBytes } from "../lib/bytes.ts";
-import { UsageError } from "../lib/errors.ts";
-import { commandText } from "../lib/text/command-text.ts";
-import { countText } from "../lib/text/format.ts";
 import {
   CommandError,
   ConnectedCommand,
@@ -14,9 +9,14 @@ import {
   type Output,
   parseWholeNumber,
   toLine,
-} from "../tools/cli/index.ts";
-import { keyText, quotedKey } from "../tools/cli/output/escape.ts";
-import { type Confirmation, confirm, optionalYesFlag, shouldAsk } from "../tools/cli/terminal/confirm.ts";
+} from "../cli/framework/index.ts";
+import { keyText, quotedKey } from "../cli/framework/output/escape.ts";
+import { type Confirmation, confirm, optionalYesFlag, shouldAsk } from "../cli/framework/terminal/confirm.ts";
+import type { MetaStoreClient, MetaStoreError } from "../client/index.ts";
+import { fromBytes, toBytes } from "../lib/bytes.ts";
+import { UsageError } from "../lib/errors.ts";
+import { commandText } from "../lib/text/command-text.ts";
+import { countText } from "../lib/text/format.ts";
 
 /** Default timeout of --forget, for which every member writes its whole store again. */
 const FORGET_TIMEOUT_MS = 3_600_000;
@@ -122,7 +122,7 @@ MetaStore moves the old versions to its change log, where log, history and undo 
 }
 
 async function findSavedPlans(): Promise<string[]> {
-  const { planPaths } = await import("../tools/plan-runner/index.ts");
+  const { planPaths } = await import("../cli/plans/index.ts");
   return planPaths();
 }
 
@@ -141,7 +141,7 @@ async function findKeys(
   revision: number,
   out: Output,
 ): Promise<Buffer[]> {
-  const { findMatchingKeys, PastStore } = await import("../tools/past/index.ts");
+  const { findMatchingKeys, PastStore } = await import("../cli/past/index.ts");
   // Only MetaStore erases values, and a recorder has the changes of etcd.
   const store = await PastStore.open({ client });
   const match = patterns.map((pattern) => fromBytes(pattern));

@@ -9,8 +9,8 @@ import {
   type Shell,
   shells,
   splitLine,
-} from "../tools/cli/completion/index.ts";
-import { BaseCommand, type PackageConfig } from "../tools/cli/index.ts";
+} from "../cli/framework/completion/index.ts";
+import { BaseCommand, type PackageConfig } from "../cli/framework/index.ts";
 
 export default class Completion extends BaseCommand {
   static override summary = "Print a script that enables tab completion in a shell.";

@@ -3,8 +3,8 @@
  * system.
  */
 
+import { ConnectedCommand, ExitWith, exitCode, formatDuration, isForbidden } from "../cli/framework/index.ts";
 import type { MetaStoreError } from "../client/index.ts";
-import { ConnectedCommand, ExitWith, exitCode, formatDuration, isForbidden } from "../tools/cli/index.ts";
 
 export default class Defrag extends ConnectedCommand {
   static override summary = "Return the disk space freed by compaction to the file system.";

@@ -1,12 +1,6 @@
 /** Implements `metastore del`, which deletes keys or a range of keys. */
 
 import { Flags } from "@oclif/core";
-import type { DeleteResult, KeyTarget, KeyValue, MetaStoreError } from "../client/index.ts";
-import { toBytes } from "../lib/bytes.ts";
-import { UsageError } from "../lib/errors.ts";
-import { limits } from "../lib/limits.ts";
-import { commandText } from "../lib/text/command-text.ts";
-import { maskSecret } from "../lib/text/kubernetes-secret.ts";
 import {
   CommandError,
   type Connected,
@@ -26,11 +20,17 @@ import {
   toPutRecord,
   toTarget,
   wholeNumberFlag,
-} from "../tools/cli/index.ts";
-import { startOperation } from "../tools/cli/operation.ts";
-import { reportWrites, undoIdOf, type Writes, writesAt } from "../tools/cli/output/undo-hint.ts";
-import { canPrompt, optionalYesFlag } from "../tools/cli/terminal/confirm.ts";
-import { confirmRangeDeletion } from "../tools/cli/terminal/confirm-deletion.ts";
+} from "../cli/framework/index.ts";
+import { startOperation } from "../cli/framework/operation.ts";
+import { reportWrites, undoIdOf, type Writes, writesAt } from "../cli/framework/output/undo-hint.ts";
+import { canPrompt, optionalYesFlag } from "../cli/framework/terminal/confirm.ts";
+import { confirmRangeDeletion } from "../cli/framework/terminal/confirm-deletion.ts";
+import type { DeleteResult, KeyTarget, KeyValue, MetaStoreError } from "../client/index.ts";
+import { toBytes } from "../lib/bytes.ts";
+import { UsageError } from "../lib/errors.ts";
+import { limits } from "../lib/limits.ts";
+import { commandText } from "../lib/text/command-text.ts";
+import { maskSecret } from "../lib/text/kubernetes-secret.ts";
 import { withRevision } from "../undo/index.ts";
 
 /** `writes` is absent after a dry run. */

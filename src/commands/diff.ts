@@ -1,8 +1,6 @@
 /** Implements `metastore diff`, which compares the keys under a prefix at two revisions. */
 
 import { Flags } from "@oclif/core";
-import { UsageError } from "../lib/errors.ts";
-import { limits } from "../lib/limits.ts";
 import {
   ConnectedCommand,
   changesFlag,
@@ -12,11 +10,11 @@ import {
   timeFlag,
   timeHelp,
   untilFlag,
-} from "../tools/cli/index.ts";
-import { parseRevisionRange } from "../tools/cli/input/points.ts";
-import { ListPrinter } from "../tools/cli/output/list-printer.ts";
-import { byText, revisionText } from "../tools/cli/output/stamp-text.ts";
-import { ProgressLine } from "../tools/cli/terminal/progress.ts";
+} from "../cli/framework/index.ts";
+import { parseRevisionRange } from "../cli/framework/input/points.ts";
+import { ListPrinter } from "../cli/framework/output/list-printer.ts";
+import { byText, revisionText } from "../cli/framework/output/stamp-text.ts";
+import { ProgressLine } from "../cli/framework/terminal/progress.ts";
 import {
   differenceRecord,
   differencesOf,
@@ -27,8 +25,10 @@ import {
   readKeys,
   reportLateTimes,
   withLastChanges,
-} from "../tools/past/index.ts";
-import { SpillFile } from "../tools/plan-runner/index.ts";
+} from "../cli/past/index.ts";
+import { SpillFile } from "../cli/plans/index.ts";
+import { UsageError } from "../lib/errors.ts";
+import { limits } from "../lib/limits.ts";
 
 export default class Diff extends ConnectedCommand {
   static override summary = "Show how the keys under a prefix have changed.";

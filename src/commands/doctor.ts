@@ -1,19 +1,8 @@
 /** Implements `metastore doctor`, which examines a cluster and prints each problem with its fix. */
 
 import { Flags } from "@oclif/core";
-import { UsageError } from "../lib/errors.ts";
-import { NodeFs } from "../lib/fs/fs.ts";
-import type { ArchiveCheck } from "../tools/archive/index.ts";
-import { identityFlags, openBackup } from "../tools/archive/store/index.ts";
-import { type ArchiveLocation, resolveCluster } from "../tools/cli/contexts/selection.ts";
-import {
-  CommandError,
-  ConnectedCommand,
-  ExitWith,
-  exitCode,
-  type Output,
-  restartWithHeap,
-} from "../tools/cli/index.ts";
+import type { ArchiveCheck } from "../cli/archive/index.ts";
+import { identityFlags, openBackup } from "../cli/archive/store/index.ts";
 import {
   commandLines,
   diagnose,
@@ -21,7 +10,18 @@ import {
   reportRecord,
   reportText,
   type Source,
-} from "../tools/doctor/index.ts";
+} from "../cli/doctor/index.ts";
+import { type ArchiveLocation, resolveCluster } from "../cli/framework/contexts/selection.ts";
+import {
+  CommandError,
+  ConnectedCommand,
+  ExitWith,
+  exitCode,
+  type Output,
+  restartWithHeap,
+} from "../cli/framework/index.ts";
+import { UsageError } from "../lib/errors.ts";
+import { NodeFs } from "../lib/fs/fs.ts";
 
 /** Maximum line width of the `metastore doctor` report on a terminal, in columns. Longer lines are hard to read. */
 const columnsMax = 100;
@@ -70,7 +70,7 @@ Exits with code 4 if the cluster is unreachable or has no quorum, with code 9 if
     // Listing a large archive can take longer than the default timeout, so only a chosen one limits it.
     const archiveTimeoutMs = connected.isTimeoutSet ? connected.timeoutMs : undefined;
     const archive =
-      location && new (await import("../tools/archive/index.ts")).ArchiveCheck(location, archiveTimeoutMs);
+      location && new (await import("../cli/archive/index.ts")).ArchiveCheck(location, archiveTimeoutMs);
     const sources = archiveSources(location, archive, flags.archive === undefined).then((archives) => [
       ...directories,
       ...archives,
@@ -150,7 +150,7 @@ async function archiveSources(
 }
 
 async function archiveSource({ url, identity }: ArchiveLocation, check: ArchiveCheck): Promise<Source> {
-  const { ancestryOf, newestPoint, unreadableChainError } = await import("../tools/archive/index.ts");
+  const { ancestryOf, newestPoint, unreadableChainError } = await import("../cli/archive/index.ts");
   const catalog = await check.catalog;
   const unreadable = unreadableChainError(catalog);
   if (unreadable !== undefined) throw unreadable;

@@ -1,11 +1,8 @@
 /** Implements `metastore du`, which shows the number and size of keys by sub-prefix. */
 
 import { Flags } from "@oclif/core";
-import type { CompactedError, Page } from "../client/index.ts";
-import { type ByteString, fromBytes, toBytes } from "../lib/bytes.ts";
-import { limits } from "../lib/limits.ts";
-import { type Levels, subPrefixesOf } from "../tools/cli/browse/hierarchy.ts";
-import { depthFlag, separatorFlag } from "../tools/cli/browse/index.ts";
+import { type Levels, subPrefixesOf } from "../cli/browse/hierarchy.ts";
+import { depthFlag, separatorFlag } from "../cli/browse/index.ts";
 import {
   type Connected,
   ConnectedCommand,
@@ -17,10 +14,13 @@ import {
   prefixArg,
   resolveRevision,
   toJsonField,
-} from "../tools/cli/index.ts";
-import { currentRevision } from "../tools/cli/input/points.ts";
-import { ListPrinter } from "../tools/cli/output/list-printer.ts";
-import { withProgress } from "../tools/cli/terminal/progress.ts";
+} from "../cli/framework/index.ts";
+import { currentRevision } from "../cli/framework/input/points.ts";
+import { ListPrinter } from "../cli/framework/output/list-printer.ts";
+import { withProgress } from "../cli/framework/terminal/progress.ts";
+import type { CompactedError, Page } from "../client/index.ts";
+import { type ByteString, fromBytes, toBytes } from "../lib/bytes.ts";
+import { limits } from "../lib/limits.ts";
 
 export default class Du extends ConnectedCommand {
   static override summary = "Show the number and size of keys by sub-prefix.";

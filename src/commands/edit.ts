@@ -7,13 +7,8 @@ import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Flags } from "@oclif/core";
-import type { Header, KeyValue, MetaStoreError } from "../client/index.ts";
-import { pointOf } from "../client/index.ts";
-import { UsageError } from "../lib/errors.ts";
-import { commandText, type Word } from "../lib/text/command-text.ts";
-import { decodeText, withoutLastLineEnding } from "../lib/text/decode-text.ts";
-import { callReport } from "../tools/cli/errors/error-report.ts";
-import { type ExitCode, exitSignals } from "../tools/cli/errors/exit-codes.ts";
+import { callReport } from "../cli/framework/errors/error-report.ts";
+import { type ExitCode, exitSignals } from "../cli/framework/errors/exit-codes.ts";
 import {
   CommandError,
   type Connected,
@@ -26,7 +21,12 @@ import {
   quotedKey,
   shellWord,
   toJsonField,
-} from "../tools/cli/index.ts";
+} from "../cli/framework/index.ts";
+import type { Header, KeyValue, MetaStoreError } from "../client/index.ts";
+import { pointOf } from "../client/index.ts";
+import { UsageError } from "../lib/errors.ts";
+import { commandText, type Word } from "../lib/text/command-text.ts";
+import { decodeText, withoutLastLineEnding } from "../lib/text/decode-text.ts";
 import { describeDiscontinuity } from "../undo/index.ts";
 
 export default class Edit extends ConnectedCommand {

@@ -1,16 +1,10 @@
 /** Implements `metastore elect`, which campaigns in a leader election or observes it. */
 
 import { Args, Flags } from "@oclif/core";
+import { keyArgument, keyText, type Output, toJsonField, toLine } from "../cli/framework/index.ts";
+import { HolderCommand, holderFlags, holderHelp, nameText, splitCommand } from "../cli/scripting/index.ts";
 import { UsageError } from "../lib/errors.ts";
 import { commandText } from "../lib/text/command-text.ts";
-import { keyArgument, keyText, type Output, toJsonField, toLine } from "../tools/cli/index.ts";
-import {
-  HolderCommand,
-  holderFlags,
-  holderHelp,
-  nameText,
-  splitCommand,
-} from "../tools/cli/scripting/index.ts";
 
 export default class Elect extends HolderCommand {
   static override summary = "Run a command as the elected leader, or observe an election.";

@@ -4,14 +4,8 @@ import { rmSync } from "node:fs";
 import { open, realpath, rename, stat } from "node:fs/promises";
 import { dirname } from "node:path";
 import { Flags } from "@oclif/core";
-import { UsageError } from "../lib/errors.ts";
-import { NodeFs } from "../lib/fs/fs.ts";
-import { limits } from "../lib/limits.ts";
-import { secretBytes } from "../lib/secure-random.ts";
-import { commandText } from "../lib/text/command-text.ts";
-import type { TimelineRecord } from "../lib/timeline.ts";
-import { resolveCluster } from "../tools/cli/contexts/selection.ts";
-import type { ConnectionFlagValues, OutputFlagValues } from "../tools/cli/flags.ts";
+import { resolveCluster } from "../cli/framework/contexts/selection.ts";
+import type { ConnectionFlagValues, OutputFlagValues } from "../cli/framework/flags.ts";
 import {
   CommandError,
   ConnectedCommand,
@@ -21,12 +15,12 @@ import {
   impliedPrefixFlag,
   pointFlags,
   prefixArg,
-} from "../tools/cli/index.ts";
-import { escapeControls, quotedKey } from "../tools/cli/output/escape.ts";
-import type { Output } from "../tools/cli/output/output.ts";
-import { withProgress } from "../tools/cli/terminal/progress.ts";
-import { isCompacted, PastStore, readKeys, reportLateTimes } from "../tools/past/index.ts";
-import { namespaceOf, SpillFile } from "../tools/plan-runner/index.ts";
+} from "../cli/framework/index.ts";
+import { escapeControls, quotedKey } from "../cli/framework/output/escape.ts";
+import type { Output } from "../cli/framework/output/output.ts";
+import { withProgress } from "../cli/framework/terminal/progress.ts";
+import { isCompacted, PastStore, readKeys, reportLateTimes } from "../cli/past/index.ts";
+import { namespaceOf, SpillFile } from "../cli/plans/index.ts";
 import {
   BACKUP_ID,
   BackupKeys,
@@ -40,7 +34,13 @@ import {
   type TextFormat,
   textFormats,
   writeDirectory,
-} from "../tools/transfer/index.ts";
+} from "../cli/transfer/index.ts";
+import { UsageError } from "../lib/errors.ts";
+import { NodeFs } from "../lib/fs/fs.ts";
+import { limits } from "../lib/limits.ts";
+import { secretBytes } from "../lib/secure-random.ts";
+import { commandText } from "../lib/text/command-text.ts";
+import type { TimelineRecord } from "../lib/timeline.ts";
 
 export default class Export extends ConnectedCommand {
   static override summary = "Write the keys under a prefix, at one revision, in a form that import reads.";
@@ -164,7 +164,7 @@ If there is no key to export, nothing is written and the exit code is 3. If the 
   async #readServer(flags: SourceFlags, prefix: Buffer, out: Output): Promise<AsyncIterable<Page> | Page[]> {
     const { archive: location, namespace = "" } = await resolveCluster(flags, process.env);
     const readArchive = async (timelines?: readonly TimelineRecord[]): Promise<Page[]> => {
-      const { readArchivedKeys } = await import("../tools/past/archived-keys.ts");
+      const { readArchivedKeys } = await import("../cli/transfer/archived-keys.ts");
       const options = { location: location!, namespace, prefix, point: flags, timelines, out };
       const { revision, kvs } = await readArchivedKeys(options);
       return [{ clusterId: BACKUP_ID, revision, count: kvs.length, kvs }];
@@ -201,7 +201,7 @@ If there is no key to export, nothing is written and the exit code is 3. If the 
       );
     }
     const { namespace = "" } = await resolveCluster(flags, process.env);
-    const { openBackup } = await import("../tools/archive/store/index.ts");
+    const { openBackup } = await import("../cli/archive/store/index.ts");
     const server = await import("../server/index.ts");
     this.#spillFile = new SpillFile({ isEncrypted: true });
     const keys = new BackupKeys(this.#spillFile, { namespace, prefix, revision: flags.rev || undefined });

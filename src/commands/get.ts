@@ -1,8 +1,6 @@
 /** Implements `metastore get`, which reads a key or a range of keys. */
 
 import { Flags } from "@oclif/core";
-import type { KeyRange, KeyValue, MetaStoreError, RangeOptions, RangeResult } from "../client/index.ts";
-import { UsageError } from "../lib/errors.ts";
 import {
   ConnectedCommand,
   changesFlag,
@@ -23,8 +21,10 @@ import {
   toTarget,
   toText,
   wholeNumberFlag,
-} from "../tools/cli/index.ts";
-import type { PastKeys } from "../tools/past/index.ts";
+} from "../cli/framework/index.ts";
+import type { PastKeys } from "../cli/past/index.ts";
+import type { KeyRange, KeyValue, MetaStoreError, RangeOptions, RangeResult } from "../client/index.ts";
+import { UsageError } from "../lib/errors.ts";
 
 const sortFields = {
   key: "key",
@@ -121,7 +121,7 @@ With --rev or --at, a compacted state is read from the change log. Exits with co
       client.kv.range(target, { ...options, revision: (await resolveRevision(client, flags)) ?? 0 });
     const readPast = async (error: MetaStoreError): Promise<Result> => {
       const { isCompacted, PastStore, rangeOfKey, readKeys, reportLateTimes } = await import(
-        "../tools/past/index.ts"
+        "../cli/past/index.ts"
       );
       const needsRecordedTime = error.code === "UNIMPLEMENTED" && connected.changesPath !== undefined;
       if (!isCompacted(error) && !needsRecordedTime) throw error;

@@ -7,7 +7,7 @@ import {
   exitCodeMeanings,
   type PackageConfig,
   showHelp,
-} from "../tools/cli/index.ts";
+} from "../cli/framework/index.ts";
 
 export default class HelpCommand extends BaseCommand {
   static override summary = "Show help for a command, or list the exit codes.";

@@ -1,7 +1,5 @@
 /** Implements `metastore history`, which lists the changes of one key. */
 
-import type { Gap } from "../history/change-files/index.ts";
-import { UsageError } from "../lib/errors.ts";
 import {
   ConnectedCommand,
   changesFlag,
@@ -12,9 +10,9 @@ import {
   toEventRecord,
   toJsonField,
   wholeNumberFlag,
-} from "../tools/cli/index.ts";
-import { ListPrinter } from "../tools/cli/output/list-printer.ts";
-import { authorText, noteText, timeField, timeText } from "../tools/cli/output/stamp-text.ts";
+} from "../cli/framework/index.ts";
+import { ListPrinter } from "../cli/framework/output/list-printer.ts";
+import { authorText, noteText, timeField, timeText } from "../cli/framework/output/stamp-text.ts";
 import {
   gapCommandError,
   type HistoryEntry,
@@ -23,7 +21,9 @@ import {
   readHistory,
   reportStart,
   valueText,
-} from "../tools/past/index.ts";
+} from "../cli/past/index.ts";
+import type { Gap } from "../history/change-files/index.ts";
+import { UsageError } from "../lib/errors.ts";
 
 export default class History extends ConnectedCommand {
   static override summary = "List the changes of a key, newest first.";

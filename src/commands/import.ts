@@ -3,9 +3,6 @@
 import { createReadStream } from "node:fs";
 import { basename } from "node:path";
 import { Args, Flags } from "@oclif/core";
-import { documentLimitsHelp } from "../lib/documents/document-error.ts";
-import { UsageError } from "../lib/errors.ts";
-import { limits } from "../lib/limits.ts";
 import {
   CommandError,
   countText,
@@ -14,16 +11,9 @@ import {
   type Output,
   prefixFlag,
   takeStdin,
-} from "../tools/cli/index.ts";
-import { withProgress } from "../tools/cli/terminal/progress.ts";
-import {
-  countsText,
-  namespaceOf,
-  PlanCommand,
-  planFlags,
-  planHelp,
-  printPlan,
-} from "../tools/plan-runner/index.ts";
+} from "../cli/framework/index.ts";
+import { withProgress } from "../cli/framework/terminal/progress.ts";
+import { countsText, namespaceOf, PlanCommand, planFlags, planHelp, printPlan } from "../cli/plans/index.ts";
 import {
   type EntrySink,
   formatOfFile,
@@ -36,7 +26,10 @@ import {
   SortedInput,
   type TextFormat,
   textFormats,
-} from "../tools/transfer/index.ts";
+} from "../cli/transfer/index.ts";
+import { documentLimitsHelp } from "../lib/documents/document-error.ts";
+import { UsageError } from "../lib/errors.ts";
+import { limits } from "../lib/limits.ts";
 
 /** How `import` reports conflicts if its input is an export of the same cluster. */
 const exportConflicts = {

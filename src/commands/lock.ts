@@ -1,6 +1,6 @@
 /** Implements `metastore lock`, which holds a lock while a command runs or until it is interrupted. */
 
-import { ExitWith, exitCode, keyArgument, keyText } from "../tools/cli/index.ts";
+import { ExitWith, exitCode, keyArgument, keyText } from "../cli/framework/index.ts";
 import {
   HolderCommand,
   holderFlags,
@@ -9,7 +9,7 @@ import {
   runWatchdog,
   splitCommand,
   watchdogArgument,
-} from "../tools/cli/scripting/index.ts";
+} from "../cli/scripting/index.ts";
 
 export default class Lock extends HolderCommand {
   static override summary = "Run a command while holding a lock.";

@@ -1,15 +1,8 @@
 /** Implements `metastore log`, which lists the change sets or the revisions that changed the keys under a prefix. */
 
 import { Flags } from "@oclif/core";
-import type { Gap } from "../history/change-files/index.ts";
-import { keySetOf } from "../history/index.ts";
-import type { ByteString } from "../lib/bytes.ts";
-import { UsageError } from "../lib/errors.ts";
-import { limits } from "../lib/limits.ts";
-import { commandText } from "../lib/text/command-text.ts";
-import { countText } from "../lib/text/format.ts";
-import { ConnectedCommand, keyArgument, type Output, parseWholeNumber } from "../tools/cli/index.ts";
-import { ProgressLine } from "../tools/cli/terminal/progress.ts";
+import { ConnectedCommand, keyArgument, type Output, parseWholeNumber } from "../cli/framework/index.ts";
+import { ProgressLine } from "../cli/framework/terminal/progress.ts";
 import {
   assertSupports,
   excludedReporter,
@@ -18,8 +11,8 @@ import {
   reportLatePeriod,
   reportOmissions,
   reportRecorder,
-} from "../tools/past/index.ts";
-import { selectionFlags } from "../tools/undo-cli/flags.ts";
+} from "../cli/past/index.ts";
+import { selectionFlags } from "../cli/undo/flags.ts";
 import {
   caveatLines,
   findAuthSets,
@@ -29,7 +22,14 @@ import {
   noAuthSets,
   parseChoice,
   printChangeSets,
-} from "../tools/undo-cli/index.ts";
+} from "../cli/undo/index.ts";
+import type { Gap } from "../history/change-files/index.ts";
+import { keySetOf } from "../history/index.ts";
+import type { ByteString } from "../lib/bytes.ts";
+import { UsageError } from "../lib/errors.ts";
+import { limits } from "../lib/limits.ts";
+import { commandText } from "../lib/text/command-text.ts";
+import { countText } from "../lib/text/format.ts";
 import {
   ChangeSetReader,
   commandFor,

@@ -1,15 +1,14 @@
 /** Implements `metastore ls`, which lists one level of keys like a directory. */
 
 import { Flags } from "@oclif/core";
-import { fromBytes, toBytes } from "../lib/bytes.ts";
-import { type Levels, subPrefixesOf } from "../tools/cli/browse/hierarchy.ts";
+import { type Levels, subPrefixesOf } from "../cli/browse/hierarchy.ts";
 import {
   depthFlag,
   Hierarchy,
   type HierarchyEntry,
   separatorFlag,
   toEntryRecord,
-} from "../tools/cli/browse/index.ts";
+} from "../cli/browse/index.ts";
 import {
   ConnectedCommand,
   impliedPrefixFlag,
@@ -17,8 +16,9 @@ import {
   pointFlags,
   prefixArg,
   resolveRevision,
-} from "../tools/cli/index.ts";
-import { ListPrinter } from "../tools/cli/output/list-printer.ts";
+} from "../cli/framework/index.ts";
+import { ListPrinter } from "../cli/framework/output/list-printer.ts";
+import { fromBytes, toBytes } from "../lib/bytes.ts";
 
 /** The default limit of a tree, which is held in memory until it is complete. */
 const TREE_ENTRIES_MAX = 10_000;

@@ -1,11 +1,14 @@
 /** Implements `metastore mirror`, which copies a prefix to another cluster and keeps the copy current. */
 
 import { Flags } from "@oclif/core";
-import * as library from "../client/index.ts";
-import { commandTextFor, type Invocation } from "../lib/text/command-text.ts";
-import { diagnoseConnection } from "../tools/cli/errors/connection-diagnosis.ts";
-import { type ConnectionFlagValues, connectionFlags, flagsForCluster, noteFlag } from "../tools/cli/flags.ts";
-import { securedLibrary } from "../tools/cli/further-clients.ts";
+import { diagnoseConnection } from "../cli/framework/errors/connection-diagnosis.ts";
+import {
+  type ConnectionFlagValues,
+  connectionFlags,
+  flagsForCluster,
+  noteFlag,
+} from "../cli/framework/flags.ts";
+import { securedLibrary } from "../cli/framework/further-clients.ts";
 import {
   BaseCommand,
   CommandError,
@@ -20,10 +23,10 @@ import {
   readInput,
   toConnectOptionsFor,
   toJsonField,
-} from "../tools/cli/index.ts";
-import { assertOperationOf, scriptOperation } from "../tools/cli/operation.ts";
-import { ListPrinter } from "../tools/cli/output/list-printer.ts";
-import { confirm, yesFlag } from "../tools/cli/terminal/confirm.ts";
+} from "../cli/framework/index.ts";
+import { assertOperationOf, scriptOperation } from "../cli/framework/operation.ts";
+import { ListPrinter } from "../cli/framework/output/list-printer.ts";
+import { confirm, yesFlag } from "../cli/framework/terminal/confirm.ts";
 import {
   assertDistinct,
   type Clusters,
@@ -32,8 +35,10 @@ import {
   readHeader,
   runMirror,
   verify,
-} from "../tools/mirror/index.ts";
-import { HeldSignals, questionFor } from "../tools/plan-runner/index.ts";
+} from "../cli/mirror/index.ts";
+import { HeldSignals, questionFor } from "../cli/plans/index.ts";
+import * as library from "../client/index.ts";
+import { commandTextFor, type Invocation } from "../lib/text/command-text.ts";
 import type { Plan } from "../undo/index.ts";
 
 /**

@@ -1,8 +1,8 @@
 /** Implements `metastore operation`, which prints an ID with which a script groups its writes. */
 
+import { CommandError, ConnectedCommand, exitCode } from "../cli/framework/index.ts";
+import { startOperation } from "../cli/framework/operation.ts";
 import { noOperationsText } from "../lib/api/stamp.ts";
-import { CommandError, ConnectedCommand, exitCode } from "../tools/cli/index.ts";
-import { startOperation } from "../tools/cli/operation.ts";
 
 export default class Operation extends ConnectedCommand {
   static override summary = "Print an ID that groups the writes of a script.";

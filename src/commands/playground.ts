@@ -4,9 +4,7 @@ import { once } from "node:events";
 import { createInterface } from "node:readline";
 import type { ReadStream, WriteStream } from "node:tty";
 import { Flags } from "@oclif/core";
-import { UsageError } from "../lib/errors.ts";
-import { commandText } from "../lib/text/command-text.ts";
-import { exitSignals } from "../tools/cli/errors/exit-codes.ts";
+import { exitSignals } from "../cli/framework/errors/exit-codes.ts";
 import {
   BaseCommand,
   CommandError,
@@ -15,7 +13,7 @@ import {
   type Output,
   shellWord,
   wantsColor,
-} from "../tools/cli/index.ts";
+} from "../cli/framework/index.ts";
 import {
   disconnectedVariables,
   type ExitStatus,
@@ -27,7 +25,7 @@ import {
   startInBackground,
   unusualPort,
   variablesToUnset,
-} from "../tools/playground/index.ts";
+} from "../cli/playground/index.ts";
 import {
   type ClusterModel,
   ClusterObserver,
@@ -36,7 +34,9 @@ import {
   openDashboard,
   updateModel,
   wholeStore,
-} from "../tools/tui/index.ts";
+} from "../cli/tui/index.ts";
+import { UsageError } from "../lib/errors.ts";
+import { commandText } from "../lib/text/command-text.ts";
 
 const membersMax = 9;
 const intervalMs = 1_000;

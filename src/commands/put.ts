@@ -2,10 +2,6 @@
 
 import { fstatSync } from "node:fs";
 import { Args, Flags } from "@oclif/core";
-import type { Compare, MetaStoreError, PutResult } from "../client/index.ts";
-import { UsageError } from "../lib/errors.ts";
-import { limits } from "../lib/limits.ts";
-import { commandText } from "../lib/text/command-text.ts";
 import {
   CommandError,
   type Connected,
@@ -26,8 +22,12 @@ import {
   tooLargeHint,
   toPutRecord,
   wholeNumberFlag,
-} from "../tools/cli/index.ts";
-import { reportWrites, writesAt } from "../tools/cli/output/undo-hint.ts";
+} from "../cli/framework/index.ts";
+import { reportWrites, writesAt } from "../cli/framework/output/undo-hint.ts";
+import type { Compare, MetaStoreError, PutResult } from "../client/index.ts";
+import { UsageError } from "../lib/errors.ts";
+import { limits } from "../lib/limits.ts";
+import { commandText } from "../lib/text/command-text.ts";
 
 export default class Put extends ConnectedCommand {
   static override summary = "Store a value under a key.";

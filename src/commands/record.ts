@@ -3,16 +3,16 @@
 import { resolve } from "node:path";
 import { setDefaultHighWaterMark } from "node:stream";
 import { Args, Flags } from "@oclif/core";
+import { ConnectedCommand, notifySystemdReady, parseSize, stopRequested } from "../cli/framework/index.ts";
+import { metricsAddressFlag, serveMetrics } from "../cli/framework/metrics-server.ts";
 import { type ChangeLogSettings, DEFAULT_RETENTION, parseRetention } from "../history/change-files/index.ts";
 import { fromUtf8 } from "../lib/bytes.ts";
 import { SystemClock } from "../lib/clock.ts";
 import { UsageError } from "../lib/errors.ts";
 import { DirectoryLocked, NodeFs } from "../lib/fs/fs.ts";
 import { keepProcessSmall } from "../lib/gc-tuning.ts";
+import { Recorder, WHOLE_RESPONSE_BYTES_MAX } from "../recorder/index.ts";
 import { createServerLog, MetricsRegistry } from "../server/index.ts";
-import { ConnectedCommand, notifySystemdReady, parseSize, stopRequested } from "../tools/cli/index.ts";
-import { metricsAddressFlag, serveMetrics } from "../tools/cli/metrics-server.ts";
-import { Recorder, WHOLE_RESPONSE_BYTES_MAX } from "../tools/record/index.ts";
 
 /** The resident memory that the recorder stays within. */
 const MEMORY_BYTES_MAX = 150 * 1024 * 1024;

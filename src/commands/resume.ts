@@ -1,11 +1,9 @@
 /** Implements `metastore resume`, which finishes the saved plan of an interrupted command. */
 
 import { Args, Flags } from "@oclif/core";
-import type { Namespace } from "../client/index.ts";
-import { toBytes } from "../lib/bytes.ts";
-import { CommandError, changesFlag, exitCode, type Output } from "../tools/cli/index.ts";
-import { ListPrinter } from "../tools/cli/output/list-printer.ts";
-import { PastStore } from "../tools/past/index.ts";
+import { CommandError, changesFlag, exitCode, type Output } from "../cli/framework/index.ts";
+import { ListPrinter } from "../cli/framework/output/list-printer.ts";
+import { PastStore } from "../cli/past/index.ts";
 import {
   controllerFlags,
   listPlans,
@@ -13,7 +11,9 @@ import {
   PlanCommand,
   PlanFile,
   readBase,
-} from "../tools/plan-runner/index.ts";
+} from "../cli/plans/index.ts";
+import type { Namespace } from "../client/index.ts";
+import { toBytes } from "../lib/bytes.ts";
 import { describeDiscontinuity, type Journal } from "../undo/index.ts";
 
 export default class Resume extends PlanCommand {

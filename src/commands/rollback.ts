@@ -1,9 +1,5 @@
 /** Implements `metastore rollback`, which restores keys to an earlier state by writing new revisions. */
 
-import { keysIn } from "../history/index.ts";
-import { UsageError } from "../lib/errors.ts";
-import { limits } from "../lib/limits.ts";
-import { type Command, commandText, type Word } from "../lib/text/command-text.ts";
 import {
   CommandError,
   changesFlag,
@@ -13,23 +9,23 @@ import {
   pointFlags,
   prefixFlag,
   quotedKey,
-} from "../tools/cli/index.ts";
-import { ProgressLine } from "../tools/cli/terminal/progress.ts";
+} from "../cli/framework/index.ts";
+import { ProgressLine } from "../cli/framework/terminal/progress.ts";
 import {
   assertCanSplitAt,
   PastStore,
   rangeOfKey,
   recordUndoOnEtcd,
   reportLateTimes,
-} from "../tools/past/index.ts";
-import { controllerFlags, PlanCommand, planFlags, planHelp } from "../tools/plan-runner/index.ts";
+} from "../cli/past/index.ts";
+import { controllerFlags, PlanCommand, planFlags, planHelp } from "../cli/plans/index.ts";
 import {
   inHelpGroup,
   kubernetesHelp,
   leaseHelp,
   oldEncryptionKeyFlag,
   relativeTimeHelp,
-} from "../tools/undo-cli/flags.ts";
+} from "../cli/undo/flags.ts";
 import {
   assertNoRepetition,
   caveatFields,
@@ -38,7 +34,11 @@ import {
   relativeFlagOf,
   sameCommandText,
   unattendedError,
-} from "../tools/undo-cli/index.ts";
+} from "../cli/undo/index.ts";
+import { keysIn } from "../history/index.ts";
+import { UsageError } from "../lib/errors.ts";
+import { limits } from "../lib/limits.ts";
+import { type Command, commandText, type Word } from "../lib/text/command-text.ts";
 
 export default class Rollback extends PlanCommand {
   static override summary = "Restore a key or a prefix to an earlier state.";

@@ -3,6 +3,14 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { Flags, type Interfaces } from "@oclif/core";
+import {
+  BaseCommand,
+  notifySystemdReady,
+  readFileOnce,
+  replaceProcess,
+  restartInWorker,
+  stopRequested,
+} from "../cli/framework/index.ts";
 import { containUncaughtExceptions } from "../lib/exceptions/uncaught-exceptions.ts";
 import {
   allocatorVariables,
@@ -26,14 +34,6 @@ import {
   readGoFlags,
   serveFlags,
 } from "../server/settings.ts";
-import {
-  BaseCommand,
-  notifySystemdReady,
-  readFileOnce,
-  replaceProcess,
-  restartInWorker,
-  stopRequested,
-} from "../tools/cli/index.ts";
 
 /**
  * oclif definitions of the server's flags. Values are passed to the server's configuration as text, so that
@@ -110,7 +110,7 @@ SIGTERM and Ctrl-C shut the server down gracefully: it stops accepting requests 
     const uncaught = containUncaughtExceptions().then((error) => Promise.reject(error));
     const starting = startServer(config, stopping.signal, async (...args) =>
       // Imported lazily, because discovery is the only part of the server that needs the client library.
-      (await import("../tools/cli/cluster/discovery.ts")).findMembers(...args),
+      (await import("../cli/cluster/discovery.ts")).findMembers(...args),
     );
     // Start-up waits indefinitely for a quorum. A stop signal aborts the wait.
     const server = await Promise.race([starting, uncaught]).catch((error: unknown) => {

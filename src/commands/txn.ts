@@ -2,12 +2,6 @@
 
 import { extname } from "node:path";
 import { Args, Flags } from "@oclif/core";
-import type { KeyTarget, OperationResult, TxnResult } from "../client/index.ts";
-import type { TxnRequest } from "../codec/index.ts";
-import { DocumentError, documentLimitsHelp } from "../lib/documents/document-error.ts";
-import { plainValue } from "../lib/documents/tree.ts";
-import { UsageError } from "../lib/errors.ts";
-import { commandText } from "../lib/text/command-text.ts";
 import {
   type Connected,
   ConnectedCommand,
@@ -23,12 +17,23 @@ import {
   resolveRevision,
   toLine,
   toPutRecord,
-} from "../tools/cli/index.ts";
-import { parseCompare, parseOperation, parseTxnText, type RevisionAt } from "../tools/cli/input/txn-text.ts";
-import { startOperation } from "../tools/cli/operation.ts";
-import { reportWrites, writesAt } from "../tools/cli/output/undo-hint.ts";
-import { canPrompt, optionalYesFlag } from "../tools/cli/terminal/confirm.ts";
-import { confirmRangeDeletion } from "../tools/cli/terminal/confirm-deletion.ts";
+} from "../cli/framework/index.ts";
+import {
+  parseCompare,
+  parseOperation,
+  parseTxnText,
+  type RevisionAt,
+} from "../cli/framework/input/txn-text.ts";
+import { startOperation } from "../cli/framework/operation.ts";
+import { reportWrites, writesAt } from "../cli/framework/output/undo-hint.ts";
+import { canPrompt, optionalYesFlag } from "../cli/framework/terminal/confirm.ts";
+import { confirmRangeDeletion } from "../cli/framework/terminal/confirm-deletion.ts";
+import type { KeyTarget, OperationResult, TxnResult } from "../client/index.ts";
+import type { TxnRequest } from "../codec/index.ts";
+import { DocumentError, documentLimitsHelp } from "../lib/documents/document-error.ts";
+import { plainValue } from "../lib/documents/tree.ts";
+import { UsageError } from "../lib/errors.ts";
+import { commandText } from "../lib/text/command-text.ts";
 
 const formatsByExtension = new Map<string, TxnFormat>([
   [".yaml", "yaml"],

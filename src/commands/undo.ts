@@ -1,14 +1,10 @@
 /** Implements `metastore undo`, which takes back the chosen changes and keeps all others. */
 
 import { Flags } from "@oclif/core";
-import { keySetOf, UndoError } from "../history/index.ts";
-import { UsageError } from "../lib/errors.ts";
-import { limits } from "../lib/limits.ts";
-import { commandText, type Word } from "../lib/text/command-text.ts";
-import { CommandError, type Connected, exitCode, keyArgument, type Output } from "../tools/cli/index.ts";
-import { timeHelp } from "../tools/cli/input/points.ts";
-import { canPrompt } from "../tools/cli/terminal/confirm.ts";
-import { ProgressLine } from "../tools/cli/terminal/progress.ts";
+import { CommandError, type Connected, exitCode, keyArgument, type Output } from "../cli/framework/index.ts";
+import { timeHelp } from "../cli/framework/input/points.ts";
+import { canPrompt } from "../cli/framework/terminal/confirm.ts";
+import { ProgressLine } from "../cli/framework/terminal/progress.ts";
 import {
   assertCanSplitAt,
   assertSupports,
@@ -17,14 +13,8 @@ import {
   recordUndoOnEtcd,
   reportLatePeriod,
   reportRecorder,
-} from "../tools/past/index.ts";
-import {
-  controllerFlags,
-  PlanCommand,
-  type PlanRun,
-  planFlags,
-  planHelp,
-} from "../tools/plan-runner/index.ts";
+} from "../cli/past/index.ts";
+import { controllerFlags, PlanCommand, type PlanRun, planFlags, planHelp } from "../cli/plans/index.ts";
 import {
   inHelpGroup,
   kubernetesHelp,
@@ -32,7 +22,7 @@ import {
   oldEncryptionKeyFlag,
   relativeTimeHelp,
   selectionFlags,
-} from "../tools/undo-cli/flags.ts";
+} from "../cli/undo/flags.ts";
 import {
   announceCaveats,
   assertNoKeyFlags,
@@ -54,7 +44,11 @@ import {
   type Tokens,
   unattendedError,
   undoAuth,
-} from "../tools/undo-cli/index.ts";
+} from "../cli/undo/index.ts";
+import { keySetOf, UndoError } from "../history/index.ts";
+import { UsageError } from "../lib/errors.ts";
+import { limits } from "../lib/limits.ts";
+import { commandText, type Word } from "../lib/text/command-text.ts";
 import {
   type Choice,
   type Command,

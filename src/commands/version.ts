@@ -1,7 +1,7 @@
 /** Implements `metastore version`, which prints the client and server versions. */
 
-import { type Connected, ConnectedCommand } from "../tools/cli/index.ts";
-import { MetricsRequester } from "../tools/monitor/index.ts";
+import { type Connected, ConnectedCommand } from "../cli/framework/index.ts";
+import { MetricsRequester } from "../monitor/index.ts";
 
 /** The wait for the server without `--timeout`. It is short, so that `version` stays fast if no server is running. */
 const defaultTimeoutMs = 1_000;
@@ -38,7 +38,7 @@ export default class Version extends ConnectedCommand {
       const product = release === undefined ? "" : `MetaStore ${release}, `;
       await out.line(`server    ${product}etcd API ${status.version} (${endpoint})`);
     } else if (error !== undefined) {
-      const { causeText } = await import("../tools/cli/errors/connection-diagnosis.ts");
+      const { causeText } = await import("../cli/framework/errors/connection-diagnosis.ts");
       out.notice(`cannot get the server version from ${endpoint}: ${await causeText(error, connected)}`);
     }
   }

@@ -1,12 +1,8 @@
 /** Implements `metastore wait`, which waits until a key exists, has a value or is absent. */
 
 import { Flags } from "@oclif/core";
-import type { KeyValue, MetaStoreError } from "../client/index.ts";
-import { TIMER_MS_MAX } from "../lib/clock.ts";
-import { UsageError } from "../lib/errors.ts";
-import { formatDuration } from "../lib/settings.ts";
-import type { Connected } from "../tools/cli/connected.ts";
-import { CommandError, exitCode } from "../tools/cli/errors/exit-codes.ts";
+import type { Connected } from "../cli/framework/connected.ts";
+import { CommandError, exitCode } from "../cli/framework/errors/exit-codes.ts";
 import {
   ConnectedCommand,
   keyArg,
@@ -15,8 +11,12 @@ import {
   quorumHint,
   quotedKey,
   toPutRecord,
-} from "../tools/cli/index.ts";
-import type { Output } from "../tools/cli/output/output.ts";
+} from "../cli/framework/index.ts";
+import type { Output } from "../cli/framework/output/output.ts";
+import type { KeyValue, MetaStoreError } from "../client/index.ts";
+import { TIMER_MS_MAX } from "../lib/clock.ts";
+import { UsageError } from "../lib/errors.ts";
+import { formatDuration } from "../lib/settings.ts";
 
 export default class Wait extends ConnectedCommand {
   static override summary = "Wait until a key exists, has a value or is absent.";

@@ -1,18 +1,7 @@
 /** Implements `metastore watch`, which prints changes to a key or a range of keys, and can run a command for them. */
 
 import { Flags, type Interfaces } from "@oclif/core";
-import type {
-  KeyRange,
-  KeyTarget,
-  MetaStoreError,
-  WatchEvent,
-  Watcher,
-  WatchOptions,
-} from "../client/index.ts";
-import type { JsonStamp } from "../lib/api/stamp.ts";
-import { UsageError } from "../lib/errors.ts";
-import { commandText } from "../lib/text/command-text.ts";
-import { childEnvironment } from "../tools/cli/contexts/forwarding.ts";
+import { childEnvironment } from "../cli/framework/contexts/forwarding.ts";
 import {
   CommandError,
   type Connected,
@@ -29,14 +18,25 @@ import {
   targetFlags,
   toTarget,
   wholeNumberFlag,
-} from "../tools/cli/index.ts";
-import { explainCompacted, revisionSince } from "../tools/cli/input/points.ts";
-import { toLine } from "../tools/cli/output/escape.ts";
-import { type JsonRecord, toEventRecord } from "../tools/cli/output/json-records.ts";
-import type { Output } from "../tools/cli/output/output.ts";
-import { byText } from "../tools/cli/output/stamp-text.ts";
-import { ChangeRunner, parseDebounce, splitCommand } from "../tools/cli/scripting/index.ts";
-import { rangeOfKey, StampReader } from "../tools/past/index.ts";
+} from "../cli/framework/index.ts";
+import { explainCompacted, revisionSince } from "../cli/framework/input/points.ts";
+import { toLine } from "../cli/framework/output/escape.ts";
+import { type JsonRecord, toEventRecord } from "../cli/framework/output/json-records.ts";
+import type { Output } from "../cli/framework/output/output.ts";
+import { byText } from "../cli/framework/output/stamp-text.ts";
+import { rangeOfKey, StampReader } from "../cli/past/index.ts";
+import { ChangeRunner, parseDebounce, splitCommand } from "../cli/scripting/index.ts";
+import type {
+  KeyRange,
+  KeyTarget,
+  MetaStoreError,
+  WatchEvent,
+  Watcher,
+  WatchOptions,
+} from "../client/index.ts";
+import type { JsonStamp } from "../lib/api/stamp.ts";
+import { UsageError } from "../lib/errors.ts";
+import { commandText } from "../lib/text/command-text.ts";
 
 /** How often a watch with --until-rev requests a progress notification. */
 const progressIntervalMs = 200;

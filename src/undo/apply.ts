@@ -1,13 +1,13 @@
 /** Stage 6 of an undo writes a plan that the user has confirmed, and says whether the result is complete. */
 
 import type { UndoStore } from "../history/index.ts";
+import { isRestored, type Journal, type Outcome } from "../plan/journal.ts";
+import type { Step } from "../plan/plan.ts";
+import { type WriterOptions, writeSteps } from "../plan/writer.ts";
 import type { Caveat, Effect } from "./caveats.ts";
 import { assertAccepted } from "./consent.ts";
 import { controllerGuard, type GuardOptions } from "./kube-policy/controller-guard.ts";
 import { Replanner } from "./kube-policy/replanner.ts";
-import { isRestored, type Journal, type Outcome } from "./plan/journal.ts";
-import type { Step } from "./plan/plan.ts";
-import { type WriterOptions, writeSteps } from "./plan/writer.ts";
 
 export interface ApplyOptions extends WriterOptions, GuardOptions {
   /** The caveats that the user has accepted. By default, none is. */

@@ -9,8 +9,8 @@ import type { JsonStamp } from "../lib/api/stamp.ts";
 import type { ByteString } from "../lib/text/byte-string.ts";
 import { countText } from "../lib/text/format.ts";
 import type { BusyRun } from "./change-sets/busy-runs.ts";
+import { EARLIER_MINUTES, type EarlierDeletions } from "./change-sets/cascades/select-deletion.ts";
 import { type ChangeSet, PAUSE_MS_MAX } from "./change-sets/change-set.ts";
-import { EARLIER_MINUTES, type EarlierDeletions } from "./change-sets/select-deletion.ts";
 import { hullOf } from "./change-sets/undone.ts";
 import { type Command, commandFor, type Word } from "./command.ts";
 

@@ -4,7 +4,9 @@
  */
 
 import { hasLease, isSameState, namesIn, type Version } from "../history/index.ts";
+import { isUnwantedRoutine } from "../kubernetes/key.ts";
 import type { ByteString } from "../lib/text/byte-string.ts";
+import { isWrite, mergeRemark } from "../plan/plan.ts";
 import { type Draft, DraftBuilder, type Verdict } from "./draft-builder.ts";
 import type { Evidence, GatherOptions, KeyState } from "./gather.ts";
 import type { KeyPast } from "./key-rules/key-past.ts";
@@ -15,9 +17,7 @@ import {
   type Leases,
   restoreActionFor,
 } from "./key-rules/planner.ts";
-import { isUnwantedRoutine } from "./kube-objects/key.ts";
 import { objectStepOf } from "./kube-policy/object-steps.ts";
-import { isWrite, mergeRemark } from "./plan/plan.ts";
 import type { Selected } from "./select.ts";
 
 /** A key whose chosen changes can be taken back completely, although others have changed it. */

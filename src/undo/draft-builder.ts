@@ -3,6 +3,7 @@
 import type { ClusterPoint, Version } from "../history/index.ts";
 import type { Gap, Span } from "../lib/api/change-query.ts";
 import type { ByteString } from "../lib/text/byte-string.ts";
+import type { Lists } from "../plan/lists.ts";
 import type { Caveat } from "./caveats.ts";
 import { SAMPLE_KEYS_MAX } from "./change-sets/change-set.ts";
 import { hullOf, type Undone } from "./change-sets/undone.ts";
@@ -10,7 +11,6 @@ import type { Evidence } from "./gather.ts";
 import type { KeyEvent, KeyPast } from "./key-rules/key-past.ts";
 import type { KeyStep } from "./key-rules/planner.ts";
 import { type ObjectStep, ObjectSteps } from "./kube-policy/object-steps.ts";
-import type { Lists } from "./plan/lists.ts";
 import { PlanBuilder } from "./plan-builder.ts";
 
 /** What an undo does with one key. */

@@ -3,12 +3,12 @@
 import { type Change, isSameState, type UndoStore } from "../history/index.ts";
 import type { Gap } from "../lib/api/change-query.ts";
 import { type ByteString, compare } from "../lib/text/byte-string.ts";
+import { inBatches } from "../plan/batches.ts";
 import type { Caveat } from "./caveats.ts";
 import { type ChangeSet, originOf } from "./change-sets/change-set.ts";
 import { LeftInSpan } from "./change-sets/left-in-span.ts";
 import { findNearbyBusyKeys, findNeighbours } from "./change-sets/neighbours.ts";
 import type { BusyKey, ChosenChanges, PartEnds } from "./gather-chosen.ts";
-import { inBatches } from "./plan/batches.ts";
 import { partOf, type Selected } from "./select.ts";
 
 interface Around {

@@ -14,15 +14,15 @@ import {
   UndoError,
   type Version,
 } from "../history/index.ts";
+import { isUnwantedRoutinePrefix } from "../kubernetes/key.ts";
 import type { Gap, Span } from "../lib/api/change-query.ts";
 import type { ByteString } from "../lib/text/byte-string.ts";
+import type { Lists } from "../plan/lists.ts";
 import type { BusyWrites, Caveat } from "./caveats.ts";
 import type { Part } from "./change-sets/choice.ts";
 import { lacksStamp } from "./change-sets/selection.ts";
 import { type ChosenEvents, ChosenEventsBuilder } from "./key-events.ts";
-import { isUnwantedRoutinePrefix } from "./kube-objects/key.ts";
 import { ChosenObjects, type CollectedObjects } from "./kube-policy/chosen-objects.ts";
-import type { Lists } from "./plan/lists.ts";
 import { readChosen } from "./read-chosen.ts";
 import { partOf, type Selected } from "./select.ts";
 

@@ -14,12 +14,15 @@ import {
   type UndoStore,
   type Version,
 } from "../history/index.ts";
+import { holdsObject } from "../kubernetes/key.ts";
 import type { Gap, Span } from "../lib/api/change-query.ts";
 import type { JsonStamp } from "../lib/api/stamp.ts";
 import type { ByteString } from "../lib/text/byte-string.ts";
+import { inBatches } from "../plan/batches.ts";
+import { filter, type List, type Lists } from "../plan/lists.ts";
 import type { Caveat } from "./caveats.ts";
+import { findEarlierDeletions } from "./change-sets/cascades/select-deletion.ts";
 import { findSetInProgress } from "./change-sets/neighbours.ts";
-import { findEarlierDeletions } from "./change-sets/select-deletion.ts";
 import { hullOf } from "./change-sets/undone.ts";
 import { isAuthorsSet, readAround, readLeftKeys } from "./gather-around.ts";
 import { type ChosenChanges, gatherChosen, type PartEnds } from "./gather-chosen.ts";
@@ -32,11 +35,8 @@ import {
 } from "./key-events.ts";
 import type { KeyPast } from "./key-rules/key-past.ts";
 import type { Leases } from "./key-rules/planner.ts";
-import { holdsObject } from "./kube-objects/key.ts";
 import type { IntentOptions, Removals } from "./kube-policy/chosen-objects.ts";
 import type { ObjectIntents } from "./kube-policy/object-steps.ts";
-import { inBatches } from "./plan/batches.ts";
-import { filter, type List, type Lists } from "./plan/lists.ts";
 import { LeaseReader } from "./plan-builder.ts";
 import { partOf, type Selected } from "./select.ts";
 

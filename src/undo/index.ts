@@ -1,5 +1,38 @@
 /** The engine of undo, which lists, selects, plans and writes for the CLI, the web console and the client. See DESIGN.md. */
 
+export {
+  isKubernetesObject,
+  isUnwantedRoutine,
+  isUnwantedRoutinePrefix,
+  type KubernetesObject,
+  parseKubernetesKey,
+} from "../kubernetes/key.ts";
+export { objectNameOf } from "../kubernetes/object-name.ts";
+export { hasObjectView, type ObjectView, viewObject } from "../kubernetes/object-view.ts";
+export { BATCH_BYTES, inBatches } from "../plan/batches.ts";
+export { describeDiscontinuity } from "../plan/discontinuity.ts";
+export {
+  isRestored,
+  Journal,
+  type JournalEntry,
+  type Outcome,
+  unknownOutcomeText,
+  writesOf,
+} from "../plan/journal.ts";
+export { filter, type Keyed, type Lists, listsInMemory, mergeSorted } from "../plan/lists.ts";
+export {
+  type ControllerManagerNeed,
+  isHarmful,
+  isMerge,
+  isWrite,
+  type KeyAction,
+  Plan,
+  type Step,
+  sizeBytesOf,
+} from "../plan/plan.ts";
+export { findDeletions } from "../plan/reads.ts";
+export { OversizedStepError, type WriterOptions } from "../plan/writer.ts";
+export { undoIdOf, type Writes, withRevision } from "../plan/writes.ts";
 export { type ApplyOptions, apply, isComplete } from "./apply.ts";
 export { isSame, lacking, withoutRepeats } from "./auth/auth-changes.ts";
 export { authIdOf, revisionInAuthId } from "./auth/auth-id.ts";
@@ -29,6 +62,8 @@ export {
   redoneIn,
 } from "./caveats.ts";
 export { type BusyRun, groupRuns } from "./change-sets/busy-runs.ts";
+export { isFoldedWrite } from "./change-sets/cascades/object-entries.ts";
+export { classifyValue } from "./change-sets/cascades/object-state.ts";
 export {
   type ChangeSet,
   changeCountOf,
@@ -41,52 +76,17 @@ export { ChangeSetReader } from "./change-sets/change-set-reader.ts";
 export { type Choice, chooseNote, selectChoice } from "./change-sets/choice.ts";
 export { firstChangeOf } from "./change-sets/entry.ts";
 export { type ChangeId, idOf, parseIds } from "./change-sets/id.ts";
-export { isFoldedWrite } from "./change-sets/object-entries.ts";
 export { type Filter, lacksStamp, type Selection, selectAll, testOf } from "./change-sets/selection.ts";
-export { classifyValue } from "./change-sets/state.ts";
 export { hullOf, undoneBefore } from "./change-sets/undone.ts";
 export { type Command, commandFor, originWordsOf, type Word } from "./command.ts";
 export { assertAccepted, consentText, needsConsent } from "./consent.ts";
 export { restoreActionFor } from "./key-rules/planner.ts";
-export {
-  isKubernetesObject,
-  isUnwantedRoutine,
-  isUnwantedRoutinePrefix,
-  type KubernetesObject,
-  parseKubernetesKey,
-} from "./kube-objects/key.ts";
-export { objectNameOf } from "./kube-objects/object-name.ts";
-export { hasObjectView, type ObjectView, viewObject } from "./kube-objects/object-view.ts";
 export { limitToConfirmed } from "./kube-policy/confirmed-plan.ts";
 export { type Clearance, checkControllerManager, managerAdvice } from "./kube-policy/controller-manager.ts";
 export { ControllerPause } from "./kube-policy/controller-manager-pause.ts";
 export { ObjectSteps } from "./kube-policy/object-steps.ts";
 export type { PolicyOptions } from "./kube-policy/policy.ts";
 export { findPeriodEdges } from "./period-edges.ts";
-export { BATCH_BYTES, inBatches } from "./plan/batches.ts";
-export { describeDiscontinuity } from "./plan/discontinuity.ts";
-export {
-  isRestored,
-  Journal,
-  type JournalEntry,
-  type Outcome,
-  unknownOutcomeText,
-  writesOf,
-} from "./plan/journal.ts";
-export { filter, type Keyed, type Lists, listsInMemory, mergeSorted } from "./plan/lists.ts";
-export {
-  type ControllerManagerNeed,
-  isHarmful,
-  isMerge,
-  isWrite,
-  type KeyAction,
-  Plan,
-  type Step,
-  sizeBytesOf,
-} from "./plan/plan.ts";
-export { findDeletions } from "./plan/reads.ts";
-export { OversizedStepError, type WriterOptions } from "./plan/writer.ts";
-export { undoIdOf, type Writes, withRevision } from "./plan/writes.ts";
 export { LeaseReader, PlanBuilder } from "./plan-builder.ts";
 export { type PlannedUndo, type PlanOptions, planUndo } from "./plan-undo.ts";
 export { findRedoneByRollback } from "./redone.ts";

@@ -6,10 +6,10 @@
 import { authorOf, type Change, isRoutine } from "../history/index.ts";
 import type { JsonStamp } from "../lib/api/stamp.ts";
 import type { ByteString } from "../lib/text/byte-string.ts";
+import { type List, type Lists, mergeSorted } from "../plan/lists.ts";
 import { originOf, PAUSE_MS_MAX } from "./change-sets/change-set.ts";
 import { originTagOf } from "./change-sets/undone.ts";
 import { type KeyEvent, type KeyPast, keyPastsOf } from "./key-rules/key-past.ts";
-import { type List, type Lists, mergeSorted } from "./plan/lists.ts";
 
 /** What the chosen changes alone show about a key. The rules do not accept it, because it would hide every conflict. */
 export type ChosenPast = Pick<KeyPast, "key" | "first" | "result" | "mayBeInterleaved" | "startOf">;

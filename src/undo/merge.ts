@@ -15,7 +15,9 @@ import {
   type UndoStore,
   type Version,
 } from "../history/index.ts";
+import { holdsObject } from "../kubernetes/key.ts";
 import type { ByteString } from "../lib/text/byte-string.ts";
+import type { List } from "../plan/lists.ts";
 import { hullOf, originTagOf } from "./change-sets/undone.ts";
 import { type Merge, undoStepFor } from "./decide.ts";
 import type { Evidence, GatherOptions, KeyState } from "./gather.ts";
@@ -23,8 +25,6 @@ import type { KeyPast } from "./key-rules/key-past.ts";
 import type { Edit } from "./key-rules/merge-edits.ts";
 import { hasParts, isMergeableText } from "./key-rules/mergeable-text.ts";
 import { type Leases, restoreActionFor } from "./key-rules/planner.ts";
-import { holdsObject } from "./kube-objects/key.ts";
-import type { List } from "./plan/lists.ts";
 import { partOf, type Selected } from "./select.ts";
 
 /** Maximum size of the versions of one key that is merged, and the usual size of those that are in memory together. */

@@ -9,10 +9,10 @@ import {
   type Version,
 } from "../history/index.ts";
 import type { ByteString } from "../lib/text/byte-string.ts";
+import type { List, Lists } from "../plan/lists.ts";
+import { isWrite, Plan, type Step } from "../plan/plan.ts";
 import { formatUndone, type Undone } from "./change-sets/undone.ts";
 import type { KeyStep, Leases } from "./key-rules/planner.ts";
-import type { List, Lists } from "./plan/lists.ts";
-import { isWrite, Plan, type Step } from "./plan/plan.ts";
 
 export interface BuiltPlan {
   readonly plan: Plan;

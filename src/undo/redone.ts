@@ -13,9 +13,9 @@ import {
 } from "../history/index.ts";
 import { ANY_UNDO, type Span } from "../lib/api/change-query.ts";
 import type { ByteString } from "../lib/text/byte-string.ts";
+import { isWrite, type Plan } from "../plan/plan.ts";
 import type { Caveat } from "./caveats.ts";
 import { undoneBefore } from "./change-sets/undone.ts";
-import { isWrite, type Plan } from "./plan/plan.ts";
 
 /** Returns a caveat with what an undo in the period of a rollback took back, if that began before the period. */
 export async function findRedoneByRollback(

@@ -52,7 +52,7 @@ const bans: readonly Ban[] = [
     // These serve no clients or peers of a production member.
     except: [
       "src/lib/fs/file-lock.ts",
-      "src/tools/playground/member-ports.ts",
+      "src/cli/playground/member-ports.ts",
       "src/server/failpoints/failpoint-server.ts",
       "src/server/runtime/preflight.ts",
       "src/testing/proxy.ts",
@@ -96,7 +96,7 @@ const bans: readonly Ban[] = [
     pattern:
       /\benvironmentSetting\((?!\w+, "ENDPOINTS"\))|[.["](METASTORE|ETCDCTL)_(CACERT|CERT|KEY|USER|PASSWORD|ARCHIVE|IDENTITY)("\]|\b(?![ "]))/,
     appliesTo: (file) => file !== "src/lib/settings.ts",
-    except: ["src/tools/cli/contexts/selection.ts", "src/client/client.ts"],
+    except: ["src/cli/framework/contexts/selection.ts", "src/client/client.ts"],
     matches: ['environmentSetting(variables, "USER")', 'env["METASTORE_PASSWORD"]', "env.ETCDCTL_CERT;"],
     nonMatches: ['environmentSetting(variables, "ENDPOINTS")', '"set METASTORE_PASSWORD"'],
   },
@@ -110,9 +110,9 @@ const bans: readonly Ban[] = [
     inComments: true,
     // Completion and mirror call the resolver themselves. Discovery has its own flags, and the playground no credentials.
     except: [
-      "src/tools/cli/base-command.ts",
-      "src/tools/cli/cluster/discovery.ts",
-      "src/tools/cli/completion/complete.ts",
+      "src/cli/framework/base-command.ts",
+      "src/cli/cluster/discovery.ts",
+      "src/cli/framework/completion/complete.ts",
       "src/commands/mirror.ts",
       "src/commands/playground.ts",
     ],

@@ -10,14 +10,14 @@ const REAL_TIME =
 /** The files that must let real time pass, with the reason. */
 const exceptions: Record<string, string> = {
   "lib/fs/fs.slow.test.ts": "the file system replaces its reserved descriptors on a real timer",
+  "monitor/member-poller.test.ts": "the monitor has no injected clock",
+  "monitor/timeout.test.ts": "the monitor has no injected clock",
   "server/api/grpc/memory-budgets.slow.test.ts": "decompression runs in the thread pool",
   "server/api/http/http-server.slow.test.ts": "Node enforces the timeouts of HTTP",
   "server/metrics/event-loop-lag.test.ts": "Node measures the lag",
   "server/peer/network.slow.test.ts": "the contract of the peer network lets time pass on real sockets",
   "server/peer/stream/peer-link.slow.test.ts": "the peers redial on real timers",
   "server/peer/stream/stream-dialer.slow.test.ts": "the peers redial on real timers",
-  "tools/monitor/member-poller.test.ts": "the monitor has no injected clock",
-  "tools/monitor/timeout.test.ts": "the monitor has no injected clock",
 };
 
 describe("The unit tests", () => {

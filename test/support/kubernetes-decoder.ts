@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { type MetaStoreClient, prefix } from "../../src/client/index.ts";
-import { type ApiObject, loadDecoder } from "../../src/undo/kube-objects/object.ts";
+import { type ApiObject, loadDecoder } from "../../src/kubernetes/object.ts";
 
 /** The fields that only kubectl may have, after their kind. docs/operations/undo-kubernetes.md lists them. */
 const ADDED_BY_API_SERVER = [

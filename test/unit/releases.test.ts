@@ -5,14 +5,14 @@ import { X509Certificate } from "node:crypto";
 import { readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { mock } from "node:test";
+import type { ArchiverOptions } from "../../src/cli/archive/archiver-context.ts";
+import { Spool } from "../../src/cli/archive/spool.ts";
 import { connect, type MetaStoreClient, prefix } from "../../src/client/index.ts";
 import { parseRetention } from "../../src/history/change-files/index.ts";
 import { SystemClock } from "../../src/lib/clock.ts";
 import { NodeFs } from "../../src/lib/fs/fs.ts";
 import { silentLogger } from "../../src/lib/logger.ts";
-import type { ArchiverOptions } from "../../src/tools/archive/archiver-context.ts";
-import { Spool } from "../../src/tools/archive/spool.ts";
-import { Recording } from "../../src/tools/record/recording.ts";
+import { Recording } from "../../src/recorder/recording.ts";
 import { rocksSkipReason } from "../contract/rocks-module.ts";
 import { run } from "../integration/grammar/in-process.ts";
 import {

@@ -1,7 +1,7 @@
 /** Implements `metastore alarm disarm`, which clears the cluster's active alarms. */
 
+import { ConnectedCommand, printAlarms } from "../../cli/framework/index.ts";
 import type { Alarm } from "../../client/index.ts";
-import { ConnectedCommand, printAlarms } from "../../tools/cli/index.ts";
 
 export default class AlarmDisarm extends ConnectedCommand {
   static override summary = "Clear all alarms and print the ones that were active.";

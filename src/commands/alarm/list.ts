@@ -1,6 +1,6 @@
 /** Implements `metastore alarm list`, which lists the cluster's active alarms. */
 
-import { ConnectedCommand, printAlarms } from "../../tools/cli/index.ts";
+import { ConnectedCommand, printAlarms } from "../../cli/framework/index.ts";
 
 export default class AlarmList extends ConnectedCommand {
   static override summary = "List active alarms.";

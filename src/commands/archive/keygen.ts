@@ -1,9 +1,9 @@
 /** Implements `metastore archive keygen`, which creates the key pair that encrypts archives and backups. */
 
 import { Args } from "@oclif/core";
+import { createKeyFile } from "../../cli/archive/store/index.ts";
+import { BaseCommand } from "../../cli/framework/index.ts";
 import { UsageError } from "../../lib/errors.ts";
-import { createKeyFile } from "../../tools/archive/store/index.ts";
-import { BaseCommand } from "../../tools/cli/index.ts";
 
 export default class ArchiveKeygen extends BaseCommand {
   static override summary = "Create a key pair for encrypting archives and backups.";

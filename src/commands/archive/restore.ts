@@ -4,11 +4,6 @@ import { access, constants, stat } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { dirname } from "node:path";
 import { Args, Flags } from "@oclif/core";
-import { SystemClock } from "../../lib/clock.ts";
-import { UsageError } from "../../lib/errors.ts";
-import { NodeFs } from "../../lib/fs/fs.ts";
-import { commandText } from "../../lib/text/command-text.ts";
-import type { ReplayPoint } from "../../server/index.ts";
 import {
   chainSource,
   chooseChain,
@@ -21,21 +16,26 @@ import {
   readCatalog,
   spoolWarning,
   type Target,
-} from "../../tools/archive/index.ts";
-import { identitiesOf, identityFlags, openStore } from "../../tools/archive/store/index.ts";
-import { snapshotLine, snapshotRecord, snapshotRows } from "../../tools/cli/cluster/index.ts";
+} from "../../cli/archive/index.ts";
+import { identitiesOf, identityFlags, openStore } from "../../cli/archive/store/index.ts";
+import { snapshotLine, snapshotRecord, snapshotRows } from "../../cli/cluster/index.ts";
 import {
   ifEmptyFlag,
   printNotRestored,
   printRestored,
   restoredMemberFlags,
   serveInputOf,
-} from "../../tools/cli/cluster/restored-member.ts";
-import { outputFlags } from "../../tools/cli/flags.ts";
-import { BaseCommand, restartWithHeap, timeFlag, wholeNumberFlag } from "../../tools/cli/index.ts";
-import { type Output, outputFormats } from "../../tools/cli/output/output.ts";
-import { byteProgress } from "../../tools/cli/terminal/progress.ts";
-import { formatAge } from "../../tools/monitor/index.ts";
+} from "../../cli/cluster/restored-member.ts";
+import { outputFlags } from "../../cli/framework/flags.ts";
+import { BaseCommand, restartWithHeap, timeFlag, wholeNumberFlag } from "../../cli/framework/index.ts";
+import { type Output, outputFormats } from "../../cli/framework/output/output.ts";
+import { byteProgress } from "../../cli/framework/terminal/progress.ts";
+import { SystemClock } from "../../lib/clock.ts";
+import { UsageError } from "../../lib/errors.ts";
+import { NodeFs } from "../../lib/fs/fs.ts";
+import { commandText } from "../../lib/text/command-text.ts";
+import { formatAge } from "../../monitor/index.ts";
+import type { ReplayPoint } from "../../server/index.ts";
 
 interface SourceFlags {
   readonly identity: string[] | undefined;

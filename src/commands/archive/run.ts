@@ -2,14 +2,8 @@
 
 import { resolve } from "node:path";
 import { Args, Flags } from "@oclif/core";
-import { SystemClock } from "../../lib/clock.ts";
-import { errorCode, UsageError } from "../../lib/errors.ts";
-import { NodeFs } from "../../lib/fs/fs.ts";
-import { limits } from "../../lib/limits.ts";
-import { commandText } from "../../lib/text/command-text.ts";
-import { createServerLog, MetricsRegistry } from "../../server/index.ts";
-import { Archiver, defaultSpoolPath } from "../../tools/archive/index.ts";
-import { encryptionFlags, encryptionOf, openStore, parseLocation } from "../../tools/archive/store/index.ts";
+import { Archiver, defaultSpoolPath } from "../../cli/archive/index.ts";
+import { encryptionFlags, encryptionOf, openStore, parseLocation } from "../../cli/archive/store/index.ts";
 import {
   CommandError,
   ConnectedCommand,
@@ -19,8 +13,14 @@ import {
   parseDuration,
   parseSize,
   stopRequested,
-} from "../../tools/cli/index.ts";
-import { metricsAddressFlag, serveMetrics } from "../../tools/cli/metrics-server.ts";
+} from "../../cli/framework/index.ts";
+import { metricsAddressFlag, serveMetrics } from "../../cli/framework/metrics-server.ts";
+import { SystemClock } from "../../lib/clock.ts";
+import { errorCode, UsageError } from "../../lib/errors.ts";
+import { NodeFs } from "../../lib/fs/fs.ts";
+import { limits } from "../../lib/limits.ts";
+import { commandText } from "../../lib/text/command-text.ts";
+import { createServerLog, MetricsRegistry } from "../../server/index.ts";
 
 export default class ArchiveRun extends ConnectedCommand {
   static override readonly isService = true;

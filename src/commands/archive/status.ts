@@ -1,9 +1,9 @@
 /** Implements `metastore archive status`, which shows the periods that can be restored. */
 
 import { Args, Flags } from "@oclif/core";
-import { printStatus, readCatalog } from "../../tools/archive/index.ts";
-import { openStore } from "../../tools/archive/store/index.ts";
-import { BaseCommand, parseDuration } from "../../tools/cli/index.ts";
+import { printStatus, readCatalog } from "../../cli/archive/index.ts";
+import { openStore } from "../../cli/archive/store/index.ts";
+import { BaseCommand, parseDuration } from "../../cli/framework/index.ts";
 
 export default class ArchiveStatus extends BaseCommand {
   static override summary =

@@ -3,11 +3,11 @@
 import { tmpdir } from "node:os";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Args } from "@oclif/core";
+import { chainSource, pointText, verifyArchive } from "../../cli/archive/index.ts";
+import { identitiesOf, identityFlags, openStore } from "../../cli/archive/store/index.ts";
+import { ConnectedCommand, restartWithHeap } from "../../cli/framework/index.ts";
+import { byteProgress } from "../../cli/framework/terminal/progress.ts";
 import { SystemClock } from "../../lib/clock.ts";
-import { chainSource, pointText, verifyArchive } from "../../tools/archive/index.ts";
-import { identitiesOf, identityFlags, openStore } from "../../tools/archive/store/index.ts";
-import { ConnectedCommand, restartWithHeap } from "../../tools/cli/index.ts";
-import { byteProgress } from "../../tools/cli/terminal/progress.ts";
 
 /** Minimum timeout for the cluster's hash, for which a member reads its whole store. */
 const HASH_TIMEOUT_MS_MIN = 600_000;

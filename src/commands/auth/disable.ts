@@ -1,7 +1,7 @@
 /** Implements `metastore auth disable`, which turns authentication off for the cluster. */
 
-import { ConnectedCommand } from "../../tools/cli/index.ts";
-import { leaveOutOfBatch } from "../../tools/cli/output/undo-hint.ts";
+import { ConnectedCommand } from "../../cli/framework/index.ts";
+import { leaveOutOfBatch } from "../../cli/framework/output/undo-hint.ts";
 
 export default class AuthDisable extends ConnectedCommand {
   static override summary = "Disable authentication.";

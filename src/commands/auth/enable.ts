@@ -1,11 +1,11 @@
 /** Implements `metastore auth enable`, which turns authentication on for the cluster. */
 
 import { Flags } from "@oclif/core";
+import { type Connected, ConnectedCommand, ExplainedError, type Output } from "../../cli/framework/index.ts";
+import { leaveOutOfBatch } from "../../cli/framework/output/undo-hint.ts";
 import type { MetaStoreError } from "../../client/index.ts";
 import { UsageError } from "../../lib/errors.ts";
 import { commandText } from "../../lib/text/command-text.ts";
-import { type Connected, ConnectedCommand, ExplainedError, type Output } from "../../tools/cli/index.ts";
-import { leaveOutOfBatch } from "../../tools/cli/output/undo-hint.ts";
 
 export default class AuthEnable extends ConnectedCommand {
   static override summary = "Enable authentication.";

@@ -1,6 +1,6 @@
 /** Implements `metastore auth status`, which shows whether authentication is enabled. */
 
-import { ConnectedCommand } from "../../tools/cli/index.ts";
+import { ConnectedCommand } from "../../cli/framework/index.ts";
 
 export default class AuthStatus extends ConnectedCommand {
   static override summary = "Show whether authentication is enabled.";

@@ -1,8 +1,8 @@
 /** Implements `metastore cert export`, which writes a client certificate in the format that browsers import. */
 
 import { Args, Flags } from "@oclif/core";
-import { exportCertificate } from "../../tools/cli/certs/index.ts";
-import { BaseCommand } from "../../tools/cli/index.ts";
+import { exportCertificate } from "../../cli/certs/index.ts";
+import { BaseCommand } from "../../cli/framework/index.ts";
 
 export default class CertExport extends BaseCommand {
   static override summary = "Write a client certificate as a PKCS#12 file for a browser.";

@@ -4,8 +4,8 @@
  */
 
 import { Args, Flags } from "@oclif/core";
-import { makeCertificates } from "../../tools/cli/certs/index.ts";
-import { BaseCommand, parseOwner } from "../../tools/cli/index.ts";
+import { makeCertificates } from "../../cli/certs/index.ts";
+import { BaseCommand, parseOwner } from "../../cli/framework/index.ts";
 
 export default class CertInit extends BaseCommand {
   static override strict = false;

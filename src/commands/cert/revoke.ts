@@ -1,8 +1,8 @@
 /** Implements `metastore cert revoke`, which adds the certificates of a member or client to the revocation list. */
 
 import { Args, Flags } from "@oclif/core";
-import { revokeCertificates } from "../../tools/cli/certs/index.ts";
-import { BaseCommand, countText } from "../../tools/cli/index.ts";
+import { revokeCertificates } from "../../cli/certs/index.ts";
+import { BaseCommand, countText } from "../../cli/framework/index.ts";
 
 export default class CertRevoke extends BaseCommand {
   static override summary = "Revoke the certificates of a client or member.";

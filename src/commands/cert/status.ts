@@ -7,8 +7,8 @@ import {
   certificateRecord,
   certificateRow,
   certificatesAt,
-} from "../../tools/cli/certs/index.ts";
-import { BaseCommand, ExitWith, exitCode, parseDuration } from "../../tools/cli/index.ts";
+} from "../../cli/certs/index.ts";
+import { BaseCommand, ExitWith, exitCode, parseDuration } from "../../cli/framework/index.ts";
 
 export default class CertStatus extends BaseCommand {
   static override strict = false;

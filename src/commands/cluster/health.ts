@@ -1,10 +1,7 @@
 /** Implements `metastore cluster health`, which checks whether each endpoint is healthy. */
 
 import { Flags } from "@oclif/core";
-import type { EndpointHealth, Member, MetaStoreClient, MetaStoreError } from "../../client/index.ts";
-import { commandText } from "../../lib/text/command-text.ts";
-import { hexId } from "../../lib/text/format.ts";
-import { checkMembers, memberLabel, retryFor, waitFlag } from "../../tools/cli/cluster/index.ts";
+import { checkMembers, memberLabel, retryFor, waitFlag } from "../../cli/cluster/index.ts";
 import {
   CommandError,
   type Connected,
@@ -15,8 +12,11 @@ import {
   type JsonRecord,
   type Output,
   withNewClient,
-} from "../../tools/cli/index.ts";
-import { conflictText, findConflict, identityText } from "../../tools/monitor/index.ts";
+} from "../../cli/framework/index.ts";
+import type { EndpointHealth, Member, MetaStoreClient, MetaStoreError } from "../../client/index.ts";
+import { commandText } from "../../lib/text/command-text.ts";
+import { hexId } from "../../lib/text/format.ts";
+import { conflictText, findConflict, identityText } from "../../monitor/index.ts";
 
 export default class ClusterHealth extends ConnectedCommand {
   static override summary = "Check the health of each endpoint.";
@@ -213,7 +213,7 @@ async function reasonOf(health: EndpointHealth, connected: Connected): Promise<s
       : "a learner cannot verify a password, so its state is unknown";
   }
   if (error !== undefined) {
-    const { causeText } = await import("../../tools/cli/errors/connection-diagnosis.ts");
+    const { causeText } = await import("../../cli/framework/errors/connection-diagnosis.ts");
     return await causeText(error, connected);
   }
   return alarmsText(alarms);

@@ -1,10 +1,7 @@
 /** Implements `metastore cluster resize`, which prepares a cluster for a rolling restart or a change of size. */
 
 import { Args, Flags } from "@oclif/core";
-import type { Member } from "../../client/index.ts";
-import { UsageError } from "../../lib/errors.ts";
-import { commandText } from "../../lib/text/command-text.ts";
-import { waitForHandover } from "../../tools/cli/cluster/history-handover.ts";
+import { waitForHandover } from "../../cli/cluster/history-handover.ts";
 import {
   checkMembers,
   hasStarted,
@@ -14,7 +11,7 @@ import {
   retryFor,
   toMemberRecord,
   waitFlag,
-} from "../../tools/cli/cluster/index.ts";
+} from "../../cli/cluster/index.ts";
 import {
   CommandError,
   type Connected,
@@ -24,7 +21,10 @@ import {
   hexId,
   type Output,
   withNewClient,
-} from "../../tools/cli/index.ts";
+} from "../../cli/framework/index.ts";
+import type { Member } from "../../client/index.ts";
+import { UsageError } from "../../lib/errors.ts";
+import { commandText } from "../../lib/text/command-text.ts";
 
 const WAIT_MS_DEFAULT = 30_000;
 

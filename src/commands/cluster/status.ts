@@ -4,11 +4,14 @@
  */
 
 import { Flags } from "@oclif/core";
-import { TIMER_MS_MAX } from "../../lib/clock.ts";
-import { UsageError } from "../../lib/errors.ts";
-import { describeTimeline, timelineReason } from "../../lib/timeline.ts";
-import type { Connected, Output } from "../../tools/cli/index.ts";
-import { ConnectedCommand, ExitWith, exitCode, parseDuration, wantsColor } from "../../tools/cli/index.ts";
+import type { Connected, Output } from "../../cli/framework/index.ts";
+import {
+  ConnectedCommand,
+  ExitWith,
+  exitCode,
+  parseDuration,
+  wantsColor,
+} from "../../cli/framework/index.ts";
 import {
   type ClusterModel,
   ClusterObserver,
@@ -19,7 +22,10 @@ import {
   statusRecord,
   statusRow,
   updateModel,
-} from "../../tools/tui/index.ts";
+} from "../../cli/tui/index.ts";
+import { TIMER_MS_MAX } from "../../lib/clock.ts";
+import { UsageError } from "../../lib/errors.ts";
+import { describeTimeline, timelineReason } from "../../lib/timeline.ts";
 
 const intervalMsMin = 200;
 

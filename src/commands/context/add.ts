@@ -2,16 +2,16 @@
 
 import { resolve } from "node:path";
 import { Args, Flags, type Interfaces } from "@oclif/core";
+import { type Context, contextColors, contextProblem } from "../../cli/framework/contexts/context.ts";
+import { configFlags, configPath, contextRecord, updateConfig } from "../../cli/framework/contexts/index.ts";
+import { resolveCluster } from "../../cli/framework/contexts/selection.ts";
+import { toTlsOptions } from "../../cli/framework/flags.ts";
+import { BaseCommand } from "../../cli/framework/index.ts";
 import { parseEndpoints } from "../../client/index.ts";
 import { UsageError } from "../../lib/errors.ts";
 import type { Environment } from "../../lib/settings.ts";
 import { parseUser } from "../../lib/settings.ts";
 import { commandText } from "../../lib/text/command-text.ts";
-import { type Context, contextColors, contextProblem } from "../../tools/cli/contexts/context.ts";
-import { configFlags, configPath, contextRecord, updateConfig } from "../../tools/cli/contexts/index.ts";
-import { resolveCluster } from "../../tools/cli/contexts/selection.ts";
-import { toTlsOptions } from "../../tools/cli/flags.ts";
-import { BaseCommand } from "../../tools/cli/index.ts";
 
 const file = (description: string) => Flags.string({ description, helpValue: "<file>" });
 
@@ -92,7 +92,7 @@ async function toContext(
   const absolute = (path: string | undefined) => path && resolve(path);
   const [archive, identity] = [cluster.archive?.url, cluster.archive?.identity[0]];
   if (archive !== undefined) {
-    const { identitiesOf, parseLocation } = await import("../../tools/archive/store/index.ts");
+    const { identitiesOf, parseLocation } = await import("../../cli/archive/store/index.ts");
     parseLocation(archive);
     await identitiesOf({ identity: identity === undefined ? [] : [identity] });
   }

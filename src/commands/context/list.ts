@@ -1,6 +1,5 @@
 /** Implements `metastore context list`, which lists the contexts in the config file. */
 
-import { commandText } from "../../lib/text/command-text.ts";
 import {
   configFlags,
   configPath,
@@ -8,8 +7,9 @@ import {
   contextRecord,
   contextTable,
   readContexts,
-} from "../../tools/cli/contexts/index.ts";
-import { BaseCommand, wantsColor } from "../../tools/cli/index.ts";
+} from "../../cli/framework/contexts/index.ts";
+import { BaseCommand, wantsColor } from "../../cli/framework/index.ts";
+import { commandText } from "../../lib/text/command-text.ts";
 
 export default class ContextList extends BaseCommand {
   static override summary = "List the contexts.";

@@ -6,8 +6,8 @@ import {
   contextArg,
   contextNamed,
   updateConfig,
-} from "../../tools/cli/contexts/index.ts";
-import { BaseCommand } from "../../tools/cli/index.ts";
+} from "../../cli/framework/contexts/index.ts";
+import { BaseCommand } from "../../cli/framework/index.ts";
 
 export default class ContextRemove extends BaseCommand {
   static override summary = "Remove a context. The cluster is not affected.";

@@ -1,7 +1,6 @@
 /** Implements `metastore context show`, which prints the settings of one context. */
 
 import { Args } from "@oclif/core";
-import { commandText } from "../../lib/text/command-text.ts";
 import {
   configFlags,
   configPath,
@@ -9,8 +8,9 @@ import {
   contextNamed,
   contextRecord,
   readContexts,
-} from "../../tools/cli/contexts/index.ts";
-import { BaseCommand, CommandError, exitCode } from "../../tools/cli/index.ts";
+} from "../../cli/framework/contexts/index.ts";
+import { BaseCommand, CommandError, exitCode } from "../../cli/framework/index.ts";
+import { commandText } from "../../lib/text/command-text.ts";
 
 export default class ContextShow extends BaseCommand {
   static override summary = "Show the settings of a context.";

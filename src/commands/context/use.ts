@@ -1,16 +1,16 @@
 /** Implements `metastore context use`, which sets the current context. */
 
 import { Args, Flags } from "@oclif/core";
-import { UsageError } from "../../lib/errors.ts";
-import { commandText } from "../../lib/text/command-text.ts";
 import {
   configFlags,
   configPath,
   contextInUse,
   contextNamed,
   updateConfig,
-} from "../../tools/cli/contexts/index.ts";
-import { BaseCommand } from "../../tools/cli/index.ts";
+} from "../../cli/framework/contexts/index.ts";
+import { BaseCommand } from "../../cli/framework/index.ts";
+import { UsageError } from "../../lib/errors.ts";
+import { commandText } from "../../lib/text/command-text.ts";
 
 export default class ContextUse extends BaseCommand {
   static override summary = "Choose the context that commands use by default.";

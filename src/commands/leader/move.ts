@@ -1,6 +1,5 @@
 /** Implements `metastore leader move`, which transfers Raft leadership to another voting member. */
 
-import type { Member } from "../../client/index.ts";
 import {
   type FoundLeader,
   findLeader,
@@ -8,8 +7,15 @@ import {
   memberArg,
   memberLabel,
   toMemberRecord,
-} from "../../tools/cli/cluster/index.ts";
-import { CommandError, type Connected, ConnectedCommand, exitCode, hexId } from "../../tools/cli/index.ts";
+} from "../../cli/cluster/index.ts";
+import {
+  CommandError,
+  type Connected,
+  ConnectedCommand,
+  exitCode,
+  hexId,
+} from "../../cli/framework/index.ts";
+import type { Member } from "../../client/index.ts";
 
 export default class LeaderMove extends ConnectedCommand {
   static override summary = "Transfer leadership to another voting member.";

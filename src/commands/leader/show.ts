@@ -1,7 +1,7 @@
 /** Implements `metastore leader show`, which shows the cluster's current leader. */
 
-import { findLeader, memberLabel, toMemberRecord } from "../../tools/cli/cluster/index.ts";
-import { ConnectedCommand, hexId } from "../../tools/cli/index.ts";
+import { findLeader, memberLabel, toMemberRecord } from "../../cli/cluster/index.ts";
+import { ConnectedCommand, hexId } from "../../cli/framework/index.ts";
 
 export default class LeaderShow extends ConnectedCommand {
   static override summary = "Show the current leader.";

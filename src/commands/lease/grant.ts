@@ -1,8 +1,8 @@
 /** Implements `metastore lease grant`, which creates a lease with a TTL. */
 
 import { Args } from "@oclif/core";
+import { ConnectedCommand, hexId, parseDuration } from "../../cli/framework/index.ts";
 import { UsageError } from "../../lib/errors.ts";
-import { ConnectedCommand, hexId, parseDuration } from "../../tools/cli/index.ts";
 
 export default class LeaseGrant extends ConnectedCommand {
   static override summary = "Create a lease.";

@@ -1,8 +1,8 @@
 /** Implements `metastore lease keep-alive`, which keeps renewing a lease until the command is interrupted. */
 
 import { Args, Flags } from "@oclif/core";
+import { ConnectedCommand, hexId, type Output, parseLeaseId } from "../../cli/framework/index.ts";
 import type { LeaseKeepAlive as KeepAlive } from "../../client/index.ts";
-import { ConnectedCommand, hexId, type Output, parseLeaseId } from "../../tools/cli/index.ts";
 
 export default class LeaseKeepAlive extends ConnectedCommand {
   static override summary = "Keep a lease alive until interrupted.";

@@ -1,6 +1,6 @@
 /** Implements `metastore lease list`, which lists the ids of all leases. */
 
-import { ConnectedCommand, countText, hexId } from "../../tools/cli/index.ts";
+import { ConnectedCommand, countText, hexId } from "../../cli/framework/index.ts";
 
 export default class LeaseList extends ConnectedCommand {
   static override summary = "List all leases.";

@@ -1,10 +1,16 @@
 /** Implements `metastore lease revoke`, which ends a lease and deletes the keys attached to it. */
 
 import { Args, Flags } from "@oclif/core";
+import {
+  type Connected,
+  ConnectedCommand,
+  hexId,
+  noteFlag,
+  parseLeaseId,
+} from "../../cli/framework/index.ts";
+import { confirm, optionalYesFlag, shouldAsk } from "../../cli/framework/terminal/confirm.ts";
+import { confirmDeletion } from "../../cli/framework/terminal/confirm-deletion.ts";
 import type { MetaStoreError } from "../../client/index.ts";
-import { type Connected, ConnectedCommand, hexId, noteFlag, parseLeaseId } from "../../tools/cli/index.ts";
-import { confirm, optionalYesFlag, shouldAsk } from "../../tools/cli/terminal/confirm.ts";
-import { confirmDeletion } from "../../tools/cli/terminal/confirm-deletion.ts";
 
 export default class LeaseRevoke extends ConnectedCommand {
   static override summary = "Revoke a lease and delete its keys.";

@@ -1,7 +1,6 @@
 /** Implements `metastore lease show`, which shows a lease's remaining time and its keys. */
 
 import { Args, Flags } from "@oclif/core";
-import { commandText } from "../../lib/text/command-text.ts";
 import {
   CommandError,
   ConnectedCommand,
@@ -10,7 +9,8 @@ import {
   keyText,
   parseLeaseId,
   toJsonField,
-} from "../../tools/cli/index.ts";
+} from "../../cli/framework/index.ts";
+import { commandText } from "../../lib/text/command-text.ts";
 
 export default class LeaseShow extends ConnectedCommand {
   static override summary = "Show a lease's remaining time and its keys.";

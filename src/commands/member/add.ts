@@ -1,14 +1,14 @@
 /** Implements `metastore member add`, which adds a member to the cluster and prints how to start it. */
 
 import { Args, Flags } from "@oclif/core";
-import { UsageError } from "../../lib/errors.ts";
 import {
   assertUnusedName,
   joinInstructions,
   parsePeerUrls,
   toMemberRecord,
-} from "../../tools/cli/cluster/index.ts";
-import { ConnectedCommand, hexId } from "../../tools/cli/index.ts";
+} from "../../cli/cluster/index.ts";
+import { ConnectedCommand, hexId } from "../../cli/framework/index.ts";
+import { UsageError } from "../../lib/errors.ts";
 
 export default class MemberAdd extends ConnectedCommand {
   static override summary = "Add a member to the cluster.";

@@ -1,9 +1,9 @@
 /** Implements `metastore member list`, which lists the members of the cluster. */
 
 import { Flags } from "@oclif/core";
+import { hasStarted, toMemberRecord } from "../../cli/cluster/index.ts";
+import { ConnectedCommand, countText, hexId, toLine } from "../../cli/framework/index.ts";
 import type { Member } from "../../client/index.ts";
-import { hasStarted, toMemberRecord } from "../../tools/cli/cluster/index.ts";
-import { ConnectedCommand, countText, hexId, toLine } from "../../tools/cli/index.ts";
 
 export default class MemberList extends ConnectedCommand {
   static override summary = "List the members of the cluster.";

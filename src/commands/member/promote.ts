@@ -2,7 +2,7 @@
  * Implements `metastore member promote`, which turns a learner (a non-voting member) into a voting member.
  */
 
-import { MemberChangeCommand, memberArg } from "../../tools/cli/cluster/index.ts";
+import { MemberChangeCommand, memberArg } from "../../cli/cluster/index.ts";
 
 export default class MemberPromote extends MemberChangeCommand {
   static override summary = "Promote a learner to a voting member.";

@@ -1,7 +1,7 @@
 /** Implements `metastore member remove`, which permanently removes a member from the cluster. */
 
-import { confirmHandover, dropHistoryFlag } from "../../tools/cli/cluster/history-handover.ts";
-import { MemberChangeCommand, memberArg } from "../../tools/cli/cluster/index.ts";
+import { confirmHandover, dropHistoryFlag } from "../../cli/cluster/history-handover.ts";
+import { MemberChangeCommand, memberArg } from "../../cli/cluster/index.ts";
 
 export default class MemberRemove extends MemberChangeCommand {
   static override summary = "Permanently remove a member from the cluster.";

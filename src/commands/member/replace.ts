@@ -2,6 +2,18 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 import { Flags } from "@oclif/core";
+import { confirmHandover, dropHistoryFlag } from "../../cli/cluster/history-handover.ts";
+import {
+  assertUnusedName,
+  findMember,
+  joinInstructions,
+  memberArg,
+  memberLabel,
+  parsePeerUrls,
+  toMemberRecord,
+} from "../../cli/cluster/index.ts";
+import { CommandError, exitCode } from "../../cli/framework/errors/exit-codes.ts";
+import { type Connected, ConnectedCommand, hexId } from "../../cli/framework/index.ts";
 import type {
   EndpointStatus,
   Member,
@@ -12,18 +24,6 @@ import type {
 import { docsPointer } from "../../lib/docs-pointer.ts";
 import { UsageError } from "../../lib/errors.ts";
 import { commandText } from "../../lib/text/command-text.ts";
-import { confirmHandover, dropHistoryFlag } from "../../tools/cli/cluster/history-handover.ts";
-import {
-  assertUnusedName,
-  findMember,
-  joinInstructions,
-  memberArg,
-  memberLabel,
-  parsePeerUrls,
-  toMemberRecord,
-} from "../../tools/cli/cluster/index.ts";
-import { CommandError, exitCode } from "../../tools/cli/errors/exit-codes.ts";
-import { type Connected, ConnectedCommand, hexId } from "../../tools/cli/index.ts";
 
 const retryMs = 500;
 /**

@@ -1,7 +1,7 @@
 /** Implements `metastore member update`, which changes a member's peer URLs. */
 
 import { Flags } from "@oclif/core";
-import { MemberChangeCommand, memberArg, parsePeerUrls } from "../../tools/cli/cluster/index.ts";
+import { MemberChangeCommand, memberArg, parsePeerUrls } from "../../cli/cluster/index.ts";
 
 export default class MemberUpdate extends MemberChangeCommand {
   static override summary = "Change a member's peer URLs.";

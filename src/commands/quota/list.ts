@@ -1,8 +1,14 @@
 /** Implements `metastore quota list`, which shows the quotas per prefix and their usage. */
 
+import {
+  ConnectedCommand,
+  countText,
+  type JsonRecord,
+  keyText,
+  toJsonField,
+} from "../../cli/framework/index.ts";
 import type { Quota } from "../../client/index.ts";
 import { quotaResources, usageText } from "../../lib/api/quota.ts";
-import { ConnectedCommand, countText, type JsonRecord, keyText, toJsonField } from "../../tools/cli/index.ts";
 
 export default class QuotaList extends ConnectedCommand {
   static override summary = "List the quotas per prefix and their usage.";

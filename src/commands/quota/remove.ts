@@ -6,8 +6,8 @@ import {
   keyArgument,
   keyText,
   toJsonField,
-} from "../../tools/cli/index.ts";
-import { leaveOutOfBatch } from "../../tools/cli/output/undo-hint.ts";
+} from "../../cli/framework/index.ts";
+import { leaveOutOfBatch } from "../../cli/framework/output/undo-hint.ts";
 
 export default class QuotaRemove extends ConnectedCommand {
   static override summary = "Remove the quota of a prefix.";

@@ -1,9 +1,6 @@
 /** Implements `metastore quota set`, which limits what may be stored under a prefix. */
 
 import { Flags } from "@oclif/core";
-import { amountText, quotaResources } from "../../lib/api/quota.ts";
-import { UsageError } from "../../lib/errors.ts";
-import { commandText } from "../../lib/text/command-text.ts";
 import {
   ConnectedCommand,
   impliedPrefixFlag,
@@ -12,8 +9,11 @@ import {
   parseSize,
   toJsonField,
   wholeNumberFlag,
-} from "../../tools/cli/index.ts";
-import { leaveOutOfBatch } from "../../tools/cli/output/undo-hint.ts";
+} from "../../cli/framework/index.ts";
+import { leaveOutOfBatch } from "../../cli/framework/output/undo-hint.ts";
+import { amountText, quotaResources } from "../../lib/api/quota.ts";
+import { UsageError } from "../../lib/errors.ts";
+import { commandText } from "../../lib/text/command-text.ts";
 
 const sizeFlag = Flags.custom<number>({
   helpValue: "<size>",

@@ -1,8 +1,8 @@
 /** Implements `metastore role add`, which creates a role with no permissions. */
 
 import { Args } from "@oclif/core";
-import { ConnectedCommand } from "../../tools/cli/index.ts";
-import { AuthOperation } from "../../tools/cli/output/auth-undo-hint.ts";
+import { ConnectedCommand } from "../../cli/framework/index.ts";
+import { AuthOperation } from "../../cli/framework/output/auth-undo-hint.ts";
 
 export default class RoleAdd extends ConnectedCommand {
   static override summary = "Add a role.";

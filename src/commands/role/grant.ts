@@ -1,7 +1,6 @@
 /** Implements `metastore role grant`, which gives a role access to a key or a range of keys. */
 
 import { Args } from "@oclif/core";
-import type { PermissionType } from "../../client/index.ts";
 import {
   ConnectedCommand,
   keyArg,
@@ -11,8 +10,9 @@ import {
   type TargetFlags,
   targetFlags,
   toTarget,
-} from "../../tools/cli/index.ts";
-import { AuthOperation } from "../../tools/cli/output/auth-undo-hint.ts";
+} from "../../cli/framework/index.ts";
+import { AuthOperation } from "../../cli/framework/output/auth-undo-hint.ts";
+import type { PermissionType } from "../../client/index.ts";
 
 export default class RoleGrant extends ConnectedCommand {
   static override summary = "Grant a role access to a key or a range of keys.";

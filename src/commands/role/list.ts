@@ -1,6 +1,6 @@
 /** Implements `metastore role list`, which lists all roles. */
 
-import { ConnectedCommand, countText, toLine } from "../../tools/cli/index.ts";
+import { ConnectedCommand, countText, toLine } from "../../cli/framework/index.ts";
 
 export default class RoleList extends ConnectedCommand {
   static override summary = "List all roles.";

@@ -1,11 +1,11 @@
 /** Implements `metastore role remove`, which deletes a role and revokes it from all users. */
 
 import { Args } from "@oclif/core";
+import { ConnectedCommand, noteFlag } from "../../cli/framework/index.ts";
+import { AuthOperation } from "../../cli/framework/output/auth-undo-hint.ts";
+import { optionalYesFlag, shouldAsk } from "../../cli/framework/terminal/confirm.ts";
+import { confirmRemoval } from "../../cli/framework/terminal/confirm-removal.ts";
 import { permissionText } from "../../codec/index.ts";
-import { ConnectedCommand, noteFlag } from "../../tools/cli/index.ts";
-import { AuthOperation } from "../../tools/cli/output/auth-undo-hint.ts";
-import { optionalYesFlag, shouldAsk } from "../../tools/cli/terminal/confirm.ts";
-import { confirmRemoval } from "../../tools/cli/terminal/confirm-removal.ts";
 
 export default class RoleRemove extends ConnectedCommand {
   static override summary = "Remove a role and revoke it from all users.";

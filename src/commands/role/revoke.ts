@@ -1,8 +1,6 @@
 /** Implements `metastore role revoke`, which removes a permission from a role. */
 
 import { Args } from "@oclif/core";
-import type { MetaStoreError } from "../../client/index.ts";
-import { commandText } from "../../lib/text/command-text.ts";
 import {
   ConnectedCommand,
   ExplainedError,
@@ -10,8 +8,10 @@ import {
   keyArgument,
   targetFlags,
   toTarget,
-} from "../../tools/cli/index.ts";
-import { AuthOperation } from "../../tools/cli/output/auth-undo-hint.ts";
+} from "../../cli/framework/index.ts";
+import { AuthOperation } from "../../cli/framework/output/auth-undo-hint.ts";
+import type { MetaStoreError } from "../../client/index.ts";
+import { commandText } from "../../lib/text/command-text.ts";
 
 export default class RoleRevoke extends ConnectedCommand {
   static override summary = "Revoke a permission from a role.";

@@ -1,8 +1,8 @@
 /** Implements `metastore role show`, which lists the permissions of a role. */
 
 import { Args } from "@oclif/core";
+import { ConnectedCommand, toJsonField } from "../../cli/framework/index.ts";
 import { permissionText } from "../../codec/index.ts";
-import { ConnectedCommand, toJsonField } from "../../tools/cli/index.ts";
 
 export default class RoleShow extends ConnectedCommand {
   static override summary = "List the permissions of a role.";

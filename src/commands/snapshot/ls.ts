@@ -1,9 +1,7 @@
 /** Implements `metastore snapshot ls`, which lists the keys in a backup file without contacting a server. */
 
 import { Args } from "@oclif/core";
-import { fromBytes, toBytes } from "../../lib/bytes.ts";
-import type { ListedKey } from "../../server/index.ts";
-import { identityFlags, openBackup } from "../../tools/archive/store/index.ts";
+import { identityFlags, openBackup } from "../../cli/archive/store/index.ts";
 import {
   BaseCommand,
   countText,
@@ -13,7 +11,9 @@ import {
   keyText,
   prefixArg,
   toPutRecord,
-} from "../../tools/cli/index.ts";
+} from "../../cli/framework/index.ts";
+import { fromBytes, toBytes } from "../../lib/bytes.ts";
+import type { ListedKey } from "../../server/index.ts";
 
 export default class SnapshotLs extends BaseCommand {
   static override summary = "List the keys in a snapshot file.";

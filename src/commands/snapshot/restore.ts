@@ -4,17 +4,17 @@
  */
 
 import { Args, Flags } from "@oclif/core";
-import { UsageError } from "../../lib/errors.ts";
-import { NodeFs } from "../../lib/fs/fs.ts";
-import { filesBeside, filesIn, identityFlags, openBackup } from "../../tools/archive/store/index.ts";
+import { filesBeside, filesIn, identityFlags, openBackup } from "../../cli/archive/store/index.ts";
 import {
   ifEmptyFlag,
   printNotRestored,
   printRestored,
   restoredMemberFlags,
   serveInputOf,
-} from "../../tools/cli/cluster/restored-member.ts";
-import { BaseCommand, wholeNumberFlag } from "../../tools/cli/index.ts";
+} from "../../cli/cluster/restored-member.ts";
+import { BaseCommand, wholeNumberFlag } from "../../cli/framework/index.ts";
+import { UsageError } from "../../lib/errors.ts";
+import { NodeFs } from "../../lib/fs/fs.ts";
 
 const memberFlags = {
   ...restoredMemberFlags,

@@ -2,10 +2,6 @@
 
 import { tmpdir } from "node:os";
 import { Args, Flags } from "@oclif/core";
-import type { MetaStoreError, SnapshotDownload } from "../../client/index.ts";
-import { UsageError } from "../../lib/errors.ts";
-import { NodeFs } from "../../lib/fs/fs.ts";
-import type { BackupReport, RotationResult } from "../../server/index.ts";
 import {
   type Encryption,
   type EncryptionFlagValues,
@@ -17,9 +13,13 @@ import {
   parseLocation,
   StoredBackups,
   splitLocation,
-} from "../../tools/archive/store/index.ts";
-import { snapshotLine, snapshotRecord, snapshotRows } from "../../tools/cli/cluster/index.ts";
-import { ConnectedCommand, formatSize, type Output, restartWithHeap } from "../../tools/cli/index.ts";
+} from "../../cli/archive/store/index.ts";
+import { snapshotLine, snapshotRecord, snapshotRows } from "../../cli/cluster/index.ts";
+import { ConnectedCommand, formatSize, type Output, restartWithHeap } from "../../cli/framework/index.ts";
+import type { MetaStoreError, SnapshotDownload } from "../../client/index.ts";
+import { UsageError } from "../../lib/errors.ts";
+import { NodeFs } from "../../lib/fs/fs.ts";
+import type { BackupReport, RotationResult } from "../../server/index.ts";
 
 const progressIntervalMs = 200;
 

@@ -1,9 +1,9 @@
 /** Implements `metastore snapshot status`, which verifies a backup file and prints a summary of it. */
 
 import { Args } from "@oclif/core";
-import { identityFlags, openBackup } from "../../tools/archive/store/index.ts";
-import { snapshotLine, snapshotRecord, snapshotRows } from "../../tools/cli/cluster/index.ts";
-import { BaseCommand } from "../../tools/cli/index.ts";
+import { identityFlags, openBackup } from "../../cli/archive/store/index.ts";
+import { snapshotLine, snapshotRecord, snapshotRows } from "../../cli/cluster/index.ts";
+import { BaseCommand } from "../../cli/framework/index.ts";
 
 export default class SnapshotStatus extends BaseCommand {
   static override summary = "Verify a snapshot file and show its summary.";

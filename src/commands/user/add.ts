@@ -1,17 +1,17 @@
 /** Implements `metastore user add`, which creates a user. */
 
 import { Args, Flags } from "@oclif/core";
-import { UsageError } from "../../lib/errors.ts";
-import { parseUser } from "../../lib/settings.ts";
-import { commandText } from "../../lib/text/command-text.ts";
 import {
   ConnectedCommand,
   keyFlag,
   keyText,
   newPasswordFlags,
   newPasswordOf,
-} from "../../tools/cli/index.ts";
-import { AuthOperation } from "../../tools/cli/output/auth-undo-hint.ts";
+} from "../../cli/framework/index.ts";
+import { AuthOperation } from "../../cli/framework/output/auth-undo-hint.ts";
+import { UsageError } from "../../lib/errors.ts";
+import { parseUser } from "../../lib/settings.ts";
+import { commandText } from "../../lib/text/command-text.ts";
 
 export default class UserAdd extends ConnectedCommand {
   static override summary = "Add a user.";

@@ -1,9 +1,9 @@
 /** Implements `metastore user grant`, which gives a role to a user. */
 
 import { Args } from "@oclif/core";
-import { ConnectedCommand } from "../../tools/cli/index.ts";
-import { assertNoPasswordIn } from "../../tools/cli/input/user-name.ts";
-import { AuthOperation } from "../../tools/cli/output/auth-undo-hint.ts";
+import { ConnectedCommand } from "../../cli/framework/index.ts";
+import { assertNoPasswordIn } from "../../cli/framework/input/user-name.ts";
+import { AuthOperation } from "../../cli/framework/output/auth-undo-hint.ts";
 
 export default class UserGrant extends ConnectedCommand {
   static override summary = "Grant a role to a user.";

@@ -1,6 +1,6 @@
 /** Implements `metastore user list`, which lists all users. */
 
-import { ConnectedCommand, countText, toLine } from "../../tools/cli/index.ts";
+import { ConnectedCommand, countText, toLine } from "../../cli/framework/index.ts";
 
 export default class UserList extends ConnectedCommand {
   static override summary = "List all users.";

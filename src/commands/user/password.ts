@@ -1,18 +1,18 @@
 /** Implements `metastore user password`, which changes a user's password. */
 
 import { Args } from "@oclif/core";
-import type { MetaStoreError } from "../../client/index.ts";
-import { UsageError } from "../../lib/errors.ts";
-import { commandText } from "../../lib/text/command-text.ts";
 import {
   type Connected,
   ConnectedCommand,
   newPasswordFlags,
   newPasswordOf,
   type Output,
-} from "../../tools/cli/index.ts";
-import { assertNoPasswordIn } from "../../tools/cli/input/user-name.ts";
-import { AuthOperation } from "../../tools/cli/output/auth-undo-hint.ts";
+} from "../../cli/framework/index.ts";
+import { assertNoPasswordIn } from "../../cli/framework/input/user-name.ts";
+import { AuthOperation } from "../../cli/framework/output/auth-undo-hint.ts";
+import type { MetaStoreError } from "../../client/index.ts";
+import { UsageError } from "../../lib/errors.ts";
+import { commandText } from "../../lib/text/command-text.ts";
 
 export default class UserPassword extends ConnectedCommand {
   static override summary = "Change a user's password.";

@@ -1,11 +1,11 @@
 /** Implements `metastore user remove`, which deletes a user. */
 
 import { Args } from "@oclif/core";
-import { ConnectedCommand, noteFlag } from "../../tools/cli/index.ts";
-import { assertNoPasswordIn } from "../../tools/cli/input/user-name.ts";
-import { AuthOperation } from "../../tools/cli/output/auth-undo-hint.ts";
-import { optionalYesFlag, shouldAsk } from "../../tools/cli/terminal/confirm.ts";
-import { confirmRemoval } from "../../tools/cli/terminal/confirm-removal.ts";
+import { ConnectedCommand, noteFlag } from "../../cli/framework/index.ts";
+import { assertNoPasswordIn } from "../../cli/framework/input/user-name.ts";
+import { AuthOperation } from "../../cli/framework/output/auth-undo-hint.ts";
+import { optionalYesFlag, shouldAsk } from "../../cli/framework/terminal/confirm.ts";
+import { confirmRemoval } from "../../cli/framework/terminal/confirm-removal.ts";
 
 export default class UserRemove extends ConnectedCommand {
   static override summary = "Remove a user.";

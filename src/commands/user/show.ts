@@ -1,8 +1,8 @@
 /** Implements `metastore user show`, which lists the roles of a user. */
 
 import { Args } from "@oclif/core";
-import { ConnectedCommand, toLine } from "../../tools/cli/index.ts";
-import { assertNoPasswordIn } from "../../tools/cli/input/user-name.ts";
+import { ConnectedCommand, toLine } from "../../cli/framework/index.ts";
+import { assertNoPasswordIn } from "../../cli/framework/input/user-name.ts";
 
 export default class UserShow extends ConnectedCommand {
   static override summary = "List the roles of a user.";

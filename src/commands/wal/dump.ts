@@ -1,11 +1,11 @@
 /** Implements `metastore wal dump`, which prints the entries in the write-ahead log of a data directory. */
 
 import { Flags } from "@oclif/core";
+import { BaseCommand, type Output } from "../../cli/framework/index.ts";
+import { toLine } from "../../cli/framework/output/escape.ts";
 import { NodeFs } from "../../lib/fs/fs.ts";
 import { holdsSecret } from "../../lib/text/kubernetes-secret.ts";
 import type { DumpedEntry, WalDump } from "../../server/index.ts";
-import { BaseCommand, type Output } from "../../tools/cli/index.ts";
-import { toLine } from "../../tools/cli/output/escape.ts";
 
 export default class WalDumpCommand extends BaseCommand {
   static override summary = "Print the write-ahead log of a data directory.";

@@ -16,8 +16,8 @@ import {
   patternOf,
   startRevisionOf,
 } from "../../history/index.ts";
+import { isUnwantedRoutine, routineNameOf } from "../../kubernetes/key.ts";
 import type { JsonStamp } from "../../lib/api/stamp.ts";
-import { isUnwantedRoutine, routineNameOf } from "../kube-objects/key.ts";
 import { type BusyRun, BusyRuns } from "./busy-runs.ts";
 import {
   type ChangeSet,

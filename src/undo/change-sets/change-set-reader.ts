@@ -11,13 +11,13 @@ import {
   startRevisionOf,
   UndoError,
 } from "../../history/index.ts";
+import { routineNameOf } from "../../kubernetes/key.ts";
 import { ANY_UNDO } from "../../lib/api/change-query.ts";
-import { routineNameOf } from "../kube-objects/key.ts";
+import { mayBeObjectWrite, ObjectEntries } from "./cascades/object-entries.ts";
+import { findClusters } from "./cascades/select-deletion.ts";
 import { type ChangeSet, isNamedAfterLease, PAUSE_MS_MAX } from "./change-set.ts";
 import { ChangeSetGrouper } from "./change-set-grouper.ts";
 import { listDetail } from "./entry.ts";
-import { mayBeObjectWrite, ObjectEntries } from "./object-entries.ts";
-import { findClusters } from "./select-deletion.ts";
 import { lacksStamp, type Selection } from "./selection.ts";
 
 /** Number of changes in the first page, which is small so that the first sets appear quickly. */

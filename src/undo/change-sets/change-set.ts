@@ -14,11 +14,11 @@ import {
   hasLease,
   type Version,
 } from "../../history/index.ts";
+import { holdsObject, locate, routineNameOf } from "../../kubernetes/key.ts";
 import type { Span } from "../../lib/api/change-query.ts";
 import type { JsonStamp } from "../../lib/api/stamp.ts";
 import type { ByteString } from "../../lib/text/byte-string.ts";
 import { countText } from "../../lib/text/format.ts";
-import { holdsObject, locate, routineNameOf } from "../kube-objects/key.ts";
 
 /** The longest pause within a guessed set. It is short, because two sets can be undone one after the other, but one cannot be split. */
 export const PAUSE_MS_MAX = 10_000;

@@ -16,11 +16,11 @@ import {
 } from "../../history/index.ts";
 import { compare } from "../../lib/text/byte-string.ts";
 import type { BusyRun } from "./busy-runs.ts";
+import { type Deletion, selectListedDeletion, selectNamespace } from "./cascades/select-deletion.ts";
 import { originOf } from "./change-set.ts";
 import { resolveEntry, wrongIdError } from "./entry.ts";
 import type { ChangeId, Scope } from "./id.ts";
 import { readToStart } from "./partial-entry.ts";
-import { type Deletion, selectListedDeletion, selectNamespace } from "./select-deletion.ts";
 import {
   assertExists,
   type Filter,

@@ -18,9 +18,9 @@ import {
   runIdOf,
   UndoError,
 } from "../../history/index.ts";
+import { locate } from "../../kubernetes/key.ts";
 import { NO_OPERATION } from "../../lib/api/change-query.ts";
 import type { JsonStamp } from "../../lib/api/stamp.ts";
-import { locate } from "../kube-objects/key.ts";
 import { checkOf, checkText, joinsSet, originOf } from "./change-set.ts";
 import type { ChangeId } from "./id.ts";
 import { readableKeys } from "./selection.ts";

@@ -12,8 +12,8 @@ import {
   isUnchanged,
   readChanges,
 } from "../../history/index.ts";
+import { locate, routineNameOf } from "../../kubernetes/key.ts";
 import type { ByteString } from "../../lib/text/byte-string.ts";
-import { locate, routineNameOf } from "../kube-objects/key.ts";
 import {
   type ChangeSet,
   isLeaseTraffic,

@@ -5,8 +5,8 @@
 
 import { hasLease, isSameState, NO_LEASE, type Version } from "../../history/index.ts";
 import type { ByteString } from "../../lib/text/byte-string.ts";
+import type { KeyAction, StepRemarks } from "../../plan/plan.ts";
 import { isNamedAfterLease } from "../change-sets/change-set.ts";
-import type { KeyAction, StepRemarks } from "../plan/plan.ts";
 import type { KeyPast } from "./key-past.ts";
 
 export interface Leases {

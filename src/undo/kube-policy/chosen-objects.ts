@@ -10,10 +10,10 @@ import {
   Missing,
   UNKNOWN_AUTHOR,
 } from "../../history/index.ts";
+import { containerKeysOf, keyOf, locate, routineNameOf } from "../../kubernetes/key.ts";
+import { type Decoder, loadDecoder } from "../../kubernetes/object.ts";
 import { type ByteString, compare } from "../../lib/text/byte-string.ts";
-import { followCascades, keysOfCluster } from "../change-sets/cascades.ts";
-import type { Part } from "../change-sets/choice.ts";
-import { findClusters } from "../change-sets/select-deletion.ts";
+import { followCascades, keysOfCluster } from "../change-sets/cascades/cascades.ts";
 import {
   beginsDeletion,
   decodeChange,
@@ -27,10 +27,10 @@ import {
   type State,
   stateOf,
   versionOf,
-} from "../change-sets/state.ts";
+} from "../change-sets/cascades/object-state.ts";
+import { findClusters } from "../change-sets/cascades/select-deletion.ts";
+import type { Part } from "../change-sets/choice.ts";
 import type { KeyStep } from "../key-rules/planner.ts";
-import { containerKeysOf, keyOf, locate, routineNameOf } from "../kube-objects/key.ts";
-import { type Decoder, loadDecoder } from "../kube-objects/object.ts";
 import {
   nextReleaseKeyOf,
   readForegroundMarks,

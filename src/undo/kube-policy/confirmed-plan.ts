@@ -4,16 +4,22 @@
  */
 
 import { NO_LEASE, UndoError, type UndoStore } from "../../history/index.ts";
+import { DEFINITIONS, locate } from "../../kubernetes/key.ts";
+import { loadDecoder } from "../../kubernetes/object.ts";
 import type { ByteString } from "../../lib/text/byte-string.ts";
 import { countText } from "../../lib/text/format.ts";
-import { type CascadeEvent, Cascades, cascadeEventOf } from "../change-sets/cascades.ts";
-import { isLive, isMarked, isSameContent, type State, stateOf } from "../change-sets/state.ts";
-import { DEFINITIONS, locate } from "../kube-objects/key.ts";
-import { loadDecoder } from "../kube-objects/object.ts";
-import type { Journal } from "../plan/journal.ts";
-import { filter } from "../plan/lists.ts";
-import { isWrite, type Plan, type Step } from "../plan/plan.ts";
-import { readVersions } from "../plan/reads.ts";
+import type { Journal } from "../../plan/journal.ts";
+import { filter } from "../../plan/lists.ts";
+import { isWrite, type Plan, type Step } from "../../plan/plan.ts";
+import { readVersions } from "../../plan/reads.ts";
+import { type CascadeEvent, Cascades, cascadeEventOf } from "../change-sets/cascades/cascades.ts";
+import {
+  isLive,
+  isMarked,
+  isSameContent,
+  type State,
+  stateOf,
+} from "../change-sets/cascades/object-state.ts";
 import { folderOf } from "./surroundings.ts";
 
 /**

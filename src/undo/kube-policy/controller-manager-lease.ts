@@ -4,9 +4,9 @@
  */
 
 import type { HistoryStore, KeyCondition } from "../../history/index.ts";
+import { isJsonObject } from "../../kubernetes/message.ts";
+import { type ApiObject, loadDecoder } from "../../kubernetes/object.ts";
 import type { ByteString } from "../../lib/text/byte-string.ts";
-import { isJsonObject } from "../kube-objects/message.ts";
-import { type ApiObject, loadDecoder } from "../kube-objects/object.ts";
 
 /** The start of the holder's name during a pause. */
 export const PAUSE_HOLDER = "metastore-undo-";

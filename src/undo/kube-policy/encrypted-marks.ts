@@ -4,19 +4,19 @@
  */
 
 import { type HistoryStore, ignoringGaps, type KeySet, onlyKey } from "../../history/index.ts";
+import { CBC_BLOCK_BYTES } from "../../kubernetes/encryption.ts";
+import { isSameNamespace, releaseRecordOf } from "../../kubernetes/key.ts";
 import type { Span } from "../../lib/api/change-query.ts";
 import type { ByteString } from "../../lib/text/byte-string.ts";
-import { msBetween, readableKeysAround } from "../change-sets/cascades.ts";
+import { msBetween, readableKeysAround } from "../change-sets/cascades/cascades.ts";
 import {
   beginsDeletion,
   hasFinalizer,
   type ObjectChange,
   objectChanges,
   type State,
-} from "../change-sets/state.ts";
+} from "../change-sets/cascades/object-state.ts";
 import type { KeyStep } from "../key-rules/planner.ts";
-import { CBC_BLOCK_BYTES } from "../kube-objects/encryption.ts";
-import { isSameNamespace, releaseRecordOf } from "../kube-objects/key.ts";
 
 /** The time within which an object is removed after its mark, unless a finalizer delays that. */
 const MARK_MS_MAX = 30_000;

@@ -5,12 +5,12 @@
  */
 
 import { type HistoryStore, ignoringGaps, keySetOf, limitedTo, readChanges } from "../../history/index.ts";
+import { isSameEncryptionKey } from "../../kubernetes/encryption.ts";
+import { folderOfKey, holdsObject } from "../../kubernetes/key.ts";
+import type { Decoder } from "../../kubernetes/object.ts";
 import type { Span } from "../../lib/api/change-query.ts";
 import type { ByteString } from "../../lib/text/byte-string.ts";
-import { stateOf } from "../change-sets/state.ts";
-import { isSameEncryptionKey } from "../kube-objects/encryption.ts";
-import { folderOfKey, holdsObject } from "../kube-objects/key.ts";
-import type { Decoder } from "../kube-objects/object.ts";
+import { stateOf } from "../change-sets/cascades/object-state.ts";
 import type { Candidate } from "./object-rules.ts";
 
 /**

@@ -4,12 +4,12 @@
  */
 
 import { coverOf, ignoringGaps, type UndoStore } from "../../history/index.ts";
+import { releaseRecordOf } from "../../kubernetes/key.ts";
 import type { Span } from "../../lib/api/change-query.ts";
 import { type ByteString, compare } from "../../lib/text/byte-string.ts";
-import { objectChanges } from "../change-sets/state.ts";
-import { releaseRecordOf } from "../kube-objects/key.ts";
-import { isWrite } from "../plan/plan.ts";
-import { readVersions } from "../plan/reads.ts";
+import { isWrite } from "../../plan/plan.ts";
+import { readVersions } from "../../plan/reads.ts";
+import { objectChanges } from "../change-sets/cascades/object-state.ts";
 import type { Decision, Verdict } from "./object-rules.ts";
 
 /** Returns the records among some decisions, by their release. */

@@ -1,9 +1,11 @@
 /** Finds the removed objects that may own an encrypted one. If such an owner stays deleted, the garbage collector deletes its dependents. */
 
 import { type HistoryStore, ignoringGaps } from "../../history/index.ts";
+import { isSameNamespace } from "../../kubernetes/key.ts";
+import { objectNameOf } from "../../kubernetes/object-name.ts";
 import type { Span } from "../../lib/api/change-query.ts";
 import type { ByteString } from "../../lib/text/byte-string.ts";
-import { msBetween, readableKeysAround } from "../change-sets/cascades.ts";
+import { msBetween, readableKeysAround } from "../change-sets/cascades/cascades.ts";
 import {
   hasFinalizer,
   isDerived,
@@ -12,9 +14,7 @@ import {
   type ObjectChange,
   objectChanges,
   uidOf,
-} from "../change-sets/state.ts";
-import { isSameNamespace } from "../kube-objects/key.ts";
-import { objectNameOf } from "../kube-objects/object-name.ts";
+} from "../change-sets/cascades/object-state.ts";
 import { nextReleaseKeyOf } from "./encrypted-marks.ts";
 import { type Candidate, joinRemarks, kept, type Verdict } from "./object-rules.ts";
 

@@ -1,10 +1,10 @@
 /** Reads the versions with which deleted objects ended. A rollback does not see them, and they can follow the changes of an undo. */
 
 import { coverOf, type HistoryStore, ignoringGaps, limitedTo } from "../../history/index.ts";
+import { isTransient } from "../../kubernetes/key.ts";
 import type { Span } from "../../lib/api/change-query.ts";
 import { compare } from "../../lib/text/byte-string.ts";
-import { beginsDeletion, isLive, objectChanges, uidOf } from "../change-sets/state.ts";
-import { isTransient } from "../kube-objects/key.ts";
+import { beginsDeletion, isLive, objectChanges, uidOf } from "../change-sets/cascades/object-state.ts";
 import type { Candidate } from "./object-rules.ts";
 
 /** Sets `lastStored` and `lastDeletion` of each readable object that is terminating or removed, and `removal` of an encrypted one. */

@@ -1,5 +1,6 @@
 /** Finds the objects that an object is linked to without an owner reference: volumes, claims, StatefulSets and accounts. */
 
+import { keyOf, type Location, locate } from "../../kubernetes/key.ts";
 import type { ByteString } from "../../lib/text/byte-string.ts";
 import {
   accountOf,
@@ -10,8 +11,7 @@ import {
   type State,
   textAt,
   valuesAt,
-} from "../change-sets/state.ts";
-import { keyOf, type Location, locate } from "../kube-objects/key.ts";
+} from "../change-sets/cascades/object-state.ts";
 import type { Candidate } from "./object-rules.ts";
 
 /** Number of a StatefulSet's claims that are checked. */

@@ -1,15 +1,15 @@
 /** Recognizes the copies of objects that other programs store in the layout of a cluster. They are plain keys. */
 
 import type { HistoryStore } from "../../history/index.ts";
-import type { ByteString } from "../../lib/text/byte-string.ts";
 import {
   isSelfDescribing,
   keyOfNamespace,
   type Location,
   locate,
   USUAL_PREFIXES,
-} from "../kube-objects/key.ts";
-import { readVersions } from "../plan/reads.ts";
+} from "../../kubernetes/key.ts";
+import type { ByteString } from "../../lib/text/byte-string.ts";
+import { readVersions } from "../../plan/reads.ts";
 
 /** Returns whether the values of a key are manifests. Undefined stands for a key that does not exist. */
 export type ManifestTest = (key: ByteString, ...values: (ByteString | undefined)[]) => boolean;

@@ -1,10 +1,10 @@
 /** Divides the writes of objects into the groups that belong in one transaction, because a controller must not see only a part. */
 
+import { containerKeysOf, releaseRecordOf } from "../../kubernetes/key.ts";
 import type { ByteString } from "../../lib/text/byte-string.ts";
-import { ownersOf, uidOf } from "../change-sets/state.ts";
-import { containerKeysOf, releaseRecordOf } from "../kube-objects/key.ts";
-import { BATCH_BYTES } from "../plan/batches.ts";
-import { type NumberedStep, sizeBytesOf } from "../plan/plan.ts";
+import { BATCH_BYTES } from "../../plan/batches.ts";
+import { type NumberedStep, sizeBytesOf } from "../../plan/plan.ts";
+import { ownersOf, uidOf } from "../change-sets/cascades/object-state.ts";
 import { accountLinkOf, boundKeyOf, replicaClaimsOf, scaledSetOf, type Versions } from "./links.ts";
 
 export interface ObjectWrite extends Versions {

@@ -2,6 +2,14 @@
 
 import type { Change } from "../../history/index.ts";
 import {
+  DEFINITIONS,
+  holdsObject,
+  isCustomResource,
+  isTransient,
+  type Location,
+} from "../../kubernetes/key.ts";
+import type { KeyAction, StepRemarks } from "../../plan/plan.ts";
+import {
   hasFinalizer,
   isDerived,
   isLive,
@@ -16,16 +24,8 @@ import {
   textAt,
   uidOf,
   valuesAt,
-} from "../change-sets/state.ts";
+} from "../change-sets/cascades/object-state.ts";
 import type { KeyStep } from "../key-rules/planner.ts";
-import {
-  DEFINITIONS,
-  holdsObject,
-  isCustomResource,
-  isTransient,
-  type Location,
-} from "../kube-objects/key.ts";
-import type { KeyAction, StepRemarks } from "../plan/plan.ts";
 
 /** What the chosen changes ask for. */
 export interface Intent extends Pick<StepRemarks, "remark" | "isLoss" | "keptAuthors"> {

@@ -1,7 +1,7 @@
 /** Separates the steps of Kubernetes' objects from those of plain keys. It reads nothing, unlike the policy that then decides them. */
 
+import { COMPACTION_KEY, holdsObject, routineNameOf } from "../../kubernetes/key.ts";
 import type { KeyStep } from "../key-rules/planner.ts";
-import { COMPACTION_KEY, holdsObject, routineNameOf } from "../kube-objects/key.ts";
 import type { Intent } from "./object-rules.ts";
 
 /** What the user has asked for. */

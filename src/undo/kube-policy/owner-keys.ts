@@ -1,11 +1,11 @@
 /** Finds the keys of owners. An owner reference has a kind, but a key has the resource, which only the kind's definition names. */
 
 import type { UndoStore } from "../../history/index.ts";
+import { builtInOwnerKeysOf, DEFINITIONS, keyOf, type Location } from "../../kubernetes/key.ts";
+import type { Decoder } from "../../kubernetes/object.ts";
 import type { ByteString } from "../../lib/text/byte-string.ts";
-import { ownersOf, stateOf, textAt } from "../change-sets/state.ts";
-import { builtInOwnerKeysOf, DEFINITIONS, keyOf, type Location } from "../kube-objects/key.ts";
-import type { Decoder } from "../kube-objects/object.ts";
-import { readVersions } from "../plan/reads.ts";
+import { readVersions } from "../../plan/reads.ts";
+import { ownersOf, stateOf, textAt } from "../change-sets/cascades/object-state.ts";
 import type { Candidate } from "./object-rules.ts";
 
 type Owner = ReturnType<typeof ownersOf>[number];

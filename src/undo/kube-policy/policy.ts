@@ -1,7 +1,11 @@
 /** Applies the policy for Kubernetes' objects to the steps of an undo or a rollback. See ../DESIGN.md. */
 
 import { ignoringGaps, keySetOf, UNKNOWN_AUTHOR, UndoError, type UndoStore } from "../../history/index.ts";
+import { DEFINITIONS, type Location, locate } from "../../kubernetes/key.ts";
+import { type Decoder, loadDecoder } from "../../kubernetes/object.ts";
 import type { Span } from "../../lib/api/change-query.ts";
+import type { ControllerManagerNeed } from "../../plan/plan.ts";
+import { isWrite } from "../../plan/plan.ts";
 import {
   beginsDeletion,
   hasFinalizer,
@@ -13,12 +17,8 @@ import {
   ownersOf,
   stateOf,
   uidOf,
-} from "../change-sets/state.ts";
+} from "../change-sets/cascades/object-state.ts";
 import type { KeyStep } from "../key-rules/planner.ts";
-import { DEFINITIONS, type Location, locate } from "../kube-objects/key.ts";
-import { type Decoder, loadDecoder } from "../kube-objects/object.ts";
-import type { ControllerManagerNeed } from "../plan/plan.ts";
-import { isWrite } from "../plan/plan.ts";
 import { readStaleObjects } from "./encryption-keys.ts";
 import { readHiddenOwners } from "./hidden-owners.ts";
 import { readLastVersions } from "./last-versions.ts";

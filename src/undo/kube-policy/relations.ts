@@ -1,6 +1,8 @@
 /** The rules of the policy that relate an object to others: its namespace, its definition, its owners, its volume and its addresses. */
 
+import { containerKeysOf, keyOfNamespace, locate, releaseRecordOf } from "../../kubernetes/key.ts";
 import type { ByteString } from "../../lib/text/byte-string.ts";
+import { isWrite } from "../../plan/plan.ts";
 import {
   isDerived,
   isLive,
@@ -9,9 +11,7 @@ import {
   type State,
   textAt,
   uidOf,
-} from "../change-sets/state.ts";
-import { containerKeysOf, keyOfNamespace, locate, releaseRecordOf } from "../kube-objects/key.ts";
-import { isWrite } from "../plan/plan.ts";
+} from "../change-sets/cascades/object-state.ts";
 import { recordsByRelease, releaseVerdictFor } from "./helm-releases.ts";
 import { verdictWithout } from "./hidden-owners.ts";
 import { accountLinkOf, boundKeyOf, replicaClaimsOf, scaledSetOf } from "./links.ts";

@@ -5,15 +5,15 @@
  */
 
 import { NO_LEASE, UNKNOWN_AUTHOR, type UndoStore, type Version } from "../../history/index.ts";
+import { holdsObject, type Location, locate, releaseRecordOf } from "../../kubernetes/key.ts";
+import { type Decoder, loadDecoder } from "../../kubernetes/object.ts";
 import type { ByteString } from "../../lib/text/byte-string.ts";
-import { isLive, isSameContent, type State, stateOf } from "../change-sets/state.ts";
-import { holdsObject, type Location, locate, releaseRecordOf } from "../kube-objects/key.ts";
-import { type Decoder, loadDecoder } from "../kube-objects/object.ts";
-import type { Journal, Outcome } from "../plan/journal.ts";
-import { filter } from "../plan/lists.ts";
-import { isWrite, type NumberedStep } from "../plan/plan.ts";
-import { readVersions } from "../plan/reads.ts";
-import type { StepPolicy } from "../plan/writer.ts";
+import type { Journal, Outcome } from "../../plan/journal.ts";
+import { filter } from "../../plan/lists.ts";
+import { isWrite, type NumberedStep } from "../../plan/plan.ts";
+import { readVersions } from "../../plan/reads.ts";
+import type { StepPolicy } from "../../plan/writer.ts";
+import { isLive, isSameContent, type State, stateOf } from "../change-sets/cascades/object-state.ts";
 import { readLastVersions } from "./last-versions.ts";
 import { scaledSetOf } from "./links.ts";
 import { readManifestTest } from "./manifests.ts";

@@ -10,13 +10,19 @@ import {
   readChanges,
   type UndoStore,
 } from "../../history/index.ts";
+import { containerKeysOf, keyOf, keyOfNamespace, type Location, locate } from "../../kubernetes/key.ts";
+import type { Decoder } from "../../kubernetes/object.ts";
 import type { Span } from "../../lib/api/change-query.ts";
 import { type ByteString, compare } from "../../lib/text/byte-string.ts";
-import { objectChanges, ownersOf, type State, stateOf, valuesAt } from "../change-sets/state.ts";
-import { containerKeysOf, keyOf, keyOfNamespace, type Location, locate } from "../kube-objects/key.ts";
-import type { Decoder } from "../kube-objects/object.ts";
-import { isWrite } from "../plan/plan.ts";
-import { readVersions } from "../plan/reads.ts";
+import { isWrite } from "../../plan/plan.ts";
+import { readVersions } from "../../plan/reads.ts";
+import {
+  objectChanges,
+  ownersOf,
+  type State,
+  stateOf,
+  valuesAt,
+} from "../change-sets/cascades/object-state.ts";
 import { readNewRecords } from "./helm-releases.ts";
 import type { HiddenOwners } from "./hidden-owners.ts";
 import { accountLinkOf, boundKeyOf, replicaClaimsOf, scaledSetOf, volumeKeyOf } from "./links.ts";

@@ -1,9 +1,16 @@
 /** Describes what happens to the volume of a claim. It changes no write, and tells the user which data is lost or can still be saved. */
 
+import { locate } from "../../kubernetes/key.ts";
 import type { ByteString } from "../../lib/text/byte-string.ts";
-import { isDerived, isLive, isOwnedByPod, type State, textAt, uidOf } from "../change-sets/state.ts";
-import { locate } from "../kube-objects/key.ts";
-import { isWrite } from "../plan/plan.ts";
+import { isWrite } from "../../plan/plan.ts";
+import {
+  isDerived,
+  isLive,
+  isOwnedByPod,
+  type State,
+  textAt,
+  uidOf,
+} from "../change-sets/cascades/object-state.ts";
 import { boundKeyOf, replicaClaimsOf, volumeKeyOf } from "./links.ts";
 import { type Decision, erasesOnRelease, joinRemarks } from "./object-rules.ts";
 

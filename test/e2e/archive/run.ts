@@ -10,9 +10,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
+import { collect, openStore } from "../../../src/cli/archive/store/index.ts";
 import { connect, type MetaStoreClient } from "../../../src/client/index.ts";
 import { createPrng, type Prng } from "../../../src/lib/prng.ts";
-import { collect, openStore } from "../../../src/tools/archive/store/index.ts";
 import { Seaweed, seaweedMissing } from "../../support/archive/seaweed.ts";
 import {
   checkBuild,

@@ -4,9 +4,9 @@
 import assert from "node:assert/strict";
 import { renameSync } from "node:fs";
 import { join } from "node:path";
+import { makeCertificates } from "../../../src/cli/certs/certificate-directory.ts";
+import type { Finding } from "../../../src/cli/doctor/finding.ts";
 import { connect, type MetaStoreClient } from "../../../src/client/index.ts";
-import { makeCertificates } from "../../../src/tools/cli/certs/certificate-directory.ts";
-import type { Finding } from "../../../src/tools/doctor/finding.ts";
 import { rocksSkipReason } from "../../contract/rocks-module.ts";
 import { cleared, commandsOf, doctor, reported, runFix } from "../../integration/doctor/doctor-run.ts";
 import { buildCli } from "../../integration/support/cli-build.ts";

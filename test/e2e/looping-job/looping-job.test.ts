@@ -16,7 +16,7 @@ import { until, untilSucceeds } from "../../support/harness/polling.ts";
 import { metastoreCommand, Program } from "../../support/harness/program.ts";
 import { RecorderProcess } from "../../support/harness/recorder-process.ts";
 import { sampleIn } from "../../support/metrics.ts";
-import { PseudoTerminal } from "../../unit/tools/tui/pty.ts";
+import { PseudoTerminal } from "../../unit/cli/tui/pty.ts";
 import { Cluster, type Member } from "../cluster/harness/index.ts";
 
 const SMALL_LIMIT_BYTES = 64 * 1024 ** 2;

@@ -1,6 +1,7 @@
 /** Every change of one timeline, as read from etcd before each compaction, and the comparisons with a recorder's directory. */
 
 import assert from "node:assert/strict";
+import { RecordedPast } from "../../../src/cli/past/recorded-past.ts";
 import { allKeys, type MetaStoreClient } from "../../../src/client/index.ts";
 import {
   ChangeDisk,
@@ -12,8 +13,7 @@ import {
 import { SystemClock } from "../../../src/lib/clock.ts";
 import { NodeFs } from "../../../src/lib/fs/fs.ts";
 import { crc32 } from "../../../src/lib/hash/crc32.ts";
-import { RecordedPast } from "../../../src/tools/past/recorded-past.ts";
-import { Timeline } from "../../../src/tools/record/index.ts";
+import { Timeline } from "../../../src/recorder/index.ts";
 import { untilSucceeds } from "../../support/harness/polling.ts";
 
 const isIn = (spans: readonly Span[], revision: number) =>

@@ -3,9 +3,9 @@
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
+import { RecordedPast } from "../../../src/cli/past/recorded-past.ts";
 import { allKeys, type KeyValue, op, prefix } from "../../../src/client/index.ts";
 import { createPrng, type Prng } from "../../../src/lib/prng.ts";
-import { RecordedPast } from "../../../src/tools/past/recorded-past.ts";
 import { until, untilSucceeds } from "../../support/harness/polling.ts";
 import { crashes, crashWhileThinning } from "../disk/thinning-crash.ts";
 import { Model } from "./model.ts";

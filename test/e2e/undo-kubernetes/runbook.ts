@@ -4,7 +4,7 @@ import { appendFileSync } from "node:fs";
 import { join } from "node:path";
 import { stripVTControlCharacters } from "node:util";
 import { Program } from "../../support/harness/program.ts";
-import { PseudoTerminal } from "../../unit/tools/tui/pty.ts";
+import { PseudoTerminal } from "../../unit/cli/tui/pty.ts";
 import { stateFolder } from "../deploy/kubernetes/cluster.ts";
 import { blockOf } from "../deploy/kubernetes/guide.ts";
 import { eventually } from "../deploy/kubernetes/kubectl.ts";

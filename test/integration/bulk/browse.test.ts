@@ -3,15 +3,15 @@
 import assert from "node:assert/strict";
 import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
+import { Hierarchy, type HierarchyEntry } from "../../../src/cli/browse/index.ts";
+import type { Connected } from "../../../src/cli/framework/connected.ts";
+import { formatErrorReport, toErrorReport } from "../../../src/cli/framework/errors/error-report.ts";
 import * as library from "../../../src/client/index.ts";
 import { usageOf } from "../../../src/commands/du.ts";
 import { editKey } from "../../../src/commands/edit.ts";
 import { treeLines } from "../../../src/commands/ls.ts";
 import { fromUtf8 } from "../../../src/lib/bytes.ts";
 import { startCluster, type TestCluster } from "../../../src/testing/index.ts";
-import { Hierarchy, type HierarchyEntry } from "../../../src/tools/cli/browse/index.ts";
-import type { Connected } from "../../../src/tools/cli/connected.ts";
-import { formatErrorReport, toErrorReport } from "../../../src/tools/cli/errors/error-report.ts";
 import { cleanUp, temporaryFolder } from "../support/cli-process.ts";
 
 describe("The CLI commands for browsing and editing keys", function () {

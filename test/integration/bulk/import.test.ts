@@ -3,18 +3,18 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { Readable } from "node:stream";
+import { formatErrorReport, toErrorReport } from "../../../src/cli/framework/errors/error-report.ts";
+import { SpillFile } from "../../../src/cli/plans/index.ts";
+import { stoppedError } from "../../../src/cli/plans/report.ts";
+import { toSourceToken } from "../../../src/cli/transfer/formats/source.ts";
+import { planImport, readEntries, SortedInput } from "../../../src/cli/transfer/index.ts";
+import type { ImportOptions } from "../../../src/cli/transfer/plan.ts";
 import * as library from "../../../src/client/index.ts";
+import { Journal } from "../../../src/plan/journal.ts";
+import type { Plan } from "../../../src/plan/plan.ts";
 import { startCluster, startServer, type TestCluster } from "../../../src/testing/index.ts";
-import { formatErrorReport, toErrorReport } from "../../../src/tools/cli/errors/error-report.ts";
-import { SpillFile } from "../../../src/tools/plan-runner/index.ts";
-import { stoppedError } from "../../../src/tools/plan-runner/report.ts";
-import { toSourceToken } from "../../../src/tools/transfer/formats/source.ts";
-import { planImport, readEntries, SortedInput } from "../../../src/tools/transfer/index.ts";
-import type { ImportOptions } from "../../../src/tools/transfer/plan.ts";
-import { Journal } from "../../../src/undo/plan/journal.ts";
-import type { Plan } from "../../../src/undo/plan/plan.ts";
-import { write } from "../history/fixture.ts";
 import { cleanUp, temporaryFolder } from "../support/cli-process.ts";
+import { write } from "../undo/fixture.ts";
 
 describe("metastore import (loads keys from a file)", function () {
   this.timeout(60_000);

@@ -1,4 +1,4 @@
-/** Tests the bundled AWS libraries in the built program. test/unit/tools/archive/store tests each source of credentials. */
+/** Tests the bundled AWS libraries in the built program. test/unit/cli/archive/store tests each source of credentials. */
 
 import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { exitCode } from "../../../src/tools/cli/errors/exit-codes.ts";
+import { exitCode } from "../../../src/cli/framework/errors/exit-codes.ts";
 import { freePort } from "../../support/harness/ports.ts";
 import { repositoryRoot } from "../../support/harness/programs.ts";
 import { cleanUp, metastore, startCli, temporaryFolder } from "../support/cli-process.ts";

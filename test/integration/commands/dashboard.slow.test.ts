@@ -3,7 +3,7 @@ import { createServer } from "node:net";
 import { join } from "node:path";
 import { freePort, listenOnLoopback } from "../../support/harness/ports.ts";
 import { skipIf } from "../../support/harness/skip.ts";
-import { PseudoTerminal, type TerminalEnd } from "../../unit/tools/tui/pty.ts";
+import { PseudoTerminal, type TerminalEnd } from "../../unit/cli/tui/pty.ts";
 import { buildCli } from "../support/cli-build.ts";
 import { cleanUp, startTestServer, type TestServer } from "../support/cli-process.ts";
 

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { connectionFlags, outputFlags } from "../../../src/tools/cli/flags.ts";
+import { connectionFlags, outputFlags } from "../../../src/cli/framework/flags.ts";
 import { cleanUp, metastore } from "../support/cli-process.ts";
 
 async function helpOf(...args: string[]): Promise<string> {

@@ -7,7 +7,7 @@ import { connect } from "../../../src/client/index.ts";
 import { until } from "../../support/harness/polling.ts";
 import { freePort } from "../../support/harness/ports.ts";
 import { skipIf } from "../../support/harness/skip.ts";
-import { PseudoTerminal } from "../../unit/tools/tui/pty.ts";
+import { PseudoTerminal } from "../../unit/cli/tui/pty.ts";
 import { buildCli } from "../support/cli-build.ts";
 import { cleanUp, startCli, temporaryFolder } from "../support/cli-process.ts";
 import { play, type Ready } from "../support/playground.ts";

@@ -3,9 +3,9 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
+import { exitCode } from "../../../src/cli/framework/errors/exit-codes.ts";
 import { type MetaStoreClient, prefix } from "../../../src/client/index.ts";
 import { startCluster, type TestCluster } from "../../../src/testing/index.ts";
-import { exitCode } from "../../../src/tools/cli/errors/exit-codes.ts";
 import { until } from "../../support/harness/polling.ts";
 import { flood } from "../../support/quota-flood.ts";
 import { run } from "../grammar/in-process.ts";

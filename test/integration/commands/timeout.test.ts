@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { chmodSync, writeFileSync } from "node:fs";
 import { type AddressInfo, connect, createServer, type Server, type Socket } from "node:net";
 import { join } from "node:path";
-import { exitCode } from "../../../src/tools/cli/errors/exit-codes.ts";
+import { exitCode } from "../../../src/cli/framework/errors/exit-codes.ts";
 import { listenOnLoopback } from "../../support/harness/ports.ts";
 import {
   cleanUp,

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { connect } from "../../../src/client/index.ts";
 import { until } from "../../support/harness/polling.ts";
 import { skipIf } from "../../support/harness/skip.ts";
-import { PseudoTerminal } from "../../unit/tools/tui/pty.ts";
+import { PseudoTerminal } from "../../unit/cli/tui/pty.ts";
 import { buildCli } from "../support/cli-build.ts";
 import {
   cleanUp,

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
+import { localAuthor } from "../../../src/cli/framework/local-author.ts";
 import { connect, type MetaStoreClient, prefix } from "../../../src/client/index.ts";
 import type { History } from "../../../src/lib/api/rest-types.ts";
 import { limits } from "../../../src/lib/limits.ts";
 import { startCluster, type TestCluster } from "../../../src/testing/index.ts";
-import { localAuthor } from "../../../src/tools/cli/local-author.ts";
 import { metastore } from "../support/cli-process.ts";
 
 const ADDRESS = "127.0.0.1";

@@ -5,14 +5,14 @@ import { createServer } from "node:net";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import type { Config } from "@oclif/core";
+import { complete, splitLine } from "../../../src/cli/framework/completion/index.ts";
+import { loadFullConfig } from "../../../src/cli/framework/dispatch/package-config.ts";
 import { op } from "../../../src/index.ts";
 import { startCluster, type TestCluster } from "../../../src/testing/index.ts";
-import { complete, splitLine } from "../../../src/tools/cli/completion/index.ts";
-import { loadFullConfig } from "../../../src/tools/cli/dispatch/package-config.ts";
 import { findProgram } from "../../support/harness/index.ts";
 import { listenOnLoopback } from "../../support/harness/ports.ts";
 import { skipIf } from "../../support/harness/skip.ts";
-import { PseudoTerminal } from "../../unit/tools/tui/pty.ts";
+import { PseudoTerminal } from "../../unit/cli/tui/pty.ts";
 import { buildCli } from "../support/cli-build.ts";
 import { cleanUp, metastore, temporaryFolder } from "../support/cli-process.ts";
 

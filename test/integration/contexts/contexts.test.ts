@@ -7,7 +7,7 @@ import { op } from "../../../src/index.ts";
 import { commands } from "../../../src/program.ts";
 import { startCluster, type TestCluster } from "../../../src/testing/index.ts";
 import { skipIf } from "../../support/harness/skip.ts";
-import { PseudoTerminal } from "../../unit/tools/tui/pty.ts";
+import { PseudoTerminal } from "../../unit/cli/tui/pty.ts";
 import { buildCli } from "../support/cli-build.ts";
 import { cleanUp, metastore, shell, temporaryFolder } from "../support/cli-process.ts";
 

@@ -1,11 +1,11 @@
 /** Runs `metastore doctor` and the commands that it suggests, for its tests. */
 
 import assert from "node:assert/strict";
+import type { Finding, FindingId } from "../../../src/cli/doctor/finding.ts";
+import { commandLines, diagnose, exitCodeOf, reportRecord } from "../../../src/cli/doctor/index.ts";
+import type { CheckResult } from "../../../src/cli/doctor/report.ts";
+import { type ConnectionFlagValues, toConnectOptions } from "../../../src/cli/framework/flags.ts";
 import * as library from "../../../src/client/index.ts";
-import { type ConnectionFlagValues, toConnectOptions } from "../../../src/tools/cli/flags.ts";
-import type { Finding, FindingId } from "../../../src/tools/doctor/finding.ts";
-import { commandLines, diagnose, exitCodeOf, reportRecord } from "../../../src/tools/doctor/index.ts";
-import type { CheckResult } from "../../../src/tools/doctor/report.ts";
 import { untilSucceeds } from "../../support/harness/polling.ts";
 import { shell } from "../support/cli-process.ts";
 

@@ -1,6 +1,6 @@
 /**
  * Runs every command that has connection flags against servers that record the passwords and certificates that they
- * receive. test/unit/tools/cli/contexts/resolution.test.ts has all combinations of the settings.
+ * receive. test/unit/cli/framework/contexts/resolution.test.ts has all combinations of the settings.
  */
 
 import assert from "node:assert/strict";
@@ -17,9 +17,9 @@ import type { AddressInfo, Socket } from "node:net";
 import { join } from "node:path";
 import type { TLSSocket } from "node:tls";
 import type { Command } from "@oclif/core";
+import { makeCertificates } from "../../../src/cli/certs/certificate-directory.ts";
+import { parseOwner } from "../../../src/cli/framework/input/certificate-owner.ts";
 import { commands } from "../../../src/program.ts";
-import { makeCertificates } from "../../../src/tools/cli/certs/certificate-directory.ts";
-import { parseOwner } from "../../../src/tools/cli/input/certificate-owner.ts";
 import { cleanUp, temporaryFolder } from "../support/cli-process.ts";
 import { run } from "./in-process.ts";
 

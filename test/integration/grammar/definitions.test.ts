@@ -3,8 +3,8 @@
 import assert from "node:assert/strict";
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
+import { parseKeyInput } from "../../../src/cli/framework/input/keys.ts";
 import { commands } from "../../../src/program.ts";
-import { parseKeyInput } from "../../../src/tools/cli/input/keys.ts";
 import { repositoryRoot } from "../../support/harness/index.ts";
 
 interface Definition {

@@ -3,9 +3,9 @@
 import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { exitCode } from "../../../src/cli/framework/errors/exit-codes.ts";
 import { commands } from "../../../src/program.ts";
 import { startCluster, type TestCluster } from "../../../src/testing/index.ts";
-import { exitCode } from "../../../src/tools/cli/errors/exit-codes.ts";
 import { until } from "../../support/harness/polling.ts";
 import { freePort } from "../../support/harness/ports.ts";
 import { cleanUp, metastore, temporaryFolder } from "../support/cli-process.ts";

@@ -1,12 +1,12 @@
 /** Runs a command of the command table inside the test process, so that hundreds of runs are cheap. */
 
+import { findCommand } from "../../../src/cli/framework/dispatch/command-table.ts";
+import { PackageConfig } from "../../../src/cli/framework/dispatch/package-config.ts";
+import { toErrorReport } from "../../../src/cli/framework/errors/error-report.ts";
+import { ExitWith } from "../../../src/cli/framework/errors/exit-codes.ts";
+import { Output } from "../../../src/cli/framework/output/output.ts";
 import { plainInvocation, setInvocation } from "../../../src/lib/text/command-text.ts";
 import { commands } from "../../../src/program.ts";
-import { findCommand } from "../../../src/tools/cli/dispatch/command-table.ts";
-import { PackageConfig } from "../../../src/tools/cli/dispatch/package-config.ts";
-import { toErrorReport } from "../../../src/tools/cli/errors/error-report.ts";
-import { ExitWith } from "../../../src/tools/cli/errors/exit-codes.ts";
-import { Output } from "../../../src/tools/cli/output/output.ts";
 import { repositoryRoot } from "../../support/harness/index.ts";
 
 export interface Ran {

@@ -3,9 +3,9 @@
 import assert from "node:assert/strict";
 import { cpSync, renameSync } from "node:fs";
 import { join } from "node:path";
+import { newestPoint, periodsOf, readCatalog } from "../../../src/cli/archive/index.ts";
+import { createKeyFile, openStore } from "../../../src/cli/archive/store/index.ts";
 import { connect, type MetaStoreClient } from "../../../src/client/index.ts";
-import { newestPoint, periodsOf, readCatalog } from "../../../src/tools/archive/index.ts";
-import { createKeyFile, openStore } from "../../../src/tools/archive/store/index.ts";
 import { until } from "../../support/harness/polling.ts";
 import type { Program } from "../../support/harness/program.ts";
 import {

@@ -3,9 +3,9 @@
 import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { outputFormats } from "../../../src/cli/framework/output/output.ts";
 import { connect, type MetaStoreClient } from "../../../src/client/index.ts";
 import { toBytes } from "../../../src/lib/bytes.ts";
-import { outputFormats } from "../../../src/tools/cli/output/output.ts";
 import { assertNoPassword, secretsWith } from "../../support/kubernetes-secrets.ts";
 import { cleanUp, metastore, startTestServer, temporaryFolder } from "../support/cli-process.ts";
 

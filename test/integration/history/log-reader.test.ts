@@ -1,13 +1,13 @@
 /** Checks the reader behind `log` against a member in this process, with limits that small histories exceed. */
 
 import assert from "node:assert/strict";
+import { PastStore } from "../../../src/cli/past/past-store.ts";
+import { parseChoice } from "../../../src/cli/undo/index.ts";
+import { type Detail, type LogEntry, LogReader } from "../../../src/cli/undo/log-reader.ts";
 import { allKeys, type MetaStoreClient, op, prefix } from "../../../src/client/index.ts";
 import { limits } from "../../../src/lib/limits.ts";
 import { watchCatchUpLimits } from "../../../src/server/watch/catch-up.ts";
 import { startCluster, type TestCluster } from "../../../src/testing/index.ts";
-import { PastStore } from "../../../src/tools/past/past-store.ts";
-import { parseChoice } from "../../../src/tools/undo-cli/index.ts";
-import { type Detail, type LogEntry, LogReader } from "../../../src/tools/undo-cli/log-reader.ts";
 import { selectChoice } from "../../../src/undo/index.ts";
 
 const lineOf = ({ revision, counts }: LogEntry): string =>

@@ -4,13 +4,13 @@
  */
 
 import assert from "node:assert/strict";
+import { PastStore } from "../../../src/cli/past/past-store.ts";
+import { SpillFile } from "../../../src/cli/plans/index.ts";
+import { planRollback } from "../../../src/cli/undo/index.ts";
 import { between, type KeyValue, type MetaStoreClient, op, prefix } from "../../../src/client/index.ts";
 import { createPrng, type Prng } from "../../../src/lib/prng.ts";
-import { PastStore } from "../../../src/tools/past/past-store.ts";
-import { SpillFile } from "../../../src/tools/plan-runner/index.ts";
-import { planRollback } from "../../../src/tools/undo-cli/index.ts";
 import { forEachServer } from "../../contract/client/servers.ts";
-import { write } from "./fixture.ts";
+import { write } from "../undo/fixture.ts";
 
 const firstSeed = Number(process.env["METASTORE_SEED"] ?? 1);
 const historyCount = process.env["METASTORE_FULL"] === "1" ? 200 : 4;

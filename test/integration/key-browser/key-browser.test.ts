@@ -1,12 +1,12 @@
 import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
+import { type BrowserOptions, KeyBrowser } from "../../../src/cli/tui/browser/key-browser.ts";
+import { initialBrowserState, type Row } from "../../../src/cli/tui/browser/state.ts";
+import { listBytesMax, mergeSlice, rowBytes } from "../../../src/cli/tui/browser/tree.ts";
+import { lineWidth } from "../../../src/cli/tui/styled-line.ts";
 import * as library from "../../../src/client/index.ts";
 import { fromUtf8 } from "../../../src/lib/bytes.ts";
 import { startCluster, type TestCluster } from "../../../src/testing/index.ts";
-import { type BrowserOptions, KeyBrowser } from "../../../src/tools/tui/browser/key-browser.ts";
-import { initialBrowserState, type Row } from "../../../src/tools/tui/browser/state.ts";
-import { listBytesMax, mergeSlice, rowBytes } from "../../../src/tools/tui/browser/tree.ts";
-import { lineWidth } from "../../../src/tools/tui/styled-line.ts";
 
 const flags: Record<string, string> = { "\n": "enter", "\u001b": "escape", "\b": "backspace" };
 const noFlags = { up: false, down: false, enter: false, escape: false, backspace: false, ctrl: false };

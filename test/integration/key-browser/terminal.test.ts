@@ -2,10 +2,10 @@ import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import * as library from "../../../src/client/index.ts";
-import { ClusterObserver } from "../../../src/tools/monitor/index.ts";
+import { ClusterObserver } from "../../../src/monitor/index.ts";
 import { until } from "../../support/harness/polling.ts";
 import { skipIf } from "../../support/harness/skip.ts";
-import { PseudoTerminal } from "../../unit/tools/tui/pty.ts";
+import { PseudoTerminal } from "../../unit/cli/tui/pty.ts";
 import { buildCli } from "../support/cli-build.ts";
 import {
   cleanUp,

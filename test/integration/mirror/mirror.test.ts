@@ -3,24 +3,24 @@
 import assert from "node:assert/strict";
 import { cpSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { allKeys, connect, type MetaStoreClient, op, prefix } from "../../../src/client/index.ts";
-import { startCluster, startServer, type TestCluster } from "../../../src/testing/index.ts";
-import { ExitWith } from "../../../src/tools/cli/errors/exit-codes.ts";
-import { Continuity } from "../../../src/tools/mirror/continuity.ts";
+import { ExitWith } from "../../../src/cli/framework/errors/exit-codes.ts";
+import { Continuity } from "../../../src/cli/mirror/continuity.ts";
 import {
   assertDistinct,
   type Clusters,
   type MirrorEvent,
   runMirror,
   verify,
-} from "../../../src/tools/mirror/index.ts";
-import type { HeldSignals } from "../../../src/tools/plan-runner/index.ts";
+} from "../../../src/cli/mirror/index.ts";
+import type { HeldSignals } from "../../../src/cli/plans/index.ts";
+import { allKeys, connect, type MetaStoreClient, op, prefix } from "../../../src/client/index.ts";
+import { startCluster, startServer, type TestCluster } from "../../../src/testing/index.ts";
 import { findProgram, ServerProcess } from "../../support/harness/index.ts";
 import { until } from "../../support/harness/polling.ts";
 import { freePort } from "../../support/harness/ports.ts";
 import { skipIf } from "../../support/harness/skip.ts";
-import { loseNextResponse } from "../history/fixture.ts";
 import { cleanUp, metastore, temporaryFolder } from "../support/cli-process.ts";
+import { loseNextResponse } from "../undo/fixture.ts";
 import { contents } from "./support.ts";
 
 describe("metastore mirror (copies keys to another cluster)", function () {

@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import { chmodSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { RecordedPast } from "../../../src/cli/past/recorded-past.ts";
+import { PlanFile, readBase, SpillFile } from "../../../src/cli/plans/index.ts";
 import { connect, type MetaStoreClient, op, prefix } from "../../../src/client/index.ts";
 import { overwriteCountOf } from "../../../src/history/index.ts";
 import { NodeFs } from "../../../src/lib/fs/fs.ts";
-import { RecordedPast } from "../../../src/tools/past/recorded-past.ts";
-import { PlanFile, readBase, SpillFile } from "../../../src/tools/plan-runner/index.ts";
 import { Journal, Plan, type Step } from "../../../src/undo/index.ts";
 import { RequestProxy } from "../../e2e/undo/proxy.ts";
 import { findProgram, ServerProcess } from "../../support/harness/index.ts";

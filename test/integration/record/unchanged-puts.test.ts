@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
+import { PastStore } from "../../../src/cli/past/index.ts";
 import { allKeys, connect, type MetaStoreClient, op } from "../../../src/client/index.ts";
 import { type Change, isRoutine, isUnchanged, runIdOf } from "../../../src/history/index.ts";
 import type { ChangeQuery } from "../../../src/lib/api/change-query.ts";
-import { PastStore } from "../../../src/tools/past/index.ts";
 import { findProgram, ServerProcess } from "../../support/harness/index.ts";
 import { RecorderProcess } from "../../support/harness/recorder-process.ts";
 import { skipIf } from "../../support/harness/skip.ts";

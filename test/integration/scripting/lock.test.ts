@@ -7,7 +7,7 @@ import { findProgram } from "../../support/harness/index.ts";
 import { until } from "../../support/harness/polling.ts";
 import type { Program } from "../../support/harness/program.ts";
 import { skipIf } from "../../support/harness/skip.ts";
-import { PseudoTerminal } from "../../unit/tools/tui/pty.ts";
+import { PseudoTerminal } from "../../unit/cli/tui/pty.ts";
 import { cleanUp, temporaryFolder } from "../support/cli-process.ts";
 import { cliCommand, killBackground, linesOf, startInBackground } from "./support.ts";
 

@@ -7,7 +7,7 @@ import {
   type ObjectStore,
   ObjectStoreError,
   type StoredObject,
-} from "../../../src/tools/archive/store/index.ts";
+} from "../../../src/cli/archive/store/index.ts";
 
 export interface StoreOperation {
   readonly kind: "put" | "get" | "list" | "delete";

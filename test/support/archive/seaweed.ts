@@ -7,7 +7,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { AwsClient } from "aws4fetch";
-import { openStore } from "../../../src/tools/archive/store/index.ts";
+import { openStore } from "../../../src/cli/archive/store/index.ts";
 import { freePorts } from "../harness/ports.ts";
 import { findProgram } from "../harness/programs.ts";
 

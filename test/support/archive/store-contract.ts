@@ -1,7 +1,7 @@
 /** The tests that every implementation of `ObjectStore` must pass. */
 
 import assert from "node:assert/strict";
-import { collect, compareKeys, type ObjectStore } from "../../../src/tools/archive/store/index.ts";
+import { collect, compareKeys, type ObjectStore } from "../../../src/cli/archive/store/index.ts";
 
 export async function keysIn(store: ObjectStore, prefix = ""): Promise<string[]> {
   const keys = [];

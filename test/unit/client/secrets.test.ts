@@ -2,10 +2,10 @@
 
 import assert from "node:assert/strict";
 import { inspect } from "node:util";
+import { clientPemFlags, readCaFile } from "../../../src/cli/framework/input/pem-files.ts";
 import { withEnvironment } from "../../../src/client/client.ts";
 import { connect } from "../../../src/client/index.ts";
 import { parseTxn } from "../../../src/commands/txn.ts";
-import { clientPemFlags, readCaFile } from "../../../src/tools/cli/input/pem-files.ts";
 
 const secret = "987654";
 const pem = `-----BEGIN PRIVATE KEY-----\n${secret}\n-----END PRIVATE KEY-----\n`;

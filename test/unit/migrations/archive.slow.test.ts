@@ -4,12 +4,8 @@ import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Writable } from "node:stream";
-import { createDirectoryDurably, readWhole, writeAtomically } from "../../../src/lib/fs/file-operations.ts";
-import { digestOf, earlierTimeline } from "../../../src/migrations/fingerprint.ts";
-import { upgradeSpool } from "../../../src/migrations/tools/spool.ts";
-import type { ReplayOptions } from "../../../src/server/backup/replay/replay-archive.ts";
-import { gapsOf } from "../../../src/tools/archive/catalog.ts";
-import { encodeEntries, type ObjectName, sealObject } from "../../../src/tools/archive/format.ts";
+import { gapsOf } from "../../../src/cli/archive/catalog.ts";
+import { encodeEntries, type ObjectName, sealObject } from "../../../src/cli/archive/format.ts";
 import {
   chainSource,
   chooseChain,
@@ -17,16 +13,20 @@ import {
   printStatus,
   readCatalog,
   type Target,
-} from "../../../src/tools/archive/index.ts";
-import { expiredChains } from "../../../src/tools/archive/retention.ts";
-import { Output } from "../../../src/tools/cli/output/output.ts";
+} from "../../../src/cli/archive/index.ts";
+import { expiredChains } from "../../../src/cli/archive/retention.ts";
+import { Output } from "../../../src/cli/framework/output/output.ts";
+import { createDirectoryDurably, readWhole, writeAtomically } from "../../../src/lib/fs/file-operations.ts";
+import { digestOf, earlierTimeline } from "../../../src/migrations/fingerprint.ts";
+import { upgradeSpool } from "../../../src/migrations/tools/spool.ts";
+import type { ReplayOptions } from "../../../src/server/backup/replay/replay-archive.ts";
 import { rocksSkipReason } from "../../contract/rocks-module.ts";
 import { SimFs } from "../../simulation/environment/disk.ts";
 import { MemoryStore } from "../../support/archive/memory-store.ts";
 import { replay } from "../../support/archive/recording.ts";
 import { settleIo, until } from "../../support/harness/polling.ts";
 import { skipIf } from "../../support/harness/skip.ts";
-import { Fixture, filesIn } from "../tools/archive/archiver-fixture.ts";
+import { Fixture, filesIn } from "../cli/archive/archiver-fixture.ts";
 
 const latest: Target = { kind: "latest" };
 const shortHash = (content: string | Buffer): string =>

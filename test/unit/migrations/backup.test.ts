@@ -3,6 +3,8 @@ import { createHash } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { gunzipSync } from "node:zlib";
+import type { CommandLines } from "../../../src/cli/doctor/command-lines.ts";
+import { newestData, type Source } from "../../../src/cli/doctor/recovery.ts";
 import { writeAtomically } from "../../../src/lib/fs/file-operations.ts";
 import {
   BackupFile,
@@ -11,8 +13,6 @@ import {
   newestBackup,
   saveAndRotate,
 } from "../../../src/server/backup/index.ts";
-import type { CommandLines } from "../../../src/tools/doctor/command-lines.ts";
-import { newestData, type Source } from "../../../src/tools/doctor/recovery.ts";
 import { SimFs } from "../../simulation/environment/disk.ts";
 import {
   backupOf,

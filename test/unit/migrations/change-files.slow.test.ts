@@ -16,7 +16,7 @@ import { SystemClock } from "../../../src/lib/clock.ts";
 import { NodeFs } from "../../../src/lib/fs/fs.ts";
 import { silentLogger } from "../../../src/lib/logger.ts";
 import { earlierReaderOf, upgradeStart } from "../../../src/migrations/change-log/index.ts";
-import { Timeline } from "../../../src/tools/record/index.ts";
+import { Timeline } from "../../../src/recorder/index.ts";
 import { SimClock } from "../../simulation/environment/clock.ts";
 import { SimFs } from "../../simulation/environment/disk.ts";
 import { filesIn, unpackRelease } from "../../support/fixtures/release/fixtures.ts";

@@ -3,14 +3,14 @@ import { createHmac } from "node:crypto";
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { makeCertificates } from "../../../src/cli/certs/certificate-directory.ts";
+import { revokeCertificates } from "../../../src/cli/certs/revocation.ts";
+import { readContexts, updateConfig } from "../../../src/cli/framework/contexts/config-file.ts";
+import { PlanFile } from "../../../src/cli/plans/index.ts";
+import { SpillFile } from "../../../src/cli/plans/spill-file.ts";
+import { fromSourceToken } from "../../../src/cli/transfer/formats/source.ts";
 import { newFileCipher } from "../../../src/lib/fs/file-cipher.ts";
 import { crc32 } from "../../../src/lib/hash/crc32.ts";
-import { makeCertificates } from "../../../src/tools/cli/certs/certificate-directory.ts";
-import { revokeCertificates } from "../../../src/tools/cli/certs/revocation.ts";
-import { readContexts, updateConfig } from "../../../src/tools/cli/contexts/config-file.ts";
-import { PlanFile } from "../../../src/tools/plan-runner/index.ts";
-import { SpillFile } from "../../../src/tools/plan-runner/spill-file.ts";
-import { fromSourceToken } from "../../../src/tools/transfer/formats/source.ts";
 
 describe("The source token of an export", () => {
   const key = Buffer.from("config/color");

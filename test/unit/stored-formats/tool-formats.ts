@@ -3,14 +3,7 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { gunzipSync } from "node:zlib";
-import type { Header } from "../../../src/client/index.ts";
-import type { ClusterPoint } from "../../../src/history/index.ts";
-import { fromUtf8 } from "../../../src/lib/bytes.ts";
-import { SystemClock } from "../../../src/lib/clock.ts";
-import { NodeFs } from "../../../src/lib/fs/fs.ts";
-import { silentLogger } from "../../../src/lib/logger.ts";
-import { BACKUP_NAME_FORMAT, nextStem, sealedName } from "../../../src/server/backup/backup-name.ts";
-import type { ArchiverOptions } from "../../../src/tools/archive/archiver-context.ts";
+import type { ArchiverOptions } from "../../../src/cli/archive/archiver-context.ts";
 import {
   encodeEntries,
   encodeManifest,
@@ -19,19 +12,26 @@ import {
   newChainFolder,
   type ObjectName,
   sealObject,
-} from "../../../src/tools/archive/format.ts";
-import { type ChainState, SPOOL_FORMAT, Spool } from "../../../src/tools/archive/spool.ts";
-import { CERTIFICATES_FORMAT, makeCertificates } from "../../../src/tools/cli/certs/certificate-directory.ts";
-import { readContexts, updateConfig } from "../../../src/tools/cli/contexts/config-file.ts";
-import { CONFIG_FORMAT, type Context } from "../../../src/tools/cli/contexts/context.ts";
-import { PLAN_FORMAT, PlanFile, type PlanPurpose } from "../../../src/tools/plan-runner/plan-file.ts";
-import { SpillFile } from "../../../src/tools/plan-runner/spill-file.ts";
-import { RECORDING_FORMAT } from "../../../src/tools/record/directory-format.ts";
-import { Recording } from "../../../src/tools/record/recording.ts";
-import { jsonObject } from "../../../src/tools/transfer/formats/json.ts";
-import { TOKEN_FORMAT, toSourceToken } from "../../../src/tools/transfer/formats/source.ts";
+} from "../../../src/cli/archive/format.ts";
+import { type ChainState, SPOOL_FORMAT, Spool } from "../../../src/cli/archive/spool.ts";
+import { CERTIFICATES_FORMAT, makeCertificates } from "../../../src/cli/certs/certificate-directory.ts";
+import { readContexts, updateConfig } from "../../../src/cli/framework/contexts/config-file.ts";
+import { CONFIG_FORMAT, type Context } from "../../../src/cli/framework/contexts/context.ts";
+import { PLAN_FORMAT, PlanFile, type PlanPurpose } from "../../../src/cli/plans/plan-file.ts";
+import { SpillFile } from "../../../src/cli/plans/spill-file.ts";
+import { jsonObject } from "../../../src/cli/transfer/formats/json.ts";
+import { TOKEN_FORMAT, toSourceToken } from "../../../src/cli/transfer/formats/source.ts";
+import type { Header } from "../../../src/client/index.ts";
+import type { ClusterPoint } from "../../../src/history/index.ts";
+import { fromUtf8 } from "../../../src/lib/bytes.ts";
+import { SystemClock } from "../../../src/lib/clock.ts";
+import { NodeFs } from "../../../src/lib/fs/fs.ts";
+import { silentLogger } from "../../../src/lib/logger.ts";
+import type { ControllerManagerNeed, Step } from "../../../src/plan/plan.ts";
+import { RECORDING_FORMAT } from "../../../src/recorder/directory-format.ts";
+import { Recording } from "../../../src/recorder/recording.ts";
+import { BACKUP_NAME_FORMAT, nextStem, sealedName } from "../../../src/server/backup/backup-name.ts";
 import { Journal, type JournalEntry, Plan } from "../../../src/undo/index.ts";
-import type { ControllerManagerNeed, Step } from "../../../src/undo/plan/plan.ts";
 import { filesIn } from "../../support/fixtures/release/fixtures.ts";
 import { sampleTimeline } from "../server/state/command-samples.ts";
 import { type Complete, type StoredFormat, TIME_MS, textsIn } from "./format.ts";

@@ -6,9 +6,9 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { connect, createServer, type TLSSocket } from "node:tls";
+import { certificateProblems, certificatesAt } from "../../../src/cli/certs/certificate-info.ts";
 import { type CertifiedKey, connectTls, incompatibilitiesOf } from "../../../src/tls/index.ts";
 import { admitConnection } from "../../../src/tls/verify-peer.ts";
-import { certificateProblems, certificatesAt } from "../../../src/tools/cli/certs/certificate-info.ts";
 import { listenOnLoopback } from "../../support/harness/ports.ts";
 import { certificate, createCa, requireOpenssl } from "./tls-fixture.ts";
 

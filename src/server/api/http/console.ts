@@ -1,5 +1,5 @@
 /**
- * Serves the web console at `/ui`. The console consists of static files, which are built from `src/console/` and
+ * Serves the web console at `/ui`. The console consists of static files, which are built from `src/web-console/` and
  * contain no data of the cluster. The page gets all data from the REST API.
  */
 

@@ -1,6 +1,6 @@
 /** Collects what kube-apiserver's metrics say about its requests to the store. */
 
-import { quantileOf } from "../../../../src/tools/monitor/model/histogram.ts";
+import { quantileOf } from "../../../../src/monitor/model/histogram.ts";
 import type { ApiServer } from "./api-server.ts";
 
 const DURATION = "etcd_request_duration_seconds";

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import * as fc from "fast-check";
 import { parse, parseAllDocuments } from "yaml";
+import { Output } from "../../../../src/cli/framework/output/output.ts";
 import { toYaml } from "../../../../src/lib/text/yaml.ts";
-import { Output } from "../../../../src/tools/cli/output/output.ts";
 
 describe("YAML output", () => {
   it("preserves every string for YAML 1.1 and 1.2 parsers, without printing control characters", async () => {

@@ -3,6 +3,8 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "n
 import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
 import { generateIdentity, identityToRecipient } from "age-encryption";
+import { type Encryption, openStore, StoredBackups } from "../../../../src/cli/archive/store/index.ts";
+import { Output } from "../../../../src/cli/framework/output/output.ts";
 import { StorageFailure } from "../../../../src/lib/errors.ts";
 import { type Fs, NodeFs } from "../../../../src/lib/fs/fs.ts";
 import {
@@ -11,8 +13,6 @@ import {
   saveAndRotate,
   uploadAndRotate,
 } from "../../../../src/server/backup/rotation.ts";
-import { type Encryption, openStore, StoredBackups } from "../../../../src/tools/archive/store/index.ts";
-import { Output } from "../../../../src/tools/cli/output/output.ts";
 import { SimFs, SimFsError, type SimFsOptions } from "../../../simulation/environment/disk.ts";
 import { MemoryStore } from "../../../support/archive/memory-store.ts";
 import { backupOf, blocksOf, busyState, header, timelineOf, withTimelines } from "./backup-fixture.ts";

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
+import { findMembers } from "../../../../src/cli/cluster/discovery.ts";
 import { UsageError } from "../../../../src/lib/errors.ts";
 import { type RunningServer, startServer } from "../../../../src/server/server.ts";
-import { findMembers } from "../../../../src/tools/cli/cluster/discovery.ts";
 import { ServerFixture } from "../server-fixture.ts";
 
 const token = "t-1";

@@ -1,6 +1,4 @@
 import assert from "node:assert/strict";
-import { ApiError } from "../../../../../../src/console/api-errors.ts";
-import { RestStore } from "../../../../../../src/console/changes/rest-store.ts";
 import type { KeyChangeList, Problem } from "../../../../../../src/lib/api/rest-types.ts";
 import { EMPTY, fromUtf8, prefixEnd } from "../../../../../../src/lib/bytes.ts";
 import { limits } from "../../../../../../src/lib/limits.ts";
@@ -9,6 +7,8 @@ import { Operations } from "../../../../../../src/server/api/index.ts";
 import { MemoryEngine } from "../../../../../../src/server/storage/index.ts";
 import { type Filter, selectAll } from "../../../../../../src/undo/change-sets/selection.ts";
 import { SAMPLE_KEYS_MAX } from "../../../../../../src/undo/index.ts";
+import { ApiError } from "../../../../../../src/web-console/api-errors.ts";
+import { RestStore } from "../../../../../../src/web-console/changes/rest-store.ts";
 import { SimFs } from "../../../../../simulation/environment/disk.ts";
 import { LoadingEngine } from "../../../mvcc/loading-engine.ts";
 import { FakeContext, tableOptions } from "../../fake-call.ts";

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
+import { quantileOf } from "../../../../../../src/monitor/model/histogram.ts";
 import { createStatusReport } from "../../../../../../src/server/api/services/maintenance/status-report.ts";
-import { quantileOf } from "../../../../../../src/tools/monitor/model/histogram.ts";
 import { startTestNode, stub, type TestNode } from "../../../../../support/test-node.ts";
 
 async function reportOf(node: TestNode, renderMetrics: () => Promise<string>) {

@@ -1,0 +1,107 @@
+/** Presents the flat key space as a hierarchy, in which a separator divides keys into levels. */
+
+import type { MetaStoreClient } from "../../client/index.ts";
+import { type ByteString, EMPTY, keyAfter, OPEN_END, prefixEnd, toBytes } from "../../lib/bytes.ts";
+import type { Connected } from "../framework/connected.ts";
+import { toJsonField } from "../framework/output/escape.ts";
+import type { JsonRecord } from "../framework/output/json-records.ts";
+
+/**
+ * Number of keys that `ls` requests in its first page, and the minimum for later pages. It is
+ * small because a page may consist of nested keys that are not shown.
+ */
+const PAGE_KEYS_MIN = 32;
+const PAGE_KEYS_MAX = 1_000;
+
+/**
+ * One item of a directory-like listing: a key, or a prefix such as `app/` that stands for all keys under it.
+ */
+export interface HierarchyEntry {
+  readonly type: "key" | "prefix";
+  readonly path: ByteString;
+  /**
+   * The revision at which the key was last modified. Undefined if this entry is a prefix rather than a key.
+   */
+  readonly modRevision?: number;
+}
+
+/** The part of the key space to show. */
+export interface Levels {
+  readonly prefix: ByteString;
+  readonly separator: string;
+  /**
+   * How many levels to show below the prefix, or Infinity for all. Each separator in a key starts a new
+   * level.
+   */
+  readonly depth: number;
+}
+
+/**
+ * Returns the prefixes of `key` that extend the listed prefix and end with the separator, such as `a/` and
+ * `a/b/` for `a/b/c`. Returns at most `depth` of them, shortest first.
+ */
+export function subPrefixesOf(key: ByteString, { prefix, separator, depth }: Levels): ByteString[] {
+  const paths: ByteString[] = [];
+  let end = key.indexOf(separator, prefix.length);
+  for (; end >= 0 && paths.length < depth; end = key.indexOf(separator, end + 1)) {
+    paths.push(key.slice(0, end + 1) as ByteString);
+  }
+  return paths;
+}
+
+/**
+ * Lists the keys under a prefix at one revision, like a directory listing. Keys that are nested deeper than
+ * the depth limit are represented by their common prefix, such as `app/`.
+ */
+export class Hierarchy {
+  readonly #kv: MetaStoreClient["kv"];
+  readonly #library: Connected["library"];
+  readonly #levels: Levels;
+  /** The revision that is listed. If it is 0, the first request sets it to the current revision. */
+  revision: number;
+
+  constructor({ client, library }: Pick<Connected, "client" | "library">, levels: Levels, revision = 0) {
+    this.#kv = client.kv;
+    this.#library = library;
+    this.#levels = levels;
+    this.revision = revision;
+  }
+
+  /**
+   * Yields the keys and directory-like prefixes of the listing in key order. If a page of keys ends under a
+   * prefix that is shown as one entry, the next request skips the remaining keys under that prefix.
+   *
+   * @param from - Keys that sort before this one are left out.
+   */
+  async *entries(from: ByteString = EMPTY): AsyncGenerator<HierarchyEntry> {
+    const { prefix, depth } = this.#levels;
+    const whole = this.#library.prefix(toBytes(prefix));
+    let start = from > whole.key ? from : whole.key;
+    let limit = PAGE_KEYS_MIN;
+    for (;;) {
+      const range = new this.#library.KeyRange(start, whole.rangeEnd);
+      const page = await this.#kv.range(range, { keysOnly: true, limit, revision: this.revision });
+      this.revision ||= page.header.revision;
+      let last: HierarchyEntry | undefined;
+      let count = 0;
+      for (const { message } of page.kvs) {
+        if (last?.type === "prefix" && message.key.startsWith(last.path)) continue;
+        const folded = subPrefixesOf(message.key, this.#levels)[depth - 1];
+        last =
+          folded === undefined
+            ? { type: "key", path: message.key, modRevision: message.modRevision }
+            : { type: "prefix", path: folded };
+        count++;
+        yield last;
+      }
+      if (!page.more || last === undefined) return;
+      start = last.type === "key" ? keyAfter(last.path) : prefixEnd(last.path);
+      if (whole.rangeEnd !== OPEN_END && start >= whole.rangeEnd) return;
+      limit = Math.min(PAGE_KEYS_MAX, count * PAGE_KEYS_MIN);
+    }
+  }
+}
+
+export function toEntryRecord({ type, path }: HierarchyEntry): JsonRecord {
+  return { type, ...toJsonField(type, toBytes(path)) };
+}

@@ -1,0 +1,177 @@
+/** Runs the command of `watch KEY -- COMMAND` for changes, one run at a time. */
+
+import { isUtf8 } from "node:buffer";
+import type { WatchEvent } from "../../client/index.ts";
+import { TIMER_MS_MAX } from "../../lib/clock.ts";
+import { parseDuration } from "../../lib/settings.ts";
+import { CommandError, ExitWith } from "../framework/errors/exit-codes.ts";
+import type { Output } from "../framework/output/output.ts";
+import { type CommandExit, describeExit, Job } from "./job.ts";
+import type { CommandLine } from "./split-command.ts";
+
+/** Parses the value of `--debounce`, and returns milliseconds. */
+export function parseDebounce(text: string | undefined): number | undefined {
+  return text === undefined ? undefined : Math.min(parseDuration(text), TIMER_MS_MAX);
+}
+
+/** Runs a command for each change or, with a debounce time, for the last change of each burst. */
+export class ChangeRunner {
+  readonly #command: CommandLine;
+  readonly #environment: NodeJS.ProcessEnv;
+  readonly #debounceMs: number | undefined;
+  readonly #out: Output;
+  /** Rejected if `watch --debounce` cannot start the user's command. */
+  readonly #failure = Promise.withResolvers<never>();
+  /**
+   * The latest change of a watched key for which `watch --debounce` has not yet started the user's command.
+   */
+  #pending: Change | undefined;
+  /** The debounce timer, which each change restarts. Undefined once it has fired. */
+  #timer: NodeJS.Timeout | undefined;
+  #runs: Promise<void> | undefined;
+  #job: Job | undefined;
+  #failedExitCode: number | undefined;
+  #isStopped = false;
+
+  constructor(
+    command: CommandLine,
+    environment: NodeJS.ProcessEnv,
+    debounceMs: number | undefined,
+    out: Output,
+  ) {
+    this.#environment = environment;
+    this.#command = command;
+    this.#debounceMs = debounceMs;
+    this.#out = out;
+  }
+
+  /**
+   * Runs the user's command for a change of a watched key. With `--debounce`, it only schedules the command.
+   * Otherwise it resolves after the command has exited, so a slow command slows the watch down.
+   */
+  async add(change: Change): Promise<void> {
+    if (this.#debounceMs === undefined) return this.#run(change);
+    this.#pending = change;
+    clearTimeout(this.#timer);
+    this.#timer = setTimeout(() => this.#flush(), this.#debounceMs);
+  }
+
+  /**
+   * Waits until the watch has ended and the user's command has run for the changes that are still pending.
+   * @throws ExitWith with the exit code of the command's last failure, if it has ever failed.
+   * @throws CommandError if the command cannot be started. An error of `watching` is rethrown.
+   */
+  async finishAfter(watching: Promise<void>): Promise<void> {
+    const drained = watching.finally(() => {
+      this.#flush();
+      return this.#runs;
+    });
+    await Promise.race([this.#failure.promise, drained]);
+    if (this.#failedExitCode !== undefined) throw new ExitWith(this.#failedExitCode);
+  }
+
+  /**
+   * Terminates the command that `watch KEY -- COMMAND` is running, and prevents it from being started again.
+   */
+  async stop(): Promise<void> {
+    this.#isStopped = true;
+    clearTimeout(this.#timer);
+    await this.#job?.terminate();
+  }
+
+  #flush(): void {
+    clearTimeout(this.#timer);
+    this.#timer = undefined;
+    if (this.#pending !== undefined) this.#runs ??= this.#runPending().catch(this.#failure.reject);
+  }
+
+  async #runPending(): Promise<void> {
+    while (this.#pending !== undefined && this.#timer === undefined) {
+      const change = this.#pending;
+      this.#pending = undefined;
+      await this.#run(change);
+    }
+    this.#runs = undefined;
+  }
+
+  async #run(change: Change): Promise<void> {
+    if (this.#isStopped) return;
+    const exit = await this.#start(change, true).catch((error) => {
+      // The limit for all variables together depends on the system.
+      if (error instanceof CommandError && error.code === "COMMAND_TOO_LARGE")
+        return this.#start(change, false);
+      throw error;
+    });
+    this.#job = undefined;
+    if (exit.code === 0 || this.#isStopped) return;
+    this.#failedExitCode = exit.code;
+    this.#out.notice(`${this.#command[0]} ${describeExit(exit)} for revision ${change.kv.revision}`);
+  }
+
+  #start(change: Change, hasData: boolean): Promise<CommandExit> {
+    this.#job = new Job();
+    const env = { ...this.#environment, ...changeVariables(change, hasData) };
+    return this.#job.run(this.#command, env, change.kv.value);
+  }
+}
+
+/** A change of one key. */
+type Change = Pick<WatchEvent, "type" | "kv">;
+
+/**
+ * Maximum size of one environment variable on Linux, in bytes, including its name, the equals sign and the
+ * final NUL.
+ */
+const variableBytesMax = 128 * 1024;
+
+/**
+ * Returns the environment variables that describe a change of a key to the command of `watch KEY -- COMMAND`.
+ * If a variable cannot hold its data, it is set to undefined, which also hides an inherited variable of the
+ * same name.
+ * @param hasData - If false, the variables with the key and the value are undefined.
+ */
+function changeVariables({ type, kv }: Change, hasData = true): NodeJS.ProcessEnv {
+  const variables: NodeJS.ProcessEnv = {
+    METASTORE_WATCH_EVENT_TYPE: type.toUpperCase(),
+    METASTORE_WATCH_REVISION: String(kv.revision),
+    ETCD_WATCH_EVENT_TYPE: `"${type.toUpperCase()}"`,
+    ETCD_WATCH_REVISION: String(kv.revision),
+  };
+  const set = (name: string, text: string | undefined): void => {
+    const fits = text !== undefined && Buffer.byteLength(`${name}=${text}`) < variableBytesMax;
+    variables[name] = fits ? text : undefined;
+  };
+  for (const [name, bytes] of Object.entries({ KEY: kv.key, VALUE: kv.value })) {
+    const isCandidate = hasData && bytes.length < variableBytesMax;
+    const isText = isCandidate && isUtf8(bytes) && !bytes.includes(0);
+    set(`METASTORE_WATCH_${name}`, isText ? bytes.toString("utf8") : undefined);
+    set(`ETCD_WATCH_${name}`, isCandidate ? goQuote(bytes) : undefined);
+  }
+  return variables;
+}
+
+const namedEscapes = new Map([...'\x07\b\f\n\r\t\v"\\'].map((each, index) => [each, 'abfnrtv"\\'[index]]));
+const printable = /[\p{L}\p{M}\p{N}\p{P}\p{S} ]/u;
+
+/** Formats bytes as a Go string literal, as etcdctl does with the `%q` verb. */
+function goQuote(bytes: Buffer): string {
+  let text = "";
+  for (let at = 0; at < bytes.length;) {
+    const first = bytes[at]!;
+    const sequence = bytes.subarray(at, at + (first < 0x80 ? 1 : first < 0xe0 ? 2 : first < 0xf0 ? 3 : 4));
+    const isValid = isUtf8(sequence);
+    text += isValid ? quoteCharacter(sequence.toString("utf8")) : `\\x${hex(first, 2)}`;
+    at += isValid ? sequence.length : 1;
+  }
+  return `"${text}"`;
+}
+
+function quoteCharacter(character: string): string {
+  if (namedEscapes.has(character)) return `\\${namedEscapes.get(character)}`;
+  if (printable.test(character)) return character;
+  const code = character.codePointAt(0)!;
+  if (code < 0x80) return `\\x${hex(code, 2)}`;
+  return code < 0x10000 ? `\\u${hex(code, 4)}` : `\\U${hex(code, 8)}`;
+}
+
+const hex = (value: number, digits: number): string => value.toString(16).padStart(digits, "0");

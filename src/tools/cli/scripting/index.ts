@@ -1,6 +1,0 @@
-/** The logic of `lock`, `elect`, `wait` and `watch KEY -- COMMAND`. See src/tools/DESIGN.md. */
-
-export { ChangeRunner, parseDebounce } from "./change-runner.ts";
-export { HolderCommand, holderFlags, holderHelp, nameText } from "./holder-command.ts";
-export { splitCommand } from "./split-command.ts";
-export { runWatchdog, watchdogArgument } from "./watchdog.ts";

@@ -1,8 +1,0 @@
-/** Polls the members of a cluster and maintains a model of its state over time. It contains no terminal code. */
-
-export { ClusterObserver, type ObserverOptions } from "./cluster-observer.ts";
-export type { ClusterSample, MemberMetrics, MemberSample, MemberStatus } from "./cluster-sample.ts";
-export { failureText, isLateText } from "./failure-text.ts";
-export { conflictText, findConflict, identityText } from "./identity.ts";
-export { MetricsRequester } from "./metrics-request.ts";
-export * from "./model/index.ts";
