@@ -31,7 +31,7 @@ import { UsageError } from "../lib/errors.ts";
 import { limits } from "../lib/limits.ts";
 import { commandText } from "../lib/text/command-text.ts";
 import { maskSecret } from "../lib/text/kubernetes-secret.ts";
-import { withRevision } from "../undo/index.ts";
+import { withRevision } from "../plan/index.ts";
 
 /** `writes` is absent after a dry run. */
 type Deletion = DeleteResult & { readonly writes?: Writes | undefined };

@@ -1,8 +1,7 @@
 /** Implements `metastore du`, which shows the number and size of keys by sub-prefix. */
 
 import { Flags } from "@oclif/core";
-import { type Levels, subPrefixesOf } from "../cli/browse/hierarchy.ts";
-import { depthFlag, separatorFlag } from "../cli/browse/index.ts";
+import { depthFlag, type Levels, separatorFlag, subPrefixesOf } from "../cli/browse/index.ts";
 import {
   type Connected,
   ConnectedCommand,

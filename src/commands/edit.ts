@@ -22,12 +22,11 @@ import {
   shellWord,
   toJsonField,
 } from "../cli/framework/index.ts";
-import type { Header, KeyValue, MetaStoreError } from "../client/index.ts";
-import { pointOf } from "../client/index.ts";
+import { type Header, type KeyValue, type MetaStoreError, pointOf } from "../client/index.ts";
 import { UsageError } from "../lib/errors.ts";
 import { commandText, type Word } from "../lib/text/command-text.ts";
 import { decodeText, withoutLastLineEnding } from "../lib/text/decode-text.ts";
-import { describeDiscontinuity } from "../undo/index.ts";
+import { describeDiscontinuity } from "../plan/index.ts";
 
 export default class Edit extends ConnectedCommand {
   static override summary = "Change a value in your editor.";

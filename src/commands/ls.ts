@@ -1,12 +1,13 @@
 /** Implements `metastore ls`, which lists one level of keys like a directory. */
 
 import { Flags } from "@oclif/core";
-import { type Levels, subPrefixesOf } from "../cli/browse/hierarchy.ts";
 import {
   depthFlag,
   Hierarchy,
   type HierarchyEntry,
+  type Levels,
   separatorFlag,
+  subPrefixesOf,
   toEntryRecord,
 } from "../cli/browse/index.ts";
 import {

@@ -39,7 +39,7 @@ import {
 import { HeldSignals, questionFor } from "../cli/plans/index.ts";
 import * as library from "../client/index.ts";
 import { commandTextFor, type Invocation } from "../lib/text/command-text.ts";
-import type { Plan } from "../undo/index.ts";
+import type { Plan } from "../plan/index.ts";
 
 /**
  * Minimum interval between the messages that say how far the mirror is behind its source. It applies only to text

@@ -14,7 +14,7 @@ import {
 } from "../cli/plans/index.ts";
 import type { Namespace } from "../client/index.ts";
 import { toBytes } from "../lib/bytes.ts";
-import { describeDiscontinuity, type Journal } from "../undo/index.ts";
+import { describeDiscontinuity, type Journal } from "../plan/index.ts";
 
 export default class Resume extends PlanCommand {
   static override summary = "Finish an interrupted import, undo or rollback.";

@@ -4,7 +4,7 @@
  */
 
 import type { ClusterPoint, ConditionalWrite } from "../history/index.ts";
-import { holdsObject } from "../kubernetes/key.ts";
+import { holdsObject } from "../kubernetes/index.ts";
 import type { Gap } from "../lib/api/change-query.ts";
 import { limits } from "../lib/limits.ts";
 import type { ByteString } from "../lib/text/byte-string.ts";

@@ -1,9 +1,14 @@
 /** Stage 6 of an undo writes a plan that the user has confirmed, and says whether the result is complete. */
 
 import type { UndoStore } from "../history/index.ts";
-import { isRestored, type Journal, type Outcome } from "../plan/journal.ts";
-import type { Step } from "../plan/plan.ts";
-import { type WriterOptions, writeSteps } from "../plan/writer.ts";
+import {
+  isRestored,
+  type Journal,
+  type Outcome,
+  type Step,
+  type WriterOptions,
+  writeSteps,
+} from "../plan/index.ts";
 import type { Caveat, Effect } from "./caveats.ts";
 import { assertAccepted } from "./consent.ts";
 import { controllerGuard, type GuardOptions } from "./kube-policy/controller-guard.ts";

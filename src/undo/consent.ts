@@ -1,7 +1,7 @@
 /** A plan with a caveat that needs consent is written only if the user has accepted that caveat. The plan carries it, so no adapter can omit it. */
 
 import { gapError, UndoError } from "../history/index.ts";
-import type { ConsentNeed, Plan } from "../plan/plan.ts";
+import type { ConsentNeed, Plan } from "../plan/index.ts";
 import { type Caveat, caveatText } from "./caveats.ts";
 
 /** The words with which an adapter asks for consent. */

@@ -4,9 +4,9 @@
  */
 
 import { hasLease, isSameState, namesIn, type Version } from "../history/index.ts";
-import { isUnwantedRoutine } from "../kubernetes/key.ts";
+import { isUnwantedRoutine } from "../kubernetes/index.ts";
 import type { ByteString } from "../lib/text/byte-string.ts";
-import { isWrite, mergeRemark } from "../plan/plan.ts";
+import { isWrite, mergeRemark } from "../plan/index.ts";
 import { type Draft, DraftBuilder, type Verdict } from "./draft-builder.ts";
 import type { Evidence, GatherOptions, KeyState } from "./gather.ts";
 import type { KeyPast } from "./key-rules/key-past.ts";

@@ -3,7 +3,7 @@
 import type { ClusterPoint, Version } from "../history/index.ts";
 import type { Gap, Span } from "../lib/api/change-query.ts";
 import type { ByteString } from "../lib/text/byte-string.ts";
-import type { Lists } from "../plan/lists.ts";
+import type { Lists } from "../plan/index.ts";
 import type { Caveat } from "./caveats.ts";
 import { SAMPLE_KEYS_MAX } from "./change-sets/change-set.ts";
 import { hullOf, type Undone } from "./change-sets/undone.ts";

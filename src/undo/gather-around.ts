@@ -3,7 +3,7 @@
 import { type Change, isSameState, type UndoStore } from "../history/index.ts";
 import type { Gap } from "../lib/api/change-query.ts";
 import { type ByteString, compare } from "../lib/text/byte-string.ts";
-import { inBatches } from "../plan/batches.ts";
+import { inBatches } from "../plan/index.ts";
 import type { Caveat } from "./caveats.ts";
 import { type ChangeSet, originOf } from "./change-sets/change-set.ts";
 import { LeftInSpan } from "./change-sets/left-in-span.ts";

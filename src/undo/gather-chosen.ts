@@ -14,10 +14,10 @@ import {
   UndoError,
   type Version,
 } from "../history/index.ts";
-import { isUnwantedRoutinePrefix } from "../kubernetes/key.ts";
+import { isUnwantedRoutinePrefix } from "../kubernetes/index.ts";
 import type { Gap, Span } from "../lib/api/change-query.ts";
 import type { ByteString } from "../lib/text/byte-string.ts";
-import type { Lists } from "../plan/lists.ts";
+import type { Lists } from "../plan/index.ts";
 import type { BusyWrites, Caveat } from "./caveats.ts";
 import type { Part } from "./change-sets/choice.ts";
 import { lacksStamp } from "./change-sets/selection.ts";

@@ -14,12 +14,11 @@ import {
   type UndoStore,
   type Version,
 } from "../history/index.ts";
-import { holdsObject } from "../kubernetes/key.ts";
+import { holdsObject } from "../kubernetes/index.ts";
 import type { Gap, Span } from "../lib/api/change-query.ts";
 import type { JsonStamp } from "../lib/api/stamp.ts";
 import type { ByteString } from "../lib/text/byte-string.ts";
-import { inBatches } from "../plan/batches.ts";
-import { filter, type List, type Lists } from "../plan/lists.ts";
+import { filter, inBatches, type List, type Lists } from "../plan/index.ts";
 import type { Caveat } from "./caveats.ts";
 import { findEarlierDeletions } from "./change-sets/cascades/select-deletion.ts";
 import { findSetInProgress } from "./change-sets/neighbours.ts";

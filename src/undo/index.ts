@@ -1,38 +1,5 @@
 /** The engine of undo, which lists, selects, plans and writes for the CLI, the web console and the client. See DESIGN.md. */
 
-export {
-  isKubernetesObject,
-  isUnwantedRoutine,
-  isUnwantedRoutinePrefix,
-  type KubernetesObject,
-  parseKubernetesKey,
-} from "../kubernetes/key.ts";
-export { objectNameOf } from "../kubernetes/object-name.ts";
-export { hasObjectView, type ObjectView, viewObject } from "../kubernetes/object-view.ts";
-export { BATCH_BYTES, inBatches } from "../plan/batches.ts";
-export { describeDiscontinuity } from "../plan/discontinuity.ts";
-export {
-  isRestored,
-  Journal,
-  type JournalEntry,
-  type Outcome,
-  unknownOutcomeText,
-  writesOf,
-} from "../plan/journal.ts";
-export { filter, type Keyed, type Lists, listsInMemory, mergeSorted } from "../plan/lists.ts";
-export {
-  type ControllerManagerNeed,
-  isHarmful,
-  isMerge,
-  isWrite,
-  type KeyAction,
-  Plan,
-  type Step,
-  sizeBytesOf,
-} from "../plan/plan.ts";
-export { findDeletions } from "../plan/reads.ts";
-export { OversizedStepError, type WriterOptions } from "../plan/writer.ts";
-export { undoIdOf, type Writes, withRevision } from "../plan/writes.ts";
 export { type ApplyOptions, apply, isComplete } from "./apply.ts";
 export { isSame, lacking, withoutRepeats } from "./auth/auth-changes.ts";
 export { authIdOf, revisionInAuthId } from "./auth/auth-id.ts";

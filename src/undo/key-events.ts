@@ -6,7 +6,7 @@
 import { authorOf, type Change, isRoutine } from "../history/index.ts";
 import type { JsonStamp } from "../lib/api/stamp.ts";
 import type { ByteString } from "../lib/text/byte-string.ts";
-import { type List, type Lists, mergeSorted } from "../plan/lists.ts";
+import { type List, type Lists, mergeSorted } from "../plan/index.ts";
 import { originOf, PAUSE_MS_MAX } from "./change-sets/change-set.ts";
 import { originTagOf } from "./change-sets/undone.ts";
 import { type KeyEvent, type KeyPast, keyPastsOf } from "./key-rules/key-past.ts";

@@ -15,9 +15,9 @@ import {
   type UndoStore,
   type Version,
 } from "../history/index.ts";
-import { holdsObject } from "../kubernetes/key.ts";
+import { holdsObject } from "../kubernetes/index.ts";
 import type { ByteString } from "../lib/text/byte-string.ts";
-import type { List } from "../plan/lists.ts";
+import type { List } from "../plan/index.ts";
 import { hullOf, originTagOf } from "./change-sets/undone.ts";
 import { type Merge, undoStepFor } from "./decide.ts";
 import type { Evidence, GatherOptions, KeyState } from "./gather.ts";

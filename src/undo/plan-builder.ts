@@ -9,8 +9,7 @@ import {
   type Version,
 } from "../history/index.ts";
 import type { ByteString } from "../lib/text/byte-string.ts";
-import type { List, Lists } from "../plan/lists.ts";
-import { isWrite, Plan, type Step } from "../plan/plan.ts";
+import { isWrite, type List, type Lists, Plan, type Step } from "../plan/index.ts";
 import { formatUndone, type Undone } from "./change-sets/undone.ts";
 import type { KeyStep, Leases } from "./key-rules/planner.ts";
 

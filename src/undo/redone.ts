@@ -13,7 +13,7 @@ import {
 } from "../history/index.ts";
 import { ANY_UNDO, type Span } from "../lib/api/change-query.ts";
 import type { ByteString } from "../lib/text/byte-string.ts";
-import { isWrite, type Plan } from "../plan/plan.ts";
+import { isWrite, type Plan } from "../plan/index.ts";
 import type { Caveat } from "./caveats.ts";
 import { undoneBefore } from "./change-sets/undone.ts";
 

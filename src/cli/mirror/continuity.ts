@@ -3,11 +3,10 @@
  * and following a restored one would delete the only copy of the lost keys. It must therefore still have the changes that the mirror saw last.
  */
 
-import type { KeyValue, MetaStoreError } from "../../client/index.ts";
-import { pointOf } from "../../client/index.ts";
+import { type KeyValue, type MetaStoreError, pointOf } from "../../client/index.ts";
 import type { ClusterPoint } from "../../history/index.ts";
 import { commandText } from "../../lib/text/command-text.ts";
-import { describeDiscontinuity } from "../../undo/index.ts";
+import { describeDiscontinuity } from "../../plan/index.ts";
 import { CommandError, exitCode } from "../framework/errors/exit-codes.ts";
 import { quotedKey } from "../framework/output/escape.ts";
 import { type Clusters, readHeader } from "./clusters.ts";

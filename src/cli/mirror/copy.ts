@@ -1,10 +1,9 @@
 /** Makes the destination of a mirror equal to its source at one revision, with the shared planner and writer. */
 
-import type { KeyValue } from "../../client/index.ts";
-import { ClientStore } from "../../client/index.ts";
+import { ClientStore, type KeyValue } from "../../client/index.ts";
 import { countText } from "../../lib/text/format.ts";
 import { findDiscontinuity } from "../../lib/timeline.ts";
-import { type Journal, Plan } from "../../undo/index.ts";
+import { type Journal, Plan } from "../../plan/index.ts";
 import { CommandError, exitCode } from "../framework/errors/exit-codes.ts";
 import { addCandidate, type HeldSignals, readBase, type SpillFile, writePlan } from "../plans/index.ts";
 import { ClusterComparison, wantedOf } from "./clusters.ts";

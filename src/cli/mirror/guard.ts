@@ -14,7 +14,7 @@ import {
   type Watcher,
 } from "../../client/index.ts";
 import { type ByteString, toBytes } from "../../lib/bytes.ts";
-import type { Step } from "../../undo/index.ts";
+import type { Step } from "../../plan/index.ts";
 import { CommandError, exitCode } from "../framework/errors/exit-codes.ts";
 import { quotedKey } from "../framework/output/escape.ts";
 import { readKeyValues } from "../plans/index.ts";

@@ -6,7 +6,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Watcher } from "../../client/index.ts";
 import { limits } from "../../lib/limits.ts";
-import { BATCH_BYTES, sizeBytesOf } from "../../undo/index.ts";
+import { BATCH_BYTES, sizeBytesOf } from "../../plan/index.ts";
 import { type Clusters, wantedOf } from "./clusters.ts";
 import type { Continuity } from "./continuity.ts";
 import type { DestinationGuard, Write } from "./guard.ts";

@@ -2,7 +2,7 @@
 
 import { failureOf, type MetaStoreError, op } from "../../client/index.ts";
 import { toBytes } from "../../lib/bytes.ts";
-import { inBatches, sizeBytesOf } from "../../undo/index.ts";
+import { inBatches, sizeBytesOf } from "../../plan/index.ts";
 import { isTooLarge } from "../framework/errors/error-report.ts";
 import { CommandError, exitCode } from "../framework/errors/exit-codes.ts";
 import { ExplainedError } from "../framework/errors/explained-error.ts";

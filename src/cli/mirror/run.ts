@@ -11,7 +11,7 @@ import { MetaStoreError } from "../../client/index.ts";
 import { newOperationId } from "../../history/index.ts";
 import { toBytes } from "../../lib/bytes.ts";
 import { countText } from "../../lib/text/format.ts";
-import { Journal, type Plan, writesOf } from "../../undo/index.ts";
+import { Journal, type Plan, writesOf } from "../../plan/index.ts";
 import { ExitWith } from "../framework/errors/exit-codes.ts";
 import { ifRecorded } from "../framework/operation.ts";
 import { undoIdOf } from "../framework/output/undo-hint.ts";

@@ -10,7 +10,7 @@ import { createHash } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import { failureOf, type KeyValue, op } from "../../client/index.ts";
 import { type ByteString, toBytes } from "../../lib/bytes.ts";
-import { inBatches } from "../../undo/index.ts";
+import { inBatches } from "../../plan/index.ts";
 import { ClusterComparison, type Clusters, wantedOf } from "./clusters.ts";
 
 const POLL_INTERVAL_MS = 100;

@@ -2,11 +2,11 @@
 
 import { type Difference, type KeyRange, KeyValue } from "../../client/index.ts";
 import { keysIn, Missing, readChanges, type Version } from "../../history/index.ts";
+import { viewObject } from "../../kubernetes/index.ts";
 import type { JsonStamp } from "../../lib/api/stamp.ts";
 import { type ByteString, fromBytes, toBytes } from "../../lib/bytes.ts";
 import { pairByKey } from "../../lib/collections/pair-by-key.ts";
 import { hexId } from "../../lib/text/format.ts";
-import { viewObject } from "../../undo/index.ts";
 import { parseLeaseId } from "../framework/input/lease-id.ts";
 import { escapeControls, keyText, toJsonField } from "../framework/output/escape.ts";
 import { type JsonRecord, toPutRecord } from "../framework/output/json-records.ts";

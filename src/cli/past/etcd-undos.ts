@@ -24,7 +24,7 @@ import {
 import type { Span } from "../../lib/api/change-query.ts";
 import { type ByteString, fromUtf8 } from "../../lib/bytes.ts";
 import { secretBytes } from "../../lib/secure-random.ts";
-import { isWrite, type Plan } from "../../undo/index.ts";
+import { isWrite, type Plan } from "../../plan/index.ts";
 import type { Output } from "../framework/output/output.ts";
 import { createPrivateDirectory, stateDirectory } from "../framework/state-directory.ts";
 import type { RecordedPast } from "./recorded-past.ts";

@@ -1,8 +1,8 @@
 /** Formats the versions of a Kubernetes object for `history`. */
 
 import type { KeyValue } from "../../client/index.ts";
+import { hasObjectView, objectNameOf } from "../../kubernetes/index.ts";
 import { toBytes } from "../../lib/bytes.ts";
-import { hasObjectView, objectNameOf } from "../../undo/index.ts";
 import { toLine } from "../framework/output/escape.ts";
 import { diffText } from "./differences.ts";
 import type { HistoryEntry } from "./key-history.ts";

@@ -1,8 +1,9 @@
 /** Tells the user where the history of a store is inexact or incomplete. */
 
 import { namesIn } from "../../history/index.ts";
+import { isUnwantedRoutinePrefix } from "../../kubernetes/index.ts";
 import { type ByteString, toBytes } from "../../lib/bytes.ts";
-import { type Filter, isUnwantedRoutinePrefix } from "../../undo/index.ts";
+import type { Filter } from "../../undo/index.ts";
 import { quotedKey } from "../framework/output/escape.ts";
 import type { Output } from "../framework/output/output.ts";
 import type { ProgressLine } from "../framework/terminal/progress.ts";

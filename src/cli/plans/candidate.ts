@@ -3,7 +3,7 @@
 import type { KeyValue } from "../../client/index.ts";
 import type { ByteString } from "../../lib/bytes.ts";
 import { hexId } from "../../lib/text/format.ts";
-import type { KeyAction, Plan } from "../../undo/index.ts";
+import type { KeyAction, Plan } from "../../plan/index.ts";
 import type { Origin } from "./origin.ts";
 
 /** The content of a key that exists. */

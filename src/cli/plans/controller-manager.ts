@@ -4,12 +4,8 @@ import { Flags } from "@oclif/core";
 import { ClientStore, type MetaStoreClient } from "../../client/index.ts";
 import { UndoError } from "../../history/index.ts";
 import type { Word } from "../../lib/text/command-text.ts";
-import {
-  type Clearance,
-  type ControllerManagerNeed,
-  ControllerPause,
-  checkControllerManager,
-} from "../../undo/index.ts";
+import type { ControllerManagerNeed } from "../../plan/index.ts";
+import { type Clearance, ControllerPause, checkControllerManager } from "../../undo/index.ts";
 import type { Output } from "../framework/output/output.ts";
 import { batchFlags } from "../framework/running-batch.ts";
 import { canPrompt, confirm } from "../framework/terminal/confirm.ts";

@@ -1,17 +1,16 @@
 /** Names the Kubernetes object that a step writes, and shortens its diff for a question. */
 
-import { EMPTY, toBytes } from "../../lib/bytes.ts";
-import { countText } from "../../lib/text/format.ts";
-import type { Step } from "../../undo/index.ts";
 import {
-  classifyValue,
   isKubernetesObject,
-  isMerge,
   type KubernetesObject,
   objectNameOf,
   parseKubernetesKey,
   viewObject,
-} from "../../undo/index.ts";
+} from "../../kubernetes/index.ts";
+import { EMPTY, toBytes } from "../../lib/bytes.ts";
+import { countText } from "../../lib/text/format.ts";
+import { isMerge, type Step } from "../../plan/index.ts";
+import { classifyValue } from "../../undo/index.ts";
 import { keyText } from "../framework/output/escape.ts";
 import { objectDiffLines, valueDiffLines } from "../framework/terminal/unified-diff.ts";
 

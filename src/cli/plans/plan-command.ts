@@ -6,15 +6,8 @@ import { newOperationId, UndoError, type UndoStore } from "../../history/index.t
 import { toBytes } from "../../lib/bytes.ts";
 import { commandText, type Word } from "../../lib/text/command-text.ts";
 import { countText } from "../../lib/text/format.ts";
-import {
-  assertAccepted,
-  type Caveat,
-  Journal,
-  limitToConfirmed,
-  type Plan,
-  unknownOutcomeText,
-  writesOf,
-} from "../../undo/index.ts";
+import { Journal, type Plan, unknownOutcomeText, writesOf } from "../../plan/index.ts";
+import { assertAccepted, type Caveat, limitToConfirmed } from "../../undo/index.ts";
 import { ConnectedCommand } from "../framework/base-command.ts";
 import type { Connected } from "../framework/connected.ts";
 import { toErrorReport } from "../framework/errors/error-report.ts";

@@ -11,7 +11,7 @@ import {
 } from "../../client/index.ts";
 import type { ClusterPoint } from "../../history/index.ts";
 import { toBytes } from "../../lib/bytes.ts";
-import { inBatches, type Keyed } from "../../undo/index.ts";
+import { inBatches, type Keyed } from "../../plan/index.ts";
 
 /** Returns the cluster's ID, its timeline and its current revision. Read permission for `target` is sufficient. */
 export async function readBase(

@@ -3,11 +3,20 @@
 import { isUtf8 } from "node:buffer";
 import type { MetaStoreError } from "../../client/index.ts";
 import { UNKNOWN_AUTHOR } from "../../history/index.ts";
+import { viewObject } from "../../kubernetes/index.ts";
 import { type ByteString, toBytes } from "../../lib/bytes.ts";
 import { countText, wrap } from "../../lib/text/format.ts";
 import { holdsSecret } from "../../lib/text/kubernetes-secret.ts";
-import type { Journal, Outcome } from "../../undo/index.ts";
-import { filter, isHarmful, isMerge, isWrite, type Plan, type Step, viewObject } from "../../undo/index.ts";
+import {
+  filter,
+  isHarmful,
+  isMerge,
+  isWrite,
+  type Journal,
+  type Outcome,
+  type Plan,
+  type Step,
+} from "../../plan/index.ts";
 import { toErrorReport } from "../framework/errors/error-report.ts";
 import { CommandError, type ExitCode, type ExitWith } from "../framework/errors/exit-codes.ts";
 import { ExplainedError } from "../framework/errors/explained-error.ts";

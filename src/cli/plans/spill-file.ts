@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { compare } from "../../lib/bytes.ts";
 import { type FileCipher, newFileCipher } from "../../lib/fs/file-cipher.ts";
 import { secretBytes } from "../../lib/secure-random.ts";
-import { type Keyed, type Lists, mergeSorted } from "../../undo/index.ts";
+import { type Keyed, type Lists, mergeSorted } from "../../plan/index.ts";
 import { CommandError, exitCode } from "../framework/errors/exit-codes.ts";
 
 /**

@@ -5,8 +5,8 @@
 
 import { UNKNOWN_AUTHOR } from "../../history/index.ts";
 import { countText, wrap } from "../../lib/text/format.ts";
-import type { Effect, Journal, Step } from "../../undo/index.ts";
-import { isComplete, isMerge, isWrite } from "../../undo/index.ts";
+import { isMerge, isWrite, type Journal, type Step } from "../../plan/index.ts";
+import { type Effect, isComplete } from "../../undo/index.ts";
 import { type ExitCode, exitCode } from "../framework/errors/exit-codes.ts";
 import { toLine } from "../framework/output/escape.ts";
 import type { JsonRecord } from "../framework/output/json-records.ts";

@@ -3,7 +3,8 @@
 import { MetaStoreError } from "../../client/index.ts";
 import { UndoError, type UndoStore } from "../../history/index.ts";
 import { toBytes } from "../../lib/bytes.ts";
-import { type ApplyOptions, apply, type Journal, OversizedStepError } from "../../undo/index.ts";
+import { type Journal, OversizedStepError } from "../../plan/index.ts";
+import { type ApplyOptions, apply } from "../../undo/index.ts";
 import { ExplainedError } from "../framework/errors/explained-error.ts";
 import { toCommandError } from "../framework/errors/undo-problems.ts";
 import { quotedKey } from "../framework/output/escape.ts";

@@ -30,7 +30,7 @@ import type { ArchiveLocation } from "../framework/contexts/selection.ts";
 import { CommandError, exitCode } from "../framework/errors/exit-codes.ts";
 import type { Output } from "../framework/output/output.ts";
 import { byteProgress } from "../framework/terminal/progress.ts";
-import type { Point } from "../past/past-state.ts";
+import type { Point } from "../past/index.ts";
 
 export interface ArchivedKeysOptions {
   readonly location: ArchiveLocation;

@@ -14,7 +14,7 @@ import { UsageError } from "../../lib/errors.ts";
 import { commandText } from "../../lib/text/command-text.ts";
 import { hexId } from "../../lib/text/format.ts";
 import { findDiscontinuity } from "../../lib/timeline.ts";
-import { findDeletions, inBatches, Plan } from "../../undo/index.ts";
+import { findDeletions, inBatches, Plan } from "../../plan/index.ts";
 import { CommandError, exitCode } from "../framework/errors/exit-codes.ts";
 import { parseLeaseId } from "../framework/input/lease-id.ts";
 import {

@@ -4,6 +4,7 @@ import { UndoError } from "../../history/index.ts";
 import { toBytes } from "../../lib/bytes.ts";
 import { commandText } from "../../lib/text/command-text.ts";
 import { wrap } from "../../lib/text/format.ts";
+import type { Plan } from "../../plan/index.ts";
 import {
   assertAccepted,
   type Caveat,
@@ -13,7 +14,6 @@ import {
   consentText,
   NAMED_MAX,
   needsConsent,
-  type Plan,
   precedesPlan,
   type ReviewedPlan,
 } from "../../undo/index.ts";

@@ -2,8 +2,9 @@
 
 import { Chalk, type ChalkInstance } from "chalk";
 import type { Version } from "../../history/index.ts";
+import { hasObjectView, objectNameOf } from "../../kubernetes/index.ts";
 import { type ByteString, toBytes } from "../../lib/bytes.ts";
-import { changeCountOf, hasObjectView, objectNameOf, SAMPLE_KEYS_MAX } from "../../undo/index.ts";
+import { changeCountOf, SAMPLE_KEYS_MAX } from "../../undo/index.ts";
 import { keyText, toJsonField } from "../framework/output/escape.ts";
 import { type JsonRecord, toPutRecord } from "../framework/output/json-records.ts";
 import { ListPrinter } from "../framework/output/list-printer.ts";

@@ -3,6 +3,7 @@
 import { type KeyRange, type KeyValue, thinnedError } from "../../client/index.ts";
 import { toVersion } from "../../history/change-files/to-change.ts";
 import { authorOf, keysIn, Missing } from "../../history/index.ts";
+import { isUnwantedRoutine } from "../../kubernetes/index.ts";
 import type { Span } from "../../lib/api/change-query.ts";
 import { EMPTY, fromBytes, OPEN_END, prefixEnd } from "../../lib/bytes.ts";
 import { UsageError } from "../../lib/errors.ts";
@@ -10,7 +11,6 @@ import { commandText } from "../../lib/text/command-text.ts";
 import {
   findRedoneByRollback,
   firstChangeOf,
-  isUnwantedRoutine,
   LeaseReader,
   ObjectSteps,
   PlanBuilder,
@@ -23,8 +23,7 @@ import {
 import { ExplainedError } from "../framework/errors/explained-error.ts";
 import { thinnedHint } from "../framework/errors/undo-problems.ts";
 import { type PastStore, type Point, readKeys, withLastChanges } from "../past/index.ts";
-import type { SpillFile } from "../plans/index.ts";
-import { readBase } from "../plans/index.ts";
+import { readBase, type SpillFile } from "../plans/index.ts";
 
 /**
  * Returns the plan, the revision of the point, and the revisions that it takes back. The authors are those of the last change of each key.

@@ -6,27 +6,29 @@ import { grpcCode } from "../../lib/errors.ts";
 import { limits } from "../../lib/limits.ts";
 import { countText } from "../../lib/text/format.ts";
 import {
+  isMerge,
+  isRestored,
+  Journal,
+  listsInMemory,
+  OversizedStepError,
+  type Step,
+  undoIdOf,
+  unknownOutcomeText,
+  type Writes,
+  writesOf,
+} from "../../plan/index.ts";
+import {
   apply,
   assertAccepted,
   type Caveat,
   caveatText,
   hasGapsAround,
   isComplete,
-  isMerge,
-  isRestored,
-  Journal,
-  listsInMemory,
   managerAdvice,
   neighboursIn,
-  OversizedStepError,
   type PlannedUndo,
   parseIds,
   planUndo,
-  type Step,
-  undoIdOf,
-  unknownOutcomeText,
-  type Writes,
-  writesOf,
 } from "../../undo/index.ts";
 import { MetaStoreError, OutcomeUnknownError } from "../errors.ts";
 import { allKeys, toSeparatedPrefix } from "../kv/key.ts";

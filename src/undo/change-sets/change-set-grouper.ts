@@ -16,7 +16,7 @@ import {
   patternOf,
   startRevisionOf,
 } from "../../history/index.ts";
-import { isUnwantedRoutine, routineNameOf } from "../../kubernetes/key.ts";
+import { isUnwantedRoutine, routineNameOf } from "../../kubernetes/index.ts";
 import type { JsonStamp } from "../../lib/api/stamp.ts";
 import { type BusyRun, BusyRuns } from "./busy-runs.ts";
 import {

@@ -11,7 +11,7 @@ import {
   startRevisionOf,
   UndoError,
 } from "../../history/index.ts";
-import { routineNameOf } from "../../kubernetes/key.ts";
+import { routineNameOf } from "../../kubernetes/index.ts";
 import { ANY_UNDO } from "../../lib/api/change-query.ts";
 import { mayBeObjectWrite, ObjectEntries } from "./cascades/object-entries.ts";
 import { findClusters } from "./cascades/select-deletion.ts";

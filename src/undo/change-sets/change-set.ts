@@ -14,7 +14,7 @@ import {
   hasLease,
   type Version,
 } from "../../history/index.ts";
-import { holdsObject, locate, routineNameOf } from "../../kubernetes/key.ts";
+import { holdsObject, locate, routineNameOf } from "../../kubernetes/index.ts";
 import type { Span } from "../../lib/api/change-query.ts";
 import type { JsonStamp } from "../../lib/api/stamp.ts";
 import type { ByteString } from "../../lib/text/byte-string.ts";

@@ -18,7 +18,7 @@ import {
   runIdOf,
   UndoError,
 } from "../../history/index.ts";
-import { locate } from "../../kubernetes/key.ts";
+import { locate } from "../../kubernetes/index.ts";
 import { NO_OPERATION } from "../../lib/api/change-query.ts";
 import type { JsonStamp } from "../../lib/api/stamp.ts";
 import { checkOf, checkText, joinsSet, originOf } from "./change-set.ts";

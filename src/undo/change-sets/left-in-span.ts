@@ -12,7 +12,7 @@ import {
   isUnchanged,
   readChanges,
 } from "../../history/index.ts";
-import { locate, routineNameOf } from "../../kubernetes/key.ts";
+import { locate, routineNameOf } from "../../kubernetes/index.ts";
 import type { ByteString } from "../../lib/text/byte-string.ts";
 import {
   type ChangeSet,

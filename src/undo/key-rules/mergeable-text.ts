@@ -1,6 +1,6 @@
 /** What the merges by field and by line share. They work on byte strings, so that no byte is changed by decoding. */
 
-import { hasObjectView } from "../../kubernetes/object-view.ts";
+import { hasObjectView } from "../../kubernetes/index.ts";
 
 /** The three values of a merge. `ours` and `theirs` both derive from `base`. */
 export type Sides<T> = Readonly<Record<"base" | "ours" | "theirs", T>>;

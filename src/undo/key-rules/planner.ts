@@ -5,7 +5,7 @@
 
 import { hasLease, isSameState, NO_LEASE, type Version } from "../../history/index.ts";
 import type { ByteString } from "../../lib/text/byte-string.ts";
-import type { KeyAction, StepRemarks } from "../../plan/plan.ts";
+import type { KeyAction, StepRemarks } from "../../plan/index.ts";
 import { isNamedAfterLease } from "../change-sets/change-set.ts";
 import type { KeyPast } from "./key-past.ts";
 

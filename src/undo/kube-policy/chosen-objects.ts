@@ -10,8 +10,14 @@ import {
   Missing,
   UNKNOWN_AUTHOR,
 } from "../../history/index.ts";
-import { containerKeysOf, keyOf, locate, routineNameOf } from "../../kubernetes/key.ts";
-import { type Decoder, loadDecoder } from "../../kubernetes/object.ts";
+import {
+  containerKeysOf,
+  type Decoder,
+  keyOf,
+  loadDecoder,
+  locate,
+  routineNameOf,
+} from "../../kubernetes/index.ts";
 import { type ByteString, compare } from "../../lib/text/byte-string.ts";
 import { followCascades, keysOfCluster } from "../change-sets/cascades/cascades.ts";
 import {

@@ -4,14 +4,10 @@
  */
 
 import { NO_LEASE, UndoError, type UndoStore } from "../../history/index.ts";
-import { DEFINITIONS, locate } from "../../kubernetes/key.ts";
-import { loadDecoder } from "../../kubernetes/object.ts";
+import { DEFINITIONS, loadDecoder, locate } from "../../kubernetes/index.ts";
 import type { ByteString } from "../../lib/text/byte-string.ts";
 import { countText } from "../../lib/text/format.ts";
-import type { Journal } from "../../plan/journal.ts";
-import { filter } from "../../plan/lists.ts";
-import { isWrite, type Plan, type Step } from "../../plan/plan.ts";
-import { readVersions } from "../../plan/reads.ts";
+import { filter, isWrite, type Journal, type Plan, readVersions, type Step } from "../../plan/index.ts";
 import { type CascadeEvent, Cascades, cascadeEventOf } from "../change-sets/cascades/cascades.ts";
 import {
   isLive,

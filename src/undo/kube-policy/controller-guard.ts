@@ -1,8 +1,7 @@
 /** Guards the writes of a plan against kube-controller-manager, and against a deletion that kube-apiserver has begun. */
 
 import type { UndoStore } from "../../history/index.ts";
-import type { Journal } from "../../plan/journal.ts";
-import type { WriteGuard } from "../../plan/writer.ts";
+import type { Journal, WriteGuard } from "../../plan/index.ts";
 import { assertResourcesStay } from "./confirmed-plan.ts";
 import {
   type Clearance,

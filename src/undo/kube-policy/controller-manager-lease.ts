@@ -4,8 +4,7 @@
  */
 
 import type { HistoryStore, KeyCondition } from "../../history/index.ts";
-import { isJsonObject } from "../../kubernetes/message.ts";
-import { type ApiObject, loadDecoder } from "../../kubernetes/object.ts";
+import { type ApiObject, isJsonObject, loadDecoder } from "../../kubernetes/index.ts";
 import type { ByteString } from "../../lib/text/byte-string.ts";
 
 /** The start of the holder's name during a pause. */

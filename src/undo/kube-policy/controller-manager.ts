@@ -11,7 +11,7 @@ import {
   type UndoStore,
 } from "../../history/index.ts";
 import type { ByteString } from "../../lib/text/byte-string.ts";
-import type { ControllerManagerNeed } from "../../plan/plan.ts";
+import type { ControllerManagerNeed } from "../../plan/index.ts";
 import { exitDelayMs, leaseKeyOf, type ManagerLease, readLease } from "./controller-manager-lease.ts";
 
 const POLL_MS = 500;

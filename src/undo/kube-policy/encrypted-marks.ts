@@ -4,8 +4,7 @@
  */
 
 import { type HistoryStore, ignoringGaps, type KeySet, onlyKey } from "../../history/index.ts";
-import { CBC_BLOCK_BYTES } from "../../kubernetes/encryption.ts";
-import { isSameNamespace, releaseRecordOf } from "../../kubernetes/key.ts";
+import { CBC_BLOCK_BYTES, isSameNamespace, releaseRecordOf } from "../../kubernetes/index.ts";
 import type { Span } from "../../lib/api/change-query.ts";
 import type { ByteString } from "../../lib/text/byte-string.ts";
 import { msBetween, readableKeysAround } from "../change-sets/cascades/cascades.ts";

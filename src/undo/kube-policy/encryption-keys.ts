@@ -5,9 +5,7 @@
  */
 
 import { type HistoryStore, ignoringGaps, keySetOf, limitedTo, readChanges } from "../../history/index.ts";
-import { isSameEncryptionKey } from "../../kubernetes/encryption.ts";
-import { folderOfKey, holdsObject } from "../../kubernetes/key.ts";
-import type { Decoder } from "../../kubernetes/object.ts";
+import { type Decoder, folderOfKey, holdsObject, isSameEncryptionKey } from "../../kubernetes/index.ts";
 import type { Span } from "../../lib/api/change-query.ts";
 import type { ByteString } from "../../lib/text/byte-string.ts";
 import { stateOf } from "../change-sets/cascades/object-state.ts";

@@ -4,11 +4,10 @@
  */
 
 import { coverOf, ignoringGaps, type UndoStore } from "../../history/index.ts";
-import { releaseRecordOf } from "../../kubernetes/key.ts";
+import { releaseRecordOf } from "../../kubernetes/index.ts";
 import type { Span } from "../../lib/api/change-query.ts";
 import { type ByteString, compare } from "../../lib/text/byte-string.ts";
-import { isWrite } from "../../plan/plan.ts";
-import { readVersions } from "../../plan/reads.ts";
+import { isWrite, readVersions } from "../../plan/index.ts";
 import { objectChanges } from "../change-sets/cascades/object-state.ts";
 import type { Decision, Verdict } from "./object-rules.ts";
 

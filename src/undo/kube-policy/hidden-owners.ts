@@ -1,8 +1,7 @@
 /** Finds the removed objects that may own an encrypted one. If such an owner stays deleted, the garbage collector deletes its dependents. */
 
 import { type HistoryStore, ignoringGaps } from "../../history/index.ts";
-import { isSameNamespace } from "../../kubernetes/key.ts";
-import { objectNameOf } from "../../kubernetes/object-name.ts";
+import { isSameNamespace, objectNameOf } from "../../kubernetes/index.ts";
 import type { Span } from "../../lib/api/change-query.ts";
 import type { ByteString } from "../../lib/text/byte-string.ts";
 import { msBetween, readableKeysAround } from "../change-sets/cascades/cascades.ts";

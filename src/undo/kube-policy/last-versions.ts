@@ -1,7 +1,7 @@
 /** Reads the versions with which deleted objects ended. A rollback does not see them, and they can follow the changes of an undo. */
 
 import { coverOf, type HistoryStore, ignoringGaps, limitedTo } from "../../history/index.ts";
-import { isTransient } from "../../kubernetes/key.ts";
+import { isTransient } from "../../kubernetes/index.ts";
 import type { Span } from "../../lib/api/change-query.ts";
 import { compare } from "../../lib/text/byte-string.ts";
 import { beginsDeletion, isLive, objectChanges, uidOf } from "../change-sets/cascades/object-state.ts";

@@ -1,6 +1,6 @@
 /** Finds the objects that an object is linked to without an owner reference: volumes, claims, StatefulSets and accounts. */
 
-import { keyOf, type Location, locate } from "../../kubernetes/key.ts";
+import { keyOf, type Location, locate } from "../../kubernetes/index.ts";
 import type { ByteString } from "../../lib/text/byte-string.ts";
 import {
   accountOf,

@@ -7,9 +7,9 @@ import {
   type Location,
   locate,
   USUAL_PREFIXES,
-} from "../../kubernetes/key.ts";
+} from "../../kubernetes/index.ts";
 import type { ByteString } from "../../lib/text/byte-string.ts";
-import { readVersions } from "../../plan/reads.ts";
+import { readVersions } from "../../plan/index.ts";
 
 /** Returns whether the values of a key are manifests. Undefined stands for a key that does not exist. */
 export type ManifestTest = (key: ByteString, ...values: (ByteString | undefined)[]) => boolean;

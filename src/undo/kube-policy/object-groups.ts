@@ -1,9 +1,8 @@
 /** Divides the writes of objects into the groups that belong in one transaction, because a controller must not see only a part. */
 
-import { containerKeysOf, releaseRecordOf } from "../../kubernetes/key.ts";
+import { containerKeysOf, releaseRecordOf } from "../../kubernetes/index.ts";
 import type { ByteString } from "../../lib/text/byte-string.ts";
-import { BATCH_BYTES } from "../../plan/batches.ts";
-import { type NumberedStep, sizeBytesOf } from "../../plan/plan.ts";
+import { BATCH_BYTES, type NumberedStep, sizeBytesOf } from "../../plan/index.ts";
 import { ownersOf, uidOf } from "../change-sets/cascades/object-state.ts";
 import { accountLinkOf, boundKeyOf, replicaClaimsOf, scaledSetOf, type Versions } from "./links.ts";
 

@@ -7,8 +7,8 @@ import {
   isCustomResource,
   isTransient,
   type Location,
-} from "../../kubernetes/key.ts";
-import type { KeyAction, StepRemarks } from "../../plan/plan.ts";
+} from "../../kubernetes/index.ts";
+import type { KeyAction, StepRemarks } from "../../plan/index.ts";
 import {
   hasFinalizer,
   isDerived,

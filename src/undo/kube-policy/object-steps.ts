@@ -1,6 +1,6 @@
 /** Separates the steps of Kubernetes' objects from those of plain keys. It reads nothing, unlike the policy that then decides them. */
 
-import { COMPACTION_KEY, holdsObject, routineNameOf } from "../../kubernetes/key.ts";
+import { COMPACTION_KEY, holdsObject, routineNameOf } from "../../kubernetes/index.ts";
 import type { KeyStep } from "../key-rules/planner.ts";
 import type { Intent } from "./object-rules.ts";
 

@@ -1,10 +1,15 @@
 /** Finds the keys of owners. An owner reference has a kind, but a key has the resource, which only the kind's definition names. */
 
 import type { UndoStore } from "../../history/index.ts";
-import { builtInOwnerKeysOf, DEFINITIONS, keyOf, type Location } from "../../kubernetes/key.ts";
-import type { Decoder } from "../../kubernetes/object.ts";
+import {
+  builtInOwnerKeysOf,
+  DEFINITIONS,
+  type Decoder,
+  keyOf,
+  type Location,
+} from "../../kubernetes/index.ts";
 import type { ByteString } from "../../lib/text/byte-string.ts";
-import { readVersions } from "../../plan/reads.ts";
+import { readVersions } from "../../plan/index.ts";
 import { ownersOf, stateOf, textAt } from "../change-sets/cascades/object-state.ts";
 import type { Candidate } from "./object-rules.ts";
 

@@ -1,11 +1,9 @@
 /** Applies the policy for Kubernetes' objects to the steps of an undo or a rollback. See ../DESIGN.md. */
 
 import { ignoringGaps, keySetOf, UNKNOWN_AUTHOR, UndoError, type UndoStore } from "../../history/index.ts";
-import { DEFINITIONS, type Location, locate } from "../../kubernetes/key.ts";
-import { type Decoder, loadDecoder } from "../../kubernetes/object.ts";
+import { DEFINITIONS, type Decoder, type Location, loadDecoder, locate } from "../../kubernetes/index.ts";
 import type { Span } from "../../lib/api/change-query.ts";
-import type { ControllerManagerNeed } from "../../plan/plan.ts";
-import { isWrite } from "../../plan/plan.ts";
+import { type ControllerManagerNeed, isWrite } from "../../plan/index.ts";
 import {
   beginsDeletion,
   hasFinalizer,

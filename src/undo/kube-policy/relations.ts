@@ -1,8 +1,8 @@
 /** The rules of the policy that relate an object to others: its namespace, its definition, its owners, its volume and its addresses. */
 
-import { containerKeysOf, keyOfNamespace, locate, releaseRecordOf } from "../../kubernetes/key.ts";
+import { containerKeysOf, keyOfNamespace, locate, releaseRecordOf } from "../../kubernetes/index.ts";
 import type { ByteString } from "../../lib/text/byte-string.ts";
-import { isWrite } from "../../plan/plan.ts";
+import { isWrite } from "../../plan/index.ts";
 import {
   isDerived,
   isLive,

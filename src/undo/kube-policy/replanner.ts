@@ -5,14 +5,24 @@
  */
 
 import { NO_LEASE, UNKNOWN_AUTHOR, type UndoStore, type Version } from "../../history/index.ts";
-import { holdsObject, type Location, locate, releaseRecordOf } from "../../kubernetes/key.ts";
-import { type Decoder, loadDecoder } from "../../kubernetes/object.ts";
+import {
+  type Decoder,
+  holdsObject,
+  type Location,
+  loadDecoder,
+  locate,
+  releaseRecordOf,
+} from "../../kubernetes/index.ts";
 import type { ByteString } from "../../lib/text/byte-string.ts";
-import type { Journal, Outcome } from "../../plan/journal.ts";
-import { filter } from "../../plan/lists.ts";
-import { isWrite, type NumberedStep } from "../../plan/plan.ts";
-import { readVersions } from "../../plan/reads.ts";
-import type { StepPolicy } from "../../plan/writer.ts";
+import {
+  filter,
+  isWrite,
+  type Journal,
+  type NumberedStep,
+  type Outcome,
+  readVersions,
+  type StepPolicy,
+} from "../../plan/index.ts";
 import { isLive, isSameContent, type State, stateOf } from "../change-sets/cascades/object-state.ts";
 import { readLastVersions } from "./last-versions.ts";
 import { scaledSetOf } from "./links.ts";

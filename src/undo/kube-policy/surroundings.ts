@@ -10,12 +10,17 @@ import {
   readChanges,
   type UndoStore,
 } from "../../history/index.ts";
-import { containerKeysOf, keyOf, keyOfNamespace, type Location, locate } from "../../kubernetes/key.ts";
-import type { Decoder } from "../../kubernetes/object.ts";
+import {
+  containerKeysOf,
+  type Decoder,
+  keyOf,
+  keyOfNamespace,
+  type Location,
+  locate,
+} from "../../kubernetes/index.ts";
 import type { Span } from "../../lib/api/change-query.ts";
 import { type ByteString, compare } from "../../lib/text/byte-string.ts";
-import { isWrite } from "../../plan/plan.ts";
-import { readVersions } from "../../plan/reads.ts";
+import { isWrite, readVersions } from "../../plan/index.ts";
 import {
   objectChanges,
   ownersOf,

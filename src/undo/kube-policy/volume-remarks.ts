@@ -1,8 +1,8 @@
 /** Describes what happens to the volume of a claim. It changes no write, and tells the user which data is lost or can still be saved. */
 
-import { locate } from "../../kubernetes/key.ts";
+import { locate } from "../../kubernetes/index.ts";
 import type { ByteString } from "../../lib/text/byte-string.ts";
-import { isWrite } from "../../plan/plan.ts";
+import { isWrite } from "../../plan/index.ts";
 import {
   isDerived,
   isLive,

@@ -3,14 +3,13 @@
 import type { ComponentChildren } from "preact";
 import { useEffect, useMemo, useState } from "preact/hooks";
 import { type Change, readChanges, typeOf } from "../../history/index.ts";
+import { hasObjectView, objectNameOf } from "../../kubernetes/index.ts";
 import {
   type ChangeSet,
   changeCountOf,
   deletionText,
   durationText,
   effectText,
-  hasObjectView,
-  objectNameOf,
   selectChoice,
 } from "../../undo/index.ts";
 import { request } from "../api.ts";

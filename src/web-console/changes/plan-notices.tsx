@@ -1,7 +1,8 @@
 /** Says what a plan destroys, and what it does not cover. */
 
 import { commandText } from "../../lib/text/command-text.ts";
-import { type Caveat, type CaveatText, type ChangeSet, caveatText, type Step } from "../../undo/index.ts";
+import type { Step } from "../../plan/index.ts";
+import { type Caveat, type CaveatText, type ChangeSet, caveatText } from "../../undo/index.ts";
 import { Button, Notice } from "../components/index.ts";
 import { KeyText, PlainText } from "../keys/display.tsx";
 import { ChangeSetHeading } from "./change-set.tsx";

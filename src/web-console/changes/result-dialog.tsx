@@ -2,7 +2,8 @@
 
 import { useMemo } from "preact/hooks";
 import { UndoError } from "../../history/index.ts";
-import { isComplete, managerAdvice, omitsChosen, undoIdOf, writesOf } from "../../undo/index.ts";
+import { undoIdOf, writesOf } from "../../plan/index.ts";
+import { isComplete, managerAdvice, omitsChosen } from "../../undo/index.ts";
 import { Button, Dialog, ErrorNotice, Notice } from "../components/index.ts";
 import { capitalized } from "./change-set.tsx";
 import { Caveats } from "./plan-notices.tsx";

@@ -1,17 +1,8 @@
 /** Calls the engine to plan and to write an undo, within the memory that the console allows itself. */
 
 import { UndoError } from "../../history/index.ts";
-import {
-  type ApplyOptions,
-  apply,
-  isWrite,
-  Journal,
-  listsInMemory,
-  type PlannedUndo,
-  type PlanOptions,
-  planUndo,
-  type Step,
-} from "../../undo/index.ts";
+import { isWrite, Journal, listsInMemory, type Step } from "../../plan/index.ts";
+import { type ApplyOptions, apply, type PlannedUndo, type PlanOptions, planUndo } from "../../undo/index.ts";
 import { request } from "../api.ts";
 import { RestStore } from "./rest-store.ts";
 import type { Subject } from "./subject.tsx";

@@ -2,16 +2,9 @@
 
 import { useMemo, useState } from "preact/hooks";
 import { UNKNOWN_AUTHOR } from "../../history/index.ts";
+import { hasObjectView, objectNameOf } from "../../kubernetes/index.ts";
 import { countText } from "../../lib/text/format.ts";
-import {
-  hasObjectView,
-  isHarmful,
-  isMerge,
-  isWrite,
-  type Outcome,
-  objectNameOf,
-  type Step,
-} from "../../undo/index.ts";
+import { isHarmful, isMerge, isWrite, type Outcome, type Step } from "../../plan/index.ts";
 import { Badge, Icon } from "../components/index.ts";
 import { DiffLines, KeyText, PlainText, ValueText } from "../keys/display.tsx";
 import { decodeUtf8 } from "../keys/model/bytes.ts";

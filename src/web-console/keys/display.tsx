@@ -4,8 +4,8 @@
 
 import type { ComponentChildren } from "preact";
 import { useMemo, useState } from "preact/hooks";
+import { hasObjectView, type ObjectView, viewObject } from "../../kubernetes/index.ts";
 import { holdsSecret, maskSecret } from "../../lib/text/kubernetes-secret.ts";
-import { hasObjectView, type ObjectView, viewObject } from "../../undo/index.ts";
 import { ErrorState, LoadingState } from "../components/index.ts";
 import { SharedState, useSharedState } from "../shared-state.ts";
 import { useResource } from "../use-resource.ts";

@@ -1,9 +1,9 @@
 /** Shows the selected key: its metadata, and a tab with its current value or its history. */
 
 import { useEffect, useMemo, useRef, useState } from "preact/hooks";
+import { hasObjectView } from "../../kubernetes/index.ts";
 import type { Lease } from "../../lib/api/rest-types.ts";
 import { formatSize } from "../../lib/text/format.ts";
-import { hasObjectView } from "../../undo/index.ts";
 import { DisconnectedError, requestJson } from "../api.ts";
 import { changesUrl } from "../changes/filters.ts";
 import { Button, EmptyState, ErrorState, Icon, LoadingState } from "../components/index.ts";

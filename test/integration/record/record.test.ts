@@ -6,7 +6,7 @@ import { PlanFile, readBase, SpillFile } from "../../../src/cli/plans/index.ts";
 import { connect, type MetaStoreClient, op, prefix } from "../../../src/client/index.ts";
 import { overwriteCountOf } from "../../../src/history/index.ts";
 import { NodeFs } from "../../../src/lib/fs/fs.ts";
-import { Journal, Plan, type Step } from "../../../src/undo/index.ts";
+import { Journal, Plan, type Step } from "../../../src/plan/index.ts";
 import { RequestProxy } from "../../e2e/undo/proxy.ts";
 import { findProgram, ServerProcess } from "../../support/harness/index.ts";
 import { until } from "../../support/harness/polling.ts";

@@ -2,7 +2,8 @@
 
 import assert from "node:assert/strict";
 import { connect, type MetaStoreClient } from "../../../src/client/index.ts";
-import { apply, Journal, listsInMemory, parseIds, planUndo } from "../../../src/undo/index.ts";
+import { Journal, listsInMemory } from "../../../src/plan/index.ts";
+import { apply, parseIds, planUndo } from "../../../src/undo/index.ts";
 import { RestStore } from "../../../src/web-console/changes/rest-store.ts";
 import { cleanUp, startTestServer } from "../support/cli-process.ts";
 

@@ -5,7 +5,7 @@ import { ValuePaneCache } from "../../../src/cli/tui/browser/value-pane.ts";
 import { KeyValue } from "../../../src/client/index.ts";
 import { type ByteString, toBytes } from "../../../src/lib/bytes.ts";
 import { holdsSecret } from "../../../src/lib/text/kubernetes-secret.ts";
-import type { Step } from "../../../src/undo/index.ts";
+import type { Step } from "../../../src/plan/index.ts";
 import { storedData } from "../../support/kubernetes-protobuf.ts";
 import { assertNoPassword, secretsWith } from "../../support/kubernetes-secrets.ts";
 

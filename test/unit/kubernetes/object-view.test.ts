@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { objectNameOf, viewObject } from "../../../src/undo/index.ts";
+import { objectNameOf, viewObject } from "../../../src/kubernetes/index.ts";
 import { stored, storedData } from "../../support/kubernetes-protobuf.ts";
 
 const KEY = "/registry/secrets/shop/db";

@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import * as fc from "fast-check";
+import { objectNameOf, viewObject } from "../../../src/kubernetes/index.ts";
 import { type Decoder, loadDecoder } from "../../../src/kubernetes/object.ts";
 import { type ByteString, fromUtf8 } from "../../../src/lib/bytes.ts";
 import { type State, textAt } from "../../../src/undo/change-sets/cascades/object-state.ts";
-import { objectNameOf, viewObject } from "../../../src/undo/index.ts";
 import { storedCbor } from "../../support/kubernetes-cbor.ts";
 import { stored, storedData } from "../../support/kubernetes-protobuf.ts";
 

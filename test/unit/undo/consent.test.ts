@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
-import { apply, Journal, listsInMemory, parseIds, planUndo } from "../../../src/undo/index.ts";
+import { Journal, listsInMemory } from "../../../src/plan/index.ts";
+import { apply, parseIds, planUndo } from "../../../src/undo/index.ts";
 import { MemoryStore } from "./fixture.ts";
 
 describe("consent to a plan with a gap", () => {

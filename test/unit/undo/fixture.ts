@@ -18,6 +18,7 @@ import {
 import { type ChangeQuery, originTestOf } from "../../../src/lib/api/change-query.ts";
 import { type JsonStamp, splitOperation } from "../../../src/lib/api/stamp.ts";
 import type { ByteString } from "../../../src/lib/bytes.ts";
+import { Journal, listsInMemory, undoIdOf, writesOf } from "../../../src/plan/index.ts";
 import {
   apply,
   type ChangeSet,
@@ -25,15 +26,11 @@ import {
   type Choice,
   type Filter,
   isComplete,
-  Journal,
-  listsInMemory,
   ofKind,
   type PlanOptions,
   parseIds,
   planUndo,
   selectAll,
-  undoIdOf,
-  writesOf,
 } from "../../../src/undo/index.ts";
 
 export const bytes = (...texts: string[]) => texts as ByteString[];

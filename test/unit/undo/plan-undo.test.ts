@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { type FailureKind, keySetOf, type UndoError } from "../../../src/history/index.ts";
-import { groupRuns, listsInMemory, parseIds, planUndo } from "../../../src/undo/index.ts";
+import { listsInMemory } from "../../../src/plan/index.ts";
+import { groupRuns, parseIds, planUndo } from "../../../src/undo/index.ts";
 import { bytes, MemoryStore, repeated, timeAt } from "./fixture.ts";
 
 const storeWith = (...revisions: string[]) => new MemoryStore().write(...revisions);

@@ -2,7 +2,7 @@
 
 import type { Span } from "../../../lib/api/change-query.ts";
 import { commandTextFor, type Invocation } from "../../../lib/text/command-text.ts";
-import { undoIdOf as idOf, type Writes, withRevision } from "../../../undo/index.ts";
+import { undoIdOf as idOf, type Writes, withRevision } from "../../../plan/index.ts";
 import { operationVariable } from "../operation.ts";
 import type { Output } from "./output.ts";
 

@@ -3,9 +3,9 @@
 import { isUtf8 } from "node:buffer";
 import { Chalk } from "chalk";
 import { structuredPatch } from "diff";
+import type { ObjectView } from "../../../kubernetes/index.ts";
 import { indentJson } from "../../../lib/text/indent-json.ts";
 import { holdsSecret } from "../../../lib/text/kubernetes-secret.ts";
-import type { ObjectView } from "../../../undo/index.ts";
 import { escapeControls, keyText } from "../output/escape.ts";
 import { isJson } from "./changed-fields.ts";
 

@@ -18,12 +18,12 @@ import {
   isTransient,
   keyOf,
   type Location,
+  loadDecoder,
   locate,
   prefixesOfCluster,
   releaseRecordOf,
   routineNameOf,
-} from "../../../kubernetes/key.ts";
-import { loadDecoder } from "../../../kubernetes/object.ts";
+} from "../../../kubernetes/index.ts";
 import type { Span } from "../../../lib/api/change-query.ts";
 import type { ByteString } from "../../../lib/text/byte-string.ts";
 import {

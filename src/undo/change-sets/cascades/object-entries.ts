@@ -12,9 +12,16 @@ import {
   readChanges,
   UndoError,
 } from "../../../history/index.ts";
-import { isNamedIn, isTransient, isUnwantedRoutine, locate, routineNameOf } from "../../../kubernetes/key.ts";
-import { type Decoder, loadDecoder } from "../../../kubernetes/object.ts";
-import { objectNameOf } from "../../../kubernetes/object-name.ts";
+import {
+  type Decoder,
+  isNamedIn,
+  isTransient,
+  isUnwantedRoutine,
+  loadDecoder,
+  locate,
+  objectNameOf,
+  routineNameOf,
+} from "../../../kubernetes/index.ts";
 import type { ByteString } from "../../../lib/text/byte-string.ts";
 import { type ChangeSet, isKubernetesWrite, isUnlabelled, SAMPLE_KEYS_MAX } from "../change-set.ts";
 import type { ChangeSetGrouper } from "../change-set-grouper.ts";

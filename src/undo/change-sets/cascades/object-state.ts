@@ -9,9 +9,18 @@ import {
   readChanges,
   type Version,
 } from "../../../history/index.ts";
-import { holdsObject, isCustomResource, type Location, locate } from "../../../kubernetes/key.ts";
-import { isJsonObject, type Json } from "../../../kubernetes/message.ts";
-import { type ApiObject, type Decoder, loadDecoder, withoutStatus } from "../../../kubernetes/object.ts";
+import {
+  type ApiObject,
+  type Decoder,
+  holdsObject,
+  isCustomResource,
+  isJsonObject,
+  type Json,
+  type Location,
+  loadDecoder,
+  locate,
+  withoutStatus,
+} from "../../../kubernetes/index.ts";
 import type { ByteString } from "../../../lib/text/byte-string.ts";
 
 /** The resources whose owned objects a controller creates, changes and removes in normal operation. */

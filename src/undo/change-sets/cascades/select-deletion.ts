@@ -21,7 +21,7 @@ import {
   type Location,
   locate,
   USUAL_PREFIXES,
-} from "../../../kubernetes/key.ts";
+} from "../../../kubernetes/index.ts";
 import type { Gap, Span } from "../../../lib/api/change-query.ts";
 import type { ByteString } from "../../../lib/text/byte-string.ts";
 import { checkText } from "../change-set.ts";

@@ -1,8 +1,8 @@
 /** Formats a value as text, JSON, a hex dump or a diff, and divides the lines into pages of bounded size. */
 
 import { structuredPatch } from "diff";
+import type { ObjectView } from "../../../kubernetes/index.ts";
 import { indentJson } from "../../../lib/text/indent-json.ts";
-import type { ObjectView } from "../../../undo/index.ts";
 import { type Bytes, decodeUtf8, hexOf } from "./bytes.ts";
 import { decodeLossless } from "./escapes.ts";
 

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { actionFor, type Candidate } from "../../../../src/cli/plans/candidate.ts";
 import { KeyValue } from "../../../../src/client/kv/key-value.ts";
 import { fromUtf8 } from "../../../../src/lib/bytes.ts";
-import type { KeyAction } from "../../../../src/undo/index.ts";
+import type { KeyAction } from "../../../../src/plan/index.ts";
 
 const plain = (value: string, modRevision = 5) => ({ value, hasLease: false, modRevision });
 const leased = (value: string) => ({ value, hasLease: true, modRevision: 5 });

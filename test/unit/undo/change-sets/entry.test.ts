@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { deletionCauses } from "../../../../src/history/index.ts";
+import { undoIdOf } from "../../../../src/plan/index.ts";
 import {
   type ChangeSet,
   ChangeSetReader,
@@ -8,7 +9,6 @@ import {
   type Filter,
   ofKind,
   selectAll,
-  undoIdOf,
 } from "../../../../src/undo/index.ts";
 import { bytes, MemoryStore, repeated, timeAt } from "../fixture.ts";
 

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import type { KeyAction } from "../../../../src/undo/index.ts";
+import type { KeyAction } from "../../../../src/plan/index.ts";
 import { MemoryStore } from "../fixture.ts";
 
 /**

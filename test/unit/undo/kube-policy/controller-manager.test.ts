@@ -4,16 +4,18 @@ import type { UndoError } from "../../../../src/history/index.ts";
 import { loadDecoder } from "../../../../src/kubernetes/object.ts";
 import type { ByteString } from "../../../../src/lib/bytes.ts";
 import {
-  apply,
-  type Clearance,
   type ControllerManagerNeed,
-  ControllerPause,
-  checkControllerManager,
   Journal,
-  limitToConfirmed,
   listsInMemory,
   Plan,
   type Step,
+} from "../../../../src/plan/index.ts";
+import {
+  apply,
+  type Clearance,
+  ControllerPause,
+  checkControllerManager,
+  limitToConfirmed,
 } from "../../../../src/undo/index.ts";
 import type { CheckOptions, Time } from "../../../../src/undo/kube-policy/controller-manager.ts";
 import { MemoryStore, timeAt } from "../fixture.ts";

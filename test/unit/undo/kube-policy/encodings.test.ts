@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { keySetOf } from "../../../../src/history/index.ts";
-import { hasObjectView, objectNameOf, viewObject } from "../../../../src/undo/index.ts";
+import { hasObjectView, objectNameOf, viewObject } from "../../../../src/kubernetes/index.ts";
 import { storedCbor } from "../../../support/kubernetes-cbor.ts";
 import { bytes } from "../fixture.ts";
 import { Cluster, DEFINITION, encrypted, PROXY, SECRET, SETTINGS } from "./cluster.ts";

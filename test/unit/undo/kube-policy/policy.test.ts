@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { toErrorReport } from "../../../../src/cli/framework/errors/error-report.ts";
-import type { Step } from "../../../../src/undo/index.ts";
+import type { Step } from "../../../../src/plan/index.ts";
 import { bytes } from "../fixture.ts";
 import {
   Cluster,

@@ -1,12 +1,6 @@
 import assert from "node:assert/strict";
-import {
-  apply,
-  isComplete,
-  Journal,
-  listsInMemory,
-  type Plan,
-  planUndo,
-} from "../../../../src/undo/index.ts";
+import { Journal, listsInMemory, type Plan } from "../../../../src/plan/index.ts";
+import { apply, isComplete, planUndo } from "../../../../src/undo/index.ts";
 import { Cluster, NAMESPACE, POD, SET, SETTINGS } from "./cluster.ts";
 
 const CLAIM = "persistentvolumeclaims/shop/data-db-0";
