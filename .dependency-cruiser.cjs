@@ -1,62 +1,124 @@
-// Enforces the layers of docs/internals/architecture.md. Imports point to lower layers, a module is imported only
-// through its index.ts, and the deterministic core depends on neither Node nor npm packages.
-const layers = [
-  ["lib", "^src/lib/"],
-  ["history", "^src/history/[^/]+\\.ts$"],
-  ["basic-migrations", "^src/migrations/[^/]+\\.ts$"],
-  ["change-files", "^src/history/change-files/"],
-  ["change-file-migrations", "^src/migrations/change-log/"],
-  ["kube-objects", "^src/kubernetes/"],
-  ["plan", "^src/plan/"],
-  ["change-sets", "^src/undo/change-sets/"],
-  ["undo-auth", "^src/undo/auth/"],
-  ["key-rules", "^src/undo/key-rules/"],
-  ["kube-policy", "^src/undo/kube-policy/"],
-  ["undo", "^src/undo/[^/]+\\.ts$"],
-  ["tls", "^src/tls/"],
-  ["codec", "^src/codec/"],
-  ["tool-migrations", "^src/migrations/tools/"],
-  ["util", "^src/server/util/"],
-  ["raft", "^src/server/raft/"],
-  ["storage", "^src/server/storage/"],
-  ["auth", "^src/server/auth/"],
-  ["mvcc", "^src/server/mvcc/"],
-  ["lease", "^src/server/lease/"],
-  ["watch", "^src/server/watch/"],
-  ["state", "^src/server/state/"],
-  ["state-migrations", "^src/migrations/state/"],
-  ["change-log", "^src/server/change-log/"],
-  ["backup-format", "^src/server/backup-format/"],
-  ["backup-migrations", "^src/migrations/backup/"],
-  ["config", "^src/server/config/"],
-  ["node", "^src/server/node/"],
-  ["member-migrations", "^src/migrations/member/"],
-  ["peer", "^src/server/peer/"],
-  ["api", "^src/server/api/"],
-  ["server-support", "^src/server/(failpoints|logging|metrics)/"],
-  ["secrets-and-tracing", "^src/server/(secrets|tracing)/"],
-  ["bootstrap", "^src/server/bootstrap/"],
-  ["backup-and-runtime", "^src/server/(backup|runtime)/"],
-  ["server", "^src/server/[^/]+\\.ts$"],
+// Enforces the layers of docs/internals/architecture.md. A folder imports only what its row in the table names, a module is
+// imported only through its index.ts, and the deterministic core depends on neither Node nor npm packages.
+
+/** Returns rows in which each layer may import `base` and the layers before it. Folders in brackets share a layer. */
+function stack(base, layers) {
+  return Object.fromEntries(
+    layers.flatMap((layer, position) =>
+      [layer].flat().map((folder) => [folder, [...base, ...layers.slice(0, position + 1).flat()]]),
+    ),
+  );
+}
+
+const history = ["history", "history/change-files"];
+const engine = ["history", "kubernetes", "plan", "undo"];
+const libraries = [
+  ...[...engine, "history/change-files", "tls", "codec", "migrations/tools"],
+  ...["client", "monitor", "monitor/model", "recorder"],
+];
+/** What every feature of the CLI may import. */
+const featureBase = [...libraries, "cli/framework", "cli/plans", "cli/past", "cli/browse", "cli/cluster"];
+
+// The server knows nothing of undo, so that a rule of undo can change without a cluster version.
+const server = stack(
+  [...history, "migrations", "migrations/change-log", "migrations/tools", "tls", "codec"],
+  [
+    ...["server/util", "server/raft", "server/storage", "server/auth", "server/mvcc", "server/lease", "server/watch"],
+    ...["server/state", "migrations/state", "server/change-log", "server/backup-format", "migrations/backup"],
+    ...["server/config", "server/node", "migrations/member", "server/peer"],
+    ["server/api", "server/api/http/rest/changes"],
+    ["server/failpoints", "server/logging", "server/metrics"],
+    ["server/secrets", "server/tracing"],
+    "server/bootstrap",
+    ["server/backup", "server/runtime"],
+    "server",
+  ],
+);
+
+const features = {
+  "cli/archive": [...featureBase, "cli/doctor"], // It reports its check as findings of doctor.
+  "cli/browse": featureBase,
+  "cli/certs": featureBase,
+  "cli/cluster": featureBase,
+  "cli/doctor": featureBase,
+  "cli/mirror": featureBase,
+  "cli/playground": featureBase,
+  "cli/scripting": featureBase,
+  "cli/transfer": [...featureBase, "cli/archive", "server"], // `export` replays an archive.
+  "cli/tui": featureBase,
+  "cli/undo": featureBase,
+};
+
+/**
+ * The table of layers. Each folder of src/ may import lib/ and the folders in its row. A row stands for a folder with its
+ * subfolders, except those that have a row of their own.
+ */
+const mayImport = {
+  lib: [],
+  tls: [],
+  history: [],
+  migrations: ["history"],
+  "history/change-files": ["history", "migrations"],
+  "migrations/change-log": [...history, "migrations"],
+  codec: history,
+  "migrations/tools": [...history, "migrations", "codec"],
+
+  kubernetes: [],
+  plan: ["history", "kubernetes"],
+  ...stack(
+    ["history", "kubernetes", "plan"],
+    ["undo/change-sets", "undo/auth", "undo/key-rules", "undo/kube-policy", "undo"],
+  ),
+
+  ...server,
+  "server/api/http/rest/changes": [...server["server/api"], ...engine], // It lists change sets.
+
+  client: [...history, "codec", "client/history-api", "client/undo-api"],
+  "client/history-api": [...history, "codec", "client"],
+  "client/undo-api": [...engine, "history/change-files", "codec", "client", "client/history-api"],
+  "index.ts": ["client"],
+  testing: ["index.ts", "server"], // The build shares index.ts. Importing client/ would bundle a second client.
+  "monitor/model": [],
+  monitor: ["client", "monitor/model"],
+  recorder: [...history, "client", "codec", "migrations/change-log"],
+  "web-console": [...engine, "monitor/model"],
+
+  ...stack(libraries, ["cli/framework", "cli/plans", "cli/past"]),
+  ...features,
+  commands: [...featureBase, ...Object.keys(features), "server"],
+  "program.ts": ["cli/framework", "commands"],
+};
+
+/** Returns the pattern for the files of a row. */
+function filesOf(row) {
+  if (!(row in mayImport)) throw new Error(`the table of layers has no row for ${row}`);
+  if (row.endsWith(".ts")) return `^src/${row.replace(".", "\\.")}$`;
+  const subfolders = Object.keys(mayImport).filter((other) => other.startsWith(`${row}/`));
+  return `^src/${subfolders.map((subfolder) => `(?!${subfolder}/)`).join("")}${row}/`;
+}
+
+const layerRules = [
+  ...Object.entries(mayImport).map(([row, allowed]) => ({
+    name: `${row.replaceAll("/", "-")}-imports-lower-layers`,
+    comment: "A folder may import only lib/ and what its row in the table of layers names.",
+    severity: "error",
+    from: { path: filesOf(row) },
+    to: { path: "^src/", pathNot: ["lib", row, ...allowed].map(filesOf) },
+  })),
+  {
+    name: "folder-has-a-layer",
+    comment: "A new folder needs a row in the table of layers.",
+    severity: "error",
+    from: { path: "^src/", pathNot: Object.keys(mayImport).map(filesOf) },
+    to: {},
+  },
 ];
 
-/** The modules above the server's layers: the client library and the command-line program. */
-const applications = "^src/(client|monitor|recorder|cli|testing|commands|index\\.ts)";
-
-const layerRules = layers.map(([name, path], position) => ({
-  name: `${name}-imports-lower-layers`,
-  comment: "A layer may import only the layers below it.",
-  severity: "error",
-  from: { path },
-  to: { path: [...layers.slice(position + 1).map(([, higher]) => higher), applications] },
-}));
-
 const modules = [
-  ...["tls", "codec", "client", "testing", "monitor", "recorder", "history", "history/change-files", "undo"],
+  ...["tls", "codec", "history", "history/change-files", "kubernetes", "plan", "undo"],
+  ...["client", "testing", "monitor", "recorder"],
   ...["change-log", "state", "backup", "member"].map((name) => `migrations/${name}`),
-  ...["archive", "archive/store", "doctor", "mirror", "past", "plans", "playground", "transfer", "tui", "undo"].map(
-    (name) => `cli/${name}`,
-  ),
+  ...["cli/plans", "cli/past", "cli/archive/store", ...Object.keys(features)],
   ...[
     ...["raft", "storage", "storage/disk", "storage/snapshot", "storage/wal", "auth", "mvcc", "lease", "watch"],
     ...["state", "change-log", "backup-format", "node", "peer", "api", "config", "failpoints", "logging", "metrics"],
@@ -68,13 +130,13 @@ const modules = [
 const additionalEntryPoints = {
   "cli/archive": ["store/index", "store/flags"],
   "cli/archive/store": ["flags"],
-  "cli/past": ["omissions", "past-state"],
+  "cli/cluster": ["discovery", "history-handover", "restored-member"],
   "cli/transfer": ["archived-keys"],
   "cli/undo": ["flags"],
   history: ["change-files/index", "change-files/to-change"],
   "history/change-files": ["to-change"],
   codec: ["json/txn-document"],
-  "monitor": ["model/index"],
+  monitor: ["model/index"],
   "server/storage": ["cluster-version"],
   "server/api": ["version", "transport/transport", "http/index", "grpc/index", "services/index"],
 };
@@ -117,103 +179,15 @@ module.exports = {
       name: "server-entry-point",
       comment: "The server may be imported only through server/index.ts and server/settings.ts.",
       severity: "error",
-      from: { path: applications },
+      from: { path: "^src/", pathNot: "^src/(server|migrations)/" },
       to: { path: "^src/server/", pathNot: "^src/server/(index|settings)\\.ts$" },
     },
     {
-      name: "only-commands-and-past-import-server",
-      severity: "error",
-      from: { path: "^src/(client|monitor|recorder|cli)/", pathNot: "^src/cli/transfer/" },
-      to: { path: "^src/server/" },
-    },
-    {
-      name: "only-commands-and-past-import-archive",
-      severity: "error",
-      from: { path: "^src/", pathNot: "^src/(cli/(archive|transfer)|commands)/" },
-      to: { path: "^src/cli/archive/" },
-    },
-    {
-      name: "only-commands-import-undo-cli",
-      severity: "error",
-      from: { path: "^src/", pathNot: "^src/(cli/undo|commands)/" },
-      to: { path: "^src/cli/undo/" },
-    },
-    {
-      name: "only-commands-and-undo-cli-import-past",
-      severity: "error",
-      from: { path: "^src/", pathNot: "^src/(cli/(past|transfer|undo)|commands)/" },
-      to: { path: "^src/cli/past/" },
-    },
-    {
-      name: "stored-state-is-independent-of-undo",
-      comment: "A rule of undo must be free to change without a cluster version. Only the REST API's list of change sets needs undo.",
-      severity: "error",
-      from: { path: "^src/(server|migrations|codec|tls)/", pathNot: "^src/server/api/http/rest/changes/" },
-      to: { path: "^src/undo/" },
-    },
-    {
-      name: "history-api-below-undo-api",
-      severity: "error",
-      from: { path: "^src/client/history-api/" },
-      to: { path: "^src/(client/undo-api|undo)/" },
-    },
-    {
-      name: "only-commands-import-mirror-and-transfer",
-      severity: "error",
-      from: { path: "^src/(cli/[^/]+|[^/]+)", pathNot: "^src/commands/" },
-      to: { path: "^src/cli/(mirror|transfer)/", pathNot: "^src/$1/" },
-    },
-    {
-      name: "only-commands-and-archive-import-doctor",
-      comment: "The archive reports its check as findings of doctor.",
-      severity: "error",
-      from: { path: "^src/", pathNot: "^src/(cli/(doctor|archive)|commands)/" },
-      to: { path: "^src/cli/doctor/" },
-    },
-    {
-      name: "testing-is-a-separate-entry-point",
-      comment: "Only users import metastore-kv/testing, so that importing the client never loads the server.",
-      severity: "error",
-      from: { path: "^src/", pathNot: "^src/testing/" },
-      to: { path: "^src/testing/" },
-    },
-    {
-      name: "testing-shares-the-client",
-      comment: "The build shares src/index.ts with the client library. Any other path would bundle a second client.",
-      severity: "error",
-      from: { path: "^src/testing/" },
-      to: { path: "^src/(client|monitor|recorder|cli|commands)/" },
-    },
-    {
-      name: "client-below-tools",
-      severity: "error",
-      from: { path: "^src/client/" },
-      to: { path: "^src/(monitor|recorder|cli|commands)/" },
-    },
-    {
-      name: "monitor-below-cli-and-tui",
-      severity: "error",
-      from: { path: "^src/monitor/" },
-      to: { path: "^src/cli/(cli|tui)/" },
-    },
-    {
-      name: "cli-below-plan-runner",
-      severity: "error",
-      from: { path: "^src/cli/framework/" },
-      to: { path: "^src/cli/plans/" },
-    },
-    {
-      name: "tools-below-commands",
-      severity: "error",
-      from: { path: "^src/cli/" },
-      to: { path: "^src/commands/" },
-    },
-    {
-      name: "console-runs-in-a-browser",
-      comment: "The web console shares only the API's definitions, text formatting, the rules of undo and the monitor's model.",
+      name: "web-console-runs-in-a-browser",
+      comment: "Of lib/, the web console shares only the API's definitions and text formatting.",
       severity: "error",
       from: { path: "^src/web-console/" },
-      to: { path: "^src/", pathNot: "^src/(web-console/|history/[^/]+$|kubernetes/|plan/|undo/|lib/(api|text)/|lib/timeline\\.ts|cli/monitor/model/index\\.ts)" },
+      to: { path: "^src/lib/", pathNot: "^src/lib/(api/|text/|timeline\\.ts)" },
     },
     {
       name: "no-node-in-the-browser",
@@ -223,11 +197,10 @@ module.exports = {
       to: { dependencyTypes: ["core"] },
     },
     {
-      name: "console-is-a-separate-bundle",
-      comment: "The server sends the console's built files and never imports its code.",
+      name: "preact-only-in-web-console",
       severity: "error",
       from: { path: "^src/", pathNot: "^src/web-console/" },
-      to: { path: "^src/web-console/|^node_modules/(preact|uplot)/" },
+      to: { path: "^node_modules/(preact|uplot)/" },
     },
     {
       name: "ink-only-in-dashboard",
