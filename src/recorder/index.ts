@@ -1,4 +1,4 @@
-/** Records the changes of an etcd cluster in the files of a change log. See ../cli/DESIGN.md. */
+/** Records the changes of an etcd cluster in the files of a change log. See DESIGN.md. */
 
 export { Recorder, WHOLE_RESPONSE_BYTES_MAX } from "./recorder.ts";
 export { isRecording } from "./recording.ts";
