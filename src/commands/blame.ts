@@ -2,6 +2,7 @@
 
 import {
   ConnectedCommand,
+  changesFlag,
   countText,
   impliedPrefixFlag,
   keyText,
@@ -33,6 +34,7 @@ In a pipe, prints one KEY<TAB>REVISION<TAB>TIME<TAB>AUTHOR<TAB>NOTE line per key
   static override flags = {
     prefix: impliedPrefixFlag,
     ...pointFlags("Show the keys as they were"),
+    changes: changesFlag,
   };
 
   protected override exitsOnBrokenPipe = true;

@@ -141,6 +141,8 @@ describe("metastore record against etcd", function () {
     const { stdout, stderr } = await metastore(["blame", "--rev", `${good}`, "--context", "etcd"], { env });
     assert.match(stdout.toString(), new RegExp(`^app/a\\t${good}\\t`), stderr);
 
+    assert.match((await run(`blame --rev ${good}`)).stdout, new RegExp(`^app/a\\t${good}\\t`));
+
     const elsewhere = ["--endpoints", etcd.endpoint, "--changes", join(path, "missing")];
     assert.match((await run("export app/ --format env", 0, elsewhere)).stdout, /^a=bad$/m);
   });
