@@ -26,7 +26,7 @@ const documentedKinds: readonly Caveat["kind"][] = [
   ] as const),
   ...(["busyKeys", "nearbyBusyKeys", "leasedKeys", "kubernetesKeys", "releasedKeys"] as const),
   // Only text shows these.
-  ...(["precedingGap", "unstamped", "note", "authSets", "earlierDeletions", "noChange"] as const),
+  ...(["precedingGap", "unstamped", "note", "earlierDeletions", "noChange"] as const),
 ];
 
 /** A kind without a caveat has no field. */

@@ -137,6 +137,11 @@ describe("the adapters of undo", function () {
   it("agree that the undo of an operation that also grants a role is incomplete", async () => {
     const { id } = await putAndGrant("alice");
     await assertAllPlan(id, { steps: ["delete alice"], caveats: ["authSets"], isComplete: false });
+    const { otherCaveats } = JSON.parse((await cli(["undo", id, "--dry-run", "--json"])).stdout.toString());
+    assert.deepEqual(
+      otherCaveats.map(({ kind, effect }) => [kind, effect]),
+      [["authSets", "incomplete"]],
+    );
   });
 
   it("agree that it is complete once the grant has been undone", async () => {
