@@ -91,10 +91,12 @@ function plainStepFor(state: KeyState, { leases, olderSets }: Evidence, overwrit
  * @param overwrites - If true, the changes of others do not protect the key. A later owner of a lease still does.
  */
 export function undoStepFor({ past, current }: KeyState, leases: Leases, overwrites: boolean): KeyStep {
-  // Row "Interleaved": if others changed the state between two chosen changes, the key gets their state, and the undo is incomplete.
-  // Otherwise, and with `overwrites`, it gets the state from before the first chosen change.
-  const wanted = past.startOf(overwrites).before;
-  const restoration = { key: past.key, wanted, current };
+  // Row "Interleaved": if others changed the state between two chosen changes, only the chosen changes after theirs are taken back,
+  // so the key gets their state. Otherwise, and with `overwrites`, the undo starts at the first chosen change.
+  const firstUndoneChange = past.startOf(overwrites);
+  const restoration = { key: past.key, wanted: firstUndoneChange.before, current };
+  // Row "Cancelled out": the key is unchanged, whatever others have done since.
+  // Row "Repaired": the key is unchanged if it already has the wanted state, which `restoreActionFor` finds.
   const action = haveCancelledOut(past, overwrites) ? "unchanged" : restoreActionFor(restoration, leases);
   const step: KeyStep = { ...restoration, authors: past.authorsOf(overwrites), action };
 
@@ -102,16 +104,21 @@ export function undoStepFor({ past, current }: KeyState, leases: Leases, overwri
   if (!isWrite(action)) return stepWithoutWrite(step, past);
 
   // Row "Untouched": the key is restored, because others have done nothing since the mistake, or all of it has been undone.
-  // Row "Repeated on etcd": the key is restored if it has the state of the mistake again, and the step names the others.
+  // Row "Repeated on etcd": etcd records neither authors nor undos, so `isUnchangedAt` can only compare the states there. The key is
+  // restored if it has the state of the mistake again, and the step names the others.
   if (past.isUnchangedAt(current)) return writeStep(step, past, overwrites);
 
-  // Row "Changed": a change of others is in effect. The key is a conflict, or with `overwrites` is restored, and the step names them.
-  // Row "Wanted state undone": the same. An undo that has also taken back the write of the wanted state counts as such a change.
+  // From here on, a change of others is in effect. The key is a conflict, or with `overwrites` is restored, and the step names them.
+  // Row "Changed": that change has given the key another state.
+  // Row "Wanted state undone": that change is an undo. It has left the state of the mistake, but it has taken back the write of the
+  // wanted state, which restoring would bring back.
   if (overwrites) {
     if (isClaimedSince(restoration, past.result)) return { ...step, action: "leased" };
     return writeStep(step, past, overwrites);
   }
-  if (isAsBeforeMistake(past, current) && !past.isOutdated(current)) return { ...step, action: "unchanged" };
+  // Row "Repaired": others have also removed the earlier chosen changes of an interleaved key, and have not written it since it was read.
+  const isRepaired = isAsBeforeMistake(past, current) && !past.isOutdated(current);
+  if (isRepaired) return { ...step, action: "unchanged" };
   return conflictStep(step, past.laterAuthorsAt(current));
 }
 
@@ -130,10 +137,12 @@ function writeStep(step: KeyStep, past: KeyPast, overwrites: boolean): KeyStep {
   const interleaved = [...past.keptAuthors];
   const overwritten = overwrites ? interleaved : [];
   const discarded = new Set([...overwritten, ...past.passedAuthors, ...past.laterAuthorsAt(step.current)]);
+  // Row "Interleaved": a step with kept authors makes the undo incomplete, because the earlier chosen changes stay.
+  const keepsEarlierChanges = !isAsBeforeMistake(past, step.wanted);
   return {
     ...step,
     laterAuthors: discarded.size > 0 ? [...discarded] : undefined,
-    keptAuthors: isAsBeforeMistake(past, step.wanted) ? undefined : interleaved,
+    keptAuthors: keepsEarlierChanges ? interleaved : undefined,
     isWantedSelected: past.startOf(overwrites).isBeforeSelected,
   };
 }
@@ -170,12 +179,13 @@ function isReversedByOlderSet({ past, current }: KeyState, olderSets: Evidence["
   if (reversal === undefined) return false;
   const set = olderSets.get(reversal.originTag);
   if (set === undefined || reversal.revision > set.to) return false;
-  // If that set also wrote the key before the mistake, its own undo notices the overlap.
+  // If that set also wrote the key before the mistake, the mistake lies between two of its writes. Its own undo then treats the key as
+  // interleaved, so this one need not report it.
   const lastWriteBefore = past.first.before?.modRevision ?? 0;
   return lastWriteBefore < set.from;
 }
 
-/** A user who chooses a busy key itself wants its earlier value, whatever its owner has done. */
+/** A user who names a busy key, or chooses the entry of its routine writes, wants the earlier value whatever the owner has done. */
 function isNamedByUser(key: ByteString, { parts }: Selected): boolean {
   return parts.some((part) => part.kind === "runs" || namesIn(part.scope).includes(key));
 }

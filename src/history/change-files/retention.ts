@@ -115,8 +115,8 @@ function roomOnDisk({ totalBytes, freeBytes, logBytes, neededBytes, reservedByte
   const bytesLeavingMargin = Math.max(0, usableBytes - marginBytes);
   const bytesLeavingReserve = usableBytes - reservedBytes;
   // Rule 2: the log leaves the margin free. A small log only has to leave the reserve.
-  const smallLogBytes = Math.min(SMALL_LOG_BYTES, bytesLeavingReserve);
-  const affordableBytes = Math.max(bytesLeavingMargin, smallLogBytes);
+  const roomForSmallLogBytes = Math.min(SMALL_LOG_BYTES, bytesLeavingReserve);
+  const affordableBytes = Math.max(bytesLeavingMargin, roomForSmallLogBytes);
   // Rule 3: shrinking can wait for thinning while the reserve is free.
   return { affordableBytes, tolerableBytes: Math.max(affordableBytes, bytesLeavingReserve) };
 }

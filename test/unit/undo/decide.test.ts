@@ -76,6 +76,16 @@ const rows: Record<string, Row> = {
     byDefault: restored(UNKNOWN_AUTHOR),
     withOverwrite: restored(UNKNOWN_AUTHOR),
   },
+  Repaired: {
+    arrange: history("0 ann k=good", "1 job k=bad", "2 bob k=good"),
+    byDefault: { action: "unchanged", value: "good" },
+    withOverwrite: { action: "unchanged", value: "good" },
+  },
+  "Cancelled out": {
+    arrange: history("0 ann k=good", "1 job k=bad", "2 job k=good", "3 bob k=new"),
+    byDefault: { action: "unchanged", value: "new" },
+    withOverwrite: { action: "unchanged", value: "new" },
+  },
   Changed: {
     arrange: history("0 ann k=good", "1 job k=bad", "2 bob k=new"),
     byDefault: conflict("new", "bob"),
