@@ -23,7 +23,7 @@ import type { Selected } from "./select.ts";
 /** A key whose chosen changes can be taken back completely, although others have changed it. */
 export interface Merge {
   readonly key: ByteString;
-  /** The value without the chosen changes. It is undefined if the user has not asked for merges. */
+  /** The value without the chosen changes. It is undefined if the user has not asked for merges, now or in an earlier undo. */
   readonly value: ByteString | undefined;
   /** The authors of the changes that the value keeps. */
   readonly authors: readonly string[];

@@ -18,7 +18,7 @@ import {
 import { holdsObject } from "../kubernetes/index.ts";
 import type { ByteString } from "../lib/text/byte-string.ts";
 import type { List } from "../plan/index.ts";
-import { hullOf, originTagOf } from "./change-sets/undone.ts";
+import { covers, hullOf, originTagOf, parseUndone } from "./change-sets/undone.ts";
 import { type Merge, undoStepFor } from "./decide.ts";
 import type { Evidence, GatherOptions, KeyState } from "./gather.ts";
 import type { KeyPast } from "./key-rules/key-past.ts";
@@ -61,8 +61,11 @@ export async function findMerges(
       const startMs = performance.now() - (merges ? 0 : spentMs);
       const merged = mergeEdits(edits, () => startMs + MERGE_MS_MAX - performance.now());
       spentMs = performance.now() - startMs;
-      if (merged !== undefined && (merges || merged.value !== current.value)) {
-        const value = merges ? (merged.value as ByteString) : undefined;
+      const isCurrent = merged?.value === current.value;
+      // A key that an earlier undo has merged needs no write, so the user does not have to ask for the merge again.
+      const isAccepted = merges || (isCurrent && haveBeenUndone(edits));
+      if (merged !== undefined && (isAccepted || !isCurrent)) {
+        const value = isAccepted ? (merged.value as ByteString) : undefined;
         const authors = [...new Set(merged.kept.map(({ author = UNKNOWN_AUTHOR }) => author))];
         found.push({ key, value, authors }, value?.length);
       }
@@ -70,6 +73,12 @@ export async function findMerges(
     }
   }
   return found;
+}
+
+/** Returns whether an undo has recorded each chosen edit as taken back. */
+function haveBeenUndone(edits: readonly Edit[]): boolean {
+  const undos = edits.flatMap(({ undoes, isChosen }) => (undoes && !isChosen ? [parseUndone(undoes)] : []));
+  return edits.every((edit) => !edit.isChosen || undos.some((undone) => covers(undone, edit)));
 }
 
 function* candidateBatches(keys: Iterable<KeyState>, leases: Leases): Generator<Candidate[]> {

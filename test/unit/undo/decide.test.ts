@@ -32,8 +32,11 @@ function history(...revisions: string[]): Row["arrange"] {
   };
 }
 
-async function resultOf(arrange: Row["arrange"], options: Partial<PlanOptions> = {}): Promise<Result> {
-  const store = new MemoryStore();
+async function resultOf(
+  arrange: Row["arrange"],
+  options: Partial<PlanOptions> = {},
+  store = new MemoryStore(),
+): Promise<Result> {
   const { steps, isComplete, caveats, mergeableKeys } = await store.undo(await arrange(store), options);
   const step = steps.find(({ key }) => key === "k");
   const names = step?.laterAuthors ?? step?.keptAuthors;
@@ -147,6 +150,23 @@ describe("decide", () => {
     const merged: Result = { action: "overwrite", value: '{"a":1,"b":2}' };
     for (const overwrites of [false, true])
       assert.deepEqual(await resultOf(twoFields, { merges: true, overwrites }), merged);
+  });
+
+  it("has nothing to do for a key that a merge has undone, also after an edit of another field", async () => {
+    const store = new MemoryStore();
+    await store.undo(await twoFields(store), { merges: true });
+    const again: Row["arrange"] = async () => byJob;
+    assert.deepEqual(await resultOf(again, {}, store), { action: "unchanged", value: '{"a":1,"b":2}' });
+    store.put("eve", "k", '{"a":1,"b":3}');
+    assert.deepEqual(await resultOf(again, {}, store), { action: "unchanged", value: '{"a":1,"b":3}' });
+  });
+
+  it("offers the merge again if the merged undo has been undone", async () => {
+    const store = new MemoryStore();
+    const { undoId } = await store.undo(await twoFields(store), { merges: true });
+    await store.undo(undoId);
+    const { action, isMergeOffered } = await resultOf(async () => byJob, {}, store);
+    assert.deepEqual([action, isMergeOffered], ["conflict", true]);
   });
 
   it("has a marked branch and a case here for each row of the design note", () => {
