@@ -2,7 +2,7 @@
 
 import { useEffect, useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 import type { Identity } from "../lib/api/rest-types.ts";
-import { ApiError, credentials, hasCode, isConnected, requestJson } from "./api.ts";
+import { ApiError, credentials, hasCode, isConnected, request, requestJson } from "./api.ts";
 import { ChangesView } from "./changes/changes-view.tsx";
 import { Undos } from "./changes/undos.tsx";
 import { ClusterView } from "./cluster/cluster-view.tsx";
@@ -17,6 +17,7 @@ import {
   QuorumAdvice,
 } from "./components/index.ts";
 import { KeysView } from "./keys/keys-view.tsx";
+import { PendingWrite } from "./keys/write-dialog.tsx";
 import { Layout, type Tab } from "./layout.tsx";
 import { LeasesView } from "./leases/leases-view.tsx";
 import { Link, navigate, useRoute } from "./router.tsx";
@@ -71,6 +72,7 @@ function Views({ identity }: { readonly identity: Identity }) {
     <SessionContext.Provider value={session}>
       <Layout tabs={views} session={session}>
         <Undos />
+        <PendingWrite />
         {view && <view.View />}
         {!view && !isStart && (
           <EmptyState title="Page not found" icon="search">
@@ -110,6 +112,13 @@ function SignIn({ isExpired }: { readonly isExpired: boolean }) {
   };
   const isRejected = error instanceof ApiError && error.problem.status === 401;
   const hasNoQuorum = hasCode(error, "no-leader");
+  // The check needs a quorum but no token. Its success ends the advice.
+  const { data: readiness } = useResource(
+    async (signal) => (hasNoQuorum ? await request("/readyz/linearizable_read", { signal }) : undefined),
+    [error],
+    hasNoQuorum ? RECONNECT_INTERVAL_MS : undefined,
+  );
+  useEffect(() => readiness && setError(undefined), [readiness]);
   return (
     <form ref={form} class="card sign-in" method="post" onSubmit={submit}>
       <div>

@@ -6,7 +6,7 @@ import { Button, Icon, type IconName, Notice } from "./components/index.ts";
 import { Link, useRoute } from "./router.tsx";
 import type { Session } from "./session.ts";
 import { useSharedState } from "./shared-state.ts";
-import { signOut } from "./sign-out.tsx";
+import { SignOutButton } from "./sign-out.tsx";
 import { theme, toggleTheme } from "./theme.ts";
 
 /** A link in the main navigation. */
@@ -100,7 +100,7 @@ function User({ name }: { readonly name: string }) {
         <Icon name="user" />
         <span class="truncate">{name}</span>
       </span>
-      {hasToken && <Button variant="ghost" icon="signOut" label="Sign out" onClick={signOut} />}
+      {hasToken && <SignOutButton />}
     </>
   );
 }

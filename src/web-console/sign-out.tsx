@@ -1,14 +1,47 @@
 /** Signs the user out, which also revokes the token on all members. */
 
+import { useState } from "preact/hooks";
 import { credentials, hasCode, request } from "./api.ts";
-import { Button, Notice, sentence } from "./components/index.ts";
+import { isUndoing } from "./changes/undo-runs.ts";
+import { Button, Dialog, Notice, sentence } from "./components/index.ts";
 import { SharedState, useSharedState } from "./shared-state.ts";
 
 /** The revocation of the last token, unless it has succeeded. It is pending if it has no `error`. */
 const revocation = new SharedState<{ readonly token: string; readonly error?: Error } | undefined>(undefined);
 
+/** The button that signs out. It asks first if that would stop an undo. */
+export function SignOutButton() {
+  const [isAsking, setAsking] = useState(false);
+  const cancel = () => setAsking(false);
+  const actions = (
+    <>
+      <Button onClick={cancel}>Cancel</Button>
+      <Button variant="danger" onClick={signOut}>
+        Stop and sign out
+      </Button>
+    </>
+  );
+  return (
+    <>
+      <Button
+        variant="ghost"
+        icon="signOut"
+        label="Sign out"
+        onClick={() => (isUndoing() ? setAsking(true) : signOut())}
+      />
+      {isAsking && (
+        <Dialog title="Sign out?" actions={actions} onClose={cancel}>
+          <p>
+            An undo is still writing. Signing out stops it. To continue it later, sign in again in this tab.
+          </p>
+        </Dialog>
+      )}
+    </>
+  );
+}
+
 /** Discards the token immediately, so that the tab is signed out even if the cluster is down. */
-export function signOut(): void {
+function signOut(): void {
   const { token } = credentials.value;
   credentials.set({ token: undefined, isExpired: false });
   if (token !== undefined) void revoke(token);

@@ -54,6 +54,9 @@ const failureKinds: Partial<Record<string, FailureKind>> = {
 /** Sends a request. It throws an ApiError unless the status is 2xx, and a DisconnectedError if there is no response. */
 export type Send = (path: string, init: RequestInit, timeoutMs?: number) => Promise<Response>;
 
+/** The rejection of a transaction whose keys have since been found unchanged. */
+class UnappliedError extends ApiError {}
+
 export class RestStore implements UndoStore {
   readonly failureOf = failureOf;
   readonly #send: Send;
@@ -155,10 +158,11 @@ export class RestStore implements UndoStore {
     };
     const result = await this.#transact({ ...txn, then: writes.map(operationOf) }, headers).catch(
       async (error) => {
-        if (failureOf(error).kind !== "quota") throw error;
-        // The browser may have resent the request, and the first copy may have filled the quota. The conditions then no longer hold.
+        const { kind } = failureOf(error);
+        if (kind !== "quota" && kind !== "forbidden") throw error;
+        // The browser may have resent the request, and the member may have applied the first copy. The conditions then no longer hold.
         const check = await this.#transact({ ...txn, then: txn.else });
-        if (check.succeeded) throw error;
+        if (check.succeeded) throw new UnappliedError(error.problem);
         return check;
       },
     );
@@ -193,7 +197,9 @@ export function failureOf(error: unknown): Failure {
     return { kind: error instanceof DisconnectedError ? "temporary" : "other", isUnknown: true };
   const { code, status } = error.problem;
   const kind = failureKinds[code] ?? ([429, 502, 503, 504].includes(status) ? "temporary" : "other");
-  return { kind, isUnknown: kind !== "tooMany" && kind !== "tooLarge" && kind !== "quota" };
+  const isKnown =
+    error instanceof UnappliedError || kind === "tooMany" || kind === "tooLarge" || kind === "quota";
+  return { kind, isUnknown: !isKnown };
 }
 
 /** The responses lack the cluster's ID. The timeline distinguishes clusters as well. */

@@ -4,14 +4,16 @@ import { useMemo } from "preact/hooks";
 import { UndoError } from "../../history/index.ts";
 import { undoIdOf, writesOf } from "../../plan/index.ts";
 import { isComplete, managerAdvice, omitsChosen } from "../../undo/index.ts";
+import { ApiError } from "../api.ts";
 import { Button, Dialog, ErrorNotice, Notice } from "../components/index.ts";
 import { capitalized } from "./change-set.tsx";
 import { Caveats } from "./plan-notices.tsx";
 import { failureOf } from "./rest-store.ts";
-import type { Result } from "./run-undo.ts";
-import { keysText, type Row, StepList } from "./step-list.tsx";
+import { isUnfinished, type Result } from "./run-undo.ts";
+import { keysText, type Row } from "./step-list.tsx";
+import { SearchableSteps } from "./step-search.tsx";
 import { type Subject, subjectOfSet, subjectOfUndo } from "./subject.tsx";
-import { dismiss, showPlan, type UndoRun } from "./undo-runs.ts";
+import { continueUndo, dismiss, showPlan, type UndoRun } from "./undo-runs.ts";
 
 interface ResultProps {
   readonly run: UndoRun;
@@ -19,7 +21,7 @@ interface ResultProps {
 }
 
 export function ResultDialog({ run, result }: ResultProps) {
-  const { subject, preview } = run;
+  const { draft, preview } = run;
   const onClose = () => dismiss(run);
   const onUndo = (next: Subject) => {
     dismiss(run);
@@ -40,19 +42,24 @@ export function ResultDialog({ run, result }: ResultProps) {
           Undo this undo…
         </Button>
       )}
+      {isUnfinished(result) && (
+        <Button variant="primary" onClick={() => continueUndo(draft)}>
+          Continue…
+        </Button>
+      )}
     </>
   );
   return (
     <Dialog title="Result of the undo" actions={actions} isWide onClose={onClose}>
       <Summary run={run} result={result} />
-      {subject.heading(preview)}
+      {draft.subject.heading(preview)}
       <Caveats caveats={preview.caveats} onUndo={(set) => onUndo(subjectOfSet(set))} />
-      <StepList rows={rows} />
+      <SearchableSteps rows={rows} />
     </Dialog>
   );
 }
 
-export function Summary({ run: { subject, preview }, result: { journal, leftOut, error } }: ResultProps) {
+export function Summary({ run: { draft, preview }, result: { journal, leftOut, error } }: ResultProps) {
   const { create, overwrite, delete: deleted, unchanged, pending, unknown } = journal.counts();
   const restoredCount = create + overwrite + deleted;
   const isAll =
@@ -60,7 +67,8 @@ export function Summary({ run: { subject, preview }, result: { journal, leftOut,
     isComplete(journal.results(), preview.caveats) &&
     leftOut.length === 0 &&
     !preview.caveats.some(omitsChosen);
-  const isFull = failureOf(error).kind === "quota";
+  const hasDeletedFirst = deleted > 0 && failureOf(error).kind === "quota";
+  const isSignedOut = error instanceof ApiError && error.problem.status === 401;
   return (
     <>
       {(restoredCount > 0 || unknown === 0) && (
@@ -73,38 +81,29 @@ export function Summary({ run: { subject, preview }, result: { journal, leftOut,
       {unknown > 0 && (
         <Notice tone="warning">
           <strong>The outcome for {keysText(unknown)} is unknown,</strong> because the member did not confirm
-          the write. Undo the same changes again to see what remains.
+          the write. Continue the undo to see what remains.
         </Notice>
       )}
       {pending > 0 && (
         <Notice tone="warning">
           <strong>Not written yet: {keysText(pending)}.</strong>{" "}
-          {isFull ? <QuotaSteps /> : "Undo the same changes again to continue."}
+          {hasDeletedFirst && "A quota is full, so the undo has made its deletions first. "}You can continue
+          with the same keys and note.
         </Notice>
       )}
-      {error !== undefined && !isFull && <ErrorNotice error={error} />}
+      {isSignedOut && <Notice tone="bad">The undo stopped because your session had ended.</Notice>}
+      {error !== undefined && !isSignedOut && <ErrorNotice error={error} />}
       {error instanceof UndoError && error.problem.kind === "stillDeleting" && (
-        <p>Undo the same changes again to restore them.</p>
+        <p>Continue the undo to restore them.</p>
       )}
       {error instanceof UndoError && error.problem.kind === "controllerManager" && (
         <p>
-          {capitalized(managerAdvice(error.problem, `"${["metastore undo", subject.id].join(" ").trim()}"`))}.
+          {capitalized(
+            managerAdvice(error.problem, `"${["metastore undo", draft.subject.id].join(" ").trim()}"`),
+          )}
+          .
         </p>
       )}
-    </>
-  );
-}
-
-function QuotaSteps() {
-  return (
-    <>
-      A quota is full, so the undo has made its deletions first. To finish:
-      <ol>
-        <li>
-          An administrator runs <code>metastore compact now</code>, or raises the quota.
-        </li>
-        <li>Undo the same changes again.</li>
-      </ol>
     </>
   );
 }

@@ -1,9 +1,12 @@
 /** Calls the engine to plan and to write an undo, within the memory that the console allows itself. */
 
 import { UndoError } from "../../history/index.ts";
+import type { ChangeQuery } from "../../lib/api/change-query.ts";
+import type { ByteString } from "../../lib/text/byte-string.ts";
 import { isWrite, Journal, listsInMemory, type Step } from "../../plan/index.ts";
 import { type ApplyOptions, apply, type PlannedUndo, type PlanOptions, planUndo } from "../../undo/index.ts";
 import { request } from "../api.ts";
+import type { SharedState } from "../shared-state.ts";
 import { RestStore } from "./rest-store.ts";
 import type { Subject } from "./subject.tsx";
 
@@ -24,14 +27,55 @@ export interface Result {
   readonly error: unknown;
 }
 
+/** Returns whether an undo has ended early, so that the user can continue it. */
+export function isUnfinished({ journal, error }: Result): boolean {
+  const { pending, unknown } = journal.counts();
+  return error !== undefined || pending + unknown > 0;
+}
+
+/** How much the planning has read. */
+export interface ReadCounts {
+  readonly changes: number;
+  readonly keys: number;
+}
+
+class CountingStore extends RestStore {
+  readonly #counts: SharedState<ReadCounts>;
+
+  constructor(signal: AbortSignal, counts: SharedState<ReadCounts>) {
+    super(request, signal);
+    this.#counts = counts;
+    counts.set({ changes: 0, keys: 0 });
+  }
+
+  override async *changePages(query: ChangeQuery) {
+    for await (const page of super.changePages(query)) {
+      this.#add("changes", page.changes.length);
+      yield page;
+    }
+  }
+
+  override async get(keys: readonly ByteString[], revision?: number) {
+    const versions = await super.get(keys, revision);
+    this.#add("keys", keys.length);
+    return versions;
+  }
+
+  #add(name: keyof ReadCounts, count: number): void {
+    const { value } = this.#counts;
+    this.#counts.set({ ...value, [name]: value[name] + count });
+  }
+}
+
 export async function previewUndo(
   { choice, changeCount }: Subject,
   options: Pick<PlanOptions, "overwrites" | "merges">,
   signal: AbortSignal,
+  readCounts: SharedState<ReadCounts>,
 ): Promise<Preview> {
   if (changeCount > PLAN_CHANGES_MAX)
     throw new UndoError({ kind: "tooLarge" }, `the undo has more than ${PLAN_CHANGES_MAX} changes`);
-  const store = new RestStore(request, signal);
+  const store = new CountingStore(signal, readCounts);
   const planned = await planUndo(store, choice, { lists: listsInMemory(PLAN_BYTES_MAX), ...options });
   return { ...planned, steps: [...planned.plan] };
 }

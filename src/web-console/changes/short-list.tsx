@@ -4,7 +4,7 @@ import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
 import { Button } from "../components/index.ts";
 
-const FIRST_ITEMS = 12;
+export const FIRST_ITEMS = 12;
 const FURTHER_ITEMS = 500;
 
 interface ShortListProps<T> {

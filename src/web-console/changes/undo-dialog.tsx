@@ -4,27 +4,44 @@ import type { ComponentChildren } from "preact";
 import { useMemo, useRef, useState } from "preact/hooks";
 import { UndoError } from "../../history/index.ts";
 import { noteProblemOf } from "../../lib/api/stamp.ts";
+import { countText } from "../../lib/text/format.ts";
 import { isHarmful, isWrite, type Step } from "../../plan/index.ts";
 import { consentText, needsConsent } from "../../undo/index.ts";
-import { Button, Dialog, ErrorNotice, ErrorState, LoadingState, Notice } from "../components/index.ts";
+import {
+  Button,
+  Dialog,
+  ErrorNotice,
+  ErrorState,
+  LoadingState,
+  Notice,
+  useDiscardQuestion,
+} from "../components/index.ts";
 import { KeyText } from "../keys/display.tsx";
 import { isAllowed } from "../keys/model/access.ts";
 import { NoteField } from "../keys/stamp.tsx";
 import { EditSwitch } from "../layout.tsx";
 import { useSession } from "../session.ts";
+import { SharedState, useSharedState } from "../shared-state.ts";
 import { useResource } from "../use-resource.ts";
 import { capitalized } from "./change-set.tsx";
 import { Caveats, Harm } from "./plan-notices.tsx";
-import { type Preview, previewUndo } from "./run-undo.ts";
-import { keysText, type Row, StepList } from "./step-list.tsx";
-import type { Subject } from "./subject.tsx";
+import { type Preview, previewUndo, type ReadCounts } from "./run-undo.ts";
+import { keysText, type Row } from "./step-list.tsx";
+import { SearchableSteps } from "./step-search.tsx";
+import { discardDraft, hasInput, keepDraft, type UndoDraft } from "./undo-drafts.ts";
 import { closeUndoDialog, startUndo } from "./undo-runs.ts";
 
-export function UndoDialog({ subject }: { readonly subject: Subject }) {
-  const [overwrites, setOverwrites] = useState(false);
-  const [merges, setMerges] = useState(false);
+export function UndoDialog({ initialDraft }: { readonly initialDraft: UndoDraft }) {
+  const [draft, setDraft] = useState(initialDraft);
+  const { subject, overwrites = false, merges = false } = draft;
+  const update = (fields: Partial<UndoDraft>) => {
+    const next = { ...draft, ...fields };
+    setDraft(next);
+    keepDraft(next);
+  };
+  const readCounts = useMemo(() => new SharedState<ReadCounts>({ changes: 0, keys: 0 }), []);
   const { data, error, reload } = useResource(
-    (signal) => previewUndo(subject, { overwrites, merges }, signal),
+    (signal) => previewUndo(subject, { overwrites, merges }, signal, readCounts),
     [overwrites, merges],
   );
   // A plan stays visible while its other variant is read, so that the user's choices and the focus are kept.
@@ -39,14 +56,15 @@ export function UndoDialog({ subject }: { readonly subject: Subject }) {
       ({ action, keptAuthors }) => action === "conflict" || keptAuthors,
     );
     return (
-      <PlanDialog subject={subject} preview={preview} isOutdated={data === undefined}>
-        {mergeableCount.current > 0 && (
-          <Option isChecked={merges} onChange={setMerges}>
-            Merge {keysText(mergeableCount.current)}, and keep the later changes to other fields or lines
+      <PlanDialog draft={draft} onChange={update} preview={preview} isOutdated={data === undefined}>
+        {(mergeableCount.current > 0 || merges) && (
+          <Option isChecked={merges} onChange={(isChecked) => update({ merges: isChecked })}>
+            Merge {mergeableCount.current > 0 ? keysText(mergeableCount.current) : "where possible"}, and keep
+            the later changes to other fields or lines
           </Option>
         )}
         {(keepsChanges || overwrites || data === undefined) && (
-          <Option isChecked={overwrites} onChange={setOverwrites}>
+          <Option isChecked={overwrites} onChange={(isChecked) => update({ overwrites: isChecked })}>
             Overwrite the later changes too
           </Option>
         )}
@@ -64,10 +82,16 @@ export function UndoDialog({ subject }: { readonly subject: Subject }) {
       {error ? (
         <Obstacle error={error} id={subject.id} onRetry={reload} />
       ) : (
-        <LoadingState label="Reading the plan…" />
+        <PlanningProgress readCounts={readCounts} />
       )}
     </Dialog>
   );
+}
+
+function PlanningProgress({ readCounts }: { readonly readCounts: SharedState<ReadCounts> }) {
+  const { changes, keys } = useSharedState(readCounts);
+  const progress = changes > 0 ? ` Read ${countText(changes, "change")} and ${keysText(keys)} so far.` : "";
+  return <LoadingState label={`Reading the plan…${progress}`} />;
 }
 
 interface ObstacleProps {
@@ -91,57 +115,74 @@ function Obstacle({ error, id, onRetry }: ObstacleProps) {
 }
 
 interface PlanProps {
-  readonly subject: Subject;
+  readonly draft: UndoDraft;
+  readonly onChange: (fields: Partial<UndoDraft>) => void;
   readonly preview: Preview;
   readonly isOutdated: boolean;
   readonly children: ComponentChildren;
 }
 
-function PlanDialog({ subject, preview, isOutdated, children }: PlanProps) {
+function PlanDialog({ draft, onChange, preview, isOutdated, children }: PlanProps) {
   const { steps, plan, caveats } = preview;
   const session = useSession();
-  const [note, setNote] = useState(preview.note);
-  const [leftOutKeys, setLeftOutKeys] = useState<ReadonlySet<string>>(new Set());
+  const { subject, leftOutKeys, note = preview.note } = draft;
   const [hasConsent, setHasConsent] = useState(false);
   const rows = useMemo(() => steps.map((step): Row => [step, step.action]), [steps]);
   const writes = useMemo(
     () => steps.filter(({ key, action }) => isWrite(action) && !leftOutKeys.has(key)),
     [steps, leftOutKeys],
   );
-  const forbidden = useMemo(
-    () => writes.find(({ key }) => !isAllowed(session.identity, "write", { path: key, isFolder: false })),
-    [writes, session.identity],
-  );
+  const { forbidden, isAllForbidden } = useMemo(() => {
+    const isForbidden = ({ key }: Step) =>
+      !isAllowed(session.identity, "write", { path: key, isFolder: false });
+    const planned = steps.filter(({ action }) => isWrite(action));
+    return {
+      forbidden: writes.find(isForbidden),
+      isAllForbidden: planned.length > 0 && planned.every(isForbidden),
+    };
+  }, [writes, session.identity]);
   const isValid = writes.length > 0 && !forbidden && noteProblemOf(note) === undefined;
   const toAccept = caveats.filter(needsConsent);
   const canWrite = session.isEditing && isValid && (hasConsent || toAccept.length === 0);
   const confirm = () =>
-    startUndo({
-      user: session.identity.user,
-      subject,
-      preview,
-      accepted: hasConsent ? toAccept : [],
-      leftOutKeys,
-      writeCount: writes.length,
-      note,
-    });
+    startUndo({ draft, preview, accepted: hasConsent ? toAccept : [], writeCount: writes.length });
+  const discard = () => {
+    discardDraft(draft);
+    closeUndoDialog();
+  };
+  const question = useDiscardQuestion("Discard your selection and note?", () => hasInput(draft), discard);
+  const isDone = steps.length === 0 && plan.counts.unchanged > 0 && caveats.length === 0;
   const actions = (
     <>
       <div class="undo-mode">
         <EditSwitch session={session} />
-        {!session.isEditing && <span class="small muted">Switch it on to undo.</span>}
+        {!session.isEditing && !isAllForbidden && <span class="small muted">Switch it on to undo.</span>}
       </div>
-      <Button onClick={closeUndoDialog}>Cancel</Button>
+      <Button key="cancel" onClick={question.cancel}>
+        Cancel
+      </Button>
       <Button variant="primary" disabled={!canWrite} isBusy={isOutdated} onClick={confirm}>
         {actionsText(writes)}
       </Button>
     </>
   );
   return (
-    <Dialog title="Undo these changes?" actions={actions} isWide onClose={closeUndoDialog}>
+    <Dialog
+      title="Undo these changes?"
+      actions={question.actions || actions}
+      step={question.actions ? "discarding" : preview}
+      isWide
+      onClose={question.cancel}
+    >
       {subject.heading(preview)}
       {steps.some(isHarmful) && <Harm writes={writes} />}
-      {forbidden && (
+      {isAllForbidden && (
+        <Notice tone="bad">
+          Your roles do not allow you to change any of these keys. A user who may write them can run this
+          undo.
+        </Notice>
+      )}
+      {forbidden && !isAllForbidden && (
         <Notice tone="bad">
           Your roles do not allow you to change <KeyText bytes={forbidden.key} />. Leave that key out, or
           enter a prefix in the view.
@@ -154,12 +195,19 @@ function PlanDialog({ subject, preview, isOutdated, children }: PlanProps) {
         </Option>
       )}
       {children}
-      {plan.writeCount === 0 && <Notice tone="neutral">There is nothing to write.</Notice>}
-      <StepList rows={rows} leftOut={{ keys: leftOutKeys, onChange: setLeftOutKeys }} />
-      {plan.counts.unchanged > 0 && (
-        <p class="muted">Already as before these changes: {keysText(plan.counts.unchanged)}.</p>
+      {plan.writeCount === 0 && (
+        <Notice tone={isDone ? "good" : "neutral"} icon={isDone ? "check" : "info"}>
+          {isDone && "These changes are already undone. "}There is nothing to write.
+        </Notice>
       )}
-      <NoteField note={note} disabled={false} onChange={setNote} />
+      <SearchableSteps
+        rows={rows}
+        leftOut={{ keys: leftOutKeys, onChange: (keys) => onChange({ leftOutKeys: keys }) }}
+      />
+      {plan.counts.unchanged > 0 && (
+        <p class="muted">No write is needed for {keysText(plan.counts.unchanged)}.</p>
+      )}
+      <NoteField note={note} disabled={false} onChange={(text) => onChange({ note: text })} />
     </Dialog>
   );
 }

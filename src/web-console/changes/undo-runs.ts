@@ -3,19 +3,18 @@
 import type { Caveat } from "../../undo/index.ts";
 import { credentials } from "../api.ts";
 import { changes } from "../keys/live.ts";
+import { askBeforeLeaving } from "../leaving.ts";
 import { SharedState } from "../shared-state.ts";
-import { type Preview, type Result, writeUndo } from "./run-undo.ts";
+import { isUnfinished, type Preview, type Result, writeUndo } from "./run-undo.ts";
 import type { Subject } from "./subject.tsx";
+import { discardDraft, isSameUndo, keepDraft, type UndoDraft, undoDrafts } from "./undo-drafts.ts";
 
 /** What the user has confirmed. */
 export interface Confirmed {
-  readonly user: string | undefined;
-  readonly subject: Subject;
+  readonly draft: UndoDraft;
   readonly preview: Preview;
   readonly accepted: readonly Caveat[];
-  readonly leftOutKeys: ReadonlySet<string>;
   readonly writeCount: number;
-  readonly note: string;
 }
 
 export interface UndoRun extends Confirmed {
@@ -29,15 +28,36 @@ export interface UndoRun extends Confirmed {
 /** The undos that are writing, and those whose result the user has not dismissed. */
 export const undoRuns = new SharedState<readonly UndoRun[]>([]);
 
-/** What the open dialog shows: the plan for a subject, or an undo that has been confirmed. */
+/** What the open dialog shows: the plan for a subject, which can continue a draft, or an undo that has been confirmed. */
 export const undoDialog = new SharedState<
-  { readonly subject: Subject } | { readonly run: UndoRun } | undefined
+  { readonly subject: Subject; readonly draft?: UndoDraft } | { readonly run: UndoRun } | undefined
 >(undefined);
 
 let lastId = 0;
 
+askBeforeLeaving(isUndoing);
+
+export function isUndoing(): boolean {
+  return undoRuns.value.some(({ result }) => result.value === undefined);
+}
+
 export function showPlan(subject: Subject): void {
   undoDialog.set({ subject });
+}
+
+/** Plans an undo again, with the user's choices. The keys that it has already restored need no write. */
+export function continueUndo(stopped: UndoDraft): void {
+  // The user may have opened the plan since, and changed the choices.
+  const draft = undoDrafts.value.find((kept) => isSameUndo(kept, stopped)) ?? stopped;
+  keepDraft(draft);
+  dismissResultsOf(draft);
+  undoDialog.set({ subject: draft.subject, draft });
+}
+
+function dismissResultsOf(draft: UndoDraft): void {
+  undoRuns.set(
+    undoRuns.value.filter((run) => run.result.value === undefined || !isSameUndo(run.draft, draft)),
+  );
 }
 
 export function closeUndoDialog(): void {
@@ -46,7 +66,8 @@ export function closeUndoDialog(): void {
 
 /** Starts to write an undo, and shows its dialog. */
 export async function startUndo(confirmed: Confirmed): Promise<void> {
-  const { preview, leftOutKeys, accepted, note } = confirmed;
+  const { preview, accepted, draft } = confirmed;
+  const { leftOutKeys, note = preview.note } = draft;
   const controller = new AbortController();
   const run: UndoRun = {
     ...confirmed,
@@ -55,17 +76,20 @@ export async function startUndo(confirmed: Confirmed): Promise<void> {
     result: new SharedState<Result | undefined>(undefined),
     stop: () => controller.abort(),
   };
+  dismissResultsOf(draft);
   undoRuns.set([...undoRuns.value, run]);
   undoDialog.set({ run });
   // The undo must not continue with the token of the next user.
   const unsubscribe = credentials.subscribe(run.stop);
-  const confirmLeaving = (event: Event) => event.preventDefault();
-  addEventListener("beforeunload", confirmLeaving);
   const onProgress = (count: number) => run.writtenCount.set(run.writtenCount.value + count);
-  run.result.set(
-    await writeUndo(preview, leftOutKeys, { accepted, note, stop: controller.signal, onProgress }),
-  );
-  removeEventListener("beforeunload", confirmLeaving);
+  const result = await writeUndo(preview, leftOutKeys, {
+    accepted,
+    note,
+    stop: controller.signal,
+    onProgress,
+  });
+  if (!isUnfinished(result)) discardDraft(draft);
+  run.result.set(result);
   unsubscribe();
   changes.set({});
 }

@@ -1,4 +1,4 @@
-/** Shows the open undo dialog, and a banner above every view for each confirmed undo that is not in that dialog. */
+/** Shows the open undo dialog, and a banner above every view for each confirmed undo and each draft that is not in that dialog. */
 
 import { useLayoutEffect } from "preact/hooks";
 import { Button, Dialog, Meter } from "../components/index.ts";
@@ -6,9 +6,18 @@ import { useRoute } from "../router.tsx";
 import { useSession } from "../session.ts";
 import { useSharedState } from "../shared-state.ts";
 import { ResultDialog, Summary } from "./result-dialog.tsx";
+import { isUnfinished } from "./run-undo.ts";
 import { keysText } from "./step-list.tsx";
 import { UndoDialog } from "./undo-dialog.tsx";
-import { closeUndoDialog, dismiss, type UndoRun, undoDialog, undoRuns } from "./undo-runs.ts";
+import {
+  discardDraft,
+  draftFor,
+  idOfSubject,
+  isSameUndo,
+  type UndoDraft,
+  undoDrafts,
+} from "./undo-drafts.ts";
+import { closeUndoDialog, continueUndo, dismiss, type UndoRun, undoDialog, undoRuns } from "./undo-runs.ts";
 
 export function Undos() {
   const { user } = useSession().identity;
@@ -16,16 +25,37 @@ export function Undos() {
   const shown = useSharedState(undoDialog);
   useLayoutEffect(() => closeUndoDialog, [route]);
   const shownRun = shown && "run" in shown ? shown.run : undefined;
+  const planned =
+    shown && "subject" in shown ? (shown.draft ?? draftFor({ user, subject: shown.subject })) : undefined;
+  const runs = useSharedState(undoRuns).filter(({ draft }) => draft.user === user);
+  const visible = [...runs.map(({ draft }) => draft), ...(planned ? [planned] : [])];
+  const waiting = useSharedState(undoDrafts).filter(
+    (draft) => draft.user === user && !visible.some((other) => isSameUndo(draft, other)),
+  );
   return (
     <>
-      {useSharedState(undoRuns)
-        .filter((run) => run.user === user && run !== shownRun)
-        .map((run) => (
-          <RunBanner key={run.id} run={run} />
-        ))}
+      {runs.map((run) => run !== shownRun && <RunBanner key={run.id} run={run} />)}
+      {waiting.map((draft) => (
+        <DraftBanner key={idOfSubject(draft.subject)} draft={draft} />
+      ))}
       {shownRun && <RunDialog key={shownRun.id} run={shownRun} />}
-      {shown && "subject" in shown && <UndoDialog key={shown.subject.id} subject={shown.subject} />}
+      {planned && <UndoDialog key={idOfSubject(planned.subject)} initialDraft={planned} />}
     </>
+  );
+}
+
+function DraftBanner({ draft }: { readonly draft: UndoDraft }) {
+  return (
+    <section class="card undo-banner" aria-label="Undo">
+      <div class="field">
+        <p role="status">
+          <strong>An undo is not finished.</strong> Your selection of keys and your note are kept.
+        </p>
+        {draft.subject.heading()}
+      </div>
+      <Button onClick={() => discardDraft(draft)}>Discard</Button>
+      <Button onClick={() => continueUndo(draft)}>Continue…</Button>
+    </section>
   );
 }
 
@@ -40,7 +70,7 @@ function RunDialog({ run }: { readonly run: UndoRun }) {
   );
   return (
     <Dialog title="Undoing the changes" actions={actions} isWide onClose={closeUndoDialog}>
-      {run.subject.heading(run.preview)}
+      {run.draft.subject.heading(run.preview)}
       <Progress run={run} />
     </Dialog>
   );
@@ -61,6 +91,7 @@ function RunBanner({ run }: { readonly run: UndoRun }) {
             <Summary run={run} result={result} />
           </div>
           <Button onClick={() => undoDialog.set({ run })}>Show the result</Button>
+          {isUnfinished(result) && <Button onClick={() => continueUndo(run.draft)}>Continue…</Button>}
           <Button variant="ghost" icon="close" label="Dismiss" onClick={() => dismiss(run)} />
         </>
       )}

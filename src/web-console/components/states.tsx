@@ -42,7 +42,16 @@ export function EmptyState({ title, icon = "info", action, children }: EmptyStat
 
 const DOCTOR_HINT = 'If this continues, run "metastore doctor".';
 
+/** The member's hint lists the remedies for every kind of quota, but only its message says which one is full. */
+function describeQuota({ message }: ApiError): string {
+  const remedy = /at most \d+ bytes of history/.test(message)
+    ? 'An administrator can free the history with "metastore compact now", or raise'
+    : "Delete keys under that prefix, or have an administrator raise";
+  return `${sentence(message)} ${remedy} the limit with "metastore quota set".`;
+}
+
 function describe(error: unknown): string {
+  if (hasCode(error, "quota-exceeded")) return describeQuota(error);
   // The server's hint for a timeout is about the outcome of a write, even if the request was a read.
   if (hasCode(error, "timeout") && error.problem.outcome === undefined)
     return `${sentence(error.message)} The cluster may have no leader or be overloaded. ${DOCTOR_HINT}`;

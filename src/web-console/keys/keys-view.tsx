@@ -13,7 +13,7 @@ import { isAllowed, rootOf } from "./model/access.ts";
 import { keyOf } from "./model/bytes.ts";
 import { urlOf, usePlace } from "./place.ts";
 import { Search } from "./search.tsx";
-import { PendingWrite, startWrite } from "./write-dialog.tsx";
+import { startWrite } from "./write-dialog.tsx";
 
 const statuses: Record<LiveStatus, readonly [Tone, string, string]> = {
   connecting: ["neutral", "Connecting", "Waiting for the member to start a watch"],
@@ -97,7 +97,6 @@ export function KeysView() {
           )}
         </section>
       </div>
-      <PendingWrite onCreated={(created) => navigate(urlOf({ prefix, key: created }))} />
     </>
   );
 }

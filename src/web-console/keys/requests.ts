@@ -75,6 +75,11 @@ export async function readKey(key: Bytes, revision?: number): Promise<Stored | n
   }
 }
 
+/** Reads the cluster's revision. The request names a key, because the user needs a permission for it. */
+export async function readRevision(key: Bytes): Promise<number> {
+  return (await transact({ then: [{ get: { keyB64: btoa(key), keysOnly: true } }] })).revision;
+}
+
 /** Reads a page of the changes to a key, without values. With `before`, it has only older revisions. */
 export function readHistory(key: Bytes, before: number | undefined): Promise<History> {
   const end = before === undefined ? "" : `&before=${before}`;

@@ -3,57 +3,47 @@
  * only if the key is still the version in that diff.
  */
 
-import { useEffect, useState } from "preact/hooks";
 import type { Identity } from "../../lib/api/rest-types.ts";
 import { noteProblemOf } from "../../lib/api/stamp.ts";
-import { ApiError } from "../api.ts";
-import { Button, Dialog, ErrorNotice, Notice } from "../components/index.ts";
+import { Button, Dialog, ErrorNotice, Notice, useDiscardQuestion } from "../components/index.ts";
+import { askBeforeLeaving } from "../leaving.ts";
+import { navigate } from "../router.tsx";
 import { useSession } from "../session.ts";
 import { SharedState, useSharedState } from "../shared-state.ts";
 import { DiffLines, KeyText } from "./display.tsx";
 import { Editor } from "./editor.tsx";
 import { changes } from "./live.ts";
 import type { Bytes } from "./model/bytes.ts";
-import { type Draft, initialDraft } from "./model/draft.ts";
+import { type Draft, fromDraft, initialDraft } from "./model/draft.ts";
 import { escapeKey, parseEscaped } from "./model/escapes.ts";
 import { detectFormat, isJson } from "./model/lines.ts";
-import { compareAndSwap, readKey, type Stored } from "./requests.ts";
+import { urlOf, usePlace } from "./place.ts";
+import type { Stored } from "./requests.ts";
+import { checkWrite, type KeyWrite, type Outcome, sendWrite } from "./send-write.ts";
 import { NoteField } from "./stamp.tsx";
 import { useDraftValue } from "./use-draft-value.ts";
 
 /** A write that the user has started. */
-interface Intent {
+interface Intent extends Pick<KeyWrite, "key" | "expected"> {
   readonly action: "create" | "edit" | "delete" | "restore";
-  readonly key: Bytes;
-  /** The version that the write replaces, or null if the key must not exist. */
-  readonly expected: Stored | null;
   /** The value to store, or the initial value in the editor. It is null for a deletion. */
   readonly value: Bytes | null;
   /** The revision whose value is restored. */
   readonly revision?: number;
 }
 
-type Step =
-  | { readonly name: "editing" | "confirming" }
-  /** The write was not sent, or was rejected and not applied. */
-  | { readonly name: "failed"; readonly error: unknown }
-  /** The key was changed by another write. `expected` is now its new version, and `previous` the one before. */
-  | { readonly name: "conflict"; readonly previous: Stored | null }
-  /** The write may or may not have been applied. With `isUnchanged`, a later read did not show it. */
-  | { readonly name: "unknown"; readonly isUnchanged?: boolean; readonly error?: unknown }
-  /** The key is already in the state that the write would produce. */
-  | { readonly name: "matches" };
+type Step = { readonly name: "editing" | "confirming" } | Outcome;
 
-interface Write extends Intent {
+interface Write extends Intent, KeyWrite {
   readonly user: string | undefined;
   readonly keyText: string;
-  readonly note: string;
+  readonly initialKeyText: string;
   /** The editor's contents. Absent for a deletion or a restore. */
   readonly draft: Draft | undefined;
   readonly step: Step;
   readonly isBusy?: boolean;
-  /** True if an earlier attempt to send this write may or may not have been applied. */
-  readonly wasUnknown?: boolean;
+  /** True if another client has changed the key since the user began, so that `expected` is that client's version. */
+  readonly isContested?: boolean;
 }
 
 /**
@@ -62,6 +52,14 @@ interface Write extends Intent {
  */
 const pending = new SharedState<Write | undefined>(undefined);
 
+askBeforeLeaving(() => pending.value !== undefined && hasInput(pending.value));
+
+/** Returns whether closing the dialog would lose a value, a name or a note that the user has typed. */
+function hasInput({ draft, value, keyText, initialKeyText, note, step }: Write): boolean {
+  if (step.name === "matches") return false;
+  return note !== "" || keyText !== initialKeyText || (draft !== undefined && fromDraft(draft) !== value);
+}
+
 /** Opens the dialog for a write. */
 export function startWrite({ user }: Identity, intent: Intent): void {
   const hasEditor = intent.action === "create" || intent.action === "edit";
@@ -69,18 +67,20 @@ export function startWrite({ user }: Identity, intent: Intent): void {
     ...intent,
     user,
     keyText: escapeKey(intent.key),
+    initialKeyText: escapeKey(intent.key),
     note: "",
+    unconfirmed: [],
     draft: hasEditor ? initialDraft(intent.value ?? "") : undefined,
     step: { name: hasEditor ? "editing" : "confirming" },
   });
 }
 
-/** Shows the dialog if the current user has started a write and the console is in edit mode. */
-export function PendingWrite({ onCreated }: { readonly onCreated: (key: Bytes) => void }) {
+/** Shows the dialog in every view, if the current user has started a write and the console is in edit mode. */
+export function PendingWrite() {
   const { identity, isEditing } = useSession();
   const write = useSharedState(pending);
   if (write === undefined || write.user !== identity.user) return null;
-  if (isEditing) return <WriteDialog write={write} onCreated={onCreated} />;
+  if (isEditing) return <WriteDialog write={write} />;
   return (
     <div class="pending-write">
       <Notice tone="warning">
@@ -88,44 +88,6 @@ export function PendingWrite({ onCreated }: { readonly onCreated: (key: Bytes) =
       </Notice>
     </div>
   );
-}
-
-/** Reads the key. Returns the next step if the key is no longer as the write expects, and otherwise undefined. */
-async function inspect({ key, expected }: Write, value: Bytes | null): Promise<Partial<Write> | undefined> {
-  const current = await readKey(key);
-  // A cluster that was restored from a snapshot can have another value at the same revision.
-  if (current?.modRevision === expected?.modRevision && current?.value === expected?.value) return undefined;
-  if ((current?.value ?? null) === value) return { step: { name: "matches" } };
-  return { expected: current, step: { name: "conflict", previous: expected } };
-}
-
-/**
- * Sends the write. Returns the next step, or undefined if the write was applied.
- *
- * A browser resends a request if a reused connection breaks, and the page sees only the last response. A rejection
- * therefore does not prove that the write was not applied. Only a conflict that is found before sending does.
- */
-async function send(write: Write, value: Bytes | null): Promise<Partial<Write> | undefined> {
-  try {
-    const next = await inspect(write, value);
-    if (next !== undefined) return next;
-  } catch (error) {
-    return { step: { name: write.wasUnknown ? "unknown" : "failed", error } };
-  }
-  let rejection: ApiError | undefined;
-  try {
-    if (await compareAndSwap(write.key, write.expected, value, write.note)) return undefined;
-  } catch (error) {
-    if (!(error instanceof ApiError) || error.problem.outcome === "unknown")
-      return { step: { name: "unknown", error }, wasUnknown: true };
-    rejection = error;
-  }
-  const next = await inspect(write, value).catch((error) => ({ step: { name: "unknown" as const, error } }));
-  // An earlier copy may still be in progress, unless the reason for the rejection applies to that copy too.
-  const isPermanent = rejection !== undefined && ![429, 503].includes(rejection.problem.status);
-  if (next === undefined && isPermanent && !write.wasUnknown)
-    return { step: { name: "failed", error: rejection } };
-  return { step: { name: "unknown", isUnchanged: true, error: rejection }, ...next, wasUnknown: true };
 }
 
 const titles = {
@@ -141,112 +103,95 @@ const stepTitles: Partial<Record<Step["name"], string>> = {
 };
 const verbs = { create: "Create", edit: "Save", delete: "Delete", restore: "Restore" };
 
-function WriteDialog({
-  write,
-  onCreated,
-}: {
-  readonly write: Write;
-  readonly onCreated: (key: Bytes) => void;
-}) {
+function WriteDialog({ write }: { readonly write: Write }) {
   const { action, key, keyText, expected, draft, note, step, isBusy = false } = write;
-  const [isDiscarding, setDiscarding] = useState(false);
+  const { prefix } = usePlace();
   const update = (fields: Partial<Write>) => pending.set(pending.value && { ...pending.value, ...fields });
   const { value: typedValue, isCurrent } = useDraftValue(draft);
   const value = draft === undefined ? write.value : typedValue;
-  const hasUnsavedText = (value !== write.value || !isCurrent) && step.name !== "matches";
-  useEffect(() => {
-    if (!hasUnsavedText) return;
-    const warn = (event: Event) => event.preventDefault();
-    addEventListener("beforeunload", warn);
-    return () => removeEventListener("beforeunload", warn);
-  }, [hasUnsavedText]);
 
   const close = () => pending.set(undefined);
-  const cancel = () => isBusy || (hasUnsavedText ? setDiscarding(!isDiscarding) : close());
+  const question = useDiscardQuestion("Discard your text?", () => hasInput(write), close);
+  const cancel = () => isBusy || question.cancel();
   const submit = async () => {
     update({ isBusy: true });
-    const next = await send(write, value ?? null);
+    const next = await sendWrite(write, value ?? null);
     changes.set({ key });
     if (next !== undefined) return update({ ...next, isBusy: false });
     close();
-    if (action === "create") onCreated(key);
+    if (action === "create") navigate(urlOf({ prefix, key }));
   };
   const check = async () => {
     update({ isBusy: true });
-    const next = await inspect(write, value ?? null).catch((error) => ({
-      step: { name: "unknown" as const, error },
-    }));
-    update({ step: { name: "unknown", isUnchanged: true }, ...next, isBusy: false });
+    update({ ...(await checkWrite(write, value ?? null)), isBusy: false });
   };
+  const backToEditor = () =>
+    update({ step: { name: "editing" }, ...(step.name === "conflict" && { isContested: true }) });
 
   const typedKey = parseEscaped(keyText);
-  const variant = action === "delete" || step.name === "conflict" ? "danger" : "primary";
+  const replaces = action === "create" && expected !== null;
+  const verb = replaces ? "Replace" : verbs[action];
+  const variant = action === "delete" || step.name === "conflict" || replaces ? "danger" : "primary";
   const cancelButton = (
     <Button key="cancel" onClick={cancel}>
-      {write.wasUnknown ? "Close" : "Cancel"}
+      {write.unconfirmed.length > 0 ? "Close" : "Cancel"}
     </Button>
   );
-  const actions = isDiscarding ? (
-    <>
-      <span class="dialog-question" role="alert">
-        Discard your text?
-      </span>
-      <Button key="cancel" onClick={cancel}>
-        Keep it
+  const actions =
+    step.name === "matches" ? (
+      <Button variant="primary" onClick={close}>
+        Close
       </Button>
-      <Button key="discard" variant="danger" onClick={close}>
-        Discard
-      </Button>
-    </>
-  ) : step.name === "matches" ? (
-    <Button variant="primary" onClick={close}>
-      Close
-    </Button>
-  ) : (
-    <>
-      {cancelButton}
-      {draft && step.name !== "editing" && step.name !== "unknown" && (
-        <Button disabled={isBusy} onClick={() => update({ step: { name: "editing" } })}>
-          Back to the editor
-        </Button>
-      )}
-      {step.name === "editing" ? (
-        <Button
-          key="review"
-          variant="primary"
-          disabled={!typedKey || !isCurrent || value === undefined || value === expected?.value}
-          onClick={() => update({ key: typedKey!, step: { name: "confirming" } })}
-        >
-          Review
-        </Button>
-      ) : step.name === "unknown" && !step.isUnchanged ? (
-        <Button key="check" variant="primary" isBusy={isBusy} onClick={check}>
-          Check the key
-        </Button>
-      ) : (
-        <Button
-          key={step.name}
-          variant={variant}
-          isBusy={isBusy}
-          disabled={noteProblemOf(note) !== undefined}
-          onClick={submit}
-        >
-          {step.name === "conflict"
-            ? `${verbs[action]} anyway`
-            : step.name === "unknown"
-              ? "Try again"
-              : verbs[action]}
-        </Button>
-      )}
-    </>
-  );
-  const title =
-    step.name === "confirming" && draft
-      ? `${action === "create" ? "Create the key" : "Save the changes"}?`
-      : titles[action];
+    ) : (
+      <>
+        {cancelButton}
+        {draft && step.name !== "editing" && (
+          <Button disabled={isBusy} onClick={backToEditor}>
+            Back to the editor
+          </Button>
+        )}
+        {step.name === "editing" ? (
+          <Button
+            key="review"
+            variant="primary"
+            disabled={!typedKey || !isCurrent || value === undefined || value === expected?.value}
+            onClick={() => update({ key: typedKey!, step: { name: "confirming" } })}
+          >
+            Review
+          </Button>
+        ) : step.name === "unknown" && !step.isUnchanged ? (
+          <Button key="check" variant="primary" isBusy={isBusy} onClick={check}>
+            Check the key
+          </Button>
+        ) : (
+          <Button
+            key={step.name}
+            variant={variant}
+            isBusy={isBusy}
+            disabled={noteProblemOf(note) !== undefined}
+            onClick={submit}
+          >
+            {step.name === "conflict" ? `${verb} anyway` : step.name === "unknown" ? "Try again" : verb}
+          </Button>
+        )}
+      </>
+    );
+  const reviewTitle = replaces
+    ? "Replace the value?"
+    : action === "create"
+      ? "Create the key?"
+      : "Save the changes?";
+  const title = step.name === "confirming" && draft ? reviewTitle : titles[action];
   return (
     // Each step is a new dialog element. That moves the focus to a harmless control and announces the title.
-    <Dialog key={step.name} title={stepTitles[step.name] ?? title} actions={actions} isWide onClose={cancel}>
+    <Dialog
+      key={step.name}
+      title={stepTitles[step.name] ?? title}
+      actions={question.actions || actions}
+      step={question.actions ? "discarding" : step}
+      isWide
+      onClose={cancel}
+    >
       {(action !== "create" || step.name !== "editing") && (
         <p>
           <KeyText bytes={key} />
@@ -255,7 +200,9 @@ function WriteDialog({
       {step.name === "editing" ? (
         <Editor
           keyText={action === "create" ? keyText : undefined}
-          onKeyInput={(text) => update({ keyText: text, expected: null })}
+          onKeyInput={(text) =>
+            update({ keyText: text, expected: null, isContested: false, unconfirmed: [] })
+          }
           draft={draft!}
           value={value ?? undefined}
           onChange={(next) => update({ draft: next })}
@@ -304,6 +251,14 @@ function Review({ write, value }: { readonly write: Write; readonly value: Bytes
       )}
       {step.name === "unknown" && step.error !== undefined && <ErrorNotice error={step.error} />}
       {step.name === "conflict" && <Conflict write={write} previous={step.previous} />}
+      {step.name === "confirming" && write.isContested && expected !== null && (
+        <Notice tone="warning">
+          <strong>
+            {action === "create" ? "The key already exists." : "The key was changed while you were editing."}
+          </strong>{" "}
+          Your value replaces that of revision {expected.modRevision}.
+        </Notice>
+      )}
       {breaksJson && (
         <Notice tone="warning">The current value is JSON, but the new value is not valid JSON.</Notice>
       )}
@@ -326,7 +281,7 @@ function Review({ write, value }: { readonly write: Write; readonly value: Bytes
 }
 
 function Conflict({
-  write: { key, expected, draft, wasUnknown },
+  write: { key, expected, draft, unconfirmed },
   previous,
 }: {
   readonly write: Write;
@@ -342,7 +297,7 @@ function Conflict({
     <>
       <Notice tone="warning">
         <strong>{what}</strong>{" "}
-        {wasUnknown
+        {unconfirmed.length > 0
           ? "Your write may have been applied before that; see the key's history."
           : "Your change was not applied."}
         {draft && " Your text is still in the editor."}

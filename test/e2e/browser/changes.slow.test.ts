@@ -359,9 +359,9 @@ describe("The web console's changes view", function () {
       await route.fulfill({ status, json, contentType: "application/problem+json" });
     });
 
-  it("reports the outcome of a rejected write as unknown, and continues at the next undo", async () => {
+  it("reports the outcome of a write as unknown after an internal error, and continues at the next undo", async () => {
     await lose("shop/rejected/", names(130));
-    await rejectResent(403, "permission-denied");
+    await rejectResent(500, "internal");
     await confirm("Create 130 keys", "The outcome for 128 keys is unknown");
     await says("Not written yet: 2 keys.");
     await button("Close").click();
@@ -604,7 +604,7 @@ describe("The web console's changes view", function () {
       await route.fulfill({ response });
     });
     await confirm("Overwrite 2 keys", "has deleted 1 restored resource");
-    assert.match(await page.getByRole("dialog").innerText(), /Partly undone.*Undo the same changes again/s);
+    assert.match(await page.getByRole("dialog").innerText(), /Partly undone.*Continue the undo/s);
   });
 
   it("gives the command for a set that is too large for the browser, without reading the set", async () => {
