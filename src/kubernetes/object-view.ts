@@ -80,7 +80,7 @@ function masked(json: Json | undefined, earlier: Json | undefined, isInSecret: b
   if (!isJsonObject(json)) return json;
   const isHelmRecord =
     isJsonObject(json.metadata) && String(json.metadata.name).startsWith(HELM_RECORD_START);
-  const isSecret = isInSecret || isHelmRecord || json.kind === "Secret";
+  const isSecret = isInSecret || isHelmRecord || json.kind === "Secret" || json.kind === "SecretList";
   return mapFields(json, earlier, (value, old, name) => {
     if (name.startsWith(UNKNOWN_FIELD) && Array.isArray(value))
       return placeholder(unknownText(value), differs(value, old));

@@ -19,6 +19,13 @@ export function secretsWith(password: string): [key: string, value: ByteString][
   const applied = { "kubectl.kubernetes.io/last-applied-configuration": JSON.stringify(secret) };
   const record = "sh.helm.release.v1.shop.v1";
   const release = gzipSync(JSON.stringify(secret)).toString("base64");
+  const yaml = `apiVersion: v1\nkind: Secret\nmetadata:\n  name: db\nstringData:\n  password: ${password}\n`;
+  const list = {
+    apiVersion: "v1",
+    kind: "SecretList",
+    metadata: {},
+    items: [{ metadata, data: secret.data }],
+  };
   return Object.entries({
     "/registry/secrets/shop/protobuf": storedData("Secret", { password }),
     "/registry/secrets/shop/applied": storedData("Secret", {}, applied),
@@ -32,6 +39,10 @@ export function secretsWith(password: string): [key: string, value: ByteString][
     "/registry/configmaps/shop/quoting": storedData("ConfigMap", { manifest: JSON.stringify(secret) }),
     "/copies/compact": JSON.stringify(secret),
     "/copies/indented": JSON.stringify(secret, undefined, 2),
+    "/copies/list": JSON.stringify(list),
+    "/copies/yaml": yaml,
+    "/copies/yaml-documents": `kind: Service\n---\nitems:\n- ${yaml.replaceAll("\n", "\n  ")}`,
+    "/registry/configmaps/shop/quoting-yaml": storedData("ConfigMap", { manifest: yaml }),
   }) as [string, ByteString][];
 }
 

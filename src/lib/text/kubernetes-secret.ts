@@ -3,15 +3,15 @@
  * Only the value counts, because a namespace, an import or a mirror can give it any key. Values have one character for each byte.
  */
 
-/** The start of a Secret in protobuf or in JSON, and of any encrypted object, whose kind is unknown. */
-// biome-ignore lint/suspicious/noControlCharactersInRegex: protobuf's tags and lengths are control characters
-const SECRET_START = /^(?:k8s\0\n.\n\x02v1\x12\x06Secret|k8s:enc:|\{"kind":"Secret")/s;
+import { hasSecretManifest } from "./secret-manifest.ts";
+
+/** The start of a Secret as Kubernetes stores it in protobuf or in JSON, and of any encrypted object, whose kind is unknown. */
+const SECRET_START =
+  // biome-ignore lint/suspicious/noControlCharactersInRegex: protobuf's tags and lengths are control characters
+  /^(?:k8s\0\n.\n\x02v1\x12\x06Secret|k8s:enc:|\{"kind":"Secret","apiVersion":"v1","metadata")/s;
 /** The tag with which Kubernetes starts CBOR, and the field `kind` of a Secret as byte strings or text strings (RFC 8949). */
 const CBOR_START = "\xd9\xd9\xf7";
 const CBOR_KIND = /[\x44\x64]kind[\x46\x66]Secret/;
-/** The fields of a Secret in JSON, at any depth of quoting. A reference to a Secret has the kind, but no data. */
-const JSON_KIND = /"kind\\*"\s*:\s*\\*"Secret\\*"/;
-const JSON_DATA = /"(?:data|stringData)\\*"\s*:/;
 /** The start of the name of Helm's record of a release. The record has the release's Secrets, even if it is a ConfigMap. */
 export const HELM_RECORD_START = "sh.helm.release.v1.";
 /** The start of gzip in base64, which is how Helm encodes a release. */
@@ -22,7 +22,7 @@ export function holdsSecret(value = ""): boolean {
   return (
     SECRET_START.test(value) ||
     (value.startsWith(CBOR_START) && CBOR_KIND.test(value)) ||
-    (JSON_KIND.test(value) && JSON_DATA.test(value)) ||
+    hasSecretManifest(value) ||
     (value.includes(HELM_RECORD_START) && value.includes(HELM_RELEASE_START))
   );
 }

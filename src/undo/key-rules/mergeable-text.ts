@@ -37,7 +37,10 @@ export function decode(bytes: string): string {
   return decoder.decode(array);
 }
 
-/** Returns whether a value is text, and no object of Kubernetes. Protobuf is often valid UTF-8, but has control characters. */
+/**
+ * Returns whether a value is text, and no object of Kubernetes. Protobuf is often valid UTF-8, but has control characters. A manifest
+ * with a Secret counts as an object, because its masked diff would not let the user check a merge.
+ */
 export function isMergeableText(key: string, value: string): boolean {
   if (/[^\t\n\f\r -\xff]/.test(value) || hasObjectView(key, value)) return false;
   try {

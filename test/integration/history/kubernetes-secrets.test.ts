@@ -67,4 +67,16 @@ describe("The CLI with Kubernetes' Secrets", function () {
       assert.deepEqual(new Map(values), new Map(bad));
     }
   });
+
+  it("shows the diff of JSON and YAML that only refer to a Secret", async () => {
+    for (const size of [10, 20]) {
+      await client.put("refers/json", JSON.stringify({ data: { size }, tls: { kind: "Secret", name: "a" } }));
+      await client.put("refers/yaml", `data:\n  size: ${size}\ntls:\n  kind: Secret\n  name: a\n`);
+    }
+    const output = await run(["log refers/ --patch"]);
+    assert.match(output, /"size": ?20/);
+    assert.match(output, /\+ {2}size: 20/);
+    assert.doesNotMatch(output, /hidden/i);
+    for (const key of ["refers/json", "refers/yaml"]) await client.kv.delete(key);
+  });
 });
