@@ -18,7 +18,7 @@ export async function buildConsole(dist) {
   const { outputFiles } = await build({
     entryPoints: ["main.tsx", "styles/console.css", "icon.svg"].map((file) => join(source, file)),
     entryNames: "[name]",
-    // What only Kubernetes' objects need is loaded on demand. esbuild names those files, because it writes their imports.
+    // What only charts or Kubernetes' objects need is loaded on demand. esbuild names those files, because it writes their imports.
     splitting: true,
     chunkNames: "[name]-[hash]",
     outdir: folder,

@@ -1,10 +1,11 @@
 /** A live line chart, drawn by uPlot, with a legend that shows the latest values or those under the pointer. */
 
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
-import uPlot from "uplot";
+import type uPlot from "uplot";
 import { formatClock, type Series } from "../../monitor/model/index.ts";
 import { useSharedState } from "../shared-state.ts";
 import { theme } from "../theme.ts";
+import { useResource } from "../use-resource.ts";
 import { orDash } from "./member-table.tsx";
 
 interface ChartProps {
@@ -32,16 +33,23 @@ export function Chart({ times, series, labels, format }: ChartProps) {
   const plot = useRef<uPlot>(null);
   const [pointedIndex, setPointedIndex] = useState<number>();
   const currentTheme = useSharedState(theme);
+  // The library would add a sixth to the files that every page loads.
+  const { data: library, error } = useResource(() => import("uplot"), []);
   const names = Object.keys(labels);
   const trends = names.map((name) => series.find((each) => each.name === name)?.trend ?? []);
   const data = [times, ...trends.map((trend) => withGaps(times, trend))] as uPlot.AlignedData;
 
   // A canvas does not follow CSS variables, so the plot is created again for each theme.
   useLayoutEffect(() => {
+    if (library === undefined) return;
     const element = container.current!;
     const size = () => ({ width: element.clientWidth, height: element.clientHeight });
     const hooks = { setCursor: [({ cursor }: uPlot) => setPointedIndex(cursor.idx ?? undefined)] };
-    const created = new uPlot({ ...optionsOf(element, names, format), ...size(), hooks }, data, element);
+    const created = new library.default(
+      { ...optionsOf(element, names, format), ...size(), hooks },
+      data,
+      element,
+    );
     plot.current = created;
     const observer = new ResizeObserver(() => created.setSize(size()));
     observer.observe(element);
@@ -49,7 +57,7 @@ export function Chart({ times, series, labels, format }: ChartProps) {
       observer.disconnect();
       created.destroy();
     };
-  }, [currentTheme]);
+  }, [currentTheme, library]);
   useLayoutEffect(() => plot.current?.setData(data), [times]);
 
   const index = pointedIndex ?? times.length - 1;
@@ -63,6 +71,7 @@ export function Chart({ times, series, labels, format }: ChartProps) {
           </div>
         ))}
       </dl>
+      {error && <p class="small muted">The chart could not be loaded. Reload the page to see it.</p>}
       <div ref={container} class="plot" aria-hidden="true" />
     </div>
   );

@@ -48,6 +48,7 @@ describe("The web console", function () {
 
     const putRate = page.locator(".legend div", { hasText: "Put" }).locator("dd");
     while (!/[1-9]/.test(await putRate.innerText())) await client.put("load", "x");
+    await page.locator(".plot canvas").nth(1).waitFor();
     assert.equal(await page.locator(".plot canvas").count(), 2);
 
     await cluster.members[2]!.kill();
