@@ -3,14 +3,16 @@
 // biome-ignore-all lint/correctness/useJsxKeyInIterable: lines and their parts have no identity besides their position.
 
 import type { ComponentChildren } from "preact";
-import { useMemo, useState } from "preact/hooks";
+import { useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 import { hasObjectView, type ObjectView, viewObject } from "../../kubernetes/index.ts";
 import { holdsSecret, maskSecret } from "../../lib/text/kubernetes-secret.ts";
 import { ErrorState, LoadingState } from "../components/index.ts";
 import { SharedState, useSharedState } from "../shared-state.ts";
 import { useResource } from "../use-resource.ts";
 import type { Bytes } from "./model/bytes.ts";
+import { hasRightToLeft, RTL_PHRASE, rightToLeftFields, type Stretch } from "./model/direction.ts";
 import { keySegments, type Segment, valueSegments } from "./model/escapes.ts";
+import type { Mark } from "./model/line-changes.ts";
 import { detectFormat, diffValues, type Format, type Pages, valuePages } from "./model/lines.ts";
 import { Pager } from "./pager.tsx";
 
@@ -29,11 +31,6 @@ function marked(segments: readonly Segment[]): ComponentChildren {
   return segments.map(({ text, isEscape }) => (isEscape ? <span class="escape">{text}</span> : text));
 }
 
-/** A letter in the blocks that Unicode reserves for right-to-left scripts, with its marks. */
-const RTL_LETTER = String.raw`[\p{L}&&[\u0590-\u08ff\ufb1d-\ufdff\ufe70-\ufeff\u{10800}-\u{10fff}\u{1e800}-\u{1efff}]]\p{M}*`;
-/** Captures right-to-left words and what is between them, within one folder of a key. */
-const RTL_PHRASE = new RegExp(String.raw`(${RTL_LETTER}(?:[^\p{L}\p{M}\/]*${RTL_LETTER})*)`, "v");
-
 /**
  * Draws each right-to-left phrase of a key as it is read, and all else in the order of the bytes. The browser's own ordering
  * would swap folders and move digits, so that different keys would look the same.
@@ -46,12 +43,16 @@ function markedKey(key: Bytes): ComponentChildren {
   );
 }
 
+/** Room for the remark that replaces the middle of a key. */
+const GAP_LENGTH = 20;
+
 /** Shows a key. The middle of a key of more than `bytesMax` bytes is replaced by the number of bytes left out. */
 export function KeyText({ bytes, bytesMax = 400 }: { readonly bytes: Bytes; readonly bytesMax?: number }) {
   if (bytes.length <= bytesMax) return <span class="key-text">{markedKey(bytes)}</span>;
   // Neither cut may separate a UTF-8 character from its continuation bytes.
   const cut = (at: number): number => at + /^[\x80-\xbf]{0,3}/.exec(bytes.slice(at, at + 3))![0].length;
-  const [from, to] = [cut(bytesMax / 8), cut(bytes.length - bytesMax / 8)];
+  const endBytes = (bytesMax - GAP_LENGTH) / 2;
+  const [from, to] = [cut(endBytes), cut(bytes.length - endBytes)];
   return (
     <span class="key-text">
       {markedKey(bytes.slice(0, from))}
@@ -61,9 +62,26 @@ export function KeyText({ bytes, bytesMax = 400 }: { readonly bytes: Bytes; read
   );
 }
 
-/** Shows a short value on one line. Its first letter decides its direction. */
+/** Shows a short value on one line. */
 export function ValueText({ bytes }: { readonly bytes: Bytes }) {
-  return <bdi class="value-text">{marked(keySegments(maskSecret(bytes)))}</bdi>;
+  const segments = keySegments(maskSecret(bytes));
+  const marks: Mark[] = [];
+  let text = "";
+  for (const segment of segments) {
+    if (segment.isEscape)
+      marks.push({ kind: "escape", from: text.length, to: text.length + segment.text.length });
+    text += segment.text;
+  }
+  return (
+    <bdi class="value-text" dir="ltr">
+      {drawnLine(text, marks)}
+    </bdi>
+  );
+}
+
+/** Shows one line of a decoded value. */
+export function LineText({ text }: { readonly text: string }) {
+  return <span class="value-text">{drawnLine(text)}</span>;
 }
 
 /** Shows an author or a note. The element keeps right-to-left text from reordering its neighbours. */
@@ -71,18 +89,62 @@ export function PlainText({ text }: { readonly text: string }) {
   return <bdi>{marked(valueSegments(text))}</bdi>;
 }
 
-function highlighted(line: string): ComponentChildren {
+/** Draws a stretch of a line. */
+type Draw = (stretch: Stretch) => ComponentChildren;
+
+/** Draws `whole` with `draw`, except for the stretches in it, which `wrap` draws. They must be in order. */
+function interleaved<Inner extends Stretch>(
+  whole: Stretch,
+  stretches: readonly Inner[],
+  draw: Draw,
+  wrap: (inner: Inner) => ComponentChildren,
+): ComponentChildren {
   const parts: ComponentChildren[] = [];
-  let end = 0;
-  for (const { 0: token, 1: string, 2: colon, index } of line.matchAll(JSON_TOKEN)) {
-    const kind = string === undefined ? "literal" : colon === undefined ? "string" : "name";
-    parts.push(
-      marked(valueSegments(line.slice(end, index))),
-      <span class={`json-${kind}`}>{marked(valueSegments(token))}</span>,
-    );
-    end = index + token.length;
+  let end = whole.from;
+  for (const inner of stretches) {
+    const [from, to] = [Math.max(inner.from, whole.from), Math.min(inner.to, whole.to)];
+    if (from > to || (from === to && inner.from < inner.to)) continue;
+    parts.push(draw({ from: end, to: from }), wrap({ ...inner, from, to }));
+    end = to;
   }
-  return [...parts, marked(valueSegments(line.slice(end)))];
+  return [...parts, draw({ from: end, to: whole.to })];
+}
+
+/** Draws a line from left to right. Each name and each value in it has its own direction. */
+function drawnLine(line: string, marks: readonly Mark[] = [], isJson = false): ComponentChildren {
+  const plain: Draw = ({ from, to }) => marked(valueSegments(line.slice(from, to)));
+  const withMarks: Draw = (stretch) =>
+    interleaved(stretch, marks, plain, (mark) =>
+      mark.kind === "change" ? <mark>{plain(mark)}</mark> : <span class="escape">{plain(mark)}</span>,
+    );
+  const isolated: Draw = (stretch) => <bdi>{withMarks(stretch)}</bdi>;
+  const whole = { from: 0, to: line.length };
+  if (!isJson) return interleaved(whole, rightToLeftFields(line), withMarks, isolated);
+  const tokens = [...line.matchAll(JSON_TOKEN)].map(({ 0: token, 1: string, 2: colon, index }) => ({
+    from: index,
+    to: index + token.length,
+    kind: string === undefined ? "literal" : colon === undefined ? "string" : "name",
+    // The quotation marks stay outside, so that they are drawn at the ends.
+    contents:
+      hasRightToLeft(token) && string
+        ? [{ from: index + 1, to: index + token.replace(/"$/, "").length }]
+        : [],
+  }));
+  return interleaved(whole, tokens, withMarks, (token) => (
+    <span class={`json-${token.kind}`}>{interleaved(token, token.contents, withMarks, isolated)}</span>
+  ));
+}
+
+/** Number of rows that a diff keeps in view from its first change on. Any further room goes to the lines before it. */
+const CHANGE_ROWS_MIN = 6;
+
+function scrollToFirstChange(code: HTMLElement): void {
+  const line = code.querySelector(".code-removed, .code-added");
+  if (line === null) return;
+  const { top } = (line.querySelector("mark") ?? line).getBoundingClientRect();
+  const rowHeight = Number.parseFloat(getComputedStyle(code).lineHeight);
+  const roomAbove = Math.max(0, code.clientHeight - CHANGE_ROWS_MIN * rowHeight);
+  code.scrollTop += top - code.getBoundingClientRect().top - roomAbove;
 }
 
 interface LinesProps {
@@ -97,22 +159,33 @@ function Lines({ label, pages, format, isDiff }: LinesProps) {
   const index = Math.min(wanted, pages.count - 1);
   const lines = useMemo(
     () =>
-      pages.page(index).map(({ label, text, kind }) => {
+      pages.page(index).map(({ label, text, kind, marks }) => {
         const Tag = kind === "added" ? "ins" : kind === "removed" ? "del" : "span";
         return (
           <div class={kind === undefined ? "code-line" : `code-line code-${kind}`} data-label={label}>
-            <Tag>
-              {format === "json" && kind !== "note" ? highlighted(text) : marked(valueSegments(text))}
-            </Tag>
+            <Tag>{drawnLine(text, marks, format === "json" && kind !== "note")}</Tag>
           </div>
         );
       }),
     [pages, index],
   );
+  const code = useRef<HTMLElement>(null);
+  useLayoutEffect(() => {
+    if (!isDiff) return;
+    // The lines of a dialog have no size until it opens.
+    const observer = new ResizeObserver(() => {
+      if (!code.current?.clientHeight) return;
+      observer.disconnect();
+      scrollToFirstChange(code.current);
+    });
+    observer.observe(code.current!);
+    return () => observer.disconnect();
+  }, [lines]);
   return (
     <>
       <section
         key={index}
+        ref={code}
         class={`code code-${format}${isDiff ? " code-diff" : ""}`}
         aria-label={label}
         // biome-ignore lint/a11y/noNoninteractiveTabindex: scrolling with the keyboard requires the focus.

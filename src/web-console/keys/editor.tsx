@@ -7,6 +7,7 @@ import { Choice } from "./display.tsx";
 import type { Bytes } from "./model/bytes.ts";
 import { type Draft, fromDraft, type Notation, toDraft } from "./model/draft.ts";
 import { parseEscaped } from "./model/escapes.ts";
+import { KeyInOrder } from "./reading-order.tsx";
 import { ValueField } from "./value-field.tsx";
 
 interface EditorProps {
@@ -67,6 +68,7 @@ export function Editor({ keyText, onKeyInput, draft, value, onChange }: EditorPr
           />
         </Field>
       )}
+      <KeyInOrder text={keyText ?? ""} />
       {isKeyInvalid && (
         <p class="small editor-problem" role="status">
           {problems.escaped}

@@ -11,6 +11,7 @@ import { changes, coalesce } from "./live.ts";
 import type { Scope } from "./model/access.ts";
 import type { Bytes } from "./model/bytes.ts";
 import { escapeKey } from "./model/escapes.ts";
+import { nameParts } from "./model/name-parts.ts";
 import { DELIMITER, type Row, rowId, Tree } from "./model/tree.ts";
 import { listFolder } from "./requests.ts";
 
@@ -238,6 +239,23 @@ export function KeyTree({ root, selected, onSelect }: KeyTreeProps) {
   );
 }
 
+/** Number of rows on each side of a long name from which it must look different. */
+const NEIGHBOURS = 30;
+
+/** Shows a name whole if it fits. Otherwise its longest parts lose their ends. */
+function Name({ parts }: { readonly parts: readonly Bytes[] }) {
+  if (parts.length === 1) return <KeyText bytes={parts[0]!} />;
+  return (
+    // Without the label, a screen reader would add spaces between the parts.
+    <span class="name-parts" role="img" aria-label={escapeKey(parts.join("").slice(0, TOOLTIP_BYTES_MAX))}>
+      {parts.map((part, at) => (
+        // biome-ignore lint/suspicious/noArrayIndexKey: a part has no identity besides its position.
+        <KeyText key={at} bytes={part} />
+      ))}
+    </span>
+  );
+}
+
 function RowContent({ row: { entry, folder, index, isExpanded } }: { readonly row: Row }) {
   if (index < 0) return <span class="tree-note tree-skipped truncate">Show earlier keys</span>;
   if (entry === undefined) {
@@ -245,7 +263,11 @@ function RowContent({ row: { entry, folder, index, isExpanded } }: { readonly ro
     const failure = isDenied(error) ? "Permission denied" : error instanceof Error && sentence(error.message);
     return <span class="tree-note truncate">{failure || (hasMore ? "Loading…" : "No keys")}</span>;
   }
-  const name = entry.path.slice(folder.prefix.lastIndexOf(DELIMITER) + 1);
+  const nameOf = ({ path }: { readonly path: Bytes }) => path.slice(folder.prefix.lastIndexOf(DELIMITER) + 1);
+  const name = nameOf(entry);
+  const neighbours = folder.entries
+    .slice(Math.max(0, index - NEIGHBOURS), index + NEIGHBOURS + 1)
+    .map(nameOf);
   return (
     <>
       <span class="tree-toggle">
@@ -253,7 +275,11 @@ function RowContent({ row: { entry, folder, index, isExpanded } }: { readonly ro
       </span>
       <Icon name={entry.isFolder ? "folder" : "file"} />
       <span class="truncate" title={escapeKey(name.slice(0, TOOLTIP_BYTES_MAX))}>
-        {name === "" ? <i class="muted">(the prefix as a key)</i> : <KeyText bytes={name} bytesMax={64} />}
+        {name === "" ? (
+          <i class="muted">(the prefix as a key)</i>
+        ) : (
+          <Name parts={nameParts(name, neighbours)} />
+        )}
       </span>
       {entry.hasLease && (
         <span class="tree-meta" role="img" title="Attached to a lease" aria-label="attached to a lease">

@@ -4,6 +4,7 @@ import { useEffect, useRef, useState } from "preact/hooks";
 import { Icon } from "../components/index.ts";
 import type { Bytes } from "./model/bytes.ts";
 import { escapeKey, parseEscaped } from "./model/escapes.ts";
+import { KeyInOrder } from "./reading-order.tsx";
 
 /** Time after the last keystroke in the search field at which the search starts. */
 const SEARCH_DELAY_MS = 150;
@@ -42,6 +43,7 @@ export function Search({
         value={text}
         onInput={({ currentTarget }) => setText(currentTarget.value)}
       />
+      <KeyInOrder text={text} />
       {typed === undefined && (
         <p class="small muted" role="status">
           Write a backslash as <code>\\</code> and a byte as <code>\xff</code>.

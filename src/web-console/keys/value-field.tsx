@@ -4,6 +4,7 @@ import { useRef, useState } from "preact/hooks";
 import { Button, Field } from "../components/index.ts";
 import { PART_LINE_LENGTH_MAX, splitIntoParts } from "./model/parts.ts";
 import { Pager } from "./pager.tsx";
+import { LineInOrder } from "./reading-order.tsx";
 
 interface ValueFieldProps {
   readonly text: string;
@@ -18,6 +19,9 @@ export function ValueField({ text, isInvalid, onChange }: ValueFieldProps) {
   const { parts } = divided.current;
   const [wanted, setWanted] = useState(0);
   const index = Math.min(wanted, parts.length - 1);
+  const [caret, setCaret] = useState(0);
+  const followCaret = ({ currentTarget }: Event) =>
+    setCaret((currentTarget as HTMLTextAreaElement).selectionStart);
   const replacePart = (replacements: readonly string[]) => {
     const next = parts.toSpliced(index, 1, ...replacements);
     divided.current = { text: next.join(""), parts: next };
@@ -49,9 +53,15 @@ export function ValueField({ text, isInvalid, onChange }: ValueFieldProps) {
           spellcheck={false}
           value={parts[index]}
           onBeforeInput={divideLargeInsertion}
-          onInput={({ currentTarget }) => replacePart([currentTarget.value])}
+          onInput={(event) => {
+            followCaret(event);
+            replacePart([event.currentTarget.value]);
+          }}
+          onKeyUp={followCaret}
+          onClick={followCaret}
         />
       </Field>
+      <LineInOrder text={parts[index]!} caret={caret} />
       <Pager index={index} count={parts.length} onMove={setWanted}>
         <Button icon="trash" onClick={() => onChange("")}>
           Clear all parts

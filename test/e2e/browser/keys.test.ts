@@ -266,7 +266,7 @@ describe("The web console's keys view", function () {
       ["a\u202eb\n\0", String.raw`a\u{202e}b\n\x00`],
       [Buffer.from([0xff]), String.raw`\xff`],
       [String.raw`\xff`, String.raw`\\xff`],
-      ["k".repeat(20_000), /^k+…19,984 bytes…k+$/],
+      ["k".repeat(20_000), /^k+…19,620 bytes…k+$/],
     ];
     const keyOf = (name: string | Buffer) => Buffer.concat([Buffer.from("evil/"), Buffer.from(name)]);
     for (const [index, [name]] of names.entries())

@@ -5,6 +5,7 @@ import type { ObjectView } from "../../../kubernetes/index.ts";
 import { indentJson } from "../../../lib/text/indent-json.ts";
 import { type Bytes, decodeUtf8, hexOf } from "./bytes.ts";
 import { decodeLossless } from "./escapes.ts";
+import { LONG_LINE_LENGTH, type Mark, markChanges, shortened } from "./line-changes.ts";
 
 export type Format = "text" | "json" | "hex" | "yaml";
 
@@ -15,6 +16,7 @@ export interface Line {
   readonly text: string;
   /** The role of the line in a diff. A note is a remark about the diff and not a part of either value. */
   readonly kind?: "added" | "removed" | "note";
+  readonly marks?: readonly Mark[] | undefined;
 }
 
 /** Lines that are formatted on demand, so that a large value is cheap to show. */
@@ -82,7 +84,9 @@ function paginate(count: number, lineAt: (index: number) => Line): Pages {
       return Array.from({ length: end.line - start.line + (end.offset > 0 ? 1 : 0) }, (_, at) => {
         const line = lineAt(start.line + at);
         const to = start.line + at === end.line ? end.offset : undefined;
-        return { ...line, text: line.text.slice(at === 0 ? start.offset : 0, to) };
+        const from = at === 0 ? start.offset : 0;
+        const marks = line.marks?.map((mark) => ({ ...mark, from: mark.from - from, to: mark.to - from }));
+        return { ...line, text: line.text.slice(from, to), ...(marks && { marks }) };
       });
     },
   };
@@ -144,6 +148,27 @@ function comparable(before: Bytes, after: Bytes, rowBytes: number): [Format, str
   return ["text", toText(before, "text"), toText(after, "text")];
 }
 
+/** Marks the changes within long lines. The added lines of a change are compared with its removed lines, in their order. */
+function markLongLines(lines: Line[]): void {
+  const deadlineMs = performance.now() + DIFF_TIMEOUT_MS;
+  let removed: number[] = [];
+  let pairCount = 0;
+  for (const [at, line] of lines.entries()) {
+    if (line.kind === undefined) {
+      lines[at] = { ...line, ...shortened(line.text) };
+      [removed, pairCount] = [[], 0];
+    } else if (line.kind === "removed") removed.push(at);
+    else if (line.kind === "added" && pairCount < removed.length) {
+      const oldAt = removed[pairCount++]!;
+      const old = lines[oldAt]!;
+      if (Math.max(old.text.length, line.text.length) <= LONG_LINE_LENGTH) continue;
+      const [before, after] = markChanges(old.text, line.text, deadlineMs);
+      lines[oldAt] = { ...old, ...before };
+      lines[at] = { ...line, ...after };
+    }
+  }
+}
+
 /** Compares two values, or their `view`, line by line. Binary values are compared as hex dumps with `rowBytes` bytes per line. */
 export function diffValues(before: Bytes, after: Bytes, rowBytes: number, view?: ObjectView): Diff {
   const [format, left, right] = view
@@ -167,6 +192,7 @@ export function diffValues(before: Bytes, after: Bytes, rowBytes: number, view?:
       } else if (hasNewEnding) lines.push({ label: "", text: "No line break at the end", kind: "note" });
     }
   }
+  markLongLines(lines);
   const count = (wanted: Line["kind"]): number => lines.filter(({ kind }) => kind === wanted).length;
   return {
     format,
