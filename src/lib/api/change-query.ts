@@ -35,6 +35,8 @@ export interface OriginFilter {
   readonly authors?: readonly string[] | undefined;
   /** Whole words that the note must contain. */
   readonly note?: string | undefined;
+  /** If true, `authors` and `note` match regardless of case, spacing and the order of the words. gRPC has no such option. */
+  readonly isLoose?: boolean | undefined;
   /** The ID of the operation, {@link NO_OPERATION} or {@link ANY_UNDO}. */
   readonly operation?: string | undefined;
 }
@@ -90,19 +92,28 @@ export interface ChangePage<Change> {
  * @param matchesUnverifiedNames - Whether `authors` also selects a change by the name that its client gave itself.
  */
 export function originTestOf(
-  { authors = [], note, operation }: OriginFilter,
+  { authors = [], note = "", isLoose, operation }: OriginFilter,
   matchesUnverifiedNames = true,
 ): (stamp: JsonStamp) => boolean {
-  const pattern = note ? notePattern(note) : undefined;
+  const comparable = isLoose ? looseForm : (text: string) => text;
+  const patterns = (isLoose ? looseForm(note).split(" ") : [note]).filter(Boolean).map(notePattern);
+  const hasWords = (text: string) => patterns.every((pattern) => pattern.test(text));
+  const names = new Set(authors.map(comparable));
+  const isNamed = (name: string | undefined) => name !== undefined && names.has(comparable(name));
   return (stamp) => {
     const isOtherOperation =
       operation === ANY_UNDO ? !stamp.undoes : operation !== (stamp.operation ?? NO_OPERATION);
     if (operation && isOtherOperation) return false;
-    if (pattern?.test(stamp.note ?? "") === false) return false;
+    if (patterns.length > 0 && !hasWords(comparable(stamp.note ?? ""))) return false;
     if (authors.length === 0 || stamp.authorKind === undefined) return true;
     const { author = "server", unverifiedName } = stamp;
-    return authors.some((name) => name === author || (matchesUnverifiedNames && name === unverifiedName));
+    return isNamed(author) || (matchesUnverifiedNames && isNamed(unverifiedName));
   };
+}
+
+/** Returns the words of a text in one case and one order. Converting the case twice also equates "ß" with "SS". */
+function looseForm(text: string): string {
+  return text.toUpperCase().toLowerCase().normalize().trim().split(/\s+/).sort().join(" ");
 }
 
 /** A version whose value the change log has thinned or erased. */

@@ -26,6 +26,8 @@ export interface Filter extends KeyFilter {
   readonly authors?: readonly string[] | undefined;
   /** Whole words of the note. */
   readonly note?: string | undefined;
+  /** If true, the authors and the note match regardless of case, spacing and order. Only the web console's store supports it. */
+  readonly isLoose?: boolean | undefined;
 }
 
 export interface Selection {
@@ -52,7 +54,7 @@ export async function selectAll(
   filter: Filter,
   startKey = OPEN_END,
 ): Promise<Selection> {
-  const { since, until, revisions, authors, note, isDeletionsOnly } = filter;
+  const { since, until, revisions, authors, note, isLoose, isDeletionsOnly } = filter;
   const keys = await readableKeys(store, filter);
   const point = await store.now(keys.ranges.find(({ key }) => key !== OPEN_END)?.key ?? startKey);
   // A time that cannot be converted leaves that end of the period open, and the stamps decide instead.
@@ -66,6 +68,7 @@ export async function selectAll(
     untilMs: last === undefined ? until?.getTime() : undefined,
     authors,
     note,
+    ...(isLoose && { isLoose }),
     only: isDeletionsOnly ? "delete" : undefined,
   };
   const scope = { ...filter, isByNote: note !== undefined };

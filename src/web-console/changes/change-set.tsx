@@ -20,7 +20,7 @@ import { urlOf } from "../keys/place.ts";
 import { Author, Note, Time } from "../keys/stamp.tsx";
 import { Link } from "../router.tsx";
 import { useResource } from "../use-resource.ts";
-import { choiceOf } from "./filters.ts";
+import { changesUrl, choiceOf } from "./filters.ts";
 import { RestStore } from "./rest-store.ts";
 
 /** Number of keys on one page of diffs. */
@@ -43,7 +43,13 @@ export function Period({ of }: { readonly of: Pick<ChangeSet, "stamp" | "endTime
   );
 }
 
-export function ChangeSetHeading({ set }: { readonly set: ChangeSet }) {
+interface HeadingProps {
+  readonly set: ChangeSet;
+  /** If true, the ID links to a page with only this set. */
+  readonly hasLink?: boolean;
+}
+
+export function ChangeSetHeading({ set, hasLink }: HeadingProps) {
   const { stamp, commonPrefix, undone } = set;
   const deletion = deletionText(set);
   return (
@@ -62,7 +68,17 @@ export function ChangeSetHeading({ set }: { readonly set: ChangeSet }) {
         <span class="change-set-period">
           <Period of={set} />
         </span>{" "}
-        <span class="change-set-id">ID {set.id}</span>{" "}
+        {hasLink ? (
+          <Link
+            class="change-set-id"
+            href={changesUrl({ prefix: "", id: set.id })}
+            title="Link to this entry"
+          >
+            ID {set.id}
+          </Link>
+        ) : (
+          <span class="change-set-id">ID {set.id}</span>
+        )}{" "}
         {set.isPartial && <Badge>May have begun earlier</Badge>}
       </p>
       <Note stamp={stamp} />
@@ -80,7 +96,7 @@ export function ChangeSetEntry({ set, onUndo }: EntryProps) {
   const { sample, keyCount } = set;
   return (
     <article class="change-set" aria-label={`Change set ${set.id}`}>
-      <ChangeSetHeading set={set} />
+      <ChangeSetHeading set={set} hasLink />
       <div class="actions">
         <Button icon={isOpen ? "chevronDown" : "chevronRight"} onClick={() => setOpen(!isOpen)}>
           {isOpen ? "Hide diffs" : "Show diffs"}

@@ -6,10 +6,11 @@ import { Button, EmptyState, ErrorState, LoadingState, PageHeader } from "../com
 import { changes } from "../keys/live.ts";
 import { OmissionNotices, toOmissions } from "../keys/omissions.tsx";
 import { Time } from "../keys/stamp.tsx";
+import { Link } from "../router.tsx";
 import { BusyKeys } from "./busy-keys.tsx";
 import { ChangeSetEntry } from "./change-set.tsx";
 import { FilterBar, useFilters } from "./filter-bar.tsx";
-import type { Filters } from "./filters.ts";
+import { changesUrl, type Filters, problemsOf } from "./filters.ts";
 import { subjectOfRuns, subjectOfSet } from "./subject.tsx";
 import { showPlan } from "./undo-runs.ts";
 import { useListing } from "./use-listing.ts";
@@ -18,6 +19,7 @@ const refresh = () => changes.set({});
 
 export function ChangesView() {
   const filters = useFilters();
+  const [problem] = problemsOf(filters);
   return (
     <>
       <PageHeader
@@ -29,8 +31,21 @@ export function ChangesView() {
         }
       />
       <div class="card changes">
-        <FilterBar filters={filters} />
-        <ChangeSets filters={filters} />
+        {filters.id === undefined ? (
+          <FilterBar filters={filters} />
+        ) : (
+          <p class="changes-filters">
+            <span class="muted">This link shows one entry.</span>
+            <Link href={changesUrl({ prefix: "" })}>Show all changes</Link>
+          </p>
+        )}
+        {problem ? (
+          <EmptyState title={problem.title} icon="alert">
+            {problem.advice}
+          </EmptyState>
+        ) : (
+          <ChangeSets filters={filters} />
+        )}
       </div>
     </>
   );
@@ -66,7 +81,7 @@ function ChangeSets({ filters }: { readonly filters: Filters }) {
             </Button>
           ))}
         <p class="small muted" role="status">
-          {!hasFoundMore && <SearchEnd reader={reader} since={filters.since} />}
+          {!hasFoundMore && filters.id === undefined && <SearchEnd reader={reader} since={filters.since} />}
         </p>
         {grouper.leasedCount > 0 && (
           <p class="small muted">

@@ -9,7 +9,8 @@ import { Search } from "../keys/search.tsx";
 import { navigate, useRoute } from "../router.tsx";
 import { useSession } from "../session.ts";
 import { useSharedState } from "../shared-state.ts";
-import { changesUrl, type Filters } from "./filters.ts";
+import { changesUrl, type Filters, problemsOf } from "./filters.ts";
+import { type Edge, edgeText, parseEdge } from "./period.ts";
 
 /** Time after the last keystroke at which the search starts. */
 const TYPING_DELAY_MS = 300;
@@ -19,29 +20,42 @@ const kinds = [
   { value: "deletions", title: "Deletions" },
 ] as const;
 
-/** Returns the filters in the URL. Invalid ones are ignored. */
+/** Returns the filters in the URL. */
 export function useFilters(): Filters {
   const { prefix = "" } = usePlace();
   const options = new URLSearchParams(useRoute().query);
+  const id = options.get("id");
+  if (id) return { prefix: "", id };
   return {
     prefix,
-    author: options.get("author") ?? undefined,
-    note: options.get("note") ?? undefined,
-    since: toUtc(options.get("since") ?? ""),
-    until: toUtc(options.get("until") ?? ""),
+    author: options.get("author")?.trim(),
+    note: options.get("note")?.trim(),
+    since: edgeOption(options.get("since") ?? "", "since"),
+    until: edgeOption(options.get("until") ?? "", "until"),
     filter: options.get("filter") === "deletions" ? "deletions" : undefined,
   };
 }
 
+/** Keeps an invalid text, so that the view can report it. */
+function edgeOption(text: string, edge: Edge): string {
+  return parseEdge(text, edge) ?? text.trim();
+}
+
 export function FilterBar({ filters }: { readonly filters: Filters }) {
   const { identity } = useSession();
-  const { prefix, author = "", note = "", since, until, filter = "all" } = filters;
+  const { prefix, author = "", note = "", since = "", until = "", filter = "all" } = filters;
   const set = (fields: Partial<Filters>) =>
     navigate(changesUrl({ ...filters, ...fields }), { replace: true });
   const [isExpanded, setExpanded] = useState(false);
   // On a phone, the fields would leave no room for the list.
   const isFoldable = useSharedState(isNarrow);
   const setCount = [author, note, since, until].filter(Boolean).length;
+  const problems = problemsOf(filters);
+  const field = (name: "author" | "note" | Edge) => ({
+    value: filters[name] ?? "",
+    isInvalid: problems.some((problem) => problem.name === name),
+    onChange: (value: string) => set({ [name]: value }),
+  });
   return (
     <div class="changes-filters">
       <Search prefix={prefix} onSearch={(next) => set({ prefix: next })} />
@@ -57,25 +71,10 @@ export function FilterBar({ filters }: { readonly filters: Filters }) {
         </Button>
       )}
       <div class="changes-fields small" hidden={isFoldable && !isExpanded}>
-        <FilterField label="Author" type="search" value={author} onChange={(text) => set({ author: text })} />
-        <FilterField
-          label="Words in the note"
-          type="search"
-          value={note}
-          onChange={(text) => set({ note: text })}
-        />
-        <FilterField
-          label="Since"
-          type="datetime-local"
-          value={toLocal(since)}
-          onChange={(text) => set({ since: toUtc(text) })}
-        />
-        <FilterField
-          label="Until"
-          type="datetime-local"
-          value={toLocal(until)}
-          onChange={(text) => set({ until: toUtc(text) })}
-        />
+        <FilterField label="Author" {...field("author")} />
+        <FilterField label="Words in the note" {...field("note")} />
+        <EdgeField label="Since" edge="since" {...field("since")} />
+        <EdgeField label="Until" edge="until" {...field("until")} />
       </div>
       {!isAllowed(identity, "read", { path: prefix, isFolder: true }) && (
         <p class="small muted">This list covers the keys that your roles allow you to read.</p>
@@ -84,30 +83,47 @@ export function FilterBar({ filters }: { readonly filters: Filters }) {
   );
 }
 
-interface FilterFieldProps {
+interface FieldProps {
   readonly label: string;
-  readonly type: "search" | "datetime-local";
+  /** The option in the URL. */
   readonly value: string;
-  readonly onChange: (text: string) => void;
+  readonly isInvalid: boolean;
+  readonly onChange: (value: string) => void;
 }
 
-function FilterField({ label, type, value, onChange }: FilterFieldProps) {
-  const [text, setText] = useState(value);
-  const change = useRef(onChange);
-  change.current = onChange;
-  useEffect(() => setText(value), [value]);
+interface FilterFieldProps extends FieldProps {
+  readonly placeholder?: string;
+  readonly toValue?: (text: string) => string;
+  readonly toText?: (value: string) => string;
+}
+
+function FilterField(props: FilterFieldProps) {
+  const { label, value, isInvalid, placeholder, toValue = (text) => text.trim(), toText = String } = props;
+  const [text, setText] = useState(toText(value));
+  const change = useRef(props.onChange);
+  change.current = props.onChange;
+  // The text stays as it was typed, unless something else has changed the option.
+  const sent = useRef(value);
   useEffect(() => {
-    if (text === value) return;
-    const timer = setTimeout(() => change.current(text), TYPING_DELAY_MS);
+    if (value !== sent.current) setText(toText(value));
+    sent.current = value;
+  }, [value]);
+  useEffect(() => {
+    if (text === toText(value)) return;
+    const timer = setTimeout(() => {
+      sent.current = toValue(text);
+      change.current(sent.current);
+    }, TYPING_DELAY_MS);
     return () => clearTimeout(timer);
   }, [text]);
   return (
     <Field label={label}>
       <input
         class="input"
-        // The types of Preact accept either value, but not their union.
-        type={type as "search"}
+        type="search"
         autocomplete="off"
+        placeholder={placeholder}
+        aria-invalid={isInvalid}
         value={text}
         onInput={({ currentTarget }) => setText(currentTarget.value)}
       />
@@ -115,15 +131,28 @@ function FilterField({ label, type, value, onChange }: FilterFieldProps) {
   );
 }
 
-/** Converts a time to RFC 3339 format, which has four digits for the year. Returns undefined if that is not possible. */
-function toUtc(text: string): string | undefined {
-  const time: string | null = new Date(text).toJSON();
-  return /^\d{4}-/.test(time ?? "") ? time : undefined;
-}
-
-/** Converts a time to the value of a `datetime-local` field. */
-function toLocal(time: string | undefined): string {
-  if (time === undefined) return "";
-  const date = new Date(time);
-  return new Date(date.getTime() - date.getTimezoneOffset() * 60_000).toISOString().slice(0, 16);
+/** A text field with a calendar. A `datetime-local` field would have no value for a date without a time. */
+function EdgeField({ edge, ...props }: FieldProps & { readonly edge: Edge }) {
+  const calendar = useRef<HTMLInputElement>(null);
+  const toValue = (text: string) => edgeOption(text, edge);
+  const toText = (value: string) => (parseEdge(value, edge) === undefined ? value : edgeText(value, edge));
+  return (
+    <div class="edge-field">
+      <FilterField {...props} placeholder="YYYY-MM-DD hh:mm" toValue={toValue} toText={toText} />
+      <input
+        ref={calendar}
+        class="visually-hidden"
+        type="date"
+        tabIndex={-1}
+        aria-hidden="true"
+        value={toText(props.value).slice(0, 10)}
+        onChange={({ currentTarget }) => props.onChange(toValue(currentTarget.value))}
+      />
+      <Button
+        icon="calendar"
+        label={`Choose the ${edge === "since" ? "first" : "last"} day`}
+        onClick={() => calendar.current?.showPicker()}
+      />
+    </div>
+  );
 }

@@ -216,6 +216,7 @@ function optionsOf(query: ChangeQuery): object {
     // The route takes one author. The engine tests the author of each change anyway.
     author: authors?.length === 1 && authors[0],
     note,
+    loose: query.isLoose,
     operation,
     since: sinceMs && timeOption(sinceMs),
     until: untilMs && timeOption(untilMs),

@@ -1,16 +1,27 @@
 /** Runs the engine's search for the list of the changes view. */
 
 import { useEffect, useMemo, useState } from "preact/hooks";
-import { type ChangeSet, ChangeSetReader, type Selection, selectAll } from "../../undo/index.ts";
+import {
+  type ChangeSet,
+  ChangeSetReader,
+  type Selection,
+  selectAll,
+  selectChoice,
+} from "../../undo/index.ts";
 import { request } from "../api.ts";
 import { changes } from "../keys/live.ts";
 import { useSharedState } from "../shared-state.ts";
-import { changesUrl, type Filters, toFilter } from "./filters.ts";
+import { changesUrl, choiceOf, type Filters, toFilter } from "./filters.ts";
 import { failureOf, RestStore } from "./rest-store.ts";
 
 /** Number of sets that the view shows before it offers older changes. */
 const PAGE_SETS = 30;
 const RETRY_INTERVAL_MS = 2_000;
+
+function select(store: RestStore, filters: Filters): Promise<Selection> {
+  if (filters.id === undefined) return selectAll(store, toFilter(filters));
+  return selectChoice(store, { ...choiceOf(filters.id), isListed: true });
+}
 
 class Listing {
   /** Undefined until the first search has ended. */
@@ -29,7 +40,7 @@ class Listing {
     this.isLoading = true;
     try {
       const store = new RestStore(request, this.controller.signal);
-      const selection = this.#selection ?? (await selectAll(store, toFilter(filters)));
+      const selection = this.#selection ?? (await select(store, filters));
       // A reader cannot continue after an error. A new one for the same selection finds the same sets first.
       if (this.error !== undefined) this.#complete = [];
       const reader = (this.error === undefined && this.reader) || new ChangeSetReader(store, selection);

@@ -7,6 +7,7 @@ const paths = {
   cluster: "M2 2.5h12V7H2zM2 9h12v4.5H2zM4.5 4.75h.1M4.5 11.25h.1",
   key: "M5 8a3 3 0 1 0 0 6a3 3 0 0 0 0-6M7.2 8.8L13.5 2.5M11.5 4.5l2 2",
   clock: `${ring}M8 4.5V8l2.25 1.5`,
+  calendar: "M2.5 3.5h11v10h-11zM2.5 7h11M5.5 2v3M10.5 2v3",
   folder: "M2 3.5h4l1.5 2H14v7.5H2z",
   file: "M4 2h5l3.5 3.5V14H4zM9 2v3.5h3.5",
   search: "M7 2.5a4.5 4.5 0 1 0 0 9a4.5 4.5 0 0 0 0-9M10.3 10.3L14 14",
