@@ -9,4 +9,4 @@ export { canShowDashboard, openDashboard, showDashboard, wholeStore } from "./op
 export { eventText } from "./panels/events.ts";
 export type { DashboardExit, DashboardOptions } from "./screen/dashboard.ts";
 export type { FaultAction } from "./screen-state.ts";
-export { isHealthy, statusColumns, statusRecord, statusRow } from "./status-report.ts";
+export { fittedStatusTable, isHealthy, statusColumns, statusRecord, statusRow } from "./status-report.ts";

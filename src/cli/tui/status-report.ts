@@ -12,6 +12,7 @@ import {
   quantileOf,
   undoReachOf,
 } from "../../monitor/index.ts";
+import { textWidth } from "../framework/output/width.ts";
 
 export const statusColumns = [
   "NAME",
@@ -31,7 +32,64 @@ export const statusColumns = [
   "METASTORE",
   "ETCD API",
   "CLUSTER",
+  "LEVEL",
 ] as const;
+
+type Column = (typeof statusColumns)[number];
+
+/** The columns that a terminal shows first. They fit 80 columns. */
+const mainColumns: readonly Column[] = [
+  "NAME",
+  "ROLE",
+  "HEALTH",
+  "LAG",
+  "DB SIZE",
+  "FSYNC P99",
+  "UNDO",
+  "LEVEL",
+];
+/** The other columns, in the order in which a wider terminal gains them. */
+const furtherColumns: readonly Column[] = [
+  "ENDPOINT",
+  "METASTORE",
+  "ID",
+  "IN USE",
+  "CHANGE LOG",
+  "TERM",
+  "INDEX",
+  "APPLIED",
+  "ETCD API",
+  "CLUSTER",
+];
+const COLUMN_GAP = 2;
+const NAME_WIDTH_MIN = 8;
+
+/** Returns the table for a terminal: the main columns, and as many others as fit. Long names lose their start. */
+export function fittedStatusTable(
+  model: ClusterModel,
+  widthMax: number,
+): { headers: Column[]; rows: string[][] } {
+  // A member that has not started has its ID as its name.
+  const full = model.members.map((member) => statusRow(member, model).with(0, member.name));
+  const cellsOf = (column: Column): string[] => full.map((row) => row[statusColumns.indexOf(column)]!);
+  const widthOf = (columns: readonly Column[]): number =>
+    columns.reduce(
+      (sum, column) => sum + COLUMN_GAP + Math.max(column.length, ...cellsOf(column).map(textWidth)),
+      -COLUMN_GAP,
+    );
+  const headers = [...mainColumns];
+  for (const column of furtherColumns) {
+    if (widthOf([...headers, column]) > widthMax) break;
+    headers.push(column);
+  }
+  const nameWidth = Math.max(widthMax - widthOf(headers.slice(1)) - COLUMN_GAP, NAME_WIDTH_MIN);
+  const rows = full.map((row) => {
+    const [name = "", ...cells] = headers.map((column) => row[statusColumns.indexOf(column)]!);
+    // The names of members usually differ at the end.
+    return [name.length > nameWidth ? `…${name.slice(1 - nameWidth)}` : name, ...cells];
+  });
+  return { headers, rows };
+}
 
 /**
  * Returns whether the member responds, knows a leader and reports no errors. A slow or lagging member still
@@ -83,6 +141,7 @@ function memberRecord(member: MemberModel, model: ClusterModel): Record<string, 
   const { status, isCurrent, failure } = member;
   const fsyncMs = fsyncP99Ms(member, model);
   const undo = undoReachOf([model.trends.get(member.id)?.metrics]);
+  const clusterLevel = model.trends.get(member.id)?.metrics?.clusterLevel;
   return {
     name: member.name === member.id ? "" : member.name,
     id: member.id,
@@ -109,6 +168,7 @@ function memberRecord(member: MemberModel, model: ClusterModel): Record<string, 
           ...(member.metastoreVersion === undefined ? {} : { metastoreVersion: member.metastoreVersion }),
           version: status.version,
           clusterVersion: status.clusterVersion,
+          ...(clusterLevel === undefined ? {} : { clusterLevel }),
         }),
   };
 }
@@ -141,6 +201,7 @@ export function statusRow(member: MemberModel, model: ClusterModel): string[] {
     member.metastoreVersion ?? "-",
     status.version,
     status.clusterVersion || "-",
+    String(model.trends.get(member.id)?.metrics?.clusterLevel ?? "-"),
   ];
 }
 

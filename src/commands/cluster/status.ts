@@ -16,6 +16,7 @@ import {
   type ClusterModel,
   ClusterObserver,
   canShowDashboard,
+  fittedStatusTable,
   isHealthy,
   showDashboard,
   statusColumns,
@@ -34,7 +35,7 @@ export default class ClusterStatus extends ConnectedCommand {
   static override description =
     `On a terminal, opens a live dashboard with members, throughput, latency, storage, alarms and events. Press Tab to browse the keys, ? for help and q to quit. In a pipe, or with --once or --output, prints the members once. With --watch, prints them at every interval.
 
-Members are discovered through --endpoints and then queried individually. LAG is the number of log entries that a member has yet to apply, compared with the most advanced member. UNDO is how far back the member has every change, and CHANGE LOG is the size of the files in which it keeps the compacted ones. METASTORE is the member's MetaStore release (- for etcd), ETCD API is the version of the API that it serves, and CLUSTER is the cluster version. UNDO, CHANGE LOG, FSYNC P99 and METASTORE require /metrics on the client address. On a terminal, or after a recovery, a line on stderr shows the cluster's timeline, which every bootstrap, restore and forced recovery begins, and the revision at which it forked.
+Members are discovered through --endpoints and then queried individually. LAG is the number of log entries that a member has yet to apply, compared with the most advanced member. UNDO is how far back the member has every change, and CHANGE LOG is the size of the files in which it keeps the compacted ones. METASTORE is the member's MetaStore release (- for etcd), ETCD API is the version of the API that it serves, and CLUSTER is the cluster version. LEVEL rises when the last member has been upgraded, after which a rollback needs a backup. UNDO, CHANGE LOG, FSYNC P99, METASTORE and LEVEL require /metrics on the client address. A terminal shows the columns that fit, and a pipe gets all. On a terminal, or after a recovery, a line on stderr shows the cluster's timeline, which every bootstrap, restore and forced recovery begins, and the revision at which it forked.
 
 Exits with code 9 if some members are unhealthy, if the endpoints belong to different clusters or timelines, or if one belongs to no member, and with code 4 if none responds. Quitting the dashboard with q exits with code 0.`;
   static override hiddenAliases = ["endpoint:status", "status", "top"];
@@ -112,10 +113,11 @@ async function print(connected: Connected, out: Output, intervalMs: number | und
 async function printModel(model: ClusterModel, out: Output): Promise<void> {
   if (out.isJson) await out.json(statusRecord(model));
   else {
-    await out.table(
-      statusColumns,
-      model.members.map((member) => statusRow(member, model)),
-    );
+    const { headers, rows } =
+      out.columns === undefined
+        ? { headers: statusColumns, rows: model.members.map((member) => statusRow(member, model)) }
+        : fittedStatusTable(model, out.columns);
+    await out.table(headers, rows);
     // A script that polls a cluster which was never recovered expects nothing on stderr.
     const { timeline } = model;
     if (timeline !== undefined && (out.isTerminal || timeline.reason !== timelineReason.bootstrap))

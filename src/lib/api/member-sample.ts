@@ -117,6 +117,8 @@ export interface MemberMetrics {
   readonly backupSavedSeconds: number | undefined;
   /** Unix time at which the process started. */
   readonly startedAtSeconds: number | undefined;
+  /** The level of the cluster version. Undefined for etcd. */
+  readonly clusterLevel: number | undefined;
   /** The MetaStore release that the member runs. Undefined for etcd. */
   readonly metastoreVersion: string | undefined;
   /** The exposures that the member reports. A newer release may report others. Undefined for etcd. */

@@ -35,6 +35,7 @@ const families = {
   undoOldestSeconds: ["metastore_undo_oldest_timestamp_seconds"],
   archiverSeenSeconds: ["metastore_archiver_seen_timestamp_seconds"],
   backupSavedSeconds: ["metastore_backup_saved_timestamp_seconds"],
+  clusterLevel: ["metastore_cluster_level"],
   startedAtSeconds: ["process_start_time_seconds"],
 } as const;
 
@@ -113,6 +114,7 @@ export function parseMetrics(text: string): MemberMetrics {
     archiverSeenSeconds: scalar(families.archiverSeenSeconds),
     backupSavedSeconds: scalar(families.backupSavedSeconds),
     startedAtSeconds: scalar(families.startedAtSeconds),
+    clusterLevel: scalar(families.clusterLevel),
     metastoreVersion: versionPattern.exec(text)?.[1],
     exposures:
       risks.length === 0 ? undefined : risks.flatMap(([, risk, value]) => (value === "1" ? risk! : [])),

@@ -236,6 +236,11 @@ export class StateMachine {
       ["cluster_version"],
     );
     metrics.gaugeFrom(
+      "metastore_cluster_level",
+      "Level of the cluster version. It rises when the last member has been upgraded.",
+      () => this.clusterVersion,
+    );
+    metrics.gaugeFrom(
       "etcd_debugging_server_alarms",
       "1 for each active alarm, by member and alarm type.",
       () =>

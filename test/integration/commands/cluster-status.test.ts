@@ -1,6 +1,11 @@
 import assert from "node:assert/strict";
+import { clusterVersionKnown } from "../../../src/server/storage/cluster-version.ts";
 import { freePort } from "../../support/harness/ports.ts";
 import type { Program } from "../../support/harness/program.ts";
+import { metastoreCommand } from "../../support/harness/program.ts";
+import { skipIf } from "../../support/harness/skip.ts";
+import { PseudoTerminal } from "../../unit/cli/tui/pty.ts";
+import { buildCli } from "../support/cli-build.ts";
 import { cleanUp, metastore, shell } from "../support/cli-process.ts";
 import { play } from "../support/playground.ts";
 
@@ -48,12 +53,25 @@ describe("metastore cluster status with three members", function () {
     const [head, ...rows] = stdout.toString("utf8").trimEnd().split("\n");
     assert.match(
       head!,
-      /^NAME +ID +ENDPOINT +ROLE +HEALTH +TERM +INDEX +APPLIED +LAG +DB SIZE +IN USE +UNDO +CHANGE LOG +FSYNC P99 +METASTORE +ETCD API +CLUSTER$/,
+      /^NAME +ID +ENDPOINT +ROLE +HEALTH +TERM +INDEX +APPLIED +LAG +DB SIZE +IN USE +UNDO +CHANGE LOG +FSYNC P99 +METASTORE +ETCD API +CLUSTER +LEVEL$/,
     );
     assert.deepEqual(
       rows.map((row) => row.split(/ +/)[0]),
       ["n1", "n2", "n3"],
     );
+  });
+
+  it("shows lag, size, disk latency, undo's reach and the level on a terminal with 80 columns", async function () {
+    skipIf(this, !PseudoTerminal.isPossible && "requires Python");
+    const command = metastoreCommand(["cluster", "status", "--once"], await buildCli());
+    const { output } = await PseudoTerminal.run(command, {
+      env: { METASTORE_ENDPOINTS: endpoints[0]! },
+    }).end();
+    assert.match(output, /^NAME +ROLE +HEALTH +LAG +DB SIZE +FSYNC P99 +UNDO +LEVEL/);
+    assert.doesNotMatch(output, /…/);
+    const { members } = JSON.parse((await run(["--once", "-o", "json"])).stdout.toString());
+    const leader = members.find(({ role }: { role: string }) => role === "leader");
+    assert.equal(leader.clusterLevel, clusterVersionKnown);
   });
 
   it("prints a JSON document at every interval with --watch, until the program reading its output exits", async () => {

@@ -55,6 +55,11 @@ export class Output {
     return this.#stdout.isTTY === true;
   }
 
+  /** The width of the terminal on stdout. One whose size was never set, as in many containers, reports 0 and counts as none. */
+  get columns(): number | undefined {
+    return (this.isTerminal && this.#stdout.columns) || undefined;
+  }
+
   /** True if output may contain colour. */
   get isColored(): boolean {
     return this.#options.isColored;
@@ -123,8 +128,7 @@ export class Output {
   table(headers: readonly string[], rows: readonly (readonly string[])[]): Promise<void> {
     if (!this.isTerminal) return this.bytes(formatTable(headers, rows));
     const cells = rows.map((row) => row.map(escapeControls));
-    // A terminal whose size was never set, as in many containers, reports 0 columns.
-    return this.bytes(formatTable(headers, cells, this.#stdout.columns || undefined));
+    return this.bytes(formatTable(headers, cells, this.columns));
   }
 
   /**

@@ -78,6 +78,7 @@ export function metrics(change: Partial<MemberMetrics> = {}): MemberMetrics {
     undoOldestSeconds: undefined,
     archiverSeenSeconds: undefined,
     backupSavedSeconds: undefined,
+    clusterLevel: undefined,
     startedAtSeconds: undefined,
     metastoreVersion: undefined,
     fsync: histogram(100, 0, 0, 0),

@@ -51,6 +51,7 @@ const metrics = z.object({
   archiverSeenSeconds: reading(
     "Unix time at which an archiver last reported an up-to-date archive to the member, or 0 if none has since the process started.",
   ),
+  clusterLevel: reading("Level of the cluster version, which rises when the last member has been upgraded."),
   backupSavedSeconds: reading(
     "Unix time at which a backup was last reported to the member, or 0 if none was since the process started.",
   ),
