@@ -474,7 +474,6 @@ describe("CLI commands against a single server", function () {
 
   it("help shows a command's summary followed by examples, and documents the exit codes", async () => {
     const help = await run(["lease", "grant", "--help"]);
-    assert.deepEqual(await run(["lease", "grant", "-h"]).then(({ stdout }) => stdout), help.stdout);
     assert.equal(help.exitCode, 0);
     assert.match(
       String((await run(["get", "--help"])).stdout),

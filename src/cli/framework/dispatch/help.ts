@@ -1,10 +1,22 @@
 /** Customises oclif's help output. */
 
+import { stripVTControlCharacters } from "node:util";
 import { type Command, CommandHelp, Help, type Interfaces } from "@oclif/core";
 import { connectionFlags, outputFlags } from "../flags.ts";
 import { programName } from "../program-name.ts";
 
 const ROOT_HELP_COLUMNS = 80;
+/** Maximum length of a short help. It leaves one line of a small terminal for the prompt. */
+const SHORT_HELP_LINES = 23;
+const SHORT_EXAMPLES_MAX = 4;
+
+const rootExamples = ["put config/color blue", "get config/ --prefix", "undo", "playground"];
+
+/** Returns the number of lines on a terminal. An example is never broken, so that it can be copied, but the terminal wraps it. */
+function lineCountOf(text: string, columns: number): number {
+  const lines = stripVTControlCharacters(text).split("\n");
+  return lines.reduce((count, line) => count + Math.max(Math.ceil(line.length / columns), 1), 0);
+}
 
 /**
  * Formats a command's help with the examples first, because most readers are looking for an example. The flags of the group MAIN
@@ -15,6 +27,38 @@ class ExamplesFirstHelp extends CommandHelp {
     const examples =
       this.command.flags["endpoints"]?.helpGroup === "GLOBAL" ? "--endpoints and --json" : "--json";
     return `${super.generate()}\n\n${this.wrap(`Run "${this.config.bin} help" for the global flags, such as ${examples}.`, 0)}`;
+  }
+
+  /** Returns the most detailed help that fits one screen. Every flag keeps at least its name, if there is room. */
+  generateShort(): string {
+    const { id, summary = "", examples = [] } = this.command;
+    const own = Object.entries(this.command.flags)
+      .map(([name, flag]) => ({ ...flag, name }))
+      .filter(({ hidden, helpGroup }) => !hidden && helpGroup !== "GLOBAL");
+    const main = own.filter(({ helpGroup }) => helpGroup === "MAIN");
+    const described = (header: string, flags: Command.Flag.Any[]): string =>
+      this.section(header, this.flags(flags.map(withFirstSentence)) ?? []);
+    const named = this.section("FLAGS", this.wrap(own.map(({ name }) => `--${name}`).join(" ")));
+    const flagSections =
+      own.length === 0
+        ? []
+        : [described("FLAGS", own), ...(main.length > 0 ? [described("MAIN FLAGS", main)] : []), named];
+    const more = `Run "${this.config.bin} ${id.replaceAll(":", " ")} --help" for the details and all flags.`;
+    const candidates = [...flagSections, ""].flatMap((flags) =>
+      [SHORT_EXAMPLES_MAX, 3, 2].map((count) =>
+        [
+          this.wrap(summary, 0),
+          this.section("EXAMPLES", this.examples(examples.slice(0, count)) ?? ""),
+          this.section("USAGE", this.usage()),
+          flags,
+          this.wrap(more, 0),
+        ]
+          .filter(Boolean)
+          .join("\n\n"),
+      ),
+    );
+    const fitting = candidates.find((text) => lineCountOf(text, this.opts.maxWidth) <= SHORT_HELP_LINES);
+    return fitting ?? candidates.at(-1)!;
   }
 
   /** Returns a section that lists flags, in the form that a command's help has. */
@@ -73,6 +117,10 @@ class ExamplesFirstHelp extends CommandHelp {
   }
 }
 
+function withFirstSentence(flag: Command.Flag.Any): Command.Flag.Any {
+  return { ...flag, description: flag.description?.split(/(?<=\.) (?=[A-Z])/)[0] ?? "" };
+}
+
 /** Converts an argument name to upper case: `rangeEnd` becomes RANGE_END. */
 function upperCase(name: string): string {
   return name.replace(/[A-Z]/g, "_$&").toUpperCase();
@@ -87,15 +135,20 @@ export class MetaStoreHelp extends Help {
     super(Object.assign(config, { bin: programName() }), { flagSortOrder: "none", ...options });
   }
 
-  /** Prints the commands and topics grouped by task, and then the global flags, in at most 80 columns. */
-  protected override async showRootHelp(): Promise<void> {
-    this.opts.maxWidth = Math.min(this.opts.maxWidth, ROOT_HELP_COLUMNS);
-    const summaries = new Map([
+  /** Returns the summary of each top-level command and topic, by name. */
+  protected summaries(): Map<string, string> {
+    return new Map([
       ...this.sortedTopics.map(({ name, description = "" }) => [name, description] as const),
       ...this.sortedCommands
         .filter(({ id, aliases }) => !id.includes(":") && !aliases.includes(id))
         .map((command) => [command.id, this.summary(command) ?? ""] as const),
     ]);
+  }
+
+  /** Prints the commands and topics grouped by task, and then the global flags, in at most 80 columns. */
+  protected override async showRootHelp(): Promise<void> {
+    this.opts.maxWidth = Math.min(this.opts.maxWidth, ROOT_HELP_COLUMNS);
+    const summaries = this.summaries();
     const width = Math.max(...[...summaries.keys()].map((name) => name.length)) + 2;
     const row = (name: string): string =>
       name.padEnd(width) +
@@ -111,6 +164,33 @@ export class MetaStoreHelp extends Help {
       flagHelp.flagSection("GLOBAL FLAGS", outputFlags),
       flagHelp.flagSection("GLOBAL FLAGS OF THE COMMANDS THAT CONNECT TO A CLUSTER", connectionFlags),
       this.wrap(`Run "${bin} COMMAND --help" for examples and flags.`, 0),
+    ];
+    this.log(sections.join("\n\n"));
+  }
+}
+
+/** Prints the help that fits one screen, for `-h` and for the program without arguments. */
+export class ShortHelp extends MetaStoreHelp {
+  override async showCommandHelp(command: Command.Loadable): Promise<void> {
+    const id = command.id.replaceAll(":", " ");
+    this.log(new ExamplesFirstHelp({ ...command, id }, this.config, this.opts).generateShort());
+  }
+
+  protected override async showRootHelp(): Promise<void> {
+    this.opts.maxWidth = Math.min(this.opts.maxWidth, ROOT_HELP_COLUMNS);
+    const { bin, pjson } = this.config;
+    const groups = groupCommands([...this.summaries().keys()]);
+    const width = Math.max(...groups.map(([heading]) => heading.length)) + 2;
+    const rows = groups.map(
+      ([heading, names]) =>
+        heading.padEnd(width) +
+        this.wrap(names.join(" "), width).replaceAll(/\n */g, `\n${" ".repeat(width)}`),
+    );
+    const sections = [
+      this.wrap(pjson["description"] ?? "", 0),
+      rows.join("\n"),
+      this.section("EXAMPLES", rootExamples.map((example) => `$ ${bin} ${example}`).join("\n")),
+      this.wrap(`Run "${bin} COMMAND -h" for one command, or "${bin} help" for everything.`, 0),
     ];
     this.log(sections.join("\n\n"));
   }

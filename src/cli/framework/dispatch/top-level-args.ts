@@ -8,7 +8,7 @@ import { UsageError } from "../../../lib/errors.ts";
 import { commandText } from "../../../lib/text/command-text.ts";
 import { commandNotFound } from "./command-not-found.ts";
 import { type CommandTable, type FoundCommand, findCommand, hasHelpFlag } from "./command-table.ts";
-import { MetaStoreHelp } from "./help.ts";
+import { MetaStoreHelp, ShortHelp } from "./help.ts";
 import { loadFullConfig, type PackageOptions } from "./package-config.ts";
 
 /**
@@ -38,7 +38,8 @@ export async function handleTopLevelArgs(
     );
   }
   if (id === "" || hasHelpFlag(argv) || config.findTopic(id) !== undefined) {
-    await showHelp(config, argv);
+    const isShort = argv.length === 0 || (argv.includes("-h") && !argv.includes("--help"));
+    await (isShort ? new ShortHelp(config).showHelp([...argv]) : showHelp(config, argv));
     return undefined;
   }
   return commandOfAlias(argv, config, commands) ?? commandNotFound({ id, config });

@@ -395,6 +395,8 @@ function unknownFlagText(
   const message = `unknown flag ${flag}`;
   if (flag === "--jq")
     return { message, hint: "pipe the output into jq, and add -o json unless it is a JSON value" };
+  // git has this flag. The nearest name would be --auth, which means something else.
+  if (flag === "--author" && names.includes("by")) return { message, hint: "--by" };
   if (nearest !== undefined) return { message, hint: `--${nearest}` };
   return { message, hint: Object.keys(args).length > 0 ? `${dashHint}; ${helpHint}` : helpHint };
 }
