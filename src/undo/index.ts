@@ -37,6 +37,7 @@ export {
   deletionText,
   durationText,
   effectText,
+  originOf,
   SAMPLE_KEYS_MAX,
 } from "./change-sets/change-set.ts";
 export { ChangeSetReader } from "./change-sets/change-set-reader.ts";

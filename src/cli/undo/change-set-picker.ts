@@ -6,7 +6,6 @@ import {
   type BusyRun,
   type ChangeSet,
   ChangeSetReader,
-  changeCountOf,
   type Filter,
   groupRuns,
   idOf,
@@ -23,11 +22,15 @@ import { excludedReporter, type PastStore } from "../past/index.ts";
 import { findAuthSets, noAuthSets } from "./auth-list.ts";
 import { authSummaryOf } from "./auth-text.ts";
 import { reachedRevisionOf, searchedText } from "./change-set-list.ts";
-import { busyText, runsText, sampleText, summaryOf } from "./change-set-text.ts";
+import { busyText, runsText } from "./change-set-text.ts";
+import { entryText, readValues, wrapEntry } from "./picker-entry.ts";
 import { assertOneKind, type CliChoice } from "./selection-arguments.ts";
 
 /** One search ends at this number of further sets. The user can then ask for another. */
 const SEARCH_SETS = 30;
+
+/** Returns the columns that are left for an entry beside its marker and the margin of the prompt. */
+const entryWidth = (): number => (process.stderr.columns || 80) - 5;
 
 const promptOptions = { output: process.stderr, withGuide: false };
 
@@ -48,6 +51,7 @@ export async function pickChanges(
   const auth = isKeysOnly ? noAuthSets : findAuthSets(store, selection);
   const reportExcluded = excludedReporter(out, progress, store, filter);
   let complete: ChangeSet[] = [];
+  const values = new Map<string, string>();
   try {
     for (;;) {
       const [knownCount, knownGapCount] = [complete.length, reader.missing.gaps.length];
@@ -67,8 +71,16 @@ export async function pickChanges(
         sets,
         authSets.filter(({ revision }) => revision >= reachedRevisionOf(reader)),
       );
+      await readValues(store, sets, values);
+      progress.clear();
       // After another search, the cursor is on the first set that it has found.
-      const choice = await pickAmong(listed, knownCount === 0 ? listed[0] : sets[knownCount], reader, filter);
+      const choice = await pickAmong(
+        listed,
+        knownCount === 0 ? listed[0] : sets[knownCount],
+        reader,
+        filter,
+        values,
+      );
       if (choice !== "further") return choice;
     }
   } finally {
@@ -94,13 +106,15 @@ async function pickAmong(
   cursor: ChangeSet | AuthSet | undefined,
   reader: ChangeSetReader,
   filter: Filter,
+  values: ReadonlyMap<string, string>,
 ): Promise<CliChoice | "further" | undefined> {
   const { select } = await import("@clack/prompts");
   const { runs } = reader.grouper.busy;
   const entries = sets.map((set) => ({
     value: set.id,
-    label: isAuthSet(set) ? authSummaryOf(set) : summaryOf(set),
-    ...(!isAuthSet(set) && changeCountOf(set) > 1 && { hint: sampleText(set) }),
+    label: isAuthSet(set)
+      ? wrapEntry(authSummaryOf(set), entryWidth())
+      : entryText(set, values.get(set.id), entryWidth()),
   }));
   const options = [
     ...(sets.length > 1 ? [{ value: "several", label: "Choose several changes" }] : []),
@@ -128,7 +142,10 @@ async function pickAmong(
   );
   if (picked === "further") return picked;
   if (picked === "busy") {
-    const groups = groupRuns(runs).map((group) => ({ value: group, label: runsText(group) }));
+    const groups = groupRuns(runs).map((group) => ({
+      value: group,
+      label: wrapEntry(runsText(group), entryWidth()),
+    }));
     return {
       filter,
       runs: (

@@ -188,6 +188,26 @@ describe("What metastore undo takes back", function () {
       assert.deepEqual(await contents(), { "config/pool": "good", status: "12" });
     });
 
+    it("tells the rounds of a job apart by their values, within 80 columns", async () => {
+      for (const round of ["one", "two"]) {
+        const note = `round ${round} of the nightly synchronisation`;
+        await put(
+          "job@build-host",
+          "config/limits",
+          JSON.stringify({ padding: "0".repeat(200), round }),
+          note,
+        );
+        await put("job@build-host", "config/round", round, note);
+      }
+      const output = stripVTControlCharacters(await answer("undo", { "round=one": "\x03" }, 130));
+      assert.match(output, /^ {4}limits=….*"round":"two"\}, round=two\r$/m);
+      assert.match(output, /job@build-host \(unverified\) created 2 keys/);
+      assert.deepEqual(
+        output.split(/[\r\n]/).filter((line) => line.length > 80),
+        [],
+      );
+    });
+
     it("asks which note is meant if several match", async () => {
       await release("deploy api", "deploy web");
       await answer("undo --all --note deploy", { "which note?": `${ARROW_DOWN}\r`, "Continue?": "y" });
