@@ -3,38 +3,29 @@
  * gives a worker neither signals nor the real standard streams, so this module provides both.
  */
 
-const { createReadStream, writeSync } = require("node:fs");
+const { createReadStream } = require("node:fs");
 const { constants } = require("node:os");
 const { join } = require("node:path");
 const { isatty, ReadStream, WriteStream } = require("node:tty");
 const { parentPort, workerData } = require("node:worker_threads");
 const { loadProgram } = require("./code-cache.js");
 
-/** Delay before a write to a full pipe is retried. */
-const RETRY_MS = 1;
-
-/** Makes a stream write directly to its file descriptor. By default, it writes through the main thread and loses errors. */
-function writeDirectly(stream, fd) {
+// The program itself redirects the streams that are not terminals.
+for (const [stream, fd] of [
+  [process.stdout, 1],
+  [process.stderr, 2],
+]) {
+  if (!isatty(fd)) continue;
+  const terminal = new WriteStream(fd).on("error", (error) => stream.emit("error", error));
   const write = (chunk, encoding, done) => {
-    let rest = typeof chunk === "string" ? Buffer.from(chunk, encoding) : chunk;
-    try {
-      while (rest.length > 0) rest = rest.subarray(writeSync(fd, rest));
-    } catch (error) {
-      if (error.code === "EAGAIN") setTimeout(write, RETRY_MS, rest, encoding, done);
-      else done(error);
-      return;
-    }
+    terminal.write(chunk, encoding);
     done();
   };
-  Object.assign(stream, { _write: write, _writev: null });
-  if (!isatty(fd)) return;
   // Libraries ask a terminal for its size and its colours.
-  const { columns, rows, getWindowSize, getColorDepth, hasColors } = new WriteStream(fd);
+  const { columns, rows, getWindowSize, getColorDepth, hasColors } = terminal;
   Object.assign(stream, { isTTY: true, columns, rows, getWindowSize, getColorDepth, hasColors });
+  Object.assign(stream, { _write: write, _writev: null });
 }
-
-writeDirectly(process.stdout, 1);
-writeDirectly(process.stderr, 2);
 
 // Standard input is opened only on use, because that affects other processes that share it.
 let stdin;

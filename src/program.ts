@@ -1,7 +1,8 @@
 /** Finds the commands in src/commands, and exports the function that bin/run.js and bin/dev.mjs call to run one. */
 
 import { readdirSync } from "node:fs";
-import { type CommandTable, main, type PackageOptions } from "./cli/framework/main.ts";
+import type { CommandTable, PackageOptions } from "./cli/framework/main.ts";
+import { installStandardStreams } from "./cli/framework/streams/standard-streams.ts";
 
 /** The entries of src/commands, one on each line. Only the build defines this, because the bundle has no such folder. */
 declare const BUNDLED_COMMAND_FILES: string | undefined;
@@ -24,5 +25,9 @@ export const commands: CommandTable = Object.fromEntries(
 );
 
 /** Runs one command line and resolves with its exit code. */
-export const runProgram = (argv: readonly string[], options: PackageOptions): Promise<number> =>
-  main(argv, options, commands);
+export async function runProgram(argv: readonly string[], options: PackageOptions): Promise<number> {
+  installStandardStreams(options.isWorker);
+  // Loading oclif opens stdout and stderr, so it must come second.
+  const { main } = await import("./cli/framework/main.ts");
+  return main(argv, options, commands);
+}

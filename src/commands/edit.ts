@@ -6,6 +6,7 @@ import { once } from "node:events";
 import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { isatty } from "node:tty";
 import { Flags } from "@oclif/core";
 import { callReport } from "../cli/framework/errors/error-report.ts";
 import { type ExitCode, exitSignals } from "../cli/framework/errors/exit-codes.ts";
@@ -52,7 +53,7 @@ The key keeps its lease, and a missing key is created. An emptied file cancels t
     const out = this.outputFor(flags);
     if (args.key.length === 0) throw new UsageError("the key is empty", "specify a key of at least one byte");
     const configured = process.env["VISUAL"] || process.env["EDITOR"];
-    if (!configured && !(process.stdin.isTTY && out.isTerminal)) {
+    if (!configured && !(isatty(0) && out.isTerminal)) {
       throw new UsageError(
         "neither VISUAL nor EDITOR is set, and the default editor needs a terminal",
         "set EDITOR, or store the value with put",

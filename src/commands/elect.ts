@@ -50,6 +50,7 @@ ${holderHelp}`;
       if (value === undefined)
         throw new UsageError("VALUE is missing", "specify a value such as the host name, or use --listen");
       return this.hold(flags, {
+        name,
         title: `the leadership of ${JSON.stringify(name)}`,
         command,
         acquire: (client, options) => client.election(name).campaign(value, options),

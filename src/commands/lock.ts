@@ -41,6 +41,7 @@ ${holderHelp}`;
     const { args, flags } = await this.parse(Lock, own);
     const name = nameText(args.name);
     await this.hold(flags, {
+      name,
       title: `the lock ${JSON.stringify(name)}`,
       command,
       acquire: (client, options) => client.lock(name, options),

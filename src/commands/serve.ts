@@ -7,9 +7,11 @@ import {
   BaseCommand,
   notifySystemdReady,
   readFileOnce,
+  recordStop,
   replaceProcess,
   restartInWorker,
   stopRequested,
+  writeTerminalInBackground,
 } from "../cli/framework/index.ts";
 import { containUncaughtExceptions } from "../lib/exceptions/uncaught-exceptions.ts";
 import {
@@ -101,6 +103,7 @@ SIGTERM and Ctrl-C shut the server down gracefully: it stops accepting requests 
     const config = loadConfig(input);
     this.#restartWithServerHeap(config, input);
     const { startServer } = await import("../server/index.ts");
+    writeTerminalInBackground();
     this.#isGcTuned = true;
     disableMarkingTasks(process.execArgv);
     // SIGHUP from log rotation must not kill a member that has not opened its audit log yet.
@@ -127,8 +130,12 @@ SIGTERM and Ctrl-C shut the server down gracefully: it stops accepting requests 
     // If the user selected JSON logging, stderr must contain only JSON. The addresses are in the log too.
     if (!(config.log.isFormatSet && config.log.format === "json")) printAddresses(server);
     const notified = notifySystemdReady((text, level) => server.log[level](text));
-    const failure = await Promise.race([stop, server.fatal, uncaught]);
-    if (failure !== undefined) throw failure;
+    const failure = await Promise.race([stop, server.fatal, uncaught]).catch((error: unknown) => error);
+    if (failure !== undefined) {
+      // A member that has failed must not stay alive for a stalled reader of its log.
+      recordStop("SIGKILL");
+      throw failure;
+    }
     // The notification writes to the log, so wait for it before the log is closed.
     await notified;
     await server.close();

@@ -108,7 +108,7 @@ Exits with code 6 if the conditions fail and there are no else operations. If th
         times.set(text, parsePastTime(text, "--at"));
         return 0;
       },
-      onKey: (text) => this.noticeEscapes(text, flags),
+      onKey: (text) => this.noteKey(text, flags),
     });
     const connected = await this.connectToWrite(flags);
     const { client } = connected;

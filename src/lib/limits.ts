@@ -130,10 +130,10 @@ export const limits = {
   /** Maximum size of one line of the audit log, in bytes. */
   auditLineBytesMax: 16_384,
   /**
-   * Maximum size of the audit log lines that are buffered while the log's destination is blocked, in bytes.
+   * Maximum size of the lines that the log or the audit log buffers while its destination is blocked, in bytes.
    * Further lines are dropped.
    */
-  auditBufferBytesMax: 4_194_304,
+  logBufferBytesMax: 4_194_304,
   /**
    * Default storage quota in bytes (--quota-backend-bytes). With in-memory storage, it is lowered to what
    * fits in memory.

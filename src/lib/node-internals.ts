@@ -66,7 +66,7 @@ export function exposeWriteProgress(socket: Duplex): void {
 
 /**
  * Puts a standard stream back into blocking mode. Node does this on a normal exit but not when it is killed,
- * and the next program that uses the pipe would then fail to write.
+ * and the next program that uses the pipe would then fail to read or write.
  */
 export function restoreBlockingMode(stream: object | undefined): void {
   handleOf(stream ?? {})?.setBlocking?.(true);

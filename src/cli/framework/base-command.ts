@@ -33,6 +33,7 @@ import { readInput } from "./input/stdin.ts";
 import { watchForReaderGone } from "./output/broken-pipe.ts";
 import { Output, wantsColor } from "./output/output.ts";
 import { batchFlags, commandEnvironment } from "./running-batch.ts";
+import { isReaderGone, outputWritten } from "./streams/standard-streams.ts";
 
 /**
  * Base class of every command. It provides the output flags and runs `dispose()` after the command. Unless
@@ -60,6 +61,8 @@ export abstract class BaseCommand extends Command {
   /** True once `execute()` has resolved. */
   protected hasSucceeded = false;
   protected parsedFlags: object | undefined;
+  /** The keys as the user has written them. */
+  protected readonly givenKeys = new Set<string>();
   readonly #isOver = new AbortController();
   #onReaderGone = (): void => undefined;
 
@@ -110,7 +113,8 @@ export abstract class BaseCommand extends Command {
         (error) => this.explain(error),
       );
       if (isService) await this.work;
-      else await Promise.race([this.work, this.#stdoutClosed(isOver), this.#signalled(isOver)]);
+      else
+        await Promise.race([this.#finished(this.work), this.#stdoutClosed(isOver), this.#signalled(isOver)]);
     } finally {
       this.#isOver.abort();
       await this.dispose();
@@ -162,13 +166,14 @@ export abstract class BaseCommand extends Command {
       const definition =
         token.type === "flag" ? flags[token.flag] : (args[token.arg] ?? Object.values(args).at(-1));
       if (definition?.parse === parseKeyInput)
-        this.noticeEscapes(token.input, parsed.flags as object as OutputFlagValues);
+        this.noteKey(token.input, parsed.flags as object as OutputFlagValues);
     }
     return parsed;
   }
 
-  /** Tells the user if a key contains an escape, because etcdctl would take the same text literally. */
-  protected noticeEscapes(key: string, flags: OutputFlagValues): void {
+  /** Records a key that the user has given, and says if it contains an escape, which etcdctl would take literally. */
+  protected noteKey(key: string, flags: OutputFlagValues): void {
+    this.givenKeys.add(key);
     const notice = escapeNotice(key);
     if (notice === undefined) return;
     const out = this.outputFor(flags);
@@ -182,11 +187,18 @@ export abstract class BaseCommand extends Command {
     return new Output({ format, isColored, isQuiet: flags.quiet }, process.stdout, process.stderr);
   }
 
+  /** Also waits for the output, because a signal can be lost while its listener is being removed. */
+  async #finished(work: Promise<void>): Promise<void> {
+    await work;
+    this.handlesSignals = false;
+    await outputWritten();
+  }
+
   #stdoutClosed(isOver: AbortSignal): Promise<void> {
     return new Promise((resolve, reject) => {
       this.#onReaderGone = resolve;
       const onError = (error: NodeJS.ErrnoException): void => {
-        if (error.code !== "EPIPE") reject(outputError(error));
+        if (!isReaderGone(error)) reject(outputError(error));
         else if (this.exitsOnBrokenPipe) resolve();
       };
       process.stdout.on("error", onError);
@@ -324,11 +336,16 @@ export abstract class ConnectedCommand extends BaseCommand {
   /**
    * Rethrows a CLI command's error with more detail. If a signal interrupted a write that may have been
    * applied, the error says so. If the server was unreachable and a test connection finds the cause, the
-   * error includes that cause.
+   * error includes that cause. A denied request is reported with its user and keys.
    */
   protected override async catch(error: Error & { readonly code?: string }): Promise<never> {
     if (error instanceof ExitWith && this.work !== undefined) throw await interruptionError(error, this.work);
-    if (error.code !== "UNAVAILABLE" || this.#connected === undefined) throw error;
+    if (this.#connected === undefined) throw error;
+    if (toErrorReport(error).etcdCode === "permissionDenied") {
+      const { withDeniedRequest } = await import("./errors/denied-request.ts");
+      throw withDeniedRequest(error, this.#connected.options, [...this.givenKeys], this.parsedFlags ?? {});
+    }
+    if (error.code !== "UNAVAILABLE") throw error;
     const { withDiagnosis } = await import("./errors/connection-diagnosis.ts");
     throw await withDiagnosis(error, this.#connected);
   }

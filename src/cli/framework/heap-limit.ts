@@ -6,7 +6,6 @@
 
 import { readFileSync, statSync } from "node:fs";
 import { setFlagsFromString } from "node:v8";
-import { restoreBlockingMode } from "../../lib/node-internals.ts";
 import { ADDED_FLAGS_VARIABLE } from "../../lib/node-options.ts";
 import { decodeText } from "../../lib/text/decode-text.ts";
 import type { PackageConfig } from "./dispatch/package-config.ts";
@@ -61,7 +60,6 @@ export function replaceProcess(config: object, { heapBytes, v8Flags = [], env }:
     ...(heapBytes === undefined ? [] : [`--max-old-space-size=${toMib(heapBytes)}`]),
     ...v8Flags,
   ];
-  for (const stream of [process.stdout, process.stderr]) restoreBlockingMode(stream);
   const args = [process.argv0, ...flags, ...process.execArgv, ...process.argv.slice(1)];
   try {
     process.execve(process.execPath, args, {

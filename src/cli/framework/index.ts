@@ -53,7 +53,8 @@ export {
 export { type JsonRecord, toEventRecord, toPutRecord } from "./output/json-records.ts";
 export { type Output, wantsColor } from "./output/output.ts";
 export { programName } from "./program-name.ts";
-export { stopRequested } from "./signals.ts";
+export { recordStop, stopRequested } from "./signals.ts";
 export { stateDirectory } from "./state-directory.ts";
+export { writeTerminalInBackground } from "./streams/standard-streams.ts";
 export { notifySystemdReady } from "./systemd.ts";
 export { type ClusterLabel, currentCluster } from "./terminal/cluster-label.ts";

@@ -20,10 +20,14 @@ import { LargerHeapNeeded, runInWorker } from "./heap-limit.ts";
 import { openedStdin } from "./input/stdin.ts";
 import { localInvocation } from "./program-name.ts";
 import { enterBatch } from "./running-batch.ts";
-import { isHeeded } from "./signals.ts";
+import { isHeeded, stopSignal } from "./signals.ts";
+import { outputWritten, recordStdoutError, takeStdoutFailure } from "./streams/standard-streams.ts";
 
 export type { CommandTable } from "./dispatch/command-table.ts";
 export type { PackageOptions } from "./dispatch/package-config.ts";
+
+/** Time for which a process that has been told to stop still waits for the readers of its output. */
+const STALLED_OUTPUT_MS = 1_000;
 
 /**
  * Runs one command line and resolves with the exit code once all output is written. An error that the command
@@ -41,12 +45,17 @@ export async function main(
   process.stdout.removeAllListeners("error");
   // A failed write must not crash the process. Errors on stdout are handled by the running command; errors on
   // stderr cannot be reported.
-  for (const stream of [process.stdout, process.stderr]) stream.on("error", () => undefined);
+  process.stdout.on("error", recordStdoutError);
+  process.stderr.on("error", () => undefined);
   const code = await Promise.race([runLine(argv, options, commands), uncaughtException(argv)]);
   if (options.isWorker) return code;
-  const [signal] = exitSignals.find((each) => each[1] === code) ?? [];
+  const signal = signalOf(code);
   if (signal !== undefined && signal !== "SIGINT") process.once("exit", () => exitWithSignal(signal));
   return code;
+}
+
+function signalOf(code: number): NodeJS.Signals | undefined {
+  return exitSignals.find((each) => each[1] === code)?.[0];
 }
 
 /**
@@ -59,7 +68,7 @@ function uncaughtException(argv: readonly string[]): Promise<number> {
       // `serve` adds a listener, which decides whether the exception ends the member or only one connection.
       if (process.listenerCount("uncaughtException") > 1) return;
       const code = print(bugReport(error), argv);
-      void flushed(process.stderr).then(() => resolve(code));
+      void flushed("SIGKILL").then(() => resolve(code));
     });
   });
 }
@@ -70,7 +79,7 @@ function uncaughtException(argv: readonly string[]): Promise<number> {
  */
 export function exitWithSignal(signal: NodeJS.Signals): void {
   if (process.platform === "win32") return;
-  for (const stream of [openedStdin(), process.stdout, process.stderr]) restoreBlockingMode(stream);
+  restoreBlockingMode(openedStdin());
   process.removeAllListeners(signal);
   process.kill(process.pid, signal);
 }
@@ -99,18 +108,12 @@ async function runLine(
   } finally {
     setInvocation(outerInvocation);
   }
-  await Promise.all([flushed(process.stdout), flushed(process.stderr)]);
-  const lost = code === exitCode.ok ? stdoutError() : undefined;
-  return lost === undefined ? code : report(lost, argv);
-}
-
-/**
- * Returns an error if writing to stdout failed, for example on a full disk. EPIPE is not an error, because
- * the reader wanted no more output.
- */
-function stdoutError(): Error | undefined {
-  const error = process.stdout.errored as NodeJS.ErrnoException | null;
-  return error === null || error.code === "EPIPE" ? undefined : outputError(error);
+  await flushed(signalOf(code) ?? stopSignal());
+  const failure = takeStdoutFailure();
+  if (failure === undefined || code !== exitCode.ok) return code;
+  code = report(outputError(failure), argv);
+  await flushed(stopSignal());
+  return code;
 }
 
 /**
@@ -169,16 +172,14 @@ function exitOfHelp(error: unknown): number | undefined {
   return (error as Error & { oclif?: { exit?: number } }).oclif?.exit ?? exitCode.ok;
 }
 
-/** Resolves once all buffered output has been written, or the stream has failed. */
-function flushed(stream: NodeJS.WriteStream): Promise<void> {
-  return new Promise((resolve) => {
-    if (stream.destroyed || stream.writableLength === 0) {
-      resolve();
-      return;
-    }
-    stream.once("error", () => resolve());
-    stream.write("", () => resolve());
-  });
+/**
+ * Resolves once all output has been written or has failed.
+ * @param signal - Terminates the process if a reader stalls. A normal exit would wait for the thread that writes to it.
+ */
+async function flushed(signal: NodeJS.Signals | undefined): Promise<void> {
+  const timer = signal && setTimeout(exitWithSignal, STALLED_OUTPUT_MS, signal);
+  await outputWritten();
+  clearTimeout(timer);
 }
 
 /**

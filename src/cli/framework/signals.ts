@@ -13,6 +13,18 @@ export function isHeeded(signal: NodeJS.Signals): boolean {
   return signal !== "SIGHUP" || !isHangupIgnored;
 }
 
+let requestedStop: NodeJS.Signals | undefined;
+
+/** Records that the process has to end even if its output is never read, and the signal that ends it in that case. */
+export function recordStop(signal: NodeJS.Signals): void {
+  requestedStop ??= signal;
+}
+
+/** Returns the signal of the first {@link recordStop}. */
+export function stopSignal(): NodeJS.Signals | undefined {
+  return requestedStop;
+}
+
 /**
  * Resolves on the first SIGTERM or SIGINT. Repeating the signal then terminates the process immediately. Like etcd, a
  * service ignores SIGUSR2 and SIGALRM, which would terminate Node.
@@ -20,7 +32,10 @@ export function isHeeded(signal: NodeJS.Signals): boolean {
 export function stopRequested(): Promise<undefined> {
   for (const signal of ["SIGUSR2", "SIGALRM"]) process.on(signal, () => {});
   return new Promise((resolve) => {
-    process.once("SIGTERM", () => resolve(undefined));
-    process.once("SIGINT", () => resolve(undefined));
+    const stop = (signal: NodeJS.Signals): void => {
+      recordStop(signal);
+      resolve(undefined);
+    };
+    process.once("SIGTERM", stop).once("SIGINT", stop);
   });
 }

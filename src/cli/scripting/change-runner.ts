@@ -1,13 +1,19 @@
 /** Runs the command of `watch KEY -- COMMAND` for changes, one run at a time. */
 
 import { isUtf8 } from "node:buffer";
+import { setTimeout as sleep } from "node:timers/promises";
 import type { WatchEvent } from "../../client/index.ts";
 import { TIMER_MS_MAX } from "../../lib/clock.ts";
 import { parseDuration } from "../../lib/settings.ts";
 import { CommandError, ExitWith } from "../framework/errors/exit-codes.ts";
+import { exitWithSignal } from "../framework/main.ts";
 import type { Output } from "../framework/output/output.ts";
-import { type CommandExit, describeExit, Job } from "./job.ts";
+import { outputWritten } from "../framework/streams/standard-streams.ts";
+import { type CommandExit, describeExit, forwardedSignals, graceMsMax, Job } from "./job.ts";
 import type { CommandLine } from "./split-command.ts";
+
+/** SIGTERM is left out, because `stop` sends it. */
+const passedSignals = forwardedSignals.filter((signal) => signal !== "SIGTERM");
 
 /** Parses the value of `--debounce`, and returns milliseconds. */
 export function parseDebounce(text: string | undefined): number | undefined {
@@ -32,6 +38,10 @@ export class ChangeRunner {
   #job: Job | undefined;
   #failedExitCode: number | undefined;
   #isStopped = false;
+  /** Settles when the latest run of the user's command has exited. */
+  #exit: Promise<CommandExit> | undefined;
+  /** True once the user's command has received a signal that also stops the watch. */
+  #isInterrupted = false;
 
   constructor(
     command: CommandLine,
@@ -43,6 +53,7 @@ export class ChangeRunner {
     this.#command = command;
     this.#debounceMs = debounceMs;
     this.#out = out;
+    for (const signal of passedSignals) process.on(signal, this.#forward);
   }
 
   /**
@@ -76,8 +87,19 @@ export class ChangeRunner {
   async stop(): Promise<void> {
     this.#isStopped = true;
     clearTimeout(this.#timer);
-    await this.#job?.terminate();
+    for (const signal of passedSignals) process.off(signal, this.#forward);
+    const job = this.#job;
+    // SIGTERM on top of Ctrl-C would make many programs skip their cleanup.
+    if (this.#isInterrupted)
+      await Promise.race([Promise.allSettled([this.#exit]), sleep(graceMsMax, undefined, { ref: false })]);
+    await job?.terminate();
   }
+
+  readonly #forward = (signal: NodeJS.Signals): void => {
+    this.#job?.forward(signal);
+    if (signal === "SIGINT" || signal === "SIGHUP") this.#isInterrupted = true;
+    if (signal === "SIGQUIT") exitWithSignal(signal);
+  };
 
   #flush(): void {
     clearTimeout(this.#timer);
@@ -95,6 +117,8 @@ export class ChangeRunner {
   }
 
   async #run(change: Change): Promise<void> {
+    // The command writes to the same stderr, so a notice about its last run has to be out first.
+    await outputWritten();
     if (this.#isStopped) return;
     const exit = await this.#start(change, true).catch((error) => {
       // The limit for all variables together depends on the system.
@@ -111,7 +135,8 @@ export class ChangeRunner {
   #start(change: Change, hasData: boolean): Promise<CommandExit> {
     this.#job = new Job();
     const env = { ...this.#environment, ...changeVariables(change, hasData) };
-    return this.#job.run(this.#command, env, change.kv.value);
+    this.#exit = this.#job.run(this.#command, env, change.kv.value);
+    return this.#exit;
   }
 }
 

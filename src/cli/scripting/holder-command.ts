@@ -13,6 +13,8 @@ import { CommandError, ExitWith, exitCode, exitSignals } from "../framework/erro
 import { type ConnectionFlagValues, noteFlag, type OutputFlagValues } from "../framework/flags.ts";
 import { exitWithSignal } from "../framework/main.ts";
 import type { Output } from "../framework/output/output.ts";
+import { recordStop } from "../framework/signals.ts";
+import { writeTerminalInBackground } from "../framework/streams/standard-streams.ts";
 import { lockLostError, runLocked, ttlLeftAt } from "./run-locked.ts";
 import type { CommandLine } from "./split-command.ts";
 import { Watchdog } from "./watchdog.ts";
@@ -38,6 +40,7 @@ Exits with code 6 if --wait passes, 11 if the lease or the key is lost, 126 if C
 
 /** How `lock` or `elect` acquires its lock or leadership, and what it runs or prints while holding it. */
 export interface Holding {
+  readonly name: string;
   /** The name of the lock or leadership as it appears in messages, such as `the lock "deploy"`. */
   readonly title: string;
   readonly command: CommandLine | undefined;
@@ -69,6 +72,7 @@ export abstract class HolderCommand extends ConnectedCommand {
     const environment = await childEnvironment(flags, process.env);
     // A contender waits through outages, so this call reports a cluster that is unreachable from the start.
     await client.ready();
+    writeTerminalInBackground();
     const signal = this.#takeOverSignals();
     const options = { ttl: ttlMs / 1_000, marginMs: ttlMs * ttlLeftAt.sigterm, signal, ...limit };
     const guarded = holding.command && { command: holding.command, watchdog: new Watchdog() };
@@ -102,7 +106,10 @@ export abstract class HolderCommand extends ConnectedCommand {
     const controller = new AbortController();
     this.handlesSignals = true;
     for (const [name, code] of exitSignals) {
-      const onSignal = (): void => controller.abort(new ExitWith(code));
+      const onSignal = (): void => {
+        recordStop(name);
+        controller.abort(new ExitWith(code));
+      };
       process.on(name, onSignal);
       this.#removeListeners.push(() => process.off(name, onSignal));
     }
@@ -122,16 +129,29 @@ async function acquire(
   options: LockOptions,
   out: Output,
 ): Promise<Lock> {
-  const timer = setTimeout(() => out.remark(`waiting for ${holding.title}`), waitingNoteMs);
+  const withHolder = async (text: string): Promise<string> => {
+    const { holderText } = await import("./holder-text.ts");
+    const holder = await holderText(client, holding.name);
+    return holder === undefined ? text : `${text}; it is ${holder}`;
+  };
+  let isWaiting = true;
+  const timer = setTimeout(async () => {
+    if (!out.isTerminal) return;
+    const text = await withHolder(`waiting for ${holding.title}`);
+    if (isWaiting) out.remark(text);
+  }, waitingNoteMs);
   try {
     return await holding.acquire(client, options);
   } catch (error) {
+    clearTimeout(timer);
     options.signal?.throwIfAborted();
     if ((error as Error).name !== "LockTimeoutError") throw error;
     const when = options.waitMs ? `was not acquired within ${formatDuration(options.waitMs)}` : "is taken";
     const hint = "try again later, or use a longer --wait";
-    throw new CommandError("NOT_ACQUIRED", exitCode.conditionFailed, `${holding.title} ${when}`, hint);
+    const message = await withHolder(`${holding.title} ${when}`);
+    throw new CommandError("NOT_ACQUIRED", exitCode.conditionFailed, message, hint);
   } finally {
+    isWaiting = false;
     clearTimeout(timer);
   }
 }

@@ -5,17 +5,23 @@ import { once } from "node:events";
 import { readdirSync, readFileSync } from "node:fs";
 import { constants } from "node:os";
 import { setTimeout as sleep } from "node:timers/promises";
-import { isatty } from "node:tty";
 import { secretBytes } from "../../lib/secure-random.ts";
 import { CommandError, exitCode } from "../framework/errors/exit-codes.ts";
+import { isHeeded } from "../framework/signals.ts";
 import type { CommandLine } from "./split-command.ts";
+import { sharesTerminal, withHangupIgnored } from "./terminal-sharing.ts";
 
 /** Maximum time between SIGTERM and SIGKILL, in milliseconds. */
-const graceMsMax = 5_000;
+export const graceMsMax = 5_000;
 /** Maximum time to wait for processes to exit after SIGKILL, in milliseconds. */
 const killWaitMsMax = 5_000;
 const pollIntervalMs = 25;
 const hasProcessGroups = process.platform !== "win32";
+
+/** The signals that the CLI passes on to the user's command. */
+export const forwardedSignals = (
+  ["SIGHUP", "SIGINT", "SIGQUIT", "SIGTERM", "SIGUSR1", "SIGUSR2", "SIGWINCH"] as const
+).filter(isHeeded);
 
 /** Returns the time of the host's monotonic clock, which all processes share, in milliseconds. */
 export const monotonicMs = (): number => Number(process.hrtime.bigint() / 1_000_000n);
@@ -50,7 +56,7 @@ export function describeExit({ code, signal }: CommandExit): string {
  * descendant processes.
  *
  * Normally the command gets its own process group, so that all its processes can be signalled together. In
- * Node, that also detaches it from the terminal. On Linux, a command that is run from a terminal therefore
+ * Node, that also detaches it from the terminal. On Linux, the command of a CLI with a terminal therefore
  * stays in the CLI's group, and its processes are found through /proc instead.
  */
 export class Job {
@@ -61,8 +67,15 @@ export class Job {
    */
   #known = new Set<string>();
 
+  #wasRunning = false;
+
   constructor(address: JobAddress = newAddress()) {
     this.address = address;
+  }
+
+  /** True if `terminate` has found a process that was still running. */
+  get wasRunning(): boolean {
+    return this.#wasRunning;
   }
 
   /**
@@ -70,13 +83,15 @@ export class Job {
    * @param input - The command's stdin. By default, it inherits the CLI's stdin.
    * @throws CommandError if the command cannot be started.
    */
-  async run([program, ...args]: CommandLine, env: NodeJS.ProcessEnv, input?: Buffer): Promise<CommandExit> {
+  async run(command: CommandLine, env: NodeJS.ProcessEnv, input?: Buffer): Promise<CommandExit> {
+    const isShared = this.address.sharedSession !== undefined;
+    const [program, ...args] = isShared ? withHangupIgnored(command, env["PATH"]) : command;
     let child: ChildProcess | undefined;
     try {
       child = spawn(program, args, {
         env: { ...env, [this.address.marker]: "1" },
         stdio: [input === undefined ? "inherit" : "pipe", "inherit", "inherit"],
-        detached: hasProcessGroups && this.address.sharedSession === undefined,
+        detached: hasProcessGroups && !isShared,
       });
       this.address.pid = child.pid;
       // The write fails if the command exits without reading its input, which it is free to do.
@@ -86,7 +101,7 @@ export class Job {
         ? { code, signal: undefined }
         : { code: 128 + constants.signals[signal], signal };
     } catch (error) {
-      throw startError(program, error as NodeJS.ErrnoException);
+      throw startError(command[0], error as NodeJS.ErrnoException);
     } finally {
       child?.stdin?.destroy();
     }
@@ -120,7 +135,7 @@ export class Job {
   ): Promise<boolean> {
     const graceEndMs = monotonicMs() + graceMsMax;
     const leftMs = (): number => Math.min(graceEndMs, deadlineMs()) - monotonicMs();
-    if (sendsSigterm) this.#signal("SIGTERM");
+    if (sendsSigterm) this.#wasRunning = this.#signal("SIGTERM");
     // A stopped process handles SIGTERM only after it has been continued.
     if (hasProcessGroups) this.#signal("SIGCONT");
     while (leftMs() > 0 && this.#signal(0)) await sleep(Math.max(Math.min(pollIntervalMs, leftMs()), 0));
@@ -172,7 +187,7 @@ export class Job {
 
 function newAddress(): JobAddress {
   const self = readProcess("self");
-  const hasTerminal = isatty(0) && self?.pid === process.pid && self.isForeground;
+  const hasTerminal = self?.pid === process.pid && self.hasTerminal && sharesTerminal(self.isForeground);
   return {
     marker: `METASTORE_JOB_${secretBytes(8).toString("hex")}`,
     sharedSession: hasTerminal ? self.session : undefined,
@@ -212,6 +227,8 @@ interface ProcessInfo {
   readonly parent: number;
   readonly group: number;
   readonly session: number;
+  /** True if the process has a controlling terminal. */
+  readonly hasTerminal: boolean;
   /** True if the process is in the foreground process group of its controlling terminal. */
   readonly isForeground: boolean;
   /** The pid and the start time, which identify the process even if its pid is reused. */
@@ -234,6 +251,7 @@ function readProcess(pid: number | "self"): ProcessInfo | undefined {
     parent: field(4),
     group: field(5),
     session: field(6),
+    hasTerminal: field(7) !== 0,
     isForeground: field(5) === field(8),
     identity: `${id}@${field(22)}`,
   };

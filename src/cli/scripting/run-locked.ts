@@ -6,8 +6,7 @@ import type { Lock } from "../../client/index.ts";
 import { CommandError, exitCode } from "../framework/errors/exit-codes.ts";
 import { openedStdin } from "../framework/input/stdin.ts";
 import type { Output } from "../framework/output/output.ts";
-import { isHeeded } from "../framework/signals.ts";
-import { type CommandExit, describeExit, Job, monotonicMs } from "./job.ts";
+import { type CommandExit, describeExit, forwardedSignals, Job, monotonicMs } from "./job.ts";
 import type { CommandLine } from "./split-command.ts";
 import type { Watchdog, WatchdogReport } from "./watchdog.ts";
 
@@ -19,9 +18,6 @@ import type { Watchdog, WatchdogReport } from "./watchdog.ts";
  */
 export const ttlLeftAt = { sigterm: 1 / 3, watchdogSigterm: 1 / 4, sigkill: 1 / 10 } as const;
 
-const forwardedSignals = (
-  ["SIGHUP", "SIGINT", "SIGQUIT", "SIGTERM", "SIGUSR1", "SIGUSR2", "SIGWINCH"] as const
-).filter(isHeeded);
 const reportIntervalMs = 100;
 
 /**
@@ -89,6 +85,10 @@ export async function runLocked({
     const wasTerminatedByWatchdog = await watchdog.dismiss();
     if (wasLost || wasTerminatedByWatchdog)
       throw lockLostError(lock, `the command ${describeExit(await exit)}`);
+    if (job.wasRunning)
+      out.notice(
+        `terminated the processes that ${command[0]} had left running, because they must not outlive the lock`,
+      );
     return await exit;
   } finally {
     isOver = true;

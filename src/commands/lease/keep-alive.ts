@@ -1,7 +1,13 @@
 /** Implements `metastore lease keep-alive`, which keeps renewing a lease until the command is interrupted. */
 
 import { Args, Flags } from "@oclif/core";
-import { ConnectedCommand, hexId, type Output, parseLeaseId } from "../../cli/framework/index.ts";
+import {
+  ConnectedCommand,
+  hexId,
+  type Output,
+  parseLeaseId,
+  writeTerminalInBackground,
+} from "../../cli/framework/index.ts";
 import type { LeaseKeepAlive as KeepAlive } from "../../client/index.ts";
 
 export default class LeaseKeepAlive extends ConnectedCommand {
@@ -26,6 +32,7 @@ export default class LeaseKeepAlive extends ConnectedCommand {
     const { client } = await this.connect(flags);
     // The process that reads the output may be the lease's owner, so stop renewing when it exits.
     if (!flags.once) await this.exitWhenPipeCloses();
+    writeTerminalInBackground();
     // The first renewal checks, within --timeout, that a server is reachable and the lease exists.
     await printRenewal(out, id, await client.leases.keepAliveOnce(id));
     if (flags.once) return;

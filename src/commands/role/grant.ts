@@ -13,13 +13,18 @@ import {
 } from "../../cli/framework/index.ts";
 import { AuthOperation } from "../../cli/framework/output/auth-undo-hint.ts";
 import type { PermissionType } from "../../client/index.ts";
+import { UsageError } from "../../lib/errors.ts";
+import { commandText } from "../../lib/text/command-text.ts";
 
 export default class RoleGrant extends ConnectedCommand {
   static override summary = "Grant a role access to a key or a range of keys.";
+  static override description =
+    'To grant all keys, use "" --from-key. An empty prefix is rejected, because an unset variable gives one.';
   static override hiddenAliases = ["role:grant-permission"];
   static override examples = [
     "<%= config.bin %> <%= command.id %> editor readwrite config/ --prefix",
     "<%= config.bin %> <%= command.id %> viewer read a z",
+    '<%= config.bin %> <%= command.id %> auditor read "" --from-key',
   ];
   static override args = {
     role: Args.string({ required: true, ignoreStdin: true, description: "Role name." }),
@@ -38,6 +43,12 @@ export default class RoleGrant extends ConnectedCommand {
     const parsed = await this.parse(RoleGrant);
     const { args, flags } = parsed;
     const out = this.outputFor(flags);
+    // An unset shell variable must not grant every key.
+    if (args.key.length === 0 && !flags["from-key"])
+      throw new UsageError(
+        flags.prefix ? "the prefix is empty, which would grant access to every key" : "the key is empty",
+        `to grant all keys, run: ${commandText("role grant", args.role, args.type, "", ["--from-key"])}`,
+      );
     const operation = new AuthOperation(this, out);
     const connected = await this.connectToWrite(flags, operation.options);
     const { client, library } = connected;
@@ -62,7 +73,7 @@ function grantedText(
   flags: TargetFlags,
 ): string {
   const first = keyText(key);
-  if (flags.prefix && key.length === 0) return `role ${role} may ${access} every key`;
+  if (key.length === 0) return `role ${role} may ${access} every key`;
   if (flags.prefix) return `role ${role} may ${access} every key that starts with ${first}`;
   if (flags["from-key"]) return `role ${role} may ${access} every key from ${first} onward`;
   if (rangeEnd?.length) return `role ${role} may ${access} the keys from ${first} up to ${keyText(rangeEnd)}`;

@@ -50,7 +50,7 @@ export default class UserAdd extends ConnectedCommand {
     if (prefix?.length === 0)
       throw new UsageError(
         "--prefix is empty, which would give the user access to every key",
-        `name a prefix, or grant such access with "${commandText("role grant")}"`,
+        `name a prefix, or grant all keys to a role: ${commandText("role grant", "ROLE", "readwrite", "", ["--from-key"])}`,
       );
     const operation = new AuthOperation(this, out);
     const connected = await this.connectToWrite(flags, operation.options);

@@ -7,7 +7,8 @@ import type { Clock } from "../../lib/clock.ts";
 import { UsageError } from "../../lib/errors.ts";
 import type { LogFields, Logger } from "../../lib/logger.ts";
 import { noMetrics, type Series } from "../../lib/metrics/metrics.ts";
-import { LogFile } from "./log-file.ts";
+import { LogFile, type LogFileObserver } from "./log-file.ts";
+import { StandardOutput } from "./standard-output.ts";
 import { LogTime } from "./timestamp.ts";
 
 /**
@@ -23,7 +24,7 @@ const REPORT_INTERVAL_MS = 10_000;
 export class AuditLog {
   readonly writeErrors: Series;
   readonly linesDropped: Series;
-  readonly #files = new Map<string, LogFile>();
+  readonly #files = new Map<string, LogFile | StandardOutput>();
   readonly #time: LogTime;
   readonly #clock: Clock;
   readonly #logger: Logger;
@@ -75,8 +76,8 @@ export class AuditLog {
     for (const file of this.#files.values()) file.close();
   }
 
-  #open(output: string): LogFile {
-    return new LogFile(output, this.#clock, {
+  #open(output: string): LogFile | StandardOutput {
+    const observer: LogFileObserver = {
       writeFailed: (error) => {
         this.writeErrors.value++;
         this.#report("failed to write the audit log; requests are still served", { output, error });
@@ -93,7 +94,8 @@ export class AuditLog {
           total: this.linesDropped.value,
         });
       },
-    });
+    };
+    return StandardOutput.open(output, observer) ?? new LogFile(output, this.#clock, observer);
   }
 
   readonly #reopen = (): void => {

@@ -31,7 +31,7 @@ export interface LogFileObserver {
  * readable only by its owner, if possible.
  *
  * Lines are written synchronously, so they survive a crash of the process. While the file accepts no data (a
- * full disk, a slow pipe), up to `limits.auditBufferBytesMax` wait in memory and further lines are dropped.
+ * full disk, a slow pipe), up to `limits.logBufferBytesMax` wait in memory and further lines are dropped.
  * Nothing waits for the file to recover.
  */
 export class LogFile {
@@ -63,7 +63,7 @@ export class LogFile {
 
   /** Appends a line, which must end with a newline. */
   write(line: Buffer): void {
-    if (this.#fd === undefined || this.#pendingBytes + line.length > limits.auditBufferBytesMax) {
+    if (this.#fd === undefined || this.#pendingBytes + line.length > limits.logBufferBytesMax) {
       this.#observer.dropped(1);
       return;
     }
@@ -127,6 +127,11 @@ export class LogFile {
     }
     this.#pending.splice(0, lineCount);
   }
+}
+
+/** Returns whether a descriptor is a regular file, whose writes never wait for a reader. */
+export function isRegularFile(fd: number): boolean {
+  return fstatSync(fd).isFile();
 }
 
 /**

@@ -6,6 +6,7 @@ import type { Clock } from "../../lib/clock.ts";
 import { RequestError, UsageError } from "../../lib/errors.ts";
 import type { LogFields, Logger } from "../../lib/logger.ts";
 import { withSourcePositions } from "../../lib/source-positions.ts";
+import { StandardOutput } from "./standard-output.ts";
 import { LogTime } from "./timestamp.ts";
 
 /** Where log lines are written: a pino stream in production, or an in-memory collector in tests. */
@@ -25,12 +26,12 @@ export interface ServerLogOptions {
 
 /**
  * The logger of a running member. Each event is one line, either JSON with etcd's keys (level, ts, caller,
- * msg) or tab-separated columns. Writes are synchronous so that the last lines before an exit are not lost.
+ * msg) or tab-separated columns. Writes to files are synchronous so that the last lines before a crash are not lost.
  */
 export interface ServerLog extends Logger {
   /** Returns a logger that writes to the same outputs with `name` in the `caller` field. */
   forModule(name: string): Logger;
-  /** Number of failed writes to the log's outputs, for example to a full disk. */
+  /** Number of lines that an output did not take, for example because its disk was full or its reader had stalled. */
   readonly linesLost: number;
   /** Closes the outputs. Lines that are logged afterwards are dropped. */
   close(): void;
@@ -40,17 +41,11 @@ export interface ServerLog extends Logger {
 export function createServerLog(options: ServerLogOptions): ServerLog {
   let linesLost = 0;
   let isClosed = false;
+  const onLost = (): void => {
+    linesLost += 1;
+  };
   const opened =
-    options.destination === undefined
-      ? options.outputs.map((output) => {
-          const stream = pino.destination({ dest: destinationOf(output), sync: true, mkdir: true });
-          // A failure to log cannot be logged, so it is only counted.
-          stream.on("error", () => {
-            linesLost += 1;
-          });
-          return stream;
-        })
-      : [];
+    options.destination === undefined ? options.outputs.map((output) => openOutput(output, onLost)) : [];
   const targets: readonly LogDestination[] =
     options.destination === undefined ? opened : [options.destination];
   const write = (line: string): void => {
@@ -79,11 +74,20 @@ export function createServerLog(options: ServerLogOptions): ServerLog {
     },
     close() {
       isClosed = true;
-      // Writes are synchronous, so only lines that failed can still be buffered. flushSync() is not used,
-      // because it would retry them forever on a full disk.
-      for (const stream of opened) stream.end();
+      for (const output of opened) output.close();
     },
   };
+}
+
+/** A failure to log cannot be logged, so it is only counted. */
+function openOutput(output: string, onLost: () => void): LogDestination & { close(): void } {
+  const standard = StandardOutput.open(output, { writeFailed: () => undefined, dropped: onLost });
+  if (standard !== undefined) return standard;
+  const stream = pino.destination({ dest: destinationOf(output), sync: true, mkdir: true });
+  stream.on("error", onLost);
+  // Writes are synchronous, so only lines that failed can still be buffered. flushSync() is not used,
+  // because it would retry them forever on a full disk.
+  return { write: (line) => stream.write(line), close: () => stream.end() };
 }
 
 function logOf(logger: pino.Logger, caller: string): Logger {

@@ -67,8 +67,20 @@ describe("user, role and auth commands", function () {
     assert.equal(await out("put config/a 1", "", "alice:her own"), "OK\n");
     const rejected = await run("get other", "", "alice:her own");
     assert.deepEqual([rejected.exitCode, rejected.stdout.length], [5, 0]);
-    assert.match(rejected.stderr, /permission denied/);
+    assert.match(rejected.stderr, /etcdserver: permission denied\nWhy: +the user "alice" .* "other"\n/);
+    const txn = await run("txn", "\nput elsewhere 1\n\n", "alice:her own");
+    assert.match(txn.stderr, /the user "alice" .* "elsewhere"\n/);
     assert.deepEqual(JSON.parse(await out("user list -o json")), { users: ["alice", "root"] });
+  });
+
+  it("reject the grant of an empty prefix, and say how to grant all keys", async () => {
+    await out("role add auditor");
+    const { exitCode, stderr } = await run("role grant auditor read  --prefix");
+    assert.equal(exitCode, 2);
+    assert.match(stderr, /metastore role grant auditor read (''|"") --from-key/);
+    assert.equal(await out("role show auditor"), "");
+    assert.equal(await out("role grant auditor read  --from-key"), "role auditor may read every key\n");
+    await out("role remove auditor");
   });
 
   it("reject reading two passwords from stdin", async () => {

@@ -137,6 +137,17 @@ echo running; while :; do sleep 60 & wait $!; done`;
     await held.release();
   });
 
+  it("names the holder of a lock that is taken, or the plain key that is in the way", async () => {
+    await using held = await cluster.connect({ author: "nightly-job" }).lock("named");
+    await client.put("plain/setting", "1");
+    const [late, blocked] = ["named", "plain"].map((name) =>
+      lock(temporaryFolder(), [name, "--wait=0"], ":"),
+    );
+    assert.deepEqual([await late!.exited, await blocked!.exited], [6, 6]);
+    assert.match(late!.stderr, new RegExp(`is taken; it is held by nightly-job .* since .*key ${held.key}`));
+    assert.match(blocked!.stderr, /the key plain\/setting, which has no lease/);
+  });
+
   it("exits with code 127 and releases the lock if the command does not exist", async () => {
     const holder = startInBackground([...cli, "lock", "missing", "--", "./missing"], env, temporaryFolder());
     assert.equal(await holder.exited, 127);

@@ -1,6 +1,6 @@
 /** Asks the user to confirm a destructive change, or requires `--yes` if there is no terminal to ask on. */
 
-import { ReadStream } from "node:tty";
+import { isatty, ReadStream } from "node:tty";
 import { Flags } from "@oclif/core";
 import type { ConnectOptions } from "../../../client/index.ts";
 import { UsageError } from "../../../lib/errors.ts";
@@ -33,7 +33,7 @@ export interface Confirmation {
 
 /** Returns whether the user can be asked a question, which requires stdin and stderr to be terminals. */
 export function canPrompt(): boolean {
-  return process.stderr.isTTY === true && process.stdin.isTTY === true;
+  return process.stderr.isTTY === true && isatty(0);
 }
 
 /**

@@ -63,7 +63,7 @@ describe("The writer of a log file", () => {
     assert.equal(readFileSync(join(folder, "moved", "audit.log"), "utf8"), "line\n");
   });
 
-  it("drops whole lines once more than auditBufferBytesMax bytes are waiting for a pipe that nobody reads", function () {
+  it("drops whole lines once more than logBufferBytesMax bytes are waiting for a pipe that nobody reads", function () {
     skipIf(this, missing.posixShell);
     execFileSync("mkfifo", [path]);
     const reader = openSync(path, constants.O_RDONLY | constants.O_NONBLOCK);
@@ -71,7 +71,7 @@ describe("The writer of a log file", () => {
     const lines = Array.from({ length: 600 }, (_, i) => `${String(i).padEnd(9_999, ".")}\n`);
     for (const line of lines) file.write(Buffer.from(line));
     const expected = lines.slice(0, lines.length - dropped).join("");
-    assert.ok(dropped > 0 && expected.length > limits.auditBufferBytesMax - 10_000, `${dropped} dropped`);
+    assert.ok(dropped > 0 && expected.length > limits.logBufferBytesMax - 10_000, `${dropped} dropped`);
     const received = Buffer.alloc(expected.length);
     for (let bytes = 0; bytes < received.length; file.reopen())
       bytes += readSync(reader, received, bytes, received.length - bytes, null);

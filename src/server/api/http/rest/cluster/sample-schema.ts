@@ -51,11 +51,11 @@ const metrics = z.object({
   archiverSeenSeconds: reading(
     "Unix time at which an archiver last reported an up-to-date archive to the member, or 0 if none has since the process started.",
   ),
-  clusterLevel: reading("Level of the cluster version, which rises when the last member has been upgraded."),
   backupSavedSeconds: reading(
     "Unix time at which a backup was last reported to the member, or 0 if none was since the process started.",
   ),
   startedAtSeconds: reading("Unix time at which the process started."),
+  clusterLevel: reading("Level of the cluster version, which rises when the last member has been upgraded."),
   metastoreVersion: z.string().optional().describe("The MetaStore release that the member runs."),
   exposures: z
     .array(z.string())
