@@ -36,6 +36,13 @@ describe("A prefix in place of a key", function () {
     process.env["VISUAL"] = "true";
     cluster = await startCluster({ members: 1 });
     const client = cluster.connect();
+    // The commands read the first revisions, so the grant has to precede them.
+    for (const name of ["root", "narrow"]) {
+      await client.auth.roleAdd(name);
+      await client.auth.userAdd(name, "password");
+      await client.auth.userGrantRole(name, name);
+    }
+    await client.auth.roleGrantPermission("narrow", "readWrite", Buffer.from("config"));
     for (const key of ["config/color", "config/size", "jobs/10", "both", "both/a"]) await client.put(key, "");
     await client.auth.roleAdd("other");
   });
@@ -113,14 +120,7 @@ describe("A prefix in place of a key", function () {
   });
 
   it("causes no further error for a user who may access only that key", async () => {
-    const { auth } = cluster.connect();
-    for (const name of ["root", "narrow"]) {
-      await auth.roleAdd(name);
-      await auth.userAdd(name, "password");
-      await auth.userGrantRole(name, name);
-    }
-    await auth.roleGrantPermission("narrow", "readWrite", Buffer.from("config"));
-    await auth.enable();
+    await cluster.connect().auth.enable();
     for (const name of ["get", "del", "watch", "wait", "edit", "history", "rollback"])
       assert.doesNotMatch(
         await messagesOf(name, "config", " --user narrow:password"),
