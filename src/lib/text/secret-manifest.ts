@@ -20,7 +20,7 @@ const DOCUMENT_START = /^---(?:\s|$)/;
 /** Matches a line whose value is in the lines below it. */
 const BLOCK_START = /(?:^-|:)(?: +[|>][\d+-]*)?(?: +#[^:]*)?\s*$/;
 /** Blank lines, comments, the directives of a template and continued strings can have any indentation. */
-const FILLER = /^\s*(?:$|#|\{\{|\\)/;
+const FILLER = /^\s*(?:$|#|\{[{%#]|\\)/;
 /** YAML can divide a string in double quotes anywhere, even within a word. */
 const ESCAPED_BREAK = /\\\r?\n */g;
 

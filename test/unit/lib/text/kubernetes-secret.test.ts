@@ -59,6 +59,7 @@ describe("holdsSecret", () => {
     for (const value of [
       "\xef\xbb\xbfkind: Secret # the database\n\n# rotated\ndata:\n  a: b",
       "- kind: Secret\n# rotated\n{{- if .Values.a }}\n  data:\n    a: b",
+      "items:\n  - kind: Secret\n{% if a %}\n    data:\n      a: b\n{% endif %}",
       "base: &base\n  data:\n    a: b\nitem:\n  <<: *base\n  kind: Secret",
       "kind:\n  Secret\ndata: {a: b}",
       "kind: !!str Secret\ndata : {a: b}",
